@@ -114,9 +114,10 @@ impl TemporaryStore {
 
     /// Waits until every message can be read.
     pub(crate) fn wait_dispatched(&self) -> Result<()> {
-        match self.store.wait_dispatched(self.store.max_offset(), LONG)? {
-            true => Ok(()),
-            false => Err("records were not dispatched in time".into()),
+        if self.store.wait_dispatched(self.store.max_offset(), LONG)? {
+            Ok(())
+        } else {
+            Err("records were not dispatched in time".into())
         }
     }
 

@@ -54,10 +54,7 @@ impl Output {
 
     /// Lines as the terminal may get them. A pipe or a file gets every byte as it is.
     fn shown<'a>(&self, lines: &'a [u8]) -> Cow<'a, [u8]> {
-        match self.is_terminal {
-            true => printable::lines(lines).into_bytes().into(),
-            false => lines.into(),
-        }
+        if self.is_terminal { printable::lines(lines).into_bytes().into() } else { lines.into() }
     }
 
     /// Writes a summary as a JSON object or as text.

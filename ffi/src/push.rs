@@ -219,9 +219,10 @@ pub unsafe extern "C" fn cairn_push_consumer_close_within(
         let _inside = push.fence.enter();
         let has_ended = consumer.close_within(wait_limit(timeout_ms));
         Order::CallbacksEnded.acquire();
-        match has_ended {
-            true => Ok(()),
-            false => Err(Error::new(Status::WaitTimeout, "calls of the callback still run")),
+        if has_ended {
+            Ok(())
+        } else {
+            Err(Error::new(Status::WaitTimeout, "calls of the callback still run"))
         }
     })
 }

@@ -108,10 +108,11 @@ impl Function {
         }
         // SAFETY: without a path, the call loads nothing and returns the handle of the program.
         let program = unsafe { dlopen(ptr::null(), RTLD_LAZY) };
-        let found = match program.is_null() {
-            true => ptr::null_mut(),
+        let found = if program.is_null() {
+            ptr::null_mut()
+        } else {
             // SAFETY: the handle is valid, and the name ends with a zero byte.
-            false => unsafe { dlsym(program, self.name.as_ptr()) },
+            unsafe { dlsym(program, self.name.as_ptr()) }
         };
         if found.is_null() {
             // SAFETY: the call only takes this thread's last error, which the program must not see.

@@ -70,9 +70,10 @@ pub unsafe extern "C" fn cairn_store_scan(
                 }
             }
         }
-        match store.opened.is_closed() {
-            true => Err(Error::new(Status::StoreClosed, "the store was closed")),
-            false => Ok(()),
+        if store.opened.is_closed() {
+            Err(Error::new(Status::StoreClosed, "the store was closed"))
+        } else {
+            Ok(())
         }
     })
 }

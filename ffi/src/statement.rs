@@ -47,9 +47,10 @@ pub(crate) unsafe fn runner(
         };
         // SAFETY: the caller guarantees that the function may be called like this. The statement
         // lives until it returns.
-        match unsafe { run(&raw mut given, user_data) } {
-            true => Ok(given.rows),
-            false => Err(Error::new(Status::Io, "a statement of the outbox has failed")),
+        if unsafe { run(&raw mut given, user_data) } {
+            Ok(given.rows)
+        } else {
+            Err(Error::new(Status::Io, "a statement of the outbox has failed"))
         }
     })
 }

@@ -95,15 +95,19 @@ impl Transaction {
     fn __exit__(&self, py: Python<'_>, exception: &Bound<'_, PyTuple>) -> PyResult<()> {
         let kind = exception.get_item(0)?;
         let succeeded = kind.is_none();
-        let end = || match succeeded {
-            true => self.engine.commit_if_open(),
-            false if self.is_work_done.load(Ordering::Relaxed) => Ok(()),
-            false => match self.engine.rollback() {
-                // The transaction has ended inside the block, or the transaction checker has ended
-                // it.
-                Err(error) if error.status() == Status::NoSuchTransaction => Ok(()),
-                rolled_back => rolled_back,
-            },
+        let end = || {
+            if succeeded {
+                self.engine.commit_if_open()
+            } else if self.is_work_done.load(Ordering::Relaxed) {
+                Ok(())
+            } else {
+                match self.engine.rollback() {
+                    // The transaction has ended inside the block, or the transaction checker has ended
+                    // it.
+                    Err(error) if error.status() == Status::NoSuchTransaction => Ok(()),
+                    rolled_back => rolled_back,
+                }
+            }
         };
         if !is_stop(&kind)? {
             return blocking::run(py, end).or_raise(py);

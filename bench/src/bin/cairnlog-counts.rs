@@ -136,9 +136,10 @@ fn appends(store: &Store, message: &Message<'_>, size: &str) -> Result<()> {
 /// Waits until the threads of the store have no work.
 fn settle(store: &Store) -> Result<()> {
     store.flush()?;
-    match store.wait_dispatched(store.max_offset(), LONG)? {
-        true => Ok(()),
-        false => Err("records were not dispatched in time".into()),
+    if store.wait_dispatched(store.max_offset(), LONG)? {
+        Ok(())
+    } else {
+        Err("records were not dispatched in time".into())
     }
 }
 

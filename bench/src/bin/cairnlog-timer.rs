@@ -199,9 +199,10 @@ fn fill(store: &Store, messages: u64, from: SystemTime, seconds: u64) -> Result<
         let after = Duration::from_secs(seconds).mul_f64(number as f64 / messages as f64);
         store.append(&Message::new("waiting", &BODY).deliver_at(from + after))?;
     }
-    match store.wait_dispatched(store.max_offset(), Duration::from_secs(600))? {
-        true => Ok(()),
-        false => Err("the queues were not written in time".into()),
+    if store.wait_dispatched(store.max_offset(), Duration::from_secs(600))? {
+        Ok(())
+    } else {
+        Err("the queues were not written in time".into())
     }
 }
 

@@ -83,10 +83,13 @@ fn list(command: &Delays, options: &StoreOptions) -> Outcome {
             topic: &delayed.topic,
             queue_id: delayed.queue_id,
             keys: Some(record.keys().join(",")).filter(|keys| !keys.is_empty()),
-            every: delayed.every.as_ref().map(|schedule| match command.json {
-                true => schedule.clone(),
-                // A column has no spaces.
-                false => schedule.replace(' ', "_"),
+            every: delayed.every.as_ref().map(|schedule| {
+                if command.json {
+                    schedule.clone()
+                } else {
+                    // A column has no spaces.
+                    schedule.replace(' ', "_")
+                }
             }),
             body: &String::from_utf8_lossy(&record.content()?),
         })?;
@@ -104,9 +107,10 @@ pub(crate) fn cancel(command: &Cancel, options: &StoreOptions) -> Outcome {
     let cancel = |store: &Store| cancel(store, &command.topic, &command.key);
     let cancelled = open::with_store(&command.dir, options, cancel)?;
     if cancelled == 0 {
-        let what = match command.ready {
-            true => format!("no job with key {} is scheduled or ready", command.key),
-            false => format!("no message with key {} waits for its time", command.key),
+        let what = if command.ready {
+            format!("no job with key {} is scheduled or ready", command.key)
+        } else {
+            format!("no message with key {} waits for its time", command.key)
         };
         return Err(Failure::failed(&command.topic, what));
     }

@@ -97,10 +97,13 @@ pub(super) fn write_dead_letters(
             topic,
             store_timestamp: record.store_timestamp_ms(),
             attempts: record.reconsume_times(),
-            error: record.property(PROPERTY_ERROR).map(|error| match command.json {
-                true => error.into_owned(),
-                // A row is one line.
-                false => error.replace(['\n', '\r'], " "),
+            error: record.property(PROPERTY_ERROR).map(|error| {
+                if command.json {
+                    error.into_owned()
+                } else {
+                    // A row is one line.
+                    error.replace(['\n', '\r'], " ")
+                }
             }),
             body: &String::from_utf8_lossy(&record.content()?),
         })?;
@@ -120,9 +123,10 @@ pub(super) fn remove_dead_letter(
     if !open::with_store(&command.dir, options, |store| remove(store, group, id))? {
         return Err(no_dead_letter(group, id));
     }
-    let (done, text) = match deletes {
-        true => ("deleted", "the dead letter is deleted".to_owned()),
-        false => ("retried", format!("group {group} gets the job again")),
+    let (done, text) = if deletes {
+        ("deleted", "the dead letter is deleted".to_owned())
+    } else {
+        ("retried", format!("group {group} gets the job again"))
     };
     print_result(command, &json!({ "group": group, "id": id, done: 1 }), &text)
 }

@@ -58,9 +58,10 @@ pub(crate) fn run(command: &Groups, options: &StoreOptions) -> Outcome {
     }
     let (object, text) = if command.delete {
         let was_known = open::with_store(&command.dir, options, |it| it.delete_group(group))?;
-        let text = match was_known {
-            true => format!("group {group} is deleted"),
-            false => format!("there is no group {group}"),
+        let text = if was_known {
+            format!("group {group} is deleted")
+        } else {
+            format!("there is no group {group}")
         };
         (json!({ "group": group, "deleted": u8::from(was_known) }), text)
     } else {

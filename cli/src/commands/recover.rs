@@ -112,15 +112,10 @@ fn print(output: &mut Output, report: &RecoveryReport, dry_run: bool) -> Outcome
     };
     let bytes = report.bytes_set_aside;
     let files = report.files_removed;
-    output.line(match dry_run {
-        true => {
-            format!(
-                "after the log:   would move {bytes} bytes to {directory}, delete {files} files"
-            )
-        }
-        false => {
-            format!("after the log:   moved {bytes} bytes to {directory}, deleted {files} files")
-        }
+    output.line(if dry_run {
+        format!("after the log:   would move {bytes} bytes to {directory}, delete {files} files")
+    } else {
+        format!("after the log:   moved {bytes} bytes to {directory}, deleted {files} files")
     })?;
     let nanoseconds = u64::try_from(report.duration.as_nanos()).unwrap_or(u64::MAX);
     output.line(format!("time:            {}", human(nanoseconds)))

@@ -114,10 +114,8 @@ fn remove(command: &Retain, options: &StoreOptions) -> Result<Report, Failure> {
             Some(offset) => store.remove_before(PhysicalOffset::new(offset))?,
             None => RemovedFiles::default(),
         };
-        let consumed = match command.consumed {
-            true => store.remove_consumed()?,
-            false => RemovedFiles::default(),
-        };
+        let consumed =
+            if command.consumed { store.remove_consumed()? } else { RemovedFiles::default() };
         let all = [before, consumed, remove_expired(command, &store, options)?];
         Ok(RemovedFiles {
             files: all.iter().map(|removed| removed.files).sum(),
@@ -135,9 +133,10 @@ fn remove(command: &Retain, options: &StoreOptions) -> Result<Report, Failure> {
             let range = store.queue_range(topic, queue_id)?;
             Ok(range.map_or(0, |range| range.start.get()))
         })?;
-        let finished = match deletes_finished(command, options) {
-            true => store.remove_expired()?,
-            false => RemovedFiles::default(),
+        let finished = if deletes_finished(command, options) {
+            store.remove_expired()?
+        } else {
+            RemovedFiles::default()
         };
         Ok(Report {
             dry_run: false,

@@ -37,12 +37,18 @@ fn remove(command: &TopicList, topic: &str, options: &StoreOptions) -> Outcome {
             return Err(Failure::Failed("nothing was deleted".to_owned()));
         }
     }
-    let text = open::with_store(&command.dir, options, |store| match deletes {
-        false => store.purge_topic(topic).map(|()| format!("topic {topic} is purged")),
-        true => store.delete_topic(topic).map(|was_known| match was_known {
-            true => format!("topic {topic} is deleted"),
-            false => format!("there is no topic {topic}"),
-        }),
+    let text = open::with_store(&command.dir, options, |store| {
+        if deletes {
+            store.delete_topic(topic).map(|was_known| {
+                if was_known {
+                    format!("topic {topic} is deleted")
+                } else {
+                    format!("there is no topic {topic}")
+                }
+            })
+        } else {
+            store.purge_topic(topic).map(|()| format!("topic {topic} is purged"))
+        }
     })?;
     Output::only_line(text)
 }

@@ -19,20 +19,22 @@ fn is_closed(stream: libc::c_int) -> bool {
 
 /// Fails if there is no standard input.
 pub(crate) fn check_stdin() -> io::Result<()> {
-    match is_closed(libc::STDIN_FILENO) {
-        true => Err(io::Error::other("it is closed; for an empty input, use < /dev/null")),
-        false => Ok(()),
+    if is_closed(libc::STDIN_FILENO) {
+        Err(io::Error::other("it is closed; for an empty input, use < /dev/null"))
+    } else {
+        Ok(())
     }
 }
 
 /// Fails if there is no standard output.
 pub(crate) fn check_stdout() -> Outcome {
-    match is_closed(libc::STDOUT_FILENO) {
-        true => Err(Failure::failed(
+    if is_closed(libc::STDOUT_FILENO) {
+        Err(Failure::failed(
             "cannot write to standard output",
             "it is closed; if you do not need the output, use > /dev/null",
-        )),
-        false => Ok(()),
+        ))
+    } else {
+        Ok(())
     }
 }
 

@@ -167,9 +167,10 @@ impl MappedFile {
     }
 
     fn address(&self, at: usize) -> io::Result<*mut u8> {
-        match at < self.mapping.len() {
-            true => Ok(self.mapping.as_mut_ptr().wrapping_add(at)),
-            false => Err(io::ErrorKind::UnexpectedEof.into()),
+        if at < self.mapping.len() {
+            Ok(self.mapping.as_mut_ptr().wrapping_add(at))
+        } else {
+            Err(io::ErrorKind::UnexpectedEof.into())
         }
     }
 }

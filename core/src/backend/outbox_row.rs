@@ -52,9 +52,10 @@ impl Relayed {
         let is_of_message = (Status::InvalidArgument..=Status::BatchIllegal)
             .contains(&error.status())
             || [Status::Unsupported, Status::BrokerRefused].contains(&error.status());
-        match is_of_message {
-            true => self.refused.push((index as u32, error.to_string())),
-            false => self.failure = Some(error),
+        if is_of_message {
+            self.refused.push((index as u32, error.to_string()));
+        } else {
+            self.failure = Some(error);
         }
         is_of_message
     }

@@ -236,9 +236,10 @@ fn is_copy(path: &Path, names: &[OsString]) -> bool {
         files.iter().any(|file| start_of(&file.name).is_some())
     };
     let has_checkpoint = || checkpoint::read(&OsDisk, path).is_ok_and(|found| found.is_some());
-    match has(BACKUP_SOURCE_FILE) {
-        true => has(LOG_DIRECTORY) || has(UNFINISHED),
-        false => has(LOG_DIRECTORY) && (has_log() || has_checkpoint()),
+    if has(BACKUP_SOURCE_FILE) {
+        has(LOG_DIRECTORY) || has(UNFINISHED)
+    } else {
+        has(LOG_DIRECTORY) && (has_log() || has_checkpoint())
     }
 }
 

@@ -161,12 +161,13 @@ pub(crate) fn copy_store(
     }
     let from = target.from.unwrap_or(log.min_offset());
     let has_queues = options.consume_queue_enable && has_queues(&OsDisk, store);
-    let checkpoint = match target.is_older_copy {
-        true => Checkpoint {
+    let checkpoint = if target.is_older_copy {
+        Checkpoint {
             clock: known.clock,
             ..checkpoint::read(&OsDisk, &target.directory)?.unwrap_or_default()
-        },
-        false => known,
+        }
+    } else {
+        known
     };
     destination.note_source()?;
 

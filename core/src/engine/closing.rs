@@ -156,10 +156,7 @@ impl Engine {
         if self.queues.is_none() {
             self.note_next_offsets(newest);
         }
-        match ending.keep_abort {
-            true => Ok(()),
-            false => ending.abort.clear(log.disk()),
-        }
+        if ending.keep_abort { Ok(()) } else { ending.abort.clear(log.disk()) }
     }
 
     /// Saves the next queue offsets. Without them, the next open must read the whole log.

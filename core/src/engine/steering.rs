@@ -312,14 +312,16 @@ impl Engine {
         self.change_rows(selection, |table, rows, now_ms| {
             let mut retries = Revocation::new(selection.topic);
             for (row, _) in rows {
-                match is_retry_topic(table.summary.topics.name(row.topic)) {
-                    true => retries.ids.push(row.offset),
-                    false => self.writer.write_cancellation(table, *row, None)?,
+                if is_retry_topic(table.summary.topics.name(row.topic)) {
+                    retries.ids.push(row.offset)
+                } else {
+                    self.writer.write_cancellation(table, *row, None)?
                 }
             }
-            match retries.ids.is_empty() {
-                true => Ok(()),
-                false => self.writer.write_revocation(None, &retries, now_ms),
+            if retries.ids.is_empty() {
+                Ok(())
+            } else {
+                self.writer.write_revocation(None, &retries, now_ms)
             }
         })
     }

@@ -24,15 +24,18 @@ use crate::types::status::{RecoveryPhase, Status};
 
 /// How the last use of the index ended.
 fn last_stop(before: LastShutdown, checkpoint: &CheckpointFile, trusted: bool) -> LastStop {
-    let index_timestamp_ms = match before.is_copy_of_open() && !trusted {
+    let index_timestamp_ms = if before.is_copy_of_open() && !trusted {
         // The index files were copied at different times, so none of them can be trusted.
-        true => i64::MIN,
-        false => checkpoint.fields().index_msg_timestamp_ms,
+        i64::MIN
+    } else {
+        checkpoint.fields().index_msg_timestamp_ms
     };
-    match before.clean_stop {
-        true => LastStop::Clean,
-        false if before.same_boot() => LastStop::Killed,
-        false => LastStop::PowerLost { index_timestamp_ms },
+    if before.clean_stop {
+        LastStop::Clean
+    } else if before.same_boot() {
+        LastStop::Killed
+    } else {
+        LastStop::PowerLost { index_timestamp_ms }
     }
 }
 
@@ -76,9 +79,10 @@ impl Dispatching {
                 }
             }
         };
-        let limit = match options.reads_only_durable() {
-            true => DispatchLimit::Durable,
-            false => DispatchLimit::Committed,
+        let limit = if options.reads_only_durable() {
+            DispatchLimit::Durable
+        } else {
+            DispatchLimit::Committed
         };
         let dispatched = Arc::new(Signal::default());
         let parts = DispatchParts {

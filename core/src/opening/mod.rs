@@ -278,9 +278,10 @@ fn decide(
 ) -> Result<(FoundQueues, TopicTable, Plan)> {
     let DerivedFiles { disk, path, options, .. } = derived;
     let before = found.before;
-    let mut counted = match options.consume_queue_enable {
-        true => None,
-        false => next_offsets::read(&**disk, path, log, before)?,
+    let mut counted = if options.consume_queue_enable {
+        None
+    } else {
+        next_offsets::read(&**disk, path, log, before)?
     };
     if before.is_copy_of_open()
         && let Some(decided) = decide_of_copy(derived, log, before, reporter)?
@@ -371,9 +372,10 @@ fn make_directories(
         let missing: Vec<_> = missing.map(Path::to_owned).collect();
         made.directories.extend(missing.into_iter().rev());
         let is_inside = directory != path && directory.starts_with(path);
-        let created = match is_inside {
-            true => disk.create_inside(directory),
-            false => disk.create_directory(directory),
+        let created = if is_inside {
+            disk.create_inside(directory)
+        } else {
+            disk.create_directory(directory)
         };
         created.and_then(|()| disk.sync_parent(directory)).or_fail("cannot create", directory)?;
     }

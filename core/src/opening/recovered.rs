@@ -60,9 +60,10 @@ impl Environment {
 
     /// For one more opening. The real disk belongs to one.
     pub(crate) fn renewed(&self) -> Self {
-        match self.is_manual {
-            true => self.clone(),
-            false => Self { clock: Arc::clone(&self.clock), ..Self::of_this_machine() },
+        if self.is_manual {
+            self.clone()
+        } else {
+            Self { clock: Arc::clone(&self.clock), ..Self::of_this_machine() }
         }
     }
 }

@@ -16,9 +16,10 @@ impl StoreOptions {
     /// - [`Status::InvalidArgument`]: an option is outside its limits.
     pub fn validate(&self) -> Result<()> {
         let size = self.segment_size_bytes;
-        let expected = match self.any_segment_size {
-            true => "64 KiB to 1 GiB",
-            false => "a multiple of 4096 from 64 KiB to 1 GiB",
+        let expected = if self.any_segment_size {
+            "64 KiB to 1 GiB"
+        } else {
+            "a multiple of 4096 from 64 KiB to 1 GiB"
         };
         check(
             (MIN_SEGMENT_SIZE_BYTES..=MAX_SEGMENT_SIZE_BYTES).contains(&size)

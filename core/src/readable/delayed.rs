@@ -72,9 +72,12 @@ impl ReadableStore {
     /// The timer's jobs with a unique key. The key index lacks them, because a job has another
     /// `UNIQ_KEY` until it is delivered.
     pub(super) fn scheduled_with(&self, unique_key: &str) -> Result<Vec<MessageView>> {
-        let with_key = |jobs: &Jobs| match jobs.may_have_jobs() {
-            true => jobs.with(|table| table.with_key(None, unique_key)),
-            false => Ok(Vec::new()),
+        let with_key = |jobs: &Jobs| {
+            if jobs.may_have_jobs() {
+                jobs.with(|table| table.with_key(None, unique_key))
+            } else {
+                Ok(Vec::new())
+            }
         };
         let jobs = match (&self.written_by, &self.reader_options) {
             (WrittenBy::ThisProcess(writer), _) => with_key(writer.jobs()?)?,

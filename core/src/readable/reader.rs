@@ -111,9 +111,10 @@ impl StoreReader {
         let queues = Arc::new(queues);
         let settings =
             IndexSettings { slots: options.max_hash_slot_num, entries: options.max_index_num };
-        let index = match options.message_index_enable {
-            true => Some(Arc::new(Index::open(disk, &path, settings)?)),
-            false => None,
+        let index = if options.message_index_enable {
+            Some(Arc::new(Index::open(disk, &path, settings)?))
+        } else {
+            None
         };
         let followed = Arc::clone(&queues);
         let keys = index.clone();

@@ -203,9 +203,10 @@ impl Copier {
         // The last connection may have ended before its last records were committed.
         own_log.writer.log.commit()?;
         let own_end = log.committed().get();
-        let from = match own_end > log.min_offset() {
-            true => self.compare_from(log, own_end),
-            false => own_log.find_beginning()?,
+        let from = if own_end > log.min_offset() {
+            self.compare_from(log, own_end)
+        } else {
+            own_log.find_beginning()?
         };
         // A master expects the first report soon, but a slow disk may need long for the above.
         let link: Arc<dyn Link> = connect()?;

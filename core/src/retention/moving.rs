@@ -334,9 +334,10 @@ impl Drop for Move<'_> {
     /// Logs the messages that have expired. They are gone also if the file stays.
     fn drop(&mut self) {
         for (topic, count) in &self.expired {
-            let what = match topic.starts_with(DEAD_LETTER_TOPIC_PREFIX) {
-                true => "dead letters were removed after keep_dead_letters_hours",
-                false => "messages without a group were removed after keep_unconsumed_hours",
+            let what = if topic.starts_with(DEAD_LETTER_TOPIC_PREFIX) {
+                "dead letters were removed after keep_dead_letters_hours"
+            } else {
+                "messages without a group were removed after keep_unconsumed_hours"
             };
             tracing::warn!(topic, count, "{what}");
         }

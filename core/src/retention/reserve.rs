@@ -48,10 +48,11 @@ impl<'w> Reserve<'w> {
         let ballast = self.ballast();
         let files = self.files_with(0);
         let was_large = ballast.bytes() >= STATE_BYTES + self.copy_bytes();
-        let more_bytes = match files >= LEAST_FILES || files > 1 && was_large {
-            true => self.copy_bytes(),
+        let more_bytes = if files >= LEAST_FILES || files > 1 && was_large {
+            self.copy_bytes()
+        } else {
             // Nothing is copied, but retries take space in the log, the queues and the index.
-            false => (self.log_bytes() / 2 / BALLAST_STEP * BALLAST_STEP).min(self.copy_bytes()),
+            (self.log_bytes() / 2 / BALLAST_STEP * BALLAST_STEP).min(self.copy_bytes())
         };
         let mut resized = ballast.resize(STATE_BYTES + more_bytes);
         if more_bytes > 0 && ballast.bytes() == 0 {

@@ -15,9 +15,10 @@ pub(crate) fn is_cluster(path: &Path) -> bool {
 
 /// Fails for the address of a cluster, so that it is never taken for a directory.
 pub(crate) fn check_is_directory(path: &Path) -> Result<()> {
-    match is_cluster(path) {
-        true => Err(unsupported("open_reader, backup, and other work on the files of a store")),
-        false => Ok(()),
+    if is_cluster(path) {
+        Err(unsupported("open_reader, backup, and other work on the files of a store"))
+    } else {
+        Ok(())
     }
 }
 

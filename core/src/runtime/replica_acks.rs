@@ -166,11 +166,12 @@ impl ReplicaAcks {
 
     #[cold]
     fn too_few(&self, ready: usize, behind: u64) -> Error {
-        let error = match ready < self.needed() {
-            true => Error::new(Status::NotEnoughReplicas, "there are not enough machines")
-                .expected(format!("{} with this one", self.needed() + 1), ready + 1),
-            false => Error::new(Status::NotEnoughReplicas, "the slaves lack too much of the log")
-                .expected(format!("at most {MAX_BEHIND_BYTES} bytes"), behind),
+        let error = if ready < self.needed() {
+            Error::new(Status::NotEnoughReplicas, "there are not enough machines")
+                .expected(format!("{} with this one", self.needed() + 1), ready + 1)
+        } else {
+            Error::new(Status::NotEnoughReplicas, "the slaves lack too much of the log")
+                .expected(format!("at most {MAX_BEHIND_BYTES} bytes"), behind)
         };
         error.advise("nothing was stored: append again when the slaves are there")
     }

@@ -287,9 +287,10 @@ impl Calls for Asking<'_> {
         // An engine that is being closed may have done the work only in part.
         let is_void = service.has_resigned() && answer.as_ref().err().is_none_or(is_of_resignation)
             || answer.as_ref().is_err_and(|error| error.status() == Status::Fenced);
-        match is_void {
-            true => election.connect_or_lead(limit).map(|()| Outcome::Lost),
-            false => answer.map(Outcome::Answered),
+        if is_void {
+            election.connect_or_lead(limit).map(|()| Outcome::Lost)
+        } else {
+            answer.map(Outcome::Answered)
         }
     }
 }

@@ -398,9 +398,10 @@ fn a_seek_skips_moved_jobs_only_if_it_goes_forward() {
         settle(&store);
         let first = store.queue_range("t", 0).unwrap().unwrap().start;
         let to = QueueOffset::new(first.get() + steps);
-        match uses_consumer {
-            true => assert!(consumer.seek("t", 0, to)),
-            false => store.commit_offset("g", "t", 0, to).unwrap(),
+        if uses_consumer {
+            assert!(consumer.seek("t", 0, to));
+        } else {
+            store.commit_offset("g", "t", 0, to).unwrap();
         }
         assert_eq!(finish(&store, &consumer), ids[3 * steps as usize..]);
     }

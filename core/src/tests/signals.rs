@@ -45,9 +45,10 @@ fn of_faults() -> u64 {
 fn on_thread<T: Send + 'static>(for_program: bool, look: impl FnOnce() -> T + Send + 'static) -> T {
     let (sender, receiver) = mpsc::channel();
     let body = move |_: &Signal| sender.send(look()).unwrap();
-    let thread = match for_program {
-        true => ServiceThread::start_for_program("test", Arc::default(), body, |_| {}),
-        false => ServiceThread::start("test", Arc::default(), body, |_| {}),
+    let thread = if for_program {
+        ServiceThread::start_for_program("test", Arc::default(), body, |_| {})
+    } else {
+        ServiceThread::start("test", Arc::default(), body, |_| {})
     };
     let found = receiver.recv().unwrap();
     thread.unwrap().stop_and_join();

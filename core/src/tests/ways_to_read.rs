@@ -35,9 +35,10 @@ impl Processes {
             // Only in a manual environment does the leader use this disk.
             let environment =
                 Environment { disk, is_manual: shared, ..Environment::of_this_machine() };
-            match shared {
-                true => Store::open_shared(scene.path(), options, environment).unwrap(),
-                false => Store::open_in(scene.path(), options, &environment).unwrap(),
+            if shared {
+                Store::open_shared(scene.path(), options, environment).unwrap()
+            } else {
+                Store::open_in(scene.path(), options, &environment).unwrap()
             }
         };
         let writer = open(&options);

@@ -302,10 +302,7 @@ impl Pair {
             let mut sent = Record::new(&topic, 0, content);
             sent.attempts = record.attempts + 1;
             sent.retried_from = Some(record.first_topic().to_owned());
-            match is_last {
-                true => sent,
-                false => sent.delayed(3 + record.attempts.cast_unsigned()),
-            }
+            if is_last { sent } else { sent.delayed(3 + record.attempts.cast_unsigned()) }
         };
         let sent: Vec<_> = record.contents().into_iter().map(send).collect();
         if sent.len() > 1 {

@@ -49,10 +49,7 @@ impl Pair {
         for part in PARTS {
             let from = self.directory.path().join(part);
             let to = copy.path().join(part);
-            match from.is_dir() {
-                true => copy_directory(&from, &to),
-                false => drop(std::fs::copy(from, to)),
-            }
+            if from.is_dir() { copy_directory(&from, &to) } else { drop(std::fs::copy(from, to)) }
         }
         std::fs::copy(self.directory.path().join("abort"), copy.path().join("abort")).unwrap();
         let kept = power.map(|power| {

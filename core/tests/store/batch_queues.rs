@@ -423,9 +423,10 @@ fn a_log_that_mixes_kinds_is_read_whole() {
             rewrite(path, placed, *body_bytes, "t", *queue_offset);
         }
         let offsets: Vec<_> = records.iter().map(|(_, _, queue_offset)| *queue_offset).collect();
-        let (kind, end) = match batch_first {
-            true => ("batchconsumequeue", next as i64),
-            false => ("consumequeue", next as i64),
+        let (kind, end) = if batch_first {
+            ("batchconsumequeue", next as i64)
+        } else {
+            ("consumequeue", next as i64)
         };
         let items = items(1);
         // First the queues are built from the log, then opened after a clean shutdown, then built
@@ -439,10 +440,8 @@ fn a_log_that_mixes_kinds_is_read_whole() {
             assert_eq!(read_all(&store, "t", 0), (offsets.clone(), end));
             let single = Message::new("t", b"x");
             let batch = EncodedBatch { shared: Message::new("t", b""), items: &items };
-            let result = match batch_first {
-                true => store.append(&single),
-                false => store.append_inner_batch(&batch),
-            };
+            let result =
+                if batch_first { store.append(&single) } else { store.append_inner_batch(&batch) };
             assert_eq!(result.unwrap_err().status(), Status::BatchIllegal);
             store.close().unwrap();
             let files = queue_files(path);

@@ -70,10 +70,7 @@ fn a_store_that_lost_a_descriptor_writes_nothing_to_others() {
             let others = tempfile::tempdir().unwrap();
             let mut file = File::create_new(others.path().join("mine")).unwrap();
             file.write_all(TEXT).unwrap();
-            let mine = match lost.is_dir() {
-                true => File::open(others.path()).unwrap(),
-                false => file,
-            };
+            let mine = if lost.is_dir() { File::open(others.path()).unwrap() } else { file };
             // SAFETY: the number is a descriptor of the store, which has to bear this.
             assert_eq!(unsafe { libc::dup2(mine.as_raw_fd(), number) }, number);
             let what = format!("{mode:?} {}", lost.display());

@@ -99,9 +99,10 @@ fn a_snapshot_of_hard_links_stays_as_it_is() {
         fs::create_dir(to).unwrap();
         for entry in fs::read_dir(from).unwrap().map(Result::unwrap) {
             let to = to.join(entry.file_name());
-            match entry.path().is_dir() {
-                true => link(&entry.path(), &to),
-                false => fs::hard_link(entry.path(), to).unwrap(),
+            if entry.path().is_dir() {
+                link(&entry.path(), &to)
+            } else {
+                fs::hard_link(entry.path(), to).unwrap()
             }
         }
     }

@@ -343,9 +343,10 @@ fn queues_of_rocketmq_are_read_and_built_to_the_same_bytes() {
             // Otherwise delayed messages that are due would be delivered.
             options.schedule_enable = false;
             let store = TestStore::open(directory.path(), &options).unwrap();
-            let queues = match name.contains("torn") {
-                true => &manifest["reopened"]["abort_present"]["queues"],
-                false => &manifest["queues"],
+            let queues = if name.contains("torn") {
+                &manifest["reopened"]["abort_present"]["queues"]
+            } else {
+                &manifest["queues"]
             };
             for queue in queues.as_array().unwrap() {
                 let topic = queue["topic"].as_str().unwrap();

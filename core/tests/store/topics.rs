@@ -164,9 +164,10 @@ fn a_queue_that_a_group_has_not_read_keeps_its_files() {
         for number in 0..200 {
             let message = Message::new("orders", &[7; 1000]);
             let queue = number < 100;
-            let message = match has_priorities {
-                true => message.priority(queue.into()),
-                false => message.queue_id(queue.into()),
+            let message = if has_priorities {
+                message.priority(queue.into())
+            } else {
+                message.queue_id(queue.into())
             };
             store.append(&message).unwrap();
         }

@@ -38,9 +38,10 @@ fn record(body: &[u8], input: &mut Input<'_>) -> Vec<u8> {
 
 /// Its header is JSON, or RocketMQ's binary form without remark and fields.
 fn frame(code: u8, is_binary: bool, body: &[u8]) -> Vec<u8> {
-    let header = match is_binary {
-        true => [&[0, code][..], &[0; 19]].concat(),
-        false => format!(r#"{{"code":{code},"extFields":{{"popTime":"1"}}}}"#).into_bytes(),
+    let header = if is_binary {
+        [&[0, code][..], &[0; 19]].concat()
+    } else {
+        format!(r#"{{"code":{code},"extFields":{{"popTime":"1"}}}}"#).into_bytes()
     };
     let lengths = [4 + header.len() + body.len(), usize::from(is_binary) << 24 | header.len()];
     let lengths = lengths.map(|length| (length as u32).to_be_bytes());

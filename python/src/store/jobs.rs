@@ -43,9 +43,12 @@ impl Store {
     /// needs `message_index_enable`. An id always works.
     #[pyo3(signature = (topic, key, *, ready=false))]
     fn cancel(&self, py: Python<'_>, topic: &str, key: &str, ready: bool) -> PyResult<u64> {
-        let cancel = || match ready {
-            true => self.engine.cancel_ready(topic, key),
-            false => self.engine.cancel(topic, key),
+        let cancel = || {
+            if ready {
+                self.engine.cancel_ready(topic, key)
+            } else {
+                self.engine.cancel(topic, key)
+            }
         };
         blocking::run(py, cancel).or_raise(py)
     }

@@ -148,10 +148,8 @@ impl Case {
             complaints.push(format!("opened again it ends at {found}, not at {expected}"));
         }
         again.close()?;
-        let rebuilt = match queues.iter().any(has_error) {
-            true => self.rebuilt(options)?,
-            false => Some(Vec::new()),
-        };
+        let rebuilt =
+            if queues.iter().any(has_error) { self.rebuilt(options)? } else { Some(Vec::new()) };
         Ok(json!({
             "min": report.min_offset.get(),
             "end": end.get(),

@@ -168,9 +168,12 @@ impl<'a> Reader<'a> {
     /// Only the last line shows whether all lines end with a carriage return. So a regular file is
     /// read twice.
     pub(super) fn find_line_end(&mut self, file: &File, name: &Path) -> Outcome {
-        let find = || match file.metadata()?.is_file() {
-            true => LineEnd::of(Ahead::new(file)?, self.max_line_bytes),
-            false => Ok(LineEnd::Newline),
+        let find = || {
+            if file.metadata()?.is_file() {
+                LineEnd::of(Ahead::new(file)?, self.max_line_bytes)
+            } else {
+                Ok(LineEnd::Newline)
+            }
         };
         self.line_end = find().map_err(|error| cannot_read(name, &error))?;
         Ok(())

@@ -59,9 +59,10 @@ pub(crate) fn run(command: &Append, mut options: StoreOptions) -> Outcome {
     let max_line_bytes = max_line_bytes(command.format, in_effect.max_message_size_bytes);
     check::run(command, &in_effect, max_line_bytes)?;
     let store = Arc::new(open::joined(&command.dir, &options)?);
-    let acknowledgements = match command.ids {
-        true => Acknowledgements::of_ids(),
-        false => Acknowledgements::new(command.acks.as_deref()),
+    let acknowledgements = if command.ids {
+        Acknowledgements::of_ids()
+    } else {
+        Acknowledgements::new(command.acks.as_deref())
     };
     let acknowledgements = match acknowledgements {
         Ok(acknowledgements) => Arc::new(acknowledgements),

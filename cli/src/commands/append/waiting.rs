@@ -287,9 +287,8 @@ impl Delayed {
     /// Whether the message was cancelled. One that was appended after that waits.
     fn is_in(&self, cancelled: &HashMap<Name, (u64, i64)>) -> bool {
         let marker = self.name.as_ref().and_then(|name| cancelled.get(name));
-        marker.is_some_and(|(number, born_timestamp)| match self.is_copy {
-            true => self.born_timestamp < *born_timestamp,
-            false => self.held.0 < *number,
+        marker.is_some_and(|(number, born_timestamp)| {
+            if self.is_copy { self.born_timestamp < *born_timestamp } else { self.held.0 < *number }
         })
     }
 }

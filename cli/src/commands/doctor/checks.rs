@@ -256,12 +256,13 @@ fn sync_warning(median_ns: u64, is_in_memory: bool) -> Option<&'static str> {
 }
 
 fn directory_sync(context: &Context<'_>) -> Checked {
-    match context.start()?.ask(&Request::SyncDirectory)? {
-        true => ok("a directory can be synced"),
-        false => Ok(Finding::Warning(
+    if context.start()?.ask(&Request::SyncDirectory)? {
+        ok("a directory can be synced")
+    } else {
+        Ok(Finding::Warning(
             "the file system cannot sync a directory".to_owned(),
             "A store works, but a power failure can lose new files.",
-        )),
+        ))
     }
 }
 
@@ -409,12 +410,13 @@ fn recovery(context: &Context<'_>) -> Checked {
 }
 
 fn letter_case(context: &Context<'_>) -> Checked {
-    match context.start()?.ask(&Request::IgnoresCase)? {
-        false => ok("Orders and orders are different names"),
-        true => Ok(Finding::Warning(
+    if context.start()?.ask(&Request::IgnoresCase)? {
+        Ok(Finding::Warning(
             "Orders and orders are the same name".to_owned(),
             "A store refuses a topic that differs from another one only in letter case.",
-        )),
+        ))
+    } else {
+        ok("Orders and orders are different names")
     }
 }
 

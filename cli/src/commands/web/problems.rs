@@ -90,9 +90,10 @@ fn of_group(group: &Group, condition: &Condition, seen: &Seen) -> impl Iterator<
         let time = duration(still_ms);
         let what =
             format!("Group {name} has not moved in {topic}, queue {id}, for at least {time}.");
-        let advice = match condition.metrics.is_some() && queue.processes.is_empty() {
-            true => "No process consumes this queue. Start one, or delete the group.",
-            false => "Look at its oldest message, and at the log of the program that has it.",
+        let advice = if condition.metrics.is_some() && queue.processes.is_empty() {
+            "No process consumes this queue. Start one, or delete the group."
+        } else {
+            "Look at its oldest message, and at the log of the program that has it."
         };
         (still_ms >= STILL_MS).then_some((what, advice))
     });

@@ -178,9 +178,10 @@ fn survey(site: &Site) -> Outcome {
     let log = site.log()?;
     found.log_bytes = log.iter().map(|(_, range)| range.end.saturating_sub(range.start)).sum();
     let is_whole = found.log_bytes <= SURVEYED_BYTES;
-    let (step, length) = match is_whole {
-        true => (SURVEYED_BYTES, SURVEYED_BYTES),
-        false => (found.log_bytes / PIECES, SURVEYED_BYTES / PIECES),
+    let (step, length) = if is_whole {
+        (SURVEYED_BYTES, SURVEYED_BYTES)
+    } else {
+        (found.log_bytes / PIECES, SURVEYED_BYTES / PIECES)
     };
     for (part, range) in &log {
         // The pieces are counted from the end, so that the newest messages are in one.

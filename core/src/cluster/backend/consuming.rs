@@ -28,9 +28,10 @@ impl Cluster {
         };
         let mut members = self.consumers();
         members.retain(|other| other.group() == group && !other.is_closed());
-        match members.iter().any(differs) {
-            true => Err(unsupported("a group with two filters for one topic")),
-            false => Ok(()),
+        if members.iter().any(differs) {
+            Err(unsupported("a group with two filters for one topic"))
+        } else {
+            Ok(())
         }
     }
 }

@@ -49,9 +49,10 @@ impl Waiting for Cluster {
 
     /// No broker tells when it has dispatched, so this call itself waits.
     fn wait_dispatched_async(&self, end: PhysicalOffset) -> Result<WaitFuture> {
-        match self.wait_dispatched(end, self.client().timeout)? {
-            true => Ok(WaitFuture::new(Arc::<Watermark>::default(), 0)),
-            false => Err(Error::new(Status::BrokerUnavailable, "a broker's queues are behind")),
+        if self.wait_dispatched(end, self.client().timeout)? {
+            Ok(WaitFuture::new(Arc::<Watermark>::default(), 0))
+        } else {
+            Err(Error::new(Status::BrokerUnavailable, "a broker's queues are behind"))
         }
     }
 }

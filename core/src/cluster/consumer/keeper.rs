@@ -249,9 +249,10 @@ impl Session {
 
     /// For a listener, the end of the visibility timeout is a failed attempt. Else it is a crash.
     fn time_out(&self, id: u64) {
-        let ending = match self.is_listener {
-            true => Ending::Failed(Failure::Retry, Reason::new(TIMED_OUT, "")),
-            false => Ending::GivenBack { is_crash: true },
+        let ending = if self.is_listener {
+            Ending::Failed(Failure::Retry, Reason::new(TIMED_OUT, ""))
+        } else {
+            Ending::GivenBack { is_crash: true }
         };
         self.end_or_forget(id, ending);
     }

@@ -30,9 +30,10 @@ impl Session {
         let begun = turns.begin_watches(now);
         drop(turns);
         for turn in begun {
-            let wait = match turn.source.priority > 0 && !self.pops_in_order(&turn.source) {
-                true => NOTIFY_PER_SOURCE.saturating_mul(count).max(NOTIFY_WITHIN),
-                false => NOTIFY_WITHIN,
+            let wait = if turn.source.priority > 0 && !self.pops_in_order(&turn.source) {
+                NOTIFY_PER_SOURCE.saturating_mul(count).max(NOTIFY_WITHIN)
+            } else {
+                NOTIFY_WITHIN
             };
             self.notify(turn, wait, Turns::end_watch);
         }

@@ -199,9 +199,12 @@ impl Session {
         }
         let consumer: std::sync::Weak<dyn DeliveryOwner> = self.own.clone();
         let receiver = Receiver::new(Arc::clone(&self.copies.group), consumer);
-        let restored = |(taken, message): (Taken, _)| match taken.is_revived && !taken.is_foreign {
-            true => self.original(&source.broker, message).map(|message| (taken, message)),
-            false => Ok((taken, message)),
+        let restored = |(taken, message): (Taken, _)| {
+            if taken.is_revived && !taken.is_foreign {
+                self.original(&source.broker, message).map(|message| (taken, message))
+            } else {
+                Ok((taken, message))
+            }
         };
         let messages = all.into_iter().zip(records.into_messages()).map(restored);
         let messages = messages.collect::<Result<Vec<_>>>()?.into_iter();
@@ -281,10 +284,8 @@ impl Session {
         let queue_id = message.queue_id();
         let offset = message.queue_offset().get();
         let is_copy = source.content != Content::Messages;
-        let subscribed = match is_copy {
-            true => self.copies.topic_of(&message).into(),
-            false => Arc::clone(&source.topic),
-        };
+        let subscribed =
+            if is_copy { self.copies.topic_of(&message).into() } else { Arc::clone(&source.topic) };
         let job =
             Job { message: message.clone(), topic: Arc::clone(&subscribed), attempts, crashes };
         let ends = begin + self.lease();

@@ -20,9 +20,12 @@ pub(super) fn chain(causes: &[String], max_bytes: usize) -> String {
     let room = max_bytes.saturating_sub(SEPARATOR.len() * texts.len().saturating_sub(1));
     let fits = |max: &usize| texts.iter().map(|it| it.len().min(*max)).sum::<usize>() <= room;
     let max = (CUT.len()..=room).rev().find(fits).unwrap_or(CUT.len());
-    let shortened = |text: &&str| match text.len() > max && texts.len() > 1 {
-        true => format!("{}{CUT}", &text[..text.floor_char_boundary(max - CUT.len())]),
-        false => (*text).to_owned(),
+    let shortened = |text: &&str| {
+        if text.len() > max && texts.len() > 1 {
+            format!("{}{CUT}", &text[..text.floor_char_boundary(max - CUT.len())])
+        } else {
+            (*text).to_owned()
+        }
     };
     texts.iter().map(shortened).collect::<Vec<_>>().join(SEPARATOR)
 }

@@ -446,10 +446,7 @@ impl Groups {
     ) -> Result<(Vec<(i32, u64)>, u64)> {
         let keeps_offsets = group.keeps_offsets;
         let has_begun = keeps_offsets && self.offsets.has_begun(&group.name, topic);
-        let start_from = match is_retry_topic(topic) {
-            true => StartFrom::First,
-            false => start_from,
-        };
+        let start_from = if is_retry_topic(topic) { StartFrom::First } else { start_from };
         let mut skipped = 0;
         let mut starts = Vec::new();
         for (queue_id, range) in self.ranges_of(writer, topic) {

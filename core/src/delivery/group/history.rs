@@ -70,10 +70,7 @@ impl Crashes {
 
     /// The error of the dead letter.
     pub(super) fn reason(self) -> String {
-        let last = match self.is_timeout {
-            true => TIMED_OUT,
-            false => "the worker died while it ran the job",
-        };
+        let last = if self.is_timeout { TIMED_OUT } else { "the worker died while it ran the job" };
         format!("{last}; max_crashes was reached after {} crashes and timeouts", self.count)
     }
 }

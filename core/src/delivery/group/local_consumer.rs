@@ -156,9 +156,10 @@ impl LocalConsumer {
     fn claim_record(&self, one: &Receipt, message: &MessageView, is_copy: bool) -> Option<Receipt> {
         let member = &self.member;
         let known = (one.topic.clone(), one.queue_id);
-        let (key, offset) = match is_copy {
-            true => ((message.topic().into(), message.queue_id()), message.queue_offset().get()),
-            false => (known.clone(), one.offset),
+        let (key, offset) = if is_copy {
+            ((message.topic().into(), message.queue_id()), message.queue_offset().get())
+        } else {
+            (known.clone(), one.offset)
         };
         let offsets = offset..offset + u64::from(message.record().message_count_in(&key.0));
         let mut state = member.group.state.lock();
@@ -440,9 +441,10 @@ impl Member for LocalConsumer {
                 return error.map_or(Ok(Vec::new()), Err);
             }
             was_blocked = blocked.is_some();
-            let change = match was_blocked {
-                true => Some(now + PAUSE_AFTER_ERROR),
-                false => group.state.lock().next_change(id, looked),
+            let change = if was_blocked {
+                Some(now + PAUSE_AFTER_ERROR)
+            } else {
+                group.state.lock().next_change(id, looked)
             };
             looked = now;
             let until =

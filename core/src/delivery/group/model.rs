@@ -281,9 +281,10 @@ impl World {
         let offset = offset % (self.queues[queue].len() + 1);
         let restarts = self.group.change(queue, |position| {
             let restarts = is_seek || (offset as u64) < position.committed();
-            match is_seek {
-                true => position.seek(offset as u64),
-                false => position.store(offset as u64),
+            if is_seek {
+                position.seek(offset as u64);
+            } else {
+                position.store(offset as u64);
             }
             restarts
         });

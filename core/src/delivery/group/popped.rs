@@ -139,9 +139,12 @@ impl Popped {
                 let is_left = |number: &u64| bits.unwrap_or(0) >> number & 1 == 0;
                 // Without differences, the queue offsets follow each other.
                 let steps = numbers("d");
-                let step = |number| match steps.is_empty() {
-                    true => Some(number),
-                    false => steps.get(usize::try_from(number).ok()?).copied(),
+                let step = |number| {
+                    if steps.is_empty() {
+                        Some(number)
+                    } else {
+                        steps.get(usize::try_from(number).ok()?).copied()
+                    }
                 };
                 let left = (0..count.min(64)).filter(is_left).filter_map(step);
                 let left = left.map(|step| name.3.saturating_add(step)).collect();

@@ -419,9 +419,10 @@ impl GroupState {
                 let readers = self.without_stalled(readers);
                 for (position, id) in readers.iter().enumerate() {
                     let Some(member) = self.members.get_mut(id) else { continue };
-                    let own = match is_ranked || member.wants.is_competing {
-                        true => &queues,
-                        false => share(&queues, position, readers.len()),
+                    let own = if is_ranked || member.wants.is_competing {
+                        &queues
+                    } else {
+                        share(&queues, position, readers.len())
                     };
                     for queue_index in own {
                         processes.entry(*queue_index).or_default().insert(member.wants.process);
@@ -529,9 +530,10 @@ impl GroupState {
 
     /// Whether a member must wait for another thread that reads a queue.
     pub(super) fn is_busy(&self, member: MemberId) -> bool {
-        match self.limits.are_set() {
-            true => self.queues.iter().any(|queue| queue.is_being_read),
-            false => self.queues_of(member).any(|queue| queue.is_being_read),
+        if self.limits.are_set() {
+            self.queues.iter().any(|queue| queue.is_being_read)
+        } else {
+            self.queues_of(member).any(|queue| queue.is_being_read)
         }
     }
 

@@ -281,9 +281,10 @@ impl Follower {
         // copy a buffer to the file do not. Their record is complete if another one follows. If
         // none follows, the CRC must be right. It may cover only the body, so the bytes after the
         // body must not end in zeros.
-        let last = match end < file.end() {
-            true => file.size_stored_at(end) == 0,
-            false => self.log.size_stored_at(end) == 0,
+        let last = if end < file.end() {
+            file.size_stored_at(end) == 0
+        } else {
+            self.log.size_stored_at(end) == 0
         };
         let crc = if last { CrcCheck::Verify } else { CrcCheck::Skip };
         match parse(bytes, position, crc) {

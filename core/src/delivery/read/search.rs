@@ -58,10 +58,7 @@ impl Search<'_> {
         if let Some(index) = &reading.index {
             let log = &reading.log;
             let whole = log.min_offset()..log.committed().get();
-            let ranges = match topics.is_empty() {
-                true => vec![whole],
-                false => lacking(index, log, notes)?,
-            };
+            let ranges = if topics.is_empty() { vec![whole] } else { lacking(index, log, notes)? };
             for range in ranges {
                 self.search_log(reading, range.start..range.end.min(self.limit), &mut found)?;
             }

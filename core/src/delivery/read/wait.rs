@@ -70,9 +70,10 @@ impl Future for WaitFuture {
 
 /// Is ready when one of the waits is over.
 pub(crate) fn poll_any(waits: &mut [WaitFuture], context: &mut Context<'_>) -> Poll<()> {
-    match waits.iter_mut().any(|wait| Pin::new(wait).poll(context).is_ready()) {
-        true => Poll::Ready(()),
-        false => Poll::Pending,
+    if waits.iter_mut().any(|wait| Pin::new(wait).poll(context).is_ready()) {
+        Poll::Ready(())
+    } else {
+        Poll::Pending
     }
 }
 

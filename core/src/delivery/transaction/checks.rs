@@ -246,10 +246,7 @@ impl Transactions {
 
     /// Starts the thread if there is a checker. Call this before a half message is written.
     pub(super) fn prepare_checks(self: &Arc<Self>) -> Result<()> {
-        match self.checking.has_checker.load(Ordering::SeqCst) {
-            true => self.start_checks(),
-            false => Ok(()),
-        }
+        if self.checking.has_checker.load(Ordering::SeqCst) { self.start_checks() } else { Ok(()) }
     }
 
     /// The thread runs already, unless the first checker and the first half message came at once.

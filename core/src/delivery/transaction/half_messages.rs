@@ -95,10 +95,8 @@ impl OpenHalves {
     /// Removes the transaction that has or had its half message at this offset. Returns the offset
     /// of the newest copy, too.
     pub(super) fn take(&mut self, half: u64) -> Option<(u64, OpenHalf)> {
-        let offset = match self.by_offset.contains_key(&half) {
-            true => half,
-            false => *self.moved.get(&half)?,
-        };
+        let offset =
+            if self.by_offset.contains_key(&half) { half } else { *self.moved.get(&half)? };
         self.by_offset.remove(&offset).map(|open| (offset, open))
     }
 

@@ -299,9 +299,10 @@ impl<'a> NewRecord<'a> {
             born_timestamp_ms: fields.born_timestamp_ms.unwrap_or(stamp.now_ms),
             hosts,
             reconsume_times: fields.reconsume_times,
-            prepared_transaction_offset: match self.has_batch_mark {
-                true => batch_mark(stamp.physical_offset),
-                false => fields.prepared_transaction_offset,
+            prepared_transaction_offset: if self.has_batch_mark {
+                batch_mark(stamp.physical_offset)
+            } else {
+                fields.prepared_transaction_offset
             },
         };
         head.words(stamp)

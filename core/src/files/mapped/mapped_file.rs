@@ -250,9 +250,10 @@ impl MappedFile {
     /// this after the access.
     #[inline(always)]
     pub(crate) fn check(&self, range: Range<u64>) -> Result<()> {
-        match self.region.lost(self.index(range.start)..self.index(range.end)) {
-            false => Ok(()),
-            true => Err(self.lost(range.start)),
+        if self.region.lost(self.index(range.start)..self.index(range.end)) {
+            Err(self.lost(range.start))
+        } else {
+            Ok(())
         }
     }
 

@@ -340,11 +340,10 @@ impl QueueFiles {
         // Loading a queue reads its newest file several times, so that file stays open. Older files
         // can have hard links, and must not be opened for writing.
         let is_newest = self.starts.read().last() == Some(&start);
-        let file = match is_newest {
-            true => self.handle(start)?,
-            false => {
-                self.shared.disk.open(&path, Access::Read).or_fail("cannot read", &path)?.into()
-            }
+        let file = if is_newest {
+            self.handle(start)?
+        } else {
+            self.shared.disk.open(&path, Access::Read).or_fail("cannot read", &path)?.into()
         };
         let first = self.first_in(start);
         // Most queues are short. One read is enough to find their end.

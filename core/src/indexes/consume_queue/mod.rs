@@ -446,9 +446,10 @@ impl ConsumeQueues {
             directories.insert(self.store_path.clone());
         }
         while let Some(directory) = directories.pop_last() {
-            let synced = match directories.is_empty() {
-                true => self.shared.disk.sync_directory(&directory),
-                false => self.shared.disk.sync_directory_to_device(&directory),
+            let synced = if directories.is_empty() {
+                self.shared.disk.sync_directory(&directory)
+            } else {
+                self.shared.disk.sync_directory_to_device(&directory)
             };
             synced.map_err(|source| {
                 let error = Error::io("cannot sync", source).at_path(&directory);

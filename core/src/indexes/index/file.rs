@@ -311,10 +311,8 @@ impl IndexFile {
             return Ok(None);
         };
         while number >= next {
-            let entry = match number < self.geometry.entries {
-                true => self.entry(file, number)?,
-                false => None,
-            };
+            let entry =
+                if number < self.geometry.entries { self.entry(file, number)? } else { None };
             let previous = entry.and_then(|entry| {
                 let hash = u32::try_from(entry.hash).ok()?;
                 let previous = u32::try_from(entry.previous).ok()?;

@@ -32,12 +32,11 @@ proptest! {
         let mut set = open(&directory, &[]).unwrap();
         let mut model = BTreeSet::new();
         for number in numbers {
-            match model.insert(entry(number)) {
-                true => set.insert(entry(number)),
-                false => {
-                    model.remove(&entry(number));
-                    set.remove(entry(number));
-                }
+            if model.insert(entry(number)) {
+                set.insert(entry(number));
+            } else {
+                model.remove(&entry(number));
+                set.remove(entry(number));
             }
             if set.fill() > 0 || number == 0 {
                 set.flush(&|_| false).unwrap();

@@ -433,9 +433,10 @@ impl LockedLog<'_> {
             now_ms,
         };
         debug_assert!(!MAPPED || target.buffer.is_none() && parts.queue.staging().is_none());
-        let write_target = match MAPPED {
-            true => WriteTarget::Mapping(&target.file),
-            false => WriteTarget::find(parts, target, first, size)?,
+        let write_target = if MAPPED {
+            WriteTarget::Mapping(&target.file)
+        } else {
+            WriteTarget::find(parts, target, first, size)?
         };
         let mut pending = None;
         for record in records {

@@ -72,9 +72,10 @@ impl RecordBuilder {
     pub(crate) fn new(options: &StoreOptions, file_size_bytes: u64) -> Result<Self> {
         let levels = DelayLevels::parse(&options.message_delay_level)?;
         let room = file_size_bytes.saturating_sub(PLAIN_OVERHEAD_BYTES);
-        let max_plain_bytes = match options.append_record_crc && crc::is_fast() {
-            true => u64::from(options.max_message_size_bytes).min(room) as usize,
-            false => 0,
+        let max_plain_bytes = if options.append_record_crc && crc::is_fast() {
+            u64::from(options.max_message_size_bytes).min(room) as usize
+        } else {
+            0
         };
         Ok(Self {
             are_new: true,

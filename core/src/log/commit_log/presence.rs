@@ -194,9 +194,10 @@ fn has_unit(disk: &dyn Disk, directory: &Path) -> bool {
 /// The directories of a store's log. A relative path begins at the current directory, which the
 /// process may change later, so it is resolved here.
 pub(crate) fn paths_of(store_path: &Path, options: &StoreOptions) -> QueuePaths {
-    let writable = match options.commit_log_paths.is_empty() {
-        true => vec![store_path.join("commitlog")],
-        false => absolute_paths(&options.commit_log_paths),
+    let writable = if options.commit_log_paths.is_empty() {
+        vec![store_path.join("commitlog")]
+    } else {
+        absolute_paths(&options.commit_log_paths)
     };
     QueuePaths::new(writable, absolute_paths(&options.read_only_commit_log_paths))
 }

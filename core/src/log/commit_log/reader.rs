@@ -393,9 +393,12 @@ impl Entries<'_> {
         let LogReader { queue, known, .. } = self.log;
         if let Some(notes) = known.notes {
             let durable = notes.durable_offset;
-            return (end < durable).then(|| match notes.copied && !self.log.clean_stop {
-                true => Error::new(Status::Corruption, copy_lacks_end(end, durable)),
-                false => durable_is_missing(queue, end, durable),
+            return (end < durable).then(|| {
+                if notes.copied && !self.log.clean_stop {
+                    Error::new(Status::Corruption, copy_lacks_end(end, durable))
+                } else {
+                    durable_is_missing(queue, end, durable)
+                }
             });
         }
         // RocketMQ's checkpoint has only the store time of the last message.

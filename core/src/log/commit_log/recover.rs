@@ -161,9 +161,10 @@ pub(crate) fn plan_with(
     {
         let tail_end = tail.as_ref().map_or(end, |tail| tail.end);
         let next = find_record(queue, end + 1..tail_end);
-        let refused = match before.is_copy_of_open() {
-            true => next.is_some_and(|next| !is_gap_of_copy(queue, end..next, tail_end)),
-            false => missing.is_some() || next.is_some(),
+        let refused = if before.is_copy_of_open() {
+            next.is_some_and(|next| !is_gap_of_copy(queue, end..next, tail_end))
+        } else {
+            missing.is_some() || next.is_some()
         };
         if refused {
             let advice = "`cairnlog recover --truncate`, or opening with damage_policy = truncate, \

@@ -19,10 +19,7 @@ pub(crate) struct Acknowledged {
 impl Acknowledged {
     pub(crate) fn get(&self) -> u64 {
         let durable = if self.waits_for_sync { self.log.durable().get() } else { u64::MAX };
-        match self.copies.are_needed() {
-            true => durable.min(self.copies.copied().get()),
-            false => durable,
-        }
+        if self.copies.are_needed() { durable.min(self.copies.copied().get()) } else { durable }
     }
 
     /// The error of an append that ends at `end` and was not acknowledged in time.

@@ -95,9 +95,10 @@ impl FlushServices {
                 Arc::new(FlushRealTimeService::start(Arc::clone(&context), options)?)
             }
         };
-        let commit = match options.transient_store_pool_enable {
-            true => Some(start_commit_real_time(context, Arc::clone(&sync), options)?),
-            false => None,
+        let commit = if options.transient_store_pool_enable {
+            Some(start_commit_real_time(context, Arc::clone(&sync), options)?)
+        } else {
+            None
         };
         Ok(Self { sync, commit, completions, moved })
     }

@@ -133,9 +133,10 @@ impl Table {
 
     /// Removes a row because of a record. Returns the physical offset in the id of its job.
     pub(super) fn end(&mut self, job: Job, record: &RecordView<'_>) -> Result<u64> {
-        match job.is_level {
-            true => self.summary.level_change = record.end_offset().get(),
-            false => self.summary.last_change = record.physical_offset().get(),
+        if job.is_level {
+            self.summary.level_change = record.end_offset().get();
+        } else {
+            self.summary.last_change = record.physical_offset().get();
         }
         self.remove(job)
     }

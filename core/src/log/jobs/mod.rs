@@ -195,9 +195,12 @@ impl Jobs {
         write: impl FnOnce() -> Result<AppendResult>,
     ) -> Result<AppendResult> {
         let mut unread = self.unread.lock();
-        write().inspect(|placed| match unread.has_table {
-            true => unread.add(placed),
-            false => unread.all_before = unread.all_before.max(placed.end_offset().get()),
+        write().inspect(|placed| {
+            if unread.has_table {
+                unread.add(placed)
+            } else {
+                unread.all_before = unread.all_before.max(placed.end_offset().get());
+            }
         })
     }
 

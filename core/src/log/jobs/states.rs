@@ -191,9 +191,10 @@ impl Jobs {
     fn unless_gone(&self, state: JobState, record: &RecordView<'_>) -> JobState {
         let queue = || self.parts.queues.find(&record.topic(), record.queue_id());
         let end = record.queue_offset().get() + u64::from(record.message_count());
-        match state == JobState::Ready && queue().is_some_and(|it| end <= it.range().start) {
-            true => JobState::Unknown,
-            false => state,
+        if state == JobState::Ready && queue().is_some_and(|it| end <= it.range().start) {
+            JobState::Unknown
+        } else {
+            state
         }
     }
 

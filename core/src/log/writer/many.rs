@@ -29,9 +29,8 @@ impl Writer {
         // If there is a message that waits for its sync, this sync covers the others, too.
         let unwaited = last_waiting.is_none() && !placed.is_empty();
         let committed = if unwaited { self.after_async_append() } else { Ok(()) };
-        let last = last_waiting.and_then(|(_, last)| match last.is_repeated {
-            true => AppendResult::latest(placed),
-            false => Some(*last),
+        let last = last_waiting.and_then(|(_, last)| {
+            if last.is_repeated { AppendResult::latest(placed) } else { Some(*last) }
         });
         let pending = last.map(|last| Pending::of_append(self, last, caller));
         (pending.unwrap_or_else(Pending::done), outcome.and(committed))

@@ -250,9 +250,10 @@ impl Writer {
     /// Checks that a message which waits for slaves could be acknowledged now.
     #[inline(always)]
     fn check_copies(&self, message: &Message<'_>) -> Result<()> {
-        match self.acknowledged.copies.are_needed() && waits(message) {
-            true => self.acknowledged.copies.check(self.log.queue().published()),
-            false => Ok(()),
+        if self.acknowledged.copies.are_needed() && waits(message) {
+            self.acknowledged.copies.check(self.log.queue().published())
+        } else {
+            Ok(())
         }
     }
 
@@ -475,9 +476,10 @@ impl Writer {
         placed: AppendResult,
         message: &Message<'_>,
     ) -> Result<AppendResult> {
-        let waited = match self.waits(message) {
-            true => Pending::of_append(self, placed, Caller::WaitsHere).wait(),
-            false => self.after_async_append(),
+        let waited = if self.waits(message) {
+            Pending::of_append(self, placed, Caller::WaitsHere).wait()
+        } else {
+            self.after_async_append()
         };
         match waited {
             Ok(()) => Ok(self.with_host(placed)),
@@ -537,9 +539,10 @@ impl Writer {
 
     /// How long an append waits to be acknowledged.
     fn longest_wait(&self) -> Duration {
-        Duration::from_millis(match self.acknowledged.copies.are_needed() {
-            true => self.options.replica_timeout_ms,
-            false => self.options.sync_flush_timeout_ms,
+        Duration::from_millis(if self.acknowledged.copies.are_needed() {
+            self.options.replica_timeout_ms
+        } else {
+            self.options.sync_flush_timeout_ms
         })
     }
 

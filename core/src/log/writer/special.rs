@@ -39,10 +39,8 @@ impl Writer {
         topic: &str,
         queue_id: i32,
     ) -> Result<AppendResult> {
-        let properties = match builder.are_new() {
-            true => own_properties(message),
-            false => message.properties.to_vec(),
-        };
+        let properties =
+            if builder.are_new() { own_properties(message) } else { message.properties.to_vec() };
         self.write_own(builder, Message { topic, queue_id, properties: &properties, ..*message })
     }
 

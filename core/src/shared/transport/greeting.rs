@@ -87,9 +87,10 @@ impl Greeting {
 impl std::fmt::Display for Greeting {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let Self { oldest, newest, version } = self;
-        match oldest == newest {
-            true => write!(f, "version {version} (protocol {newest})"),
-            false => write!(f, "version {version} (protocols {oldest} to {newest})"),
+        if oldest == newest {
+            write!(f, "version {version} (protocol {newest})")
+        } else {
+            write!(f, "version {version} (protocols {oldest} to {newest})")
         }
     }
 }

@@ -326,10 +326,7 @@ impl<'a, T: Wire<'a>> Wire<'a> for Result<T> {
     }
 
     fn take(fields: &mut Fields<'a>) -> Result<Self> {
-        match fields.take()? {
-            true => Ok(Ok(fields.take()?)),
-            false => Ok(Err(fields.take()?)),
-        }
+        if fields.take()? { Ok(Ok(fields.take()?)) } else { Ok(Err(fields.take()?)) }
     }
 }
 

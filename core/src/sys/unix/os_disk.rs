@@ -174,9 +174,10 @@ impl<T: Locate> Disk for T {
         }
         // A path that starts at an open directory belongs to an open store. So the new directory
         // gets the owner and permissions of the one around it.
-        match at.directory.as_raw_fd() == CWD.as_raw_fd() {
-            true => Ok(()),
-            false => at.share_as_directory(&at.open(OFlags::RDONLY | OFlags::DIRECTORY)?),
+        if at.directory.as_raw_fd() == CWD.as_raw_fd() {
+            Ok(())
+        } else {
+            at.share_as_directory(&at.open(OFlags::RDONLY | OFlags::DIRECTORY)?)
         }
     }
 
@@ -293,9 +294,12 @@ impl<T: Locate> Disk for T {
     }
 
     fn ignores_case(&self, path: &Path) -> bool {
-        let other_case = |byte: &u8| match byte.is_ascii_lowercase() {
-            true => byte.to_ascii_uppercase(),
-            false => byte.to_ascii_lowercase(),
+        let other_case = |byte: &u8| {
+            if byte.is_ascii_lowercase() {
+                byte.to_ascii_uppercase()
+            } else {
+                byte.to_ascii_lowercase()
+            }
         };
         let name = path.file_name().unwrap_or_default().as_bytes();
         let other: Vec<u8> = name.iter().map(other_case).collect();

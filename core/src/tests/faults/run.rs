@@ -234,9 +234,10 @@ impl Run {
                     self.check_acknowledged(placed, begun);
                     let offset = placed.physical_offset.get();
                     let index = placed.queue_offset.get() + number as u64;
-                    match self.scene.options.transient_store_pool_enable && !self.syncs() {
-                        true => Fate::Pooled { index, offset },
-                        false => Fate::Stored { index, offset: (number == 0).then_some(offset) },
+                    if self.scene.options.transient_store_pool_enable && !self.syncs() {
+                        Fate::Pooled { index, offset }
+                    } else {
+                        Fate::Stored { index, offset: (number == 0).then_some(offset) }
                     }
                 }
                 Err(error) => {

@@ -112,9 +112,10 @@ impl Run {
         let Some(job) = self.nth_job(nth) else { return Ok(()) };
         let own = self.model.jobs[job].clone();
         let Some(id) = &own.id else { return Ok(()) };
-        let jobs = match own.kind.is_run() && self.model.is_scheduled(job) {
-            true => self.scheduled_jobs(|other| other.is_run_like(&own)),
-            false => vec![job],
+        let jobs = if own.kind.is_run() && self.model.is_scheduled(job) {
+            self.scheduled_jobs(|other| other.is_run_like(&own))
+        } else {
+            vec![job]
         };
         self.cancel_ready(names_topic.then_some(own.topic), id, &jobs)
     }
@@ -158,9 +159,10 @@ impl Run {
                 for attempt in own.filter(|it| it.state != State::Dead) {
                     attempt.must_stop |= topic.is_none() && attempt.is_running();
                     // The groups can have finished it by skipping it.
-                    match attempt.may_be_expired {
-                        true => attempt.is_revoked = true,
-                        false => attempt.revoke(),
+                    if attempt.may_be_expired {
+                        attempt.is_revoked = true;
+                    } else {
+                        attempt.revoke()
                     }
                 }
             }

@@ -69,9 +69,10 @@ impl Run {
         let Some(&index) = from.get(nth % from.len().max(1)) else { return Ok(()) };
         let Attempt { job, group, .. } = self.model.attempts[index];
         let id = self.model.jobs[job].id.as_deref().unwrap_or_default();
-        let outcome = match retries {
-            true => self.caller().retry_dead_letter(GROUPS[group], id),
-            false => self.caller().delete_dead_letter(GROUPS[group], id),
+        let outcome = if retries {
+            self.caller().retry_dead_letter(GROUPS[group], id)
+        } else {
+            self.caller().delete_dead_letter(GROUPS[group], id)
         };
         if retries && outcome.as_ref().is_err_and(|it| it.status() == Status::InvalidArgument) {
             return self.check_key(job, true);
@@ -83,9 +84,10 @@ impl Run {
         for index in
             self.model.select(|it, _| (it.job, it.group, it.state) == (job, group, State::Dead))
         {
-            match retries {
-                true => self.revive(index)?,
-                false => self.model.attempts[index].finish(),
+            if retries {
+                self.revive(index)?;
+            } else {
+                self.model.attempts[index].finish();
             }
             self.model.attempts[index].unsaved = None;
         }

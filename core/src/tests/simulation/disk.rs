@@ -238,9 +238,10 @@ impl Disk for CrashDisk {
 
     fn modified(&self, path: &Path) -> io::Result<SystemTime> {
         // Retention would compare this real time with the virtual one.
-        match path.parent().is_some_and(|parent| parent.ends_with("commitlog")) {
-            true => Err(io::ErrorKind::Unsupported.into()),
-            false => OsDisk.modified(path),
+        if path.parent().is_some_and(|parent| parent.ends_with("commitlog")) {
+            Err(io::ErrorKind::Unsupported.into())
+        } else {
+            OsDisk.modified(path)
         }
     }
 }

@@ -274,9 +274,10 @@ const THEMES: &[&[Make]] = &[
 pub(super) fn plan_of(seed: u64) -> Plan {
     let mut it = Generator::new(seed);
     let mut setup = it.setup();
-    let (makers, count) = match it.percent(35) {
-        true => (it.pick(THEMES).to_vec(), 15 + it.below(40)),
-        false => (it.some_ops(OPS), 25 + it.below(45)),
+    let (makers, count) = if it.percent(35) {
+        (it.pick(THEMES).to_vec(), 15 + it.below(40))
+    } else {
+        (it.some_ops(OPS), 25 + it.below(45))
     };
     let mut ops: Vec<Op> = (0..count).map(|_| it.pick(&makers)(&mut it)).collect();
     if it.below(200) == 0 {

@@ -70,13 +70,10 @@ impl Machine {
     }
 
     pub(super) fn open(&self) -> Result<Store> {
-        let store = match self.options.shared {
-            true => self.open_client(),
-            false => Store::open_in(
-                &self.store_path(),
-                &self.options,
-                &self.environment(self.disk.clone()),
-            ),
+        let store = if self.options.shared {
+            self.open_client()
+        } else {
+            Store::open_in(&self.store_path(), &self.options, &self.environment(self.disk.clone()))
         };
         store.inspect(|store| store.cleaner().measure_now())
     }

@@ -106,9 +106,10 @@ impl Run {
             let join = |setup: Setup, worker| -> Checked<_> {
                 let store = self.process_of_workers();
                 let options = setup.worker_options(worker)?;
-                Ok(match self.setup.is_listener(worker) {
-                    true => store.consumer_for_listener(GROUPS[group], options)?,
-                    false => store.consumer(GROUPS[group], options)?,
+                Ok(if self.setup.is_listener(worker) {
+                    store.consumer_for_listener(GROUPS[group], options)?
+                } else {
+                    store.consumer(GROUPS[group], options)?
                 })
             };
             let is_new =
@@ -190,9 +191,12 @@ impl Run {
         is_full
             || self.setup.rate.is_some_and(|(count, period)| {
                 let from_ms = self.model.time.elapsed_ms - period.ms();
-                let counts = |it: &&Start| match sure {
-                    true => it.is_sure && it.at_ms > from_ms,
-                    false => it.at_ms >= from_ms - period.ms() / 100,
+                let counts = |it: &&Start| {
+                    if sure {
+                        it.is_sure && it.at_ms > from_ms
+                    } else {
+                        it.at_ms >= from_ms - period.ms() / 100
+                    }
                 };
                 self.model.starts.iter().filter(|it| it.group == group).filter(counts).count()
                     >= count
@@ -243,9 +247,10 @@ impl Run {
             return Ok(());
         };
         let job = self.model.describe(ready.job);
-        Err(match self.setup.is_killer(ready.crashes.min) {
-            true => Failure::new("a job that kills its workers is no dead letter", job),
-            false => Failure::new("a worker idles while a job is ready", job),
+        Err(if self.setup.is_killer(ready.crashes.min) {
+            Failure::new("a job that kills its workers is no dead letter", job)
+        } else {
+            Failure::new("a worker idles while a job is ready", job)
         })
     }
 

@@ -126,9 +126,10 @@ impl Run {
         }
         self.note_deleted_files(rule);
         self.observe()?;
-        let gone = match self.setup.keeps_jobs() {
-            true => self.audit_after("retention", Self::may_delete)?,
-            false => self.forget_dropped(),
+        let gone = if self.setup.keeps_jobs() {
+            self.audit_after("retention", Self::may_delete)?
+        } else {
+            self.forget_dropped()
         };
         let is_silent = gone.contains(&State::Dead) && !warnings.concat().contains("dead letter");
         ensure!(!is_silent, "retention deletes dead letters without a warning", "{warnings:?}");

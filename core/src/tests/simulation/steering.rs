@@ -41,9 +41,10 @@ impl Run {
             return Ok(());
         }
         outcome?;
-        match pauses {
-            true => drop(self.paused.insert((group, topic))),
-            false => self.paused.retain(|it| it.0 != group || topic.is_some() && it.1 != topic),
+        if pauses {
+            drop(self.paused.insert((group, topic)));
+        } else {
+            self.paused.retain(|it| it.0 != group || topic.is_some() && it.1 != topic);
         }
         self.model.save();
         Ok(())

@@ -235,9 +235,10 @@ impl Generator {
             priority: self.pick(&[0, 1, 2]),
             tag: self.below(2),
             copies: self.uses(Variant::Copy, 35),
-            padding_bytes: match self.uses(Variant::Padding, 40) {
-                true => self.pick(&[1000, 1000, 5000, 12_000]),
-                false => 0,
+            padding_bytes: if self.uses(Variant::Padding, 40) {
+                self.pick(&[1000, 1000, 5000, 12_000])
+            } else {
+                0
             },
         }
     }

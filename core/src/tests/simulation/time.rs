@@ -83,9 +83,10 @@ impl Time {
     pub(super) fn set_clock(&mut self, by_ms: i64, reboots: bool) {
         self.now_ms += by_ms;
         self.age_ms += by_ms.abs();
-        self.changes.push(match reboots {
-            true => Change::Reboot { by_ms, now_ms: self.now_ms },
-            false => Change::Step { by_ms, is_known: true },
+        self.changes.push(if reboots {
+            Change::Reboot { by_ms, now_ms: self.now_ms }
+        } else {
+            Change::Step { by_ms, is_known: true }
         });
     }
 

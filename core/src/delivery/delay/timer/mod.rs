@@ -287,9 +287,10 @@ fn moved_times(
 ) -> Result<Vec<(&'static str, String)>> {
     let is_level = record.topic_bytes() == SCHEDULE_TOPIC.as_bytes();
     let end_ms = properties.expires_ms;
-    let stored_ms = match is_level {
-        true => end_ms.map(|_| table.levels.due_ms(record)).transpose()?,
-        false => properties.due_ms(),
+    let stored_ms = if is_level {
+        end_ms.map(|_| table.levels.due_ms(record)).transpose()?
+    } else {
+        properties.due_ms()
     };
     let by_ms = due_ms.saturating_sub(stored_ms.unwrap_or(due_ms));
     if by_ms == 0 {

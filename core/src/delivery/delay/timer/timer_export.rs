@@ -77,9 +77,10 @@ fn write(writer: &Writer, snapshot: &TableSnapshot, read_ms: i64, now_ms: i64) -
     for (job, number) in snapshot.jobs_of_timer().zip(0..) {
         let job = job?;
         let rolls = job.due_ms > now_ms + OWN_SLOT_MS;
-        let slot_ms = match rolls {
-            true => now_ms + number % ROLL_SLOTS * TIMER_PRECISION_MS,
-            false => timer_interval(job.due_ms.max(read_ms + 1) - 1),
+        let slot_ms = if rolls {
+            now_ms + number % ROLL_SLOTS * TIMER_PRECISION_MS
+        } else {
+            timer_interval(job.due_ms.max(read_ms + 1) - 1)
         };
         let topic_hash = java_hash(summary.topics.name(job.topic));
         let physical_offset = job.offset;

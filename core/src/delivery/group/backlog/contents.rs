@@ -93,10 +93,8 @@ impl<'a> Contents<'a> {
         let Queue { range, in_log, last_in_log } = queues.entry(queue_id).or_default();
         *last_in_log = Some(offset);
         let end = start + u64::from(record.message_count_in(&topic));
-        *range = match range.is_empty() {
-            true => start..end,
-            false => range.start.min(start)..range.end.max(end),
-        };
+        *range =
+            if range.is_empty() { start..end } else { range.start.min(start)..range.end.max(end) };
         let has_room = !self.has_all_topics || self.noted < MAX_NOTED;
         if has_room || in_log.is_empty() || is_of_failed_messages(&topic) {
             in_log.push((start, offset));
@@ -158,9 +156,10 @@ impl<'a> Contents<'a> {
             let middle = start.midpoint(end);
             let later = std::iter::once(middle..end).collect();
             let found = self.physical_offsets(topic, queue_id, later).next().transpose()?;
-            match found.is_some_and(|at| at < physical_offset) {
-                true => start = middle + 1,
-                false => end = middle,
+            if found.is_some_and(|at| at < physical_offset) {
+                start = middle + 1;
+            } else {
+                end = middle;
             }
         }
         Ok(start)

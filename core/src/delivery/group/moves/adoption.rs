@@ -106,9 +106,12 @@ impl MovedJobs<'_> {
         for job in jobs {
             let Some(copy) = read_to_move(writer, job.copy)? else { continue };
             // The job table stays locked, so that no job is cancelled before its copy.
-            writer.jobs()?.with(|table| match table.is_revoked(&copy.record())? {
-                true => Ok(()),
-                false => Retry { group }.adopt(writer, &copy, self.queue_id_of(&copy)),
+            writer.jobs()?.with(|table| {
+                if table.is_revoked(&copy.record())? {
+                    Ok(())
+                } else {
+                    Retry { group }.adopt(writer, &copy, self.queue_id_of(&copy))
+                }
             })?;
         }
         Ok(())

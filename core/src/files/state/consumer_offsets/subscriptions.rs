@@ -87,9 +87,12 @@ impl ConsumerOffsets {
     /// Returns whether this is a change.
     pub(crate) fn set_orderly(&self, group: &str, topic: &str, is_orderly: bool) -> bool {
         let key = key_of(group, topic);
-        self.0.change(|table| match is_orderly {
-            true => table.subscriptions.orderly.insert(key),
-            false => table.subscriptions.orderly.remove(&key),
+        self.0.change(|table| {
+            if is_orderly {
+                table.subscriptions.orderly.insert(key)
+            } else {
+                table.subscriptions.orderly.remove(&key)
+            }
         })
     }
 

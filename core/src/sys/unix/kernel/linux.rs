@@ -125,9 +125,10 @@ impl Kernel for Linux {
         // `AT_STATX_DONT_SYNC`, for which rustix has no name with musl. It does not ask the server
         // of a shared folder, because the inode number stays the same.
         const DONT_SYNC: AtFlags = AtFlags::from_bits_retain(0x4000);
-        let (flags, fields) = match length {
-            false => (DONT_SYNC, StatxFlags::INO),
-            true => (AtFlags::empty(), StatxFlags::INO | StatxFlags::SIZE),
+        let (flags, fields) = if length {
+            (AtFlags::empty(), StatxFlags::INO | StatxFlags::SIZE)
+        } else {
+            (DONT_SYNC, StatxFlags::INO)
         };
         match statx(file, c"", AtFlags::EMPTY_PATH | flags, fields) {
             Ok(found) => {
