@@ -82,7 +82,9 @@ unsafe impl Sync for Checker {}
 
 impl Drop for Checker {
     fn drop(&mut self) {
-        if let Some(release) = self.release.filter(|_| *self.taken.get_mut()) {
+        if let Some(release) = self.release
+            && *self.taken.get_mut()
+        {
             Order::CallbacksEnded.acquire();
             // SAFETY: the caller of `cairn_store_set_transaction_checker` guaranteed that the
             // function may be called like this. The checker is not called after this.

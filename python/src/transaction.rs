@@ -102,8 +102,8 @@ impl Transaction {
                 Ok(())
             } else {
                 match self.engine.rollback() {
-                    // The transaction has ended inside the block, or the transaction checker has ended
-                    // it.
+                    // The transaction has ended inside the block, or the transaction checker has
+                    // ended it.
                     Err(error) if error.status() == Status::NoSuchTransaction => Ok(()),
                     rolled_back => rolled_back,
                 }

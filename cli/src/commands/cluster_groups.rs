@@ -43,7 +43,9 @@ pub(super) fn print(command: &Groups, options: &StoreOptions) -> Outcome {
             rows.iter().filter(wanted).try_for_each(|row| output.row(row))?;
         }
     }
-    if let Some(group) = command.group.as_ref().filter(|_| groups.is_empty()) {
+    if groups.is_empty()
+        && let Some(group) = command.group.as_ref()
+    {
         report(&format!("the cluster has no offsets for group {group}"));
     }
     output.flush()

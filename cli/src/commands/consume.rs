@@ -54,14 +54,18 @@ fn consume(
     open::wait_dispatched(store)?;
     // On a cluster, the consumer creates its topics.
     let is_cluster = Store::is_cluster(&command.member.dir);
-    for topic in command.member.topics.iter().filter(|_| is_cluster) {
-        if store.queues_of(topic)?.is_empty() {
-            report(&format!("the cluster has no message of topic {topic}"));
+    if is_cluster {
+        for topic in &command.member.topics {
+            if store.queues_of(topic)?.is_empty() {
+                report(&format!("the cluster has no message of topic {topic}"));
+            }
         }
     }
     let consumer = store.consumer(&command.member.group, options)?;
-    for topic in command.member.topics.iter().filter(|_| !is_cluster) {
-        names::check_topic(&command.member.dir, topic, None)?;
+    if !is_cluster {
+        for topic in &command.member.topics {
+            names::check_topic(&command.member.dir, topic, None)?;
+        }
     }
     let mut printed = Printed::new();
     let ended = print_all(command, &consumer, &mut printed, reads_ahead);

@@ -57,7 +57,10 @@ fn follow(store: &Store, broker: &str, once: bool) -> Outcome {
             // A copy that follows its broker ends in no other way.
             return if once { Err(interrupted.into()) } else { Ok(()) };
         }
-        if let Some(failure) = status.failure.filter(|_| status.peers.is_empty() && once) {
+        if status.peers.is_empty()
+            && once
+            && let Some(failure) = status.failure
+        {
             return Err(Failure::failed(broker, failure));
         }
         thread::sleep(LOOK);

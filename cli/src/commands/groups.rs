@@ -44,7 +44,9 @@ pub(crate) fn run(command: &Groups, options: &StoreOptions) -> Outcome {
     if let Some(id) = command.retry_dead_letter.as_ref().or(command.delete_dead_letter.as_ref()) {
         return group_jobs::remove_dead_letter(command, options, group, id);
     }
-    if let Some(topic) = command.topic.as_deref().filter(|_| command.unsubscribe) {
+    if command.unsubscribe
+        && let Some(topic) = command.topic.as_deref()
+    {
         let change = Change::Unsubscribe(group, topic);
         jobs::confirm(change, command.yes)?;
         let done = open::with_store(&command.dir, options, |store| change.apply(store))?;

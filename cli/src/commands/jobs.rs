@@ -245,7 +245,7 @@ fn marked(job: &JobInfo) -> Value {
 
 /// As text, a row is one line, and a list is one column.
 fn write_row(command: &Jobs, output: &mut Output, mut row: Value) -> Outcome {
-    let fields = row.as_object_mut().filter(|_| !command.json);
+    let fields = if command.json { None } else { row.as_object_mut() };
     for value in fields.into_iter().flat_map(|fields| fields.values_mut()) {
         *value = match value.take() {
             Value::String(text) => json!(text.replace(['\n', '\r'], " ")),

@@ -72,7 +72,7 @@ fn end_after_grace() {
 fn block_signals() -> libc::sigset_t {
     // SAFETY: this is a C struct of integers, for which zero is a value.
     let mut signals: libc::sigset_t = unsafe { std::mem::zeroed() };
-    let hangup = Some(libc::SIGHUP).filter(|_| !ignores_hangup());
+    let hangup = (!ignores_hangup()).then_some(libc::SIGHUP);
     for signal in [libc::SIGINT, libc::SIGTERM].into_iter().chain(hangup) {
         // SAFETY: the set is initialised, and these signals exist.
         unsafe { libc::sigaddset(&raw mut signals, signal) };

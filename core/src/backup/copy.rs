@@ -65,13 +65,15 @@ pub(super) fn log(
             target.write_all_at(bytes, at - file.start()).or_fail("cannot write", &path)
         };
         // The new records are pending until the end, so that a kill leaves no part of a batch.
-        let first = log.pin(position).filter(|_| position < to);
+        let first = if position < to { log.pin(position) } else { None };
         let pending = first.and_then(|pin| pending_head(pin.bytes()));
         if let Some((head, _)) = pending {
             write(&head, from)?;
             position += head.len() as u64;
         }
-        while let Some(pin) = log.pin(position).filter(|_| position < to) {
+        while let Some(pin) = log.pin(position)
+            && position < to
+        {
             let length = usize::try_from(CHUNK_BYTES.min(to - position)).unwrap_or(usize::MAX);
             let bytes = pin.bytes().get(..length).unwrap_or(pin.bytes());
             write(bytes, position)?;
@@ -300,7 +302,10 @@ fn read_files(directory: &Path) -> io::Result<StateFiles> {
         let path = entry?.path();
         // Unfinished files, and what belongs to the process that has the store open.
         let is_passing = path.extension().is_some_and(|end| end == "tmp" || end == "live");
-        if let Some(name) = path.file_name().filter(|_| path.is_file() && !is_passing) {
+        if let Some(name) = path.file_name()
+            && path.is_file()
+            && !is_passing
+        {
             let file = fs::File::open(&path)?;
             let metadata = file.metadata()?;
             let mut bytes = Vec::new();

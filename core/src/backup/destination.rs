@@ -108,7 +108,9 @@ impl Destination {
                     let counts_as_empty = COUNTS_AS_EMPTY.iter().any(|known| *name == known);
                     !is_begun && !counts_as_empty && !is_left_by_system(name)
                 };
-                if let Some(name) = names.iter().find(foreign).filter(|_| !is_copy(&path, &names)) {
+                if let Some(name) = names.iter().find(foreign)
+                    && !is_copy(&path, &names)
+                {
                     return refused(format!(
                         "the directory has other files ({}): name a new or empty one",
                         name.display()
@@ -287,7 +289,7 @@ fn log_of(copy: &Path) -> Result<Option<MappedFileQueue>> {
         return Ok(None);
     }
     let (files, log) = open_listed(&paths_of(copy, &StoreOptions::default()))?;
-    Ok(Some(log).filter(|_| !files.is_empty()))
+    Ok((!files.is_empty()).then_some(log))
 }
 
 /// Compares the last record of a copied log with the same position in the log of the store. A

@@ -214,7 +214,7 @@ impl Queues {
         let body = answer.map(|mut answer| answer.take_body()).unwrap_or_default();
         let mut found = self.messages(broker, body)?;
         let oldest_ms = found.iter().map(MessageView::store_timestamp_ms).min();
-        let cut_at_ms = oldest_ms.filter(|_| found.len() >= MAX_FOUND);
+        let cut_at_ms = if found.len() >= MAX_FOUND { oldest_ms } else { None };
         // The index has only hashes.
         found.retain(|message| {
             message.topic() == topic

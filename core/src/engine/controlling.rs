@@ -187,8 +187,16 @@ impl Engine {
         self.dispatch_appended()?;
         let groups = self.all_groups()?.consumers_of(topic).into_iter();
         let retries = groups.flat_map(|group| retry_topics(&group));
-        for searched_topic in retries.chain([topic.to_owned()]).filter(|_| has_index) {
-            found.extend(self.readable.query_key(&searched_topic, key, 0, i64::MAX, usize::MAX)?);
+        if has_index {
+            for searched_topic in retries.chain([topic.to_owned()]) {
+                found.extend(self.readable.query_key(
+                    &searched_topic,
+                    key,
+                    0,
+                    i64::MAX,
+                    usize::MAX,
+                )?);
+            }
         }
         let found = found.iter().map(|message| Identity::of(&message.record()));
         Ok(found.filter(|job| job.topic == topic).map(|job| job.id).collect())

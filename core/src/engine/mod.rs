@@ -152,7 +152,9 @@ impl Backend for Engine {
     }
 
     fn finish_listeners(&self, grace: Duration) {
-        if let Some(groups) = self.stop_listeners().filter(|_| !grace.is_zero()) {
+        if let Some(groups) = self.stop_listeners()
+            && !grace.is_zero()
+        {
             groups.finish(grace);
         }
     }

@@ -61,7 +61,8 @@ impl FoundQueues {
         } else {
             None
         };
-        if let Some(notes) = notes.filter(|_| options.consume_queue_enable)
+        if options.consume_queue_enable
+            && let Some(notes) = notes
             && let Some((start, left_out)) = trusted_start(&queues, log, notes)?
         {
             let from = index.as_ref().map(|index| index_start(index, log, notes.index_end, start));

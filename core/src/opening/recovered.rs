@@ -124,7 +124,9 @@ impl Recovered {
             %path, clean_stop = report.clean_stop, records = report.records, end = plan.end,
             bytes_set_aside = report.bytes_set_aside, took = ?report.duration, "store opened"
         );
-        if let Some(damage) = report.damage.as_ref().filter(|_| before.is_copy_of_open()) {
+        if let Some(damage) = report.damage.as_ref()
+            && before.is_copy_of_open()
+        {
             tracing::warn!(%path, "{damage}");
         }
         let ahead_ms = plan.last_timestamp_ms.saturating_sub(self.environment.clock.wall_ms());

@@ -38,7 +38,9 @@ pub(crate) fn adopt_options(
     if let Some(rule) = find("retention_rule") {
         options.set("retention_rule", &rule)?;
     }
-    if let Some(preset) = find("preset").filter(|_| options.chosen_preset().is_none()) {
+    if let Some(preset) = find("preset")
+        && options.chosen_preset().is_none()
+    {
         options.set("preset", &preset)?;
         options.apply_preset();
     }

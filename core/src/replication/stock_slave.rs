@@ -153,7 +153,7 @@ impl StockSlave {
     /// Creates a topic in the slave, or gives it more queues.
     fn create(&mut self, topic: TopicConfig, is_new: bool) -> Result<()> {
         // A broker refuses attributes that it does not know, and a change of this one.
-        let kind = topic.attributes.get("queue.type").filter(|_| is_new);
+        let kind = if is_new { topic.attributes.get("queue.type") } else { None };
         let fields = json!({
             "topic": topic.topic, "defaultTopic": "TBW102", "perm": topic.perm.to_string(),
             "readQueueNums": topic.read_queue_nums.to_string(),

@@ -171,7 +171,9 @@ impl Cleaner {
         };
         let removed = self.remove_released(release, is_enough);
         let is_dense = std::mem::take(&mut self.state.lock().is_dense);
-        if let Some(reserve) = self.reserve().filter(|_| self.check_open().is_ok()) {
+        if let Some(reserve) = self.reserve()
+            && self.check_open().is_ok()
+        {
             reserve.keep_ballast();
             reserve.divide(is_dense);
         }

@@ -135,7 +135,9 @@ fn add_live(queued: Queued<'_>, claim: &Claim, live: &mut LiveBytes) -> Result<(
     let mut is_old = false;
     for unit in claim.units(live.end()) {
         let unit = unit?;
-        if let Some(keep_ms) = claim.keep_ms.filter(|_| unit.physical_offset >= file_end) {
+        if unit.physical_offset >= file_end
+            && let Some(keep_ms) = claim.keep_ms
+        {
             file_end = (unit.physical_offset + 1).next_multiple_of(log.file_size_bytes());
             is_old = find_at(log, file_end).is_some_and(|next| {
                 clock_steps.age_ms(file_end, next.store_timestamp_ms()) >= keep_ms

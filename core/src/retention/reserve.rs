@@ -72,7 +72,7 @@ impl<'w> Reserve<'w> {
         let last = log.last();
         let usage = last.as_ref().and_then(|file| log.disk().usage(file.path().parent()?).ok());
         // With several directories, the next file can go to another disk.
-        let usage = usage.filter(|_| self.0.options.commit_log_paths.len() <= 1);
+        let usage = if self.0.options.commit_log_paths.len() <= 1 { usage } else { None };
         let Some(usage) = usage.filter(|it| it.total_bytes > 0 && it.available_bytes < AMPLE_BYTES)
         else {
             limit.finishing_end.store(u64::MAX, Ordering::Relaxed);

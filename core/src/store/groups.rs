@@ -64,7 +64,7 @@ impl Store {
         push: PushOptions,
     ) -> Result<ListenerLoop> {
         push.check()?;
-        let timeout = options.timeout_of_listener().filter(|_| !options.auto_extend);
+        let timeout = if options.auto_extend { None } else { options.timeout_of_listener() };
         let consumer = self.consumer_for_listener(group, options)?;
         Ok(ListenerLoop::new(consumer, push, timeout, !self.was_opened_shared()))
     }

@@ -41,7 +41,9 @@ impl MessageCheck {
     /// Those of [`Store::append`](crate::Store::append) that concern the message.
     pub fn check(&self, message: &Message<'_>) -> Result<()> {
         check_message(&self.builder, message)?;
-        if let Some(topics) = self.topics.as_ref().filter(|_| message.priority > 0) {
+        if message.priority > 0
+            && let Some(topics) = self.topics.as_ref()
+        {
             priorities_of(Some(topics), message.topic)?;
         }
         Ok(())

@@ -53,7 +53,7 @@ impl Pieces {
     #[inline(always)]
     pub(crate) fn whole(&self) -> Option<&[u8]> {
         let is_whole = self.gathered > 0 && self.before.is_none();
-        self.bytes.get(..self.gathered).filter(|_| is_whole)
+        if is_whole { self.bytes.get(..self.gathered) } else { None }
     }
 
     #[inline(always)]

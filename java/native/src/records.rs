@@ -69,7 +69,7 @@ impl<'a> Filling<'a> {
         let bytes = record.bytes();
         let is_wanted = record.body().len() <= self.max_body_bytes;
         let end = self.used + PREFIX_BYTES + bytes.len();
-        let target = self.room.get_mut(self.used..end).filter(|_| is_wanted);
+        let target = if is_wanted { self.room.get_mut(self.used..end) } else { None };
         let Some((first, rest)) = target.and_then(<[u8]>::split_first_chunk_mut) else {
             self.needed = if self.used == 0 { HEAD_BYTES + end } else { 0 };
             return false;

@@ -23,7 +23,7 @@ use crate::threads;
 pub(super) fn run(command: &Append, options: &StoreOptions, max_line_bytes: usize) -> Outcome {
     let shared = Shared::new(command);
     let store = MessageCheck::new(&command.dir, options)?;
-    let created = command.topic.as_deref().filter(|_| command.priorities.is_some());
+    let created = if command.priorities.is_some() { command.topic.as_deref() } else { None };
     let check = |message: &Message<'_>, ordinal| {
         if message.body.is_empty() {
             return Err("the message has no body".to_owned());

@@ -230,7 +230,7 @@ impl HeldRecords {
             physical_offset: record.physical_offset,
             born_timestamp: record.born_timestamp,
             is_copy,
-            name: record.name().filter(|_| record.topic == TIMER_TOPIC),
+            name: if record.topic == TIMER_TOPIC { record.name() } else { None },
         };
         // Most lists keep one element, and the first `push` would reserve four.
         let same = self.delayed.entry(record.fingerprint());

@@ -81,7 +81,7 @@ fn ports(plan: &mut Plan, options: &StoreOptions, port: i32, earlier_port: Optio
     let next = if port > 0 { port.saturating_add(1) } else { own };
     let is_chosen = options.ha_listen_port != StoreOptions::default().ha_listen_port;
     let earlier = plan.number("haListenPort").filter(|_| earlier_port.is_none_or(|it| it == port));
-    let for_slaves = match Some(own).filter(|_| is_chosen).or(earlier).filter(|port| *port > 0) {
+    let for_slaves = match is_chosen.then_some(own).or(earlier).filter(|port| *port > 0) {
         Some(taken) if taken == port || taken == second => {
             plan.warn(format!("slaves must use port {next}, because clients use port {taken}"));
             next

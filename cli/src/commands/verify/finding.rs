@@ -73,11 +73,11 @@ impl Finding {
         let mut text = String::new();
         // The engine's own texts begin with the file and are complete.
         let complete = self.file.as_ref().is_some_and(|file| self.what.starts_with(file.as_str()));
-        if let Some(file) = self.file.as_ref().filter(|_| !complete) {
+        if !complete && let Some(file) = self.file.as_ref() {
             text.push_str(&format!("{file}: "));
         }
         text.push_str(&self.what);
-        if let Some(offset) = self.offset.filter(|_| !complete) {
+        if !complete && let Some(offset) = self.offset {
             let unit = if self.is_physical { "physical offset" } else { "byte" };
             text.push_str(&format!(" at {unit} {offset}"));
         }

@@ -49,7 +49,10 @@ impl Ranges {
     fn follow(&mut self, queues: &Queues, end: PhysicalOffset) -> Option<()> {
         let max = self.order.len() * RECORDS_FOR_A_TOPIC;
         for (number, message) in queues.reader.scan(self.log_end).ok()?.enumerate() {
-            let message = message.ok().filter(|_| number < max)?;
+            if number >= max {
+                return None;
+            }
+            let message = message.ok()?;
             let record = message.record();
             if message.physical_offset() >= end {
                 break;

@@ -86,7 +86,9 @@ fn second(site: &Site, before: &mut Option<Look>) -> Outcome {
     let seconds = then.elapsed().as_secs_f64();
     let last = condition.metrics.zip(metrics).map(|(now, before)| now.since(&before));
     let mut row = SecondRow::new(&last.unwrap_or_default());
-    if let Some(queues) = of_broker.filter(|_| from.get() > 0) {
+    if from.get() > 0
+        && let Some(queues) = of_broker
+    {
         let new = queues.reader.scan(from)?.map_while(Result::ok);
         row.messages = new.take_while(|message| message.physical_offset() < end).count() as u64;
     }

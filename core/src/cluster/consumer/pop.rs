@@ -235,7 +235,7 @@ impl Session {
         let is_elsewhere = topic != *source.topic;
         let tried =
             lookup(answer.text("orderCountInfo"), &topic, &format!("qo{queue_id}%{offset}"));
-        let tried = tried.filter(|_| source.content == Content::Messages);
+        let tried = if source.content == Content::Messages { tried } else { None };
         let times = record.reconsume_times().saturating_add(tried.unwrap_or(0));
         let attempts = match record.property(PROPERTY_ATTEMPTS).and_then(|it| it.parse().ok()) {
             Some(attempts) if source.content == Content::Copies => attempts,

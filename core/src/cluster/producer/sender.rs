@@ -55,7 +55,10 @@ impl Lane {
     fn linger_after(&mut self, batch: &[Entry]) {
         let bytes: usize = batch.iter().map(|entry| entry.message.size_bytes()).sum();
         let has_room = bytes < MAX_BATCH_BYTES / 2;
-        if let Some(sent_at) = self.sent_at.filter(|_| batch.len() > 1 && has_room) {
+        if batch.len() > 1
+            && has_room
+            && let Some(sent_at) = self.sent_at
+        {
             self.expected = (self.queued.len() + batch.len()).min(MAX_BATCH_MESSAGES);
             self.lingers_until = Some(Instant::now() + (sent_at.elapsed() / 4).min(MAX_LINGER));
         }

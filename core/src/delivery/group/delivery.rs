@@ -152,7 +152,7 @@ impl Delivery {
     pub fn extend(&self, time: Duration) -> bool {
         let consumer = self.way.receiver.consumer.upgrade();
         let is_held = consumer.is_some_and(|consumer| consumer.extend(&self.receipt(), time));
-        if let Some(watch) = self.way.watch.get().filter(|_| is_held) {
+        if is_held && let Some(watch) = self.way.watch.get() {
             let until = Instant::now() + time.min(Duration::from_millis(MAX_PAUSE_MS));
             watch.changed.lock().insert(self.offset, Some(until));
             watch.watcher.wakeup();
@@ -169,7 +169,7 @@ impl Delivery {
 
     /// Notes whether a call of the program has ended the attempt, and returns that.
     pub(super) fn note_end(&self, has_ended: bool) -> bool {
-        if let Some(watch) = self.way.watch.get().filter(|_| has_ended) {
+        if has_ended && let Some(watch) = self.way.watch.get() {
             watch.changed.lock().insert(self.offset, None);
         }
         has_ended

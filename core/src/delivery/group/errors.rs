@@ -79,7 +79,7 @@ pub(super) fn add(errors: &mut Vec<JobError>, newest: JobError) {
 /// The value of the property. `None` without errors.
 pub(super) fn encode(errors: &[JobError]) -> Option<String> {
     let rows = errors.iter().map(|it| (it.attempt, it.time_ms, &it.text, &it.traceback));
-    serde_json::to_string(&rows.collect::<Vec<_>>()).ok().filter(|_| !errors.is_empty())
+    if errors.is_empty() { None } else { serde_json::to_string(&rows.collect::<Vec<_>>()).ok() }
 }
 
 #[cfg(test)]

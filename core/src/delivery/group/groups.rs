@@ -452,7 +452,8 @@ impl Groups {
         for (queue_id, range) in self.ranges_of(writer, topic) {
             let first = range.start.get();
             let end = range.end.get();
-            let kept = self.offsets.get(&group.name, topic, queue_id).filter(|_| keeps_offsets);
+            let kept =
+                if keeps_offsets { self.offsets.get(&group.name, topic, queue_id) } else { None };
             let start = match (kept, start_from) {
                 (Some(kept), _) => kept.get(),
                 // The queue was created after the group had begun with this topic.

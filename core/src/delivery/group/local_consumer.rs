@@ -178,8 +178,10 @@ impl LocalConsumer {
     /// The newest copy of a job that retention has moved to the retry topic of the group.
     fn moved_copy(&self, job: u64) -> Option<MessageView> {
         let writer = &self.member.writer;
-        let jobs =
-            writer.jobs().ok().filter(|_| writer.options.retention_rule == RetentionRule::Jobs)?;
+        if writer.options.retention_rule != RetentionRule::Jobs {
+            return None;
+        }
+        let jobs = writer.jobs().ok()?;
         jobs.with(|table| table.records_of(job)).ok()?.into_iter().rfind(|copy| {
             copy.topic().strip_prefix(RETRY_TOPIC_PREFIX) == Some(&self.member.group.name)
                 && copy.property(PROPERTY_MOVED).is_some()

@@ -591,7 +591,7 @@ impl Position {
         due: Option<Instant>,
     ) -> bool {
         let is_held = self.holds(member, offset, epoch);
-        let message = self.unacknowledged.get_mut(offset).filter(|_| is_held);
+        let message = if is_held { self.unacknowledged.get_mut(offset) } else { None };
         if let Some(message) = message.filter(|message| message.holder.due.is_some()) {
             message.holder.due = due;
             message.holder.admission.iter().for_each(|admission| admission.extend(due));

@@ -93,7 +93,9 @@ impl Window {
 
     /// Takes back the newest messages, because they were skipped.
     pub(super) fn remove(&mut self, mut count: usize) {
-        while let Some((_, last)) = self.entries.back_mut().filter(|_| count > 0) {
+        while count > 0
+            && let Some((_, last)) = self.entries.back_mut()
+        {
             let removed = count.min(*last);
             (*last, count, self.count) = (*last - removed, count - removed, self.count - removed);
             if *last == 0 {

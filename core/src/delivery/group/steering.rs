@@ -91,9 +91,11 @@ impl Groups {
         let Some(group) = self.active.lock().get(group).cloned() else { return 0 };
         let mut state = group.state.lock();
         let queue_indexes = state.in_backoff(is_meant, now);
-        for queue_index in queue_indexes.iter().filter(|_| ends) {
-            state.pause(*queue_index, now);
-            state.wake();
+        if ends {
+            for queue_index in queue_indexes {
+                state.pause(*queue_index, now);
+                state.wake();
+            }
         }
         drop(state);
         group.wake_tasks();

@@ -346,7 +346,9 @@ impl Follower {
     fn take_in_files(&self) -> Result<()> {
         let disk = self.log.disk();
         let found = list_files(disk, &self.paths)?;
-        if let Some(first) = found.first().filter(|_| self.log.last().is_none()) {
+        if let Some(first) = found.first()
+            && self.log.last().is_none()
+        {
             // The reader was opened before the log had a file.
             self.log.set_file_size(first.size_bytes);
         }

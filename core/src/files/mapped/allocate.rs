@@ -234,7 +234,9 @@ impl AllocateMappedFileService {
         };
         self.shared.changed.notify_all();
         // After a failure, nothing is known about the end of the log.
-        if let Some(current) = current.filter(|_| self.shared.fence.cause().is_none()) {
+        if let Some(current) = current
+            && self.shared.fence.cause().is_none()
+        {
             self.shared.release_reserve(&current.file);
         }
         let Some(unused) = unused else { return Ok(()) };

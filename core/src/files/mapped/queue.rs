@@ -340,7 +340,10 @@ impl MappedFileQueue {
     /// The readable bytes from a physical offset to the end of its file. `None` if there are none.
     pub(crate) fn pin(&self, position: u64) -> Option<Pin> {
         let committed = self.committed.get();
-        let file = self.find(position).filter(|_| position < committed)?;
+        if position >= committed {
+            return None;
+        }
+        let file = self.find(position)?;
         Some(Pin::new(file, position, committed))
     }
 

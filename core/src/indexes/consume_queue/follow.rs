@@ -109,11 +109,13 @@ impl ConsumeQueues {
 
     /// Looks for new queues of one topic.
     pub(crate) fn follow_topic(&self, topic: &str, log: &dyn ReadableLog) -> Result<()> {
-        for kind in QueueKind::ALL.into_iter().filter(|_| names_a_directory(topic)) {
-            let path = self.store_path.join(kind.directory()).join(topic);
-            for queue_id in queues_in(&*self.shared.disk, &path)? {
-                if self.find(topic, queue_id).is_none() {
-                    self.follow(topic, queue_id, false, log)?;
+        if names_a_directory(topic) {
+            for kind in QueueKind::ALL {
+                let path = self.store_path.join(kind.directory()).join(topic);
+                for queue_id in queues_in(&*self.shared.disk, &path)? {
+                    if self.find(topic, queue_id).is_none() {
+                        self.follow(topic, queue_id, false, log)?;
+                    }
                 }
             }
         }

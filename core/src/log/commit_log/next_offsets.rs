@@ -65,7 +65,10 @@ pub(crate) fn read(
     log: &MappedFileQueue,
     before: LastShutdown,
 ) -> Result<Option<(TopicTable, WalkStart)>> {
-    let Some(notes) = before.notes.filter(|_| before.clean_stop) else { return Ok(None) };
+    if !before.clean_stop {
+        return Ok(None);
+    }
+    let Some(notes) = before.notes else { return Ok(None) };
     let path = path_of(store_path);
     let bytes = match disk.read_whole(&path, MAX_BYTES).if_exists() {
         Ok(Some(bytes)) => bytes,

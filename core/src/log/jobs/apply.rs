@@ -182,7 +182,10 @@ impl Table {
         {
             return Ok(Some(job));
         }
-        let Some(out_ms) = properties.out_ms.filter(|_| named == 0) else { return Ok(None) };
+        if named != 0 {
+            return Ok(None);
+        }
+        let Some(out_ms) = properties.out_ms else { return Ok(None) };
         let alike = self.known_to_broker(topic, broker_hash(record, properties), out_ms)?;
         let alike = alike.into_iter().filter_map(|job| match find_at(&self.log, job.offset) {
             Some(older) if older.body_crc() != crc => None,

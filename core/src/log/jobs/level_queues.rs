@@ -123,7 +123,7 @@ impl Levels {
             };
             let runs = offsets.waiting(level).unwrap_or_default();
             // A broker does not say to which log its offsets belong.
-            let last = next.get().checked_sub(1).filter(|_| log_end.is_none());
+            let last = if log_end.is_none() { next.get().checked_sub(1) } else { None };
             let last = last.map_or(Ok(None), |last| unit_at(&queue, last))?;
             if runs.last().is_some_and(|run| run.end > queue.range().end)
                 || last.is_some_and(|last| last.tags_code > newest_ms)

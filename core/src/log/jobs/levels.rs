@@ -82,7 +82,8 @@ impl Table {
         }
         let hash = broker_hash(record, properties);
         for job in self.with_hash(kind::NAME, hash, Some(&record.topic()))? {
-            if let Some(waited) = find_at(&self.log, job.offset).filter(|_| job.is_level)
+            if let Some(waited) = find_at(&self.log, job.offset)
+                && job.is_level
                 && is_delivery_of(record, &waited.record())
             {
                 self.remove_from_level(waited.queue_id(), 0..waited.queue_offset().get())?;

@@ -71,7 +71,7 @@ impl Table {
             return;
         };
         self.set.insert(Entry(kind::ROW_ID, [high, low, offset]));
-        if let Some(outbox) = properties.outbox.filter(|_| is_first) {
+        if is_first && let Some(outbox) = properties.outbox {
             self.set.insert(Entry(kind::RELAYED, [outbox, 0, offset]));
         }
     }

@@ -257,7 +257,7 @@ impl Table {
             }
             items.extend(self.item(held.hash)?);
         }
-        let body = serde_json::to_vec(&items).ok().filter(|_| !items.is_empty());
+        let body = if items.is_empty() { None } else { serde_json::to_vec(&items).ok() };
         Ok(body.map(|body| (body, next)))
     }
 }

@@ -210,7 +210,7 @@ impl Writer {
             let mut revocation = Revocation::new(&waiting.topic());
             revocation.ids = vec![table.first_offset(&job)?, job.offset];
             revocation.ids.dedup();
-            let key = waiting.unique_key().filter(|_| waiting.rule.is_none());
+            let key = if waiting.rule.is_none() { waiting.unique_key() } else { None };
             revocation.key = key.map(|key| String::from_utf8_lossy(key).into_owned());
             return self.write_revocation(sender, &revocation, self.clock.wall_ms());
         }
@@ -231,7 +231,9 @@ impl Writer {
                 (PROPERTY_REAL_QUEUE_ID, &*queue_id),
                 (PROPERTY_ENDS, &*ends),
             ];
-            if let Some(unique_key) = unique_key.as_deref().filter(|_| flag == 0) {
+            if flag == 0
+                && let Some(unique_key) = unique_key.as_deref()
+            {
                 properties.extend([(PROPERTY_CALLER_KEY, unique_key), (PROPERTY_JOB, &*id)]);
             }
             properties.extend(sender.map(|sender| (PROPERTY_SENDER, sender)));

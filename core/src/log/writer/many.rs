@@ -60,7 +60,7 @@ impl Writer {
         let sampled = Moment::now();
         let before = results.len();
         let mut outcome = self.write_turn(messages, results);
-        let first = messages.first().filter(|_| results.len() == before);
+        let first = if results.len() == before { messages.first() } else { None };
         if let (Ok(()), Some(first)) = (&outcome, first) {
             outcome = self.write_message(&self.builder, first).map(|placed| results.push(placed));
         }

@@ -100,8 +100,10 @@ impl Writer {
     /// apart. Other stores have the queues that a broker would have.
     pub(crate) fn retry_queue_id(&self, topic: &str, wanted: (RetryQueue, i32)) -> Result<i32> {
         let keeps_jobs = self.options.retention_rule == RetentionRule::Jobs;
-        let Some(Registry { topics, changed }) = self.registry.as_ref().filter(|_| keeps_jobs)
-        else {
+        if !keeps_jobs {
+            return Ok(wanted.1);
+        }
+        let Some(Registry { topics, changed }) = self.registry.as_ref() else {
             return Ok(wanted.1);
         };
         self.check().and(check_topic(topic))?;

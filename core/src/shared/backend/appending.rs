@@ -257,7 +257,10 @@ impl Appending for Shared {
         let when = if waits_here { AnswerWhen::Durable } else { AnswerWhen::Stored };
         let (is_durable, stored) = self.store(rest, (when, limit.unwrap_or(Limit::NONE)), results);
         let last = AppendResult::latest(results.iter().skip(before));
-        let Some(last) = last.filter(|_| !is_durable) else {
+        if is_durable {
+            return (Pending::done(), stored);
+        }
+        let Some(last) = last else {
             return (Pending::done(), stored);
         };
         self.view.note_unsynced(last);

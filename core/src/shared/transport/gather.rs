@@ -201,7 +201,7 @@ fn answer(lanes: &mut Vec<Lane>, gather: &mut impl Gather) -> u32 {
             stored.error.get_or_insert_with(|| late.clone().with_appended(*last));
         }
         let mut answer = Frame::of(&Ok(stored));
-        let slot = lane.slot.as_ref().filter(|_| way == Way::Ring);
+        let slot = if way == Way::Ring { lane.slot.as_ref() } else { None };
         bits |= slot.map_or(0, Slot::bit);
         // A client that does not read its answers must not keep the others waiting.
         slot.is_some_and(|slot| slot.answer(answer.fields()))

@@ -163,7 +163,7 @@ impl Session {
         limit: Limit,
     ) -> Asked<Result<T>> {
         let mut connection = self.take(line, limit)?;
-        let number = request.fields().first().filter(|_| line == Line::Calls);
+        let number = if line == Line::Calls { request.fields().first() } else { None };
         if number.is_some_and(|number| connection.protocol < protocol_of(*number)) {
             self.keep(connection);
             let what =

@@ -83,7 +83,7 @@ impl Wire<'_> for Reason {
         let Self { text, traceback } = self;
         let whole =
             if traceback.is_empty() { text.clone() } else { format!("{text}\0{traceback}") };
-        frame.put(&Some(whole).filter(|_| !text.is_empty()));
+        frame.put(&(!text.is_empty()).then_some(whole));
     }
 
     fn take(fields: &mut Fields<'_>) -> Result<Self> {

@@ -296,7 +296,7 @@ fn moved_times(
     if by_ms == 0 {
         return Ok(Vec::new());
     }
-    let due_ms = Some(due_ms).filter(|_| !is_level);
+    let due_ms = (!is_level).then_some(due_ms);
     let times = [
         (PROPERTY_DELIVER_MS, due_ms),
         (PROPERTY_DUE, due_ms.map(|due_ms| timer_interval(due_ms.saturating_sub(1)))),

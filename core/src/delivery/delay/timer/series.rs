@@ -83,7 +83,10 @@ pub(super) fn would_overlap(
     table: &mut Table,
     run: &JobProperties<'_>,
 ) -> Result<bool> {
-    let Some(key) = run.series().filter(|_| run.rule == Some(Rule::NoOverlap)) else {
+    if run.rule != Some(Rule::NoOverlap) {
+        return Ok(false);
+    }
+    let Some(key) = run.series() else {
         return Ok(false);
     };
     Ok(writer.jobs()?.holder(table, &run.topic(), Rule::NoOverlap, key)?.is_some())

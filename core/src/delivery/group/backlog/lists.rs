@@ -248,7 +248,7 @@ impl JobSource<'_> {
         let offset = message.queue_offset().get();
         let Attempts { failed_attempts, errors, crashes, running } =
             positions.attempts(group, &topic, message.queue_id(), offset);
-        let running = running.filter(|_| state == JobState::Running);
+        let running = if state == JobState::Running { running } else { None };
         let clock_steps = &self.jobs.parts.clock_steps;
         Located {
             is_revoked,

@@ -90,13 +90,13 @@ impl Located {
             None => has_failed && message.property(PROPERTY_ERROR).is_some(),
         };
         self.errors.into_iter().for_each(|error| errors::add(&mut errors, error));
-        let last = errors.last().filter(|_| has_error);
+        let last = if has_error { errors.last() } else { None };
         // The dead letter of an orderly queue has the number of attempts only in its error.
         let attempts =
             u32::try_from(message.reconsume_times().saturating_add(self.failed_attempts));
         let attempts = attempts.unwrap_or(0).max(last.map_or(0, |last| last.attempt));
         let schedule =
-            message.property(PROPERTY_EVERY).filter(|_| self.state == JobState::Scheduled);
+            if self.state == JobState::Scheduled { message.property(PROPERTY_EVERY) } else { None };
         Ok(Some(JobInfo {
             id: self.id,
             topic: self.topic,

@@ -86,7 +86,8 @@ impl<'a> Selection<'a> {
         for topic in topics {
             let is_mixed = has_failed_jobs_of(self.group, &topic);
             for (queue_id, range) in contents.ranges(&topic) {
-                let content = source.settings.retry_queue(&topic, queue_id).filter(|_| is_mixed);
+                let content =
+                    if is_mixed { source.settings.retry_queue(&topic, queue_id) } else { None };
                 if !self.can_be_in(&topic, content.as_ref()) {
                     continue;
                 }

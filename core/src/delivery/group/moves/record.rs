@@ -12,7 +12,7 @@ use crate::types::names::is_retry_topic;
 /// Since when the job in a record has been in a queue, also if retention has moved it.
 pub(crate) fn queued_ms(message: &MessageView) -> i64 {
     let is_copy = message.property(PROPERTY_MOVED).is_some();
-    let first_ms = message.property(PROPERTY_STORED).filter(|_| is_copy);
+    let first_ms = if is_copy { message.property(PROPERTY_STORED) } else { None };
     first_ms.and_then(|text| text.parse().ok()).unwrap_or_else(|| message.store_timestamp_ms())
 }
 

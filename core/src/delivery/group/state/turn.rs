@@ -203,7 +203,7 @@ impl GroupState {
         {
             return Next::Nothing;
         }
-        let kept_for = self.filters.get(&queue.key.0).filter(|_| !filter.is_all());
+        let kept_for = if filter.is_all() { None } else { self.filters.get(&queue.key.0) };
         let mut turn = Turn {
             queue_index,
             key: Arc::clone(&queue.key),
