@@ -53,7 +53,8 @@ pub(crate) fn name_of(store: &Path) -> String {
 pub(crate) fn print_start(
     output: &mut Output,
     program: &str,
-    (directory, file): (&str, &str),
+    directory: &str,
+    file: &str,
     is_ascii: bool,
 ) -> Outcome {
     let quote = |text: &str| {

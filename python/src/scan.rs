@@ -147,7 +147,8 @@ impl Scan {
         store: &Bound<'_, ReadableStore>,
         from: u64,
         at_end: AtEnd,
-        (topic, filter): (Option<&str>, Option<FilterArgument<'_>>),
+        topic: Option<&str>,
+        filter: Option<FilterArgument<'_>>,
     ) -> PyResult<Self> {
         let py = store.py();
         let opened = store.get().opened();

@@ -168,7 +168,7 @@ impl Viewer<'_> {
         let Inspect { dir, json, entries, .. } = self.command;
         let log_min = self.reader.as_ref().map_or(0, |reader| reader.min_offset().get());
         let queues = ConsumeQueues::open(dir).map_err(cannot_read(dir))?;
-        let columns = if entries {
+        let columns = if *entries {
             "topic queue_id queue_offset physical_offset size tags_code messages"
         } else {
             "topic queue_id min_offset max_offset files"
@@ -216,7 +216,7 @@ impl Viewer<'_> {
     fn index(&mut self) -> Outcome {
         let Inspect { dir, json, entries, index_sizes, .. } = self.command;
         let (files, foreign) = index::files(dir).map_err(cannot_read(dir))?;
-        let columns = if entries {
+        let columns = if *entries {
             "file number key_hash physical_offset time_difference_s previous"
         } else {
             "file slots items entries used_slots begin_physical_offset end_physical_offset \

@@ -72,10 +72,10 @@ pub(crate) fn run(command: &Jobs, options: &StoreOptions) -> Outcome {
     };
     match (group, &command.id, command.state) {
         (Some(group), Some(id), _) => {
-            print_job(command, &store, &filters()?, &mut output, (group, id))
+            print_job(command, &store, &filters()?, &mut output, group, id)
         }
         (Some(group), _, Some(set)) => {
-            print_jobs(command, &store, &filters()?, &mut output, (group, set))
+            print_jobs(command, &store, &filters()?, &mut output, group, set)
         }
         _ if command.filters => print_filters(command, &store, &mut output),
         _ if command.series => print_series(command, &store, &mut output),
@@ -203,7 +203,8 @@ fn print_jobs(
     store: &StoreHandle,
     filters: &Filters,
     output: &mut Output,
-    (group, set): (&str, JobSet),
+    group: &str,
+    set: JobSet,
 ) -> Outcome {
     let topics = match &command.topic {
         // A group without a consumer has the jobs that it would get.
@@ -264,7 +265,8 @@ fn print_job(
     store: &StoreHandle,
     filters: &Filters,
     output: &mut Output,
-    (group, id): (&str, &str),
+    group: &str,
+    id: &str,
 ) -> Outcome {
     let unknown = || Failure::Failed(format!("group {group} has no job with id {id}"));
     let job = store.job(group, id)?.ok_or_else(unknown)?;

@@ -103,20 +103,23 @@ impl Change<'_> {
         }
     }
 
-    /// Returns the number of things that were changed, and what was done.
-    pub(super) fn apply(self, store: &Store) -> Result<(u64, String), Failure> {
+    pub(super) fn apply(self, store: &Store) -> Result<Applied, Failure> {
         let one = |found: bool, done: String, missing: String| {
-            if found { Ok((1, done)) } else { Err(Failure::Failed(missing)) }
+            if found { Ok(Applied { count: 1, text: done }) } else { Err(Failure::Failed(missing)) }
         };
         let many = |count, done: &str, set: JobSet, topic| {
-            Ok((count, format!("{} {} {done}: {count}", set.name(), jobs_of(Some(topic)))))
+            let text = format!("{} {} {done}: {count}", set.name(), jobs_of(Some(topic)));
+            Ok(Applied { count, text })
         };
         match self {
             Self::Pause(group, topic) => {
                 store.pause(group, topic)?;
-                Ok((1, format!("group {group} is paused, and gets no {}", jobs_of(topic))))
+                let text = format!("group {group} is paused, and gets no {}", jobs_of(topic));
+                Ok(Applied { count: 1, text })
             }
-            Self::Resume(group, topic) => Ok((1, resume(store, group, topic)?)),
+            Self::Resume(group, topic) => {
+                Ok(Applied { count: 1, text: resume(store, group, topic)? })
+            }
             Self::ForgetFilter(group, topic, filter) => one(
                 store.forget_filter(group, topic, filter)?,
                 format!("group {group} no longer has the filter \"{filter}\" for topic {topic}"),
@@ -172,9 +175,16 @@ impl Change<'_> {
     }
 }
 
-/// Prints the result of [`Change::apply`].
-pub(super) fn print(json: bool, (count, text): (u64, String)) -> Outcome {
+/// The result of [`Change::apply`].
+pub(super) struct Applied {
+    /// The number of things that were changed.
+    pub(super) count: u64,
+    /// A sentence that says what was done.
+    pub(super) text: String,
+}
+
+pub(super) fn print(json: bool, applied: Applied) -> Outcome {
     let mut output = Output::new();
-    output.summary(json, &json!({ "changed": count }), text)?;
+    output.summary(json, &json!({ "changed": applied.count }), applied.text)?;
     output.flush()
 }

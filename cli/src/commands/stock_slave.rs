@@ -35,7 +35,7 @@ pub(crate) fn run(command: &StockSlave, options: &StoreOptions) -> Outcome {
     }
     output.line("Start the name server and the slave with RocketMQ's own commands:")?;
     for (program, file) in [("mqnamesrv", NAME_SERVER_CONF), ("mqbroker", BROKER_CONF)] {
-        broker::print_start(&mut output, program, (&target, file), target.is_ascii())?;
+        broker::print_start(&mut output, program, &target, file, target.is_ascii())?;
     }
     output.line("Waiting for the slave, to tell it where its master is.")?;
     output.flush()?;

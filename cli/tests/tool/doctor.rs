@@ -98,7 +98,7 @@ mod faults {
     use super::*;
 
     /// With this, each sync takes half an hour.
-    const HANG: (&str, &str) = ("CALLS_SYNC_US", "1800000000");
+    const HANG_US: &str = "1800000000";
 
     /// An empty directory, and the library `tests/preload/calls.c`.
     struct Disk {
@@ -118,7 +118,7 @@ mod faults {
             Self { directory: tempfile::tempdir().unwrap(), library }
         }
 
-        fn doctor(&self, (name, value): (&str, &str), timeout: &str) -> Command {
+        fn doctor(&self, name: &str, value: &str, timeout: &str) -> Command {
             let path = text(self.directory.path());
             let mut command = cairnlog(["doctor", &path, "--timeout", timeout]);
             command.env("LD_PRELOAD", self.library.path().join("calls.so")).env(name, value);
@@ -135,7 +135,8 @@ mod faults {
         }
 
         fn start_hanging(&self) -> Child {
-            let running = self.doctor(HANG, "1h").stdout(Stdio::null()).spawn().unwrap();
+            let running =
+                self.doctor("CALLS_SYNC_US", HANG_US, "1h").stdout(Stdio::null()).spawn().unwrap();
             wait_until("a child has begun", || {
                 let scratch = names_in(self.directory.path()).pop();
                 scratch.is_some_and(|it| self.directory.path().join(it).join("lock").exists())
@@ -164,7 +165,7 @@ mod faults {
     #[test]
     fn a_failing_sync_is_reported_without_the_path() {
         let disk = Disk::new();
-        let output = disk.doctor(("CALLS_FAIL", "fsync"), PATIENCE_MS).output().unwrap();
+        let output = disk.doctor("CALLS_FAIL", "fsync", PATIENCE_MS).output().unwrap();
         let report = String::from_utf8_lossy(&output.stdout);
         assert_eq!(output.status.code(), Some(1), "{report}");
         let mut lines = report.lines().skip_while(|line| !line.starts_with("FAILED   sync "));
@@ -179,7 +180,7 @@ mod faults {
     #[test]
     fn a_failing_write_is_reported() {
         let disk = Disk::new();
-        let mut command = disk.doctor(("CALLS_FAIL", "pwrite64"), PATIENCE_MS);
+        let mut command = disk.doctor("CALLS_FAIL", "pwrite64", PATIENCE_MS);
         let output = command.arg("--json").output().unwrap();
         let report = report_of(&output);
         assert_eq!(output.status.code(), Some(1), "{report}");
@@ -193,7 +194,7 @@ mod faults {
     #[test]
     fn a_hang_is_a_failure() {
         let disk = Disk::new();
-        let output = disk.doctor(HANG, "100ms").arg("--json").output().unwrap();
+        let output = disk.doctor("CALLS_SYNC_US", HANG_US, "100ms").arg("--json").output().unwrap();
         assert_eq!(output.status.code(), Some(1));
         assert_failed(&report_of(&output), "sync", "it hangs: no answer within 100.00 ms");
         disk.assert_nothing_is_left();

@@ -178,8 +178,10 @@ impl Queues {
     pub(super) fn search(
         &self,
         broker: &Peer,
-        (topic, key): (&str, &str),
-        (begin_ms, end_ms): (i64, i64),
+        topic: &str,
+        key: &str,
+        begin_ms: i64,
+        end_ms: i64,
     ) -> Result<Found> {
         self.wait_dispatched(broker)?;
         let times = begin_ms..=end_ms;
@@ -517,11 +519,12 @@ impl RemoteQueues for Queues {
         times: (i64, i64),
         max_messages: usize,
     ) -> Result<Vec<MessageView>> {
+        let (begin_ms, end_ms) = times;
         let mut found = OrderedMap::new();
         for (index, broker) in self.brokers_of(topic)?.iter().enumerate() {
             let sort_key =
                 |it: &MessageView| (it.store_timestamp_ms(), index, it.physical_offset());
-            let messages = self.search(broker, (topic, key), times)?.messages;
+            let messages = self.search(broker, topic, key, begin_ms, end_ms)?.messages;
             found.extend(messages.into_iter().map(|message| (sort_key(&message), message)));
         }
         let older = found.len().saturating_sub(max_messages);

@@ -151,7 +151,7 @@ impl Engine {
                 if !filters.iter().any(Filter::is_all) {
                     self.dispatch_appended()?;
                     let is_wanted = |offset: &u64| {
-                        let job = groups.message_at(log, (topic, queue_id), *offset);
+                        let job = groups.message_at(log, topic, queue_id, *offset);
                         job.is_some_and(|job| filters.iter().any(|filter| filter.matches(&job)))
                     };
                     taken = taken.runs().flatten().filter(is_wanted).map(|it| it..it + 1).collect();

@@ -122,7 +122,7 @@ impl Engine {
         self.delete_rows(Selection::new(group, topic, JobSet::Retrying)?)?;
         self.dispatch_appended()?;
         let ready = Selection::new(group, topic, JobSet::Ready)?;
-        ready.count_queued((self.job_source()?, groups), true, true)?;
+        ready.count_queued(self.job_source()?, groups, true, true)?;
         groups.forget_pause(group, topic);
         Ok(())
     }
@@ -212,7 +212,7 @@ impl Engine {
                 for (row, retry) in rows {
                     if needs_record(table, retry)? {
                         moved.check_room(1, row.size_bytes.into())?;
-                        deliver_now(writer, table, (*row, &retry.record()), (now_ms, None))?;
+                        deliver_now(writer, table, *row, &retry.record(), now_ms, None)?;
                     }
                 }
                 Ok(())
@@ -271,7 +271,7 @@ fn add_unfinished(
 /// Appends a job to its topic, and ends its record in the retry topic. `None` if it is not ready.
 fn return_job(moved: MovedJobs<'_>, copy: &MessageView) -> Result<Option<AppendResult>> {
     let MovedJobs { writer, groups, group, topic, .. } = moved;
-    let queue = (topic, moved.queue_id_of(copy));
+    let queue_id = moved.queue_id_of(copy);
     let index = copy.queue_offset().get();
     writer.jobs()?.with(|table| {
         if table.is_revoked(&copy.record())? {
@@ -283,7 +283,7 @@ fn return_job(moved: MovedJobs<'_>, copy: &MessageView) -> Result<Option<AppendR
                 return Ok(None);
             }
             position
-                .replace(writer, index, |_| return_to_topic(writer, &clock, copy, queue))
+                .replace(writer, index, |_| return_to_topic(writer, &clock, copy, topic, queue_id))
                 .map(Some)
         })?;
         if let Some(placed) = placed {

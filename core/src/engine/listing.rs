@@ -29,7 +29,7 @@ impl Engine {
     ) -> Result<LocatedPage> {
         let selection = Selection::new(group, topic, set)?;
         let groups = &**self.all_groups()?;
-        self.present_jobs()?.page(selection, &groups, (cursor, limit))
+        self.present_jobs()?.page(selection, &groups, cursor, limit)
     }
 
     pub(crate) fn locate_job(&self, group: &str, id: &str) -> Result<Option<Located>> {

@@ -52,9 +52,10 @@ pub(super) fn start(opening: Opening) -> Result<Engine> {
     recovered.say_opened();
     let rules = RetentionRules::new(&recovered.options)?;
     let log = start_log(&recovered, buffers)?;
-    let services = if let Some(groups) = state.groups {
+    let services = if let Some((offsets, settings)) = state.groups {
         let sync = &log.flush.sync;
-        let queues = QueueServices::start(&recovered, found, groups, sync, &mut reporter)?;
+        let queues =
+            QueueServices::start(&recovered, found, offsets, settings, sync, &mut reporter)?;
         // A writer reserves disk space, so the queues must get theirs first.
         let writer = new_writer(&recovered, log, &rules)?;
         start_with_queues(&recovered, writer, queues, state.delays)?

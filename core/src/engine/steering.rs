@@ -67,11 +67,11 @@ impl Steering for Engine {
     }
 
     fn retry_jobs(&self, group: &str, topic: &str, set: JobSet) -> Result<u64> {
-        self.change_jobs(group, topic, (set, Change::Retry), false)
+        self.change_jobs(group, topic, set, Change::Retry, false)
     }
 
     fn delete_jobs(&self, group: &str, topic: &str, set: JobSet) -> Result<u64> {
-        self.change_jobs(group, topic, (set, Change::Delete), false)
+        self.change_jobs(group, topic, set, Change::Delete, false)
     }
 
     fn unsubscribe(&self, group: &str, topic: &str) -> Result<bool> {
@@ -124,14 +124,14 @@ impl Engine {
             let record = found.message.record();
             match (found.state, table.at(record.physical_offset().get())?) {
                 (JobState::Scheduled, Some(row)) => {
-                    deliver_now(writer, table, (row, &record), (now_ms, sender)).map(|()| true)
+                    deliver_now(writer, table, row, &record, now_ms, sender).map(|()| true)
                 }
                 (JobState::Ready, _) => {
                     let is_own = |topic: &str, queue_id, offset| {
                         (topic, queue_id) == (&*record.topic(), record.queue_id())
                             && found.queue_offsets().contains(&offset)
                     };
-                    Ok(groups.count_backoffs(group, is_own, (writer.clock.now(), true)) > 0)
+                    Ok(groups.count_backoffs(group, is_own, writer.clock.now(), true) > 0)
                 }
                 _ => Ok(false),
             }
@@ -154,7 +154,7 @@ impl Engine {
                 table.of_series(topic, key.as_bytes())?.into_iter().max_by_key(|it| it.due_ms);
             let run = run.and_then(|run| Some((run, find_at(writer.log.queue(), run.offset)?)));
             let Some((run, message)) = run else { return Ok(false) };
-            deliver_now(writer, table, (run, &message.record()), (now_ms, sender)).map(|()| true)
+            deliver_now(writer, table, run, &message.record(), now_ms, sender).map(|()| true)
         })?;
         self.publish_changes(end).map(|()| is_found)
     }
@@ -193,10 +193,11 @@ impl Engine {
         &self,
         group: &str,
         topic: &str,
-        what: (JobSet, Change),
+        set: JobSet,
+        change: Change,
         only_counts: bool,
     ) -> Result<u64> {
-        self.change_jobs_before(group, topic, what, only_counts, u64::MAX)
+        self.change_jobs_before(group, topic, set, change, only_counts, u64::MAX)
     }
 
     /// Like [`Self::change_jobs`], for the jobs that were there when the log ended at `began`.
@@ -204,7 +205,8 @@ impl Engine {
         &self,
         group: &str,
         topic: &str,
-        (set, change): (JobSet, Change),
+        set: JobSet,
+        change: Change,
         only_counts: bool,
         began: u64,
     ) -> Result<u64> {
@@ -232,7 +234,7 @@ impl Engine {
             (_, Change::Delete) => self.delete_rows(selection),
             (_, Change::Retry) => self.change_rows(selection, |table, rows, now_ms| {
                 rows.iter().try_for_each(|(row, message)| {
-                    deliver_now(writer, table, (*row, &message.record()), (now_ms, None))
+                    deliver_now(writer, table, *row, &message.record(), now_ms, None)
                 })
             }),
         }?;
@@ -240,18 +242,17 @@ impl Engine {
             (JobSet::Ready | JobSet::Retrying, Change::Delete) => {
                 // A retry can have become due meanwhile.
                 writer.after_change(self.dispatch_appended())?;
-                count +=
-                    selection.count_queued((self.job_source()?, groups), !only_counts, false)?;
+                count += selection.count_queued(self.job_source()?, groups, !only_counts, false)?;
                 self.save_change()?;
             }
             (JobSet::Dead, _) if !only_counts => self.save_change()?,
             (JobSet::Retrying | JobSet::Scheduled, Change::Retry) => {
                 let is_meant = |own: &str, queue_id, offset| {
-                    let failed = || groups.message_at(writer.log.queue(), (own, queue_id), offset);
+                    let failed = || groups.message_at(writer.log.queue(), own, queue_id, offset);
                     own == topic
                         || failed().is_some_and(|it| Identity::of(&it.record()).topic == topic)
                 };
-                count += groups.count_backoffs(group, is_meant, (writer.clock.now(), !only_counts));
+                count += groups.count_backoffs(group, is_meant, writer.clock.now(), !only_counts);
             }
             _ => {}
         }

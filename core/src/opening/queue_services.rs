@@ -23,7 +23,8 @@ impl QueueServices {
     pub(crate) fn start(
         recovered: &Recovered,
         found: FoundQueues,
-        (offsets, settings): (ConsumerOffsets, Topics),
+        offsets: ConsumerOffsets,
+        settings: Topics,
         flush: &Arc<dyn FlushService>,
         reporter: &mut Reporter,
     ) -> Result<Self> {

@@ -59,11 +59,13 @@ impl ReadableStore {
     pub(super) fn search_jobs(
         &self,
         topic: &str,
-        key: (&str, KeyKind),
-        times: (i64, i64),
+        key: &str,
+        kind: KeyKind,
+        begin_ms: i64,
+        end_ms: i64,
         max_messages: usize,
     ) -> Result<Vec<MessageView>> {
-        let found = self.search(Some(topic), key, times, max_messages)?;
+        let found = self.search(Some(topic), key, kind, begin_ms, end_ms, max_messages)?;
         let missing = max_messages - found.len();
         let log_min = self.min_offset().get();
         let groups = if missing > 0 && log_min > 0 { self.groups_of(topic)? } else { Vec::new() };
@@ -73,13 +75,13 @@ impl ReadableStore {
         let mut later = Vec::new();
         let failed_topics = groups.iter().flat_map(|group| topics_of_failed(group));
         for searched_topic in failed_topics.chain([SCHEDULE_TOPIC, TIMER_TOPIC].map(String::from)) {
-            later.extend(self.search(Some(&searched_topic), key, (0, i64::MAX), usize::MAX)?);
+            later.extend(self.search(Some(&searched_topic), key, kind, 0, i64::MAX, usize::MAX)?);
         }
         later.order_by(MessageView::physical_offset);
         later.retain(|message| {
             let job = Identity::of(&message.record());
             (job.topic == topic && job.group.is_some() && job.id < log_min)
-                && (times.0..=times.1).contains(&message.born_timestamp_ms())
+                && (begin_ms..=end_ms).contains(&message.born_timestamp_ms())
         });
         let id_of = |message: &MessageView| Identity::of(&message.record()).id;
         let mut jobs: OrderedMap<_, _> = later.into_iter().map(|it| (id_of(&it), it)).collect();

@@ -27,7 +27,7 @@ impl StoreReader {
     ) -> Result<JobPage> {
         let selection = Selection::new(group, topic, set)?;
         self.with_jobs(false, |source| {
-            let page = source.page(selection, &self.positions()?, (cursor, limit))?;
+            let page = source.page(selection, &self.positions()?, cursor, limit)?;
             page.read(&|offset| source.read(offset))
         })
     }

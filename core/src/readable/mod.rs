@@ -196,7 +196,7 @@ impl ReadableStore {
         max_bytes: usize,
     ) -> Result<Batch> {
         self.check_has_log("read_log")?;
-        commit_log::read_log(self.log_now()?, from, (max_messages, max_bytes), self.crc)
+        commit_log::read_log(self.log_now()?, from, max_messages, max_bytes, self.crc)
     }
 
     /// Like [`ReadableStore::read_log`], but only shows the records to `see`, until that returns
@@ -560,7 +560,7 @@ impl ReadableStore {
         let reading = self.reading_now()?;
         reading.clock.check_not_seconds(begin_ms, "the earliest time")?;
         reading.clock.check_not_seconds(end_ms, "the latest time")?;
-        self.search_jobs(topic, (key, KeyKind::Any), (begin_ms, end_ms), max_messages)
+        self.search_jobs(topic, key, KeyKind::Any, begin_ms, end_ms, max_messages)
     }
 
     /// The newest messages with a key in a topic, in the order of the log. A reader can also search
@@ -568,8 +568,10 @@ impl ReadableStore {
     fn search(
         &self,
         topic: Option<&str>,
-        (key, kind): (&str, KeyKind),
-        times @ (begin_ms, end_ms): (i64, i64),
+        key: &str,
+        kind: KeyKind,
+        begin_ms: i64,
+        end_ms: i64,
         max_messages: usize,
     ) -> Result<Vec<MessageView>> {
         let reading = self.reading_now()?;
@@ -589,6 +591,7 @@ impl ReadableStore {
             }
             _ => {
                 let limit = self.end_for_tails().map_or(u64::MAX, |end| end.limit());
+                let times = (begin_ms, end_ms);
                 Search { store_path: &self.path, topic, key, kind, times, max_messages, limit }
                     .run(reading)?
             }
@@ -617,7 +620,7 @@ impl ReadableStore {
         if let Some(later) = self.later_record(id)? {
             return Ok(Some(later).filter(|later| Identity::of(&later.record()).topic == topic));
         }
-        KeyKind::find_id(|kind| self.search_jobs(topic, (id, kind), (0, i64::MAX), 1))
+        KeyKind::find_id(|kind| self.search_jobs(topic, id, kind, 0, i64::MAX, 1))
     }
 
     /// Fails if the store or reader was closed, or belongs to the parent process.

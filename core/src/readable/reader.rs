@@ -119,8 +119,7 @@ impl StoreReader {
         let followed = Arc::clone(&queues);
         let keys = index.clone();
         let spin = std::time::Duration::from_micros(options.reader_spin_us as u64);
-        let follower =
-            Follower::new(&path, paths, Arc::clone(&log), followed, keys, (durable, spin));
+        let follower = Follower::new(&path, paths, Arc::clone(&log), followed, keys, durable, spin);
         let follower = Arc::new(follower);
         let source = Source::Follower(Arc::clone(&follower));
         let crc = options.crc_check_on_read();
@@ -152,7 +151,7 @@ impl StoreReader {
             return Ok(Some(later));
         }
         self.queues_now()?;
-        KeyKind::find_id(|kind| self.search(None, (id, kind), (0, i64::MAX), 1))
+        KeyKind::find_id(|kind| self.search(None, id, kind, 0, i64::MAX, 1))
     }
 
     /// The metrics of the process that has the store open; see [`Store::metrics`]. `None` if there

@@ -138,7 +138,7 @@ impl Machine {
 
 /// Connects a slave to a master while `act` runs. Then waits until the slave has the whole log, or
 /// its copying has ended, and returns how it ended.
-fn connected(master: &Machine, (slave, copier): (&Machine, &Copier), act: impl FnOnce()) -> Copied {
+fn connected(master: &Machine, slave: &Machine, copier: &Copier, act: impl FnOnce()) -> Copied {
     let (one, other) = UnixStream::pair().unwrap();
     let senders = Senders::new(master.store.master_parts());
     std::thread::scope(|scope| {
@@ -160,10 +160,10 @@ fn a_slave_has_the_same_bytes_and_builds_its_own_queues() {
     let master = Machine::new(Role::None);
     let slave = Machine::new(Role::Slave);
     master.append(200);
-    connected(&master, (&slave, &Copier::new()), || master.append(100)).unwrap();
+    connected(&master, &slave, &Copier::new(), || master.append(100)).unwrap();
     assert!(master.log() == slave.log());
     let slave = slave.reopen(Role::Slave);
-    connected(&master, (&slave, &Copier::new()), || master.append(100)).unwrap();
+    connected(&master, &slave, &Copier::new(), || master.append(100)).unwrap();
     assert!(master.log() == slave.log());
     let end = slave.store.max_offset();
     assert!(slave.store.wait_dispatched(end, PATIENCE).unwrap());
@@ -186,7 +186,7 @@ fn a_slave_goes_on_after_records_that_it_has_not_synced() {
         let piece = Piece::Records(&log[from as usize..]);
         slave.store.own_log().append_copy(from..log.len() as u64, &piece).unwrap();
         master.append(count);
-        connected(&master, (&slave, &Copier::new()), || ()).unwrap();
+        connected(&master, &slave, &Copier::new(), || ()).unwrap();
         assert!(master.log() == slave.log());
     }
 }
@@ -196,7 +196,7 @@ fn a_log_that_differs_is_not_mixed_with_that_of_the_master() {
     let master = Machine::new(Role::None);
     let slave = Machine::new(Role::Slave);
     master.append(150);
-    connected(&master, (&slave, &Copier::new()), || ()).unwrap();
+    connected(&master, &slave, &Copier::new(), || ()).unwrap();
     let common = master.store.max_offset();
     // Both continue by themselves, over the ends of two files.
     let slave = slave.reopen(Role::None);
@@ -206,9 +206,9 @@ fn a_log_that_differs_is_not_mixed_with_that_of_the_master() {
     let before = slave.log();
     let copier = Copier::new();
     for _ in 0..4 {
-        let Err(Ended::Differs) = connected(&master, (&slave, &copier), || ()) else { break };
+        let Err(Ended::Differs) = connected(&master, &slave, &copier, || ()) else { break };
     }
-    let Err(Ended::ForGood(error)) = connected(&master, (&slave, &copier), || ()) else {
+    let Err(Ended::ForGood(error)) = connected(&master, &slave, &copier, || ()) else {
         panic!("the slave has not seen that its log differs")
     };
     assert_eq!(error.offset(), Some(common.get()), "{error}");
@@ -223,7 +223,7 @@ fn a_slave_that_is_ahead_of_its_master_says_so() {
     master.append(3);
     slave.append(90);
     let slave = slave.reopen(Role::Slave);
-    let Err(Ended::ForGood(error)) = connected(&master, (&slave, &Copier::new()), || ()) else {
+    let Err(Ended::ForGood(error)) = connected(&master, &slave, &Copier::new(), || ()) else {
         panic!("it copied")
     };
     let ends = [&slave, &master].map(|machine| machine.store.max_offset().to_string());
@@ -279,7 +279,7 @@ fn retention_of_a_slave_keeps_what_waits() {
             _ => drop(master.store.begin_transaction(&half).unwrap()),
         }
         master.append(300);
-        connected(&master, (&slave, &Copier::new()), || ()).unwrap();
+        connected(&master, &slave, &Copier::new(), || ()).unwrap();
         let end = slave.store.max_offset();
         assert!(slave.store.wait_dispatched(end, PATIENCE).unwrap());
         let removed = slave.store.remove_before(end).unwrap();
@@ -299,7 +299,7 @@ fn retention_of_a_slave_removes_what_was_delivered_or_cancelled() {
     assert!(master.store.wait_message("reminders", 0, first, PATIENCE).unwrap());
     assert_eq!(master.store.cancel("reminders", "later").unwrap(), 1);
     master.append(300);
-    connected(&master, (&slave, &Copier::new()), || ()).unwrap();
+    connected(&master, &slave, &Copier::new(), || ()).unwrap();
     let end = slave.store.max_offset();
     assert!(slave.store.wait_dispatched(end, PATIENCE).unwrap());
     assert!(slave.store.remove_before(end).unwrap().files > 0);
@@ -312,11 +312,11 @@ fn a_promoted_slave_has_the_transactions_that_its_master_left_open() {
     let begin = |body| master.store.begin_transaction(&Message::new("orders", body)).unwrap();
     let ended = begin(b"20 pears");
     let open = begin(b"3 plums");
-    connected(&master, (&slave, &Copier::new()), || ()).unwrap();
+    connected(&master, &slave, &Copier::new(), || ()).unwrap();
     let slave = slave.reopen(Role::Slave);
     ended.commit().unwrap();
     master.store.flush().unwrap();
-    connected(&master, (&slave, &Copier::new()), || ()).unwrap();
+    connected(&master, &slave, &Copier::new(), || ()).unwrap();
     slave.store.promote().unwrap();
     assert_eq!(slave.store.open_transactions().unwrap(), [open.half().physical_offset]);
 }
@@ -342,7 +342,7 @@ fn a_promoted_slave_goes_on_where_the_timer_of_its_master_was() {
         message.properties = &properties;
         master.store.append(&message).unwrap();
     }
-    connected(&master, (&slave, &Copier::new()), || ()).unwrap();
+    connected(&master, &slave, &Copier::new(), || ()).unwrap();
     // The master has delivered what was due by now, of two messages.
     let told = [now_ms, 0, 2, 2, 0, 0, 0].map(i64::to_be_bytes).concat();
     let disk: Arc<dyn Disk> = Arc::new(OsDisk);
@@ -366,14 +366,14 @@ fn a_slave_takes_no_position_that_its_log_does_not_justify() {
         let consumer = join(&master.store);
         master.append(1);
         let copier = Copier::new();
-        connected(&master, (&slave, &copier), || ()).unwrap();
+        connected(&master, &slave, &copier, || ()).unwrap();
         assert!(consumer.poll(1, PATIENCE).unwrap()[0].retry_after(Duration::ZERO).unwrap());
         let following = Following::default();
         let parts = slave.store.replication_parts();
         let ask = |request| Ok(master.store.replication_parts().answer(request)?.unwrap());
         following.take_answers(parts, ask, || Ok(master.store.max_offset().get())).unwrap();
         if catches_up {
-            connected(&master, (&slave, &copier), || ()).unwrap();
+            connected(&master, &slave, &copier, || ()).unwrap();
         }
         following.take_positions(parts).unwrap();
         slave.store.promote().unwrap();
@@ -419,7 +419,7 @@ fn an_append_that_waits_for_slaves_fails_without_them() {
     assert_eq!(master.store.max_offset(), placed[0].end_offset());
 
     let slave = Machine::new(Role::Slave);
-    connected(&master, (&slave, &Copier::new()), || {
+    connected(&master, &slave, &Copier::new(), || {
         // The slave has said what it has when the unwaited message is there.
         while slave.store.max_offset() != master.store.max_offset() {
             std::thread::yield_now();
@@ -521,6 +521,6 @@ fn a_malformed_frame_ends_only_its_connection() {
     }
     assert_eq!(slave.store.max_offset().get(), 0);
     master.append(20);
-    connected(&master, (&slave, &copier), || ()).unwrap();
+    connected(&master, &slave, &copier, || ()).unwrap();
     assert!(slave.log() == master.log());
 }

@@ -215,7 +215,7 @@ impl Cleaner {
             return Ok(false);
         }
         let room_bytes = self.reserve().and_then(|reserve| reserve.divide(false));
-        let verdict = state.estimate.decide(parts, queued, (file, dispatched), room_bytes)?;
+        let verdict = state.estimate.decide(parts, queued, file, dispatched, room_bytes)?;
         state.is_dense = matches!(verdict, Verdict::IsNeeded);
         match verdict {
             Verdict::Goes => {}

@@ -57,7 +57,8 @@ impl MoveEstimate {
         &mut self,
         parts: &CleanerParts,
         queued: Queued<'_>,
-        (file, dispatched): (&MappedFile, u64),
+        file: &MappedFile,
+        dispatched: u64,
         room_bytes: Option<u64>,
     ) -> Result<Verdict> {
         if file.end() <= self.worth_before

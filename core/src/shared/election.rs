@@ -226,9 +226,10 @@ impl Election {
     fn lead(&self) -> Result<()> {
         self.session.check_open()?;
         let environment = self.environment.renewed();
-        let process = (self.session.id(), Arc::clone(&self.keepalive));
+        let session = self.session.id();
+        let keepalive = Arc::clone(&self.keepalive);
         let (leader, socket) =
-            match Leader::open(self.directory(), &self.own, &environment, process) {
+            match Leader::open(self.directory(), &self.own, &environment, session, keepalive) {
                 Ok(opened) => opened,
                 Err(NotLeading::Failed(error)) => return Err(error),
                 Err(NotLeading::NoSocket(error)) => {

@@ -117,20 +117,20 @@ impl Rest {
     /// The same for a first part that is still in registers, as little-endian words.
     #[inline(always)]
     pub(crate) fn behind_words(self, words: &[u64; WORDS]) -> u32 {
-        join(words, self.factor, (0, 0)) ^ self.sum
+        join(words, self.factor, 0, 0) ^ self.sum
     }
 
     /// The same with a third part between the words and this one. `bytes` counts all bytes after
     /// the words.
     #[inline(always)]
     pub(crate) fn behind_words_and(self, words: &[u64; WORDS], between: u32, bytes: u32) -> u32 {
-        join(words, Self::new(0, bytes).factor, (between, self.factor)) ^ self.sum
+        join(words, Self::new(0, bytes).factor, between, self.factor) ^ self.sum
     }
 }
 
 /// The sum of the words times a factor, plus another product.
 #[inline(always)]
-fn join(words: &[u64; WORDS], factor: u32, (a, b): (u32, u32)) -> u32 {
+fn join(words: &[u64; WORDS], factor: u32, a: u32, b: u32) -> u32 {
     #[cfg(target_arch = "x86_64")]
     if is_fast() {
         // SAFETY: the processor has the instructions.

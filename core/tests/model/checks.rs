@@ -66,8 +66,8 @@ impl Pair {
                 }
             }
             for key in KEYS {
-                self.check_key(&queue.0, key, 1000, (0, i64::MAX));
-                self.check_key(&queue.0, key, 2, (0, i64::MAX));
+                self.check_key(&queue.0, key, 1000, 0, i64::MAX);
+                self.check_key(&queue.0, key, 2, 0, i64::MAX);
             }
         }
         for at in 0..self.model.records.len().min(8) {
@@ -108,7 +108,8 @@ impl Pair {
         &self,
         queue: Queue,
         from: usize,
-        (max, bytes): (usize, usize),
+        max: usize,
+        bytes: usize,
         wanted: Wanted,
     ) {
         let name = queue.full_name();
@@ -225,10 +226,10 @@ impl Pair {
         let time = |at: usize| at.checked_rem(times.len()).map_or(0, |at| times[at]);
         let one = time(at.0);
         let other = time(at.1);
-        self.check_key(TOPICS[topic], KEYS[key], max, (one.min(other), one.max(other)));
+        self.check_key(TOPICS[topic], KEYS[key], max, one.min(other), one.max(other));
     }
 
-    fn check_key(&self, topic: &str, key: &str, max: usize, (begin, end): (i64, i64)) {
+    fn check_key(&self, topic: &str, key: &str, max: usize, begin: i64, end: i64) {
         let found = self.store.query_key(topic, key, begin, end, max).unwrap();
         let has = |record: &&Record| {
             record.queue.0 == topic

@@ -55,7 +55,7 @@ fn manners() -> impl Strategy<Value = Manner> {
     })
 }
 
-fn options((mode, pool): (FlushMode, Option<usize>), manner: Manner) -> StoreOptions {
+fn options(mode: FlushMode, pool: Option<usize>, manner: Manner) -> StoreOptions {
     let mut options = patient_options();
     options.segment_size_bytes = SEGMENT;
     options.flush_mode = mode;
@@ -80,8 +80,9 @@ fn options((mode, pool): (FlushMode, Option<usize>), manner: Manner) -> StoreOpt
 }
 
 fn run(kind: (FlushMode, Option<usize>), manner: Manner, list: &[Operation]) {
+    let (mode, pool) = kind;
     let groups = std::array::from_fn(|number| (manner.groups + number) % GroupModel::KINDS);
-    let mut pair = Pair::new(options(kind, manner), groups);
+    let mut pair = Pair::new(options(mode, pool, manner), groups);
     for operation in list {
         pair.run(operation);
     }

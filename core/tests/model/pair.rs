@@ -77,7 +77,7 @@ impl Pair {
             Operation::Flush => self.flush(),
             Operation::ReadLog { at } => self.read_log(*at),
             Operation::ReadQueue { queue, from, max, bytes, filter } => {
-                self.read_queue(*queue, *from, (*max, *bytes), *filter);
+                self.read_queue(*queue, *from, *max, *bytes, *filter);
             }
             Operation::Tail { queue, from, filter } => self.tail(*queue, *from, *filter),
             Operation::AtTime { queue, at, shift } => self.at_time(*queue, *at, *shift),

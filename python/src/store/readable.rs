@@ -71,7 +71,7 @@ impl ReadableStore {
     ) -> PyResult<Scan> {
         let store = slf.get();
         store.check_open(slf.py())?;
-        Scan::open(slf, from_offset.unwrap_or(0), AtEnd::Stop, (topic, filter))
+        Scan::open(slf, from_offset.unwrap_or(0), AtEnd::Stop, topic, filter)
     }
 
     /// Returns an iterator over the log that waits at its end for new messages.
@@ -98,7 +98,7 @@ impl ReadableStore {
         store.check_open(slf.py())?;
         let timeout = time::limit(timeout);
         let from = blocking::run(slf.py(), || from_offset.unwrap_or_else(|| store.end().get()))?;
-        Scan::open(slf, from, AtEnd::Follow(timeout), (topic, filter))
+        Scan::open(slf, from, AtEnd::Follow(timeout), topic, filter)
     }
 
     /// Reads messages of one queue.

@@ -131,7 +131,8 @@ impl Case {
     fn kept(&self, store: Store, options: &StoreOptions) -> Outcome<Value> {
         let report = store.recovery_report().clone();
         let mut complaints = Vec::new();
-        let kept: Vec<Option<u32>> = self.probes.iter().map(|&probe| at(&store, probe)).collect();
+        let kept: Vec<Option<u32>> =
+            self.probes.iter().map(|&(offset, size)| at(&store, offset, size)).collect();
         let (scanned, stopped) = scan(&store);
         let queues = queues(&store, &mut complaints)?;
         let end = store.max_offset();
@@ -259,7 +260,7 @@ impl Case {
 }
 
 /// The CRC-32 of the record at `offset`, if there is one with this size.
-fn at(store: &Store, (offset, size): (u64, u64)) -> Option<u32> {
+fn at(store: &Store, offset: u64, size: u64) -> Option<u32> {
     let message = store.read_at(PhysicalOffset::new(offset)).ok()?;
     let bytes = message.bytes();
     (bytes.len() as u64 == size).then(|| crc32fast::hash(bytes))

@@ -90,7 +90,7 @@ pub(crate) fn run(command: &Handover, conf: Option<&Path>) -> Outcome {
         write_files(&mut output, dir, &plan, &survey)?;
         output.line("Start the name server and the broker with RocketMQ's own commands:")?;
         output.line("  mqnamesrv")?;
-        broker::print_start(&mut output, "mqbroker", (&root, CONF), paths.are_ascii)?;
+        broker::print_start(&mut output, "mqbroker", &root, CONF, paths.are_ascii)?;
     }
     flushed.and(output.flush())
 }

@@ -63,7 +63,7 @@ fn steer(site: &Site, asked: &Asked, store: Option<&Store>) -> Answer {
         other => return Err(Failure::failed(other, "there is no such act")),
     };
     let Some(store) = store else { return Ok(json!({ "will": change.effect() })) };
-    let (_, done) = change.apply(store)?;
+    let done = change.apply(store)?.text;
     let (first, rest) = done.split_at(done.ceil_char_boundary(1));
     Ok(json!({ "done": format!("{}{rest}.", first.to_uppercase()) }))
 }

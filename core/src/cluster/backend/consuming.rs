@@ -40,8 +40,16 @@ impl Consuming for Cluster {
     fn join(&self, group: &str, options: ConsumerOptions, is_listener: bool) -> Result<Consumer> {
         self.client().check()?;
         self.check_filters(group, &options)?;
-        let parts = (&self.producer, &self.offsets, &self.series, &self.expired);
-        let member = ClusterConsumer::join(parts, group, options, is_listener)?;
+
+        let member = ClusterConsumer::join(
+            &self.producer,
+            &self.offsets,
+            &self.series,
+            &self.expired,
+            group,
+            options,
+            is_listener,
+        )?;
         let mut consumers = self.consumers.lock();
         consumers.retain(|other| other.strong_count() > 0);
         consumers.push(Arc::downgrade(&member));

@@ -62,7 +62,7 @@ impl Client {
         let mut in_turn = brokers.iter().cycle().skip(first).take(brokers.len());
         let home = in_turn.find(|broker| !read_only.contains(&broker.name));
         let home = home.ok_or_else(|| no_writable_master(topic))?;
-        let share = self.write_topic(home, topic, None, (NEW_QUEUES, 1), false)?;
+        let share = self.write_topic(home, topic, None, NEW_QUEUES, 1, false)?;
         let route = self.update_route(topic, &[(home.name.clone(), Some(share))].into())?;
         let what = || format!("the topic {topic} has no queues");
         route.ok_or_else(|| Error::new(Status::BrokerRefused, what()))
@@ -107,7 +107,7 @@ impl Client {
         let were_missing = share.is_none();
         let share = match share {
             Some(share) => share,
-            None => self.write_topic(broker, topic, old.as_ref(), (count, count), priorities)?,
+            None => self.write_topic(broker, topic, old.as_ref(), count, count, priorities)?,
         };
         self.update_route(topic, &[(broker.name.clone(), Some(share))].into()).map(|_| were_missing)
     }
@@ -148,7 +148,7 @@ impl Client {
                 None if read_only.contains(&broker.name) => continue,
                 Some(it) if (it.writable, it.has_priorities) == (count, has_priorities) => it,
                 _ => {
-                    self.write_topic(&broker, topic, old.as_ref(), (count, count), has_priorities)?
+                    self.write_topic(&broker, topic, old.as_ref(), count, count, has_priorities)?
                 }
             };
             reports.insert(broker.name.clone(), Some(share));
@@ -205,7 +205,8 @@ impl Client {
         broker: &Arc<Peer>,
         topic: &str,
         old: Option<&Value>,
-        (readable, writable): (i32, i32),
+        readable: i32,
+        writable: i32,
         priorities: bool,
     ) -> Result<Share> {
         let old = old.unwrap_or(&Value::Null);

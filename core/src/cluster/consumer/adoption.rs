@@ -160,7 +160,7 @@ impl Adoption<'_> {
         let origin = job.property(PROPERTY_ORIGIN_MESSAGE_ID);
         let Some(key) = job.property(PROPERTY_UNIQUE_KEY).or(origin) else { return Ok(false) };
         let retries = cluster_retry_topic(&self.copies.group);
-        let found = self.offsets.queues.search(broker, (&retries, &key), (0, i64::MAX))?;
+        let found = self.offsets.queues.search(broker, &retries, &key, 0, i64::MAX)?;
         let id = first_id(&job.topic(), job);
         Ok(found.messages.iter().any(|it| first_id(&retries, it) == id && it.body() == job.body()))
     }

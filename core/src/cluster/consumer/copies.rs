@@ -115,7 +115,7 @@ impl OnBroker<'_> {
                 && it.reconsume_times() == copy.reconsume_times
         };
         for topic in [copy.topic, TIMER_TOPIC, SCHEDULE_TOPIC] {
-            let found = match queues.search(self.broker, (topic, key), (0, i64::MAX)) {
+            let found = match queues.search(self.broker, topic, key, 0, i64::MAX) {
                 Err(error) if error.status() == Status::PermissionDenied => continue,
                 found => found?.messages,
             };
@@ -162,7 +162,7 @@ impl CopyLog for OnBroker<'_> {
         Ok(i32::try_from(priority).unwrap_or(i32::MAX).min(highest.unwrap_or(0)))
     }
 
-    fn retry_queue_id(&self, _: &str, (_, priority): (RetryQueue, i32)) -> Result<i32> {
+    fn retry_queue_id(&self, _: &str, _: RetryQueue, priority: i32) -> Result<i32> {
         self.copies.queues.queue_for(self.broker, self.topic, priority).or_else(|error| {
             if self.broker.is_down() || error.status() == Status::Interrupted {
                 return Err(error);

@@ -93,12 +93,10 @@ pub(super) struct Session {
 
 impl ClusterConsumer {
     pub(super) fn join(
-        (producer, offsets, series, expired): (
-            &Arc<Producer>,
-            &Offsets,
-            &Arc<Series>,
-            &Arc<AtomicU64>,
-        ),
+        producer: &Arc<Producer>,
+        offsets: &Offsets,
+        series: &Arc<Series>,
+        expired: &Arc<AtomicU64>,
         group: &str,
         options: ConsumerOptions,
         is_listener: bool,

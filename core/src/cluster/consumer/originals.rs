@@ -36,7 +36,7 @@ impl Session {
         let topic = copy.topic();
         let topic = pop_origin(&self.copies.group, &topic).unwrap_or(&topic);
         if let Some(key) = copy.property(PROPERTY_UNIQUE_KEY) {
-            let found = self.offsets.queues.search(broker, (topic, &key), (0, i64::MAX))?;
+            let found = self.offsets.queues.search(broker, topic, &key, 0, i64::MAX)?;
             let is_it = |it: &&MessageView| is_like(it, copy) && has_same_attempts(it, copy);
             return Ok(found.messages.iter().rev().find(is_it).cloned());
         }
@@ -49,7 +49,8 @@ impl Session {
             let first = self.offsets.queues.at_time(topic, queue, born_ms, TimeBoundary::Lower)?;
             let until_ms = born_ms.saturating_add(STORED_WITHIN_MS);
             found.extend(self.alike(
-                (topic, number),
+                topic,
+                number,
                 first..first + MAX_AFTER_BIRTH,
                 until_ms,
                 copy,
@@ -58,7 +59,7 @@ impl Session {
         for (number, queue) in queues().filter(|_| found.is_empty()).collect::<Vec<_>>() {
             let end = self.offsets.get(&self.copies.group, topic, queue)?.unwrap_or(0);
             let delivered = end.saturating_sub(MAX_DELIVERED)..end;
-            found.extend(self.alike((topic, number), delivered, i64::MAX, copy)?);
+            found.extend(self.alike(topic, number, delivered, i64::MAX, copy)?);
         }
         // A new id does less harm than that of another job.
         Ok(found.pop().filter(|_| found.is_empty()))
@@ -67,7 +68,8 @@ impl Session {
     /// The messages in a part of a queue that can be the original.
     fn alike(
         &self,
-        (topic, number): (&str, i32),
+        topic: &str,
+        number: i32,
         offsets: std::ops::Range<u64>,
         until_ms: i64,
         copy: &MessageView,

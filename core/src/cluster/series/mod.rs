@@ -295,7 +295,7 @@ impl Series {
             let what = format!("the broker {} of the topic {} is down", broker.name, job.topic);
             return Err(Error::new(Status::BrokerUnavailable, what));
         }
-        let search = |key| self.offsets.queues.search(&broker, (&job.topic, key), (0, i64::MAX));
+        let search = |key| self.offsets.queues.search(&broker, &job.topic, key, 0, i64::MAX);
         match key.as_deref().map(search) {
             Some(Ok(found)) if !found.messages.is_empty() => return Ok(()),
             // A producer may lack the right to search.

@@ -40,7 +40,7 @@ impl Timers<'_> {
         let mut next_end_ms = Some(i64::MAX);
         while let Some(end_ms) = next_end_ms.filter(|end_ms| *end_ms >= begin_ms) {
             let Found { mut messages, cut_at_ms, indexed_ms } =
-                self.queues.search(broker, (TIMER_TOPIC, key), (begin_ms, end_ms))?;
+                self.queues.search(broker, TIMER_TOPIC, key, begin_ms, end_ms)?;
             next_end_ms = cut_at_ms;
             if cut_at_ms.is_some_and(|cut_at_ms| cut_at_ms >= end_ms) {
                 let from_ms = end_ms.saturating_sub(INDEX_PRECISION_MS).max(begin_ms);

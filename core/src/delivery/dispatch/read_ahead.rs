@@ -50,7 +50,8 @@ impl DispatchBatch {
     fn add(
         &mut self,
         queues: &ConsumeQueues,
-        (topic, queue_id): (&[u8], i32),
+        topic: &[u8],
+        queue_id: i32,
         kind: QueueKind,
         unit: Unit,
     ) -> bool {
@@ -143,8 +144,11 @@ impl Reader {
             tags_code: properties.tags_code(parts, record),
             store_timestamp_ms: Some(record.store_timestamp_ms()),
         };
-        let queue = (record.topic_bytes(), record.queue_id());
-        if unit.index > MAX_INDEX || !batch.add(&parts.queues, queue, record.queue_kind(), unit) {
+        let topic = record.topic_bytes();
+        let queue_id = record.queue_id();
+        if unit.index > MAX_INDEX
+            || !batch.add(&parts.queues, topic, queue_id, record.queue_kind(), unit)
+        {
             tracing::warn!(
                 offset = %record.physical_offset(), topic = ?record.topic(), index = unit.index,
                 queue_id = record.queue_id(), "a record names an impossible queue or queue offset"
@@ -156,8 +160,8 @@ impl Reader {
                 light_positions(record).iter().filter(|position| position.index <= MAX_INDEX)
             {
                 let unit = Unit { index: position.index, messages: 1, ..unit };
-                let queue = (position.topic.as_bytes(), position.queue_id);
-                batch.add(&parts.queues, queue, QueueKind::Simple, unit);
+                let topic = position.topic.as_bytes();
+                batch.add(&parts.queues, topic, position.queue_id, QueueKind::Simple, unit);
             }
         }
     }

@@ -143,7 +143,7 @@ impl QueueAccess<'_> {
                 state.assign();
             }
             if let (true, Some(queue_index)) = (is_running, self.queue_index) {
-                return state.move_running((queue_index, offset), (&queue, copy));
+                return state.move_running(queue_index, offset, &queue, copy);
             }
         }
         let copy_offset = copy.queue_offset.get();

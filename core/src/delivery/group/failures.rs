@@ -88,7 +88,7 @@ impl Membership {
         drop(state);
         let Some((queue_index, offset, epoch)) = begun.flatten() else { return Ok(false) };
         let error = self.error_of(delivery);
-        let sent = self.append_failed((queue_index, offset), &delivery.message, outcome, error);
+        let sent = self.append_failed(queue_index, offset, &delivery.message, outcome, error);
         self.end_return(queue_index, offset, epoch, sent.is_ok());
         sent.inspect(|()| delivery.forget_error()).map(|()| true)
     }
@@ -100,7 +100,8 @@ impl Membership {
     /// Appends nothing for a job that was cancelled or purged while it ran.
     fn append_failed(
         &self,
-        (queue_index, offset): (usize, u64),
+        queue_index: usize,
+        offset: u64,
         job: &MessageView,
         outcome: Outcome,
         error: JobError,
@@ -141,7 +142,7 @@ impl Membership {
                 Outcome::Retry(None) | Outcome::DeadLetter => POSTPONEMENT,
             };
             state.change_at(one.address(), |at, (_, offset, epoch)| {
-                at.postpone(self.id, (offset, epoch), now + delay);
+                at.postpone(self.id, offset, epoch, now + delay);
             });
         }
         self.unlock(state);
@@ -182,7 +183,7 @@ impl Membership {
                     let outcome = self.backoff.outcome(Failure::Retry, view.reconsume_times());
                     let error = Reason::new(TIMED_OUT, "")
                         .into_error(view.reconsume_times(), self.reading.clock.wall_ms());
-                    self.append_failed((message.queue_index, message.offset), view, outcome, error)
+                    self.append_failed(message.queue_index, message.offset, view, outcome, error)
                 }
                 // Retention removed it.
                 _ => Ok(()),
@@ -220,7 +221,7 @@ impl DeliveryOwner for Membership {
         }
         let mut state = self.lock_as_active();
         let was_held = state.change_at(message.address(), |position, (_, offset, epoch)| {
-            position.set_started(self.id, (offset, epoch), is_started)
+            position.set_started(self.id, offset, epoch, is_started)
         });
         self.unlock(state);
         was_held == Some(true)

@@ -289,7 +289,8 @@ impl Groups {
         name: &str,
         options: &ConsumerOptions,
         wants: Joining,
-        (writer, reading): (&Writer, &Reading),
+        writer: &Writer,
+        reading: &Reading,
     ) -> Result<(Arc<Group>, MemberId)> {
         let keeps_offsets = options.mode == ConsumeMode::Clustering;
         let made = || {
@@ -309,12 +310,13 @@ impl Groups {
         let known = active.get(name).filter(|_| keeps_offsets).cloned();
         let group = known.unwrap_or_else(made);
         let mut state = group.state.lock();
-        let begun = self.begin(&group, &mut state, options, (writer, reading))?;
+        let begun = self.begin(&group, &mut state, options, writer, reading)?;
         if keeps_offsets && state.is_empty() && self.offsets.is_mixed(name) {
             state.expect_others(wants.topics.keys(), reading.clock.now());
         }
         if !state.has_rate() && wants.group_rate.is_some() {
-            state.resume_window(both_times(&*reading.clock));
+            let (now, wall_ms) = both_times(&*reading.clock);
+            state.resume_window(now, wall_ms);
         }
         let member = state.join(wants, reading.clock.now());
         let has_changed =
@@ -410,14 +412,16 @@ impl Groups {
         group: &Group,
         state: &mut GroupState,
         options: &ConsumerOptions,
-        source: (&Writer, &Reading),
+        writer: &Writer,
+        reading: &Reading,
     ) -> Result<Vec<(String, u64)>> {
         let mut new = Vec::new();
         for topic in options.subscriptions.keys() {
             if state.has_begun(topic) {
                 continue;
             }
-            let (starts, skipped) = self.starts(group, topic, options.start_from, source)?;
+            let (starts, skipped) =
+                self.starts(group, topic, options.start_from, writer, reading)?;
             for (queue_id, next) in starts {
                 self.resume(group, state, (topic.clone(), queue_id), next);
             }
@@ -442,7 +446,8 @@ impl Groups {
         group: &Group,
         topic: &str,
         start_from: StartFrom,
-        (writer, reading): (&Writer, &Reading),
+        writer: &Writer,
+        reading: &Reading,
     ) -> Result<(Vec<(i32, u64)>, u64)> {
         let keeps_offsets = group.keeps_offsets;
         let has_begun = keeps_offsets && self.offsets.has_begun(&group.name, topic);

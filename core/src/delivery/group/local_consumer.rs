@@ -104,7 +104,7 @@ impl LocalConsumer {
             is_listener,
             process,
         };
-        let (group, id) = groups.join(group, &options, joining, (&writer, &reading))?;
+        let (group, id) = groups.join(group, &options, joining, &writer, &reading)?;
         let member = Arc::new_cyclic(|member: &Weak<Membership>| Membership {
             writer,
             reading,

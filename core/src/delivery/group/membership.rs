@@ -190,8 +190,13 @@ impl Membership {
                     let found = self.deliver(&turn, messages, &read, &taken);
                     if has_rate && before > 0 {
                         let skipped = before - found.len();
-                        let time = both_times(&*self.reading.clock);
-                        self.group.state.lock().save_window(turn.queue_index, skipped, time);
+                        let (now, wall_ms) = both_times(&*self.reading.clock);
+                        self.group.state.lock().save_window(
+                            turn.queue_index,
+                            skipped,
+                            now,
+                            wall_ms,
+                        );
                     }
                     if found.len() < before {
                         self.wake_others();
@@ -448,7 +453,8 @@ impl Membership {
     }
 
     /// The end of a queue, with the messages that are not dispatched yet.
-    fn end_of(&self, (topic, queue_id): &QueueKey) -> u64 {
+    fn end_of(&self, queue: &QueueKey) -> u64 {
+        let (topic, queue_id) = queue;
         self.writer.topics.end_of(topic, *queue_id)
     }
 }

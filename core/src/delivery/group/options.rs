@@ -115,7 +115,12 @@ macro_rules! consumer_options {
                     [$($doc.trim()),+].join(" "),
                     concat!($($limits)?),
                 )),+];
-                Self::default().texts().into_iter().zip(rows).map(describe).collect()
+                let options = Self::default().texts().into_iter().zip(rows);
+                options
+                    .map(|((name, default), (kind, text, limits))| {
+                        describe(name, &default, kind, text, limits)
+                    })
+                    .collect()
             }
 
             /// Returns the name and the value of every option except `subscriptions`. [`Self::set`]
@@ -442,7 +447,11 @@ fn out_of_limits(name: &str, limits: &str, found: String) -> Error {
 
 /// Describes an option from its name and default, and its type, text and limits in the table.
 fn describe(
-    ((name, default), (kind, text, limits)): ((&'static str, String), (&'static str, String, &str)),
+    name: &'static str,
+    default: &str,
+    kind: &'static str,
+    text: String,
+    limits: &str,
 ) -> OptionInfo {
     // The limits of a mode are its values. Its parser names them when it refuses a text.
     let is_mode = limits.is_empty() && kind.starts_with(char::is_uppercase);

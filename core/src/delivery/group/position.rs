@@ -251,12 +251,12 @@ impl Position {
 
     /// Marks a running message as done, because its holder gets a copy of it. Also returns the
     /// epoch of its delivery.
-    pub(super) fn hand_over(&mut self, offset: u64) -> Option<(u32, (Holder, Crashes))> {
+    pub(super) fn hand_over(&mut self, offset: u64) -> Option<(u32, Holder, Crashes)> {
         let message = self.unacknowledged.remove(offset)?;
         let crashes = self.history.claim(offset);
         self.save_done(offset..message.end);
         self.free_slot(message.slot);
-        Some((message.epoch, (message.holder, crashes)))
+        Some((message.epoch, message.holder, crashes))
     }
 
     /// Gives the copy of a ready message the crashes of its original.
@@ -268,7 +268,7 @@ impl Position {
     }
 
     /// Gives a holder the new message at a queue offset. Returns the epoch.
-    pub(super) fn take_over(&mut self, offset: u64, (holder, crashes): (Holder, Crashes)) -> u32 {
+    pub(super) fn take_over(&mut self, offset: u64, holder: Holder, crashes: Crashes) -> u32 {
         let offsets = offset..offset + 1;
         self.read_to(offsets.end);
         self.waiting.remove(offsets.clone());

@@ -57,9 +57,7 @@ impl LocalConsumer {
                 wakes |=
                     state.finish(id, queue_index, |position| position.finish(id, *offset, epoch)).1;
             } else {
-                state.change(queue_index, |position| {
-                    position.start(id, (*offset, epoch), (now, due))
-                });
+                state.change(queue_index, |position| position.start(id, *offset, epoch, now, due));
                 // Other members must wake when it times out.
                 wakes = true;
             }

@@ -16,7 +16,7 @@ impl Groups {
     pub(crate) fn end_copied_originals(&self, log: &MappedFileQueue) {
         let mut noted = Vec::new();
         for (group, topic, queue_id, note) in self.offsets.left_returns() {
-            if let Some(message) = self.message_at(log, (&topic, queue_id), note.offset) {
+            if let Some(message) = self.message_at(log, &topic, queue_id, note.offset) {
                 noted.push(Noted {
                     group,
                     topic,

@@ -93,7 +93,7 @@ pub(crate) trait CopyLog {
     /// Fails if the topic has no priorities.
     fn queue_of_priority(&self, topic: &str, priority: u32) -> Result<i32>;
     /// The queue of a retry topic for some content with a priority.
-    fn retry_queue_id(&self, topic: &str, wanted: (RetryQueue, i32)) -> Result<i32>;
+    fn retry_queue_id(&self, topic: &str, content: RetryQueue, priority: i32) -> Result<i32>;
     /// A copy that retention has `moved` does not wait for a sync.
     fn append_copy(&self, copy: &Message<'_>, moved: bool) -> Result<AppendResult>;
 }
@@ -103,8 +103,8 @@ impl CopyLog for Writer {
         self.queue_of_priority(topic, priority)
     }
 
-    fn retry_queue_id(&self, topic: &str, wanted: (RetryQueue, i32)) -> Result<i32> {
-        self.retry_queue_id(topic, wanted)
+    fn retry_queue_id(&self, topic: &str, content: RetryQueue, priority: i32) -> Result<i32> {
+        self.retry_queue_id(topic, content, priority)
     }
 
     fn append_copy(&self, copy: &Message<'_>, moved: bool) -> Result<AppendResult> {
@@ -267,7 +267,7 @@ impl Retry<'_> {
             }
             _ => RetryQueue::Retries { topic: first_topic, priority },
         };
-        writer.retry_queue_id(topic, (content, priority))
+        writer.retry_queue_id(topic, content, priority)
     }
 }
 

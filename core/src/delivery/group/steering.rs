@@ -58,7 +58,7 @@ impl Groups {
         members.order_by(|(process, ..)| *process);
         // A message that cannot be read has just been finished or moved.
         let id_of = |((topic, queue_id), offset): (QueueKey, u64)| {
-            Some(first_id(&topic, &self.message_at(log, (&topic, queue_id), offset)?))
+            Some(first_id(&topic, &self.message_at(log, &topic, queue_id, offset)?))
         };
         let worker = |(process, topics, held): (u32, _, Vec<_>)| WorkerInfo {
             process,
@@ -72,7 +72,8 @@ impl Groups {
     pub(crate) fn message_at(
         &self,
         log: &MappedFileQueue,
-        (topic, queue_id): (&str, i32),
+        topic: &str,
+        queue_id: i32,
         offset: u64,
     ) -> Option<MessageView> {
         let unit = self.queues.find(topic, queue_id)?.units(offset..offset + 1).next()?.ok()?;
@@ -86,7 +87,8 @@ impl Groups {
         &self,
         group: &str,
         is_meant: impl Fn(&str, i32, u64) -> bool,
-        (now, ends): (Instant, bool),
+        now: Instant,
+        ends: bool,
     ) -> u64 {
         let Some(group) = self.active.lock().get(group).cloned() else { return 0 };
         let mut state = group.state.lock();

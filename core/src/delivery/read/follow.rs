@@ -64,7 +64,8 @@ impl Follower {
         log: Arc<MappedFileQueue>,
         queues: Arc<ConsumeQueues>,
         index: Option<Arc<Index>>,
-        (durable, spin): (u64, Duration),
+        durable: u64,
+        spin: Duration,
     ) -> Self {
         let newest = log.last_used().map_or_else(|| log.min_offset(), |file| file.start());
         let near = durable.saturating_sub(SEARCHED_BYTES).max(newest);

@@ -397,7 +397,7 @@ fn ring_place(number: u64, words: u64) -> (usize, u64) {
 }
 
 /// The messages after `offset` that are done, from the ring of so many words at `start`.
-fn done_in(word: impl Fn(usize) -> u64, (start, words): (usize, u64), offset: u64) -> OffsetSet {
+fn done_in(word: impl Fn(usize) -> u64, start: usize, words: u64, offset: u64) -> OffsetSet {
     let mut done = OffsetSet::default();
     for number in offset / BITS..offset / BITS + words {
         let (at, lap) = ring_place(number, words);
@@ -471,8 +471,9 @@ fn position_at(
         usize::try_from(word(block_index + DONE_AT)).ok().filter(|at| (1..MAX_BYTES).contains(at));
     let far = extras.iter().filter_map(|block_index| extra::ring_at(word, *block_index));
     let rings = near.map(|block_index| (block_index + 1, RING_WORDS)).into_iter().chain(far);
-    let done =
-        rings.fold(OffsetSet::default(), |all, ring| all.union(&done_in(word, ring, offset)));
+    let done = rings.fold(OffsetSet::default(), |all, (start, words)| {
+        all.union(&done_in(word, start, words, offset))
+    });
     let queue_id = ((queue >> 32) as u32).cast_signed();
     let after_key = KEY_AT + length.div_ceil(8)..(word(block_index) & !IS_POSITION) as usize;
     let processes = after_key.take(PROCESS_WORDS).map(|at| word(block_index + at) as u32);

@@ -154,26 +154,28 @@ impl RecordBuilder {
         let waiting = (SCHEDULE_TOPIC, (level - 1).cast_signed());
         let mut properties = properties_of(message, own_delay);
         properties.delay_level = level;
-        let record = self.waiting(message, (topic, queue_id), waiting, properties)?;
+        let record = self.waiting(message, topic, queue_id, waiting, properties)?;
         Ok(Delayed { record, queue_id: waiting.1 })
     }
 
-    /// Checks a message that has a time, and builds the record that waits for it. `real` is the
-    /// real queue, which the caller has checked. `own_delay` is the encoded property with the delay
-    /// itself, or empty.
+    /// Checks a message that has a time, and builds the record that waits for it. The caller has
+    /// checked `topic` and `queue_id`, which name the real queue. `own_delay` is the encoded
+    /// property with the delay itself, or empty.
     pub(crate) fn timed<'m>(
         &'m self,
         message: &Message<'m>,
-        real: (&'m str, i32),
+        topic: &'m str,
+        queue_id: i32,
         own_delay: &'m [u8],
     ) -> Result<NewRecord<'m>> {
-        self.waiting(message, real, (TIMER_TOPIC, 0), properties_of(message, own_delay))
+        self.waiting(message, topic, queue_id, (TIMER_TOPIC, 0), properties_of(message, own_delay))
     }
 
     fn waiting<'m>(
         &'m self,
         message: &Message<'m>,
-        (topic, queue_id): (&'m str, i32),
+        topic: &'m str,
+        queue_id: i32,
         waiting: (&'m str, i32),
         mut properties: PropertySource<'m>,
     ) -> Result<NewRecord<'m>> {

@@ -383,7 +383,8 @@ impl Iterator for Scan {
 #[inline(always)]
 fn walk_log(
     queue: &Arc<MappedFileQueue>,
-    (from, crc): (PhysicalOffset, CrcCheck),
+    from: PhysicalOffset,
+    crc: CrcCheck,
     mut see: impl FnMut(&Pin, RecordLayout) -> bool,
 ) -> Result<PhysicalOffset> {
     let mut scan = open_scan(queue, from, crc)?;
@@ -407,7 +408,7 @@ pub(crate) fn visit_log(
     crc: CrcCheck,
     mut see: impl FnMut(RecordView<'_>, Place) -> bool,
 ) -> Result<PhysicalOffset> {
-    walk_log(queue, (from, crc), |pin, layout| see(view(pin, layout), pin.place()))
+    walk_log(queue, from, crc, |pin, layout| see(view(pin, layout), pin.place()))
 }
 
 /// Reads messages from a physical offset on. Returns at most `max_messages`, and at most
@@ -415,7 +416,8 @@ pub(crate) fn visit_log(
 pub(crate) fn read_log(
     queue: &Arc<MappedFileQueue>,
     from: PhysicalOffset,
-    (max_messages, max_bytes): (usize, usize),
+    max_messages: usize,
+    max_bytes: usize,
     crc: CrcCheck,
 ) -> Result<Batch> {
     let mut messages = Vec::new();
@@ -428,7 +430,7 @@ pub(crate) fn read_log(
     };
     let next_offset = match max_messages {
         0 => check_range(queue, from).map(|()| from)?,
-        _ => walk_log(queue, (from, crc), take)?,
+        _ => walk_log(queue, from, crc, take)?,
     };
     Ok(Batch { messages, next_offset })
 }

@@ -28,7 +28,8 @@ impl Deduplicator {
         &self,
         jobs: &Jobs,
         table: &mut Table,
-        (topic, key): (&str, &str),
+        topic: &str,
+        key: &str,
         now_ms: i64,
     ) -> Result<Option<AppendResult>> {
         let begin_ms = now_ms.saturating_sub(self.window_ms);

@@ -338,7 +338,8 @@ impl Writer {
         self.write_level(
             builder,
             message,
-            (topic, real_queue_id),
+            topic,
+            real_queue_id,
             level,
             self.clock_steps.hold().now_ms,
         )
@@ -349,7 +350,8 @@ impl Writer {
         &self,
         builder: &RecordBuilder,
         message: &Message<'_>,
-        (topic, real_queue_id): (&str, i32),
+        topic: &str,
+        real_queue_id: i32,
         level: u32,
         now_ms: i64,
     ) -> Result<AppendResult> {

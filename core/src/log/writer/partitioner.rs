@@ -98,20 +98,24 @@ impl Writer {
 
     /// The queue of a retry topic for some content with a priority. Only a job queue keeps topics
     /// apart. Other stores have the queues that a broker would have.
-    pub(crate) fn retry_queue_id(&self, topic: &str, wanted: (RetryQueue, i32)) -> Result<i32> {
-        let keeps_jobs = self.options.retention_rule == RetentionRule::Jobs;
-        if !keeps_jobs {
-            return Ok(wanted.1);
+    pub(crate) fn retry_queue_id(
+        &self,
+        topic: &str,
+        content: RetryQueue,
+        priority: i32,
+    ) -> Result<i32> {
+        if self.options.retention_rule != RetentionRule::Jobs {
+            return Ok(priority);
         }
         let Some(Registry { topics, changed }) = self.registry.as_ref() else {
-            return Ok(wanted.1);
+            return Ok(priority);
         };
         self.check().and(check_topic(topic))?;
         let used = || {
             let queues = self.topics.next_offsets(topic).into_iter();
             queues.map(|(queue_id, _)| queue_id.saturating_add(1)).fold(1, i32::max)
         };
-        let (queue_id, is_new) = topics.retry_queue_id(topic, wanted, used);
+        let (queue_id, is_new) = topics.retry_queue_id(topic, content, priority, used);
         if is_new {
             changed.wakeup();
             // Without its attribute, a queue has the priority of its id.

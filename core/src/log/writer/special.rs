@@ -72,7 +72,7 @@ impl Writer {
                 }),
                 level => {
                     let clock = self.clock_steps.hold();
-                    self.write_level(builder, &message, (topic, queue_id), level, clock.now_ms)
+                    self.write_level(builder, &message, topic, queue_id, level, clock.now_ms)
                 }
             };
         }
@@ -88,7 +88,7 @@ impl Writer {
         self.with_jobs(|table, now_ms| match Rule::of_key(&message) {
             Some(Rule::Debounce) => self.debounce(table, &message, key, now_ms),
             Some(_) => self.write_unless_held(table, &message, key, now_ms),
-            None => match self.deduplicator.find(self.jobs()?, table, (topic, key), now_ms)? {
+            None => match self.deduplicator.find(self.jobs()?, table, topic, key, now_ms)? {
                 Some(first) => Ok(first),
                 None => self.write_at(builder, &message, now_ms, Extras::default()),
             },
@@ -189,7 +189,7 @@ impl Writer {
         }
         let plain = Message { properties: &properties, ..message.without_special() };
         if level > 0 {
-            return self.write_level(builder, &plain, (topic, queue_id), level, now_ms);
+            return self.write_level(builder, &plain, topic, queue_id, level, now_ms);
         }
         let write = || self.write_now(builder, &plain, topic, queue_id);
         self.noting(builder, topic, unique_key.is_some() || is_relayed(builder, message), write)
@@ -220,7 +220,7 @@ impl Writer {
         properties.extend([(PROPERTY_DELIVER_MS, &*due), (PROPERTY_DUE, &*slot)]);
         let Message { topic, queue_id, .. } = *message;
         let message = Message { properties: &properties, ..message.without_special() };
-        let new_record = builder.timed(&message, (topic, queue_id), &own_delay)?;
+        let new_record = builder.timed(&message, topic, queue_id, &own_delay)?;
         self.for_jobs(|| self.write_waiting(&new_record, (TIMER_TOPIC, 0), topic, queue_id))
     }
 }
@@ -262,7 +262,7 @@ pub(crate) fn check_message(builder: &RecordBuilder, message: &Message<'_>) -> R
     let plain = message.without_special();
     let topic = message.topic;
     if message.due != Due::Now || builder.level(&plain, topic)? > 0 {
-        return builder.timed(&plain, (topic, 0), &[]).map(drop);
+        return builder.timed(&plain, topic, 0, &[]).map(drop);
     }
     builder.check(&plain, &mut builder.message(&plain, topic, 0))
 }

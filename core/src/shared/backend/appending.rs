@@ -161,7 +161,8 @@ impl Shared {
     fn store(
         &self,
         appends: Appends<'_>,
-        (when, limit): (AnswerWhen, Limit),
+        when: AnswerWhen,
+        limit: Limit,
         results: &mut Vec<AppendResult>,
     ) -> (bool, Result<()>) {
         let first = self.election().session.marks(appends.count());
@@ -255,7 +256,7 @@ impl Appending for Shared {
             return (Pending::done(), Err(error));
         }
         let when = if waits_here { AnswerWhen::Durable } else { AnswerWhen::Stored };
-        let (is_durable, stored) = self.store(rest, (when, limit.unwrap_or(Limit::NONE)), results);
+        let (is_durable, stored) = self.store(rest, when, limit.unwrap_or(Limit::NONE), results);
         let last = AppendResult::latest(results.iter().skip(before));
         if is_durable {
             return (Pending::done(), stored);
@@ -284,7 +285,7 @@ impl Appending for Shared {
         let appends = Appends::one(message);
         let mut results = Vec::new();
         let limit = self.limit_of(appends);
-        self.store(appends, (AnswerWhen::Stored, limit.unwrap_or(Limit::NONE)), &mut results).1?;
+        self.store(appends, AnswerWhen::Stored, limit.unwrap_or(Limit::NONE), &mut results).1?;
         let appended = results.pop().ok_or_else(malformed)?;
         self.view.note_unsynced(appended);
         let end = limit.map_or(0, |_| appended.end_offset().get());

@@ -64,12 +64,12 @@ impl Shared {
     }
 
     /// After a failover, the result is the number of such jobs that have gone meanwhile.
-    fn change_jobs(&self, group: &str, topic: &str, what: (JobSet, Change)) -> Result<u64> {
+    fn change_jobs(&self, group: &str, topic: &str, set: JobSet, change: Change) -> Result<u64> {
         let ask = self.ask_about_groups()?;
         let began = self.log_end()?;
-        let call = |only_counts| ask.change_jobs(group, topic, what, only_counts);
+        let call = |only_counts| ask.change_jobs(group, topic, set, change, only_counts);
         let complete = |only_counts| {
-            let completed = ask.change_jobs_before(group, topic, what, only_counts, began);
+            let completed = ask.change_jobs_before(group, topic, set, change, only_counts, began);
             or_repeat(completed, || call(only_counts))
         };
         let before = complete(true)?;
@@ -106,11 +106,11 @@ impl Steering for Shared {
     }
 
     fn retry_jobs(&self, group: &str, topic: &str, set: JobSet) -> Result<u64> {
-        self.change_jobs(group, topic, (set, Change::Retry))
+        self.change_jobs(group, topic, set, Change::Retry)
     }
 
     fn delete_jobs(&self, group: &str, topic: &str, set: JobSet) -> Result<u64> {
-        self.change_jobs(group, topic, (set, Change::Delete))
+        self.change_jobs(group, topic, set, Change::Delete)
     }
 
     fn forget_filter(&self, group: &str, topic: &str, filter: &str) -> Result<bool> {

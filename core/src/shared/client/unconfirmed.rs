@@ -101,6 +101,7 @@ impl Unconfirmed {
         let closed = own.closed.as_mut()?;
         closed.epoch += 1;
         let claims = own.receipts.values().cloned().collect();
-        Some(((consumer, closed.epoch), Joining { claims, ..closed.joining.clone() }))
+        let member = MemberEpoch { id: consumer, epoch: closed.epoch };
+        Some((member, Joining { claims, ..closed.joining.clone() }))
     }
 }

@@ -188,7 +188,7 @@ calls! {
     repeated 91 engine.resume(group: &str, topic: Option<&str>) -> ();
     looked_up 92 service.run_now(sender: Sender, group: &str, id: &str) -> bool;
     looked_up 93 service.run_series_now(sender: Sender, topic: &str, key: &str) -> bool;
-    looked_up 94 settled.change_jobs(group: &str, topic: &str, what: (JobSet, Change),
+    looked_up 94 settled.change_jobs(group: &str, topic: &str, set: JobSet, change: Change,
         only_counts: bool) -> u64;
     repeated 95 engine.consumes(group: &str, topic: &str) -> bool;
     looked_up 96 settled.unsubscribe(group: &str, topic: &str) -> bool;
@@ -199,7 +199,7 @@ calls! {
         rows: Vec<OutboxRow<'_>>) -> Relayed;
 
     looked_up 110 service.skip_run(sender: Sender, id: &str) -> bool;
-    repeated 111 settled.change_jobs_before(group: &str, topic: &str, what: (JobSet, Change),
+    repeated 111 settled.change_jobs_before(group: &str, topic: &str, set: JobSet, change: Change,
         only_counts: bool, began: u64) -> u64;
     repeated 112 without_offers.change_dead_letters(group: &str, id: Option<&str>, change: Change,
         began: u64) -> u64;

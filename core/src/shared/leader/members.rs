@@ -37,9 +37,17 @@ const TIME_TO_JOIN: Duration = Duration::from_secs(5);
 /// How often a poll looks whether a consumer that it waits for has died.
 const LOOK_AGAIN: Duration = Duration::from_millis(10);
 
-/// The number of a consumer, and that of its last attempt to join. Its receipts are good only for
-/// the member that this attempt has made.
-pub(crate) type MemberEpoch = (u64, u64);
+/// A consumer, and its last attempt to join. Its receipts are good only for the member that this
+/// attempt has made.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct MemberEpoch {
+    /// The number of the consumer.
+    pub(crate) id: u64,
+    /// The number of the attempt.
+    pub(crate) epoch: u64,
+}
+
+structs! { MemberEpoch { id, epoch } }
 
 /// What a consumer says when it joins.
 #[derive(Debug, Clone)]
@@ -201,8 +209,8 @@ impl ClientMembers {
         gone.values().for_each(|one| one.member.close());
     }
 
-    fn find(&self, (id, epoch): MemberEpoch) -> Option<Arc<ClientMember>> {
-        self.members.lock().get(&id).filter(|one| one.epoch == epoch).cloned()
+    fn find(&self, member: MemberEpoch) -> Option<Arc<ClientMember>> {
+        self.members.lock().get(&member.id).filter(|one| one.epoch == member.epoch).cloned()
     }
 
     fn settle(&self, of: &ClientMember) {
@@ -227,13 +235,14 @@ impl ClientMembers {
 impl ClientMembers {
     /// Returns `None` if the process is not attached, so that nothing would remove the member when
     /// the process has gone.
-    pub(crate) fn join(&self, (id, epoch): MemberEpoch, asked: Joining) -> Result<Option<Joined>> {
+    pub(crate) fn join(&self, member: MemberEpoch, asked: Joining) -> Result<Option<Joined>> {
+        let MemberEpoch { id, epoch } = member;
         let Joining { session, process, group, options, is_listener, claims, queues } = asked;
         if !self.attached.lock().contains(&session) {
             return Ok(None);
         }
         // It may not have heard of an earlier attempt.
-        self.leave((id, epoch))?;
+        self.leave(member)?;
         // The new member can bring an order or limits for the whole group.
         let _pause = self.offers.pause();
         let origin = Origin { process, session: Some(session), is_listener };
@@ -388,7 +397,8 @@ impl ClientMembers {
     }
 
     /// Removes the member of this epoch, or of an earlier one.
-    pub(crate) fn leave(&self, (id, epoch): MemberEpoch) -> Result<()> {
+    pub(crate) fn leave(&self, member: MemberEpoch) -> Result<()> {
+        let MemberEpoch { id, epoch } = member;
         let mut members = self.members.lock();
         let is_older = members.get(&id).is_some_and(|known| known.epoch <= epoch);
         let gone = is_older.then(|| members.remove(&id)).flatten();

@@ -76,7 +76,8 @@ impl Service {
     /// `session` is that of this process.
     pub(crate) fn new(
         engine: Engine,
-        (own, stored): (Arc<OwnOptions>, Settings),
+        own: Arc<OwnOptions>,
+        stored: Settings,
         session: u64,
         keepalive: Arc<Signal>,
     ) -> Self {

@@ -45,7 +45,8 @@ impl Leader {
         directory: &HeldDirectory,
         own: &Arc<OwnOptions>,
         environment: &Environment,
-        (session, keepalive): (u64, Arc<Signal>),
+        session: u64,
+        keepalive: Arc<Signal>,
     ) -> std::result::Result<(Self, StoreSocket), NotLeading> {
         let path = &directory.path().map_err(|_| removed(directory.name()))?;
         check_format(path)?;
@@ -72,7 +73,7 @@ impl Leader {
             NotLeading::Failed
         })?;
         let stored = store_named(&engine, own, stored);
-        let service = Arc::new(Service::new(engine, (Arc::clone(own), stored), session, keepalive));
+        let service = Arc::new(Service::new(engine, Arc::clone(own), stored, session, keepalive));
         let gathering = Gathering::new(&service);
         let served = Arc::clone(&service);
         let server = Server::new(gathering, move || Box::new(Serving::new(&served)));

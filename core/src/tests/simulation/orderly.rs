@@ -64,7 +64,8 @@ impl Run {
     pub(super) fn check_order(
         &self,
         worker: usize,
-        (attempt, delivery): (&Attempt, &Delivery),
+        attempt: &Attempt,
+        delivery: &Delivery,
         is_first: bool,
     ) -> Checked {
         let text = || self.model.describe(attempt.job);

@@ -269,7 +269,7 @@ impl Run {
             .min_by_key(|(_, it)| (is_other(it), it.may_be_expired, it.crashes.min))
             .ok_or_else(|| found.unexpected(model, "a poll"))?;
         self.check_delivery(worker, &attempt, &delivery)?;
-        self.check_order(worker, (&attempt, &delivery), is_first)?;
+        self.check_order(worker, &attempt, &delivery, is_first)?;
         let elapsed_ms = model.time.elapsed_ms;
         let until_ms = self.setup.deadline_ms(worker, elapsed_ms, self.setup.timeout);
         (attempt.state, attempt.is_started) = (State::Running { worker, until_ms }, true);

@@ -116,8 +116,8 @@ impl Run {
         let before = view(&copy)?;
         engine.purge(topic, Some(began))?;
         engine.cancel_waiting(Cancellation { topic, key: "later", sender: None, before: began })?;
-        for what in [(Set::Ready, Change::Delete), (Set::Scheduled, Change::Retry)] {
-            engine.change_jobs_before(name, topic, what, false, began)?;
+        for (set, change) in [(Set::Ready, Change::Delete), (Set::Scheduled, Change::Retry)] {
+            engine.change_jobs_before(name, topic, set, change, false, began)?;
         }
         let after = view(&copy)?;
         ensure!(before == after, "a call changes later jobs", "{before}\n{after}");

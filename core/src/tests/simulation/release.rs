@@ -19,7 +19,8 @@ impl Run {
     pub(super) fn check_released(
         &self,
         rule: Rule,
-        (min, mut max): (u64, u64),
+        min: u64,
+        mut max: u64,
         end: u64,
         deleted: u64,
     ) -> Checked {

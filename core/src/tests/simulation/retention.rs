@@ -118,8 +118,8 @@ impl Run {
         let is_right = removed.bytes == min - start;
         ensure!(is_right, "retention counts wrong", "{removed:?}, {start}..{min}");
         self.check_transactions()?;
-        if let Some(released) = released {
-            self.check_released(rule, released, end, removed.bytes)?;
+        if let Some((least, most)) = released {
+            self.check_released(rule, least, most, end, removed.bytes)?;
         }
         if (start, end) == (min, self.end()) {
             return Ok(());

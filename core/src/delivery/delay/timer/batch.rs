@@ -77,7 +77,7 @@ impl<'m> Delivery<'m> {
         }
         let (topic, queue_id) = destination(&stored).ok()?;
         let properties =
-            with_delivery_changes(writer, table, job, (&waited, &stored), None, |changes| {
+            with_delivery_changes(writer, table, job, &waited, &stored, None, |changes| {
                 with_values(waited.own_properties_raw(), changes)
             });
         Some(Self { waited, topic, queue_id, properties: properties.ok()? })

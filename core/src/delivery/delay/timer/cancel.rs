@@ -42,7 +42,7 @@ pub(crate) fn cancel(
     series_by: SeriesBy,
 ) -> Result<u64> {
     let mut named = table.with_key(Some(topic), key)?;
-    named.extend(with_id(writer, table, (topic, key), series_by)?);
+    named.extend(with_id(writer, table, topic, key, series_by)?);
     // A series can be older than its next run.
     let is_run = |job: Job| {
         let message = find_at(writer.log.queue(), job.offset);
@@ -67,7 +67,8 @@ pub(crate) fn cancel(
 fn with_id(
     writer: &Writer,
     table: &Table,
-    (topic, id): (&str, &str),
+    topic: &str,
+    id: &str,
     series_by: SeriesBy,
 ) -> Result<Vec<Job>> {
     let Some((host, offset)) = table.decode_id(id)? else { return Ok(Vec::new()) };

@@ -123,7 +123,7 @@ impl Timer {
         job: Job,
         now_ms: i64,
     ) -> Result<()> {
-        match deliver_job(writer, table, job, (now_ms, None)) {
+        match deliver_job(writer, table, job, now_ms, None) {
             Ok(is_delivered) => self.delivered.fetch_add(is_delivered.into(), Ordering::Relaxed),
             Err(error) if can_be_cured(&error) || writer.jobs()?.is_damage(&error) => {
                 return Err(error);
@@ -168,7 +168,8 @@ fn deliver_job(
     writer: &Writer,
     table: &mut Table,
     job: Job,
-    (now_ms, sender): (i64, Option<&str>),
+    now_ms: i64,
+    sender: Option<&str>,
 ) -> Result<bool> {
     let message = read_at(writer.log.queue(), PhysicalOffset::new(job.offset))?;
     let record = message.record();
@@ -179,7 +180,7 @@ fn deliver_job(
         tracing::info!(topic, "a run of a series is skipped, because the last one is unfinished");
         return writer.write_cancellation(table, job, None).map(|()| false);
     }
-    with_delivery_changes(writer, table, job, (&record, &properties), sender, |changes| {
+    with_delivery_changes(writer, table, job, &record, &properties, sender, |changes| {
         with_room(&record, changes, |changed| {
             writer.for_jobs(|| deliver(writer, &record, &properties, changed))
         })
@@ -193,7 +194,8 @@ fn with_delivery_changes<T>(
     writer: &Writer,
     table: &Table,
     job: Job,
-    (record, properties): (&RecordView<'_>, &JobProperties<'_>),
+    record: &RecordView<'_>,
+    properties: &JobProperties<'_>,
     sender: Option<&str>,
     apply: impl FnOnce(&[(&str, Option<&[u8]>)]) -> T,
 ) -> Result<T> {
@@ -221,8 +223,10 @@ fn with_delivery_changes<T>(
 pub(crate) fn deliver_now(
     writer: &Writer,
     table: &mut Table,
-    (job, record): (Job, &RecordView<'_>),
-    (now_ms, sender): (i64, Option<&str>),
+    job: Job,
+    record: &RecordView<'_>,
+    now_ms: i64,
+    sender: Option<&str>,
 ) -> Result<()> {
     let properties = JobProperties::of(record);
     if series::would_overlap(writer, table, &properties)? {
@@ -232,18 +236,18 @@ pub(crate) fn deliver_now(
     if properties.every.is_none() {
         let mut job = job;
         job.due_ms = job.due_ms.min(now_ms);
-        return deliver_job(writer, table, job, (now_ms, sender)).map(drop);
+        return deliver_job(writer, table, job, now_ms, sender).map(drop);
     }
     if job.due_ms <= now_ms {
         // This can fail after it has appended the next run. The timer then delivers the due one.
-        return writer.after_change(deliver_job(writer, table, job, (now_ms, sender)).map(drop));
+        return writer.after_change(deliver_job(writer, table, job, now_ms, sender).map(drop));
     }
     let run = series::NewRun { due_ms: now_ms, replaces: None, sender };
     let extra = series::append_run(writer, table, record, run, now_ms)?;
     writer.jobs()?.read_new_records(table)?;
     let extra = table.at(extra.physical_offset.get())?;
     let Some(extra) = extra else { return Ok(()) };
-    writer.after_change(deliver_job(writer, table, extra, (now_ms, None)).map(drop))
+    writer.after_change(deliver_job(writer, table, extra, now_ms, None).map(drop))
 }
 
 /// Whether the delivery of a job gets its id. In a plain log, that of a delay level has the bytes

@@ -40,7 +40,7 @@ pub(crate) fn every(
         let (mut same, mut others) = runs_of(writer, table, recurrence, &message)?;
         // A run that is due would have come, had the store been open.
         while let Some(due) = others.first().filter(|job| job.due_ms <= now_ms) {
-            deliver_job(writer, table, *due, (now_ms, None))?;
+            deliver_job(writer, table, *due, now_ms, None)?;
             writer.jobs()?.read_new_records(table)?;
             (same, others) = runs_of(writer, table, recurrence, &message)?;
         }

@@ -148,7 +148,8 @@ impl<'a> Contents<'a> {
     /// offset.
     pub(super) fn first_from(
         &self,
-        (topic, queue_id): (&str, i32),
+        topic: &str,
+        queue_id: i32,
         Range { mut start, mut end }: Range<u64>,
         physical_offset: u64,
     ) -> Result<u64> {

@@ -119,7 +119,8 @@ impl JobSource<'_> {
         &self,
         selection: Selection<'_>,
         positions: &impl Positions,
-        (cursor, limit): (Option<&str>, u32),
+        cursor: Option<&str>,
+        limit: u32,
     ) -> Result<LocatedPage> {
         if !(1..=MAX_PAGE_JOBS).contains(&limit) {
             return Err(Error::new(Status::InvalidArgument, "the limit of a page is wrong")
@@ -151,11 +152,9 @@ impl JobSource<'_> {
             let Some((first, last)) = part.ranges.first().zip(part.ranges.last()) else { continue };
             let start = match from {
                 0 => 0,
-                _ => contents.first_from(
-                    (&part.topic, part.queue_id),
-                    first.start..last.end,
-                    from,
-                )?,
+                _ => {
+                    contents.first_from(&part.topic, part.queue_id, first.start..last.end, from)?
+                }
             };
             let later = part.ranges.iter().map(|range| range.start.max(start)..range.end).collect();
             let offsets: Offsets<'_> =
@@ -191,7 +190,7 @@ impl JobSource<'_> {
                 .filter(|it| part.is_none_or(|part| selection.has(part, it)));
             let locate = |message: MessageView| -> Result<_> {
                 let is_revoked = self.jobs.is_revoked(&message.record())?;
-                let job = self.locate(positions, selection.group, &message, (state, is_revoked));
+                let job = self.locate(positions, selection.group, &message, state, is_revoked);
                 let job = Located { topic: selection.topic.to_owned(), ..job };
                 // A job that is revoked while it runs still finishes.
                 Ok((!is_revoked || state == JobState::Running).then(|| (job, message.size_bytes())))
@@ -242,7 +241,8 @@ impl JobSource<'_> {
         positions: &impl Positions,
         group: &str,
         message: &MessageView,
-        (state, is_revoked): (JobState, bool),
+        state: JobState,
+        is_revoked: bool,
     ) -> Located {
         let topic = message.topic();
         let offset = message.queue_offset().get();
@@ -256,7 +256,7 @@ impl JobSource<'_> {
             errors,
             crashes: crashes.into(),
             running: running.map(|(process, since)| (process, clock_steps.wall_ms_at(since))),
-            ..plain((group, &topic), message, state)
+            ..plain(group, &topic, message, state)
         }
     }
 
@@ -278,11 +278,11 @@ impl JobSource<'_> {
                 }
                 _ if is_delayed => {
                     let goes_to = message.property(PROPERTY_REAL_TOPIC).unwrap_or_default();
-                    plain((group, &goes_to), &message, state)
+                    plain(group, &goes_to, &message, state)
                 }
                 _ => {
                     let is_revoked = table.is_revoked(&message.record())?;
-                    self.locate(positions, group, &message, (state, is_revoked))
+                    self.locate(positions, group, &message, state, is_revoked)
                 }
             }))
         })
@@ -312,7 +312,7 @@ impl JobSource<'_> {
 }
 
 /// What the record of a job tells. `topic` is the one that it is in, or that it goes to.
-fn plain((group, topic): (&str, &str), message: &MessageView, state: JobState) -> Located {
+fn plain(group: &str, topic: &str, message: &MessageView, state: JobState) -> Located {
     Located {
         offset: message.physical_offset(),
         id: first_id(topic, message),
@@ -331,7 +331,7 @@ fn locate_row(table: &Table, group: &str, row: Job, message: &MessageView) -> Re
     let record = message.record();
     let goes_to = table.summary.topics.name(row.topic);
     let id = table.id_of(row, &record, &JobProperties::of(&record))?;
-    Ok(Located { id, due_ms: row.due_ms, ..plain((group, goes_to), message, JobState::Scheduled) })
+    Ok(Located { id, due_ms: row.due_ms, ..plain(group, goes_to, message, JobState::Scheduled) })
 }
 
 fn series_of(table: &Table, run: Job, message: &MessageView) -> Result<SeriesInfo> {

@@ -94,7 +94,7 @@ impl JobSource<'_> {
         let Some(purge) = self.jobs.last_purge(&first)? else { return Ok(revoked) };
         // A purged job does not move, so all its copies are before the purge.
         let range = contents.ranges(topic).find(|(id, _)| *id == queue_id).unwrap_or_default().1;
-        let purged = 0..contents.first_from((topic, queue_id), range, purge)?;
+        let purged = 0..contents.first_from(topic, queue_id, range, purge)?;
         let later = without(revoked, std::slice::from_ref(&purged));
         Ok(std::iter::once(purged).chain(later).collect())
     }

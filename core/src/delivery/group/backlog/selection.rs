@@ -230,7 +230,8 @@ impl<'a> Selection<'a> {
     /// moving jobs.
     pub(crate) fn count_queued(
         &self,
-        (source, groups): (JobSource<'_>, &Groups),
+        source: JobSource<'_>,
+        groups: &Groups,
         skips: bool,
         only_copies: bool,
     ) -> Result<u64> {

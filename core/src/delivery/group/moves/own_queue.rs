@@ -47,7 +47,7 @@ pub(crate) fn append_to_own_queue(
     clock: &HeldClock<'_>,
     message: &MessageView,
 ) -> Result<AppendResult> {
-    append_copy(writer, clock, message, (&message.topic(), message.queue_id()))
+    append_copy(writer, clock, message, &message.topic(), message.queue_id())
 }
 
 /// Like [`append_to_own_queue`], for a job that has gone from this queue to a retry topic. The
@@ -56,16 +56,18 @@ pub(crate) fn return_to_topic(
     writer: &Writer,
     clock: &HeldClock<'_>,
     job: &MessageView,
-    queue: (&str, i32),
+    topic: &str,
+    queue_id: i32,
 ) -> Result<AppendResult> {
-    append_copy(writer, clock, job, queue)
+    append_copy(writer, clock, job, topic, queue_id)
 }
 
 fn append_copy(
     writer: &Writer,
     clock: &HeldClock<'_>,
     message: &MessageView,
-    (topic, queue_id): (&str, i32),
+    topic: &str,
+    queue_id: i32,
 ) -> Result<AppendResult> {
     writer.check()?;
     let record = message.record();

@@ -15,8 +15,10 @@ impl Position {
     pub(in crate::delivery::group) fn start(
         &mut self,
         member: MemberId,
-        (offset, epoch): (u64, u32),
-        (now, due): (Instant, Option<Instant>),
+        offset: u64,
+        epoch: u32,
+        now: Instant,
+        due: Option<Instant>,
     ) {
         let message =
             self.unacknowledged.get_mut(offset).filter(|it| it.is_prefetched_by(member, epoch));
@@ -38,7 +40,8 @@ impl Position {
     pub(in crate::delivery::group) fn set_started(
         &mut self,
         member: MemberId,
-        (offset, epoch): (u64, u32),
+        offset: u64,
+        epoch: u32,
         is_started: bool,
     ) -> bool {
         let message = self.unacknowledged.get_mut(offset).filter(|it| it.is_of(member, epoch));

@@ -76,7 +76,8 @@ impl Position {
     pub(in crate::delivery::group) fn postpone(
         &mut self,
         member: MemberId,
-        (offset, epoch): (u64, u32),
+        offset: u64,
+        epoch: u32,
         until: Instant,
     ) {
         let message = self.unacknowledged.get(offset).filter(|it| it.is_of(member, epoch));

@@ -68,7 +68,8 @@ impl GroupState {
         &mut self,
         queue_index: usize,
         skipped: usize,
-        (now, wall_ms): (Instant, u64),
+        now: Instant,
+        wall_ms: u64,
     ) {
         self.limits.window.remove(skipped);
         self.generation += u64::from(skipped > 0);
@@ -78,7 +79,7 @@ impl GroupState {
     }
 
     /// Takes over the newest window that earlier members have saved.
-    pub(in crate::delivery::group) fn resume_window(&mut self, (now, wall_ms): (Instant, u64)) {
+    pub(in crate::delivery::group) fn resume_window(&mut self, now: Instant, wall_ms: u64) {
         let saved = self.queues.iter().map(|queue| queue.position.recent());
         // Of two windows from one millisecond, the later one has more messages.
         let newest = saved.max_by_key(|recent| {

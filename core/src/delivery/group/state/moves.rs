@@ -139,14 +139,16 @@ impl GroupState {
     /// Gives the holder of a running message its copy in a queue that the group knows.
     pub(in crate::delivery::group) fn move_running(
         &mut self,
-        (queue_index, offset): (usize, u64),
-        (queue, copy): (&QueueKey, &AppendResult),
+        queue_index: usize,
+        offset: u64,
+        queue: &QueueKey,
+        copy: &AppendResult,
     ) {
         let Some(to) = self.queue_index(queue) else { return };
         let taken = self.change(queue_index, |from| from.hand_over(offset));
-        let Some((epoch, held)) = taken.flatten() else { return };
+        let Some((epoch, holder, crashes)) = taken.flatten() else { return };
         let copy_offset = copy.queue_offset.get();
-        if let Some(copy_epoch) = self.change(to, |to| to.take_over(copy_offset, held)) {
+        if let Some(copy_epoch) = self.change(to, |to| to.take_over(copy_offset, holder, crashes)) {
             let copy = ((to, copy_offset, copy_epoch), copy.physical_offset);
             self.forward((queue_index, offset, epoch), copy);
         }

@@ -121,7 +121,8 @@ impl Topics {
     pub(crate) fn retry_queue_id(
         &self,
         retry_topic: &str,
-        (content, priority): (RetryQueue, i32),
+        content: RetryQueue,
+        priority: i32,
         used: impl FnOnce() -> i32,
     ) -> (i32, bool) {
         let find = |config: &TopicConfig| config.find_retry_queue(&content, priority);

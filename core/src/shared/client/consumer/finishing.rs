@@ -27,7 +27,7 @@ impl ClientConsumer {
         // A prefetched message cannot time out while its offer is open.
         let mut is_told = ticket.is_some_and(|ticket| self.prefetch.lock().acknowledge(ticket));
         if !is_told && (limit.is_zero() || self.election().now() - *since <= limit / 2) {
-            let arguments = ((self.id, *epoch), vec![receipt.clone()]);
+            let arguments = (MemberEpoch { id: self.id, epoch: *epoch }, vec![receipt.clone()]);
             is_told = self.context.attachment.notify(Call::acknowledge, &arguments);
         }
         if is_told && let Some((key, held)) = messages.held.remove_entry(key) {

@@ -55,7 +55,8 @@ impl ClientConsumer {
         call: impl FnOnce(Asking<'_>, MemberEpoch) -> Result<Option<T>>,
     ) -> Result<std::result::Result<T, u64>> {
         let epoch = self.lock(limit, |time| self.epoch.try_read_for(time))?;
-        Ok(call(self.election().ask_within(limit), (self.id, *epoch))?.ok_or(*epoch))
+        let member = MemberEpoch { id: self.id, epoch: *epoch };
+        Ok(call(self.election().ask_within(limit), member)?.ok_or(*epoch))
     }
 
     /// Waits for a lock that a thread may hold which waits for a stalled leader.
@@ -78,7 +79,7 @@ impl ClientConsumer {
     /// Joins the group for the first time.
     pub(in crate::shared::client) fn join(self: &Arc<Self>) -> Result<()> {
         // No leader knows the consumer before its first attempt.
-        let assigned = |ask: Asking<'_>, member: MemberEpoch| match member.1 {
+        let assigned = |ask: Asking<'_>, member: MemberEpoch| match member.epoch {
             0 => Ok(None),
             _ => ask.assigned(member),
         };
@@ -113,7 +114,7 @@ impl ClientConsumer {
         *epoch += 1;
         *self.prefetch.lock() = Prefetch::default();
         let ask = self.election().ask_within(limit);
-        let member = (self.id, *epoch);
+        let member = MemberEpoch { id: self.id, epoch: *epoch };
         let Some(joined) = ask.join(member, self.joining())? else { return Ok(false) };
         let untold = self.take_granted(joined);
         self.note_finished();
