@@ -5,7 +5,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::RetentionRules;
+use super::{Removal, RetentionRules};
 use crate::collections::OffsetSet;
 use crate::delivery::group::Groups;
 use crate::files::state::RetryQueue;
@@ -150,18 +150,19 @@ impl Queued<'_> {
         Ok(Claim { queue: Arc::clone(queue), holder, ranges, running, end: all.end, keep_ms })
     }
 
-    /// Why a message of a claim cannot move, if there is such a message before a physical offset.
-    pub(super) fn pin_before(&self, claim: &Claim, end: u64) -> Result<Option<String>> {
+    /// Blocks the removal if a message of a claim before a physical offset cannot move.
+    pub(super) fn check_movable(&self, claim: &Claim, end: u64) -> Result<Removal> {
         let topic = claim.queue.topic();
         let Some(group) = claim.holder.group() else {
-            return Ok(None);
+            return Ok(Removal::Allowed);
         };
         let running = claim.running.map(|index| physical_offset(&claim.queue, index));
         if running.transpose()?.flatten().is_some_and(|offset| offset < end) {
-            return Ok(Some(is_running(group, topic)));
+            return Ok(Removal::Blocked(is_running(group, topic)));
         }
-        let Some(reason) = self.fixed_order(claim) else { return Ok(None) };
-        Ok(claim.units(end).next().transpose()?.map(|_| reason))
+        let Some(reason) = self.reason_not_to_move(claim) else { return Ok(Removal::Allowed) };
+        let has_message = claim.units(end).next().transpose()?.is_some();
+        Ok(if has_message { Removal::Blocked(reason) } else { Removal::Allowed })
     }
 
     /// Whether a group consumes the jobs of a queue in order.
@@ -186,7 +187,7 @@ impl Queued<'_> {
     }
 
     /// Why the holder of a claim must find its messages where they are. Takes no lock of a group.
-    pub(super) fn fixed_order(&self, claim: &Claim) -> Option<String> {
+    pub(super) fn reason_not_to_move(&self, claim: &Claim) -> Option<String> {
         let topic = claim.queue.topic();
         let Holder::Group(group) = &claim.holder else {
             return None;
@@ -210,13 +211,18 @@ pub(super) fn claims(queues: &[ClaimedQueue]) -> impl Iterator<Item = &Claim> {
     queues.iter().flat_map(|queue| &queue.claims)
 }
 
-/// Why a message before a physical offset cannot move, if there is such a message.
-pub(super) fn first_pin(
+/// Blocks the removal if a message of any claim before a physical offset cannot move.
+pub(super) fn check_all_movable(
     queued: Queued<'_>,
     queues: &[ClaimedQueue],
     end: u64,
-) -> Result<Option<String>> {
-    claims(queues).find_map(|claim| queued.pin_before(claim, end).transpose()).transpose()
+) -> Result<Removal> {
+    for claim in claims(queues) {
+        if let Removal::Blocked(reason) = queued.check_movable(claim, end)? {
+            return Ok(Removal::Blocked(reason));
+        }
+    }
+    Ok(Removal::Allowed)
 }
 
 pub(super) fn is_running(group: &str, topic: &str) -> String {

@@ -14,7 +14,7 @@ use super::missed::warn_of_missed;
 use super::moving::Move;
 use super::reserve::{AMPLE_BYTES, Reserve};
 use super::room::{self, HeldFiles};
-use super::{CleanerParts, Pressure, RemovedFiles};
+use super::{CleanerParts, Pressure, Removal, RemovedFiles};
 use crate::delivery::read::Follower;
 use crate::files::codec::QueueKind;
 use crate::files::mapped::MappedFile;
@@ -150,11 +150,11 @@ impl Cleaner {
             if !wanted(state, oldest) {
                 return Ok(false);
             }
-            let stays = match self.prepare(&oldest[0])? {
-                None => copy_forward(&self.parts, &oldest[0], |later| wanted(state, later))?,
-                stays => stays,
-            };
-            Ok(stays.is_none_or(|reason| state.keep(&oldest[0], &reason)))
+            let copy = || copy_forward(&self.parts, &oldest[0], |later| wanted(state, later));
+            match self.prepare(&oldest[0])?.and_then(copy)? {
+                Removal::Allowed => Ok(true),
+                Removal::Blocked(reason) => Ok(state.keep(&oldest[0], &reason)),
+            }
         };
         self.remove_released(release, is_enough)
     }
@@ -232,18 +232,18 @@ impl Cleaner {
         // The copies of the last move keep their order only if this one finds them.
         parts.queues.iter().for_each(|queues| _ = queues.dispatcher.refresh());
         let mut moving = Move::new(queued, file);
-        let mut stays = self.prepare(file)?;
-        if stays.is_none() {
-            stays = moving.copy()?;
-        }
-        if stays.is_none() {
-            stays = copy_waiting(parts, file)?;
-        }
-        if stays.is_none() && moving.hide()? {
+        let removal = self
+            .prepare(file)?
+            .and_then(|| moving.copy())?
+            .and_then(|| copy_waiting(parts, file))?;
+        if matches!(removal, Removal::Allowed) && moving.hide()? {
             return Ok(true);
         }
         state.estimate.forget();
-        Ok(stays.is_some_and(|reason| state.keep(file, &reason)))
+        match removal {
+            Removal::Allowed => Ok(false),
+            Removal::Blocked(reason) => Ok(state.keep(file, &reason)),
+        }
     }
 
     /// Removes the oldest files, until `release` returns false for the next one or `is_enough`
@@ -341,13 +341,13 @@ impl Cleaner {
     }
 
     /// Syncs the queues of the oldest file's messages, or returns why the file must stay.
-    fn prepare(&self, file: &MappedFile) -> Result<Option<String>> {
+    fn prepare(&self, file: &MappedFile) -> Result<Removal> {
         let CleanerParts { writer, paths, queues, .. } = &self.parts;
         if !paths.is_writable(file.path()) {
-            return Ok(Some("its directory is read-only".to_owned()));
+            return Ok(Removal::Blocked("its directory is read-only".to_owned()));
         }
         if file.end() > writer.log.queue().durable().get() {
-            return Ok(Some("it is not synced yet".to_owned()));
+            return Ok(Removal::Blocked("it is not synced yet".to_owned()));
         }
         if let Some(queues) = queues.as_ref().filter(|queues| file.end() > queues.noted()) {
             queues.flush()?;
@@ -355,10 +355,10 @@ impl Cleaner {
                 return Err(error.clone());
             }
             if file.end() > queues.noted() {
-                return Ok(Some("its messages are not in their queues yet".to_owned()));
+                return Ok(Removal::Blocked("its messages are not in their queues yet".to_owned()));
             }
         }
-        Ok(None)
+        Ok(Removal::Allowed)
     }
 
     /// Removes the units that point to messages before the first one of the log.

@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use super::CleanerParts;
+use super::{CleanerParts, Removal};
 use crate::delivery::delay::LiveBytes;
 use crate::files::mapped::MappedFile;
 use crate::log::writer::Caller;
@@ -19,19 +19,19 @@ pub(super) fn copy_forward(
     parts: &CleanerParts,
     file: &MappedFile,
     mut is_due: impl FnMut(&[Arc<MappedFile>; 2]) -> bool,
-) -> Result<Option<String>> {
+) -> Result<Removal> {
     let writer = &parts.writer;
     if writer.log.is_copy() {
         return wait_for_master(parts, file);
     }
-    let Some(mut live) = live_bytes(parts, file, 1)? else { return is_ending() };
+    let Some(mut live) = live_bytes(parts, file, 1)? else { return Ok(blocked_by_transaction()) };
     if !live.is_worth_copying() {
         let files = writer.log.queue().files();
         let due = 1 + files.array_windows().skip(1).take_while(|pair| is_due(pair)).count();
         live = live_bytes(parts, file, due)?.unwrap_or(live);
         if !live.is_worth_copying() {
             let live = live.total();
-            return Ok(Some(format!(
+            return Ok(Removal::Blocked(format!(
                 "the files that are due are more than half full, with {live}"
             )));
         }
@@ -39,15 +39,15 @@ pub(super) fn copy_forward(
     copy_waiting(parts, file)
 }
 
-fn is_ending() -> Result<Option<String>> {
-    Ok(Some("a transaction in it is being ended".to_owned()))
+fn blocked_by_transaction() -> Removal {
+    Removal::Blocked("a transaction in it is being ended".to_owned())
 }
 
 /// Like [`copy_forward`], however much is live.
-pub(super) fn copy_waiting(parts: &CleanerParts, file: &MappedFile) -> Result<Option<String>> {
+pub(super) fn copy_waiting(parts: &CleanerParts, file: &MappedFile) -> Result<Removal> {
     let CleanerParts { writer, transactions, delays, .. } = parts;
     let Some((halves, too_old)) = transactions.halves_before(file.end()) else {
-        return is_ending();
+        return Ok(blocked_by_transaction());
     };
     let advise = |error: Error| match error.status() {
         Status::DiskFull => error.advise(
@@ -59,7 +59,9 @@ pub(super) fn copy_waiting(parts: &CleanerParts, file: &MappedFile) -> Result<Op
     let before = writer.log.queue().published();
     delays.as_ref().map_or(Ok(()), |delays| delays.keep_before(file.end())).map_err(advise)?;
     if !halves.iter().all(|half| transactions.keep_half(half)) {
-        return Ok(Some("an open transaction in it cannot be appended again".to_owned()));
+        return Ok(Removal::Blocked(
+            "an open transaction in it cannot be appended again".to_owned(),
+        ));
     }
     debug_assert!(
         transactions.halves_before(file.end()).is_none_or(|(left, _)| left.is_empty()),
@@ -73,7 +75,7 @@ pub(super) fn copy_waiting(parts: &CleanerParts, file: &MappedFile) -> Result<Op
     for half in too_old.iter().map(|half| half.physical_offset()) {
         tracing::warn!(%half, "the message of an open transaction is removed: it is too old");
     }
-    Ok(None)
+    Ok(Removal::Allowed)
 }
 
 /// The live bytes of `count` files from the oldest on. `None` while a call ends a transaction in
@@ -93,16 +95,19 @@ pub(super) fn live_bytes(
 }
 
 /// A slave cannot append. Its file stays until its master has ended or copied all that is live.
-fn wait_for_master(parts: &CleanerParts, file: &MappedFile) -> Result<Option<String>> {
+fn wait_for_master(parts: &CleanerParts, file: &MappedFile) -> Result<Removal> {
     let CleanerParts { transactions, delays, queues, groups, .. } = parts;
     let (Some(queues), Some(groups), Some(delays)) = (queues, groups, delays) else {
-        return Ok(None);
+        return Ok(Removal::Allowed);
     };
     if transactions.are_open_in_slave(file.end(), &queues.queues, groups)? {
-        return Ok(Some("a slave cannot copy its open transactions".to_owned()));
+        return Ok(Removal::Blocked("a slave cannot copy its open transactions".to_owned()));
     }
     let mut live = LiveBytes::new(file.start(), file.size_bytes(), 1);
     delays.add_live(&mut live)?;
     let live = live.total();
-    Ok((live.bytes() > 0).then(|| format!("a slave cannot copy its {live}")))
+    if live.bytes() > 0 {
+        return Ok(Removal::Blocked(format!("a slave cannot copy its {live}")));
+    }
+    Ok(Removal::Allowed)
 }

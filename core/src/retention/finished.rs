@@ -9,10 +9,10 @@
 
 use std::ops::Range;
 
-use super::CleanerParts;
-use super::claims::{Claim, Queued, claims, first_pin};
+use super::claims::{Claim, Queued, check_all_movable, claims};
 use super::copy_forward::live_bytes;
 use super::moving::has_expired;
+use super::{CleanerParts, Removal};
 use crate::delivery::delay::LiveBytes;
 use crate::files::mapped::MappedFile;
 use crate::log::commit_log::find_at;
@@ -91,16 +91,21 @@ impl MoveEstimate {
             if worth.is_none() && count < max {
                 continue;
             }
-            let pin = worth.map(|end| first_pin(queued, &queues, end)).transpose()?.flatten();
-            if let (Some(end), None) = (worth, &pin) {
-                self.worth_before = end;
-                return Ok(Verdict::Goes);
-            }
+            let verdict = match worth {
+                None => Verdict::IsNeeded,
+                Some(end) => match check_all_movable(queued, &queues, end)? {
+                    Removal::Blocked(reason) => Verdict::IsPinned(reason),
+                    Removal::Allowed => {
+                        self.worth_before = end;
+                        return Ok(Verdict::Goes);
+                    }
+                },
+            };
             let took_ms = parts.writer.clock.monotonic_ms().saturating_sub(now_ms);
             let longest_ms = live.total().bytes() / file.size_bytes() * PAUSE_PER_LIVE_FILE_MS;
             self.next_ms = now_ms + longest_ms.min(took_ms * PAUSE_PER_LOOK)..now_ms + longest_ms;
             self.seen = state;
-            return Ok(pin.map_or(Verdict::IsNeeded, Verdict::IsPinned));
+            return Ok(verdict);
         }
     }
 }

@@ -61,6 +61,26 @@ pub struct RemovedFiles {
     pub bytes: u64,
 }
 
+/// The result of one step that prepares a log file for its removal.
+#[derive(Debug)]
+#[must_use]
+enum Removal {
+    /// This step has no objection.
+    Allowed,
+    /// The file must stay, for this reason.
+    Blocked(String),
+}
+
+impl Removal {
+    /// Runs the next step, unless the file must stay.
+    fn and_then(self, next: impl FnOnce() -> Result<Self>) -> Result<Self> {
+        match self {
+            Self::Allowed => next(),
+            Self::Blocked(_) => Ok(self),
+        }
+    }
+}
+
 /// The parts of the store that the cleaner uses.
 pub(crate) struct CleanerParts {
     pub(crate) writer: Arc<Writer>,

@@ -5,7 +5,8 @@
 
 use std::sync::atomic::Ordering;
 
-use super::claims::{Claim, ClaimedQueue, Holder, Queued, first_pin, is_running};
+use super::Removal;
+use super::claims::{Claim, ClaimedQueue, Holder, Queued, check_all_movable, is_running};
 use crate::collections::{OrderedMap, Sort};
 use crate::delivery::group::MessageState;
 use crate::delivery::group::moves::record::first_stored_ms;
@@ -56,17 +57,17 @@ impl<'a> Move<'a> {
     }
 
     /// Moves all that is needed, and makes that durable. Otherwise returns why the file must stay.
-    pub(super) fn copy(&mut self) -> Result<Option<String>> {
+    pub(super) fn copy(&mut self) -> Result<Removal> {
         let Queued { writer, groups, .. } = self.queued;
         let mut queues = self.queued.claims_before(self.end)?;
         queues.order_by(|queue| !is_retry_topic(queue.queue.topic()));
-        if let Some(reason) = first_pin(self.queued, &queues, self.end)? {
-            return Ok(Some(reason));
+        if let Removal::Blocked(reason) = check_all_movable(self.queued, &queues, self.end)? {
+            return Ok(Removal::Blocked(reason));
         }
         for queue in &queues {
             for claim in &queue.claims {
-                if let Some(reason) = self.copy_claim(queue, claim)? {
-                    return Ok(Some(reason));
+                if let Removal::Blocked(reason) = self.copy_claim(queue, claim)? {
+                    return Ok(Removal::Blocked(reason));
                 }
             }
         }
@@ -81,7 +82,7 @@ impl<'a> Move<'a> {
         };
         let saved = groups.persist();
         if self.queues.iter().any(has_leftovers) { saved } else { unless_full(saved) }
-            .map(|()| None)
+            .map(|()| Removal::Allowed)
     }
 
     /// Lets the queues begin after the file, so that a new group gets none of its messages. Returns
@@ -144,7 +145,7 @@ impl<'a> Move<'a> {
         is_retry_topic(claim.queue.topic()) && self.queued.is_orderly(group, &claim.queue)
     }
 
-    fn copy_claim(&mut self, queue: &ClaimedQueue, claim: &Claim) -> Result<Option<String>> {
+    fn copy_claim(&mut self, queue: &ClaimedQueue, claim: &Claim) -> Result<Removal> {
         let end = self.end_for(claim)?;
         let is_one_turn = self.moves_whole(claim);
         let mut units = claim.units(end).peekable();
@@ -153,7 +154,9 @@ impl<'a> Move<'a> {
             && claim.units(u64::MAX).any(|unit| unit.is_ok_and(|it| it.physical_offset >= end))
         {
             let topic = claim.queue.topic();
-            return Ok(Some(format!("the jobs of topic {topic} have no room to move in order")));
+            return Ok(Removal::Blocked(format!(
+                "the jobs of topic {topic} have no room to move in order"
+            )));
         }
         while units.peek().is_some() {
             let mut items = Vec::new();
@@ -184,9 +187,11 @@ impl<'a> Move<'a> {
             let outcome = self.copy_turn(queue, claim, items, &mut in_own_queue);
             groups.pass_repeats(topic, &in_own_queue);
             match outcome {
-                Ok(None) => {}
+                Ok(Removal::Allowed) => {}
                 Err(error) if is_too_large(error.status()) => {
-                    return Ok(Some(format!("a message of topic {topic} cannot move: {error}")));
+                    return Ok(Removal::Blocked(format!(
+                        "a message of topic {topic} cannot move: {error}"
+                    )));
                 }
                 stays => return stays,
             }
@@ -194,7 +199,7 @@ impl<'a> Move<'a> {
                 *self.expired.entry(claim.queue.topic().to_owned()).or_default() += expired;
             }
         }
-        Ok(None)
+        Ok(Removal::Allowed)
     }
 
     /// Copies some messages and ends their originals. Otherwise returns why the file must stay.
@@ -205,7 +210,7 @@ impl<'a> Move<'a> {
         claim: &Claim,
         mut items: Vec<Item>,
         in_own_queue: &mut Vec<AppendResult>,
-    ) -> Result<Option<String>> {
+    ) -> Result<Removal> {
         let writer = self.queued.writer;
         // The job table stays locked, so that no job is cancelled between this test and its copy.
         writer.jobs()?.with(|table| {
@@ -237,11 +242,14 @@ impl<'a> Move<'a> {
                 })
             };
             match self.while_unchanged(queue, copy).transpose()? {
-                None => Ok(Some(format!("a group has begun with topic {}", claim.queue.topic()))),
-                Some(None) => Ok(None),
-                Some(Some(last)) => {
-                    writer.keep_file_in_rebuilds(table, last, clock.now_ms).map(|()| None)
-                }
+                None => Ok(Removal::Blocked(format!(
+                    "a group has begun with topic {}",
+                    claim.queue.topic()
+                ))),
+                Some(None) => Ok(Removal::Allowed),
+                Some(Some(last)) => writer
+                    .keep_file_in_rebuilds(table, last, clock.now_ms)
+                    .map(|()| Removal::Allowed),
             }
         })
     }
@@ -254,13 +262,13 @@ impl<'a> Move<'a> {
         items: &[Item],
         clock: &HeldClock<'_>,
         in_own_queue: &mut Vec<AppendResult>,
-    ) -> Result<Option<String>> {
+    ) -> Result<Removal> {
         let Queued { writer, groups, .. } = self.queued;
         let topic = claim.queue.topic();
         let now = writer.clock.now();
         groups.with_queue(group, topic, claim.queue.queue_id(), |position| {
-            if let Some(reason) = self.queued.fixed_order(claim) {
-                return Ok(Some(reason));
+            if let Some(reason) = self.queued.reason_not_to_move(claim) {
+                return Ok(Removal::Blocked(reason));
             }
             let is_orderly = self.queued.is_orderly(group, &claim.queue);
             for (unit, message) in items {
@@ -274,7 +282,7 @@ impl<'a> Move<'a> {
                 if has(MessageState::Running)
                     && (!is_running_job || is_orderly || position.is_pinned(unit.index, now))
                 {
-                    return Ok(Some(is_running(group, topic)));
+                    return Ok(Removal::Blocked(is_running(group, topic)));
                 }
                 let is_needed = is_running_job || has(MessageState::Ready);
                 match (message.as_ref().filter(|_| is_needed), &claim.holder) {
@@ -290,20 +298,20 @@ impl<'a> Move<'a> {
                 }
                 position.finish(indexes);
             }
-            Ok(None)
+            Ok(Removal::Allowed)
         })
     }
 
     /// Like [`Self::copy_for_group`], for a claim that [moves whole](Self::moves_whole).
-    fn copy_whole(&self, group: &str, claim: &Claim, items: &[Item]) -> Result<Option<String>> {
+    fn copy_whole(&self, group: &str, claim: &Claim, items: &[Item]) -> Result<Removal> {
         let Queued { writer, groups, .. } = self.queued;
         let topic = claim.queue.topic();
         groups.with_queue(group, topic, claim.queue.queue_id(), |position| {
             if !position.running().is_empty() {
-                return Ok(Some(is_running(group, topic)));
+                return Ok(Removal::Blocked(is_running(group, topic)));
             }
             if writer.topics.end_of(topic, claim.queue.queue_id()) > claim.end {
-                return Ok(Some(format!("topic {topic} has just got another job")));
+                return Ok(Removal::Blocked(format!("topic {topic} has just got another job")));
             }
             let ready =
                 items.iter().filter(|(unit, _)| position.state(unit.index) == MessageState::Ready);
@@ -312,7 +320,7 @@ impl<'a> Move<'a> {
             for (unit, _) in items {
                 position.finish(unit.index..unit.index_end());
             }
-            Ok(None)
+            Ok(Removal::Allowed)
         })
     }
 
