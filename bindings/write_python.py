@@ -117,7 +117,7 @@ def method(call: Call) -> str:
         body += "".join(f"let {it} = {it}.to_owned();\n" for it in texts)
         body += "let engine = Arc::clone(&self.engine);\n"
         made = f"{call.name}({', '.join(fill(it.jni_given, it.name) for it in call.arguments)})"
-        made = f"blocking::run_apart(py, move || engine.{made})?.or_raise(py)"
+        made = f"blocking::run_on_thread(py, move || engine.{made})?.or_raise(py)"
     else:
         made = f"blocking::run(py, || self.{'opened' if call.is_readable else 'engine'}.{made})"
         made += ".or_raise(py)" if call.can_fail else ""

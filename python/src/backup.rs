@@ -41,6 +41,6 @@ pub(crate) fn backup(
     let options = from_keywords(py, options)?;
     diagnostics::start(py)?;
     let copy = move || cairnlog::backup(path, destination, &options);
-    let report = blocking::run_apart(py, copy)?.or_raise(py)?;
+    let report = blocking::run_on_thread(py, copy)?.or_raise(py)?;
     Ok(BackupReport::from(&report))
 }

@@ -118,7 +118,7 @@ pub(crate) fn finish(
 ///
 /// If a signal handler raises an exception, the call continues on its thread, and its result is
 /// dropped.
-pub(crate) fn run_apart<T: Send + 'static>(
+pub(crate) fn run_on_thread<T: Send + 'static>(
     py: Python<'_>,
     call: impl FnOnce() -> T + Send + 'static,
 ) -> PyResult<T> {

@@ -98,7 +98,7 @@ impl Transactions {
         let producer = &self.producer;
         let more =
             [(PROPERTY_TRANSACTION_PREPARED, "true"), (PROPERTY_PRODUCER_GROUP, self.group()?)];
-        if message.is_special() {
+        if message.has_job_options() {
             let what = "the message of a transaction cannot have delay, deliver_at, expires, \
                         priority or unique_key";
             return Err(Error::new(Status::InvalidArgument, what));

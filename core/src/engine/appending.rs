@@ -25,7 +25,9 @@ impl Engine {
     ) -> Result<()> {
         match appends {
             Appends::Each(messages) => self.writer.write_many(messages, results),
-            _ => self.writer.timed(|| self.write_one(appends)).map(|placed| results.push(placed)),
+            _ => {
+                self.writer.timed(|| self.write_one(appends)).map(|appended| results.push(appended))
+            }
         }
     }
 
@@ -70,14 +72,14 @@ impl Appending for Engine {
             Appends::Half(message) => message,
         };
         let appended = writer.timed(|| {
-            let placed = self.write_one(appends)?;
-            results.push(placed);
+            let written = self.write_one(appends)?;
+            results.push(written);
             match caller {
                 Caller::WaitsHere => {
-                    writer.acknowledge_now(placed, message).map(|_| Pending::done())
+                    writer.acknowledge_now(written, message).map(|_| Pending::done())
                 }
                 Caller::WaitsLater => {
-                    writer.acknowledge_later(placed, message).map(|begun| begun.1)
+                    writer.acknowledge_later(written, message).map(|begun| begun.1)
                 }
             }
         });

@@ -54,8 +54,8 @@ impl Engine {
         groups.collect();
         for group in groups.names() {
             for (topic, queue_id, _) in groups.offsets.queues_of(&group) {
-                let ahead = groups.offsets.ahead(&group, &topic, queue_id);
-                if !ahead.taken.difference(&ahead.done).is_empty() {
+                let delivery_state = groups.offsets.delivery_state(&group, &topic, queue_id);
+                if !delivery_state.taken.difference(&delivery_state.done).is_empty() {
                     report(Difference::InterruptedJobs, group.clone());
                 }
             }
@@ -152,8 +152,8 @@ impl Engine {
         let mut next = None;
         for part in jobs.chunks(MovedNote::MAX_RECORDS).rev() {
             let note = MovedNote { records: part.iter().map(|job| job.copy.get()).collect(), next };
-            let placed = self.writer.write_handover_note(&[], &note.encode())?;
-            next = Some(placed.physical_offset.get());
+            let appended = self.writer.write_handover_note(&[], &note.encode())?;
+            next = Some(appended.physical_offset.get());
         }
         if next.is_some() {
             self.flush()?;

@@ -38,13 +38,13 @@ pub(super) enum Successor {
 }
 
 /// A group that stays in the topic.
-struct Other {
+struct RemainingGroup {
     name: String,
     start: Start,
     filters: Vec<Filter>,
 }
 
-impl Other {
+impl RemainingGroup {
     fn new(groups: &Groups, name: String, topic: &str) -> Self {
         let start = groups.offsets.start(&name, topic).unwrap_or_default();
         let filters = groups.known_filters(&name, topic);
@@ -147,7 +147,8 @@ impl Engine {
         let groups = &**self.all_groups()?;
         let mut others = groups.consumers_of(topic);
         others.retain(|other| other != group && successor == Successor::Unknown);
-        let others: Vec<_> = others.into_iter().map(|it| Other::new(groups, it, topic)).collect();
+        let others: Vec<_> =
+            others.into_iter().map(|it| RemainingGroup::new(groups, it, topic)).collect();
         let must_wait = |job: &MessageView| !others.iter().any(|other| other.has(groups, job));
 
         // Jobs can still wait since the group has left before.
@@ -161,7 +162,7 @@ impl Engine {
                 *waiting = waiting.union(&OffsetSet::from(0..range.end.get()).difference(&done));
             }
             *finished = done.difference(waiting);
-            *taken = groups.offsets.ahead(group, topic, queue_id).taken;
+            *taken = groups.offsets.delivery_state(group, topic, queue_id).taken;
         }
         if !others.is_empty() {
             let ready = Selection::new(group, topic, JobSet::Ready)?;
@@ -237,14 +238,14 @@ impl Engine {
         groups.expect_copies(topic, Some(group), writer.log.queue().published())?;
         for record in returning {
             if let Some(copy) = read_to_move(writer, record)?
-                && let Some(placed) = return_job(moved, &copy)?
+                && let Some(appended) = return_job(moved, &copy)?
             {
-                groups.pass_repeats(topic, &[placed]);
+                groups.pass_repeats(topic, &[appended]);
                 if let Some((queue_id, offset)) = source.first_place(&copy) {
                     let first = offset..offset.saturating_add(1);
-                    groups.offsets.move_leftover(topic, queue_id, first, queue_offsets(&placed));
+                    groups.offsets.move_leftover(topic, queue_id, first, queue_offsets(&appended));
                 }
-                add_unfinished(queues, &copy, &placed, true);
+                add_unfinished(queues, &copy, &appended, true);
             }
         }
         Ok(())
@@ -278,7 +279,7 @@ fn return_job(moved: MovedJobs<'_>, copy: &MessageView) -> Result<Option<AppendR
             return Ok(None);
         }
         let clock = writer.clock_steps.hold();
-        let placed = groups.with_queue(group, &copy.topic(), copy.queue_id(), |position| {
+        let appended = groups.with_queue(group, &copy.topic(), copy.queue_id(), |position| {
             if position.state(index) != MessageState::Ready {
                 return Ok(None);
             }
@@ -286,9 +287,9 @@ fn return_job(moved: MovedJobs<'_>, copy: &MessageView) -> Result<Option<AppendR
                 .replace(writer, index, |_| return_to_topic(writer, &clock, copy, topic, queue_id))
                 .map(Some)
         })?;
-        if let Some(placed) = placed {
-            writer.keep_file_in_rebuilds(table, placed, clock.now_ms)?;
+        if let Some(appended) = appended {
+            writer.keep_file_in_rebuilds(table, appended, clock.now_ms)?;
         }
-        Ok(placed)
+        Ok(appended)
     })
 }

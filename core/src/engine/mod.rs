@@ -92,7 +92,7 @@ impl Engine {
         let fence = Arc::downgrade(&engine.writer.fence);
         lock.on_lost(move |cause| {
             if let Some(fence) = fence.upgrade() {
-                fence.close(&Error::io("the store has lost its files", cause));
+                fence.raise(&Error::io("the store has lost its files", cause));
             }
         });
         engine.ending.lock().lock = Some(lock);

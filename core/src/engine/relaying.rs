@@ -163,9 +163,9 @@ impl Engine {
                 continue;
             }
             match job.with_message(&[(PROPERTY_OUTBOX, &name)], |it| writer.write_relayed(it)) {
-                Ok(placed) => {
-                    let row = RelayedRow { id: job.id, job: placed.physical_offset.get() };
-                    duplicates.extend(placed.is_repeated.then_some(row));
+                Ok(appended) => {
+                    let row = RelayedRow { id: job.id, job: appended.physical_offset.get() };
+                    duplicates.extend(appended.is_repeated.then_some(row));
                     done.insert(job.id);
                     relayed.count += 1;
                 }

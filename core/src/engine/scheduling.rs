@@ -42,8 +42,8 @@ impl Scheduling for Engine {
         self.writer.check_writable(message)?;
         self.check_has_jobs()?;
         self.writer.timed(|| {
-            let placed = delay::every(&self.writer, recurrence, key, message)?;
-            self.writer.acknowledge_now(placed, message)
+            let appended = delay::every(&self.writer, recurrence, key, message)?;
+            self.writer.acknowledge_now(appended, message)
         })
     }
 }

@@ -15,7 +15,7 @@ use crate::log::commit_log::{CommitLog, CommitLogParts, RecordBuilder};
 use crate::log::flush::{Acknowledged, FlushServices, start_checkpoint_service};
 use crate::log::jobs::{Jobs, JobsParts, Levels};
 use crate::log::writer::{
-    Deduplicator, DiskLimit, KeyGenerator, Partitioner, Writer, has_quick_way,
+    Deduplicator, DiskLimit, KeyGenerator, Partitioner, Writer, has_fast_path,
 };
 use crate::opening::{Buffers, Dispatching, Opening, QueueServices, Recovered};
 use crate::options::{FlushMode, RetentionRule, Role, StoreOptions};
@@ -111,7 +111,7 @@ fn new_writer(
     let window_ms = i64::try_from(options.dedup_window_ms).unwrap_or(i64::MAX);
     Ok(Writer {
         options: options.clone(),
-        has_quick_way: has_quick_way(options),
+        has_fast_path: has_fast_path(options),
         origin: Origin::here(),
         closed: AtomicBool::new(false),
         fence: Arc::clone(fence),

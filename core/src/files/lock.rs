@@ -74,7 +74,7 @@ impl StoreLock {
         let length = if is_shared { LEADER_BYTES } else { 1 };
         let lock = match FileLock::first_bytes(&store, LOCK_FILE, length) {
             Ok(lock) => lock,
-            Err(LockRefused::Held(holder)) => return Err(in_use(disk, store_path, holder)),
+            Err(LockRefused::Held(lock_owner)) => return Err(in_use(disk, store_path, lock_owner)),
             Err(LockRefused::Failed(source)) => return Err(failed(source)),
         };
         let mut file = lock.file().get().map_err(failed)?;
@@ -97,8 +97,8 @@ impl StoreLock {
                 Ok(lock) => locks.push(lock),
                 Err(LockRefused::Held(_))
                     if locks.iter().any(|lock| lock.file().is_same(&directory)) => {}
-                Err(LockRefused::Held(holder)) => {
-                    let what = match holder {
+                Err(LockRefused::Held(lock_owner)) => {
+                    let what = match lock_owner {
                         Some(_) => "this program has the log open already, for another store",
                         None => "the log is in use by another store or process",
                     };
@@ -127,7 +127,7 @@ impl StoreLock {
 
 /// Who has the lock of a store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Holder {
+pub(crate) enum LockOwner {
     Nobody,
     /// A program with an exclusive store, RocketMQ, or a leader of version 0.0.3.
     Other,
@@ -135,17 +135,17 @@ pub(crate) enum Holder {
 }
 
 /// Finds out who has the lock. Takes none.
-pub(crate) fn holder(store_path: &Path) -> io::Result<Holder> {
+pub(crate) fn lock_owner(store_path: &Path) -> io::Result<LockOwner> {
     Ok(match lock_length(&store_path.join(LOCK_FILE), 0)? {
-        None => Holder::Nobody,
-        Some(LEADER_BYTES) => Holder::Leader,
-        Some(_) => Holder::Other,
+        None => LockOwner::Nobody,
+        Some(LEADER_BYTES) => LockOwner::Leader,
+        Some(_) => LockOwner::Other,
     })
 }
 
 /// Whether a process has the store open. Takes no lock.
 pub(crate) fn is_locked(store_path: &Path) -> bool {
-    holder(store_path).is_ok_and(|holder| holder != Holder::Nobody)
+    lock_owner(store_path).is_ok_and(|lock_owner| lock_owner != LockOwner::Nobody)
 }
 
 /// Keeps exclusive openings out, also between two leaders, until dropped.
@@ -178,9 +178,9 @@ pub(crate) fn has_other_consumer(store_path: &Path, known: &[u64]) -> bool {
 }
 
 /// The error that says who has the store open.
-pub(crate) fn in_use(disk: &dyn Disk, store_path: &Path, holder: Option<i32>) -> Error {
+pub(crate) fn in_use(disk: &dyn Disk, store_path: &Path, lock_owner: Option<i32>) -> Error {
     let locked = |what| Error::new(Status::StoreLocked, what).at_path(store_path.join(LOCK_FILE));
-    match holder.or_else(|| writer(disk, store_path)) {
+    match lock_owner.or_else(|| writer(disk, store_path)) {
         Some(id) if id.cast_unsigned() == std::process::id() => {
             locked(format!("this program has the store open already (process {id})"))
                 .advise("use that Store, or close it first")

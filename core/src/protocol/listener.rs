@@ -9,7 +9,7 @@ use super::link::Link;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{ServiceThread, Signal};
 use crate::sys::sync::Mutex;
-use crate::sys::{Own, apart_from_streams};
+use crate::sys::{Own, avoiding_stdio};
 
 /// A connection without any data for this long is closed. RocketMQ's `haHousekeepingInterval`.
 const SILENCE: Duration = Duration::from_secs(20);
@@ -38,7 +38,7 @@ impl Listener {
         allowed: Vec<IpAddr>,
         serve: impl Fn(Arc<Socket>, SocketAddr) + Send + Sync + 'static,
     ) -> Result<Self> {
-        let bound = apart_from_streams(|| TcpListener::bind(address));
+        let bound = avoiding_stdio(|| TcpListener::bind(address));
         let bound = bound.and_then(|listener| {
             listener.set_nonblocking(true)?;
             Ok((listener.local_addr()?, Own::new(listener)?))
@@ -50,7 +50,7 @@ impl Listener {
         let shared = Arc::clone(&connections);
         let accept = move |signal: &Signal| {
             loop {
-                match apart_from_streams(|| listener.get()?.accept()) {
+                match avoiding_stdio(|| listener.get()?.accept()) {
                     Ok((_, peer)) if !allowed.contains(&peer.ip().to_canonical()) => {
                         tracing::warn!(%peer, "refused: replication_peers does not have it");
                     }
@@ -112,7 +112,7 @@ pub(crate) fn connect(address: &str) -> io::Result<Socket> {
     let mut last = io::ErrorKind::NotFound.into();
     for address in address.to_socket_addrs()? {
         let connect = || TcpStream::connect_timeout(&address, CONNECT_TIMEOUT);
-        match apart_from_streams(connect).and_then(prepare) {
+        match avoiding_stdio(connect).and_then(prepare) {
             Ok(stream) => return Ok(stream),
             Err(error) => last = error,
         }

@@ -263,11 +263,11 @@ fn take_back(parts: &ReplicationParts, asked: &Command) -> Result<Command> {
         attempts: number("j").unwrap_or(0),
         max_retries: number("l"),
     };
-    let placed = Retry { group }.take_sent(&parts.writer, &sent)?;
+    let appended = Retry { group }.take_sent(&parts.writer, &sent)?;
     let mut answer = Command::success(Vec::new());
     answer.header["extFields"] = json!({
-        "msgId": placed.offset_message_id(), "queueId": "0",
-        "queueOffset": placed.queue_offset.to_string(),
+        "msgId": appended.offset_message_id(), "queueId": "0",
+        "queueOffset": appended.queue_offset.to_string(),
     });
     Ok(answer)
 }

@@ -19,7 +19,7 @@ use crate::types::names::{
 
 /// For whom the store keeps messages.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Holder {
+pub(super) enum Claimant {
     /// A group that has not finished them.
     Group(String),
     /// The group that has given them up, and has neither retried nor deleted them.
@@ -28,7 +28,7 @@ pub(super) enum Holder {
     FutureGroup,
 }
 
-impl Holder {
+impl Claimant {
     pub(super) fn group(&self) -> Option<&str> {
         match self {
             Self::Group(group) | Self::DeadLetters(group) => Some(group),
@@ -37,11 +37,11 @@ impl Holder {
     }
 }
 
-/// The messages of one queue that one holder needs.
+/// The messages of one queue that one claimant needs.
 #[derive(Debug)]
 pub(super) struct Claim {
     pub(super) queue: Arc<ConsumeQueue>,
-    pub(super) holder: Holder,
+    pub(super) claimant: Claimant,
     /// Their queue offsets, sorted.
     ranges: Vec<Range<u64>>,
     /// The queue offset of the first message that a consumer has, and that cannot move.
@@ -101,20 +101,20 @@ impl Queued<'_> {
                 continue;
             }
             let consumers = self.groups.consumers_of(queue.topic());
-            let mut holders = holders(queue.topic(), &consumers, &known);
+            let mut claimants = claimants(queue.topic(), &consumers, &known);
             if !consumers.is_empty() && self.groups.offsets.has_waiting_leftovers(queue.topic()) {
-                holders.push(Holder::FutureGroup);
+                claimants.push(Claimant::FutureGroup);
             }
-            let claims = holders
+            let claims = claimants
                 .into_iter()
-                .map(|holder| self.claim(&queue, holder))
+                .map(|claimant| self.claim(&queue, claimant))
                 .collect::<Result<_>>()?;
             found.push(ClaimedQueue { queue, claims });
         }
         Ok(found)
     }
 
-    fn claim(&self, queue: &Arc<ConsumeQueue>, holder: Holder) -> Result<Claim> {
+    fn claim(&self, queue: &Arc<ConsumeQueue>, claimant: Claimant) -> Result<Claim> {
         let topic = queue.topic();
         let queue_id = queue.queue_id();
         let mut unneeded = self.writer.jobs()?.revoked_in(topic, queue_id)?;
@@ -122,7 +122,7 @@ impl Queued<'_> {
         let mut running = None;
         let now = self.writer.clock.now();
         let mut needed = OffsetSet::from(all.clone());
-        if let Some(group) = holder.group() {
+        if let Some(group) = claimant.group() {
             let is_orderly = self.is_orderly(group, queue);
             self.groups.with_queue(group, topic, queue_id, |position| {
                 // A revoked job gets no copy. Without its file, a failure would lead to a retry.
@@ -141,19 +141,19 @@ impl Queued<'_> {
         } else {
             needed = self.groups.offsets.waiting_for_group(topic, queue_id, all.clone());
         }
-        let keep_ms = match holder {
-            Holder::Group(_) => None,
+        let keep_ms = match claimant {
+            Claimant::Group(_) => None,
             _ if topic.starts_with(DEAD_LETTER_TOPIC_PREFIX) => Some(self.rules.dead_letters_ms),
             _ => Some(self.rules.unconsumed_ms),
         };
         let ranges = needed.difference(&unneeded.into_iter().collect()).runs().collect();
-        Ok(Claim { queue: Arc::clone(queue), holder, ranges, running, end: all.end, keep_ms })
+        Ok(Claim { queue: Arc::clone(queue), claimant, ranges, running, end: all.end, keep_ms })
     }
 
     /// Blocks the removal if a message of a claim before a physical offset cannot move.
     pub(super) fn check_movable(&self, claim: &Claim, end: u64) -> Result<Removal> {
         let topic = claim.queue.topic();
-        let Some(group) = claim.holder.group() else {
+        let Some(group) = claim.claimant.group() else {
             return Ok(Removal::Allowed);
         };
         let running = claim.running.map(|index| physical_offset(&claim.queue, index));
@@ -186,10 +186,10 @@ impl Queued<'_> {
                 )
     }
 
-    /// Why the holder of a claim must find its messages where they are. Takes no lock of a group.
+    /// Why the claimant must find its messages where they are. Takes no lock of a group.
     pub(super) fn reason_not_to_move(&self, claim: &Claim) -> Option<String> {
         let topic = claim.queue.topic();
-        let Holder::Group(group) = &claim.holder else {
+        let Claimant::Group(group) = &claim.claimant else {
             return None;
         };
         let offsets = &self.groups.offsets;
@@ -230,20 +230,20 @@ pub(super) fn is_running(group: &str, topic: &str) -> String {
 }
 
 /// For whom the messages of a topic are kept. `known` are all groups of the store.
-fn holders(topic: &str, consumers: &[String], known: &[String]) -> Vec<Holder> {
+fn claimants(topic: &str, consumers: &[String], known: &[String]) -> Vec<Claimant> {
     let owner = |name: Option<&str>| known.iter().find(|group| name == Some(group)).cloned();
     let of_dead_letters = || owner(topic.strip_prefix(DEAD_LETTER_TOPIC_PREFIX));
-    let own = owner(group_of_retries(topic)).map(Holder::Group);
-    let own = own.or_else(|| of_dead_letters().map(Holder::DeadLetters));
-    let is_other = |group: &&String| own.as_ref().and_then(Holder::group) != Some(group);
-    let mut holders: Vec<_> =
-        consumers.iter().filter(is_other).cloned().map(Holder::Group).collect();
-    holders.extend(own);
+    let own = owner(group_of_retries(topic)).map(Claimant::Group);
+    let own = own.or_else(|| of_dead_letters().map(Claimant::DeadLetters));
+    let is_other = |group: &&String| own.as_ref().and_then(Claimant::group) != Some(group);
+    let mut claimants: Vec<_> =
+        consumers.iter().filter(is_other).cloned().map(Claimant::Group).collect();
+    claimants.extend(own);
     // The messages of a light queue belong to another topic, and are kept for that.
-    if holders.is_empty() && !topic.starts_with(LIGHT_QUEUE_PREFIX) {
-        holders.push(Holder::FutureGroup);
+    if claimants.is_empty() && !topic.starts_with(LIGHT_QUEUE_PREFIX) {
+        claimants.push(Claimant::FutureGroup);
     }
-    holders
+    claimants
 }
 
 /// The physical offset of the message at a queue offset. `None` if the queue has a gap there.

@@ -6,7 +6,7 @@
 use std::sync::atomic::Ordering;
 
 use super::Removal;
-use super::claims::{Claim, ClaimedQueue, Holder, Queued, check_all_movable, is_running};
+use super::claims::{Claim, Claimant, ClaimedQueue, Queued, check_all_movable, is_running};
 use crate::collections::{OrderedMap, Sort};
 use crate::delivery::group::MessageState;
 use crate::delivery::group::moves::record::first_stored_ms;
@@ -77,7 +77,7 @@ impl<'a> Move<'a> {
         // Groups continue after a removed file in any case. But only the saved offsets tell which
         // copies wait beside the groups of their topic.
         let has_leftovers = |queue: &ClaimedQueue| {
-            let waits = |claim: &Claim| claim.holder == Holder::FutureGroup;
+            let waits = |claim: &Claim| claim.claimant == Claimant::FutureGroup;
             queue.claims.len() > 1 && queue.claims.iter().any(waits)
         };
         let saved = groups.persist();
@@ -109,9 +109,9 @@ impl<'a> Move<'a> {
     fn while_unchanged<T>(&self, queue: &ClaimedQueue, work: impl FnOnce() -> T) -> Option<T> {
         let groups = self.queued.groups;
         let topic = queue.queue.topic();
-        let holders = || queue.claims.iter().filter_map(|claim| claim.holder.group());
+        let claimants = || queue.claims.iter().filter_map(|claim| claim.claimant.group());
         let is_unchanged =
-            || groups.consumers_of(topic).iter().all(|group| holders().any(|it| it == group));
+            || groups.consumers_of(topic).iter().all(|group| claimants().any(|it| it == group));
         // This names no group, because only the lock is needed.
         groups.with_queue("", topic, 0, |_| is_unchanged().then(work))
     }
@@ -119,7 +119,7 @@ impl<'a> Move<'a> {
     /// The physical offset before which the messages of a claim move.
     fn end_for(&self, claim: &Claim) -> Result<u64> {
         if !is_retry_topic(claim.queue.topic())
-            || !matches!(claim.holder, Holder::Group(_))
+            || !matches!(claim.claimant, Claimant::Group(_))
             || self.queued.writer.disk_limit.refusing_percent.load(Ordering::Relaxed) > 0
             || claim.units(self.end).next().is_none()
         {
@@ -141,7 +141,7 @@ impl<'a> Move<'a> {
     /// Whether all jobs of a claim must move at once, because they go to the end of their own
     /// orderly queue.
     fn moves_whole(&self, claim: &Claim) -> bool {
-        let Holder::Group(group) = &claim.holder else { return false };
+        let Claimant::Group(group) = &claim.claimant else { return false };
         is_retry_topic(claim.queue.topic()) && self.queued.is_orderly(group, &claim.queue)
     }
 
@@ -178,9 +178,9 @@ impl<'a> Move<'a> {
             let topic = claim.queue.topic();
             if items.iter().any(|(_, message)| message.is_some()) {
                 self.note()?;
-                if !matches!(claim.holder, Holder::Group(_)) {
+                if !matches!(claim.claimant, Claimant::Group(_)) {
                     let log_end = writer.log.queue().published();
-                    unless_full(groups.expect_copies(topic, claim.holder.group(), log_end))?;
+                    unless_full(groups.expect_copies(topic, claim.claimant.group(), log_end))?;
                 }
             }
             let mut in_own_queue = Vec::new();
@@ -220,7 +220,7 @@ impl<'a> Move<'a> {
                 }
             }
             let clock = writer.clock_steps.hold();
-            if let Some(group) = claim.holder.group() {
+            if let Some(group) = claim.claimant.group() {
                 if self.moves_whole(claim) {
                     return self.copy_whole(group, claim, &items);
                 }
@@ -229,16 +229,16 @@ impl<'a> Move<'a> {
             let copy = || {
                 items.iter().try_fold(None, |last, (unit, message)| -> Result<_> {
                     let copy = message.as_ref().map(|it| append_to_own_queue(writer, &clock, it));
-                    let placed = copy.transpose()?;
+                    let appended = copy.transpose()?;
                     claim.queue.begin_at(unit.index_end());
                     self.queued.groups.offsets.move_leftover(
                         claim.queue.topic(),
                         claim.queue.queue_id(),
                         unit.index..unit.index_end(),
-                        placed.as_ref().map(queue_offsets).unwrap_or_default(),
+                        appended.as_ref().map(queue_offsets).unwrap_or_default(),
                     );
-                    in_own_queue.extend(placed);
-                    Ok(placed.or(last))
+                    in_own_queue.extend(appended);
+                    Ok(appended.or(last))
                 })
             };
             match self.while_unchanged(queue, copy).transpose()? {
@@ -277,7 +277,7 @@ impl<'a> Move<'a> {
                 if unit.physical_offset >= self.end && has(MessageState::Running) {
                     continue;
                 }
-                let is_job = message.is_some() && matches!(claim.holder, Holder::Group(_));
+                let is_job = message.is_some() && matches!(claim.claimant, Claimant::Group(_));
                 let is_running_job = is_job && position.state(unit.index) == MessageState::Running;
                 if has(MessageState::Running)
                     && (!is_running_job || is_orderly || position.is_pinned(unit.index, now))
@@ -285,10 +285,10 @@ impl<'a> Move<'a> {
                     return Ok(Removal::Blocked(is_running(group, topic)));
                 }
                 let is_needed = is_running_job || has(MessageState::Ready);
-                match (message.as_ref().filter(|_| is_needed), &claim.holder) {
+                match (message.as_ref().filter(|_| is_needed), &claim.claimant) {
                     (None, _) => {}
                     (Some(copy), _) if groups.is_repeat(group, copy) => {}
-                    (Some(job), Holder::Group(_)) => {
+                    (Some(job), Claimant::Group(_)) => {
                         position.move_forward(writer, unit.index, job)?
                     }
                     (Some(letter), _) => {

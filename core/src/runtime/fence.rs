@@ -1,6 +1,6 @@
 //! The fence. After the first failed write or sync of records, the store refuses all writes until
 //! it is opened again. The processes that share a store do this by themselves
-//! (`store/shared/office.rs`). A failure in the queues closes no fence: they follow from the log.
+//! (`shared/election.rs`). A failure in the queues raises no fence: they follow from the log.
 
 use std::sync::{Arc, OnceLock};
 
@@ -13,7 +13,7 @@ use crate::types::status::Status;
 #[derive(Debug, Default)]
 pub(crate) struct Fence {
     cause: OnceLock<Error>,
-    /// Where other processes see that it is closed.
+    /// Where other processes see that it is raised.
     metrics: Option<Arc<Recorder>>,
 }
 
@@ -22,25 +22,25 @@ impl Fence {
         Self { cause: OnceLock::new(), metrics: Some(Arc::clone(metrics)) }
     }
 
-    /// Refuses all writes from now on. If the fence was closed before, the first cause stays.
-    pub(crate) fn close(&self, cause: &Error) {
+    /// Refuses all writes from now on. If the fence was raised before, the first cause stays.
+    pub(crate) fn raise(&self, cause: &Error) {
         if self.cause.set(cause.clone()).is_ok() {
             self.metrics.iter().for_each(|metrics| metrics.fenced(cause.status()));
             tracing::error!(%cause, "the store refuses writes until it is opened again");
         }
     }
 
-    /// Closes the fence because a thread of the store panicked.
-    pub(crate) fn close_after_panic(&self, thread: &str, message: &str) {
-        self.close(&Error::new(Status::Internal, format!("{thread} panicked: {message}")));
+    /// Raises the fence because a thread of the store panicked.
+    pub(crate) fn raise_after_panic(&self, thread: &str, message: &str) {
+        self.raise(&Error::new(Status::Internal, format!("{thread} panicked: {message}")));
     }
 
-    /// The error that closed the fence.
+    /// The error that raised the fence.
     pub(crate) fn cause(&self) -> Option<&Error> {
         self.cause.get()
     }
 
-    /// Fails with [`Status::Fenced`] when the fence is closed.
+    /// Fails with [`Status::Fenced`] when the fence is raised.
     #[inline(always)]
     pub(crate) fn check(&self) -> Result<()> {
         self.cause().map_or(Ok(()), |cause| Err(fenced(cause)))

@@ -9,7 +9,7 @@ use super::leader::service::Service;
 use super::leader::{Leader, NotLeading};
 use super::settings::OwnOptions;
 use super::transport::{CHECK_EVERY, Frame, Limit, Line, NoAnswer, Session, Wire};
-use crate::files::lock::{Holder, holder, in_use};
+use crate::files::lock::{LockOwner, in_use, lock_owner};
 use crate::opening::Environment;
 use crate::options::StoreOptions;
 use crate::runtime::error::{Error, Result};
@@ -187,7 +187,7 @@ impl Election {
             Err(NoAnswer::Lost) => self.in_use(),
         };
         let mut failure = None;
-        if self.holder() == Holder::Nobody {
+        if self.lock_owner() == LockOwner::Nobody {
             let Some(_changing) = self.changing.try_lock() else {
                 return Ok(Some((self.in_use(), UNREACHABLE_TIMEOUT)));
             };
@@ -197,24 +197,24 @@ impl Election {
             }
         }
         // A process that was quicker may have changed the files at which this one was looking.
-        Ok(Some(match (self.holder(), failure) {
-            (Holder::Nobody, Some(error)) if error.status() != Status::StoreLocked => {
+        Ok(Some(match (self.lock_owner(), failure) {
+            (LockOwner::Nobody, Some(error)) if error.status() != Status::StoreLocked => {
                 return Err(error);
             }
             // Another store may have the same log.
-            (Holder::Nobody, Some(error)) => (error, DENIED_TIMEOUT),
-            (Holder::Other, _) => (self.in_use(), Duration::ZERO),
-            (Holder::Leader, _) if unreachable.status() == Status::PermissionDenied => {
+            (LockOwner::Nobody, Some(error)) => (error, DENIED_TIMEOUT),
+            (LockOwner::Other, _) => (self.in_use(), Duration::ZERO),
+            (LockOwner::Leader, _) if unreachable.status() == Status::PermissionDenied => {
                 (unreachable, DENIED_TIMEOUT)
             }
-            (Holder::Leader | Holder::Nobody, _) => {
+            (LockOwner::Leader | LockOwner::Nobody, _) => {
                 (unreachable.with_status(Status::StoreLocked), UNREACHABLE_TIMEOUT)
             }
         }))
     }
 
-    fn holder(&self) -> Holder {
-        self.directory().path().and_then(|path| holder(&path)).unwrap_or(Holder::Nobody)
+    fn lock_owner(&self) -> LockOwner {
+        self.directory().path().and_then(|path| lock_owner(&path)).unwrap_or(LockOwner::Nobody)
     }
 
     fn in_use(&self) -> Error {

@@ -34,7 +34,7 @@ impl Kind {
     /// Appends one message: with `direct` if this process has the log, and else with `forwarded`.
     /// A call through the backend would take a good part of the time of such an append.
     #[inline(always)]
-    fn directly<T>(
+    fn direct_or_forwarded<T>(
         &self,
         caller: Caller,
         direct: impl FnOnce(&Writer) -> Result<T>,
@@ -42,14 +42,16 @@ impl Kind {
     ) -> Result<T> {
         match self {
             Self::Exclusive(engine) => direct(&engine.writer),
-            Self::Shared(handle) => handle.of_this_process().directly(caller, direct, forwarded),
+            Self::Shared(handle) => {
+                handle.of_this_process().direct_or_forwarded(caller, direct, forwarded)
+            }
             Self::Cluster(_) => forwarded(),
         }
     }
 
     #[inline(always)]
     pub(super) fn append(&self, message: &Message<'_>) -> Result<AppendResult> {
-        self.directly(
+        self.direct_or_forwarded(
             Caller::WaitsHere,
             |writer| writer.append(message),
             || self.append_one(Appends::one(message)),
@@ -62,7 +64,7 @@ impl Kind {
         message: &Message<'_>,
         caller: Caller,
     ) -> Result<(AppendResult, Pending)> {
-        self.directly(
+        self.direct_or_forwarded(
             caller,
             |writer| writer.begin_append(message),
             || self.begin_one(Appends::one(message), caller),
@@ -76,7 +78,7 @@ impl Kind {
         sink: &Arc<dyn CompletionSink>,
         token: u64,
     ) -> Result<AppendResult> {
-        self.directly(
+        self.direct_or_forwarded(
             Caller::WaitsLater,
             |writer| writer.append_to_sink(message, sink, token),
             || self.backend().submit(message, sink, token),
@@ -99,8 +101,8 @@ impl Kind {
 
     /// Appends one message or one batch, and waits until it is acknowledged.
     pub(super) fn append_one(&self, appends: Appends<'_>) -> Result<AppendResult> {
-        let (placed, pending) = self.begin_one(appends, Caller::WaitsHere)?;
-        pending.wait().map(|()| placed)
+        let (appended, pending) = self.begin_one(appends, Caller::WaitsHere)?;
+        pending.wait().map(|()| appended)
     }
 
     /// Appends one message or one batch, and leaves it to the caller to wait.
@@ -112,9 +114,9 @@ impl Kind {
         let mut results = Vec::with_capacity(1);
         let (pending, appended) = self.backend().append(appends, caller, &mut results);
         match (appended, results.pop()) {
-            (Ok(()), Some(placed)) => Ok((placed, pending)),
+            (Ok(()), Some(written)) => Ok((written, pending)),
             (Ok(()), None) => Err(Error::new(Status::Internal, "an append has no result")),
-            (Err(error), Some(placed)) => Err(error.with_appended(placed)),
+            (Err(error), Some(written)) => Err(error.with_appended(written)),
             (Err(error), None) => Err(error),
         }
     }

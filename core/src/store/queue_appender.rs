@@ -91,7 +91,7 @@ impl QueueAppender {
     pub fn append(&self, message: &Message<'_>) -> Result<AppendResult> {
         let direct = |writer: &Writer, queue: &QueueState, message: &Message<'_>| {
             let append = || writer.acknowledge_now(writer.write_to_queue(message, queue)?, message);
-            writer.quickly_or(message, Some(queue), |placed| placed, append)
+            writer.fast_path_or(message, Some(queue), |appended| appended, append)
         };
         self.append_with(message, direct, Kind::append)
     }
@@ -143,8 +143,8 @@ impl QueueAppender {
         let direct = |writer: &Writer, queue: &QueueState, message: &Message<'_>| {
             writer.start_completions()?;
             let write = || writer.write_to_queue(message, queue);
-            let placed = writer.quickly_or(message, Some(queue), |placed| placed, write)?;
-            writer.submit(placed, message, sink, token)
+            let appended = writer.fast_path_or(message, Some(queue), |appended| appended, write)?;
+            writer.submit(appended, message, sink, token)
         };
         self.append_with(message, direct, |store, message| store.submit(message, sink, token))
     }
@@ -185,6 +185,6 @@ fn begin(
     message: &Message<'_>,
 ) -> Result<(AppendResult, Pending)> {
     let append = || writer.acknowledge_later(writer.write_to_queue(message, queue)?, message);
-    let done = |placed| (placed, Pending::done());
-    writer.quickly_or(message, Some(queue), done, append)
+    let done = |appended| (appended, Pending::done());
+    writer.fast_path_or(message, Some(queue), done, append)
 }

@@ -84,7 +84,7 @@ enum Fault {
 
 /// The effects of the faults that do not make a call fail.
 #[derive(Debug, Default)]
-struct Met {
+struct Contention {
     /// The largest number of bytes that a write may take.
     max: Option<usize>,
     /// Names that a listing leaves out.
@@ -167,12 +167,12 @@ struct Shared {
 
 impl Shared {
     /// Counts a call and applies the faults to it.
-    fn meet(&self, call: Call, path: &Path) -> io::Result<Met> {
+    fn meet(&self, call: Call, path: &Path) -> io::Result<Contention> {
         self.meet_at(call, path, 0..0)
     }
 
     /// Like [`Shared::meet`], for a call on a range of a file's bytes.
-    fn meet_at(&self, call: Call, path: &Path, bytes: Range<u64>) -> io::Result<Met> {
+    fn meet_at(&self, call: Call, path: &Path, bytes: Range<u64>) -> io::Result<Contention> {
         let mut faults = Vec::new();
         let by = thread::current().id();
         for rule in self.rules.lock().iter_mut() {
@@ -186,7 +186,7 @@ impl Shared {
         }
         let failed = faults.iter().any(|fault| matches!(fault, Fault::Fail(_)));
         self.calls.lock().push(Made { call, path: path.to_path_buf(), bytes, failed, by });
-        let mut met = Met::default();
+        let mut met = Contention::default();
         for fault in faults {
             match fault {
                 Fault::Fail(errno) => return Err(io::Error::from_raw_os_error(errno)),

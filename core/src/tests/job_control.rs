@@ -189,7 +189,7 @@ fn a_revocation_lasts_as_long_as_a_retry_after_it() {
     let properties = [("RETRY_TOPIC", "jobs"), ("ORIGIN_MESSAGE_ID", &*id)];
     let retry = Message::new("%RETRY%g", b"a").properties(&properties);
     for retry in [retry, retry.delay(HOUR), retry.delay_level(3)] {
-        store.engine().writer.append_taken(&Message { reconsume_times: 1, ..retry }).unwrap();
+        store.engine().writer.reappend(&Message { reconsume_times: 1, ..retry }).unwrap();
     }
     assert_eq!(store.remove_before(end).unwrap().files, 1);
     pass(&scene, &store, 2);

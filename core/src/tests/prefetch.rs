@@ -10,7 +10,7 @@ use super::PATIENCE;
 use super::fault_disk::TestClock;
 use super::scene::with_clock;
 use super::scene::{Random, eventually, seed};
-use crate::delivery::group::{MessageState, READ_OF_OTHER};
+use crate::delivery::group::{BUSY_QUEUE_WAIT, MessageState};
 use crate::{
     Consumer, ConsumerOptions, Delivery, JobState, Message, Preset, QueueOffset, Store,
     StoreOptions,
@@ -61,11 +61,11 @@ impl Workers {
     /// A consumer with a running job, which it has prefetched like the two after it.
     fn busy_consumer(&self, named: &[(&str, &str)]) -> (Consumer, Delivery) {
         let consumer = self.consumer(named);
-        let mut ahead = 0;
+        let mut delivery_state = 0;
         for _ in 0..4 * WARM_UP {
             let job = take(&consumer).unwrap();
-            let before = std::mem::replace(&mut ahead, self.held_after(number(&job)));
-            if number(&job) >= WARM_UP && ahead >= 2 && before == ahead + 1 {
+            let before = std::mem::replace(&mut delivery_state, self.held_after(number(&job)));
+            if number(&job) >= WARM_UP && delivery_state >= 2 && before == delivery_state + 1 {
                 return (consumer, job);
             }
             assert!(consumer.acknowledge(&job));
@@ -77,7 +77,13 @@ impl Workers {
     fn blamed(&self) -> Vec<u64> {
         let groups = self.leader.group_states();
         groups.collect();
-        groups.offsets.ahead("g", "jobs", 0).crashes.iter().map(|(offset, _)| *offset).collect()
+        groups
+            .offsets
+            .delivery_state("g", "jobs", 0)
+            .crashes
+            .iter()
+            .map(|(offset, _)| *offset)
+            .collect()
     }
 
     fn state(&self, number: u64) -> MessageState {
@@ -283,7 +289,7 @@ fn a_poll_that_does_not_wait_finds_a_job_while_others_read_the_queue() {
     let finds_one = |consumer| {
         let begin = Instant::now();
         // On a busy machine, the reads of the others can outlast what a poll waits for them.
-        take(consumer).is_some() || begin.elapsed() >= READ_OF_OTHER
+        take(consumer).is_some() || begin.elapsed() >= BUSY_QUEUE_WAIT
     };
     std::thread::scope(|scope| {
         for consumer in &consumers {

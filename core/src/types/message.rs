@@ -190,7 +190,7 @@ impl<'a> Message<'a> {
 
     /// Whether the message has a setting that needs more than a record.
     #[inline(always)]
-    pub(crate) fn is_special(&self) -> bool {
+    pub(crate) fn has_job_options(&self) -> bool {
         self.due != Due::Now
             || self.expires.is_some()
             || self.priority > 0

@@ -30,7 +30,7 @@ pub(crate) struct Counters {
     latencies: [AtomicU64; APPEND_LATENCY_BOUNDS_MS.len() + 1],
     latency_max_ms: AtomicU64,
     /// Appends that waited for nothing, and were not measured. They count as 0 ms.
-    pub(crate) quick_appends: LockedCounter,
+    pub(crate) fast_path_appends: LockedCounter,
     /// Messages that consumers skipped because their time was over.
     pub(crate) expired: AtomicU64,
 }
@@ -53,7 +53,7 @@ impl Counters {
         for (count, counter) in counts.iter_mut().zip(&self.latencies) {
             *count = counter.load(Ordering::Relaxed);
         }
-        counts[0] += self.quick_appends.get();
+        counts[0] += self.fast_path_appends.get();
         StoreStats {
             messages: topics.iter().map(|topic| topic.messages).sum(),
             bytes: topics.iter().map(|topic| topic.bytes).sum(),

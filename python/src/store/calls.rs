@@ -214,7 +214,7 @@ impl Store {
         let group = group.to_owned();
         let topic = topic.to_owned();
         let engine = Arc::clone(&self.engine);
-        blocking::run_apart(py, move || engine.retry_jobs(&group, &topic, state))?.or_raise(py)
+        blocking::run_on_thread(py, move || engine.retry_jobs(&group, &topic, state))?.or_raise(py)
     }
 
     /// Deletes some of the jobs that a group has in a topic, durably. Series stay, and other groups
@@ -233,7 +233,7 @@ impl Store {
         let group = group.to_owned();
         let topic = topic.to_owned();
         let engine = Arc::clone(&self.engine);
-        blocking::run_apart(py, move || engine.delete_jobs(&group, &topic, state))?.or_raise(py)
+        blocking::run_on_thread(py, move || engine.delete_jobs(&group, &topic, state))?.or_raise(py)
     }
 
     /// Cancels a job in all groups, also if it is running. Nothing interrupts its worker, which can
@@ -368,7 +368,7 @@ impl Store {
         let group = group.to_owned();
         let topic = topic.to_owned();
         let engine = Arc::clone(&self.engine);
-        blocking::run_apart(py, move || engine.unsubscribe(&group, &topic))?.or_raise(py)
+        blocking::run_on_thread(py, move || engine.unsubscribe(&group, &topic))?.or_raise(py)
     }
 
     /// Rolls a transaction back: consumers never get its message.
@@ -405,7 +405,7 @@ impl Store {
     /// deletes a file after its master has.
     fn remove_expired(&self, py: Python<'_>) -> PyResult<RemovedFiles> {
         let engine = Arc::clone(&self.engine);
-        let result = blocking::run_apart(py, move || engine.remove_expired())?.or_raise(py)?;
+        let result = blocking::run_on_thread(py, move || engine.remove_expired())?.or_raise(py)?;
         Ok(RemovedFiles::from(&result))
     }
 
@@ -413,7 +413,7 @@ impl Store {
     /// message of a topic that no group consumes. Otherwise like `remove_expired`.
     fn remove_consumed(&self, py: Python<'_>) -> PyResult<RemovedFiles> {
         let engine = Arc::clone(&self.engine);
-        let result = blocking::run_apart(py, move || engine.remove_consumed())?.or_raise(py)?;
+        let result = blocking::run_on_thread(py, move || engine.remove_consumed())?.or_raise(py)?;
         Ok(RemovedFiles::from(&result))
     }
 
@@ -428,7 +428,8 @@ impl Store {
     fn remove_before(&self, py: Python<'_>, offset: u64) -> PyResult<RemovedFiles> {
         let offset = PhysicalOffset::new(offset);
         let engine = Arc::clone(&self.engine);
-        let result = blocking::run_apart(py, move || engine.remove_before(offset))?.or_raise(py)?;
+        let result =
+            blocking::run_on_thread(py, move || engine.remove_before(offset))?.or_raise(py)?;
         Ok(RemovedFiles::from(&result))
     }
 

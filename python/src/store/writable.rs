@@ -58,7 +58,7 @@ impl Store {
         };
         options.wait_for_lock_while(is_wanted.clone());
         options.wait_for_leader_while(move || is_wanted() && interrupts::goes_on());
-        let opened = blocking::run_apart(py, move || {
+        let opened = blocking::run_on_thread(py, move || {
             let _listening = listening;
             cairnlog::Store::open(path, &options)
         });
@@ -111,7 +111,7 @@ impl Store {
             let _listening = listening;
             cairnlog::Store::plan_recovery(path, &options)
         };
-        Ok(RecoveryReport::from(&blocking::run_apart(py, plan)?.or_raise(py)?))
+        Ok(RecoveryReport::from(&blocking::run_on_thread(py, plan)?.or_raise(py)?))
     }
 
     #[doc = include_str!("every.txt")]

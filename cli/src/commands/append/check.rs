@@ -12,7 +12,7 @@ use super::CHUNKS_AHEAD;
 use super::copy::Kind;
 use super::input::{self, InputProgress, Reader};
 use super::message::{JsonMessage, Shared};
-use super::text::Ahead;
+use super::text::PeekReader;
 use crate::arguments::{Append, Format};
 use crate::failure::{Failure, Outcome};
 use crate::sys::interrupt;
@@ -71,7 +71,7 @@ fn check_lines(
     max_line_bytes: usize,
     mut check: impl FnMut(u64, &[u8]) -> Result<(), String>,
 ) -> Outcome {
-    let mut ahead = Ahead::new(file).map_err(|error| input::cannot_read(name, &error))?;
+    let mut ahead = PeekReader::new(file).map_err(|error| input::cannot_read(name, &error))?;
     let progress = InputProgress::default();
     let (sender, chunks) = sync_channel(CHUNKS_AHEAD);
     thread::scope(|scope| {

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::SyncSender;
 
-use super::text::{Ahead, LineEnd, READ_BYTES, Text};
+use super::text::{LineEnd, PeekReader, READ_BYTES, Text};
 use super::waiting::{HeldRecords, MAX_HELD_BYTES};
 use crate::arguments::Format;
 use crate::failure::{Failure, Outcome};
@@ -82,7 +82,7 @@ fn check_file(file: &Path) -> io::Result<()> {
         return is_directory.map_or(Ok(()), Err);
     }
     let file = open(file)?;
-    if file.metadata()?.is_file() { Text::new(Ahead::new(&file)?).check() } else { Ok(()) }
+    if file.metadata()?.is_file() { Text::new(PeekReader::new(&file)?).check() } else { Ok(()) }
 }
 
 /// The inputs. If no file is named, this is standard input.
@@ -170,7 +170,7 @@ impl<'a> Reader<'a> {
     pub(super) fn find_line_end(&mut self, file: &File, name: &Path) -> Outcome {
         let find = || {
             if file.metadata()?.is_file() {
-                LineEnd::of(Ahead::new(file)?, self.max_line_bytes)
+                LineEnd::of(PeekReader::new(file)?, self.max_line_bytes)
             } else {
                 Ok(LineEnd::Newline)
             }

@@ -143,18 +143,18 @@ fn read_some(source: &mut impl Read, bytes: &mut Vec<u8>) -> io::Result<usize> {
 }
 
 /// Reads a file from its current position on, without changing that position.
-pub(super) struct Ahead<'a> {
+pub(super) struct PeekReader<'a> {
     file: &'a File,
     position: u64,
 }
 
-impl<'a> Ahead<'a> {
+impl<'a> PeekReader<'a> {
     pub(super) fn new(mut file: &'a File) -> io::Result<Self> {
         Ok(Self { file, position: file.stream_position()? })
     }
 }
 
-impl Read for Ahead<'_> {
+impl Read for PeekReader<'_> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         let count = self.file.read_at(buffer, self.position)?;
         self.position += count as u64;

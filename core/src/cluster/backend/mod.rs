@@ -178,8 +178,8 @@ impl Appending for Cluster {
         token: u64,
     ) -> Result<AppendResult> {
         let (encoded, target) = self.producer.prepare(message)?;
-        let placed = self.producer.append(encoded, target)?;
-        self.producer.report(placed, sink, token).map(|()| placed)
+        let appended = self.producer.append(encoded, target)?;
+        self.producer.report(appended, sink, token).map(|()| appended)
     }
 
     fn next_queue_offset(&self, topic: &str, queue_id: i32) -> QueueOffset {

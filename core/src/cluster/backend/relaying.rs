@@ -80,11 +80,11 @@ impl Relaying for Cluster {
             sent.into_iter().zip(self.producer.append_each(messages))
         {
             match once_stored(outcome) {
-                Ok(placed) => {
+                Ok(appended) => {
                     relayed.done.push(id.to_owned());
                     let route = self.client().known_route(&topic);
                     let broker =
-                        route.and_then(|it| Some(it.queue(placed.queue_id)?.broker.name.clone()));
+                        route.and_then(|it| Some(it.queue(appended.queue_id)?.broker.name.clone()));
                     by_broker.entry(broker).or_default().push(index);
                 }
                 // The first failure has cancelled the later appends.

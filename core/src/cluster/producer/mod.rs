@@ -180,12 +180,12 @@ impl Producer {
     /// Gives `sink` the result of an append that is complete.
     pub(super) fn report(
         &self,
-        placed: AppendResult,
+        appended: AppendResult,
         sink: &Arc<dyn CompletionSink>,
         token: u64,
     ) -> Result<()> {
         self.completions.start()?;
-        self.completions.add(Arc::clone(sink), token, Ok(placed));
+        self.completions.add(Arc::clone(sink), token, Ok(appended));
         Ok(())
     }
 
@@ -292,8 +292,8 @@ impl Producer {
     fn finish<To>(&self, entry: Entry<To>, result: Result<AppendResult>) {
         let bytes = entry.message.size_bytes();
         match &result {
-            Ok(placed) => {
-                self.messages.fetch_add(placed.message_count.into(), Ordering::Relaxed);
+            Ok(appended) => {
+                self.messages.fetch_add(appended.message_count.into(), Ordering::Relaxed);
                 self.bytes.fetch_add(bytes as u64, Ordering::Relaxed);
             }
             Err(_) => {

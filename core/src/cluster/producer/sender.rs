@@ -172,7 +172,7 @@ impl Lanes {
         let unknown = |error: Error| error.advise("the message may or may not be stored");
         let stored = match Outcome::of(answer) {
             Outcome::Stored(answer, late) => positions(&answer, &sent)
-                .map(|placed| (placed, late))
+                .map(|appended| (appended, late))
                 .map_err(|error| unknown(error.with_status(Status::OutcomeUnknown))),
             Outcome::NotStored(error) if is_unanswered(&error) => {
                 sent.into_iter().rev().for_each(|entry| lane.queued.push_front(entry));
@@ -194,16 +194,16 @@ impl Lanes {
             }
         };
         match stored {
-            Ok((placed, late)) => {
+            Ok((appended, late)) => {
                 lane.refused = None;
                 lane.linger_after(&sent);
-                if let Some((entry, placed)) = sent.last().zip(placed.last()) {
+                if let Some((entry, appended)) = sent.last().zip(appended.last()) {
                     let queue = entry.message.is_direct().then_some(key);
-                    self.producer.note_appended(&self.broker, End::of(placed, queue));
+                    self.producer.note_appended(&self.broker, End::of(appended, queue));
                 }
-                for (entry, placed) in sent.into_iter().zip(placed) {
-                    let late = late.clone().map(|late| late.with_appended(placed));
-                    self.producer.finish(entry, late.map_or(Ok(placed), Err));
+                for (entry, appended) in sent.into_iter().zip(appended) {
+                    let late = late.clone().map(|late| late.with_appended(appended));
+                    self.producer.finish(entry, late.map_or(Ok(appended), Err));
                 }
             }
             Err(error) => {

@@ -61,7 +61,7 @@ pub(super) fn deliver(
         Err(error) if error.status() == Status::BatchIllegal => {
             write_as_batch(writer, record, properties, &topic, queue_id)
         }
-        placed => placed,
+        appended => appended,
     }
 }
 
@@ -104,5 +104,5 @@ fn write_as_batch(
         ..Message::new(topic, b"")
     };
     let batch = EncodedBatch { items: &items, shared };
-    writer.write_as_inner_batch(&writer.builder.for_taken(), &batch, topic, queue_id)
+    writer.write_as_inner_batch(&writer.builder.for_reappend(), &batch, topic, queue_id)
 }

@@ -89,7 +89,7 @@ impl ScheduleMessageService {
         let fence = Arc::clone(&self.writer.fence);
         let body = move |signal: &Signal| service.serve(signal);
         ServiceThread::start("cairn-schedule", signal, body, move |text| {
-            fence.close_after_panic("ScheduleMessageService", &text);
+            fence.raise_after_panic("ScheduleMessageService", &text);
         })
     }
 

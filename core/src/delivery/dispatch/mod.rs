@@ -383,7 +383,7 @@ impl ReputMessageService {
         let name = "cairn-reput";
         let signal = Arc::clone(&dispatcher.signal);
         let thread = ServiceThread::start(name, signal, body, move |message| {
-            fence.close_after_panic("ReputMessageService", &message);
+            fence.raise_after_panic("ReputMessageService", &message);
         })?;
         Ok(Self { dispatcher, thread, origin: Origin::here() })
     }

@@ -167,7 +167,7 @@ impl Dispatcher {
             if self.is_stopping() { Ok(()) } else { self.run(work, limit, None) }
         };
         let outcome = catch_panic(run).unwrap_or_else(|message| {
-            self.parts.fence.close_after_panic("a reader that dispatched", &message);
+            self.parts.fence.raise_after_panic("a reader that dispatched", &message);
             Err(Error::new(Status::Internal, "dispatching panicked"))
         });
         if outcome.is_ok() {

@@ -179,7 +179,7 @@ impl QueueAccess<'_> {
             );
             change(&mut saved);
             let next = QueueOffset::new(saved.committed());
-            self.groups.offsets.keep(group, topic, *queue_id, next, saved.ahead());
+            self.groups.offsets.keep(group, topic, *queue_id, next, saved.delivery_state());
         }
     }
 
@@ -204,9 +204,9 @@ impl QueueAccess<'_> {
     ) -> Result<T> {
         let log_end = writer.log.queue().published();
         let had_changed = self.has_changed;
-        self.change(|position| position.note_return(offset, Some(log_end)));
+        self.change(|position| position.note_pending_retry(offset, Some(log_end)));
         let appended = append(self).inspect(|_| self.finish(offset..offset + 1));
-        self.change(|position| position.note_return(offset, None));
+        self.change(|position| position.note_pending_retry(offset, None));
         // A failure must not give a deleted group an offset.
         self.has_changed = had_changed || appended.is_ok();
         appended
@@ -264,7 +264,7 @@ impl Groups {
         let QueueAccess { saved, has_changed, has_freed, .. } = access;
         if has_changed && queue_index.is_none() {
             let next = QueueOffset::new(saved.committed());
-            self.offsets.keep(group, topic, queue_id, next, saved.ahead());
+            self.offsets.keep(group, topic, queue_id, next, saved.delivery_state());
         }
         drop(state);
         all.get(group).filter(|_| has_freed).inspect(|group| group.wake_tasks());
@@ -278,14 +278,15 @@ impl Groups {
     /// The position of a group in a queue that no member has.
     fn saved_position(&self, group: &str, topic: &str, queue_id: i32) -> Position {
         let resume = |next: QueueOffset| {
-            Position::resume(next.get(), &self.offsets.ahead(group, topic, queue_id), None)
+            Position::resume(next.get(), &self.offsets.delivery_state(group, topic, queue_id), None)
         };
         // A deleted group still has its dead letters.
         let of_deleted = || {
             let is_own = topic.strip_prefix(DEAD_LETTER_TOPIC_PREFIX) == Some(group);
             let mut departure = is_own.then(|| self.offsets.departure(group, topic))??;
-            let (next, ahead) = departure.queues.remove(&queue_id)?.into_position(0..u64::MAX);
-            Some(Position::resume(next, &ahead, None))
+            let (next, delivery_state) =
+                departure.queues.remove(&queue_id)?.into_position(0..u64::MAX);
+            Some(Position::resume(next, &delivery_state, None))
         };
         self.offsets.get(group, topic, queue_id).map(resume).or_else(of_deleted).unwrap_or_default()
     }

@@ -27,7 +27,7 @@ const MAX_ERRORS: usize = 4096;
 #[derive(Debug, Clone)]
 pub struct Delivery {
     pub(super) message: MessageView,
-    pub(super) way: Arc<Way>,
+    pub(super) route: Arc<DeliveryRoute>,
     pub(super) queue_index: usize,
     /// The queue offset of the message in the queue from which it was read.
     pub(super) offset: u64,
@@ -40,7 +40,7 @@ pub struct Delivery {
 /// From which queue to which consumer messages come. Those of one read share it, so that each
 /// counts only one reference.
 #[derive(Debug)]
-pub(super) struct Way {
+pub(super) struct DeliveryRoute {
     pub(super) queue: Arc<QueueKey>,
     receiver: Arc<Receiver>,
     /// Set if a listener has the messages.
@@ -55,7 +55,7 @@ struct Watch {
     watcher: Arc<Signal>,
 }
 
-impl Way {
+impl DeliveryRoute {
     pub(super) fn new(queue: Arc<QueueKey>, receiver: &Arc<Receiver>) -> Arc<Self> {
         Arc::new(Self { queue, receiver: Arc::clone(receiver), watch: OnceLock::new() })
     }
@@ -72,7 +72,7 @@ impl Delivery {
     /// The topic to which the message was first appended, also if it is a retry or a dead letter.
     #[must_use]
     pub fn topic(&self) -> String {
-        first_topic(&self.way.receiver.group, &self.way.queue.0, &self.message)
+        first_topic(&self.route.receiver.group, &self.route.queue.0, &self.message)
     }
 
     /// The id of the message, which is the same for each attempt. To be idempotent, a program can
@@ -83,7 +83,7 @@ impl Delivery {
     /// [`MessageView::offset_message_id`] of its first attempt. Calls that take an id accept both.
     #[must_use]
     pub fn id(&self) -> String {
-        first_id(&self.way.queue.0, &self.message)
+        first_id(&self.route.queue.0, &self.message)
     }
 
     /// The number of earlier failed attempts of the message.
@@ -97,7 +97,7 @@ impl Delivery {
     /// that were in the store.
     #[must_use]
     pub fn is_redelivery(&self) -> bool {
-        self.was_delivered || is_copy_of_delivered(&self.way.queue.0, &self.message)
+        self.was_delivered || is_copy_of_delivered(&self.route.queue.0, &self.message)
     }
 
     /// Like [`Consumer::retry_later`](crate::Consumer::retry_later), with this delay in place of
@@ -139,7 +139,7 @@ impl Delivery {
     }
 
     fn end(&self, call: impl FnOnce(&dyn DeliveryOwner) -> Result<bool>) -> Result<bool> {
-        let consumer = self.way.receiver.consumer.upgrade();
+        let consumer = self.route.receiver.consumer.upgrade();
         consumer.map_or(Ok(false), |consumer| call(&*consumer)).map(|it| self.note_end(it))
     }
 
@@ -150,9 +150,9 @@ impl Delivery {
     /// Returns false if the consumer no longer holds the message, or if the store was closed.
     #[must_use = "the message may no longer be running"]
     pub fn extend(&self, time: Duration) -> bool {
-        let consumer = self.way.receiver.consumer.upgrade();
+        let consumer = self.route.receiver.consumer.upgrade();
         let is_held = consumer.is_some_and(|consumer| consumer.extend(&self.receipt(), time));
-        if is_held && let Some(watch) = self.way.watch.get() {
+        if is_held && let Some(watch) = self.route.watch.get() {
             let until = Instant::now() + time.min(Duration::from_millis(MAX_PAUSE_MS));
             watch.changed.lock().insert(self.offset, Some(until));
             watch.watcher.wakeup();
@@ -164,12 +164,12 @@ impl Delivery {
     /// extension.
     pub(super) fn watch(&self, watcher: &Arc<Signal>) {
         let watch = || Watch { changed: Mutex::default(), watcher: Arc::clone(watcher) };
-        self.way.watch.get_or_init(watch);
+        self.route.watch.get_or_init(watch);
     }
 
     /// Notes whether a call of the program has ended the attempt, and returns that.
     pub(super) fn note_end(&self, has_ended: bool) -> bool {
-        if has_ended && let Some(watch) = self.way.watch.get() {
+        if has_ended && let Some(watch) = self.route.watch.get() {
             watch.changed.lock().insert(self.offset, None);
         }
         has_ended
@@ -178,13 +178,13 @@ impl Delivery {
     /// The end of the visibility timeout, which is `usual` unless the program has changed it.
     pub(super) fn due(&self, usual: Option<Instant>) -> Option<Instant> {
         let changed = |watch: &Watch| watch.changed.lock().get(&self.offset).copied();
-        self.way.watch.get().and_then(changed).unwrap_or(usual)
+        self.route.watch.get().and_then(changed).unwrap_or(usual)
     }
 
     /// Whether this is a delivery of the same job as an earlier one.
     pub(super) fn repeats(&self, earlier: &Self) -> bool {
-        (self.offset, &self.way.queue) == (earlier.offset, &earlier.way.queue)
-            || (self.reconsume_times() > 0 || is_retry_topic(&self.way.queue.0))
+        (self.offset, &self.route.queue) == (earlier.offset, &earlier.route.queue)
+            || (self.reconsume_times() > 0 || is_retry_topic(&self.route.queue.0))
                 && self.id() == earlier.id()
     }
 
@@ -198,7 +198,7 @@ impl Delivery {
     /// Returns false if the consumer no longer holds the message, or if the store was closed.
     #[must_use = "the message may no longer be running"]
     pub fn set_started(&self, is_started: bool) -> bool {
-        let consumer = self.way.receiver.consumer.upgrade();
+        let consumer = self.route.receiver.consumer.upgrade();
         consumer.is_some_and(|consumer| consumer.set_started(&self.receipt(), is_started))
     }
 
@@ -209,7 +209,7 @@ impl Delivery {
     /// In a client of a shared store, each call asks the leader. On a cluster it is always false.
     #[must_use]
     pub fn is_cancelled(&self) -> bool {
-        self.way.receiver.consumer.upgrade().is_some_and(|consumer| consumer.is_cancelled(self))
+        self.route.receiver.consumer.upgrade().is_some_and(|consumer| consumer.is_cancelled(self))
     }
 
     /// Records why this attempt fails. Call it before you ask for a retry. The retry or the dead
@@ -228,7 +228,7 @@ impl Delivery {
     }
 
     pub(crate) fn note_reason(&self, reason: Reason) {
-        let mut reasons = self.way.receiver.reasons.lock();
+        let mut reasons = self.route.receiver.reasons.lock();
         let offset = self.message.physical_offset();
         reasons.remove(&offset);
         if reasons.len() >= MAX_ERRORS {
@@ -239,7 +239,7 @@ impl Delivery {
 
     /// What was noted.
     pub(crate) fn reason(&self) -> Reason {
-        let reasons = self.way.receiver.reasons.lock();
+        let reasons = self.route.receiver.reasons.lock();
         reasons.get(&self.message.physical_offset()).cloned().unwrap_or_default()
     }
 
@@ -322,13 +322,13 @@ impl Delivery {
 
     /// The queue from which the message was read, and its offset there.
     pub(crate) fn queue_and_offset(&self) -> (String, i32, u64) {
-        (self.way.queue.0.clone(), self.way.queue.1, self.offset)
+        (self.route.queue.0.clone(), self.route.queue.1, self.offset)
     }
 
     pub(crate) fn receipt(&self) -> Receipt {
         Receipt {
-            topic: self.way.queue.0.clone(),
-            queue_id: self.way.queue.1,
+            topic: self.route.queue.0.clone(),
+            queue_id: self.route.queue.1,
             offset: self.offset,
             queue_index: self.queue_index as u64,
             epoch: self.epoch,
@@ -343,7 +343,7 @@ impl Delivery {
         let queue = Arc::new((of.topic.clone(), of.queue_id));
         Self {
             message,
-            way: Way::new(queue, receiver),
+            route: DeliveryRoute::new(queue, receiver),
             queue_index: of.address().0,
             offset: of.offset,
             epoch: of.epoch,

@@ -83,13 +83,13 @@ impl Membership {
         let mut state = self.group.state.lock();
         let begun =
             state.change_at(delivery.address(), |position, address @ (_, offset, epoch)| {
-                position.begin_return(self.id, offset, epoch).then_some(address)
+                position.begin_retry(self.id, offset, epoch).then_some(address)
             });
         drop(state);
         let Some((queue_index, offset, epoch)) = begun.flatten() else { return Ok(false) };
         let error = self.error_of(delivery);
         let sent = self.append_failed(queue_index, offset, &delivery.message, outcome, error);
-        self.end_return(queue_index, offset, epoch, sent.is_ok());
+        self.end_retry(queue_index, offset, epoch, sent.is_ok());
         sent.inspect(|()| delivery.forget_error()).map(|()| true)
     }
 
@@ -110,7 +110,7 @@ impl Membership {
         self.writer.drop_revoked(&self.group.name, &mut wanted, |_| true)?;
         let log_end = Some(self.writer.log.queue().published());
         let earlier = self.group.state.lock().change(queue_index, |position| {
-            position.note_return(offset, log_end);
+            position.note_pending_retry(offset, log_end);
             position.errors_of(offset).to_vec()
         });
         let errors: Vec<_> = earlier.into_iter().flatten().chain([error]).collect();
@@ -118,9 +118,9 @@ impl Membership {
         wanted.iter().try_for_each(|job| retry.send_back(&*self.writer, job, outcome, &errors))
     }
 
-    fn end_return(&self, queue_index: usize, offset: u64, epoch: u32, arrived: bool) {
+    fn end_retry(&self, queue_index: usize, offset: u64, epoch: u32, arrived: bool) {
         let mut state = self.group.state.lock();
-        state.change(queue_index, |position| position.end_return(offset, epoch, arrived));
+        state.change(queue_index, |position| position.end_retry(offset, epoch, arrived));
         self.unlock(state);
     }
 
@@ -173,7 +173,7 @@ impl Membership {
         let looked = self.now();
         let mut state = self.group.state.lock();
         state.extend_after_pause(|| self.groups.pauses.has_recent().then_some(looked));
-        let overdue = state.begin_returns(looked);
+        let overdue = state.begin_overdue_retries(looked);
         drop(state);
         let mut failure = None;
         for message in overdue {
@@ -188,7 +188,7 @@ impl Membership {
                 // Retention removed it.
                 _ => Ok(()),
             });
-            self.end_return(message.queue_index, message.offset, message.epoch, sent.is_ok());
+            self.end_retry(message.queue_index, message.offset, message.epoch, sent.is_ok());
             failure = failure.or(sent.err());
         }
         self.wake_others();

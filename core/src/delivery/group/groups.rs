@@ -11,8 +11,8 @@ use super::isolation::Process;
 use super::options::{ConsumeMode, ConsumerOptions, StartFrom};
 use super::pauses::Pauses;
 use super::position::{MemberId, Position};
-use super::rate::both_times;
-use super::state::{GroupState, Joining, Moved, QueueKey};
+use super::rate::instant_and_wall_ms;
+use super::state::{ChangedPosition, GroupState, Joining, QueueKey};
 use crate::collections::OrderedMap;
 use crate::delivery::filter::Filter;
 use crate::delivery::read::{Reading, TimeBoundary};
@@ -189,12 +189,12 @@ impl Groups {
         }
         let topic = &*queue.0;
         let queue_id = queue.1;
-        let ahead = self.offsets.ahead(&group.name, topic, queue_id);
+        let delivery_state = self.offsets.delivery_state(&group.name, topic, queue_id);
         let live = self.live.as_ref();
         let live = live.and_then(|live| live.position(&group.name, topic, queue_id));
         let is_own = topic.strip_prefix(RETRY_TOPIC_PREFIX) == Some(&group.name);
         let content = is_own.then(|| self.topics.retry_queue(topic, queue_id)).flatten();
-        state.add_queue(queue, Position::resume(next, &ahead, live), content);
+        state.add_queue(queue, Position::resume(next, &delivery_state, live), content);
     }
 
     /// The process with a session of a shared store. `None` is that of an exclusive store.
@@ -315,7 +315,7 @@ impl Groups {
             state.expect_others(wants.topics.keys(), reading.clock.now());
         }
         if !state.has_rate() && wants.group_rate.is_some() {
-            let (now, wall_ms) = both_times(&*reading.clock);
+            let (now, wall_ms) = instant_and_wall_ms(&*reading.clock);
             state.resume_window(now, wall_ms);
         }
         let member = state.join(wants, reading.clock.now());
@@ -559,8 +559,14 @@ impl Groups {
             if state.is_mixed() {
                 self.offsets.note_mixed(&group.name);
             }
-            for Moved { key, next, ahead } in state.take_moved() {
-                self.offsets.keep(&group.name, &key.0, key.1, QueueOffset::new(next), ahead);
+            for ChangedPosition { key, next, delivery_state } in state.take_changed() {
+                self.offsets.keep(
+                    &group.name,
+                    &key.0,
+                    key.1,
+                    QueueOffset::new(next),
+                    delivery_state,
+                );
             }
         }
     }

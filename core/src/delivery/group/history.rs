@@ -11,11 +11,11 @@ use std::ops::Range;
 use crate::collections::{OffsetSet, b_tree_of};
 use crate::files::codec::properties::{PROPERTY_DELAY, PROPERTY_REAL_TOPIC};
 use crate::files::codec::record::sys_flag::TRANSACTION_TYPE;
-use crate::files::state::consumer_offsets::Ahead;
+use crate::files::state::consumer_offsets::DeliveryState;
 use crate::log::commit_log::MessageView;
 use crate::log::jobs::Identity;
 
-/// The bits of an item of [`Ahead::crashes`].
+/// The bits of an item of [`DeliveryState::crashes`].
 const IS_RUNNING: i32 = 1;
 const IS_TIMEOUT: i32 = 2;
 const COUNT_SHIFT: u32 = 2;
@@ -101,15 +101,18 @@ pub(super) struct History {
 
 impl History {
     /// `saved` has the messages that are not done, as [`Self::to_save`] returns them.
-    pub(super) fn resume(ahead: &Ahead, saved: impl Iterator<Item = (u64, i32)>) -> Self {
+    pub(super) fn resume(
+        delivery_state: &DeliveryState,
+        saved: impl Iterator<Item = (u64, i32)>,
+    ) -> Self {
         let mark = |(offset, word): (u64, i32)| {
             let crashes = Crashes { count: saved_count(word), is_timeout: word & IS_TIMEOUT != 0 };
             (offset, Mark { crashes, is_orphan: word & IS_RUNNING != 0 })
         };
         Self {
             marks: b_tree_of(saved.map(mark)),
-            taken: ahead.taken.difference(&ahead.done),
-            delivered: ahead.delivered,
+            taken: delivery_state.taken.difference(&delivery_state.done),
+            delivered: delivery_state.delivered,
         }
     }
 

@@ -33,12 +33,12 @@ use crate::types::status::Status;
 
 /// For so long, a poll waits for a thread that reads one of its queues, also after its timeout.
 /// Otherwise it would find nothing in a busy group, although messages are ready.
-pub(crate) const READ_OF_OTHER: Duration = Duration::from_millis(500);
+pub(crate) const BUSY_QUEUE_WAIT: Duration = Duration::from_millis(500);
 
 /// A queue, and a number that only its consumer knows. With [`ConsumeMode::Broadcasting`], that is
 /// the queue offset of its next message. Otherwise it is for how many more milliseconds the queue
 /// pauses, which version 0.1.0 ignores.
-pub(crate) type OfQueue = ((String, i32), u64);
+pub(crate) type QueueResumePoint = ((String, i32), u64);
 
 /// Where the consumer of a member runs.
 #[derive(Debug, Clone, Copy)]
@@ -191,7 +191,7 @@ impl LocalConsumer {
     /// Continues as the consumer has left its queues with an earlier writer of the store. Call this
     /// after [`LocalConsumer::claim`]. With [`ConsumeMode::Broadcasting`], returns where the
     /// consumer now is in each queue.
-    pub(crate) fn resume(&self, queues: Vec<OfQueue>) -> Vec<OfQueue> {
+    pub(crate) fn resume(&self, queues: Vec<QueueResumePoint>) -> Vec<QueueResumePoint> {
         let is_broadcasting = self.member.options.mode == ConsumeMode::Broadcasting;
         let mut state = self.member.group.state.lock();
         let now = self.member.now();
@@ -203,7 +203,7 @@ impl LocalConsumer {
                 state.resume_backoff(queue_index, until);
             }
         }
-        let moved = if is_broadcasting { state.take_moved() } else { Vec::new() };
+        let moved = if is_broadcasting { state.take_changed() } else { Vec::new() };
         moved.into_iter().map(|one| ((*one.key).clone(), one.next)).collect()
     }
 
@@ -311,14 +311,14 @@ impl LocalConsumer {
             }
             let is_over = |deadline: Instant| {
                 let now = Instant::now();
-                deadline <= now && *busy_since.get_or_insert(now) + READ_OF_OTHER <= now
+                deadline <= now && *busy_since.get_or_insert(now) + BUSY_QUEUE_WAIT <= now
             };
             if !is_busy || deadline.is_some_and(is_over) {
                 return failure.map_or_else(|| Ok(Vec::new()), Err);
             }
             // Another thread is reading a queue, and may leave messages there for this one.
             if state.is_busy(id) {
-                group.read_ended.wait_for(&mut state, READ_OF_OTHER);
+                group.read_ended.wait_for(&mut state, BUSY_QUEUE_WAIT);
             }
         }
     }
@@ -327,12 +327,12 @@ impl LocalConsumer {
     fn log_why_idle(&self, now: Instant) {
         let mut state = self.member.group.state.lock();
         let id = self.member.id;
-        let is_forgetful = state.is_forgetful(id, now);
+        let should_warn_of_missing_acks = state.should_warn_of_missing_acks(id, now);
         let waits = state.waits_for_suspect(id, now);
         drop(state);
         let group = self.group();
         let max_in_hand = self.member.options.max_in_hand;
-        if is_forgetful {
+        if should_warn_of_missing_acks {
             let what = "a consumer gets no more messages until it acknowledges some of its \
                         unacknowledged ones";
             tracing::warn!(group, max_in_hand, "{what}");

@@ -5,14 +5,14 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use super::backoff::{Backoff, Outcome};
-use super::delivery::{Delivery, Receiver, Way};
+use super::delivery::{Delivery, DeliveryRoute, Receiver};
 use super::groups::{Group, Groups};
 use super::history::{Crashes, existed_before};
 use super::moves::Missed;
 use super::moves::record::{is_copy_in_own_queue, is_moved_unfailed};
 use super::options::{ConsumeMode, ConsumeOrder, ConsumerOptions, StartFrom};
-use super::position::{MemberId, Read, Taken};
-use super::rate::both_times;
+use super::position::{MemberId, PriorAttempts, Read};
+use super::rate::instant_and_wall_ms;
 use super::retry::{first_topic, is_of_failed_messages};
 use super::state::{Address, GroupState, Next, QueueKey, Step, Turn};
 use crate::collections::OrderedMap;
@@ -78,9 +78,9 @@ impl Membership {
 
     /// Unlocks the state. If offsets have changed, wakes the service that saves them.
     pub(super) fn unlock(&self, mut state: MutexGuard<'_, GroupState>) {
-        let has_news = state.take_news();
+        let must_wake_saver = state.take_saver_wakeup();
         drop(state);
-        if has_news {
+        if must_wake_saver {
             self.groups.changed();
         }
     }
@@ -190,7 +190,7 @@ impl Membership {
                     let found = self.deliver(&turn, messages, &read, &taken);
                     if has_rate && before > 0 {
                         let skipped = before - found.len();
-                        let (now, wall_ms) = both_times(&*self.reading.clock);
+                        let (now, wall_ms) = instant_and_wall_ms(&*self.reading.clock);
                         self.group.state.lock().save_window(
                             turn.queue_index,
                             skipped,
@@ -284,7 +284,7 @@ impl Membership {
     fn screen(&self, one: &Delivery, crashes: Option<Crashes>) -> bool {
         let max = self.options.max_crashes;
         if let Some(crashes) = crashes.filter(|it| max > 0 && usize::from(it.count) >= max) {
-            self.bury(one, crashes);
+            self.dead_letter_after_crashes(one, crashes);
         } else if crashes.is_none() && self.is_expired(one) || self.is_refused(one) {
             self.finish(one.address());
         } else {
@@ -295,7 +295,7 @@ impl Membership {
 
     /// Makes a message that has reached `max_crashes` a dead letter.
     #[cold]
-    fn bury(&self, one: &Delivery, crashes: Crashes) {
+    fn dead_letter_after_crashes(&self, one: &Delivery, crashes: Crashes) {
         let group = &*self.group.name;
         let id = one.id();
         let reason = crashes.reason();
@@ -311,7 +311,7 @@ impl Membership {
 
     /// Whether the time of a message is over that the group has not delivered. Counts it then.
     fn is_expired(&self, one: &Delivery) -> bool {
-        let left = self.time_to_live(&one.way.queue.0, &one.message);
+        let left = self.time_to_live(&one.route.queue.0, &one.message);
         let is_over = left == Some(Duration::ZERO) && one.failed_attempts == 0;
         if is_over {
             self.writer.counters.expired.fetch_add(1, Ordering::Relaxed);
@@ -321,7 +321,7 @@ impl Membership {
 
     /// Whether retention has moved a message to the retry topic that no filter of the group wants.
     fn is_refused(&self, one: &Delivery) -> bool {
-        is_retry_topic(&one.way.queue.0)
+        is_retry_topic(&one.route.queue.0)
             && is_moved_unfailed(&one.message)
             && self.group.state.lock().refuses(self.id, &one.topic(), &one.message)
     }
@@ -374,17 +374,17 @@ impl Membership {
         turn: &Turn,
         messages: Vec<MessageView>,
         read: &Read,
-        taken: &[Option<Taken>],
+        taken: &[Option<PriorAttempts>],
     ) -> Vec<Delivery> {
-        let way = Way::new(Arc::clone(&turn.key), &self.receiver);
+        let route = DeliveryRoute::new(Arc::clone(&turn.key), &self.receiver);
         let mut deliveries = Vec::with_capacity(taken.len());
         for ((message, (offsets, _)), taken) in messages.into_iter().zip(&read.found).zip(taken) {
-            let Some(Taken { failed_attempts, crashes, epoch }) = *taken else { continue };
+            let Some(PriorAttempts { failed_attempts, crashes, epoch }) = *taken else { continue };
             let was_delivered =
                 crashes.is_some() || existed_before(&message, self.untracked_before);
             let delivery = Delivery {
                 message,
-                way: Arc::clone(&way),
+                route: Arc::clone(&route),
                 queue_index: turn.queue_index,
                 offset: offsets.start,
                 epoch,

@@ -64,8 +64,8 @@ pub(crate) use history::TIMED_OUT;
 pub(crate) use interrupts::Interrupts;
 pub use listener::{ConsumeStatus, ListenerLoop, ListenerState, OverdueCall, PushOptions};
 #[cfg(test)]
-pub(crate) use local_consumer::READ_OF_OTHER;
-pub(crate) use local_consumer::{LocalConsumer, OfQueue, Origin};
+pub(crate) use local_consumer::BUSY_QUEUE_WAIT;
+pub(crate) use local_consumer::{LocalConsumer, Origin, QueueResumePoint};
 pub(crate) use options::MAX_PREFETCH;
 pub use options::{ConsumeMode, ConsumeOrder, ConsumerOptions, StartFrom};
 pub(crate) use popped::{Popped, PoppedSource};

@@ -11,10 +11,10 @@ use proptest::prelude::*;
 
 use self::stall::Polls;
 use super::options::ConsumeOrder;
-use super::position::{Holder, MemberId, Position, Read, Taken};
-use super::state::{GroupState, Joining, Moved, Next, Purpose, Step, Turn};
+use super::position::{DeliveryLease, MemberId, Position, PriorAttempts, Read};
+use super::state::{ChangedPosition, GroupState, Joining, Next, Purpose, Step, Turn};
 use crate::delivery::filter::Filter;
-use crate::files::state::consumer_offsets::Ahead;
+use crate::files::state::consumer_offsets::DeliveryState;
 use crate::runtime::error::Error;
 use crate::types::status::Status;
 
@@ -38,7 +38,7 @@ struct Message {
     /// Who got it last, with when it is overdue.
     holder: Option<(MemberId, Instant)>,
     /// It is being appended to the retry topic.
-    goes_back: bool,
+    is_retry_pending: bool,
     failed_attempts: i32,
     /// At some time there were members, and none of them wanted it.
     was_unwanted: bool,
@@ -87,7 +87,7 @@ struct World {
     queues: Vec<Vec<Message>>,
     committed: Vec<u64>,
     /// What is done or has failed from the offset of each queue on, as the store saves it.
-    ahead: Vec<Ahead>,
+    delivery_state: Vec<DeliveryState>,
     /// How often the program let each queue begin anew.
     restarts: Vec<u32>,
     /// Until when no member reads each queue.
@@ -99,8 +99,12 @@ struct World {
     now: Instant,
 }
 
-fn attempts_of(ahead: &Ahead, offset: u64) -> i32 {
-    ahead.attempts.iter().find(|(message, _)| *message == offset).map_or(0, |(_, count)| *count)
+fn attempts_of(delivery_state: &DeliveryState, offset: u64) -> i32 {
+    delivery_state
+        .attempts
+        .iter()
+        .find(|(message, _)| *message == offset)
+        .map_or(0, |(_, count)| *count)
 }
 
 fn wants(wish: usize, tag: usize) -> bool {
@@ -117,7 +121,7 @@ impl World {
             former: Vec::new(),
             queues: vec![Vec::new(); 2],
             committed: vec![0; 2],
-            ahead: vec![Ahead::default(); 2],
+            delivery_state: vec![DeliveryState::default(); 2],
             restarts: vec![0; 2],
             paused: vec![now; 2],
             has_failed: vec![false; 2],
@@ -134,21 +138,23 @@ impl World {
         if self.is_ranked {
             self.group.rank(TOPIC);
         }
-        for (queue, (committed, ahead)) in self.committed.iter().zip(&self.ahead).enumerate() {
-            let position = Position::resume(*committed, ahead, None);
+        for (queue, (committed, delivery_state)) in
+            self.committed.iter().zip(&self.delivery_state).enumerate()
+        {
+            let position = Position::resume(*committed, delivery_state, None);
             self.group.add_queue((TOPIC.to_owned(), queue as i32), position, None);
         }
         self.members.clear();
         self.former.clear();
         self.returning.clear();
         self.paused.fill(self.now);
-        let stored = self.committed.iter().zip(&self.ahead);
-        for (messages, (committed, ahead)) in self.queues.iter_mut().zip(stored) {
+        let stored = self.committed.iter().zip(&self.delivery_state);
+        for (messages, (committed, delivery_state)) in self.queues.iter_mut().zip(stored) {
             for (offset, message) in (0..).zip(messages) {
-                if offset < *committed || ahead.done.contains(offset) {
+                if offset < *committed || delivery_state.done.contains(offset) {
                     message.holder = None;
                 } else {
-                    let failed_attempts = attempts_of(ahead, offset);
+                    let failed_attempts = attempts_of(delivery_state, offset);
                     *message = Message { tag: message.tag, failed_attempts, ..Message::default() };
                 }
             }
@@ -221,7 +227,7 @@ impl World {
         }
         for message in self.queues.iter_mut().flatten() {
             message.holder = message.holder.filter(|(holder, _)| *holder != id);
-            message.goes_back &= message.holder.is_some();
+            message.is_retry_pending &= message.holder.is_some();
         }
         if self.members.is_empty() {
             // The next member begins with the offsets.
@@ -252,23 +258,23 @@ impl World {
 
     /// Takes the offsets, as the store does before it writes them.
     fn store(&mut self) {
-        for Moved { key, next, ahead } in self.group.take_moved() {
+        for ChangedPosition { key, next, delivery_state } in self.group.take_changed() {
             let queue = key.1 as usize;
             assert!(next >= self.committed[queue], "the offset went back");
             let left = self.queues[queue].iter().take(next as usize);
             let lost = left.clone().position(|message| !message.is_done && !message.was_unwanted);
             assert_eq!(lost, None, "message of queue {queue} before the offset {next}");
             for (offset, message) in (0..).zip(&self.queues[queue]).skip(next as usize) {
-                let is_saved = ahead.done.contains(offset);
+                let is_saved = delivery_state.done.contains(offset);
                 assert!(is_saved || !message.is_done, "done message {offset} would come again");
                 let is_over = message.is_done || message.was_unwanted;
                 assert!(is_over || !is_saved, "message {offset} would never come");
                 assert!(
-                    is_saved || attempts_of(&ahead, offset) == message.failed_attempts,
+                    is_saved || attempts_of(&delivery_state, offset) == message.failed_attempts,
                     "{offset}"
                 );
             }
-            (self.committed[queue], self.ahead[queue]) = (next, ahead);
+            (self.committed[queue], self.delivery_state[queue]) = (next, delivery_state);
         }
         for (messages, committed) in self.queues.iter().zip(&self.committed) {
             let done = messages.iter().take_while(|message| message.is_done).count();
@@ -296,7 +302,8 @@ impl World {
             message.failed_attempts = 0;
         }
         self.restarts[queue] += u32::from(restarts == Some(true));
-        (self.committed[queue], self.ahead[queue]) = (offset as u64, Ahead::default());
+        (self.committed[queue], self.delivery_state[queue]) =
+            (offset as u64, DeliveryState::default());
         self.look();
     }
 
@@ -304,7 +311,7 @@ impl World {
     /// Listeners keep theirs until they go to the retry topic.
     fn is_free(&self, message: &Message) -> bool {
         let is_free = message.holder.is_none_or(|(holder, due)| {
-            due <= self.now && !message.goes_back && !self.members[&holder].is_listener
+            due <= self.now && !message.is_retry_pending && !self.members[&holder].is_listener
         });
         is_free && !message.is_done && !message.was_unwanted
     }
@@ -380,7 +387,7 @@ impl World {
             let held = messages.iter().filter(|message| message.holder.is_some());
             assert!(held.clone().all(|message| message.holder.unwrap().1 <= self.now), "{held:?}");
         }
-        for (offset, Taken { failed_attempts, epoch, .. }) in &taken {
+        for (offset, PriorAttempts { failed_attempts, epoch, .. }) in &taken {
             let message = &mut messages[*offset as usize];
             assert!(!message.is_done, "message {offset} was done");
             assert!(*offset >= self.committed[queue], "message {offset} is before the offset");
@@ -469,7 +476,7 @@ impl World {
         let message = &self.queues[got.queue][got.offset as usize];
         let is_held = message.holder.is_some_and(|(holder, _)| holder == id)
             && got.restarts == self.restarts[got.queue]
-            && !message.goes_back;
+            && !message.is_retry_pending;
         Some((got, is_held))
     }
 
@@ -506,7 +513,7 @@ impl World {
         let is_orderly = self.members[&id].order == ConsumeOrder::Orderly;
         let failed = self.group.change(got.queue, |position| {
             if !is_orderly {
-                return position.begin_return(id, got.offset, got.epoch);
+                return position.begin_retry(id, got.offset, got.epoch);
             }
             let is_held = position.holds(id, got.offset, got.epoch);
             if is_held {
@@ -520,7 +527,7 @@ impl World {
         assert!(is_held, "the member does not have {got:?}");
         let messages = &mut self.queues[got.queue][got.offset as usize..];
         if !is_orderly {
-            messages[0].goes_back = true;
+            messages[0].is_retry_pending = true;
             self.returning.push(got);
             return;
         }
@@ -533,10 +540,11 @@ impl World {
     }
 
     /// What listeners have too long begins its way to the retry topic.
-    fn begin_returns(&mut self) {
-        let overdue = self.group.begin_returns(self.now);
+    fn begin_overdue_retries(&mut self) {
+        let overdue = self.group.begin_overdue_retries(self.now);
         let is_late = |message: &&Message| {
-            let late = message.holder.filter(|(_, due)| *due <= self.now && !message.goes_back);
+            let late =
+                message.holder.filter(|(_, due)| *due <= self.now && !message.is_retry_pending);
             late.is_some_and(|(holder, _)| self.members[&holder].is_listener)
         };
         let late_count = self.queues.iter().flatten().filter(is_late).count();
@@ -546,7 +554,7 @@ impl World {
             let offset = message.offset;
             let model = &mut self.queues[queue][offset as usize];
             assert!(model.holder.is_some_and(|(_, due)| due <= self.now), "not overdue");
-            model.goes_back = true;
+            model.is_retry_pending = true;
             let epoch = message.epoch;
             let restarts = self.restarts[queue];
             self.returning.push(Got { queue, offset, epoch, restarts });
@@ -554,13 +562,13 @@ impl World {
     }
 
     /// Messages arrive in the retry topic, or it cannot take them.
-    fn end_returns(&mut self, arrived: bool) {
+    fn end_retries(&mut self, arrived: bool) {
         for got in std::mem::take(&mut self.returning) {
-            let end = |at: &mut Position| at.end_return(got.offset, got.epoch, arrived);
+            let end = |at: &mut Position| at.end_retry(got.offset, got.epoch, arrived);
             self.group.change(got.queue, end);
             let message = &mut self.queues[got.queue][got.offset as usize];
             if got.restarts == self.restarts[got.queue] {
-                message.goes_back = false;
+                message.is_retry_pending = false;
                 if arrived {
                     (message.is_done, message.holder) = (true, None);
                 }
@@ -575,8 +583,8 @@ impl World {
         }
         self.now += Duration::from_secs(1000);
         self.look();
-        self.begin_returns();
-        self.end_returns(true);
+        self.begin_overdue_retries();
+        self.end_retries(true);
     }
 
     /// Members process messages until none of them gets any.
@@ -653,10 +661,10 @@ proptest! {
                     world.look();
                 }
                 (4, _) => world.store(),
-                (5, _) => world.begin_returns(),
+                (5, _) => world.begin_overdue_retries(),
                 // Killed: what was not stored happens again.
                 (6, _) if one % 8 == 0 => world.begin(),
-                (6, _) => world.end_returns(one % 2 == 0),
+                (6, _) => world.end_retries(one % 2 == 0),
                 (7, Some(id)) if one % 3 == 0 => world.leave(id),
                 (8, Some(id)) => {
                     world.begin_read(id);

@@ -237,7 +237,7 @@ impl Checkpoint {
             let due = SystemTime::UNIX_EPOCH + Duration::from_millis(due_ms);
             message = message.deliver_at(due + LATER);
         }
-        writer.append_taken(&message).map(|_| ())
+        writer.reappend(&message).map(|_| ())
     }
 }
 

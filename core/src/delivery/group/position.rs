@@ -12,8 +12,8 @@
 
 mod attempts;
 mod passed;
+mod pending_retries;
 mod prefetched;
-mod returns;
 mod waiting;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,8 +29,8 @@ use super::by_offset::ByOffset;
 use super::history::{Cause, Crashes, History};
 use super::isolation::Admission;
 use crate::collections::{OffsetSet, OrderedSet, b_tree_of};
-use crate::files::state::consumer_offsets::Ahead;
-use crate::files::state::{Counts, LivePosition, Return, Slot};
+use crate::files::state::consumer_offsets::DeliveryState;
+use crate::files::state::{Counts, LivePosition, PendingRetry, Slot};
 use crate::types::jobs::JobError;
 
 /// A member of a group, in the order of joining.
@@ -45,12 +45,12 @@ pub(super) struct Position {
     unacknowledged: ByOffset<Unacknowledged>,
     waiting: Waiting,
     expiries: Expiries,
-    /// How often messages have failed. See [`Ahead::attempts`].
+    /// How often messages have failed. See [`DeliveryState::attempts`].
     attempts: BTreeMap<u64, i32>,
     /// Why they have failed, by their first queue offsets. This is not saved.
     errors: BTreeMap<u64, Vec<JobError>>,
     history: History,
-    /// See [`Ahead::recent`].
+    /// See [`DeliveryState::recent`].
     recent: Vec<(u64, i32)>,
     /// The queue offset at which the group began, or that the program set. All messages before it
     /// count as done.
@@ -61,7 +61,7 @@ pub(super) struct Position {
     /// By how much it has grown since the last [`Position::seek`].
     epochs_since_seek: u32,
     /// The messages whose retry or dead letter is being appended.
-    returns: Vec<Return>,
+    pending_retries: Vec<PendingRetry>,
     /// Those of them whose member has left meanwhile, each with the epoch of its delivery.
     abandoned: Vec<(Range<u64>, u32)>,
     /// When each postponed message can be delivered again, and where it begins and ends.
@@ -75,10 +75,10 @@ pub(super) struct Position {
 #[derive(Debug)]
 struct Unacknowledged {
     end: u64,
-    holder: Holder,
+    lease: DeliveryLease,
     epoch: u32,
     /// Whether the message is being appended to the retry topic. Then it cannot be acknowledged.
-    goes_back: bool,
+    is_retry_pending: bool,
     /// Whether the message, or a later one, was delivered before.
     is_old: bool,
     /// Where the [`LivePosition`] has this delivery.
@@ -88,17 +88,17 @@ struct Unacknowledged {
 impl Unacknowledged {
     /// Whether a member that got the message in an epoch can acknowledge it.
     fn is_of(&self, member: MemberId, epoch: u32) -> bool {
-        self.holder.member == member && self.epoch == epoch && !self.goes_back
+        self.lease.member == member && self.epoch == epoch && !self.is_retry_pending
     }
 
     fn is_due(&self, now: Instant) -> bool {
-        !self.goes_back && self.holder.due.is_some_and(|due| due <= now)
+        !self.is_retry_pending && self.lease.due.is_some_and(|due| due <= now)
     }
 }
 
-/// The member that holds an unacknowledged message.
+/// Which member holds an unacknowledged message, and until when.
 #[derive(Debug, Clone)]
-pub(super) struct Holder {
+pub(super) struct DeliveryLease {
     pub(super) member: MemberId,
     pub(super) thread: ThreadId,
     pub(super) since: Instant,
@@ -117,7 +117,7 @@ pub(super) struct Holder {
     pub(super) is_started: bool,
 }
 
-impl Holder {
+impl DeliveryLease {
     fn counts_crashes(&self) -> bool {
         self.admission.is_some() && !self.is_prefetched && self.is_started
     }
@@ -125,7 +125,7 @@ impl Holder {
 
 /// What happened to a message before it was delivered now.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Taken {
+pub(super) struct PriorAttempts {
     /// How often it failed in an orderly queue.
     pub(super) failed_attempts: i32,
     /// `None` for a first delivery.
@@ -158,25 +158,30 @@ impl Position {
     }
 
     /// Resumes where an earlier member stopped.
-    pub(super) fn resume(next: u64, ahead: &Ahead, live: Option<LivePosition>) -> Self {
-        let attempts = b_tree_of(ahead.attempts.iter().copied().filter(|(_, count)| *count > 0));
+    pub(super) fn resume(
+        next: u64,
+        delivery_state: &DeliveryState,
+        live: Option<LivePosition>,
+    ) -> Self {
+        let attempts =
+            b_tree_of(delivery_state.attempts.iter().copied().filter(|(_, count)| *count > 0));
         let mut position = Self { live, attempts, ..Self::new(next) };
-        position.next = next.max(ahead.done.end());
+        position.next = next.max(delivery_state.done.end());
         position.waiting =
-            Waiting::new(OffsetSet::from(next..position.next).difference(&ahead.done));
+            Waiting::new(OffsetSet::from(next..position.next).difference(&delivery_state.done));
         let is_open = |(offset, _): &(u64, i32)| position.state(*offset) == MessageState::Ready;
-        let crashes = ahead.crashes.iter().copied().filter(is_open);
-        position.history = History::resume(ahead, crashes);
-        position.recent.clone_from(&ahead.recent);
+        let crashes = delivery_state.crashes.iter().copied().filter(is_open);
+        position.history = History::resume(delivery_state, crashes);
+        position.recent.clone_from(&delivery_state.recent);
         position.save();
         position
     }
 
     /// What the group must save about the messages from [`Position::committed`] on.
-    pub(super) fn ahead(&self) -> Ahead {
+    pub(super) fn delivery_state(&self) -> DeliveryState {
         let mut taken = self.history.taken().union(&self.running().collect());
         taken.remove(0..self.committed());
-        Ahead {
+        DeliveryState {
             done: self.done_set(),
             taken,
             attempts: self.open_attempts(),
@@ -188,7 +193,7 @@ impl Position {
 
     fn crashes(&self) -> Vec<(u64, i32)> {
         let counted =
-            self.unacknowledged.iter().filter(|(_, message)| message.holder.counts_crashes());
+            self.unacknowledged.iter().filter(|(_, message)| message.lease.counts_crashes());
         self.history.to_save(counted.map(|(offset, _)| offset))
     }
 
@@ -242,21 +247,21 @@ impl Position {
     /// nothing is ending it. A copy of an inner batch would be several messages.
     pub(super) fn can_move(&self, offset: u64, before: Instant) -> bool {
         self.unacknowledged.get(offset).is_some_and(
-            |Unacknowledged { end, holder, goes_back, is_old, .. }| {
-                let has_lasted = *is_old || holder.since <= before;
-                *end == offset + 1 && !goes_back && !holder.is_prefetched && has_lasted
+            |Unacknowledged { end, lease, is_retry_pending, is_old, .. }| {
+                let has_lasted = *is_old || lease.since <= before;
+                *end == offset + 1 && !is_retry_pending && !lease.is_prefetched && has_lasted
             },
         )
     }
 
     /// Marks a running message as done, because its holder gets a copy of it. Also returns the
     /// epoch of its delivery.
-    pub(super) fn hand_over(&mut self, offset: u64) -> Option<(u32, Holder, Crashes)> {
+    pub(super) fn hand_over(&mut self, offset: u64) -> Option<(u32, DeliveryLease, Crashes)> {
         let message = self.unacknowledged.remove(offset)?;
         let crashes = self.history.claim(offset);
         self.save_done(offset..message.end);
         self.free_slot(message.slot);
-        Some((message.epoch, message.holder, crashes))
+        Some((message.epoch, message.lease, crashes))
     }
 
     /// Gives the copy of a ready message the crashes of its original.
@@ -267,14 +272,14 @@ impl Position {
         }
     }
 
-    /// Gives a holder the new message at a queue offset. Returns the epoch.
-    pub(super) fn take_over(&mut self, offset: u64, holder: Holder, crashes: Crashes) -> u32 {
+    /// Puts the new message at a queue offset under a lease. Returns the epoch.
+    pub(super) fn take_over(&mut self, offset: u64, lease: DeliveryLease, crashes: Crashes) -> u32 {
         let offsets = offset..offset + 1;
         self.read_to(offsets.end);
         self.waiting.remove(offsets.clone());
         self.history.inherit(offset, crashes);
-        self.hold(&offsets, holder.clone());
-        self.save_delivery(&holder);
+        self.hold(&offsets, lease.clone());
+        self.save_delivery(&lease);
         self.epoch
     }
 
@@ -397,7 +402,7 @@ impl Position {
         if self.unacknowledged.len() < max {
             return max - self.unacknowledged.len();
         }
-        let held = self.unacknowledged.values().filter(|message| message.holder.member == member);
+        let held = self.unacknowledged.values().filter(|message| message.lease.member == member);
         max.saturating_sub(held.count())
     }
 
@@ -415,31 +420,31 @@ impl Position {
         first.start..self.unacknowledged.first_from(first.end).unwrap_or(self.next)
     }
 
-    /// Records the result of a read. Returns `None` for each message that the holder does not get.
+    /// Records the result of a read. Returns `None` for each message that the member does not get.
     /// `interests` are those of all members. Messages that none of them wants are done.
     pub(super) fn take(
         &mut self,
         read: &Read,
-        holder: &Holder,
+        lease: &DeliveryLease,
         interest: InterestId,
         interests: &[InterestId],
-    ) -> Vec<Option<Taken>> {
+    ) -> Vec<Option<PriorAttempts>> {
         if !self.is_after_seek(read.epoch) {
             return vec![None; read.found.len()];
         }
-        let taken = self.hold_found(read, holder, interest, interests);
+        let taken = self.hold_found(read, lease, interest, interests);
         if taken.iter().any(Option::is_some) {
-            self.save_delivery(holder);
+            self.save_delivery(lease);
         }
         taken
     }
 
-    /// Stores that a holder got messages, where it survives the process.
-    fn save_delivery(&mut self, holder: &Holder) {
+    /// Stores that a member got messages, where it survives the process.
+    fn save_delivery(&mut self, lease: &DeliveryLease) {
         if let Some(live) = &mut self.live {
             live.store_delivered(self.history.delivered);
         }
-        if holder.counts_crashes() {
+        if lease.counts_crashes() {
             self.save_crashes();
         }
     }
@@ -447,10 +452,10 @@ impl Position {
     fn hold_found(
         &mut self,
         read: &Read,
-        holder: &Holder,
+        lease: &DeliveryLease,
         interest: InterestId,
         interests: &[InterestId],
-    ) -> Vec<Option<Taken>> {
+    ) -> Vec<Option<PriorAttempts>> {
         let is_plain = self.waiting.all().is_empty()
             && self.attempts.is_empty()
             && read.range.start == self.next
@@ -459,8 +464,8 @@ impl Position {
         if is_plain {
             self.next = read.range.end;
             let take = |(offsets, _): &(Range<u64>, bool)| {
-                self.hold(offsets, holder.clone());
-                Some(Taken {
+                self.hold(offsets, lease.clone());
+                Some(PriorAttempts {
                     failed_attempts: 0,
                     crashes: self.history.deliver(offsets),
                     epoch: self.epoch,
@@ -477,9 +482,9 @@ impl Position {
             }
             if *is_mine {
                 self.waiting.remove(offsets.clone());
-                self.hold(offsets, holder.clone());
+                self.hold(offsets, lease.clone());
                 let crashes = self.history.deliver(offsets);
-                return Some(Taken {
+                return Some(PriorAttempts {
                     failed_attempts: self.attempts_of(offsets),
                     crashes,
                     epoch: self.epoch,
@@ -517,11 +522,11 @@ impl Position {
 
     /// Gives a message to a member that got it from an earlier writer of the store.
     /// `failed_attempts` is how often it failed before that. `None` if the message is done, or if
-    /// another member has it. `holder` gets the crashes of the message.
+    /// another member has it. `lease` gets the crashes of the message.
     pub(super) fn claim(
         &mut self,
         offsets: &Range<u64>,
-        holder: impl FnOnce(Crashes) -> Holder,
+        lease: impl FnOnce(Crashes) -> DeliveryLease,
         interest: InterestId,
         failed_attempts: i32,
     ) -> Option<()> {
@@ -530,9 +535,9 @@ impl Position {
             return None;
         }
         self.waiting.remove(offsets.clone());
-        let holder = holder(self.history.claim(offsets.start));
-        self.hold(offsets, holder.clone());
-        self.save_delivery(&holder);
+        let lease = lease(self.history.claim(offsets.start));
+        self.hold(offsets, lease.clone());
+        self.save_delivery(&lease);
         if failed_attempts > self.attempts_of(offsets) {
             self.attempts.insert(last_of(offsets.end), failed_attempts);
             self.save_attempts();
@@ -540,17 +545,17 @@ impl Position {
         Some(())
     }
 
-    fn hold(&mut self, offsets: &Range<u64>, holder: Holder) {
-        if let Some(due) = holder.due {
+    fn hold(&mut self, offsets: &Range<u64>, lease: DeliveryLease) {
+        if let Some(due) = lease.due {
             self.overdue_from = Some(self.overdue_from.map_or(due, |first| first.min(due)));
         }
         let message = Unacknowledged {
             end: offsets.end,
             epoch: self.epoch,
-            goes_back: false,
+            is_retry_pending: false,
             is_old: offsets.start < self.history.delivered,
-            slot: self.live.as_mut().and_then(|live| live.hold(offsets, !holder.is_prefetched)),
-            holder,
+            slot: self.live.as_mut().and_then(|live| live.hold(offsets, !lease.is_prefetched)),
+            lease,
         };
         self.history.delivered = self.history.delivered.max(offsets.end);
         if let Some(replaced) = self.unacknowledged.insert(offsets.start, message) {
@@ -592,9 +597,9 @@ impl Position {
     ) -> bool {
         let is_held = self.holds(member, offset, epoch);
         let message = if is_held { self.unacknowledged.get_mut(offset) } else { None };
-        if let Some(message) = message.filter(|message| message.holder.due.is_some()) {
-            message.holder.due = due;
-            message.holder.admission.iter().for_each(|admission| admission.extend(due));
+        if let Some(message) = message.filter(|message| message.lease.due.is_some()) {
+            message.lease.due = due;
+            message.lease.admission.iter().for_each(|admission| admission.extend(due));
             self.overdue_from = [self.overdue_from, due].into_iter().flatten().min();
         }
         is_held
@@ -602,7 +607,7 @@ impl Position {
 
     /// Extends the visibility timeouts of a member that end before `due`.
     pub(super) fn extend_all(&mut self, member: MemberId, due: Option<Instant>) {
-        let is_short = |it: &Unacknowledged| it.holder.member == member && it.holder.due < due;
+        let is_short = |it: &Unacknowledged| it.lease.member == member && it.lease.due < due;
         let short = self.unacknowledged.iter().filter(|(_, message)| is_short(message));
         for (offset, epoch) in short.map(|(at, it)| (at, it.epoch)).collect::<Vec<_>>() {
             self.extend(member, offset, epoch, due);
@@ -614,7 +619,7 @@ impl Position {
     /// at its delivery. An earlier leader can have counted this attempt already.
     pub(super) fn fail(&mut self, member: MemberId, from: u64, failed: &[(u64, i32)]) {
         let is_behind = |offset, message: &Unacknowledged| {
-            message.holder.member == member && offset >= from && !message.goes_back
+            message.lease.member == member && offset >= from && !message.is_retry_pending
         };
         let mut has_failed = false;
         for (offset, before) in failed {
@@ -633,7 +638,7 @@ impl Position {
 
     /// Releases all unacknowledged messages of a member for redelivery.
     pub(super) fn leave(&mut self, member: MemberId, cause: Cause) {
-        self.wait_where(cause, |_, message| message.holder.member == member);
+        self.wait_where(cause, |_, message| message.lease.member == member);
     }
 
     fn wait_where(&mut self, cause: Cause, which: impl Fn(u64, &Unacknowledged) -> bool) {
@@ -656,11 +661,11 @@ impl Position {
                 live.release(slot);
             }
             let offsets = offset..message.end;
-            if message.goes_back {
+            if message.is_retry_pending {
                 self.abandoned.push((offsets.clone(), message.epoch));
             }
             self.waiting.add(offsets.clone());
-            let is_counted = message.holder.counts_crashes();
+            let is_counted = message.lease.counts_crashes();
             self.history.take_back(offsets, if is_counted { cause } else { Cause::Release });
             counts_crashes |= is_counted;
         }
@@ -680,15 +685,15 @@ impl Position {
             return has_resumed;
         }
         let is_overdue =
-            |_, message: &Unacknowledged| !message.holder.is_listener && message.is_due(now);
+            |_, message: &Unacknowledged| !message.lease.is_listener && message.is_due(now);
         self.wait_where(Cause::Timeout, is_overdue);
         self.find_next_due();
         true
     }
 
     fn find_next_due(&mut self) {
-        let waited_for = self.unacknowledged.values().filter(|message| !message.goes_back);
-        self.overdue_from = waited_for.filter_map(|message| message.holder.due).min();
+        let waited_for = self.unacknowledged.values().filter(|message| !message.is_retry_pending);
+        self.overdue_from = waited_for.filter_map(|message| message.lease.due).min();
     }
 
     /// When the next unacknowledged message will be overdue. Some may be overdue already, because
@@ -697,20 +702,20 @@ impl Position {
         if self.overdue_from.is_none_or(|first| first > now) {
             return self.overdue_from.filter(|_| self.has_unacknowledged());
         }
-        let due = self.unacknowledged.values().filter_map(|message| message.holder.due);
+        let due = self.unacknowledged.values().filter_map(|message| message.lease.due);
         due.filter(|due| *due > now).min()
     }
 
     /// When each unacknowledged message of a member is overdue. `None` without a time limit.
     pub(super) fn dues_of(&self, member: MemberId) -> impl Iterator<Item = Option<Instant>> {
-        let holders = self.unacknowledged.values().map(|message| &message.holder);
-        holders.filter(move |holder| holder.member == member).map(|holder| holder.due)
+        let leases = self.unacknowledged.values().map(|message| &message.lease);
+        leases.filter(move |lease| lease.member == member).map(|lease| lease.due)
     }
 
     /// Whether a listener has unacknowledged messages, on other threads than these.
     pub(super) fn is_listened_to(&self, except: &[ThreadId]) -> bool {
-        let mut held = self.unacknowledged.values().map(|message| &message.holder);
-        held.any(|holder| holder.is_listener && !except.contains(&holder.thread))
+        let mut held = self.unacknowledged.values().map(|message| &message.lease);
+        held.any(|lease| lease.is_listener && !except.contains(&lease.thread))
     }
 
     /// Continues at a queue offset. After this, no member holds a message.

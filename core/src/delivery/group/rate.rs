@@ -49,7 +49,7 @@ impl Rate {
 }
 
 /// The present time, and what the wall clock shows, in milliseconds since 1970.
-pub(super) fn both_times(clock: &dyn Clock) -> (Instant, u64) {
+pub(super) fn instant_and_wall_ms(clock: &dyn Clock) -> (Instant, u64) {
     (clock.now(), clock.wall_ms().max(0).cast_unsigned())
 }
 

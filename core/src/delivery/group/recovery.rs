@@ -15,9 +15,9 @@ impl Groups {
     /// Call this at opening, before the offsets are saved.
     pub(crate) fn end_copied_originals(&self, log: &MappedFileQueue) {
         let mut noted = Vec::new();
-        for (group, topic, queue_id, note) in self.offsets.left_returns() {
+        for (group, topic, queue_id, note) in self.offsets.interrupted_retries() {
             if let Some(message) = self.message_at(log, &topic, queue_id, note.offset) {
-                noted.push(Noted {
+                noted.push(InterruptedRetry {
                     group,
                     topic,
                     queue_id,
@@ -49,7 +49,7 @@ impl Groups {
         let topic = original.topic();
         let queue_id = original.queue_id();
         let offsets = queue_offsets(&original.record().append_result());
-        let placed = copy.record().append_result();
+        let appended = copy.record().append_result();
         let is_in_own_queue = is_copy_in_own_queue(copy);
         let topic_of_group = if is_in_own_queue { original.topic() } else { copy.topic() };
         let group = group_of_failed(&topic_of_group).filter(|it| self.still_has(it, &topic, copy));
@@ -59,19 +59,19 @@ impl Groups {
                     queue.finish(offsets.clone());
                 } else if queue.state(offsets.start) != MessageState::Done {
                     // Later jobs of this orderly queue may have no copy.
-                    queue.finish(queue_offsets(&placed));
+                    queue.finish(queue_offsets(&appended));
                 }
             });
         }
         if !is_in_own_queue {
             return;
         }
-        self.pass_repeats(&copy.topic(), &[placed]);
+        self.pass_repeats(&copy.topic(), &[appended]);
         if copy.topic() == topic
             && let Some(queue) = self.queues.find(&topic, queue_id)
         {
             queue.begin_at(offsets.end);
-            self.offsets.move_leftover(&topic, queue_id, offsets, queue_offsets(&placed));
+            self.offsets.move_leftover(&topic, queue_id, offsets, queue_offsets(&appended));
         }
     }
 
@@ -86,7 +86,7 @@ impl Groups {
 }
 
 /// A message of which the live file says that its copy was being appended.
-struct Noted {
+struct InterruptedRetry {
     group: String,
     topic: String,
     queue_id: i32,

@@ -108,7 +108,7 @@ impl CopyLog for Writer {
     }
 
     fn append_copy(&self, copy: &Message<'_>, moved: bool) -> Result<AppendResult> {
-        if moved { self.write_moved(copy) } else { self.append_taken(copy) }
+        if moved { self.write_moved(copy) } else { self.reappend(copy) }
     }
 }
 
@@ -194,7 +194,7 @@ impl Retry<'_> {
         again.flag = sent.flag;
         again.sys_flag = sent.sys_flag & !OF_THE_RECORD;
         again.reconsume_times = sent.attempts;
-        writer.append_taken(&again)
+        writer.reappend(&again)
     }
 
     /// Appends a message to the retry topic. This is no attempt.

@@ -38,21 +38,21 @@ use super::history::Cause;
 use super::isolation::{Admission, CrashLimit, Refusal};
 use super::limits::Limits;
 use super::options::ConsumeOrder;
-use super::position::{Holder, InterestId, MemberId, Position};
+use super::position::{DeliveryLease, InterestId, MemberId, Position};
 use super::rate::Rate;
 use crate::collections::{OrderedMap, OrderedSet, Sort};
 use crate::delivery::filter::Filter;
 use crate::files::state::RetryQueue;
-use crate::files::state::consumer_offsets::{Ahead, Paused};
+use crate::files::state::consumer_offsets::{DeliveryState, Paused};
 use crate::runtime::error::Error;
 use crate::types::names::is_retry_topic;
 
 /// How long messages wait after the only member that wants them has left. A new worker can take its
 /// place in that time.
-const REPLACEMENT: Duration = Duration::from_secs(60);
+const REPLACEMENT_GRACE: Duration = Duration::from_secs(60);
 /// A member that has so many unacknowledged messages that it gets no more for this long has
 /// probably forgotten to acknowledge them.
-const FORGETFUL: Duration = Duration::from_secs(5);
+const MISSING_ACK_WARNING_AFTER: Duration = Duration::from_secs(5);
 
 /// The interest of members that may join soon. No member has this number.
 const OTHERS: InterestId = InterestId::MAX;
@@ -93,7 +93,7 @@ struct Member {
     /// Since when it has got nothing from a queue, because it has too many unacknowledged messages.
     full_since: Option<Instant>,
     /// Whether that was logged.
-    is_told: bool,
+    has_warned: bool,
     refusal: Option<Refusal>,
 }
 
@@ -110,9 +110,14 @@ struct Level {
 pub(super) type Step = (Reverse<i32>, usize);
 
 impl Member {
-    /// The member as the holder of a message that it gets now, on this thread.
-    fn holder(&self, id: MemberId, admission: Option<Arc<Admission>>, now: Instant) -> Holder {
-        Holder {
+    /// The lease of a message that the member gets now, on this thread.
+    fn lease(
+        &self,
+        id: MemberId,
+        admission: Option<Arc<Admission>>,
+        now: Instant,
+    ) -> DeliveryLease {
+        DeliveryLease {
             member: id,
             thread: std::thread::current().id(),
             since: now,
@@ -151,8 +156,8 @@ struct Queue {
     paused_until: Option<Instant>,
     /// The error of the last read, if it failed.
     error: Option<Error>,
-    /// Whether its offset has changed since [`GroupState::take_moved`].
-    has_moved: bool,
+    /// Whether its offset has changed since [`GroupState::take_changed`].
+    has_changed: bool,
     /// Whether its topic was taken away from the group. It keeps its index, which receipts name.
     is_removed: bool,
 }
@@ -179,7 +184,7 @@ impl Queue {
 
 /// A member that left, for which messages still wait.
 #[derive(Debug)]
-struct Former {
+struct FormerMember {
     interests: OrderedMap<String, InterestId>,
     topics: OrderedMap<String, Filter>,
     until: Instant,
@@ -189,7 +194,7 @@ struct Former {
 #[derive(Debug, Default)]
 pub(super) struct GroupState {
     members: OrderedMap<MemberId, Member>,
-    former: Vec<Former>,
+    former: Vec<FormerMember>,
     /// For each topic, the filters whose messages wait, however long no member has them.
     filters: OrderedMap<String, Vec<Filter>>,
     /// The topics of which the log has said that jobs wait for such a filter.
@@ -208,9 +213,9 @@ pub(super) struct GroupState {
     is_orderly: bool,
     /// Whether members have had different filters for a topic.
     is_mixed: bool,
-    has_moved: bool,
+    has_changed: bool,
     /// Whether the service that saves offsets must be woken.
-    has_news: bool,
+    must_wake_saver: bool,
     reviews: Reviews,
     limits: GroupLimits,
     forwards: Forwards,
@@ -218,13 +223,13 @@ pub(super) struct GroupState {
     generation: u64,
 }
 
-/// How far a group has consumed a queue.
+/// The position of a group in a queue, which has changed and must be saved.
 #[derive(Debug)]
-pub(super) struct Moved {
+pub(super) struct ChangedPosition {
     pub(super) key: Arc<QueueKey>,
     /// The offset of the first message that is not done.
     pub(super) next: u64,
-    pub(super) ahead: Ahead,
+    pub(super) delivery_state: DeliveryState,
 }
 
 /// A message that a listener has not acknowledged within the visibility timeout.
@@ -255,9 +260,9 @@ impl GroupState {
         let refusal = None;
         let limits = Limits::new(wants.max_in_flight, wants.max_per_second);
         let activity = Activity::new(wants.stall_timeout, now);
-        let is_told = false;
+        let has_warned = false;
         let member =
-            Member { wants, interests, levels, limits, activity, full_since, is_told, refusal };
+            Member { wants, interests, levels, limits, activity, full_since, has_warned, refusal };
         self.members.insert(id, member);
         self.reviews.is_due = true;
         self.assign();
@@ -269,10 +274,10 @@ impl GroupState {
         let Some(left) = self.members.remove(&member) else { return };
         self.take_back(member, Cause::Release);
         if !self.members.values().any(|member| member.interests == left.interests) {
-            let until = now + REPLACEMENT;
+            let until = now + REPLACEMENT_GRACE;
             let interests = left.interests;
             let topics = left.wants.topics;
-            self.former.push(Former { interests, topics, until });
+            self.former.push(FormerMember { interests, topics, until });
         }
         self.assign();
     }
@@ -281,9 +286,9 @@ impl GroupState {
     pub(super) fn take_back(&mut self, member: MemberId, cause: Cause) {
         for queue in &mut self.queues {
             queue.position.leave(member, cause);
-            queue.has_moved = true;
+            queue.has_changed = true;
         }
-        self.note_move();
+        self.note_change();
     }
 
     /// Takes all unacknowledged messages back, so that the end of the process is no crash of them.
@@ -322,7 +327,7 @@ impl GroupState {
     ) {
         let topics: OrderedMap<_, _> = topics.map(|topic| (topic.clone(), Filter::all())).collect();
         let interests = topics.keys().map(|topic| (topic.clone(), OTHERS)).collect();
-        self.former.push(Former { interests, topics, until: now + REPLACEMENT });
+        self.former.push(FormerMember { interests, topics, until: now + REPLACEMENT_GRACE });
     }
 
     /// Whether members have had different filters for a topic.
@@ -383,10 +388,10 @@ impl GroupState {
             is_being_read: false,
             paused_until: None,
             error: None,
-            has_moved: true,
+            has_changed: true,
             is_removed: false,
         });
-        self.note_move();
+        self.note_change();
     }
 
     /// Divides the queues among the members.
@@ -450,14 +455,14 @@ impl GroupState {
                         .position
                         .save_processes(&processes.remove(&queue_index).unwrap_or_default());
                     queue.interests.clone_from(&interests);
-                    queue.has_moved = true;
+                    queue.has_changed = true;
                 }
             }
         }
         self.is_orderly =
             self.members.values().any(|member| member.wants.order == ConsumeOrder::Orderly);
         self.choose_limits();
-        self.note_move();
+        self.note_change();
         self.generation += 1;
     }
 
@@ -509,17 +514,17 @@ impl GroupState {
         let state = self.members.get(&member)?;
         let queue_index = self.queue_index(key)?;
         let interest = *state.interests.get(&key.0)?;
-        let holder = |crashes| {
+        let lease = |crashes| {
             let limit = state.wants.crash_limit.as_ref();
             let admission =
                 limit.map(|it| it.process.claim(it.is_suspect(crashes), state.due(now)));
-            state.holder(member, admission, now)
+            state.lease(member, admission, now)
         };
         let queue = self.queues.get_mut(queue_index)?;
-        queue.position.claim(offsets, holder, interest, failed_attempts)?;
+        queue.position.claim(offsets, lease, interest, failed_attempts)?;
         let epoch = queue.position.epoch();
-        queue.has_moved = true;
-        self.note_move();
+        queue.has_changed = true;
+        self.note_change();
         Some((queue_index, epoch))
     }
 
@@ -557,8 +562,9 @@ impl GroupState {
         let times = self.queues_of(member).flat_map(times).flatten();
         let former = self.former.iter().map(|former| former.until);
         let member = self.members.get(&member);
-        let complaint = member.filter(|member| !member.is_told);
-        let complaint = complaint.and_then(|member| Some(member.full_since? + FORGETFUL));
+        let complaint = member.filter(|member| !member.has_warned);
+        let complaint =
+            complaint.and_then(|member| Some(member.full_since? + MISSING_ACK_WARNING_AFTER));
         let asks_again = member.and_then(|member| Some(member.refusal.as_ref()?.asks_again));
         let allowed = member.and_then(|member| member.limits.as_ref()?.allowed_at());
         let allowed = [allowed, self.limits.allowed_at(), asks_again];
@@ -572,12 +578,13 @@ impl GroupState {
 
     /// Whether to log that a member gets no more messages until it acknowledges some. True only
     /// once.
-    pub(super) fn is_forgetful(&mut self, member: MemberId, now: Instant) -> bool {
-        let Some(member) = self.members.get_mut(&member).filter(|member| !member.is_told) else {
+    pub(super) fn should_warn_of_missing_acks(&mut self, member: MemberId, now: Instant) -> bool {
+        let Some(member) = self.members.get_mut(&member).filter(|member| !member.has_warned) else {
             return false;
         };
-        member.is_told = member.full_since.is_some_and(|since| since + FORGETFUL <= now);
-        member.is_told
+        member.has_warned =
+            member.full_since.is_some_and(|since| since + MISSING_ACK_WARNING_AFTER <= now);
+        member.has_warned
     }
 
     /// Whether to log that a member gets no messages because of a suspect. True once each time.
@@ -596,10 +603,10 @@ impl GroupState {
 
     /// Returns the messages that listeners have held for too long. The caller appends them
     /// to the retry topic.
-    pub(super) fn begin_returns(&mut self, now: Instant) -> Vec<Overdue> {
+    pub(super) fn begin_overdue_retries(&mut self, now: Instant) -> Vec<Overdue> {
         let mut overdue = Vec::new();
         for (queue_index, queue) in self.queues.iter_mut().enumerate() {
-            for (offset, epoch) in queue.position.begin_returns(now) {
+            for (offset, epoch) in queue.position.begin_overdue_retries(now) {
                 overdue.push(Overdue { queue_index, key: Arc::clone(&queue.key), offset, epoch });
             }
         }
@@ -619,13 +626,13 @@ impl GroupState {
         queue_index: usize,
         finish: impl FnOnce(&mut Position) -> bool,
     ) -> (bool, bool) {
-        let holder = self.members.get(&member);
-        let max = holder.map_or(0, |member| member.wants.max_in_hand);
-        let was_full = holder.is_some_and(Member::is_full);
+        let lease = self.members.get(&member);
+        let max = lease.map_or(0, |member| member.wants.max_in_hand);
+        let was_full = lease.is_some_and(Member::is_full);
         let Some(queue) = self.queues.get_mut(queue_index) else { return (false, false) };
         let was_full = was_full || queue.position.room(member, max) == 0;
         let is_done = finish(&mut queue.position);
-        queue.has_moved = true;
+        queue.has_changed = true;
         let frees = was_full
             || self.limits.max_in_flight.is_some()
             || self.is_orderly && !queue.position.has_unacknowledged();
@@ -633,7 +640,7 @@ impl GroupState {
             member.full_since = None;
         }
         self.generation += u64::from(frees);
-        self.note_move();
+        self.note_change();
         (is_done, frees)
     }
 
@@ -643,12 +650,12 @@ impl GroupState {
         queue_index: usize,
         change: impl FnOnce(&mut Position) -> R,
     ) -> Option<R> {
-        self.note_move();
+        self.note_change();
         self.generation += 1;
         // A member can lose the messages that kept it from stalling.
         self.reviews.is_due = true;
         let queue = self.queues.get_mut(queue_index)?;
-        queue.has_moved = true;
+        queue.has_changed = true;
         let has_failed = |queue: &Queue| queue.position.failed().next().is_some();
         let is_in_backoff = queue.paused_until.is_some() && has_failed(queue);
         let changed = change(&mut queue.position);
@@ -667,27 +674,27 @@ impl GroupState {
         }
     }
 
-    fn note_move(&mut self) {
-        self.has_news |= !self.has_moved;
-        self.has_moved = true;
+    fn note_change(&mut self) {
+        self.must_wake_saver |= !self.has_changed;
+        self.has_changed = true;
     }
 
     /// Whether the service that saves offsets must be woken, because they have changed.
-    pub(super) fn take_news(&mut self) -> bool {
-        std::mem::take(&mut self.has_news)
+    pub(super) fn take_saver_wakeup(&mut self) -> bool {
+        std::mem::take(&mut self.must_wake_saver)
     }
 
     /// The positions that have changed since the last call.
-    pub(super) fn take_moved(&mut self) -> Vec<Moved> {
-        if !std::mem::take(&mut self.has_moved) {
+    pub(super) fn take_changed(&mut self) -> Vec<ChangedPosition> {
+        if !std::mem::take(&mut self.has_changed) {
             return Vec::new();
         }
-        let moved = self.queues.iter_mut().filter(|queue| queue.has_moved && !queue.is_removed);
+        let moved = self.queues.iter_mut().filter(|queue| queue.has_changed && !queue.is_removed);
         let position = |queue: &mut Queue| {
-            queue.has_moved = false;
+            queue.has_changed = false;
             let next = queue.position.committed();
-            let ahead = queue.position.ahead();
-            Moved { key: Arc::clone(&queue.key), next, ahead }
+            let delivery_state = queue.position.delivery_state();
+            ChangedPosition { key: Arc::clone(&queue.key), next, delivery_state }
         };
         moved.map(position).collect()
     }

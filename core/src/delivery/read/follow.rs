@@ -16,7 +16,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use super::durable::LeftOver;
-use super::gap::Lacking;
+use super::gap::QueueGaps;
 use super::tail_poller::{LEAST_PAUSE, MAX_PAUSE, TailPoller};
 use super::{Follower, LeaderLog};
 use crate::files::codec::RecordView;
@@ -73,7 +73,7 @@ impl Follower {
         let first = find_record(&log, near..durable);
         log.set_end(first.unwrap_or(newest));
         let listed = Mutex::new(Instant::now());
-        let lacking = Lacking::default();
+        let lacking = QueueGaps::default();
         let exchanged = Mutex::default();
         let failure = OnceLock::new();
         let closed = AtomicBool::new(false);

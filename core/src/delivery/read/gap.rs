@@ -17,23 +17,23 @@ use crate::sys::sync::Mutex;
 
 /// The queues that lacked a message at their last read, each with that message.
 #[derive(Debug, Default)]
-pub(super) struct Lacking(Mutex<HashMap<(Box<str>, i32), Lacked>>);
+pub(super) struct QueueGaps(Mutex<HashMap<(Box<str>, i32), MissingMessage>>);
 
 /// A message that is in the log, but not in its queue.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Lacked {
+pub(super) struct MissingMessage {
     pub(super) index: u64,
     physical_offset: u64,
 }
 
-impl Lacking {
-    pub(super) fn find(&self, topic: &str, queue_id: i32) -> Option<Lacked> {
+impl QueueGaps {
+    pub(super) fn find(&self, topic: &str, queue_id: i32) -> Option<MissingMessage> {
         let lacking = self.0.lock();
         // Usually there are none. This case needs no allocation.
         if lacking.is_empty() { None } else { lacking.get(&(topic.into(), queue_id)).copied() }
     }
 
-    pub(super) fn note(&self, queue: &ConsumeQueue, lacked: Option<Lacked>) {
+    pub(super) fn note(&self, queue: &ConsumeQueue, lacked: Option<MissingMessage>) {
         let key = (queue.topic().into(), queue.queue_id());
         let mut lacking = self.0.lock();
         match lacked {
@@ -123,7 +123,12 @@ impl Follower {
 
     /// Searches the log from the position `from` on for the first message of a queue at `index` or
     /// later.
-    fn find_in_log(&self, queue: &ConsumeQueue, index: u64, from: u64) -> Result<Option<Lacked>> {
+    fn find_in_log(
+        &self,
+        queue: &ConsumeQueue,
+        index: u64,
+        from: u64,
+    ) -> Result<Option<MissingMessage>> {
         let mut walk = Walk::new(&self.log, from, CrcCheck::Skip);
         loop {
             match walk.step() {
@@ -136,7 +141,10 @@ impl Follower {
                         && first <= MAX_INDEX;
                     if is_of_queue && first + u64::from(record.message_count()) > index {
                         let physical_offset = record.physical_offset().get();
-                        return Ok(Some(Lacked { index: first.max(index), physical_offset }));
+                        return Ok(Some(MissingMessage {
+                            index: first.max(index),
+                            physical_offset,
+                        }));
                     }
                 }
                 LogItem::Blank(..) => {}

@@ -29,7 +29,7 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
-use gap::Lacking;
+use gap::QueueGaps;
 use key::has_key;
 use tail_poller::TailPoller;
 
@@ -213,7 +213,7 @@ pub(crate) struct Follower {
     index: Option<Arc<Index>>,
     /// The time when the log's files were last listed. A thread holds this lock while it looks.
     listed: Mutex<Instant>,
-    lacking: Lacking,
+    lacking: QueueGaps,
     /// How long a wait for the log looks without a pause, before it sleeps.
     spin: Duration,
     /// The position of the last such wait, and when it stops spinning.

@@ -239,7 +239,7 @@ impl Transactions {
             let fence = Arc::clone(&self.writer.fence);
             let body = move |signal: &Signal| transactions.serve_checks(signal);
             ServiceThread::start_for_program("cairn-check", signal, body, move |text| {
-                fence.close_after_panic("TransactionalMessageCheckService", &text);
+                fence.raise_after_panic("TransactionalMessageCheckService", &text);
             })
         })
     }
@@ -379,8 +379,8 @@ impl Transactions {
                 let record = message.record();
                 let name = PROPERTY_TRANSACTION_CHECK_TIMES;
                 let properties = with_number(record.properties_raw(), name, times);
-                let placed = self.write_renewed(&record, &properties);
-                let half = self.move_half(&mut halves, half, placed, times)?;
+                let appended = self.write_renewed(&record, &properties);
+                let half = self.move_half(&mut halves, half, appended, times)?;
                 let is_stopped = Arc::default();
                 Some(TransactionCheck { message, half, topic, queue_id, times, is_stopped })
             }
@@ -401,11 +401,11 @@ impl Transactions {
         &self,
         halves: &mut OpenHalves,
         half: PhysicalOffset,
-        placed: Result<AppendResult>,
+        appended: Result<AppendResult>,
         times: u32,
     ) -> Option<PhysicalOffset> {
-        let placed = match placed {
-            Ok(placed) => placed,
+        let appended = match appended {
+            Ok(appended) => appended,
             // The record has no room for the count, and never will. So count in memory only.
             Err(error) if (1..100).contains(&error.status().code()) => {
                 tracing::warn!(%error, %half, times, "a transaction's check cannot be stored");
@@ -417,7 +417,10 @@ impl Transactions {
                 return None;
             }
         };
-        debug_assert!(half < placed.physical_offset, "the newest copy is the last one in the log");
+        debug_assert!(
+            half < appended.physical_offset,
+            "the newest copy is the last one in the log"
+        );
         let (_, mut open) = halves.take(half.get())?;
         open.former.push(half.get());
         open.unended.push(open.index);
@@ -429,9 +432,9 @@ impl Transactions {
         if let Err(error) = self.writer.after_async_append() {
             tracing::error!(%error, %half, "a half message cannot be committed to the page cache");
         }
-        (open.index, open.times) = (placed.queue_offset.get(), times);
-        halves.insert(placed.physical_offset.get(), open);
-        Some(placed.physical_offset)
+        (open.index, open.times) = (appended.queue_offset.get(), times);
+        halves.insert(appended.physical_offset.get(), open);
+        Some(appended.physical_offset)
     }
 
     /// Appends a half message again, with these properties. The copy contains the physical offset
@@ -457,14 +460,14 @@ impl Transactions {
             let properties = without_sender(record.own_properties_raw());
             let new_record =
                 self.writer.builder.copy(&record, &properties, CHECK_MAX_TIME_TOPIC, QUEUE_ID)?;
-            let placed =
+            let appended =
                 self.writer.write_records(&[new_record], CHECK_MAX_TIME_TOPIC, QUEUE_ID, 1)?;
-            let op = self.write_op(indexes).map_err(|error| error.with_appended(placed))?;
-            Ok((placed, op))
+            let op = self.write_op(indexes).map_err(|error| error.with_appended(appended))?;
+            Ok((appended, op))
         });
         match set_aside {
-            Ok(placed) => {
-                let kept = placed.physical_offset;
+            Ok(appended) => {
+                let kept = appended.physical_offset;
                 tracing::warn!(%half, %kept, "a transaction was ended without an answer");
             }
             Err(error) if error.status() == Status::NoSuchTransaction => {}

@@ -241,9 +241,9 @@ impl Transactions {
 
     pub(crate) fn commit(&self, half: PhysicalOffset) -> Result<AppendResult> {
         self.end(half, EndedBy::Program, |half, indexes| {
-            let placed = self.write_committed(half)?;
-            let op = self.write_op(indexes).map_err(|error| error.with_appended(placed))?;
-            Ok((placed, op))
+            let appended = self.write_committed(half)?;
+            let op = self.write_op(indexes).map_err(|error| error.with_appended(appended))?;
+            Ok((appended, op))
         })
     }
 
@@ -293,11 +293,11 @@ impl Transactions {
             ended => {
                 halves.forget_former(&open);
                 drop(halves);
-                let (placed, op) = ended?;
+                let (appended, op) = ended?;
                 self.writer
                     .acknowledge_now(op, &Message::new(OP_TOPIC, b""))
-                    .map_err(|error| error.with_appended(placed))?;
-                Ok(placed)
+                    .map_err(|error| error.with_appended(appended))?;
+                Ok(appended)
             }
         }
     }
@@ -382,8 +382,8 @@ impl Transactions {
         let record = message.record();
         // Append it with unchanged properties, because the record may have no room for a check
         // count.
-        let placed = self.write_renewed(&record, record.own_properties_raw());
-        self.move_half(&mut halves, half, placed, times).is_some_and(|moved| moved != half)
+        let appended = self.write_renewed(&record, record.own_properties_raw());
+        self.move_half(&mut halves, half, appended, times).is_some_and(|moved| moved != half)
     }
 }
 

@@ -135,7 +135,7 @@ pub fn encode_batch(messages: &[Message<'_>]) -> Result<Vec<u8>> {
 
 /// Refuses settings that a message of a batch cannot have. Also for what the messages share.
 pub(crate) fn check_plain(message: &Message<'_>) -> Result<()> {
-    if message.is_special() {
+    if message.has_job_options() {
         let what = "a message of a batch cannot have delay, deliver_at, expires, priority or \
                     unique_key";
         return Err(Error::new(Status::BatchIllegal, what));

@@ -167,7 +167,7 @@ impl AllocateMappedFileService {
             move |message| {
                 stopped.state.lock().stopped = true;
                 stopped.changed.notify_all();
-                stopped.fence.close_after_panic("AllocateMappedFileService", &message);
+                stopped.fence.raise_after_panic("AllocateMappedFileService", &message);
             },
         )?;
         Ok(Self { shared, thread })
@@ -353,7 +353,7 @@ impl Allocator {
         let current = self.state.lock().current.as_ref().map(|current| Arc::clone(&current.file));
         let Some(file) = current else { return };
         match file.check_name() {
-            Err(error) if error.status() == Status::PathNotFound => self.fence.close(&error),
+            Err(error) if error.status() == Status::PathNotFound => self.fence.raise(&error),
             // If the check itself fails, that is no reason to refuse messages.
             _ => {}
         }

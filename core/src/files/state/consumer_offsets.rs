@@ -1,6 +1,6 @@
 //! `config/consumerOffset.json`: how far each group has consumed each queue.
 
-mod ahead;
+mod delivery_state;
 mod leftovers;
 mod paused;
 mod starts;
@@ -12,15 +12,15 @@ use std::sync::Arc;
 
 use serde_json::{Map, Value};
 
-pub(crate) use self::ahead::Ahead;
-use self::ahead::AheadTable;
+pub(crate) use self::delivery_state::DeliveryState;
+use self::delivery_state::DeliveryStateTable;
 use self::leftovers::LeftoverTable;
 pub(crate) use self::leftovers::{Departure, LeftTopic, Leftovers};
 pub(crate) use self::paused::Paused;
 pub(crate) use self::starts::Start;
 use self::starts::Starts;
 use self::subscriptions::Subscriptions;
-use super::live::{Left, LivePosition, LivePositions, Return};
+use super::live::{LivePosition, LivePositions, PendingRetry, RecoveredPosition};
 use super::{Content, LOG_END, NOTES, State, file_functions, json};
 use crate::collections::{OffsetSet, OrderedMap, OrderedSet, Sort, json_object};
 use crate::files::codec::is_name;
@@ -89,20 +89,27 @@ pub(super) struct OffsetTable {
     paused: OrderedMap<String, OrderedSet<String>>,
     /// See [`ConsumerOffsets::untracked_before`].
     untracked: OrderedMap<String, u64>,
-    ahead: AheadTable,
+    delivery_state: DeliveryStateTable,
     /// The processes that consumed each queue when this was read. They are not saved.
     processes: OrderedMap<(String, i32), Vec<u32>>,
     /// The messages of each queue that were running when this was read. They are not saved.
     running: OrderedMap<(String, i32), OffsetSet>,
     /// What a killed process was appending, by key and queue. This is not saved either.
-    returns: Vec<(String, i32, Return)>,
+    pending_retries: Vec<(String, i32, PendingRetry)>,
 }
 
 impl OffsetTable {
     /// Sets where a group resumes, and what it knows about later messages. Returns whether this is
     /// a change.
-    fn set(&mut self, key: String, queue_id: i32, offset: i64, ahead: Ahead) -> bool {
-        let has_changed = self.ahead.set(&key, queue_id, offset.max(0).cast_unsigned(), ahead);
+    fn set(
+        &mut self,
+        key: String,
+        queue_id: i32,
+        offset: i64,
+        delivery_state: DeliveryState,
+    ) -> bool {
+        let has_changed =
+            self.delivery_state.set(&key, queue_id, offset.max(0).cast_unsigned(), delivery_state);
         self.offsets.entry(key).or_default().insert(queue_id, offset) != Some(offset) || has_changed
     }
 
@@ -118,7 +125,7 @@ impl OffsetTable {
             |key: &str| split_key(key).is_none_or(|(topic, group)| !is_gone(topic, group));
         let before = self.offsets.len();
         self.offsets.retain(|key, _| is_kept(key));
-        self.ahead.retain(is_kept);
+        self.delivery_state.retain(is_kept);
         self.subscriptions.retain(is_kept);
         self.starts.retain(|key, _| is_kept(key));
         self.offsets.len() < before
@@ -170,10 +177,10 @@ impl Content for OffsetTable {
             mixed: serde_json::from_value(note(MIXED)).unwrap_or_default(),
             paused: serde_json::from_value(note(PAUSED)).unwrap_or_default(),
             untracked: serde_json::from_value(note(UNTRACKED)).unwrap_or_default(),
-            ahead: AheadTable::decode(&notes),
+            delivery_state: DeliveryStateTable::decode(&notes),
             processes: OrderedMap::new(),
             running: OrderedMap::new(),
-            returns: Vec::new(),
+            pending_retries: Vec::new(),
         })
     }
 
@@ -217,29 +224,30 @@ impl Content for OffsetTable {
         if !self.untracked.is_empty() {
             notes.insert(UNTRACKED.to_owned(), serde_json::json!(self.untracked));
         }
-        self.ahead.encode(&mut notes);
+        self.delivery_state.encode(&mut notes);
         if !notes.is_empty() {
             fields.insert(NOTES.to_owned(), notes.into());
         }
     }
 
-    fn take_in(&mut self, left: Left) {
+    fn merge_recovered(&mut self, recovered: RecoveredPosition) {
         // The file also has skipped messages, and what earlier processes have left.
-        let key = left.key.clone();
-        let queue_id = left.queue_id;
-        let known = (!left.was_set).then(|| self.ahead.get(&key, queue_id));
-        let mut ahead = known.unwrap_or_default();
-        let offset = QueueOffset::new(left.offset);
-        if !left.processes.is_empty() {
-            self.processes.insert((key.clone(), queue_id), left.processes.clone());
+        let key = recovered.key.clone();
+        let queue_id = recovered.queue_id;
+        let known = (!recovered.was_set).then(|| self.delivery_state.get(&key, queue_id));
+        let mut delivery_state = known.unwrap_or_default();
+        let offset = QueueOffset::new(recovered.offset);
+        if !recovered.processes.is_empty() {
+            self.processes.insert((key.clone(), queue_id), recovered.processes.clone());
         }
-        self.returns.extend(left.returns().map(|one| (key.clone(), queue_id, one)));
-        ahead.take_in(&left);
-        let running = left.running(&ahead.done);
+        self.pending_retries
+            .extend(recovered.pending_retries().map(|one| (key.clone(), queue_id, one)));
+        delivery_state.merge_recovered(&recovered);
+        let running = recovered.running(&delivery_state.done);
         if !running.is_empty() {
             self.running.insert((key.clone(), queue_id), running);
         }
-        self.set(key, queue_id, offset.to_i64(), ahead);
+        self.set(key, queue_id, offset.to_i64(), delivery_state);
     }
 
     /// Takes in where groups began.
@@ -388,12 +396,12 @@ impl ConsumerOffsets {
     pub fn is_done(&self, group: &str, topic: &str, queue_id: i32, offset: QueueOffset) -> bool {
         let key = key_of(group, topic);
         self.get(group, topic, queue_id).is_some_and(|next| offset < next)
-            || self.0.read(|table| table.ahead.is_done(&key, queue_id, offset.get()))
+            || self.0.read(|table| table.delivery_state.is_done(&key, queue_id, offset.get()))
     }
 
     /// What a group knows about the messages from its offset on.
-    pub(crate) fn ahead(&self, group: &str, topic: &str, queue_id: i32) -> Ahead {
-        self.0.read(|table| table.ahead.get(&key_of(group, topic), queue_id))
+    pub(crate) fn delivery_state(&self, group: &str, topic: &str, queue_id: i32) -> DeliveryState {
+        self.0.read(|table| table.delivery_state.get(&key_of(group, topic), queue_id))
     }
 
     /// Lowers offsets that are after the end of their queue, which `end` returns. Forgets what is
@@ -407,10 +415,14 @@ impl ConsumerOffsets {
                 let Some((topic, _)) = split_key(key) else { continue };
                 for (queue_id, offset) in queues {
                     let end = end(topic, *queue_id);
-                    let mut ahead = table.ahead.get(key, *queue_id);
-                    ahead.keep_within(0..end);
-                    has_changed |=
-                        table.ahead.set(key, *queue_id, (*offset).max(0).cast_unsigned(), ahead);
+                    let mut delivery_state = table.delivery_state.get(key, *queue_id);
+                    delivery_state.keep_within(0..end);
+                    has_changed |= table.delivery_state.set(
+                        key,
+                        *queue_id,
+                        (*offset).max(0).cast_unsigned(),
+                        delivery_state,
+                    );
                     if u64::try_from(*offset).is_ok_and(|offset| offset > end) {
                         example.get_or_insert_with(|| format!("{key}, queue {queue_id}"));
                         *offset = QueueOffset::new(end).to_i64();
@@ -429,11 +441,11 @@ impl ConsumerOffsets {
     }
 
     /// The retries and dead letters that this process was appending: group, topic and queue id.
-    pub(crate) fn left_returns(&self) -> Vec<(String, String, i32, Return)> {
-        let named = |(key, queue_id, one): &(String, i32, Return)| {
+    pub(crate) fn interrupted_retries(&self) -> Vec<(String, String, i32, PendingRetry)> {
+        let named = |(key, queue_id, one): &(String, i32, PendingRetry)| {
             split_key(key).map(|(topic, group)| (group.into(), topic.into(), *queue_id, *one))
         };
-        self.0.read(|table| table.returns.iter().filter_map(named).collect())
+        self.0.read(|table| table.pending_retries.iter().filter_map(named).collect())
     }
 
     /// From now on, what groups acknowledge between two writes survives the end of the process.
@@ -465,7 +477,7 @@ impl ConsumerOffsets {
     }
 
     /// A group may have delivered each message before this physical offset, although
-    /// [`Ahead::delivered`] does not say so.
+    /// [`DeliveryState::delivered`] does not say so.
     pub(crate) fn untracked_before(&self, group: &str) -> u64 {
         self.0.read(|table| table.untracked.get(group).copied().unwrap_or(0))
     }
@@ -550,7 +562,7 @@ impl ConsumerOffsets {
     /// Sets the queue offset at which a group continues. The caller has checked the group with
     /// [`check_group`].
     pub(crate) fn reset(&self, group: &str, topic: &str, queue_id: i32, offset: QueueOffset) {
-        self.keep(group, topic, queue_id, offset, Ahead::default());
+        self.keep(group, topic, queue_id, offset, DeliveryState::default());
     }
 
     /// Sets the queue offset at which a group continues, and what it knows about later messages.
@@ -560,9 +572,11 @@ impl ConsumerOffsets {
         topic: &str,
         queue_id: i32,
         offset: QueueOffset,
-        ahead: Ahead,
+        delivery_state: DeliveryState,
     ) {
-        self.0.change(|table| table.set(key_of(group, topic), queue_id, offset.to_i64(), ahead));
+        self.0.change(|table| {
+            table.set(key_of(group, topic), queue_id, offset.to_i64(), delivery_state)
+        });
     }
 
     /// Like [`Self::keep`], for several queues in one change.
@@ -570,12 +584,13 @@ impl ConsumerOffsets {
         &self,
         group: &str,
         topic: &str,
-        queues: Vec<(i32, QueueOffset, Ahead)>,
+        queues: Vec<(i32, QueueOffset, DeliveryState)>,
     ) {
         self.0.change(|table| {
             let mut has_changed = false;
-            for (queue_id, offset, ahead) in queues {
-                has_changed |= table.set(key_of(group, topic), queue_id, offset.to_i64(), ahead);
+            for (queue_id, offset, delivery_state) in queues {
+                has_changed |=
+                    table.set(key_of(group, topic), queue_id, offset.to_i64(), delivery_state);
             }
             has_changed
         });

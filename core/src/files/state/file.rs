@@ -185,9 +185,9 @@ impl StateFile {
 
     /// What groups have acknowledged after the content that was read, if the process that wrote it
     /// is open or was killed. `None` if that belongs to another content.
-    pub(super) fn left(&self, boot_id: u64) -> Result<Option<Vec<live::Left>>> {
-        let left = live::left_for(&*self.disk, &self.path, self.mark, boot_id);
-        left.or_fail("cannot read", &self.path)
+    pub(super) fn recovered(&self, boot_id: u64) -> Result<Option<Vec<live::RecoveredPosition>>> {
+        let recovered = live::recover_positions(&*self.disk, &self.path, self.mark, boot_id);
+        recovered.or_fail("cannot read", &self.path)
     }
 
     /// See [`live::read_attendance`].

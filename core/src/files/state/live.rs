@@ -32,7 +32,7 @@ pub(super) use self::attendance::read_attendance;
 use self::deliveries::Deliveries;
 pub(crate) use self::deliveries::Slot;
 use self::extra::Extras;
-pub(crate) use self::extra::{Counts, Return};
+pub(crate) use self::extra::{Counts, PendingRetry};
 use super::beside;
 use crate::collections::{OffsetSet, OrderedSet};
 use crate::sys::crc;
@@ -142,9 +142,9 @@ impl Block {
     }
 }
 
-/// A position that an earlier process left.
+/// The position of a group in a queue, as an earlier process left it in the live file.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Left {
+pub(super) struct RecoveredPosition {
     pub(super) key: String,
     pub(super) queue_id: i32,
     pub(super) offset: u64,
@@ -159,7 +159,7 @@ pub(super) struct Left {
     pub(super) processes: Vec<u32>,
 }
 
-impl Left {
+impl RecoveredPosition {
     /// The messages that the process may have delivered.
     pub(super) fn taken(&self) -> OffsetSet {
         match &self.deliveries {
@@ -177,10 +177,10 @@ impl Left {
         }
     }
 
-    pub(super) fn returns(&self) -> impl Iterator<Item = Return> {
+    pub(super) fn pending_retries(&self) -> impl Iterator<Item = PendingRetry> {
         let [.., pairs] = &self.counts;
-        let (returns, _) = pairs.as_deref().unwrap_or_default().as_chunks();
-        returns.iter().map(|&[(offset, _), (log_end, _)]| Return { offset, log_end })
+        let (pending_retries, _) = pairs.as_deref().unwrap_or_default().as_chunks();
+        pending_retries.iter().map(|&[(offset, _), (log_end, _)]| PendingRetry { offset, log_end })
     }
 }
 
@@ -412,12 +412,12 @@ fn done_in(word: impl Fn(usize) -> u64, start: usize, words: u64, offset: u64) -
 
 /// Reads the positions that another process has stored for a content of the state file at `path`.
 /// Empty if the machine was booted. `None` if they belong to another content.
-pub(super) fn left_for(
+pub(super) fn recover_positions(
     disk: &dyn Disk,
     path: &Path,
     mark: u64,
     boot_id: u64,
-) -> io::Result<Option<Vec<Left>>> {
+) -> io::Result<Option<Vec<RecoveredPosition>>> {
     let bytes = disk.read_whole(&beside(path, SUFFIX), MAX_BYTES).if_exists()?.unwrap_or_default();
     let (words, _) = bytes.as_chunks::<8>();
     let word = |at: usize| words.get(at).map_or(0, |word| u64::from_ne_bytes(*word));
@@ -437,7 +437,7 @@ pub(super) fn left_for(
             extras.entry(word(block_index + OWNER_AT)).or_default().push(block_index);
         }
     }
-    let left = |block_index: usize| {
+    let recovered = |block_index: usize| {
         position_at(
             &bytes,
             word,
@@ -445,7 +445,7 @@ pub(super) fn left_for(
             &extras.remove(&(block_index as u64)).unwrap_or_default(),
         )
     };
-    Ok(Some(positions.into_iter().filter_map(left).collect()))
+    Ok(Some(positions.into_iter().filter_map(recovered).collect()))
 }
 
 /// Where the blocks of a file with these words begin.
@@ -461,7 +461,7 @@ fn position_at(
     word: impl Fn(usize) -> u64 + Copy,
     block_index: usize,
     extras: &[usize],
-) -> Option<Left> {
+) -> Option<RecoveredPosition> {
     let offset = word(block_index + OFFSET_AT).checked_sub(1)?;
     let queue = word(block_index + QUEUE_AT);
     let start = (block_index + KEY_AT) * 8;
@@ -485,7 +485,17 @@ fn position_at(
         extras.iter().find_map(|block_index| extra::delivered_at(word, *block_index)).unwrap_or(0);
     let was_set = word(block_index + WAS_SET_AT) != 0;
     let deliveries = deliveries::read(&word, extras);
-    Some(Left { key, queue_id, offset, was_set, done, counts, delivered, deliveries, processes })
+    Some(RecoveredPosition {
+        key,
+        queue_id,
+        offset,
+        was_set,
+        done,
+        counts,
+        delivered,
+        deliveries,
+        processes,
+    })
 }
 
 #[cfg(test)]
@@ -512,16 +522,19 @@ mod tests {
             position.store(next);
         }
         drop(position);
-        let left = || left_for(&OsDisk, &path, 7, 1).unwrap().unwrap_or_default();
+        let recovered = || recover_positions(&OsDisk, &path, 7, 1).unwrap().unwrap_or_default();
         let last = (5 * ring - 1) / 1000 * 1000;
-        let found = left().into_iter().find(|left| left.key == "t@g").unwrap();
+        let found = recovered().into_iter().find(|recovered| recovered.key == "t@g").unwrap();
         assert_eq!((found.queue_id, found.offset, found.was_set), (3, last, false));
         let near = |next: u64| next + ring - 40..next + 2 * ring;
         let done = (0..=last).step_by(1000).flat_map(|next| (next + 1..next + 3).chain(near(next)));
         let done: OrderedSet<u64> = done.filter(|message| *message > last).collect();
         assert!(found.done.runs().flatten().eq(done));
-        let others = left();
-        let others = others.iter().filter(|left| left.key != "t@g").map(|left| left.offset);
+        let others = recovered();
+        let others = others
+            .iter()
+            .filter(|recovered| recovered.key != "t@g")
+            .map(|recovered| recovered.offset);
         assert!(others.eq(0..3000));
 
         let mut position = live.position("t@g", 3).unwrap();
@@ -529,7 +542,7 @@ mod tests {
         position.store_processes(&(1..20).collect());
         position.store_processes(&[7, 70_000].into());
         live.forget(|key| key != "t@g");
-        let set = Left {
+        let set = RecoveredPosition {
             key: "t@g".into(),
             queue_id: 3,
             offset: 5,
@@ -540,17 +553,20 @@ mod tests {
             deliveries: None,
             processes: vec![7, 70_000],
         };
-        assert_eq!(left(), [set]);
+        assert_eq!(recovered(), [set]);
         for (mark, boot_id) in [(8, 1), (7, 2)] {
-            assert_eq!(left_for(&OsDisk, &path, mark, boot_id).unwrap().unwrap_or_default(), []);
+            assert_eq!(
+                recover_positions(&OsDisk, &path, mark, boot_id).unwrap().unwrap_or_default(),
+                []
+            );
         }
         live.begin_write(8);
         assert_eq!(
-            left_for(&OsDisk, &path, 7, 1).unwrap(),
-            left_for(&OsDisk, &path, 8, 1).unwrap()
+            recover_positions(&OsDisk, &path, 7, 1).unwrap(),
+            recover_positions(&OsDisk, &path, 8, 1).unwrap()
         );
         live.end_write(8);
-        assert_eq!(left(), []);
+        assert_eq!(recovered(), []);
     }
 
     #[test]
@@ -572,7 +588,7 @@ mod tests {
         std::fs::remove_dir(beside(&path, SUFFIX)).unwrap();
         std::fs::write(beside(&path, SUFFIX), "what the attempt has left").unwrap();
         live.position("t@g", 3).unwrap().store(5);
-        assert_eq!(left_for(&OsDisk, &path, 8, 1).unwrap().unwrap()[0].offset, 5);
-        assert_eq!(left_for(&OsDisk, &path, 0, 1).unwrap(), None);
+        assert_eq!(recover_positions(&OsDisk, &path, 8, 1).unwrap().unwrap()[0].offset, 5);
+        assert_eq!(recover_positions(&OsDisk, &path, 0, 1).unwrap(), None);
     }
 }

@@ -36,8 +36,8 @@ pub use delay_offsets::DelayOffsets;
 pub(crate) use file::MAX_STATE_FILE_BYTES;
 use file::StateFile;
 pub(crate) use json::parse as parse_json;
-use live::Left;
-pub(crate) use live::{Counts, LivePosition, Return, Slot};
+use live::RecoveredPosition;
+pub(crate) use live::{Counts, LivePosition, PendingRetry, Slot};
 pub(crate) use timer_check::{Delivered, TimerCheck, TimerExport};
 pub(crate) use topics::RetryQueue;
 pub use topics::{TopicConfig, Topics};
@@ -82,7 +82,7 @@ trait Content: Clone + Default {
     fn add(&mut self, _addition: Self) {}
 
     /// Takes in what groups have acknowledged since the file was written.
-    fn take_in(&mut self, _left: Left) {}
+    fn merge_recovered(&mut self, _recovered: RecoveredPosition) {}
 }
 
 /// The functions that all three files have.
@@ -202,10 +202,10 @@ impl<T: Content> State<T> {
     /// to another content of the file.
     fn take_left(&self, boot_id: Option<u64>) -> Result<bool> {
         let Some(boot_id) = boot_id else { return Ok(true) };
-        let Some(left) = self.stored.lock().file.left(boot_id)? else { return Ok(false) };
+        let Some(recovered) = self.stored.lock().file.recovered(boot_id)? else { return Ok(false) };
         self.change(|content| {
-            let has_any = !left.is_empty();
-            left.into_iter().for_each(|left| content.take_in(left));
+            let has_any = !recovered.is_empty();
+            recovered.into_iter().for_each(|recovered| content.merge_recovered(recovered));
             has_any
         });
         Ok(true)

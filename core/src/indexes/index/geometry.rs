@@ -56,9 +56,9 @@ pub(super) fn find(
     if header.is_empty() {
         return Ok(GeometryMatch::Vacant);
     }
-    let look = Look { file, size_bytes, header };
+    let look = GeometrySearch { file, size_bytes, header };
     if let Some(geometry) = settings.of_length(size_bytes)
-        && look.agrees(geometry, Care::Ends)?
+        && look.agrees(geometry, Strictness::Ends)?
     {
         return Ok(GeometryMatch::Fits(geometry, header));
     }
@@ -68,20 +68,20 @@ pub(super) fn find(
 
 /// How closely to check whether settings fit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Care {
+enum Strictness {
     /// Checks the first and the last entry. Enough for the expected settings.
     Ends,
     /// Also checks the chains of the first entries. For settings that are one candidate of many.
     Sample,
 }
 
-struct Look<'f> {
+struct GeometrySearch<'f> {
     file: &'f dyn DiskFile,
     size_bytes: u64,
     header: Header,
 }
 
-impl Look<'_> {
+impl GeometrySearch<'_> {
     /// Searches the part of the file that may contain the first entry.
     fn search(&self) -> io::Result<Option<IndexSettings>> {
         let entry = ENTRY_BYTES as u64;
@@ -93,7 +93,7 @@ impl Look<'_> {
         if !(self.size_bytes - HEADER_BYTES as u64).is_multiple_of(SLOT_BYTES as u64) {
             return Ok(None);
         }
-        let mut left = Left { bytes: MAX_SEARCHED_BYTES, candidates: MAX_CANDIDATES };
+        let mut budget = SearchBudget { bytes: MAX_SEARCHED_BYTES, candidates: MAX_CANDIDATES };
         let mut window = least..last + entry;
         while window.start < window.end {
             let end = window.end.min(window.start + WINDOW_BYTES);
@@ -101,10 +101,10 @@ impl Look<'_> {
                 // An entry may begin before the data, because the file system need not store its
                 // zeros.
                 let data = data.start.saturating_sub(entry).max(least)..data.end;
-                if let Some(found) = self.search_data(data, last, &mut left)? {
+                if let Some(found) = self.search_data(data, last, &mut budget)? {
                     return Ok(Some(found));
                 }
-                if left.bytes == 0 || left.candidates == 0 {
+                if budget.bytes == 0 || budget.candidates == 0 {
                     return Ok(None);
                 }
             }
@@ -118,19 +118,19 @@ impl Look<'_> {
         &self,
         data: Range<u64>,
         last: u64,
-        left: &mut Left,
+        budget: &mut SearchBudget,
     ) -> io::Result<Option<IndexSettings>> {
         let entry = ENTRY_BYTES as u64;
         // The last entry ends at the end of the file.
         let mut at = data.start + (self.size_bytes - data.start) % entry;
         let mut bytes = Vec::new();
-        while at < data.end && at <= last && left.bytes > 0 {
-            let entry_count = (data.end - at).min(CHUNK_BYTES).min(left.bytes).div_ceil(entry);
+        while at < data.end && at <= last && budget.bytes > 0 {
+            let entry_count = (data.end - at).min(CHUNK_BYTES).min(budget.bytes).div_ceil(entry);
             let wanted = (entry_count * entry + SAMPLE_BYTES).min(self.size_bytes - at);
             bytes.resize(usize::try_from(wanted).unwrap_or(0), 0);
             let read = self.file.read_full_at(&mut bytes, at)?;
             bytes.truncate(read);
-            left.bytes = left.bytes.saturating_sub((entry_count * entry).max(LEAST_BYTES));
+            budget.bytes = budget.bytes.saturating_sub((entry_count * entry).max(LEAST_BYTES));
             for entry_index in 0..entry_count {
                 let position = at + entry_index * entry;
                 let here =
@@ -138,11 +138,11 @@ impl Look<'_> {
                 let Some(geometry) = here.and_then(|here| self.begins(here, position)) else {
                     continue;
                 };
-                left.candidates -= 1;
-                if self.agrees(geometry, Care::Sample)? {
+                budget.candidates -= 1;
+                if self.agrees(geometry, Strictness::Sample)? {
                     return Ok(Some(geometry));
                 }
-                if left.candidates == 0 {
+                if budget.candidates == 0 {
                     return Ok(None);
                 }
             }
@@ -202,12 +202,12 @@ impl Look<'_> {
 
     /// Whether the file can have these settings: the first and last entry must match the header,
     /// and their slots must lead to them.
-    fn agrees(&self, geometry: IndexSettings, care: Care) -> io::Result<bool> {
+    fn agrees(&self, geometry: IndexSettings, strictness: Strictness) -> io::Result<bool> {
         let newest = self.header.next - 1;
         if self.header.next > geometry.entries {
             return Ok(false);
         }
-        let count = if care == Care::Sample { self.sampled() } else { 1 };
+        let count = if strictness == Strictness::Sample { self.sampled() } else { 1 };
         let mut bytes = vec![0; (count as usize + 1) * ENTRY_BYTES];
         self.file.read_full_at(&mut bytes, geometry.entry_position(0))?;
         let (unused, first) = bytes.split_at(ENTRY_BYTES);
@@ -215,7 +215,7 @@ impl Look<'_> {
         if !begins || unused.iter().any(|byte| *byte != 0) {
             return Ok(false);
         }
-        if care == Care::Sample && !self.chained(first, geometry) {
+        if strictness == Strictness::Sample && !self.chained(first, geometry) {
             return Ok(false);
         }
         for (entry, number) in first.chunks_exact(ENTRY_BYTES).zip(1..) {
@@ -247,7 +247,7 @@ impl Look<'_> {
 }
 
 /// How much more a search may do.
-struct Left {
+struct SearchBudget {
     bytes: u64,
     candidates: u32,
 }

@@ -54,7 +54,7 @@ pub(crate) struct CommitLogParts {
 impl CommitLogParts {
     /// Commits everything published to the page cache. A failure fences the store.
     fn commit(&self) -> Result<()> {
-        self.queue.commit(0).map(|_| ()).inspect_err(|error| self.fence.close(error))
+        self.queue.commit(0).map(|_| ()).inspect_err(|error| self.fence.raise(error))
     }
 
     /// Publishes the log up to a position. `mapped` says that the records are in the mapping, and
@@ -70,7 +70,7 @@ impl CommitLogParts {
     #[inline(always)]
     fn check(&self, write_target: &WriteTarget<'_>, position: u64, length: u32) -> Result<()> {
         let Err(error) = write_target.check(position, length) else { return Ok(()) };
-        self.fence.close(&error);
+        self.fence.raise(&error);
         Err(error)
     }
 
@@ -87,7 +87,7 @@ impl CommitLogParts {
     #[cold]
     fn bug(&self, what: &'static str, position: u64) -> Error {
         let error = Error::new(Status::Internal, what).at_offset(position);
-        self.fence.close(&error);
+        self.fence.raise(&error);
         error
     }
 }
@@ -198,7 +198,7 @@ impl CommitLog {
     /// Writes a plain message to the mapping of a log without buffers. `None` if it would have to
     /// wait for the lock or for space, or if the log takes no appends. Counts the call in `calls`.
     #[inline(always)]
-    pub(crate) fn write_at_once(
+    pub(crate) fn try_write_plain(
         &self,
         body: PlainBody<'_>,
         queue: impl FindQueue,
@@ -324,9 +324,9 @@ impl FindQueue for (&TopicTable, (&str, i32)) {
     ) -> T {
         let (topics, (topic, queue_id)) = self;
         let queue = locked.state.recent.take(topics, topic, queue_id);
-        let placed = write(locked, &queue);
+        let appended = write(locked, &queue);
         locked.state.recent.give_back(queue);
-        placed
+        appended
     }
 }
 
@@ -339,7 +339,7 @@ impl LockedLog<'_> {
     /// Finds the queue by its topic and queue id, which the caller has checked, and writes the
     /// records as [`LockedLog::write`] does.
     #[inline(always)]
-    pub(crate) fn write_found(
+    pub(crate) fn find_queue_and_write(
         &mut self,
         records: &[NewRecord<'_>],
         queue: impl FindQueue,
@@ -601,7 +601,7 @@ impl Drop for LockedLog<'_> {
     #[inline(always)]
     fn drop(&mut self) {
         if std::thread::panicking() {
-            self.log.parts.fence.close_after_panic("an append", "under the append lock");
+            self.log.parts.fence.raise_after_panic("an append", "under the append lock");
         }
     }
 }

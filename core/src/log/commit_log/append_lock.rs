@@ -20,7 +20,7 @@ pub(crate) struct AppendLock<T> {
     /// Goes up by 1 when the lock is taken, and again when it is released. So it is odd while the
     /// lock is held.
     turn: AtomicU64,
-    /// The last turn in which another thread found the lock held, and when, packed by [`Met`]. That
+    /// The last turn in which another thread found the lock held, and when, packed by [`Contention`]. That
     /// thread reads the clock. So the holder never has to, which saves time because other threads
     /// seldom wait.
     met: AtomicU64,
@@ -105,7 +105,7 @@ impl<T> AppendLock<T> {
         if turn.is_multiple_of(2) {
             return 0;
         }
-        let now = Met { turn, at_ms: now_ms() };
+        let now = Contention { turn, at_ms: now_ms() };
         let first = self.met.load(Ordering::Relaxed);
         if !now.is_in_turn_of(first) {
             self.met.store(now.packed(), Ordering::Relaxed);
@@ -121,18 +121,18 @@ impl<T> AppendLock<T> {
     pub(crate) fn is_asked_for(&self) -> bool {
         let turn = self.turn.load(Ordering::Relaxed);
         !turn.is_multiple_of(2)
-            && Met { turn, at_ms: 0 }.is_in_turn_of(self.met.load(Ordering::Relaxed))
+            && Contention { turn, at_ms: 0 }.is_in_turn_of(self.met.load(Ordering::Relaxed))
     }
 }
 
 /// A turn in which another thread found the lock held, and when.
 #[derive(Debug, Clone, Copy)]
-struct Met {
+struct Contention {
     turn: u64,
     at_ms: u64,
 }
 
-impl Met {
+impl Contention {
     /// The number of bits for the time. Enough for 34 years in milliseconds.
     const TIME_BITS: u32 = 40;
     const TIME: u64 = (1 << Self::TIME_BITS) - 1;

@@ -30,9 +30,9 @@ const RECORD_OVERHEAD_BYTES: u64 = 65_536;
 /// System flag bits that only the store sets.
 const STORE_BITS: i32 = sys_flag::NEED_UNWRAP | sys_flag::INNER_BATCH;
 
-/// Stands for the delay level of a message for which [`Message::is_special`] is true, or that
+/// Stands for the delay level of a message for which [`Message::has_job_options`] is true, or that
 /// concerns the job table in another way.
-pub(crate) const SPECIAL: u32 = u32::MAX;
+pub(crate) const HAS_JOB_OPTIONS: u32 = u32::MAX;
 
 /// Turns messages into records.
 #[derive(Debug, Clone)]
@@ -97,7 +97,7 @@ impl RecordBuilder {
 
     /// Returns a copy for messages that were in the store before, and are appended again after a
     /// delay or a failure.
-    pub(crate) fn for_taken(&self) -> Self {
+    pub(crate) fn for_reappend(&self) -> Self {
         Self { are_new: false, ..self.clone() }
     }
 
@@ -117,12 +117,12 @@ impl RecordBuilder {
         self.are_new
     }
 
-    /// The [level](Self::level) of a message, or [`SPECIAL`] if it needs more.
+    /// The [level](Self::level) of a message, or [`HAS_JOB_OPTIONS`] if it needs more.
     #[inline(always)]
     pub(crate) fn delay_level(&self, message: &Message<'_>, topic: &str) -> Result<u32> {
         let is_waiting = || !message.properties.is_empty() && topic == SCHEDULE_TOPIC;
-        if message.is_special() || may_inherit(message) || is_waiting() {
-            return Ok(SPECIAL);
+        if message.has_job_options() || may_inherit(message) || is_waiting() {
+            return Ok(HAS_JOB_OPTIONS);
         }
         self.level(message, topic)
     }
@@ -202,7 +202,7 @@ impl RecordBuilder {
     ) -> Result<NewRecord<'m>> {
         self.check_body(message.body)?;
         check_sys_flag(message)?;
-        if message.is_special() {
+        if message.has_job_options() {
             let what = "the message of a transaction cannot have delay, deliver_at, expires, \
                         priority or unique_key";
             return Err(Error::new(Status::InvalidArgument, what));
@@ -233,7 +233,7 @@ impl RecordBuilder {
         topic: &'m str,
         queue_id: i32,
     ) -> Result<NewRecord<'m>> {
-        self.for_taken().checked(self.fields_of(record, properties, topic, queue_id))
+        self.for_reappend().checked(self.fields_of(record, properties, topic, queue_id))
     }
 
     /// The delay level of a stored message that is appended again. 0 for none.
@@ -256,7 +256,7 @@ impl RecordBuilder {
         fields.sys_flag &= !sys_flag::TRANSACTION_TYPE;
         fields.sys_flag |= sys_flag::TRANSACTION_COMMIT;
         fields.prepared_transaction_offset = half.physical_offset().to_i64();
-        self.for_taken().checked(fields)
+        self.for_reappend().checked(fields)
     }
 
     /// Builds the record of a delayed message that is due. The caller has checked `topic` and
@@ -271,7 +271,7 @@ impl RecordBuilder {
     ) -> Result<NewRecord<'m>> {
         let mut fields = self.fields_of(waited, properties, topic, queue_id);
         fields.prepared_transaction_offset = waited.physical_offset().to_i64();
-        self.for_taken().checked(fields)
+        self.for_reappend().checked(fields)
     }
 
     /// The store host of a record that is made of a stored one. RocketMQ keeps the old host. A

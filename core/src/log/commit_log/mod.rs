@@ -18,7 +18,7 @@ pub(crate) mod walk_files;
 
 pub(crate) use append::{CommitLog, CommitLogParts, LockedLog, Publish};
 pub(crate) use build_record::{
-    Delayed, RecordBuilder, SPECIAL, check_queue_id, check_topic, properties_of, waits,
+    Delayed, HAS_JOB_OPTIONS, RecordBuilder, check_queue_id, check_topic, properties_of, waits,
 };
 pub use message_view::MessageView;
 #[cfg(test)]

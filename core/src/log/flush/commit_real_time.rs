@@ -33,7 +33,7 @@ pub(super) fn start_commit_real_time(
         }
     };
     ServiceThread::start("cairn-commit", Arc::default(), body, move |message| {
-        panicked.fence.close_after_panic("CommitRealTimeService", &message);
+        panicked.fence.raise_after_panic("CommitRealTimeService", &message);
         panicked.completions.wakeup();
     })
 }

@@ -95,7 +95,7 @@ impl Completions {
             let fence = Arc::clone(&self.fence);
             let body = move |signal: &Signal| worker.run(signal);
             ServiceThread::start("cairn-complete", signal, body, move |message| {
-                fence.close_after_panic("CompletionService", &message);
+                fence.raise_after_panic("CompletionService", &message);
             })
         })
     }
@@ -224,7 +224,7 @@ impl Completions {
         }
         for (sink, group) in groups.drain(..) {
             if let Err(message) = catch_panic(|| sink.complete(group)) {
-                self.fence.close_after_panic("a completion callback", &message);
+                self.fence.raise_after_panic("a completion callback", &message);
             }
         }
     }

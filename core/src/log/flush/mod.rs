@@ -174,7 +174,7 @@ impl FlushContext {
             return Err(cause.clone());
         }
         act().inspect_err(|error| {
-            self.fence.close(error);
+            self.fence.raise(error);
             // Callers that wait for slaves get the error at once.
             self.copies.close(error);
         })
@@ -182,7 +182,7 @@ impl FlushContext {
 
     /// Closes the fence after a service panicked, and reports it to all waiting callers.
     fn panicked(&self, service: &str, message: &str, groups: &FlushGroups) {
-        self.fence.close_after_panic(service, message);
+        self.fence.raise_after_panic(service, message);
         groups.close(&self.fence.check());
         self.completions.wakeup();
     }

@@ -137,9 +137,9 @@ struct Unread {
 }
 
 impl Unread {
-    fn add(&mut self, placed: &AppendResult) {
-        let start = placed.physical_offset.get();
-        let end = placed.end_offset().get();
+    fn add(&mut self, appended: &AppendResult) {
+        let start = appended.physical_offset.get();
+        let end = appended.end_offset().get();
         match self.ranges.last_mut() {
             Some(last) if start <= last.end + GAP_BYTES => last.end = end,
             _ => self.ranges.push(start..end),
@@ -179,13 +179,13 @@ impl Jobs {
         write: impl FnOnce() -> Result<AppendResult>,
     ) -> Result<AppendResult> {
         let mut unread = self.unread.lock();
-        write().inspect(|placed| unread.add(placed))
+        write().inspect(|appended| unread.add(appended))
     }
 
     /// Like [`Self::note`], for a `write` that gives the result of each append to its argument.
     pub(crate) fn note_each<T>(&self, write: impl FnOnce(&mut dyn FnMut(&AppendResult)) -> T) -> T {
         let mut unread = self.unread.lock();
-        write(&mut |placed| unread.add(placed))
+        write(&mut |appended| unread.add(appended))
     }
 
     /// Calls `write`, which appends a later record of a job, such as a retry. Unlike
@@ -195,11 +195,11 @@ impl Jobs {
         write: impl FnOnce() -> Result<AppendResult>,
     ) -> Result<AppendResult> {
         let mut unread = self.unread.lock();
-        write().inspect(|placed| {
+        write().inspect(|appended| {
             if unread.has_table {
-                unread.add(placed)
+                unread.add(appended)
             } else {
-                unread.all_before = unread.all_before.max(placed.end_offset().get());
+                unread.all_before = unread.all_before.max(appended.end_offset().get());
             }
         })
     }

@@ -98,7 +98,12 @@ impl Writer {
             let mut locked = self.log.lock()?;
             let outcome = deliveries.iter().try_for_each(|(topic, record)| {
                 let queue = (&*self.topics, (*topic, record.fields().queue_id));
-                note(&locked.write_found(slice::from_ref(record), queue, 1, Publish::Later)?);
+                note(&locked.find_queue_and_write(
+                    slice::from_ref(record),
+                    queue,
+                    1,
+                    Publish::Later,
+                )?);
                 *written += 1;
                 Ok(())
             });
@@ -112,13 +117,13 @@ impl Writer {
     pub(crate) fn keep_file_in_rebuilds(
         &self,
         table: &mut Table,
-        placed: AppendResult,
+        appended: AppendResult,
         now_ms: i64,
     ) -> Result<()> {
         self.jobs()?.read_new_records(table)?;
         let file_of = |offset| offset / self.log.queue().file_size_bytes();
         match table.summary.newest.map(|newest| file_of(newest.offset)) {
-            Some(file) if file >= file_of(placed.physical_offset.get()) => Ok(()),
+            Some(file) if file >= file_of(appended.physical_offset.get()) => Ok(()),
             _ => self.write_note(FILE_NOTE, b"[]", now_ms),
         }
     }
@@ -251,8 +256,8 @@ impl Writer {
     /// Writes a marker or a note. Does not wait for its sync.
     fn write_to_timer(&self, message: &Message<'_>) -> Result<AppendResult> {
         self.check()?;
-        let builder = self.builder.for_taken();
-        let placed = self.write_now(&builder, message, TIMER_TOPIC, 0)?;
-        self.after_async_append().map(|()| placed)
+        let builder = self.builder.for_reappend();
+        let appended = self.write_now(&builder, message, TIMER_TOPIC, 0)?;
+        self.after_async_append().map(|()| appended)
     }
 }

@@ -23,14 +23,14 @@ impl Writer {
     ) -> (Pending, Result<()>) {
         let before = results.len();
         let outcome = self.write_many(messages, results);
-        let placed = results.get(before..).unwrap_or_default();
+        let appended = results.get(before..).unwrap_or_default();
         let waits = |(message, _): &(&Message<'_>, _)| self.waits(message);
-        let last_waiting = messages.iter().zip(placed).rev().find(waits);
+        let last_waiting = messages.iter().zip(appended).rev().find(waits);
         // If there is a message that waits for its sync, this sync covers the others, too.
-        let unwaited = last_waiting.is_none() && !placed.is_empty();
+        let unwaited = last_waiting.is_none() && !appended.is_empty();
         let committed = if unwaited { self.after_async_append() } else { Ok(()) };
         let last = last_waiting.and_then(|(_, last)| {
-            if last.is_repeated { AppendResult::latest(placed) } else { Some(*last) }
+            if last.is_repeated { AppendResult::latest(appended) } else { Some(*last) }
         });
         let pending = last.map(|last| Pending::of_append(self, last, caller));
         (pending.unwrap_or_else(Pending::done), outcome.and(committed))
@@ -62,7 +62,8 @@ impl Writer {
         let mut outcome = self.write_turn(messages, results);
         let first = if results.len() == before { messages.first() } else { None };
         if let (Ok(()), Some(first)) = (&outcome, first) {
-            outcome = self.write_message(&self.builder, first).map(|placed| results.push(placed));
+            outcome =
+                self.write_message(&self.builder, first).map(|appended| results.push(appended));
         }
         let calls = results.len() - before + usize::from(outcome.is_err());
         self.counters.appends_took(calls as u64, self.clock.monotonic_ms().saturating_sub(begin));
@@ -102,7 +103,7 @@ impl Writer {
                 break;
             }
             let queue = (topic, queue_id);
-            let placed = if let Some(body) = self.builder.plain(message, topic) {
+            let appended = if let Some(body) = self.builder.plain(message, topic) {
                 locked.write_plain(body, (&*self.topics, queue), Publish::Later)?
             } else if self.builder.delay_level(message, topic)? > 0 {
                 break;
@@ -110,10 +111,15 @@ impl Writer {
                 let mut new_record = self.builder.message(message, topic, queue_id);
                 self.builder.check(message, &mut new_record)?;
                 let new_records = slice::from_ref(&new_record);
-                locked.write_found(new_records, (&*self.topics, queue), 1, Publish::Later)?
+                locked.find_queue_and_write(
+                    new_records,
+                    (&*self.topics, queue),
+                    1,
+                    Publish::Later,
+                )?
             };
-            results.push(placed);
-            bytes += placed.size_bytes as usize;
+            results.push(appended);
+            bytes += appended.size_bytes as usize;
             if bytes >= TURN_BYTES {
                 break;
             }

@@ -11,19 +11,19 @@
 //! 5. *Publish the record*, which wakes readers and the dispatcher.
 //! 6. *Join a sync*, and wait for it if the caller wants that.
 //!
-//! Steps 4 and 5 are in `commit_log/append.rs`. `quick.rs` is a short way through the steps for a
+//! Steps 4 and 5 are in `commit_log/append.rs`. `fast_path.rs` is a short way through the steps for a
 //! message with only a body. Delays, transactions, groups and replication also hold the [`Writer`],
 //! and append through it.
 
 mod deduplicator;
 mod disk_limit;
+mod fast_path;
+mod job_options;
 mod jobs;
 mod many;
 mod partitioner;
 mod pending;
-mod quick;
 mod rules;
-mod special;
 mod steering;
 mod unique_key;
 
@@ -34,12 +34,12 @@ use std::time::{Duration, Instant};
 
 pub(crate) use deduplicator::{Deduplicator, repeated};
 pub(crate) use disk_limit::DiskLimit;
+pub(crate) use fast_path::has_fast_path;
+pub(crate) use job_options::{Extras, check_message};
 pub use partitioner::ANY_QUEUE;
 pub(crate) use partitioner::{Partitioner, priorities_of};
 pub(crate) use pending::Caller;
 pub use pending::{AppendFuture, Pending};
-pub(crate) use quick::has_quick_way;
-pub(crate) use special::{Extras, check_message};
 pub(crate) use unique_key::KeyGenerator;
 
 use crate::files::clock::{Clock, ClockSteps};
@@ -49,7 +49,8 @@ use crate::files::codec::properties::InnerBatch;
 use crate::files::codec::record::NewRecord;
 use crate::files::state::Topics;
 use crate::log::commit_log::{
-    CommitLog, Delayed, Publish, QueueState, RecordBuilder, SPECIAL, TopicTable, check_topic, waits,
+    CommitLog, Delayed, HAS_JOB_OPTIONS, Publish, QueueState, RecordBuilder, TopicTable,
+    check_topic, waits,
 };
 use crate::log::flush::{Acknowledged, CompletionSink, FlushServices, PendingCompletion};
 use crate::log::jobs::Jobs;
@@ -69,7 +70,7 @@ use crate::types::status::Status;
 /// What an append needs. All features of an open store share it.
 pub(crate) struct Writer {
     pub(crate) options: StoreOptions,
-    pub(crate) has_quick_way: bool,
+    pub(crate) has_fast_path: bool,
     pub(crate) origin: Origin,
     pub(crate) closed: AtomicBool,
     pub(crate) fence: Arc<Fence>,
@@ -121,39 +122,39 @@ impl Writer {
     /// Appends a message and waits until it is acknowledged.
     pub(crate) fn append(&self, message: &Message<'_>) -> Result<AppendResult> {
         let append = || self.acknowledge_now(self.write_message(&self.builder, message)?, message);
-        self.quickly_or(message, None, |placed| placed, append)
+        self.fast_path_or(message, None, |appended| appended, append)
     }
 
     /// Appends a message, and leaves it to the caller to wait.
     pub(crate) fn begin_append(&self, message: &Message<'_>) -> Result<(AppendResult, Pending)> {
         let append =
             || self.acknowledge_later(self.write_message(&self.builder, message)?, message);
-        self.quickly_or(message, None, |placed| (placed, Pending::done()), append)
+        self.fast_path_or(message, None, |appended| (appended, Pending::done()), append)
     }
 
     /// Appends a message that was in the store before, for example one that a consumer sends back.
     /// Unlike [`Writer::append`], it does not apply the limits for new messages, and can use the
     /// reserve of the disk.
-    pub(crate) fn append_taken(&self, message: &Message<'_>) -> Result<AppendResult> {
+    pub(crate) fn reappend(&self, message: &Message<'_>) -> Result<AppendResult> {
         self.timed(|| {
             self.check_writable(message)?;
             self.check_reserve(0)?;
-            self.acknowledge_now(self.write_taken(message)?, message)
+            self.acknowledge_now(self.write_reappended(message)?, message)
         })
     }
 
-    /// Like [`Writer::append_taken`], for a copy that retention makes. Does not wait for its sync.
+    /// Like [`Writer::reappend`], for a copy that retention makes. Does not wait for its sync.
     pub(crate) fn write_moved(&self, message: &Message<'_>) -> Result<AppendResult> {
         self.check()?;
-        let placed = self.write_taken(message)?;
-        self.after_async_append().map(|()| placed)
+        let appended = self.write_reappended(message)?;
+        self.after_async_append().map(|()| appended)
     }
 
-    fn write_taken(&self, message: &Message<'_>) -> Result<AppendResult> {
+    fn write_reappended(&self, message: &Message<'_>) -> Result<AppendResult> {
         check_topic(message.topic)?;
-        let builder = self.builder.for_taken();
+        let builder = self.builder.for_reappend();
         let queue_id = self.queue_id_of(message)?;
-        self.write_special(&builder, message, message.topic, queue_id)
+        self.write_with_job_options(&builder, message, message.topic, queue_id)
     }
 
     /// Appends a message, and reports its acknowledgement to a sink.
@@ -165,8 +166,8 @@ impl Writer {
     ) -> Result<AppendResult> {
         self.start_completions()?;
         let write = || self.write_message(&self.builder, message);
-        let placed = self.quickly_or(message, None, |placed| placed, write)?;
-        self.submit(placed, message, sink, token)
+        let appended = self.fast_path_or(message, None, |appended| appended, write)?;
+        self.submit(appended, message, sink, token)
     }
 
     /// Runs an append, and counts its duration and whether it was refused.
@@ -285,7 +286,12 @@ impl Writer {
         let mut new_record = builder.message(message, topic, queue_id);
         builder.check(message, &mut new_record)?;
         let queue = (&*self.topics, (topic, queue_id));
-        self.log.lock()?.write_found(slice::from_ref(&new_record), queue, 1, Publish::AtOnce)
+        self.log.lock()?.find_queue_and_write(
+            slice::from_ref(&new_record),
+            queue,
+            1,
+            Publish::AtOnce,
+        )
     }
 
     /// Writes a message as it is to a queue, which the caller has checked.
@@ -332,8 +338,8 @@ impl Writer {
         real_queue_id: i32,
         level: u32,
     ) -> Result<AppendResult> {
-        if level == SPECIAL {
-            return self.write_special(builder, message, topic, real_queue_id);
+        if level == HAS_JOB_OPTIONS {
+            return self.write_with_job_options(builder, message, topic, real_queue_id);
         }
         self.write_level(
             builder,
@@ -383,11 +389,12 @@ impl Writer {
         let mut locked = self.log.lock()?;
         real.topic.check_kind(QueueKind::Simple)?;
         let new_records = slice::from_ref(new_record);
-        let placed = locked.write_found(new_records, (&*self.topics, queue), 1, Publish::AtOnce)?;
+        let appended =
+            locked.find_queue_and_write(new_records, (&*self.topics, queue), 1, Publish::AtOnce)?;
         real.topic.set_kind(QueueKind::Simple);
         drop(locked);
         self.register_queue(topic, real_queue_id);
-        Ok(placed)
+        Ok(appended)
     }
 
     /// Adds a queue to `config/topics.json` because it will get a message later. RocketMQ serves
@@ -451,7 +458,8 @@ impl Writer {
         count: u32,
     ) -> Result<AppendResult> {
         let queue = (&*self.topics, (topic, queue_id));
-        let write = || self.log.lock()?.write_found(new_records, queue, count, Publish::AtOnce);
+        let write =
+            || self.log.lock()?.find_queue_and_write(new_records, queue, count, Publish::AtOnce);
         if [TIMER_TOPIC, SCHEDULE_TOPIC].contains(&topic) { self.for_jobs(write) } else { write() }
     }
 
@@ -475,43 +483,43 @@ impl Writer {
     #[inline(always)]
     pub(crate) fn acknowledge_now(
         &self,
-        placed: AppendResult,
+        appended: AppendResult,
         message: &Message<'_>,
     ) -> Result<AppendResult> {
         let waited = if self.waits(message) {
-            Pending::of_append(self, placed, Caller::WaitsHere).wait()
+            Pending::of_append(self, appended, Caller::WaitsHere).wait()
         } else {
             self.after_async_append()
         };
         match waited {
-            Ok(()) => Ok(self.with_host(placed)),
-            Err(error) => Err(error.with_appended(placed)),
+            Ok(()) => Ok(self.with_host(appended)),
+            Err(error) => Err(error.with_appended(appended)),
         }
     }
 
     /// Takes `store_host` from the log again. Copying it from the result, which was written a
     /// moment ago, would stall the processor.
     #[inline(always)]
-    fn with_host(&self, placed: AppendResult) -> AppendResult {
-        if placed.is_repeated {
+    fn with_host(&self, appended: AppendResult) -> AppendResult {
+        if appended.is_repeated {
             // The first append can have had another host.
-            return placed;
+            return appended;
         }
-        AppendResult { store_host: self.log.store_host(), ..placed }
+        AppendResult { store_host: self.log.store_host(), ..appended }
     }
 
     /// Like [`Writer::acknowledge_now`], but returns a [`Pending`] instead of waiting.
     #[inline(always)]
     pub(crate) fn acknowledge_later(
         &self,
-        placed: AppendResult,
+        appended: AppendResult,
         message: &Message<'_>,
     ) -> Result<(AppendResult, Pending)> {
         if !self.waits(message) {
-            self.after_async_append().map_err(|error| error.with_appended(placed))?;
-            return Ok((self.with_host(placed), Pending::done()));
+            self.after_async_append().map_err(|error| error.with_appended(appended))?;
+            return Ok((self.with_host(appended), Pending::done()));
         }
-        Ok((placed, Pending::of_append(self, placed, Caller::WaitsLater)))
+        Ok((appended, Pending::of_append(self, appended, Caller::WaitsLater)))
     }
 
     pub(crate) fn pending_flush(&self, caller: Caller) -> Result<Pending> {
@@ -571,7 +579,7 @@ impl Writer {
     /// Lets the completion service report the acknowledgement of an append to `sink`.
     pub(crate) fn submit(
         &self,
-        placed: AppendResult,
+        appended: AppendResult,
         message: &Message<'_>,
         sink: &Arc<dyn CompletionSink>,
         token: u64,
@@ -584,15 +592,15 @@ impl Writer {
         let (end, deadline) = if settled {
             (0, None)
         } else {
-            (placed.end_offset().get(), Instant::now().checked_add(self.longest_wait()))
+            (appended.end_offset().get(), Instant::now().checked_add(self.longest_wait()))
         };
         let sink = Arc::clone(sink);
-        let pending = PendingCompletion { end, deadline, appended: placed, token, sink };
+        let pending = PendingCompletion { end, deadline, appended, token, sink };
         self.flush.completions.submit(pending);
         if !settled {
             self.flush.sync.wakeup();
             self.hurry_copies();
         }
-        Ok(placed)
+        Ok(appended)
     }
 }

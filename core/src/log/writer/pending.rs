@@ -108,11 +108,11 @@ impl Pending {
     ///   failed. The store is now fenced.
     /// - [`crate::Status::StoreClosed`]: the store was closed before the sync.
     pub fn wait(self) -> Result<()> {
-        self.name(self.wait_until(self.deadline).unwrap_or_else(|| self.too_late()))
+        self.with_position(self.wait_until(self.deadline).unwrap_or_else(|| self.too_late()))
     }
 
     /// Adds the position of the message to an error.
-    fn name(&self, outcome: Result<()>) -> Result<()> {
+    fn with_position(&self, outcome: Result<()>) -> Result<()> {
         outcome.map_err(|error| match self.appended {
             Some(appended) => error.with_appended(appended),
             None => error,
@@ -136,7 +136,7 @@ impl Pending {
             None if self.deadline.is_some_and(|at| at <= Instant::now()) => Some(self.too_late()),
             other => other,
         };
-        outcome.map(|outcome| self.name(outcome))
+        outcome.map(|outcome| self.with_position(outcome))
     }
 
     fn wait_until(&self, until: Option<Instant>) -> Option<Result<()>> {
@@ -213,7 +213,7 @@ impl Future for Pending {
             Some(awaited) => awaited.poll(context.waker()),
             None => Poll::Ready(Ok(())),
         };
-        polled.map(|outcome| self.name(outcome))
+        polled.map(|outcome| self.with_position(outcome))
     }
 }
 

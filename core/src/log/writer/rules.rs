@@ -20,10 +20,10 @@ impl Writer {
         // One record ends the old job and begins the new one, so that a crash leaves one of them.
         let replaces = earlier.last().map(|job| job.offset);
         let extras = Extras { schedule: None, rule: Some(Rule::Debounce), replaces };
-        let placed = self.write_at(&self.builder, message, now_ms, extras)?;
+        let appended = self.write_at(&self.builder, message, now_ms, extras)?;
         let marked =
             earlier.into_iter().try_for_each(|job| self.write_cancellation(table, job, None));
-        marked.map(|()| placed).map_err(|error| error.with_appended(placed))
+        marked.map(|()| appended).map_err(|error| error.with_appended(appended))
     }
 
     /// Writes a message unless an unfinished job holds its key.
@@ -40,8 +40,8 @@ impl Writer {
             return Ok(first);
         }
         let extras = Extras { rule: Some(rule), ..Extras::default() };
-        let placed = self.write_at(&self.builder, message, now_ms, extras)?;
-        let noted = self.keep_file_in_rebuilds(table, placed, now_ms);
-        noted.map(|()| placed).map_err(|error| error.with_appended(placed))
+        let appended = self.write_at(&self.builder, message, now_ms, extras)?;
+        let noted = self.keep_file_in_rebuilds(table, appended, now_ms);
+        noted.map(|()| appended).map_err(|error| error.with_appended(appended))
     }
 }

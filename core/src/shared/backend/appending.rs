@@ -52,16 +52,16 @@ impl<'a> Sending<'a> {
     /// Takes the results of the first messages, and then those that were found right after them.
     fn advance(&mut self, stored: Vec<AppendResult>, results: &mut Vec<AppendResult>) {
         let Appends::Each(messages) = &mut self.rest else {
-            for placed in stored {
-                results.push(self.begun.take().map_or(placed, |begun| joined(begun, placed)));
+            for appended in stored {
+                results.push(self.begun.take().map_or(appended, |begun| joined(begun, appended)));
                 self.is_complete = true;
             }
             return;
         };
         let mut count = stored.len();
         results.extend(stored);
-        while let Some(placed) = self.found.remove(&self.first.later(count).number) {
-            results.push(placed);
+        while let Some(appended) = self.found.remove(&self.first.later(count).number) {
+            results.push(appended);
             count += 1;
         }
         *messages = messages.get(count..).unwrap_or_default();
@@ -69,16 +69,16 @@ impl<'a> Sending<'a> {
     }
 
     /// Takes a record with the mark of the message with this index in `rest`.
-    fn note(&mut self, index: usize, placed: AppendResult) {
+    fn note(&mut self, index: usize, appended: AppendResult) {
         match (&mut self.rest, self.begun) {
             // A program may have copied the mark to another message.
-            (Appends::Batch(_), Some(begun)) if begun.queue_id != placed.queue_id => {}
+            (Appends::Batch(_), Some(begun)) if begun.queue_id != appended.queue_id => {}
             (Appends::Batch(batch), _) if !batch.items.is_empty() => {
                 batch.items = items_after(batch.items, 1);
-                self.begun = Some(self.begun.map_or(placed, |begun| joined(begun, placed)));
+                self.begun = Some(self.begun.map_or(appended, |begun| joined(begun, appended)));
             }
             (Appends::Batch(_), _) => {}
-            _ => drop(self.found.entry(self.first.later(index).number).or_insert(placed)),
+            _ => drop(self.found.entry(self.first.later(index).number).or_insert(appended)),
         }
     }
 
@@ -110,7 +110,7 @@ fn joined(first: AppendResult, rest: AppendResult) -> AppendResult {
 
 impl Shared {
     /// Appends with `direct` if this process leads and syncs for itself, and else with `forwarded`.
-    pub(crate) fn directly<T>(
+    pub(crate) fn direct_or_forwarded<T>(
         &self,
         caller: Caller,
         direct: impl FnOnce(&Writer) -> Result<T>,
@@ -125,10 +125,10 @@ impl Shared {
     }
 
     /// Waits for the sync of a message that a call has appended, if this process wants that.
-    pub(super) fn finish_append(&self, placed: AppendResult) -> Result<AppendResult> {
-        self.view.note_record(placed.physical_offset);
-        self.view.note_unsynced(placed);
-        self.view.sync_if_wanted().map(|()| placed).map_err(|error| error.with_appended(placed))
+    pub(super) fn finish_append(&self, appended: AppendResult) -> Result<AppendResult> {
+        self.view.note_record(appended.physical_offset);
+        self.view.note_unsynced(appended);
+        self.view.sync_if_wanted().map(|()| appended).map_err(|error| error.with_appended(appended))
     }
 
     /// How long an append waits for a stalled leader.

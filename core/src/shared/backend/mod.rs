@@ -29,7 +29,7 @@ use super::temporary::Command;
 use super::transport::{CHECK_EVERY, Limit};
 use crate::backend::Backend;
 use crate::collections::OrderedSet;
-use crate::files::lock::{Holder, holder, mark_sharing};
+use crate::files::lock::{LockOwner, lock_owner, mark_sharing};
 use crate::log::commit_log::recover::RecoveryReport;
 use crate::log::flush::store_closed;
 use crate::opening::Environment;
@@ -51,10 +51,10 @@ pub(crate) type Sharing<T> = Result<T>;
 
 /// Whether processes have a store open with the option `shared`.
 pub(crate) fn is_shared(path: &Path) -> bool {
-    match holder(path) {
-        Ok(Holder::Leader) => true,
-        Ok(Holder::Other) => has_socket(path),
-        Ok(Holder::Nobody) | Err(_) => false,
+    match lock_owner(path) {
+        Ok(LockOwner::Leader) => true,
+        Ok(LockOwner::Other) => has_socket(path),
+        Ok(LockOwner::Nobody) | Err(_) => false,
     }
 }
 

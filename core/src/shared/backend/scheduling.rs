@@ -31,13 +31,13 @@ impl Scheduling for Shared {
         let bytes = MessageBytes::new(message);
         let before = self.view.positions(Limit::NONE)?.end;
         let mut is_lost = false;
-        let mut placed = loop {
+        let mut appended = loop {
             match ask.every(&recurrence.text, key, bytes.clone())? {
-                Outcome::Answered(placed) => break placed,
+                Outcome::Answered(appended) => break appended,
                 Outcome::Lost => is_lost = true,
             }
         };
-        placed.is_repeated &= !is_lost || placed.physical_offset < before;
-        self.finish_append(placed)
+        appended.is_repeated &= !is_lost || appended.physical_offset < before;
+        self.finish_append(appended)
     }
 }

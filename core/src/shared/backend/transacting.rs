@@ -71,18 +71,18 @@ impl Transacting for Shared {
     fn commit_transaction(&self, half: PhysicalOffset) -> Result<AppendResult> {
         let ask = self.ask()?;
         let since = self.view.positions(Limit::NONE)?.end.get();
-        let placed = loop {
-            if let Outcome::Answered(placed) = ask.commit_transaction(half)? {
-                break placed;
+        let appended = loop {
+            if let Outcome::Answered(appended) = ask.commit_transaction(half)? {
+                break appended;
             }
-            if let (Some(placed), _) = self.find_end(half, since)? {
+            if let (Some(appended), _) = self.find_end(half, since)? {
                 // The leader may have gone before it noted the end. A rollback notes just that.
                 while let Ok(Outcome::Lost) = ask.rollback_transaction(half) {}
-                break placed;
+                break appended;
             }
         };
         self.note_ended(half);
-        self.finish_append(placed)
+        self.finish_append(appended)
     }
 
     /// After a failover, the log tells whether the transaction was ended without its message.

@@ -282,11 +282,11 @@ mod tests {
         );
         let client = client.unwrap().unwrap();
         let client = client.of_this_process();
-        let placed = leader.append(&Message::new("orders", b"20 pears")).unwrap();
+        let written = leader.append(&Message::new("orders", b"20 pears")).unwrap();
         leader.close().unwrap();
-        client.view.flush_with(&[placed], Limit::NONE).unwrap();
-        let lost = AppendResult { store_timestamp_ms: placed.store_timestamp_ms - 1, ..placed };
-        let error = client.view.flush_with(&[placed, lost], Limit::NONE).unwrap_err();
+        client.view.flush_with(&[written], Limit::NONE).unwrap();
+        let lost = AppendResult { store_timestamp_ms: written.store_timestamp_ms - 1, ..written };
+        let error = client.view.flush_with(&[written, lost], Limit::NONE).unwrap_err();
         assert_eq!((error.status(), error.appended()), (Status::Io, Some(lost)));
         client.close(Duration::ZERO).unwrap();
     }

@@ -39,7 +39,7 @@ impl SyncForwarder {
     /// position and the end of the wait.
     pub(crate) fn pending(&self, appended: Option<(AppendResult, Limit)>) -> Result<Pending> {
         let deadline = appended.and_then(|(_, limit)| Instant::now().checked_add(limit.left()));
-        let appended = appended.map(|(placed, _)| placed);
+        let appended = appended.map(|(written, _)| written);
         let mut checked = self.requests.appended.lock();
         checked.extend(appended);
         let group = self.requests.groups.join();

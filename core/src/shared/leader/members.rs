@@ -19,7 +19,8 @@ use std::time::{Duration, Instant};
 use super::offers::{Offers, Prefetcher};
 use crate::backend::Backend;
 use crate::delivery::group::{
-    ConsumerOptions, Delivery, Failure, LocalConsumer, Member, OfQueue, Origin, Reason, Receipt,
+    ConsumerOptions, Delivery, Failure, LocalConsumer, Member, Origin, QueueResumePoint, Reason,
+    Receipt,
 };
 use crate::engine::Engine;
 use crate::files::lock::has_other_consumer;
@@ -60,7 +61,7 @@ pub(crate) struct Joining {
     /// The messages that it got from an earlier leader, and may still have.
     pub(crate) claims: Vec<Receipt>,
     /// What no leader saves.
-    pub(crate) queues: Vec<OfQueue>,
+    pub(crate) queues: Vec<QueueResumePoint>,
 }
 
 /// What a consumer says when it polls.
@@ -90,7 +91,7 @@ structs! {
 }
 
 /// New receipts for the claims that were granted, and the positions of a broadcasting consumer.
-pub(crate) type Joined = (Vec<Receipt>, Vec<OfQueue>);
+pub(crate) type Joined = (Vec<Receipt>, Vec<QueueResumePoint>);
 
 /// The members, by the number of their consumer.
 #[derive(Debug)]

@@ -4,7 +4,7 @@ use std::io;
 
 use super::link::{Inbox, Link};
 use super::mailbox::{Mailbox, Side};
-use super::ring::Seat;
+use super::ring::RingClient;
 use super::wire::{Fields, Frame, Wire};
 use crate::runtime::error::Result;
 use crate::sys::SharedMemory;
@@ -36,7 +36,7 @@ pub(super) struct Connection {
     pub(super) has_ended: bool,
     inbox: Inbox,
     /// Only for [`Line::Appends`], and only where processes can share memory.
-    seat: Option<Seat>,
+    seat: Option<RingClient>,
     /// The same for [`Line::Calls`].
     mailbox: Option<Mailbox>,
     /// The last answer from shared memory.
@@ -63,7 +63,7 @@ impl Connection {
     /// Makes this a connection for [`Line::Appends`].
     pub(super) fn turn_to_appends(&mut self, goes_on: impl Fn() -> bool) -> io::Result<()> {
         let (number, files) = self.ask_for_memory(&mut Frame::of(&GATHER), goes_on)?;
-        (self.line, self.seat) = (Line::Appends, Seat::new(number, &files));
+        (self.line, self.seat) = (Line::Appends, RingClient::new(number, &files));
         Ok(())
     }
 

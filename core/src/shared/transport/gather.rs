@@ -74,12 +74,12 @@ struct Lane {
     /// `None` if the system cannot share memory.
     slot: Option<Slot>,
     /// The answer for the client, which waits for it.
-    stored: Option<(Appended, Way)>,
+    stored: Option<(Appended, Channel)>,
 }
 
 /// The way that a request and its answer take.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Way {
+enum Channel {
     Socket,
     Ring,
 }
@@ -195,13 +195,13 @@ fn answer(lanes: &mut Vec<Lane>, gather: &mut impl Gather) -> u32 {
     let synced = gather.sync();
     let mut bits = 0;
     lanes.retain_mut(|lane| {
-        let Some((mut stored, way)) = lane.stored.take() else { return true };
+        let Some((mut stored, channel)) = lane.stored.take() else { return true };
         let Ok(late) = &synced else { return false };
         if let (Some(late), Some(last)) = (late, stored.results.last()) {
             stored.error.get_or_insert_with(|| late.clone().with_appended(*last));
         }
         let mut answer = Frame::of(&Ok(stored));
-        let slot = if way == Way::Ring { lane.slot.as_ref() } else { None };
+        let slot = if channel == Channel::Ring { lane.slot.as_ref() } else { None };
         bits |= slot.map_or(0, Slot::bit);
         // A client that does not read its answers must not keep the others waiting.
         slot.is_some_and(|slot| slot.answer(answer.fields()))
@@ -234,7 +234,7 @@ impl Lane {
                 // A client sends one request, and waits for the answer.
                 Ok(Some(_)) if self.stored.is_some() => return Err(malformed()),
                 Ok(Some(request)) => {
-                    self.stored = Some((gather.store(Fields(request))?, Way::Socket))
+                    self.stored = Some((gather.store(Fields(request))?, Channel::Socket))
                 }
                 Ok(None) => return Err(store_closed()),
                 // The rest of the request comes later.
@@ -247,7 +247,7 @@ impl Lane {
             && slot.has_request()
         {
             slot.copy_to(copy)?;
-            self.stored = Some((gather.store(Fields(copy))?, Way::Ring));
+            self.stored = Some((gather.store(Fields(copy))?, Channel::Ring));
         }
         Ok(())
     }

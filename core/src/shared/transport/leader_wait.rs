@@ -9,7 +9,7 @@ use std::cell::{Cell, OnceCell};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use crate::files::lock::{self, Holder, LockWait};
+use crate::files::lock::{self, LockOwner, LockWait};
 use crate::runtime::error::Error;
 use crate::runtime::progress::Callback;
 use crate::runtime::running_time::RunningTime;
@@ -121,8 +121,8 @@ impl<'a> LeaderWait<'a> {
 
     /// The connection of a dead leader can stay open, if it was just forking.
     fn has_leader(&self) -> bool {
-        let holder = self.stalls.directory.path().and_then(|path| lock::holder(&path));
-        !holder.is_ok_and(|holder| holder == Holder::Nobody)
+        let lock_owner = self.stalls.directory.path().and_then(|path| lock::lock_owner(&path));
+        !lock_owner.is_ok_and(|lock_owner| lock_owner == LockOwner::Nobody)
     }
 
     /// Fails if the call gives up. Call this only after it has waited for a while.

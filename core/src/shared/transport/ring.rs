@@ -48,7 +48,7 @@ pub(super) struct Slot {
 
 /// A client's side.
 #[derive(Debug)]
-pub(super) struct Seat {
+pub(super) struct RingClient {
     slot: Slot,
     bell: Bell,
 }
@@ -114,7 +114,7 @@ impl Slot {
     }
 }
 
-impl Seat {
+impl RingClient {
     /// Takes what [`Ring::add`] has sent. `None` if one of the processes cannot share memory.
     pub(super) fn new(number: u8, files: &[SharedMemory]) -> Option<Self> {
         let [slot, bell] = files else { return None };
@@ -153,7 +153,7 @@ impl Seat {
 }
 
 #[cfg(test)]
-impl Seat {
+impl RingClient {
     /// Does what no client does: asks with any length, and says that the gatherer is awake.
     pub(super) fn scribble(&self, length: u32) {
         self.slot.words[0].store(ASKED | u64::from(length), SeqCst);

@@ -17,7 +17,7 @@ use rustix::fs::{
 use rustix::io::Errno;
 
 use super::os_file::length;
-use super::own::apart_from_streams;
+use super::own::avoiding_stdio;
 use super::{Kernel, Os};
 use crate::sys::disk::{DiskFile, ForeignEntry, IfExists};
 use crate::sys::uninterrupted;
@@ -58,7 +58,7 @@ impl<'a> At<'a> {
     pub(super) fn open(self, flags: OFlags) -> io::Result<File> {
         let flags = flags | OFlags::CLOEXEC | OFlags::NOCTTY;
         let open = || Ok(openat(self.directory, self.path, flags, FILE_MODE)?);
-        apart_from_streams(|| uninterrupted(open).map(File::from))
+        avoiding_stdio(|| uninterrupted(open).map(File::from))
     }
 
     /// The metadata of the entry itself. Does not follow a symbolic link.

@@ -252,9 +252,10 @@ fn pass_on(signal: c_int, sent: bool, info: *mut siginfo_t, context: *mut c_void
                 let handler = unsafe { std::mem::transmute::<libc::sighandler_t, Told>(handler) };
                 handler(signal, info, context);
             } else {
-                type Untold = extern "C" fn(c_int);
+                type UnreportedFacts = extern "C" fn(c_int);
                 // SAFETY: without the flag, the handler has this type.
-                let handler = unsafe { std::mem::transmute::<libc::sighandler_t, Untold>(handler) };
+                let handler =
+                    unsafe { std::mem::transmute::<libc::sighandler_t, UnreportedFacts>(handler) };
                 handler(signal);
             }
             // SAFETY: the set was filled in above.

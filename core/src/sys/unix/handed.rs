@@ -12,7 +12,7 @@ use rustix::net::{
 };
 
 use super::limits::check_file_limit;
-use super::own::apart_from_streams;
+use super::own::avoiding_stdio;
 use super::{Kernel, Os};
 
 /// It has a descriptor, but is on no disk.
@@ -25,7 +25,7 @@ const SPACE: usize = rustix::cmsg_space!(ScmRights(2));
 /// from under the others. Not every system has this.
 pub(crate) fn new_memory(bytes: usize) -> io::Result<SharedMemory> {
     check_file_limit(bytes as u64)?;
-    apart_from_streams(|| Os::new_memory(bytes as u64))
+    avoiding_stdio(|| Os::new_memory(bytes as u64))
 }
 
 /// Sends one byte, and at most two open files with it.
@@ -47,7 +47,7 @@ pub(crate) fn receive_files(socket: &UnixStream) -> io::Result<(u8, Vec<File>)> 
     let mut beside = RecvAncillaryBuffer::new(&mut space);
     let flags = Os::RECEIVE_FLAGS;
     let receive = || Ok(recvmsg(socket, &mut [IoSliceMut::new(&mut byte)], &mut beside, flags)?);
-    if apart_from_streams(receive)?.bytes == 0 {
+    if avoiding_stdio(receive)?.bytes == 0 {
         return Err(io::ErrorKind::UnexpectedEof.into());
     }
     let mut files = Vec::new();

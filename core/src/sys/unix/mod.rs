@@ -39,7 +39,7 @@ pub(crate) use lock::{
 };
 pub(crate) use os_disk::{Held, HeldDisk, OsDisk, network_file_system};
 pub(crate) use os_file::sync_file;
-pub(crate) use own::{Own, Socket, apart_from_streams};
+pub(crate) use own::{Own, Socket, avoiding_stdio};
 pub use process::Origin;
 pub(crate) use process::{
     ProcessLocal, boot_id, boot_time_s, coarse_monotonic_ms, is_alive, is_stopped, steady_ms,

@@ -87,7 +87,7 @@ impl<T: AsFd + From<OwnedFd> + Into<OwnedFd>> Own<T> {
     /// Takes a descriptor that was just opened.
     pub(crate) fn new(mut opened: T) -> io::Result<Self> {
         if opened.as_fd().as_raw_fd() < FIRST_NUMBER {
-            // The program has closed a standard stream since `apart_from_streams` looked.
+            // The program has closed a standard stream since `avoiding_stdio` looked.
             opened = fcntl_dupfd_cloexec(&opened, FIRST_NUMBER)?.into();
         }
         let identity = identity(opened.as_fd())?;
@@ -186,7 +186,7 @@ fn look_at(opened: BorrowedFd<'_>, length: bool) -> io::Result<((u64, u64), u64)
 /// Calls `open`, which opens a descriptor, and keeps the numbers of closed standard streams busy
 /// meanwhile. Otherwise the descriptor could get one of them, and whatever a library prints would
 /// go to the file.
-pub(crate) fn apart_from_streams<T>(open: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+pub(crate) fn avoiding_stdio<T>(open: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
     // SAFETY: the call only reads flags. For a closed descriptor it returns an error.
     let is_closed = |number| unsafe { libc::fcntl(number, libc::F_GETFD) } == -1;
     let mut busy = Vec::new();

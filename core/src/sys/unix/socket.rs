@@ -12,7 +12,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::FileType;
 use rustix::net::{Shutdown, SocketAddrUnix, shutdown};
 
-use super::own::{Own, apart_from_streams};
+use super::own::{Own, avoiding_stdio};
 use super::{Kernel, Os};
 use crate::sys::disk::ForeignEntry;
 use crate::sys::uninterrupted;
@@ -58,7 +58,7 @@ impl StoreSocket {
         let temporary = directory.join(NEW_SOCKET_FILE);
         let _ = fs::remove_file(&temporary);
         let closed = socket_pair()?;
-        let bind = |path: &Path| apart_from_streams(|| UnixListener::bind(path));
+        let bind = |path: &Path| avoiding_stdio(|| UnixListener::bind(path));
         let listener = Own::not_inherited(with_address(directory, NEW_SOCKET_FILE, bind)?)?;
         listener.get()?.set_nonblocking(true)?;
         share_as_directory(&temporary, &fs::metadata(directory)?)?;
@@ -83,7 +83,7 @@ impl StoreSocket {
             {
                 return Err(io::ErrorKind::NotConnected.into());
             }
-            match apart_from_streams(|| self.listener.get()?.accept()) {
+            match avoiding_stdio(|| self.listener.get()?.accept()) {
                 Ok((stream, _)) => return Own::not_inherited(prepared(stream)?),
                 Err(error) if error.kind() == io::ErrorKind::WouldBlock => {}
                 Err(error) => return Err(error),
@@ -129,7 +129,7 @@ fn refuse_other(path: &Path) -> io::Result<()> {
 /// Connects to the leader of a shared store. This call, and each later one on the connection, waits
 /// for at most `timeout`.
 pub(crate) fn connect(directory: &Path, timeout: Duration) -> io::Result<Own<Connection>> {
-    let socket = Own::not_inherited(prepared(apart_from_streams(Os::new_socket)?)?)?;
+    let socket = Own::not_inherited(prepared(avoiding_stdio(Os::new_socket)?)?)?;
     let stream = socket.get()?;
     stream.set_read_timeout(Some(timeout))?;
     stream.set_write_timeout(Some(timeout))?;
@@ -159,7 +159,7 @@ pub(crate) fn peer_process(stream: &Connection) -> Option<u32> {
 
 /// Two connected sockets, so that a thread that waits for other sockets can be woken, too.
 pub(crate) fn socket_pair() -> io::Result<(Own<Connection>, Own<Connection>)> {
-    let (one, other) = apart_from_streams(UnixStream::pair)?;
+    let (one, other) = avoiding_stdio(UnixStream::pair)?;
     Ok((Own::new(prepared(one)?)?, Own::new(prepared(other)?)?))
 }
 

@@ -44,7 +44,7 @@ impl AppendResult {
 
     /// The result that is last in the log. A duplicate has the position of an earlier message.
     pub(crate) fn latest<'a>(results: impl IntoIterator<Item = &'a Self>) -> Option<Self> {
-        results.into_iter().max_by_key(|placed| placed.physical_offset).copied()
+        results.into_iter().max_by_key(|appended| appended.physical_offset).copied()
     }
 
     /// The physical offset after the last byte of the call, for

@@ -44,7 +44,7 @@ pub(crate) fn every(
             writer.jobs()?.read_new_records(table)?;
             (same, others) = runs_of(writer, table, recurrence, &message)?;
         }
-        let placed = same.map(Ok).unwrap_or_else(|| {
+        let appended = same.map(Ok).unwrap_or_else(|| {
             let due = Due::At(UNIX_EPOCH + Duration::from_millis(next_ms.unsigned_abs()));
             let replaces = others.last().map(|job| job.offset);
             let schedule = Some(&*recurrence.text);
@@ -53,7 +53,7 @@ pub(crate) fn every(
             writer.write_first_run(&Message { due, ..message }, extras, now_ms)
         })?;
         others.into_iter().try_for_each(|job| writer.write_cancellation(table, job, None))?;
-        Ok(placed)
+        Ok(appended)
     })
 }
 

@@ -86,11 +86,11 @@ impl Positions for SavedPositions {
             return Consumed::without_consumers(&finished);
         }
         let next = self.offsets.get(group, topic, queue_id).unwrap_or_default().get();
-        let ahead = self.offsets.ahead(group, topic, queue_id);
-        let done = std::iter::once(0..next).chain(ahead.done.runs()).collect();
+        let delivery_state = self.offsets.delivery_state(group, topic, queue_id);
+        let done = std::iter::once(0..next).chain(delivery_state.done.runs()).collect();
         let running =
             if self.is_open { self.offsets.running(group, topic, queue_id) } else { Vec::new() };
-        let failed = ahead
+        let failed = delivery_state
             .attempts
             .iter()
             .filter(|(_, failed_attempts)| *failed_attempts > 0)
@@ -99,10 +99,10 @@ impl Positions for SavedPositions {
     }
 
     fn attempts(&self, group: &str, topic: &str, queue_id: i32, offset: u64) -> Attempts {
-        let ahead = self.offsets.ahead(group, topic, queue_id);
+        let delivery_state = self.offsets.delivery_state(group, topic, queue_id);
         let of = |list: &[(u64, i32)]| list.iter().find(|it| it.0 == offset).map_or(0, |it| it.1);
-        let failed_attempts = of(&ahead.attempts);
-        let crashes = saved_count(of(&ahead.crashes));
+        let failed_attempts = of(&delivery_state.attempts);
+        let crashes = saved_count(of(&delivery_state.crashes));
         Attempts { failed_attempts, crashes, ..Attempts::default() }
     }
 }

@@ -2,10 +2,10 @@
 
 use super::*;
 
-fn holder() -> Holder {
+fn holder() -> DeliveryLease {
     let thread = std::thread::current().id();
     let since = Instant::now();
-    Holder {
+    DeliveryLease {
         member: 0,
         thread,
         since,
@@ -65,8 +65,8 @@ fn a_message_that_is_sent_back_hides_no_later_one() {
         }
         world.now += TIMEOUT / 2;
     }
-    world.begin_returns();
-    world.end_returns(true);
+    world.begin_overdue_retries();
+    world.end_retries(true);
     assert_eq!(world.group.next_due(world.now), Some(world.now + TIMEOUT / 2));
 }
 
@@ -95,7 +95,7 @@ fn a_member_that_acknowledges_nothing_is_noticed_once() {
         if finish {
             world.finish(id, 0);
         }
-        world.group.is_forgetful(id, world.now + seconds(after))
+        world.group.should_warn_of_missing_acks(id, world.now + seconds(after))
     };
     assert!(!look(4, true), "it acknowledges in time");
     assert!(!look(4, false));
@@ -126,20 +126,21 @@ fn a_full_member_goes_on_when_a_message_of_any_queue_is_overdue() {
 fn a_claim_takes_the_larger_count_of_attempts() {
     for (claimed, expected) in [(0, 2), (3, 3)] {
         let mut world = World::new(false);
-        world.ahead[0].attempts = vec![(1, 2)];
+        world.delivery_state[0].attempts = vec![(1, 2)];
         world.begin();
         let id = world.join(2, ConsumeOrder::Orderly, false);
-        world.group.take_moved();
+        world.group.take_changed();
         let found = world.group.claim(id, &(TOPIC.to_owned(), 0), &(1..2), claimed, world.now);
         assert_eq!(found, Some((0, 0)));
-        assert_eq!(world.group.take_moved()[0].ahead.attempts, [(1, expected)]);
+        assert_eq!(world.group.take_changed()[0].delivery_state.attempts, [(1, expected)]);
     }
 }
 
 #[test]
 fn the_death_of_the_leader_is_a_crash_only_of_the_messages_that_no_consumer_claims() {
-    let ahead = Ahead { crashes: vec![(0, 1), (1, 1)], delivered: 2, ..Ahead::default() };
-    let mut position = Position::resume(0, &ahead, None);
+    let delivery_state =
+        DeliveryState { crashes: vec![(0, 1), (1, 1)], delivered: 2, ..DeliveryState::default() };
+    let mut position = Position::resume(0, &delivery_state, None);
     let holder = holder();
     position.claim(&(0..1), |_| holder.clone(), 0, 0).unwrap();
     position.give_back(0, 0, 0);

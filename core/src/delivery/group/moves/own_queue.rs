@@ -110,10 +110,10 @@ fn append_copy(
             ..Message::new(topic, b"").properties(&pairs)
         };
         let batch = EncodedBatch { items, shared };
-        let builder = writer.builder.for_taken();
+        let builder = writer.builder.for_reappend();
         writer.for_later_record(|| writer.write_as_inner_batch(&builder, &batch, topic, queue_id))
     };
-    let placed = if record.queue_kind() == QueueKind::Simple {
+    let appended = if record.queue_kind() == QueueKind::Simple {
         let copy = writer.builder.copy(&record, &properties, topic, queue_id)?;
         let fields = RecordFields {
             sys_flag,
@@ -129,10 +129,10 @@ fn append_copy(
                 encode_batch_item(&mut items, record.flag(), record.body(), &[])?;
                 write_batch(&items)?
             }
-            placed => placed?,
+            appended => appended?,
         }
     } else {
         write_batch(record.body())?
     };
-    writer.after_async_append().map(|()| placed)
+    writer.after_async_append().map(|()| appended)
 }

@@ -61,9 +61,9 @@ impl Groups {
 }
 
 /// The queue offsets of the messages in a record.
-pub(crate) fn queue_offsets(placed: &AppendResult) -> Range<u64> {
-    let start = placed.queue_offset.get();
-    start..start + u64::from(placed.message_count)
+pub(crate) fn queue_offsets(appended: &AppendResult) -> Range<u64> {
+    let start = appended.queue_offset.get();
+    start..start + u64::from(appended.message_count)
 }
 
 /// The messages of one queue that retention has taken away before a broadcasting consumer read

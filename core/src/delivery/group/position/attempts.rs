@@ -23,12 +23,12 @@ impl Position {
         offset: u64,
         process_of: impl Fn(MemberId) -> Option<u32>,
     ) -> Attempts {
-        let holder = self.unacknowledged.get(offset).map(|message| &message.holder);
+        let lease = self.unacknowledged.get(offset).map(|message| &message.lease);
         Attempts {
             failed_attempts: self.attempts_of(&(offset..offset + 1)),
             errors: self.errors_of(offset).to_vec(),
             crashes: self.history.crashes_of(offset).map_or(0, |crashes| crashes.count),
-            running: holder.and_then(|holder| Some((process_of(holder.member)?, holder.since))),
+            running: lease.and_then(|lease| Some((process_of(lease.member)?, lease.since))),
         }
     }
 
@@ -44,7 +44,7 @@ impl Position {
     ) -> impl Iterator<Item = u64> {
         self.unacknowledged
             .iter()
-            .filter(move |(_, it)| it.holder.member == member)
+            .filter(move |(_, it)| it.lease.member == member)
             .map(|(at, _)| at)
     }
 

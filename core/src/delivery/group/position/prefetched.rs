@@ -6,7 +6,7 @@ use super::{MemberId, Position, Unacknowledged};
 
 impl Unacknowledged {
     fn is_prefetched_by(&self, member: MemberId, epoch: u32) -> bool {
-        self.holder.is_prefetched && self.is_of(member, epoch)
+        self.lease.is_prefetched && self.is_of(member, epoch)
     }
 }
 
@@ -22,16 +22,16 @@ impl Position {
     ) {
         let message =
             self.unacknowledged.get_mut(offset).filter(|it| it.is_prefetched_by(member, epoch));
-        let Some(Unacknowledged { holder, slot, .. }) = message else {
+        let Some(Unacknowledged { lease, slot, .. }) = message else {
             return;
         };
         if let Some((live, slot)) = self.live.as_ref().zip(*slot) {
             live.start(slot);
         }
-        (holder.is_prefetched, holder.since, holder.due) = (false, now, due);
-        holder.admission.iter().for_each(|admission| admission.extend(due));
+        (lease.is_prefetched, lease.since, lease.due) = (false, now, due);
+        lease.admission.iter().for_each(|admission| admission.extend(due));
         self.overdue_from = [self.overdue_from, due].into_iter().flatten().min();
-        if holder.counts_crashes() {
+        if lease.counts_crashes() {
             self.save_crashes();
         }
     }
@@ -45,9 +45,9 @@ impl Position {
         is_started: bool,
     ) -> bool {
         let message = self.unacknowledged.get_mut(offset).filter(|it| it.is_of(member, epoch));
-        let Some(Unacknowledged { holder, .. }) = message else { return false };
-        holder.is_started = is_started;
-        if holder.admission.is_some() {
+        let Some(Unacknowledged { lease, .. }) = message else { return false };
+        lease.is_started = is_started;
+        if lease.admission.is_some() {
             self.save_crashes();
         }
         true

@@ -146,9 +146,9 @@ impl GroupState {
     ) {
         let Some(to) = self.queue_index(queue) else { return };
         let taken = self.change(queue_index, |from| from.hand_over(offset));
-        let Some((epoch, holder, crashes)) = taken.flatten() else { return };
+        let Some((epoch, lease, crashes)) = taken.flatten() else { return };
         let copy_offset = copy.queue_offset.get();
-        if let Some(copy_epoch) = self.change(to, |to| to.take_over(copy_offset, holder, crashes)) {
+        if let Some(copy_epoch) = self.change(to, |to| to.take_over(copy_offset, lease, crashes)) {
             let copy = ((to, copy_offset, copy_epoch), copy.physical_offset);
             self.forward((queue_index, offset, epoch), copy);
         }

@@ -10,7 +10,7 @@ use super::{GroupState, Level, Member, QueueKey, Step};
 use crate::delivery::filter::Filter;
 use crate::delivery::group::isolation::{Admission, Refusal};
 use crate::delivery::group::options::ConsumeOrder;
-use crate::delivery::group::position::{InterestId, MemberId, Position, Read, Taken};
+use crate::delivery::group::position::{InterestId, MemberId, Position, PriorAttempts, Read};
 use crate::runtime::error::Error;
 
 /// Why a member reads.
@@ -235,18 +235,18 @@ impl GroupState {
         turn: &Turn,
         read: &Read,
         now: Instant,
-    ) -> Vec<Option<Taken>> {
+    ) -> Vec<Option<PriorAttempts>> {
         let Some(queue) = self.queues.get_mut(turn.queue_index) else { return Vec::new() };
         queue.is_being_read = false;
         queue.error = None;
         let Some(state) = self.members.get_mut(&member) else {
             return vec![None; read.found.len()];
         };
-        let mut holder = state.holder(member, turn.admission.clone(), now);
+        let mut lease = state.lease(member, turn.admission.clone(), now);
         if turn.purpose == Purpose::Prefetch {
-            (holder.is_prefetched, holder.due) = (true, None);
+            (lease.is_prefetched, lease.due) = (true, None);
         }
-        let taken = queue.position.take(read, &holder, turn.interest, &queue.interests);
+        let taken = queue.position.take(read, &lease, turn.interest, &queue.interests);
         let is_known = |kept: &Filter| {
             let mut known = self.filters.get(&queue.key.0).into_iter().flatten();
             known.any(|filter| filter.is_same(kept))
@@ -262,10 +262,10 @@ impl GroupState {
             limits.took(count, now);
         }
         queue.position.save();
-        queue.has_moved = true;
+        queue.has_changed = true;
         // Other members may want the messages that this one left.
         self.generation += u64::from(queue.interests.len() > 1 && !read.range.is_empty());
-        self.note_move();
+        self.note_change();
         taken
     }
 

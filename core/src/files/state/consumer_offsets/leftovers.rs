@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use serde_json::{Map, Value, json};
 
-use super::{Ahead, ConsumerOffsets, OffsetTable};
+use super::{ConsumerOffsets, DeliveryState, OffsetTable};
 use crate::collections::{OffsetSet, OrderedMap, OrderedSet, json_object};
 use crate::runtime::error::Result;
 use crate::types::names::group_of_failed;
@@ -31,12 +31,12 @@ impl Leftovers {
     }
 
     /// The first position of the next group in a queue with these offsets.
-    pub(crate) fn into_position(self, queue: Range<u64>) -> (u64, Ahead) {
+    pub(crate) fn into_position(self, queue: Range<u64>) -> (u64, DeliveryState) {
         let Self { finished: mut done, mut taken, .. } = self;
         let next = OffsetSet::from(queue.clone()).difference(&done).first().unwrap_or(queue.end);
         done.remove(0..next);
         taken.remove(0..next);
-        (next, Ahead { done, delivered: taken.end(), taken, ..Ahead::default() })
+        (next, DeliveryState { done, delivered: taken.end(), taken, ..DeliveryState::default() })
     }
 }
 

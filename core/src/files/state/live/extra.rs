@@ -18,33 +18,33 @@ const LARGE_RING_WORDS: [u64; 4] =
 /// change fills the list that is not in use and then switches to it, so that a kill cannot leave
 /// half of a change. If a position has several blocks of one kind, the last one counts.
 ///
-/// [`Ahead`](crate::files::state::consumer_offsets::Ahead) describes the pairs.
+/// [`DeliveryState`](crate::files::state::consumer_offsets::DeliveryState) describes the pairs.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Counts {
     Attempts = 2,
     Crashes = 3,
     Recent = 4,
-    /// Two pairs for each [`Return`]: its two numbers, each with the count 1.
-    Returns = 6,
+    /// Two pairs for each [`PendingRetry`]: its two numbers, each with the count 1.
+    PendingRetries = 6,
 }
 
 impl Counts {
     pub(in crate::files::state) const ALL: [Self; 4] =
-        [Self::Attempts, Self::Crashes, Self::Recent, Self::Returns];
+        [Self::Attempts, Self::Crashes, Self::Recent, Self::PendingRetries];
 
     fn index(self) -> usize {
         match self {
             Self::Attempts => 0,
             Self::Crashes => 1,
             Self::Recent => 2,
-            Self::Returns => 3,
+            Self::PendingRetries => 3,
         }
     }
 }
 
 /// A message whose retry or dead letter is being appended, and that is not done yet.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Return {
+pub(crate) struct PendingRetry {
     /// Its queue offset.
     pub(crate) offset: u64,
     /// The end of the log before that append.
@@ -134,9 +134,9 @@ impl LivePosition {
     }
 
     /// Replaces the messages whose retry or dead letter is being appended.
-    pub(crate) fn store_returns(&mut self, returns: &[Return]) {
-        let pairs = returns.iter().flat_map(|it| [(it.offset, 1), (it.log_end, 1)]);
-        self.store_counts(Counts::Returns, &pairs.collect::<Vec<_>>());
+    pub(crate) fn store_pending_retries(&mut self, pending_retries: &[PendingRetry]) {
+        let pairs = pending_retries.iter().flat_map(|it| [(it.offset, 1), (it.log_end, 1)]);
+        self.store_counts(Counts::PendingRetries, &pairs.collect::<Vec<_>>());
     }
 
     /// Stores the queue offset after the last message that the group has delivered.
@@ -217,8 +217,10 @@ mod tests {
     use std::path::Path;
     use std::sync::Arc;
 
-    use super::super::{DONE_WORDS, HEAD_WORDS, IS_POSITION, Left, LivePositions, SUFFIX};
-    use super::super::{beside, left_for};
+    use super::super::{
+        DONE_WORDS, HEAD_WORDS, IS_POSITION, LivePositions, RecoveredPosition, SUFFIX,
+    };
+    use super::super::{beside, recover_positions};
     use super::*;
     use crate::sys::disk::{Disk, OsDisk};
 
@@ -227,12 +229,12 @@ mod tests {
         LivePositions::start(&disk, path, 7, 1).unwrap()
     }
 
-    fn left(path: &Path) -> Vec<Left> {
-        left_for(&OsDisk, path, 7, 1).unwrap().unwrap()
+    fn recovered(path: &Path) -> Vec<RecoveredPosition> {
+        recover_positions(&OsDisk, path, 7, 1).unwrap().unwrap()
     }
 
-    fn done(left: &Left) -> Vec<u64> {
-        left.done.runs().flatten().collect()
+    fn done(recovered: &RecoveredPosition) -> Vec<u64> {
+        recovered.done.runs().flatten().collect()
     }
 
     #[test]
@@ -252,12 +254,12 @@ mod tests {
             }
             expected.extend(edges.iter().map(|edge| offset + edge));
             expected.retain(|message| *message > offset);
-            assert!(done(&left(&path)[0]).iter().eq(&expected), "at {offset}");
+            assert!(done(&recovered(&path)[0]).iter().eq(&expected), "at {offset}");
         }
         let table_words = live.table.lock().used as u64;
         assert!(table_words < 1000 + LARGE_RING_WORDS.iter().sum::<u64>(), "one of each size");
         live.position("t@g", 0).unwrap().set(3 << 26);
-        assert!(left(&path)[0].done.is_empty());
+        assert!(recovered(&path)[0].done.is_empty());
     }
 
     #[test]
@@ -266,14 +268,14 @@ mod tests {
         let path = directory.path().join("offsets.json");
         let live = start(&path);
         live.position("t@g", 0).unwrap().store(0);
-        assert_eq!(left(&path)[0].counts[0], None);
+        assert_eq!(recovered(&path)[0].counts[0], None);
         for length in [1, 4, 3, 5, 0, 5000, 2] {
             let attempts: Vec<_> = (1..=length).map(|at| (at as u64 * 3, at + length)).collect();
             live.position("t@g", 0).unwrap().store_counts(Counts::Attempts, &attempts);
-            assert_eq!(left(&path)[0].counts[0], Some(attempts));
+            assert_eq!(recovered(&path)[0].counts[0], Some(attempts));
         }
         live.position("t@g", 0).unwrap().set(0);
-        assert_eq!(left(&path)[0].counts[0], Some(Vec::new()));
+        assert_eq!(recovered(&path)[0].counts[0], Some(Vec::new()));
     }
 
     /// Version 0.0.3 steps from block to block by their lengths, and reads only positions and done
@@ -288,7 +290,7 @@ mod tests {
             position.store(0);
             [20_000, 5, 200_000].into_iter().for_each(|at| position.store_done(0, at..at + 1));
         }
-        assert!(left(&path).iter().map(done).eq([[5, 20_000, 200_000]; 2]));
+        assert!(recovered(&path).iter().map(done).eq([[5, 20_000, 200_000]; 2]));
         let words = live.table.lock().words.clone().unwrap();
         let mut block_index = HEAD_WORDS;
         while words.load(block_index) != 0 {
@@ -298,11 +300,11 @@ mod tests {
             }
             block_index += (first & !IS_POSITION) as usize;
         }
-        assert!(left(&path).iter().map(done).eq([[5]; 2]));
+        assert!(recovered(&path).iter().map(done).eq([[5]; 2]));
         // A file that was cut short loses only what is missing.
         let file = std::fs::read(beside(&path, SUFFIX)).unwrap();
         let other = directory.path().join("other.json");
         std::fs::write(beside(&other, SUFFIX), &file[..10_000]).unwrap();
-        assert!(left(&other).iter().map(done).eq([[5]]));
+        assert!(recovered(&other).iter().map(done).eq([[5]]));
     }
 }

@@ -25,15 +25,15 @@ impl ClientConsumer {
         };
         let limit = Duration::from_millis(self.options.consume_timeout_ms);
         // A prefetched message cannot time out while its offer is open.
-        let mut is_told = ticket.is_some_and(|ticket| self.prefetch.lock().acknowledge(ticket));
-        if !is_told && (limit.is_zero() || self.election().now() - *since <= limit / 2) {
+        let mut is_sent = ticket.is_some_and(|ticket| self.prefetch.lock().acknowledge(ticket));
+        if !is_sent && (limit.is_zero() || self.election().now() - *since <= limit / 2) {
             let arguments = (MemberEpoch { id: self.id, epoch: *epoch }, vec![receipt.clone()]);
-            is_told = self.context.attachment.notify(Call::acknowledge, &arguments);
+            is_sent = self.context.attachment.notify(Call::acknowledge, &arguments);
         }
-        if is_told && let Some((key, held)) = messages.held.remove_entry(key) {
+        if is_sent && let Some((key, held)) = messages.held.remove_entry(key) {
             self.unconfirmed().add(self.id, key, held.receipt);
         }
-        is_told
+        is_sent
     }
 
     /// Ends the work on one message with a call. Returns whether the consumer still had it.

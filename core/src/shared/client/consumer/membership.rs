@@ -18,7 +18,7 @@ use crate::types::status::Status;
 
 /// The facts about claimed messages that a new leader does not know yet.
 #[derive(Default)]
-struct Untold {
+struct UnreportedFacts {
     /// The messages whose visibility timeout the program has extended, each with its end.
     extended: Vec<(Receipt, Instant)>,
     unstarted: Vec<Receipt>,
@@ -160,7 +160,7 @@ impl ClientConsumer {
     }
 
     /// Replaces the receipts of the last leader, and forgets the claims that were not granted.
-    fn take_granted(&self, joined: Joined) -> Untold {
+    fn take_granted(&self, joined: Joined) -> UnreportedFacts {
         let (granted, next) = joined;
         let mut messages = self.messages.lock();
         let received = self.election().now();
@@ -169,7 +169,7 @@ impl ClientConsumer {
         }
         let mut held = std::mem::take(&mut messages.held);
         let done = self.unconfirmed().take(self.id);
-        let mut untold = Untold::default();
+        let mut untold = UnreportedFacts::default();
         for receipt in granted {
             let key = key_of(&receipt);
             if let Some(known) = held.remove(&key) {

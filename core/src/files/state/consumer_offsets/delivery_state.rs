@@ -1,11 +1,12 @@
-//! What groups know about the messages from their offsets on. It is in cairnlog's own field.
+//! The delivery state of the messages from the offsets of groups on: which are done, delivered or
+//! failed. It is in cairnlog's own field of `consumerOffset.json`.
 
 use std::ops::Range;
 
 use serde_json::{Map, Value};
 
 use crate::collections::{OffsetSet, OrderedMap, json_object};
-use crate::files::state::live::Left;
+use crate::files::state::live::RecoveredPosition;
 
 /// The names of the lists in the file.
 const DONE: &str = "done";
@@ -22,7 +23,7 @@ const MAX_SAVED_COUNTS: usize = 100_000;
 
 /// What a group knows about the messages of a queue from its offset on.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Ahead {
+pub(crate) struct DeliveryState {
     pub(crate) done: OffsetSet,
     /// The messages that were delivered. Those that are done can be missing.
     pub(crate) taken: OffsetSet,
@@ -40,19 +41,19 @@ pub(crate) struct Ahead {
     pub(crate) delivered: u64,
 }
 
-impl Ahead {
+impl DeliveryState {
     /// Adds what a killed process has stored since.
-    pub(super) fn take_in(&mut self, left: &Left) {
-        self.done = self.done.union(&left.done);
-        self.taken = self.taken.union(&left.taken());
+    pub(super) fn merge_recovered(&mut self, recovered: &RecoveredPosition) {
+        self.done = self.done.union(&recovered.done);
+        self.taken = self.taken.union(&recovered.taken());
         let lists = [&mut self.attempts, &mut self.crashes, &mut self.recent];
-        for (list, stored) in lists.into_iter().zip(&left.counts) {
+        for (list, stored) in lists.into_iter().zip(&recovered.counts) {
             if let Some(stored) = stored {
                 list.clone_from(stored);
             }
         }
-        self.delivered = self.delivered.max(left.delivered);
-        self.keep_within(left.offset..u64::MAX);
+        self.delivered = self.delivered.max(recovered.delivered);
+        self.keep_within(recovered.offset..u64::MAX);
     }
 
     /// Forgets all messages outside a range.
@@ -70,22 +71,22 @@ type ByQueue<T> = OrderedMap<String, OrderedMap<i32, T>>;
 /// Pairs of the first message and the one after the last.
 type Runs = Vec<(u64, u64)>;
 
-/// An [`Ahead`] for each key and queue.
+/// An [`DeliveryState`] for each key and queue.
 #[derive(Debug, Clone, Default)]
-pub(super) struct AheadTable {
+pub(super) struct DeliveryStateTable {
     done: ByQueue<OffsetSet>,
     taken: ByQueue<OffsetSet>,
     /// In the order of [`COUNTS`].
     counts: [ByQueue<Vec<(u64, i32)>>; 3],
-    /// At most one range: from the offset of the group to [`Ahead::delivered`].
+    /// At most one range: from the offset of the group to [`DeliveryState::delivered`].
     delivered: ByQueue<Runs>,
 }
 
-impl AheadTable {
-    pub(super) fn get(&self, key: &str, queue_id: i32) -> Ahead {
+impl DeliveryStateTable {
+    pub(super) fn get(&self, key: &str, queue_id: i32) -> DeliveryState {
         let [attempts, crashes, recent] =
             self.counts.each_ref().map(|lists| copy(lists, key, queue_id));
-        Ahead {
+        DeliveryState {
             done: copy(&self.done, key, queue_id),
             taken: copy(&self.taken, key, queue_id),
             attempts,
@@ -100,8 +101,14 @@ impl AheadTable {
     }
 
     /// Sets what a group knows that resumes at `offset`. Returns whether this is a change.
-    pub(super) fn set(&mut self, key: &str, queue_id: i32, offset: u64, ahead: Ahead) -> bool {
-        let Ahead { done, taken, attempts, crashes, recent, delivered } = ahead;
+    pub(super) fn set(
+        &mut self,
+        key: &str,
+        queue_id: i32,
+        offset: u64,
+        delivery_state: DeliveryState,
+    ) -> bool {
+        let DeliveryState { done, taken, attempts, crashes, recent, delivered } = delivery_state;
         let delivered = Vec::from_iter((offset < delivered).then_some((offset, delivered)));
         let mut has_changed = replace(&mut self.done, key, queue_id, done)
             | replace(&mut self.taken, key, queue_id, taken)
@@ -249,18 +256,19 @@ mod tests {
     #[test]
     fn the_sets_are_whole_and_the_lists_of_version_0_2_0_replace_missing_ones() {
         let done: OffsetSet = (1..1000).step_by(2).map(|at| at..at + 1).collect();
-        let ahead = Ahead { done: done.clone(), delivered: 1000, ..Ahead::default() };
-        let mut table = AheadTable::default();
-        table.set("t@g", 0, 0, ahead);
+        let delivery_state =
+            DeliveryState { done: done.clone(), delivered: 1000, ..DeliveryState::default() };
+        let mut table = DeliveryStateTable::default();
+        table.set("t@g", 0, 0, delivery_state);
         let mut notes = Map::new();
         table.encode(&mut notes);
-        let read = AheadTable::decode(&notes.clone().into()).get("t@g", 0);
+        let read = DeliveryStateTable::decode(&notes.clone().into()).get("t@g", 0);
         assert_eq!(read.done, done);
         assert!(read.taken.is_empty());
 
         notes.remove(ALL_DONE);
         notes.remove(TAKEN);
-        let read = AheadTable::decode(&notes.into()).get("t@g", 0);
+        let read = DeliveryStateTable::decode(&notes.into()).get("t@g", 0);
         assert!(read.done.runs().eq([1..2, 3..4]));
         assert_eq!(read.taken, OffsetSet::from(0..1000));
     }

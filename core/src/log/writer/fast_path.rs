@@ -19,60 +19,60 @@ use crate::types::message::Message;
 use crate::types::offset::AppendResult;
 
 /// Whether an append to such a store is done as soon as its record is in the mapping.
-pub(crate) fn has_quick_way(options: &StoreOptions) -> bool {
+pub(crate) fn has_fast_path(options: &StoreOptions) -> bool {
     options.flush_mode == FlushMode::Async
         && !options.transient_store_pool_enable
         && !options.wake_flush_when_append
 }
 
 impl Writer {
-    /// Appends a message the short way and calls `done`, or else calls and measures `usual`.
+    /// Appends a message the short way and calls `done`, or else calls and measures `slow_path`.
     /// Without a prepared `queue`, the message names it.
     #[inline(always)]
-    pub(crate) fn quickly_or<T>(
+    pub(crate) fn fast_path_or<T>(
         &self,
         message: &Message<'_>,
         queue: Option<&QueueState>,
         done: impl FnOnce(AppendResult) -> T,
-        usual: impl FnOnce() -> Result<T>,
+        slow_path: impl FnOnce() -> Result<T>,
     ) -> Result<T> {
-        match self.write_quickly(message, queue) {
-            Some(Ok(placed)) => Ok(done(placed)),
+        match self.try_fast_path(message, queue) {
+            Some(Ok(appended)) => Ok(done(appended)),
             Some(Err(error)) => {
                 self.count_refused(&error);
                 Err(error)
             }
-            None => apart(|| self.timed(usual)),
+            None => out_of_line(|| self.timed(slow_path)),
         }
     }
 
     #[inline(always)]
-    fn write_quickly(
+    fn try_fast_path(
         &self,
         message: &Message<'_>,
         queue: Option<&QueueState>,
     ) -> Option<Result<AppendResult>> {
-        let is_usual = !self.has_quick_way
+        let needs_slow_path = !self.has_fast_path
             || self.metrics.is_sampled()
             || self.may_refuse()
             || self.log.is_locked();
-        if is_usual {
+        if needs_slow_path {
             return None;
         }
-        let calls = &self.counters.quick_appends;
+        let calls = &self.counters.fast_path_appends;
         if let Some(queue) = queue {
             let body = self.builder.plain(message, queue.topic_name())?;
-            return self.log.write_at_once(body, queue, calls);
+            return self.log.try_write_plain(body, queue, calls);
         }
         let queue = (message.topic, self.partitioner.known(message)?);
         let body = self.builder.plain(message, message.topic)?;
         check_topic(message.topic).ok()?;
-        self.log.write_at_once(body, (&*self.topics, queue), calls)
+        self.log.try_write_plain(body, (&*self.topics, queue), calls)
     }
 }
 
 /// Keeps the usual way out of the short one, whose values would not stay in registers beside it.
 #[inline(never)]
-fn apart<T>(usual: impl FnOnce() -> T) -> T {
-    usual()
+fn out_of_line<T>(slow_path: impl FnOnce() -> T) -> T {
+    slow_path()
 }

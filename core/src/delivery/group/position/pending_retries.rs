@@ -6,28 +6,31 @@
 
 use std::time::Instant;
 
-use super::{Cause, MemberId, Position, Return};
+use super::{Cause, MemberId, PendingRetry, Position};
 
 impl Position {
     /// Call this before a message is appended to the retry topic. The message stays unacknowledged
-    /// until [`Position::end_return`]. Returns false if the member does not hold it.
-    pub(in crate::delivery::group) fn begin_return(
+    /// until [`Position::end_retry`]. Returns false if the member does not hold it.
+    pub(in crate::delivery::group) fn begin_retry(
         &mut self,
         member: MemberId,
         offset: u64,
         epoch: u32,
     ) -> bool {
         let message = self.unacknowledged.get_mut(offset).filter(|it| it.is_of(member, epoch));
-        message.map(|message| message.goes_back = true).is_some()
+        message.map(|message| message.is_retry_pending = true).is_some()
     }
 
-    /// Like [`Position::begin_return`], for the messages that listeners have held for too long.
+    /// Like [`Position::begin_retry`], for the messages that listeners have held for too long.
     /// Returns their queue offsets and epochs.
-    pub(in crate::delivery::group) fn begin_returns(&mut self, now: Instant) -> Vec<(u64, u32)> {
+    pub(in crate::delivery::group) fn begin_overdue_retries(
+        &mut self,
+        now: Instant,
+    ) -> Vec<(u64, u32)> {
         let mut overdue = Vec::new();
         for (offset, message) in self.unacknowledged.iter_mut() {
-            if message.holder.is_listener && message.is_due(now) {
-                message.goes_back = true;
+            if message.lease.is_listener && message.is_due(now) {
+                message.is_retry_pending = true;
                 overdue.push((offset, message.epoch));
             }
         }
@@ -36,22 +39,21 @@ impl Position {
     }
 
     /// Notes where the copy of a message will be. `None` if there is none, or the message is done.
-    pub(in crate::delivery::group) fn note_return(&mut self, offset: u64, log_end: Option<u64>) {
-        self.returns.retain(|other| other.offset != offset);
-        self.returns.extend(log_end.map(|log_end| Return { offset, log_end }));
+    pub(in crate::delivery::group) fn note_pending_retry(
+        &mut self,
+        offset: u64,
+        log_end: Option<u64>,
+    ) {
+        self.pending_retries.retain(|other| other.offset != offset);
+        self.pending_retries.extend(log_end.map(|log_end| PendingRetry { offset, log_end }));
         if let Some(live) = &mut self.live {
-            live.store_returns(&self.returns);
+            live.store_pending_retries(&self.pending_retries);
         }
     }
 
     /// Call this after the append to the retry topic. If it failed, the message is unacknowledged
     /// as before.
-    pub(in crate::delivery::group) fn end_return(
-        &mut self,
-        offset: u64,
-        epoch: u32,
-        arrived: bool,
-    ) {
+    pub(in crate::delivery::group) fn end_retry(&mut self, offset: u64, epoch: u32, arrived: bool) {
         // The member may have left meanwhile. Then the message waits for another one.
         let abandoned = self.abandoned.extract_if(.., |it| it.0.start == offset && it.1 == epoch);
         let abandoned = abandoned.last();
@@ -65,10 +67,10 @@ impl Position {
         } else if let Some(message) =
             self.unacknowledged.get_mut(offset).filter(|it| it.epoch == epoch)
         {
-            message.goes_back = false;
-            self.overdue_from = [self.overdue_from, message.holder.due].into_iter().flatten().min();
+            message.is_retry_pending = false;
+            self.overdue_from = [self.overdue_from, message.lease.due].into_iter().flatten().min();
         }
-        self.note_return(offset, None);
+        self.note_pending_retry(offset, None);
     }
 
     /// Releases a message whose copy cannot be appended. It is not redelivered before a time, and

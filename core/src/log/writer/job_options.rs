@@ -29,10 +29,10 @@ pub(crate) struct Extras<'s> {
 }
 
 impl Writer {
-    /// Writes a message whose delay level is [`SPECIAL`](crate::log::commit_log::SPECIAL), or that
+    /// Writes a message whose delay level is [`HAS_JOB_OPTIONS`](crate::log::commit_log::HAS_JOB_OPTIONS), or that
     /// was in the store before. `topic` and `queue_id` are checked.
     #[cold]
-    pub(super) fn write_special(
+    pub(super) fn write_with_job_options(
         &self,
         builder: &RecordBuilder,
         message: &Message<'_>,
@@ -41,7 +41,10 @@ impl Writer {
     ) -> Result<AppendResult> {
         let properties =
             if builder.are_new() { own_properties(message) } else { message.properties.to_vec() };
-        self.write_own(builder, Message { topic, queue_id, properties: &properties, ..*message })
+        self.write_without_inherited(
+            builder,
+            Message { topic, queue_id, properties: &properties, ..*message },
+        )
     }
 
     /// Writes the job of a row of an outbox. The caller has chosen its properties, and waits for
@@ -49,7 +52,7 @@ impl Writer {
     pub(crate) fn write_relayed(&self, message: &Message<'_>) -> Result<AppendResult> {
         self.timed(|| {
             let (topic, queue_id) = self.queue_of(message)?;
-            self.write_own(&self.builder, Message { topic, queue_id, ..*message })
+            self.write_without_inherited(&self.builder, Message { topic, queue_id, ..*message })
         })
     }
 
@@ -59,10 +62,14 @@ impl Writer {
         self.checked_special(&self.builder, message).map(drop)
     }
 
-    /// Like [`Self::write_special`], for a message that has inherited no properties.
-    fn write_own(&self, builder: &RecordBuilder, message: Message<'_>) -> Result<AppendResult> {
+    /// Like [`Self::write_with_job_options`], for a message that has inherited no properties.
+    fn write_without_inherited(
+        &self,
+        builder: &RecordBuilder,
+        message: Message<'_>,
+    ) -> Result<AppendResult> {
         let Message { topic, queue_id, .. } = message;
-        if !message.is_special() {
+        if !message.has_job_options() {
             // The copy of a record can be the delivery of a job that was copied before it.
             let is_delivery = message.properties.iter().any(|(name, _)| *name == PROPERTY_DUE);
             let concerns_table = is_delivery || is_relayed(builder, &message);
@@ -256,7 +263,7 @@ pub(crate) fn check_message(builder: &RecordBuilder, message: &Message<'_>) -> R
         check_queue_id(message.queue_id)?;
     }
     let message = Message { properties: &own_properties(message), ..*message };
-    if message.is_special() {
+    if message.has_job_options() {
         check_special(builder, &message)?;
     }
     let plain = message.without_special();
