@@ -126,9 +126,9 @@ impl ReplicationParts {
             let mut done = 0;
             let mut has_attempts = false;
             for (topic, queue_id, _) in offsets.queues_of(&group) {
-                let ahead = offsets.ahead(&group, &topic, queue_id);
-                done += ahead.done.len();
-                has_attempts |= ahead.attempts.iter().any(|(_, count)| *count > 0);
+                let delivery_state = offsets.delivery_state(&group, &topic, queue_id);
+                done += delivery_state.done.len();
+                has_attempts |= delivery_state.attempts.iter().any(|(_, count)| *count > 0);
             }
             HiddenProgress {
                 has_mixed_filters: offsets.is_mixed(&group),

@@ -94,7 +94,7 @@ impl Groups {
         let mut state = group.state.lock();
         let queue_indexes = state.in_backoff(is_meant, now);
         if ends {
-            for queue_index in queue_indexes {
+            for queue_index in &queue_indexes {
                 state.pause(*queue_index, now);
                 state.wake();
             }

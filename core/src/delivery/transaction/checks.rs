@@ -394,7 +394,7 @@ impl Transactions {
         }
     }
 
-    /// Updates the open transactions after a half message was appended again. `placed` is the
+    /// Updates the open transactions after a half message was appended again. `appended` is the
     /// result of that append, and `times` the new count of checks. Returns the physical offset of
     /// the newest copy, or `None` if the half message cannot be appended at present.
     pub(super) fn move_half(

@@ -25,7 +25,7 @@ pub(super) fn start_commit_real_time(
         let mut last_commit = Instant::now();
         while signal.wait(Some(interval)) != Wake::Stopped {
             let thorough = last_commit.elapsed() >= thorough_interval;
-            // A failure closes the fence, which reports it to all callers.
+            // A failure raises the fence, which reports it to all callers.
             if context.commit(if thorough { 0 } else { least_pages }).is_ok_and(|moved| moved) {
                 last_commit = Instant::now();
                 flush.wakeup();

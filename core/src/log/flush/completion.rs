@@ -174,7 +174,7 @@ impl Completions {
     /// Moves appends to `due` that are acknowledged, have failed or are too late. With `all`, moves
     /// every append.
     fn take_due(&self, all: bool, due: &mut Due) {
-        // The waiting appends came before the fence was closed, so their error is its cause.
+        // The waiting appends came before the fence was raised, so their error is its cause.
         let failure = self.fence.cause().cloned();
         let acknowledged = self.acknowledged.get();
         let now = Instant::now();

@@ -37,7 +37,7 @@ impl FlushRealTimeService {
                     if thorough {
                         last_thorough = Instant::now();
                     }
-                    // A failure closes the fence, which reports it to all callers.
+                    // A failure raises the fence, which reports it to all callers.
                     let _ = worker.flush(if thorough { 0 } else { least_pages });
                 }
                 worker.completions.wakeup();

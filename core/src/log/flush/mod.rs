@@ -4,7 +4,7 @@
 //! [`FlushRealTimeService`], and only this one moves the durable position. In pool mode,
 //! `CommitRealTimeService` runs beside it.
 //!
-//! The first failure closes the fence. All waiting callers then get the error, and no write or sync
+//! The first failure raises the fence. All waiting callers then get the error, and no write or sync
 //! is retried.
 
 mod acknowledged;
@@ -167,8 +167,8 @@ impl FlushContext {
         Ok(())
     }
 
-    /// Runs `act`, and closes the fence if it fails. If the fence is already closed, this only
-    /// returns its cause: the callers that wait for the run appended before the fence was closed.
+    /// Runs `act`, and raises the fence if it fails. If the fence is already raised, this only
+    /// returns its cause: the callers that wait for the run appended before the fence was raised.
     fn guarded(&self, act: impl FnOnce() -> Result<bool>) -> Result<bool> {
         if let Some(cause) = self.fence.cause() {
             return Err(cause.clone());
@@ -180,7 +180,7 @@ impl FlushContext {
         })
     }
 
-    /// Closes the fence after a service panicked, and reports it to all waiting callers.
+    /// Raises the fence after a service panicked, and reports it to all waiting callers.
     fn panicked(&self, service: &str, message: &str, groups: &FlushGroups) {
         self.fence.raise_after_panic(service, message);
         groups.close(&self.fence.check());

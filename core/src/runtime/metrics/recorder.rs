@@ -31,7 +31,7 @@ mod at {
     pub(super) const SIGNAL: usize = 4;
     /// The number of messages at the last measured append.
     pub(super) const MEASURED_MESSAGES: usize = 5;
-    /// The code of the status that has closed the fence, or zero.
+    /// The code of the status that has raised the fence, or zero.
     pub(super) const FENCED: usize = 6;
     /// One more than the physical offset up to which tails may read. Zero for no limit.
     pub(super) const TAIL_LIMIT: usize = 7;

@@ -10,7 +10,7 @@ use crate::files::lock::{CONSUMERS, mark_consumer};
 use crate::runtime::error::Result;
 use crate::runtime::watermark::Watermark;
 use crate::shared::leader::calls::{Call, Calls};
-use crate::shared::leader::members::Joining;
+use crate::shared::leader::members::{Joining, MemberEpoch};
 use crate::shared::transport::{Limit, new_id};
 use crate::sys::FileLock;
 
@@ -48,7 +48,7 @@ impl ConsumerContext {
 
     /// Removes the member of a consumer from its group.
     pub(super) fn leave(&self, consumer: u64) {
-        let member = (consumer, u64::MAX);
+        let member = MemberEpoch { id: consumer, epoch: u64::MAX };
         if self.view.election.ask_within(Limit::now()).leave(member).is_err() {
             self.attachment.notify(Call::leave, &member);
         }

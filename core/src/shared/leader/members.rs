@@ -439,11 +439,11 @@ mod tests {
         let (claims, queues) = Default::default();
         let asked =
             Joining { session: 7, process: 7, group, options, is_listener: false, claims, queues };
-        assert!(members.join((9, 1), asked.clone()).unwrap().is_none());
+        assert!(members.join(MemberEpoch { id: 9, epoch: 1 }, asked.clone()).unwrap().is_none());
         members.attach(7);
-        assert!(members.join((9, 2), asked).unwrap().is_some());
+        assert!(members.join(MemberEpoch { id: 9, epoch: 2 }, asked).unwrap().is_some());
         members.detach(7);
-        assert!(members.assigned((9, 2)).unwrap().is_none());
+        assert!(members.assigned(MemberEpoch { id: 9, epoch: 2 }).unwrap().is_none());
         leader.close(Duration::ZERO).unwrap();
     }
 }
