@@ -31,8 +31,9 @@ impl Kind {
         }
     }
 
-    /// Appends one message: with `direct` if this process has the log, and else with `forwarded`.
-    /// A call through the backend would take a good part of the time of such an append.
+    /// Appends one message: with `direct` if this process writes the log, and else with
+    /// `forwarded`, which asks the leader or the cluster. `direct` bypasses the trait [`Backend`],
+    /// because a dynamic call would take a good part of the time of an append.
     #[inline(always)]
     fn direct_or_forwarded<T>(
         &self,
@@ -85,7 +86,8 @@ impl Kind {
         )
     }
 
-    /// Like [`Kind::submit`]. Returns the position only if it is known at once.
+    /// Appends a message, and reports its completion to `sink`. Returns the position, except in a
+    /// cluster, where it is not known at once.
     #[inline(always)]
     pub(super) fn send(
         &self,
@@ -99,7 +101,7 @@ impl Kind {
         }
     }
 
-    /// Appends one message or one batch, and waits until it is acknowledged.
+    /// Appends one message or one batch, and waits until it is as safe as the options promise.
     pub(super) fn append_one(&self, appends: Appends<'_>) -> Result<AppendResult> {
         let (appended, pending) = self.begin_one(appends, Caller::WaitsHere)?;
         pending.wait().map(|()| appended)

@@ -1,10 +1,10 @@
-//! The short way of a message with only a body. One append in 16 takes the usual way, and the first
+//! The fast path of a message with only a body. One append in 16 takes the slow path, and the first
 //! one is among them. So these tests begin with an append.
 
 use super::scene::Scene;
 use crate::{EncodedBatch, FlushMode, Message, Status, encode_batch_item};
 
-/// Only records with their CRC take the short way.
+/// Only records with their CRC take the fast path.
 fn scene() -> Scene {
     let mut scene = Scene::new(FlushMode::Async);
     scene.options.append_record_crc = true;

@@ -188,7 +188,7 @@ impl<'a> Message<'a> {
         self
     }
 
-    /// Whether the message has a setting that needs more than a record.
+    /// Whether the message has a due time, a TTL, a priority or a unique key.
     #[inline(always)]
     pub(crate) fn has_job_options(&self) -> bool {
         self.due != Due::Now

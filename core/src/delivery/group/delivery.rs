@@ -37,8 +37,8 @@ pub struct Delivery {
     pub(super) was_delivered: bool,
 }
 
-/// From which queue to which consumer messages come. Those of one read share it, so that each
-/// counts only one reference.
+/// The queue from which messages were read, and the consumer that got them. The messages of one
+/// read share it, so that each counts only one reference.
 #[derive(Debug)]
 pub(super) struct DeliveryRoute {
     pub(super) queue: Arc<QueueKey>,

@@ -149,7 +149,7 @@ impl Membership {
         self.wake_others();
     }
 
-    /// Like [`Delivery::give_back`].
+    /// Gives a message back for redelivery. Returns whether the member held it.
     pub(super) fn release_at(&self, address: Address) -> bool {
         let mut state = self.lock_as_active();
         let was_held = state.change_at(address, |position, (_, offset, epoch)| {

@@ -44,7 +44,8 @@ pub(crate) type QueueResumePoint = ((String, i32), u64);
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Origin {
     pub(crate) process: u32,
-    /// What names the process in a shared store. Ids do not, because containers have their own.
+    /// Identifies the process in a shared store. Process ids do not, because containers have their
+    /// own.
     pub(crate) session: Option<u64>,
     pub(crate) is_listener: bool,
 }
@@ -141,8 +142,8 @@ impl LocalConsumer {
         Ok(consumer)
     }
 
-    /// Claims the unacknowledged messages that the consumer got from an earlier writer of the
-    /// store. Returns them as this writer knows them, without those that it cannot have.
+    /// Claims the unacknowledged messages that the consumer got from an earlier leader of the
+    /// store. Returns them as this leader knows them, without those that it cannot have.
     pub(crate) fn claim(&self, held: Vec<Receipt>) -> Vec<Receipt> {
         let claim = |one: Receipt| {
             let original = read_at(&self.member.reading.log, one.physical_offset).ok();
@@ -188,7 +189,7 @@ impl LocalConsumer {
         })
     }
 
-    /// Continues as the consumer has left its queues with an earlier writer of the store. Call this
+    /// Continues as the consumer has left its queues with an earlier leader of the store. Call this
     /// after [`LocalConsumer::claim`]. With [`ConsumeMode::Broadcasting`], returns where the
     /// consumer now is in each queue.
     pub(crate) fn resume(&self, queues: Vec<QueueResumePoint>) -> Vec<QueueResumePoint> {
@@ -203,11 +204,11 @@ impl LocalConsumer {
                 state.resume_backoff(queue_index, until);
             }
         }
-        let moved = if is_broadcasting { state.take_changed() } else { Vec::new() };
-        moved.into_iter().map(|one| ((*one.key).clone(), one.next)).collect()
+        let changed = if is_broadcasting { state.take_changed() } else { Vec::new() };
+        changed.into_iter().map(|one| ((*one.key).clone(), one.next)).collect()
     }
 
-    /// Like [`DeliveryOwner::fail`].
+    /// Ends a failed attempt. Returns false if the member does not hold the message.
     pub(crate) fn fail(&self, delivery: &Delivery, failure: Failure) -> Result<bool> {
         self.member.fail_all(std::slice::from_ref(delivery), failure)
     }
@@ -217,22 +218,23 @@ impl LocalConsumer {
         &self.member.receiver
     }
 
-    /// Like [`Delivery::extend`], without the message.
+    /// Lets the visibility timeout of a message end after `time`. Returns whether the member holds
+    /// the message.
     pub(crate) fn extend_at(&self, message: &Receipt, time: Duration) -> bool {
         self.member.extend(message, time)
     }
 
-    /// Like [`Delivery::set_started`], without the message.
+    /// Notes whether work on a message has started. Returns whether the member holds it.
     pub(crate) fn set_started_at(&self, message: &Receipt, is_started: bool) -> bool {
         self.member.set_started(message, is_started)
     }
 
-    /// Like [`Member::acknowledge`], without the messages. Returns its result for the first.
+    /// Acknowledges messages. Returns whether the member held the first one.
     pub(crate) fn acknowledge_all(&self, receipts: &[Receipt]) -> bool {
         !receipts.is_empty() && self.member.finish_all(receipts.iter().map(Receipt::address))
     }
 
-    /// Like [`Member::give_back`], without the message.
+    /// Gives a message back for redelivery. Returns whether the member held it.
     pub(crate) fn release_at(&self, receipt: &Receipt) -> bool {
         self.member.release_at(receipt.address())
     }
@@ -242,7 +244,7 @@ impl LocalConsumer {
         self.member.group.state.lock().holds(self.member.id, receipt.address())
     }
 
-    /// The record of an unacknowledged message. That of the receipt is gone if it has moved.
+    /// The record of an unacknowledged message. If retention has moved it, this is its copy.
     pub(crate) fn record_of(&self, receipt: &Receipt) -> PhysicalOffset {
         self.member.group.state.lock().copy_of(receipt.address()).unwrap_or(receipt.physical_offset)
     }
@@ -323,16 +325,16 @@ impl LocalConsumer {
         }
     }
 
-    /// Logs what has kept the consumer from ready messages for long.
+    /// Logs a warning if the consumer has got none of the ready messages for a long time.
     fn log_why_idle(&self, now: Instant) {
         let mut state = self.member.group.state.lock();
         let id = self.member.id;
-        let should_warn_of_missing_acks = state.should_warn_of_missing_acks(id, now);
+        let lacks_acks = state.should_warn_of_missing_acks(id, now);
         let waits = state.waits_for_suspect(id, now);
         drop(state);
         let group = self.group();
         let max_in_hand = self.member.options.max_in_hand;
-        if should_warn_of_missing_acks {
+        if lacks_acks {
             let what = "a consumer gets no more messages until it acknowledges some of its \
                         unacknowledged ones";
             tracing::warn!(group, max_in_hand, "{what}");

@@ -35,7 +35,8 @@ use crate::types::status::ReadOutcome;
 /// topic.
 pub(super) const PAUSE_AFTER_ERROR: Duration = Duration::from_secs(1);
 
-/// Reads messages for one member of a group, and sends them back.
+/// Reads messages for one member of a group. *Sends back* those that fail: appends a copy to the
+/// retry topic or to the dead-letter topic.
 #[derive(Debug)]
 pub(super) struct Membership {
     pub(super) writer: Arc<Writer>,
@@ -71,6 +72,7 @@ impl Membership {
         self.reading.clock.now()
     }
 
+    /// Wakes the polls and tasks that wait in the group.
     pub(super) fn wake_others(&self) {
         self.group.wake_tasks();
         self.dispatcher.interrupt();
@@ -218,8 +220,8 @@ impl Membership {
         }
     }
 
-    /// Lets the messages expire, now or later, that this member leaves for others. Those may never
-    /// come.
+    /// Applies the TTL to the messages that this member leaves for members with other filters,
+    /// because such a member may never join.
     fn expire_kept(
         &self,
         state: &mut GroupState,
@@ -243,7 +245,7 @@ impl Membership {
     #[inline]
     fn time_to_live(&self, topic: &str, message: &MessageView) -> Option<Duration> {
         let left_ms = expires_ms(&message.record())?.saturating_sub(self.reading.clock.wall_ms());
-        // A message that has failed was taken in time.
+        // A message that has failed was first delivered within its TTL.
         let can_expire = !is_of_failed_messages(topic) || is_moved_unfailed(message);
         can_expire.then(|| Duration::from_millis(left_ms.try_into().unwrap_or(0)))
     }
@@ -309,7 +311,7 @@ impl Membership {
         }
     }
 
-    /// Whether the time of a message is over that the group has not delivered. Counts it then.
+    /// Whether the TTL of a message has ended before its first attempt. If so, counts it.
     fn is_expired(&self, one: &Delivery) -> bool {
         let left = self.time_to_live(&one.route.queue.0, &one.message);
         let is_over = left == Some(Duration::ZERO) && one.failed_attempts == 0;
@@ -331,7 +333,7 @@ impl Membership {
         self.finish_all([address])
     }
 
-    /// Like [`Membership::finish`], under one lock. Returns its result for the first message.
+    /// Marks messages as done, under one lock. Returns whether the member held the first one.
     #[inline]
     pub(super) fn finish_all(&self, addresses: impl IntoIterator<Item = Address>) -> bool {
         if self.writer.check_readable().is_err() {
@@ -459,7 +461,7 @@ impl Membership {
     }
 }
 
-/// When the time of a message is over.
+/// When the TTL of a message ends, in milliseconds since 1970.
 fn expires_ms(record: &RecordView<'_>) -> Option<i64> {
     // Few other properties have this letter of the name. Splitting the properties of each message
     // makes a consumer 7 per cent slower.

@@ -45,12 +45,12 @@ pub(super) struct Position {
     unacknowledged: ByOffset<Unacknowledged>,
     waiting: Waiting,
     expiries: Expiries,
-    /// How often messages have failed. See [`DeliveryState::attempts`].
+    /// The failed attempts of messages in an orderly queue, by their last queue offsets.
     attempts: BTreeMap<u64, i32>,
     /// Why they have failed, by their first queue offsets. This is not saved.
     errors: BTreeMap<u64, Vec<JobError>>,
     history: History,
-    /// See [`DeliveryState::recent`].
+    /// For a group with a rate: times in milliseconds since 1970, each with a number of deliveries.
     recent: Vec<(u64, i32)>,
     /// The queue offset at which the group began, or that the program set. All messages before it
     /// count as done.
@@ -177,7 +177,7 @@ impl Position {
         position
     }
 
-    /// What the group must save about the messages from [`Position::committed`] on.
+    /// The state to save for the messages from the offset of the group on.
     pub(super) fn delivery_state(&self) -> DeliveryState {
         let mut taken = self.history.taken().union(&self.running().collect());
         taken.remove(0..self.committed());

@@ -92,7 +92,7 @@ struct Member {
     activity: Activity,
     /// Since when it has got nothing from a queue, because it has too many unacknowledged messages.
     full_since: Option<Instant>,
-    /// Whether that was logged.
+    /// Whether a warning about that was logged.
     has_warned: bool,
     refusal: Option<Refusal>,
 }
@@ -182,7 +182,7 @@ impl Queue {
     }
 }
 
-/// A member that left, for which messages still wait.
+/// A member that has left. Its messages wait for a replacement until `until`.
 #[derive(Debug)]
 struct FormerMember {
     interests: OrderedMap<String, InterestId>,
@@ -197,7 +197,7 @@ pub(super) struct GroupState {
     former: Vec<FormerMember>,
     /// For each topic, the filters whose messages wait, however long no member has them.
     filters: OrderedMap<String, Vec<Filter>>,
-    /// The topics of which the log has said that jobs wait for such a filter.
+    /// The topics for which a warning has said that jobs wait for such a filter.
     unattended: HashSet<String>,
     paused: Paused,
     next_member: MemberId,
@@ -689,14 +689,14 @@ impl GroupState {
         if !std::mem::take(&mut self.has_changed) {
             return Vec::new();
         }
-        let moved = self.queues.iter_mut().filter(|queue| queue.has_changed && !queue.is_removed);
+        let changed = self.queues.iter_mut().filter(|queue| queue.has_changed && !queue.is_removed);
         let position = |queue: &mut Queue| {
             queue.has_changed = false;
             let next = queue.position.committed();
             let delivery_state = queue.position.delivery_state();
             ChangedPosition { key: Arc::clone(&queue.key), next, delivery_state }
         };
-        moved.map(position).collect()
+        changed.map(position).collect()
     }
 
     /// Whether a listener has unacknowledged messages, on other threads than these.

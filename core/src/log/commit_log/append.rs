@@ -99,7 +99,7 @@ pub(crate) struct CommitLog {
     lock: AppendLock<AppendState>,
     busy_timeout_ms: u64,
     store_host: SocketAddr,
-    /// One of the constants below.
+    /// Which writes the log takes: [`APPENDS`], [`COPIES`] or [`NOTHING`].
     takes: AtomicU8,
 }
 
@@ -293,7 +293,7 @@ impl CommitLog {
     }
 }
 
-/// A prepared queue, or the name of one.
+/// The queue of an append: the state that a `QueueAppender` keeps, or a name to look up.
 pub(crate) trait FindQueue {
     /// Calls `write` with the queue.
     fn with<'l, T>(
@@ -353,7 +353,7 @@ impl LockedLog<'_> {
         )
     }
 
-    /// Like [`LockedLog::write`], for a plain message.
+    /// Writes a plain message, which is one with only a body.
     #[inline(always)]
     pub(crate) fn write_plain(
         &mut self,

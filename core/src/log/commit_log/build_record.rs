@@ -30,8 +30,8 @@ const RECORD_OVERHEAD_BYTES: u64 = 65_536;
 /// System flag bits that only the store sets.
 const STORE_BITS: i32 = sys_flag::NEED_UNWRAP | sys_flag::INNER_BATCH;
 
-/// Stands for the delay level of a message for which [`Message::has_job_options`] is true, or that
-/// concerns the job table in another way.
+/// Stands for the delay level of a message with a due time, a TTL, a priority or a unique key, or
+/// of one that concerns the job table in another way.
 pub(crate) const HAS_JOB_OPTIONS: u32 = u32::MAX;
 
 /// Turns messages into records.
@@ -117,7 +117,7 @@ impl RecordBuilder {
         self.are_new
     }
 
-    /// The [level](Self::level) of a message, or [`HAS_JOB_OPTIONS`] if it needs more.
+    /// The delay level of a message, 0 for none, or [`HAS_JOB_OPTIONS`].
     #[inline(always)]
     pub(crate) fn delay_level(&self, message: &Message<'_>, topic: &str) -> Result<u32> {
         let is_waiting = || !message.properties.is_empty() && topic == SCHEDULE_TOPIC;

@@ -13,6 +13,7 @@ pub(crate) struct Acknowledged {
     pub(crate) log: Arc<MappedFileQueue>,
     /// Whether an append waits until it is durable here.
     pub(crate) waits_for_sync: bool,
+    /// How far the slaves have copied the log.
     pub(crate) copies: Arc<ReplicaAcks>,
 }
 

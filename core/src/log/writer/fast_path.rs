@@ -1,11 +1,10 @@
-//! The short way into the log, for a [plain](crate::files::codec::plain) message that waits for
-//! nothing.
+//! The fast path into the log, for a message that has only a body and waits for no sync or slave.
 //!
 //! It takes the steps of every append, and writes the same bytes. If something is unusual, it
-//! changes nothing, and the message takes the usual way. `make counts` has the instructions.
+//! changes nothing, and the message takes the slow path. `make counts` has the instructions.
 //!
 //! * *It reads no clock for its duration*, which saves about 100 instructions. An append that would
-//!   wait for the lock or for space takes the usual way, which measures it. So does one in 16.
+//!   wait for the lock or for space takes the slow path, which measures it. So does one in 16.
 //! * *It counts itself under the append lock*, and so needs no atomic read-modify-write.
 //! * *It knows that the record goes to the mapping*, and so has no code for buffers beside it.
 //! * *It writes its result once*, where the caller wants it. A copy of bytes that were written a
@@ -26,8 +25,8 @@ pub(crate) fn has_fast_path(options: &StoreOptions) -> bool {
 }
 
 impl Writer {
-    /// Appends a message the short way and calls `done`, or else calls and measures `slow_path`.
-    /// Without a prepared `queue`, the message names it.
+    /// Appends a message on the fast path and calls `done`, or else calls and measures `slow_path`.
+    /// `queue` is the queue of a `QueueAppender`. Without it, the message names its queue.
     #[inline(always)]
     pub(crate) fn fast_path_or<T>(
         &self,
@@ -46,6 +45,7 @@ impl Writer {
         }
     }
 
+    /// Returns `None` if the message must take the slow path. Then nothing was changed.
     #[inline(always)]
     fn try_fast_path(
         &self,
@@ -71,7 +71,8 @@ impl Writer {
     }
 }
 
-/// Keeps the usual way out of the short one, whose values would not stay in registers beside it.
+/// Keeps the compiler from inlining the slow path. Otherwise the values of the fast path would not
+/// stay in registers.
 #[inline(never)]
 fn out_of_line<T>(slow_path: impl FnOnce() -> T) -> T {
     slow_path()

@@ -1,5 +1,5 @@
-//! Messages that need more than a record: with a time, with an end, with a priority, with a key
-//! against duplicates, or with properties from another message.
+//! Messages with options of jobs: a due time, a TTL, a priority or a unique key. Also messages with
+//! properties that were copied from another message.
 
 use super::{ANY_QUEUE, Writer};
 use crate::files::codec::inherited::own_properties;
@@ -29,8 +29,8 @@ pub(crate) struct Extras<'s> {
 }
 
 impl Writer {
-    /// Writes a message whose delay level is [`HAS_JOB_OPTIONS`](crate::log::commit_log::HAS_JOB_OPTIONS), or that
-    /// was in the store before. `topic` and `queue_id` are checked.
+    /// Writes a message with options of jobs, or one that was in the store before. The caller has
+    /// checked `topic` and `queue_id`.
     #[cold]
     pub(super) fn write_with_job_options(
         &self,
@@ -62,7 +62,7 @@ impl Writer {
         self.checked_special(&self.builder, message).map(drop)
     }
 
-    /// Like [`Self::write_with_job_options`], for a message that has inherited no properties.
+    /// Writes a message that has no properties left which the store gave to another message.
     fn write_without_inherited(
         &self,
         builder: &RecordBuilder,

@@ -11,9 +11,12 @@
 //! 5. *Publish the record*, which wakes readers and the dispatcher.
 //! 6. *Join a sync*, and wait for it if the caller wants that.
 //!
-//! Steps 4 and 5 are in `commit_log/append.rs`. `fast_path.rs` is a short way through the steps for a
-//! message with only a body. Delays, transactions, groups and replication also hold the [`Writer`],
-//! and append through it.
+//! Steps 4 and 5 are in `commit_log/append.rs`. `fast_path.rs` takes the steps for a message with
+//! only a body. Delays, transactions, groups and replication also hold the [`Writer`], and append
+//! through it.
+//!
+//! Here an append is *acknowledged* when it is as safe as the options promise: in the page cache,
+//! synced, or copied to slaves. This has nothing to do with the acknowledgement of a consumer.
 
 mod deduplicator;
 mod disk_limit;
@@ -70,7 +73,9 @@ use crate::types::status::Status;
 /// What an append needs. All features of an open store share it.
 pub(crate) struct Writer {
     pub(crate) options: StoreOptions,
+    /// Whether an append is done as soon as its record is in the mapping.
     pub(crate) has_fast_path: bool,
+    /// The process that opened the store. A forked child must not write.
     pub(crate) origin: Origin,
     pub(crate) closed: AtomicBool,
     pub(crate) fence: Arc<Fence>,
@@ -80,10 +85,12 @@ pub(crate) struct Writer {
     pub(crate) log: CommitLog,
     pub(crate) builder: RecordBuilder,
     pub(crate) topics: Arc<TopicTable>,
+    /// Chooses the queue of a message that names none.
     pub(crate) partitioner: Partitioner,
+    /// Finds the earlier message with the same unique key.
     pub(crate) deduplicator: Deduplicator,
     pub(crate) keys: KeyGenerator,
-    /// `None` in a store without queues.
+    /// The job table. `None` in a store without queues.
     pub(crate) jobs: Option<Arc<Jobs>>,
     /// Set if the store delivers delayed messages.
     pub(crate) schedule: OnceLock<Weak<dyn Schedule>>,
@@ -92,6 +99,7 @@ pub(crate) struct Writer {
     pub(crate) counters: Counters,
     pub(crate) metrics: Arc<Recorder>,
     pub(crate) flush: FlushServices,
+    /// The physical offset up to which appends are synced and copied, as far as that is required.
     pub(crate) acknowledged: Acknowledged,
 }
 
@@ -143,7 +151,8 @@ impl Writer {
         })
     }
 
-    /// Like [`Writer::reappend`], for a copy that retention makes. Does not wait for its sync.
+    /// Appends a copy that retention makes, without the limits for new messages. Does not wait for
+    /// its sync.
     pub(crate) fn write_moved(&self, message: &Message<'_>) -> Result<AppendResult> {
         self.check()?;
         let appended = self.write_reappended(message)?;
@@ -186,8 +195,8 @@ impl Writer {
         result
     }
 
-    /// Where a measurement begins, if this append is to be measured. Measuring takes a tenth of the
-    /// time of an append that waits for no sync.
+    /// The start time, if this append is to be measured. Measuring takes a tenth of the time of an
+    /// append that waits for no sync.
     #[inline(always)]
     fn begin_sample(&self) -> Option<Moment> {
         (self.syncs_appends() || self.metrics.is_sampled()).then(Moment::now)
@@ -223,14 +232,14 @@ impl Writer {
         self.fence.check()
     }
 
-    /// Like [`Writer::check`], but fails also if there are not enough slaves for a message that
-    /// waits for them.
+    /// Fails if the store takes no writes, or if a message waits for slaves and there are too few.
     pub(crate) fn check_writable(&self, message: &Message<'_>) -> Result<()> {
         self.check()?;
         self.check_copies(message)
     }
 
-    /// Like [`Writer::check_writable`], but fails also if the disk is too full for a new job.
+    /// Fails if the store takes no writes, if the disk is too full for a new job, or if a message
+    /// waits for slaves and there are too few.
     #[inline(always)]
     pub(crate) fn check_appendable(&self, message: &Message<'_>) -> Result<()> {
         self.check()?;
@@ -307,7 +316,7 @@ impl Writer {
         self.write_records(slice::from_ref(&new_record), topic, queue_id, 1)
     }
 
-    /// Like [`Writer::write_message`], for a prepared queue.
+    /// Writes a message to the queue of a `QueueAppender`, without waiting for its sync.
     #[inline(always)]
     pub(crate) fn write_to_queue(
         &self,
@@ -329,7 +338,8 @@ impl Writer {
         self.log.lock()?.write(slice::from_ref(&new_record), queue, 1, Publish::AtOnce)
     }
 
-    /// Writes a delayed message, which waits until it is due, or one with a unique key or an end.
+    /// Writes a message with a delay level, or one with a due time, a TTL, a priority or a unique
+    /// key. For the latter, `level` is [`HAS_JOB_OPTIONS`].
     fn write_delayed(
         &self,
         builder: &RecordBuilder,
@@ -351,7 +361,8 @@ impl Writer {
         )
     }
 
-    /// Writes a message with a delay level. The caller holds the clock, which shows `now_ms`.
+    /// Writes a message with a delay level. `now_ms` is from [`ClockSteps::hold`], whose guard the
+    /// caller keeps during this call.
     fn write_level(
         &self,
         builder: &RecordBuilder,
@@ -508,7 +519,8 @@ impl Writer {
         AppendResult { store_host: self.log.store_host(), ..appended }
     }
 
-    /// Like [`Writer::acknowledge_now`], but returns a [`Pending`] instead of waiting.
+    /// Returns a [`Pending`] with which the caller waits until a message in the log is
+    /// acknowledged.
     #[inline(always)]
     pub(crate) fn acknowledge_later(
         &self,
@@ -588,8 +600,8 @@ impl Writer {
         // With synchronous flush, a message that does not wait for its sync must survive a crash of
         // the process before it is acknowledged. If its commit fails, the store is fenced, and the
         // completion has the error.
-        let settled = !waits && self.after_async_append().is_ok();
-        let (end, deadline) = if settled {
+        let is_acknowledged = !waits && self.after_async_append().is_ok();
+        let (end, deadline) = if is_acknowledged {
             (0, None)
         } else {
             (appended.end_offset().get(), Instant::now().checked_add(self.longest_wait()))
@@ -597,7 +609,7 @@ impl Writer {
         let sink = Arc::clone(sink);
         let pending = PendingCompletion { end, deadline, appended, token, sink };
         self.flush.completions.submit(pending);
-        if !settled {
+        if !is_acknowledged {
             self.flush.sync.wakeup();
             self.hurry_copies();
         }

@@ -37,10 +37,12 @@ pub(crate) enum Caller {
     WaitsLater,
 }
 
+/// The sync and the slaves for which a [`Pending`] waits.
 struct Awaited {
     /// `None` if the append waits only for slaves.
     group: Option<Arc<FlushGroup>>,
-    /// What is waited for. `None` if another process has the log: then only `group` counts.
+    /// The position that must reach `end`. `None` if another process has the log: then only `group`
+    /// counts.
     acknowledged: Option<Acknowledged>,
     end: u64,
     /// Keeps the waker of a task that waits for slaves.

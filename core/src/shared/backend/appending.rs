@@ -24,10 +24,12 @@ use crate::types::status::Status;
 /// would keep the others waiting.
 const MAX_GATHERED: usize = 32;
 
-/// An append on its way.
+/// An append of a client that is not complete yet. Each record has a *mark*: the session of its
+/// sender and a sequence number. After a failover, the client finds its records by their marks.
 struct Sending<'a> {
-    /// What is not known to be stored, and the mark of the first of it.
+    /// The messages that are not known to be stored.
     rest: Appends<'a>,
+    /// The mark of the first of them.
     first: Sender,
     /// The later messages of `rest` that a lost leader has stored, by their numbers. The leader
     /// stores nothing for a duplicate, so there can be gaps.
@@ -38,7 +40,7 @@ struct Sending<'a> {
 }
 
 impl<'a> Sending<'a> {
-    /// What to send next: all up to the first message that was found.
+    /// The messages to send next: all up to the first message that was found.
     fn next(&self) -> Appends<'a> {
         match (self.rest, self.found.first_key_value()) {
             (Appends::Each(messages), Some((number, _))) => {
@@ -82,7 +84,7 @@ impl<'a> Sending<'a> {
         }
     }
 
-    /// Takes the results of what was noted.
+    /// Adds the results of the records that were found in the log.
     fn take_found(&mut self, results: &mut Vec<AppendResult>) {
         let whole = match self.rest {
             Appends::Each(_) => None,

@@ -80,7 +80,7 @@ fn asynchronous() -> Scene {
     Scene::new(FlushMode::Async)
 }
 
-/// With the record CRC, messages that have only a body take the short way.
+/// With the record CRC, messages that have only a body take the fast path.
 fn quick() -> Scene {
     let mut scene = asynchronous();
     scene.options.append_record_crc = true;

@@ -1,4 +1,4 @@
-//! Messages on their way to the retry topic or the dead-letter topic.
+//! Pending retries: messages whose copy is being appended to the retry or dead-letter topic.
 //!
 //! The copy is appended first, and then the message is done. A note that survives the process
 //! covers the time in between. With it, the next opening completes what a kill has interrupted
@@ -21,7 +21,7 @@ impl Position {
         message.map(|message| message.is_retry_pending = true).is_some()
     }
 
-    /// Like [`Position::begin_retry`], for the messages that listeners have held for too long.
+    /// Begins the retries of the messages that listeners have held for too long.
     /// Returns their queue offsets and epochs.
     pub(in crate::delivery::group) fn begin_overdue_retries(
         &mut self,

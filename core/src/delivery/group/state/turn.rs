@@ -27,17 +27,20 @@ pub(in crate::delivery::group) struct Turn {
     pub(in crate::delivery::group) queue_index: usize,
     pub(in crate::delivery::group) key: Arc<QueueKey>,
     pub(in crate::delivery::group) filter: Filter,
-    /// The filters of [`GroupState::keep_for`], unless `filter` wants all. It is one of them.
+    /// All filters for which the group keeps messages of this topic, including `filter`. Empty if
+    /// `filter` wants all messages.
     pub(in crate::delivery::group) kept_for: Vec<Filter>,
     /// The index of the queue to read next, if this one has nothing for the member.
     pub(in crate::delivery::group) source: Option<usize>,
     pub(in crate::delivery::group) purpose: Purpose,
     interest: InterestId,
     pub(in crate::delivery::group) epoch: u32,
+    /// The queue offsets that the member may read. None of them is running.
     pub(in crate::delivery::group) free: Range<u64>,
     /// How many messages the member may take.
     pub(in crate::delivery::group) room: usize,
-    /// If admitted, the member must take no message after `free`, because it can be a suspect.
+    /// Set if the member counts crashes. Then it must take no message after `free`, because that
+    /// can be a suspect, which must run alone.
     pub(in crate::delivery::group) admission: Option<Arc<Admission>>,
 }
 
