@@ -17,6 +17,7 @@ mod latency;
 mod names;
 mod open;
 mod output;
+mod plural;
 mod printable;
 mod progress;
 mod question;

@@ -54,9 +54,9 @@ pub(super) const APPEND: &str = r#"Examples:
   2 messages, 10 bytes, ...
   $ echo '{"body": "melon", "tags": "paid", "keys": ["order-3"]}' > order.json
   $ cairnlog append data -t orders --format jsonl order.json
-  1 messages, 5 bytes, ...
+  1 message, 5 bytes, ...
   $ echo 'call Ada' | cairnlog append data -t calls --keys ada --delay 2h
-  1 messages, 8 bytes, ..."#;
+  1 message, 8 bytes, ..."#;
 
 pub(super) const CAT: &str = r#"Examples:
   $ cairnlog cat data -t orders -q 0 --from-queue-offset 1
@@ -137,7 +137,7 @@ pub(super) const VERIFY: &str = r"Examples:
   $ printf X | dd of=$log bs=1 seek=200 conv=notrunc 2>/dev/null
   $ cairnlog verify broken || echo exit status $?
   broken/commitlog/...: bad record CRC at 125: expected ..., found ...
-  1 findings: 1 log files, 2 records, 0 blanks, 1 queues with 3 units, ...
+  1 findings: 1 log file, 2 records, 0 blanks, 1 queue with 3 units, ...
   exit status 1";
 
 pub(super) const BACKUP: &str = "Examples:

@@ -6,6 +6,7 @@ use serde::Serialize;
 use crate::arguments::Backup;
 use crate::failure::Outcome;
 use crate::output::Output;
+use crate::plural::counted;
 use crate::progress;
 
 pub(crate) fn run(command: &Backup, options: &StoreOptions) -> Outcome {
@@ -19,8 +20,10 @@ pub(crate) fn run(command: &Backup, options: &StoreOptions) -> Outcome {
     bar.finish_and_clear();
     let BackupReport { min_offset, end_offset, bytes_copied, files_removed, duration, .. } =
         report?;
+    let copied = counted(bytes_copied, "byte");
+    let deleted = counted(files_removed, "old log file");
     let text = format!(
-        "copied {bytes_copied} bytes, deleted {files_removed} old log files; \
+        "copied {copied}, deleted {deleted}; \
          the copy has the log from physical offset {min_offset} to {end_offset}"
     );
     let summary = Summary {

@@ -11,6 +11,7 @@ use crate::failure::{Failure, Outcome, cannot_read, report};
 use crate::formats::consume_queue::{ConsumeQueue, ConsumeQueues, Unit};
 use crate::open;
 use crate::output::Output;
+use crate::plural::counted_as;
 use crate::queues::Queues;
 use crate::rocketmq::SCHEDULE_TOPIC;
 
@@ -97,7 +98,8 @@ fn list(command: &Delays, options: &StoreOptions) -> Outcome {
     output.flush()?;
     let left_out = found.count.saturating_sub(found.first.len() as u64);
     if left_out > 0 {
-        report(&format!("{left_out} more messages wait; for more, use --max"));
+        let more = counted_as(left_out, "more message waits", "more messages wait");
+        report(&format!("{more}; for more, use --max"));
     }
     Ok(())
 }

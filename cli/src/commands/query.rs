@@ -28,7 +28,11 @@ pub(crate) fn run(command: &Query, options: &StoreOptions) -> Outcome {
     }
     output.flush()?;
     if is_cut && io::stderr().is_terminal() {
-        report(&format!("these are the newest {} messages; for more, use --max", command.max));
+        let shown = match command.max {
+            1 => "this is the newest message".to_owned(),
+            max => format!("these are the newest {max} messages"),
+        };
+        report(&format!("{shown}; for more, use --max"));
     }
     if damaged {
         return Err(Failure::Damage);

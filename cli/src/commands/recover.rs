@@ -8,6 +8,7 @@ use crate::failure::{Failure, Outcome};
 use crate::latency::human;
 use crate::open;
 use crate::output::Output;
+use crate::plural::counted;
 use crate::sys::interrupt;
 
 pub(crate) fn run(command: &Recover, mut options: StoreOptions) -> Outcome {
@@ -110,12 +111,12 @@ fn print(output: &mut Output, report: &RecoveryReport, dry_run: bool) -> Outcome
         Some(path) => path.display().to_string(),
         None => "lost+found".to_owned(),
     };
-    let bytes = report.bytes_set_aside;
-    let files = report.files_removed;
+    let bytes = counted(report.bytes_set_aside, "byte");
+    let files = counted(report.files_removed, "file");
     output.line(if dry_run {
-        format!("after the log:   would move {bytes} bytes to {directory}, delete {files} files")
+        format!("after the log:   would move {bytes} to {directory}, delete {files}")
     } else {
-        format!("after the log:   moved {bytes} bytes to {directory}, deleted {files} files")
+        format!("after the log:   moved {bytes} to {directory}, deleted {files}")
     })?;
     let nanoseconds = u64::try_from(report.duration.as_nanos()).unwrap_or(u64::MAX);
     output.line(format!("time:            {}", human(nanoseconds)))

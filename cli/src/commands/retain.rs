@@ -8,6 +8,7 @@ use serde::Serialize;
 use crate::arguments::{MAX_HOURS, Retain};
 use crate::failure::{self, Failure, Outcome};
 use crate::output::Output;
+use crate::plural::counted;
 use crate::{open, question};
 use missed::{Losses, Positions};
 
@@ -58,9 +59,9 @@ impl Report {
         let Self { dry_run, files, bytes, min_offset, losses } = self;
         let (deleted, begins) =
             if *dry_run { ("would delete", "would begin") } else { ("deleted", "begins") };
+        let files = counted(*files, "file");
         let mut text = format!(
-            "{deleted} {files} files with {bytes} bytes; \
-             the log {begins} at physical offset {min_offset}"
+            "{deleted} {files} with {bytes} bytes; the log {begins} at physical offset {min_offset}"
         );
         for line in losses.lines(*dry_run) {
             text += &format!("\n{line}");
@@ -72,7 +73,7 @@ impl Report {
 /// Deletes files although the user gave no rule. Asks first, or prints a warning if no user can
 /// answer.
 fn remove_by_default(command: &Retain, options: &StoreOptions) -> Result<Report, Failure> {
-    let mut rule = format!("older than {} hours", options.file_reserved_time_hours);
+    let mut rule = format!("older than {}", counted(options.file_reserved_time_hours, "hour"));
     if options.max_total_bytes > 0 {
         rule += &format!(", or beyond {} bytes", options.max_total_bytes);
     }
@@ -90,7 +91,8 @@ fn remove_by_default(command: &Retain, options: &StoreOptions) -> Result<Report,
             failure::report(&line);
         }
         let Report { files, bytes, .. } = planned;
-        let question = format!("Delete {files} log files ({bytes} bytes) {rule}?");
+        let files = counted(files, "log file");
+        let question = format!("Delete {files} ({bytes} bytes) {rule}?");
         if !question::ask(&question)? {
             return Err(Failure::Failed("nothing was deleted".to_owned()));
         }

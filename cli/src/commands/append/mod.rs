@@ -34,6 +34,7 @@ use self::worker::{Stop, Worker};
 use crate::arguments::{Append, Flush, Format};
 use crate::failure::{Failure, Outcome, report};
 use crate::latency::human;
+use crate::plural::{counted, counted_as};
 use crate::sys::{closed, interrupt};
 use crate::{open, progress, threads};
 
@@ -112,10 +113,12 @@ fn with_stored(failure: Failure, command: &Append, acknowledgements: &Acknowledg
     match failure {
         Failure::Failed(text) if stored > 0 => {
             let which = if command.threads > 1 { " (--acks names them)" } else { "" };
-            Failure::Failed(format!(
-                "{text}; {stored} messages are stored already, so leave out their lines{which} \
-                 next time"
-            ))
+            let stored = counted_as(
+                stored,
+                "message is stored already, so leave out its line",
+                "messages are stored already, so leave out their lines",
+            );
+            Failure::Failed(format!("{text}; {stored}{which} next time"))
         }
         failure => failure,
     }
@@ -335,7 +338,8 @@ impl Summary {
     }
 
     fn text(&self) -> String {
-        let mut text = format!("{} messages, {} bytes", self.messages, self.bytes);
+        let mut text =
+            format!("{}, {}", counted(self.messages, "message"), counted(self.bytes, "byte"));
         if self.messages > 0 {
             text.push_str(&format!(
                 ", {:.0} messages/s, p50 {}, p99 {}, max {}",
@@ -349,12 +353,12 @@ impl Summary {
             text.push_str(&format!(", {} repeated and not appended", self.repeated));
         }
         if self.empty_lines > 0 {
-            text.push_str(&format!(", {} empty lines skipped", self.empty_lines));
+            text.push_str(&format!(", {} skipped", counted(self.empty_lines, "empty line")));
         }
         if self.ended_records > 0 {
             text.push_str(&format!(
-                ", {} records of ended delays and transactions skipped",
-                self.ended_records
+                ", {} of ended delays and transactions skipped",
+                counted(self.ended_records, "record")
             ));
         }
         text

@@ -24,6 +24,7 @@ use crate::arguments::{Bench, Flush};
 use crate::failure::{Failure, Outcome};
 use crate::latency::{Latencies, human};
 use crate::output::Output;
+use crate::plural::counted;
 use crate::progress;
 use crate::sys::interrupt;
 
@@ -270,12 +271,18 @@ impl Report {
 
     fn print(&self, output: &mut Output) -> Outcome {
         output.line(format!(
-            "{} append, {} byte bodies, {} threads, {} in flight each, {:.2} s",
-            self.mode, self.size, self.threads, self.inflight, self.seconds
+            "{} append, {} byte bodies, {}, {} in flight each, {:.2} s",
+            self.mode,
+            self.size,
+            counted(self.threads, "thread"),
+            self.inflight,
+            self.seconds
         ))?;
         output.line(format!(
-            "{:.0} messages/s ({} messages, {} syncs)",
-            self.messages_per_second, self.messages, self.syncs
+            "{:.0} messages/s ({}, {})",
+            self.messages_per_second,
+            counted(self.messages, "message"),
+            counted(self.syncs, "sync")
         ))?;
         output.line(format!(
             "p50 {}, p99 {}, p99.9 {}, p99.99 {}, max {}",

@@ -26,6 +26,7 @@ use self::survey::{Files, Survey};
 use crate::arguments::Handover;
 use crate::failure::{Failure, Outcome, report};
 use crate::output::Output;
+use crate::plural::counted_as;
 use crate::rocketmq::RETRY_TOPIC_PREFIX;
 use crate::{broker, conf, open};
 
@@ -69,7 +70,11 @@ pub(crate) fn run(command: &Handover, conf: Option<&Path>) -> Outcome {
     let mut output = Output::new();
     let Survey { waiting, open_transactions: open, .. } = survey;
     output.line(format!("{waiting} delayed messages wait. RocketMQ 4 knows only delay levels."))?;
-    output.line(format!("{open} transactions are open. The broker asks their producers."))?;
+    output.line(counted_as(
+        open,
+        "transaction is open. The broker asks its producer.",
+        "transactions are open. The broker asks their producers.",
+    ))?;
     plan.print_differences(&mut output)?;
     cluster::print(&mut output, &plan, &options, &survey.features)?;
     steps::print(&mut output, &survey.differences)?;

@@ -10,6 +10,7 @@ use serde::Serialize;
 
 use crate::failure::Failure;
 use crate::formats::partition_point;
+use crate::plural::counted;
 use crate::queues::range_in_files;
 use crate::rocketmq::DEAD_LETTER_TOPIC_PREFIX;
 
@@ -44,7 +45,8 @@ impl Losses {
         let (misses, loses) =
             if dry_run { ("would miss", "would lose") } else { ("has missed", "has lost") };
         let missed = self.missed.iter().map(move |Missed { group, topic, queue_id, messages }| {
-            format!("group {group} {misses} {messages} messages of topic {topic}, queue {queue_id}")
+            let messages = counted(*messages, "message");
+            format!("group {group} {misses} {messages} of topic {topic}, queue {queue_id}")
         });
         let dead = self.dead_letters.iter().map(move |DeadLetters { group, messages }| {
             format!("group {group} {loses} {messages} dead letters")

@@ -24,6 +24,7 @@ use self::usage::Usage;
 use crate::arguments::Verify;
 use crate::failure::{Failure, Outcome, cannot_read};
 use crate::output::Output;
+use crate::plural::{counted, counted_as};
 use crate::rocketmq::{is_in_queue, message_count};
 use crate::sys::interrupt;
 use crate::{open, progress};
@@ -106,22 +107,22 @@ struct Summary {
 impl Summary {
     fn text(&self) -> String {
         let mut text = format!(
-            "{} findings: {} log files, {} records, {} blanks, {} queues with {} units, \
-             {} index files with {} entries",
+            "{} findings: {}, {}, {}, {} with {}, {} with {}",
             self.findings,
-            self.files,
-            self.records,
-            self.blanks,
-            self.queues,
-            self.units,
-            self.index_files,
-            self.index_entries
+            counted(self.files, "log file"),
+            counted(self.records, "record"),
+            counted(self.blanks, "blank"),
+            counted(self.queues, "queue"),
+            counted(self.units, "unit"),
+            counted(self.index_files, "index file"),
+            counted_as(self.index_entries, "entry", "entries")
         );
         for (messages, part) in
             [(self.not_in_queues, "consume queues"), (self.not_in_index, "key index")]
         {
             if messages > 0 {
-                text.push_str(&format!("; {messages} messages are not in the {part} yet"));
+                let messages = counted_as(messages, "message is", "messages are");
+                text.push_str(&format!("; {messages} not in the {part} yet"));
             }
         }
         text
