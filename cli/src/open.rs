@@ -81,7 +81,8 @@ pub(crate) fn with_store<T, E: Into<Failure>>(
 pub(crate) fn alone(path: &Path, options: &StoreOptions) -> Result<Store, Failure> {
     let mut options = Store::options_in_effect(path, options)?;
     options.retention_enable = false;
-    (options.create_if_missing, options.shared) = (false, false);
+    options.create_if_missing = false;
+    options.shared = false;
     let path = path.to_owned();
     unless_interrupted(move || Store::open_as_given(path, &options))
 }

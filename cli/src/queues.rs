@@ -160,7 +160,8 @@ impl Queues {
         let time_ms = record.store_timestamp_ms();
         let first = || Undispatched { range: start..start, times_ms: (time_ms, time_ms) };
         let queue = self.undispatched.entry(name).or_insert_with(first);
-        (queue.range.end, queue.times_ms.1) = (start + message_count(&record), time_ms);
+        queue.range.end = start + message_count(&record);
+        queue.times_ms.1 = time_ms;
     }
 
     /// Fails if damage was found and reported.

@@ -13,8 +13,10 @@ fn a_broker_gets_the_sizes_of_the_files_and_all_groups() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().canonicalize().unwrap().join("shop");
     let mut options = StoreOptions::default();
-    (options.segment_size_bytes, options.consume_queue_file_size_bytes) = (65_536, 2000);
-    (options.max_hash_slot_num, options.max_index_num) = (100, 400);
+    options.segment_size_bytes = 65_536;
+    options.consume_queue_file_size_bytes = 2000;
+    options.max_hash_slot_num = 100;
+    options.max_index_num = 400;
     let store = Store::open(&path, &options).unwrap();
     let consumer = store.consumer("billing", ConsumerOptions::of_topic("orders")).unwrap();
     store.append(&Message::new("orders", b"20 pears").keys(&["42"])).unwrap();

@@ -31,7 +31,8 @@ fn consume(store: &str, flags: &[&str]) -> String {
 /// Appends jobs, and lets the group `g` give them up. Returns their ids.
 fn dead_letters(store: &Store, count: usize) -> Vec<String> {
     let mut options = ConsumerOptions::of_topic("mails");
-    (options.start_from, options.max_reconsume_times) = (StartFrom::First, 0);
+    options.start_from = StartFrom::First;
+    options.max_reconsume_times = 0;
     let consumer = store.consumer("g", options).unwrap();
     let die = |_| {
         store.append(&Message::new("mails", b"job")).unwrap();

@@ -16,7 +16,8 @@ const LEVELS: (&str, &str) = ("message_delay_level", "1s 1d");
 
 fn program(store: &str, named: &[(&str, &str)]) -> Store {
     let mut options = StoreOptions::default();
-    (options.shared, options.segment_size_bytes) = (true, 64 << 10);
+    options.shared = true;
+    options.segment_size_bytes = 64 << 10;
     named.iter().for_each(|(name, value)| options.set(name, value).unwrap());
     Store::open(store, &options).unwrap()
 }

@@ -7,7 +7,8 @@ use crate::common::*;
 /// A job queue in which the group `g` has a dead letter, a retry and a ready job. With their ids.
 fn failing(path: &str) -> (Store, [String; 3]) {
     let mut options = StoreOptions::default();
-    (options.preset, options.segment_size_bytes) = (Preset::Jobs, 1 << 20);
+    options.preset = Preset::Jobs;
+    options.segment_size_bytes = 1 << 20;
     let store = Store::open(path, &options).unwrap();
     let append = |body| store.append(&Message::new("mails", body)).unwrap().offset_message_id();
     let ids = [&b"\xff"[..], b"retry", b"ready"].map(append);

@@ -387,7 +387,8 @@ fn an_entry_for_the_tag_of_a_message_is_sound() {
     for (key, count) in [("T#new", 0), ("T#old", 1)] {
         let directory = tempfile::tempdir().unwrap();
         let mut options = StoreOptions::default();
-        (options.segment_size_bytes, options.append_record_crc) = (1 << 20, false);
+        options.segment_size_bytes = 1 << 20;
+        options.append_record_crc = false;
         let store = Store::open(directory.path(), &options).unwrap();
         store.append(&Message::new("orders", b"20 pears").tag("new").keys(&["1", key])).unwrap();
         store.close().unwrap();

@@ -498,7 +498,8 @@ impl RemoteQueues for Queues {
         let mut followed = self.followed.lock();
         // A queue that is added after the close would never end its waits.
         self.client.check()?;
-        let (end, asked) = Default::default();
+        let end = Default::default();
+        let asked = Default::default();
         let new = Followed { end, used_at: Instant::now(), asked };
         let end = Arc::clone(&followed.entry(key).or_insert(new).end);
         drop(followed);

@@ -78,7 +78,9 @@ impl std::fmt::Debug for Transactions {
 
 impl Transactions {
     pub(super) fn new(producer: &Arc<Producer>) -> Arc<Self> {
-        let (known, checker, thread) = Default::default();
+        let known = Default::default();
+        let checker = Default::default();
+        let thread = Default::default();
         Arc::new(Self { producer: Arc::clone(producer), known, checker, thread })
     }
 

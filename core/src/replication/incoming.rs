@@ -104,7 +104,8 @@ impl Incoming {
             let length = self.whole_records(limit)?;
             if length > 0 {
                 let records = self.taken..self.taken + length;
-                (self.taken, self.start) = (records.end, begin + length as u64);
+                self.taken = records.end;
+                self.start = begin + length as u64;
                 let records = self.bytes.get(records).unwrap_or_default();
                 return Ok(Some((begin..self.start, Piece::Records(records))));
             }

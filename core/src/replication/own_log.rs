@@ -57,7 +57,8 @@ impl OwnLog {
         let mut records = 0;
         if let Piece::Records(bytes) = piece {
             for_each_record(bytes, range.start, |record| {
-                (newest_ms, records) = (record.store_timestamp_ms(), records + 1);
+                newest_ms = record.store_timestamp_ms();
+                records = records + 1;
                 count_in_queue(&record, &self.writer.topics);
             });
             self.writer.topics.check_directories()?;

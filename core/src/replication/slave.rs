@@ -236,7 +236,8 @@ impl Copier {
         });
         link.close();
         let mut state = self.state.lock();
-        (state.link, state.is_compared) = (None, false);
+        state.link = None;
+        state.is_compared = false;
         copied
     }
 
@@ -274,7 +275,9 @@ impl Copier {
         loop {
             if incoming.end() >= own.end && !reporting.verified.swap(true, Ordering::AcqRel) {
                 let mut state = self.state.lock();
-                (state.steps_back, state.failure, state.is_compared) = (0, None, true);
+                state.steps_back = 0;
+                state.failure = None;
+                state.is_compared = true;
                 reporting.signal.wakeup();
             }
             let expected = incoming.end();

@@ -52,7 +52,8 @@ pub(super) struct Move<'a> {
 
 impl<'a> Move<'a> {
     pub(super) fn new(queued: Queued<'a>, file: &MappedFile) -> Self {
-        let (queues, expired) = Default::default();
+        let queues = Default::default();
+        let expired = Default::default();
         Self { queued, end: file.end(), is_noted: false, queues, expired }
     }
 

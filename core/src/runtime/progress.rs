@@ -98,7 +98,9 @@ impl Reporter {
 
     /// Begins a phase with this many bytes.
     pub(crate) fn begin(&mut self, phase: RecoveryPhase, total: u64) {
-        (self.phase, self.done, self.total) = (phase, 0, total);
+        self.phase = phase;
+        self.done = 0;
+        self.total = total;
     }
 
     /// Sets how many bytes are done. This is cheap and can be called often.
@@ -121,7 +123,8 @@ impl Reporter {
 
     /// Ends a phase. `total` is the number of bytes that it had in the end.
     pub(crate) fn end(&mut self, total: u64) {
-        (self.done, self.total) = (total, total);
+        self.done = total;
+        self.total = total;
         self.tell();
     }
 

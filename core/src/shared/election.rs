@@ -62,7 +62,11 @@ impl std::fmt::Debug for Election {
 impl Election {
     pub(super) fn new(directory: HeldDirectory, own: OwnOptions, environment: Environment) -> Self {
         let session = Session::new(directory, own.given.leader_wait.clone());
-        let (keepalive, terms, changing, elections, lacks_socket) = Default::default();
+        let keepalive = Default::default();
+        let terms = Default::default();
+        let changing = Default::default();
+        let elections = Default::default();
+        let lacks_socket = Default::default();
         let own = Arc::new(own);
         Self { session, own, environment, keepalive, terms, changing, elections, lacks_socket }
     }

@@ -341,7 +341,8 @@ impl OwnOptions {
     /// The options of the engine when this process leads.
     pub(super) fn of_leader(&self, stored: &Settings) -> Result<StoreOptions> {
         let mut options = self.in_effect(stored)?;
-        (options.shared, options.lock_timeout_ms) = (true, 0);
+        options.shared = true;
+        options.lock_timeout_ms = 0;
         options.flush_consume_queue_interval_ms =
             NOTE_EVERY_MS.min(options.flush_consume_queue_interval_ms);
         Ok(options)

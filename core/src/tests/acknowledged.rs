@@ -193,7 +193,8 @@ fn a_time_limit_that_ends_while_another_message_goes_back_is_noticed() {
     let store = scene.open().unwrap();
     fill(&store, 2);
     let mut options = ConsumerOptions::of_topic("t");
-    (options.start_from, options.consume_timeout_ms) = (StartFrom::First, 3_600_000);
+    options.start_from = StartFrom::First;
+    options.consume_timeout_ms = 3_600_000;
     let consumer = store.consumer_for_listener("g", options).unwrap();
     let held = consumer.poll(2, PATIENCE).unwrap();
     let mut retries = store.scan(store.max_offset()).unwrap();

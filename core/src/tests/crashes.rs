@@ -28,7 +28,9 @@ fn fill(store: &Store, topic: &str, bodies: &[&str]) {
 /// Joins the group that has the name of its topic.
 fn join(store: &Store, topic: &str, named: &[(&str, &str)]) -> Consumer {
     let mut options = ConsumerOptions::of_topic(topic);
-    (options.start_from, options.competing, options.max_crashes) = (StartFrom::First, true, 3);
+    options.start_from = StartFrom::First;
+    options.competing = true;
+    options.max_crashes = 3;
     options.consume_timeout_ms = 1000;
     named.iter().for_each(|(name, value)| options.set(name, value).unwrap());
     store.consumer(topic, options).unwrap()

@@ -60,7 +60,8 @@ fn the_reserve_of_the_disk_takes_what_finishes_a_job() {
 #[test]
 fn a_job_can_be_retried_on_a_disk_that_has_filled_while_the_store_was_closed() {
     let mut scene = Scene::new(FlushMode::Async);
-    (scene.options.retention_enable, scene.options.retention_rule) = (true, RetentionRule::Jobs);
+    scene.options.retention_enable = true;
+    scene.options.retention_rule = RetentionRule::Jobs;
     scene.options.segment_size_bytes = 16 << 20;
     let store = scene.open().unwrap();
     store.append(&JOB).unwrap();

@@ -24,8 +24,10 @@ fn fill(store: &Store, count: usize) {
 
 fn options() -> ConsumerOptions {
     let mut options = ConsumerOptions::of_topic("t");
-    (options.start_from, options.order) = (StartFrom::First, ConsumeOrder::Orderly);
-    (options.suspend_queue_ms, options.max_reconsume_times) = (0, 3);
+    options.start_from = StartFrom::First;
+    options.order = ConsumeOrder::Orderly;
+    options.suspend_queue_ms = 0;
+    options.max_reconsume_times = 3;
     options
 }
 

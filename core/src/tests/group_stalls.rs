@@ -16,7 +16,8 @@ const NOTHING: [&str; 0] = [];
 
 fn options() -> ConsumerOptions {
     let mut options = ConsumerOptions::of_topic("t");
-    (options.start_from, options.consume_timeout_ms) = (StartFrom::First, HOUR_MS);
+    options.start_from = StartFrom::First;
+    options.consume_timeout_ms = HOUR_MS;
     options
 }
 

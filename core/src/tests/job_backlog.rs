@@ -26,7 +26,8 @@ fn counts_in_files(scene: &Scene) -> [u64; 4] {
 
 fn join(store: &Store, retries: i32) -> Consumer {
     let mut options = ConsumerOptions::of_topic("mails");
-    (options.start_from, options.max_reconsume_times) = (StartFrom::First, retries);
+    options.start_from = StartFrom::First;
+    options.max_reconsume_times = retries;
     store.consumer("g", options).unwrap()
 }
 

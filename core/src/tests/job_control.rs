@@ -25,7 +25,8 @@ fn add(store: &Store, message: Message<'_>) -> String {
 
 fn join(store: &Store, group: &str) -> Consumer {
     let mut options = ConsumerOptions::of_topic("jobs");
-    (options.start_from, options.consume_timeout_ms) = (StartFrom::First, 0);
+    options.start_from = StartFrom::First;
+    options.consume_timeout_ms = 0;
     store.consumer(group, options).unwrap()
 }
 

@@ -458,7 +458,8 @@ fn an_unfinished_job_is_found_by_its_id_and_its_key() {
 #[test]
 fn jobs_that_would_move_only_for_their_order_leave_retention_its_room() {
     let mut scene = scene();
-    (scene.options.retention_enable, scene.options.clean_resource_interval_ms) = (true, 3_600_000);
+    scene.options.retention_enable = true;
+    scene.options.clean_resource_interval_ms = 3_600_000;
     let store = scene.open().unwrap();
     let consumer = join(&store, "g", "t");
     fail_once(&store, &consumer, "t");

@@ -143,7 +143,8 @@ fn a_job_has_one_id_in_all_its_copies_and_attempts() {
     let store = scene.open().unwrap();
     let id = store.append(&Message::new("mails", b"job").delay(HOUR)).unwrap().offset_message_id();
     let mut options = ConsumerOptions::of_topic("mails");
-    (options.start_from, options.retry_delays) = (StartFrom::First, vec![HOUR]);
+    options.start_from = StartFrom::First;
+    options.retry_delays = vec![HOUR];
     let consumer = store.consumer("workers", options).unwrap();
     for attempt in 0..3 {
         store.keep_delayed_before(store.max_offset().get()).unwrap();

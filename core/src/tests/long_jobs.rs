@@ -22,7 +22,8 @@ fn filled(count: u64) -> (Scene, Store) {
 
 fn join(store: &Store) -> Consumer {
     let mut options = ConsumerOptions::of_topic("t");
-    (options.start_from, options.max_in_hand) = (StartFrom::First, 100_000);
+    options.start_from = StartFrom::First;
+    options.max_in_hand = 100_000;
     store.consumer("g", options).unwrap()
 }
 

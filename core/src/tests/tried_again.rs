@@ -161,8 +161,9 @@ fn the_error_of_a_message_stays_until_its_copy_is_stored() {
         let store = scene.open().unwrap();
         store.append(&Message::new("t", b"body")).unwrap();
         let mut options = ConsumerOptions::of_topic("t");
-        (options.start_from, options.order, options.max_reconsume_times) =
-            (StartFrom::First, order, 0);
+        options.start_from = StartFrom::First;
+        options.order = order;
+        options.max_reconsume_times = 0;
         let consumer = store.consumer("g", options).unwrap();
         let delivery = consumer.poll(1, PATIENCE).unwrap().remove(0);
         delivery.note_error("no pears");

@@ -161,7 +161,8 @@ impl Model {
     /// Appends a record to the list.
     pub(crate) fn push(&mut self, mut record: Record, start: u64, end: u64) {
         record.queue_offset = self.next(&record.queue);
-        (record.start, record.end) = (start, end);
+        record.start = start;
+        record.end = end;
         self.records.push(record);
     }
 

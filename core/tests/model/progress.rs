@@ -348,7 +348,8 @@ impl Progress {
     /// A member has read the queue. This releases all messages whose visibility timeout is over.
     pub(crate) fn expire(&mut self) {
         for open in self.open.values_mut().filter(|open| open.is_late) {
-            (open.holder, open.is_late) = (None, false);
+            open.holder = None;
+            open.is_late = false;
         }
     }
 

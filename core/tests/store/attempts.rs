@@ -46,7 +46,8 @@ fn fill(store: &Store, bodies: &[&str]) {
 
 fn options(named: &[(&str, &str)]) -> ConsumerOptions {
     let mut options = ConsumerOptions::of_topic("t");
-    (options.start_from, options.competing) = (StartFrom::First, true);
+    options.start_from = StartFrom::First;
+    options.competing = true;
     named.iter().for_each(|(name, value)| options.set(name, value).unwrap());
     options
 }

@@ -243,8 +243,10 @@ fn cancelled_and_purged_jobs_do_not_count() {
 fn jobs_and_dead_letters_are_found_while_retention_moves_them() {
     let directory = tempfile::tempdir().unwrap();
     let mut options = patient_options();
-    (options.preset, options.segment_size_bytes) = (Preset::Jobs, 64 << 10);
-    (options.clean_resource_interval_ms, options.flush_interval_ms) = (5, 5);
+    options.preset = Preset::Jobs;
+    options.segment_size_bytes = 64 << 10;
+    options.clean_resource_interval_ms = 5;
+    options.flush_interval_ms = 5;
     let store = TestStore::open(directory.path(), &options).unwrap();
     let reader = Store::open_reader(directory.path(), &options).unwrap();
     let ids = [(); 12].map(|()| append(&store, "mails"));

@@ -301,7 +301,8 @@ fn a_blocked_dispatcher_is_reported() {
 fn a_checker_ends_an_open_transaction() {
     let directory = tempfile::tempdir().unwrap();
     let mut options = options();
-    (options.transaction_timeout_ms, options.transaction_check_interval_ms) = (1, 10);
+    options.transaction_timeout_ms = 1;
+    options.transaction_check_interval_ms = 10;
     options.transaction_check_max = 1_000_000;
     let store = TestStore::open(directory.path(), &options).unwrap();
     let checker = |_: &TransactionCheck| TransactionAnswer::Commit;

@@ -39,7 +39,8 @@ fn the_reserve_has_a_limit_and_stays_only_for_jobs() {
     for (retention_rule, max, kept) in [(RetentionRule::Age, 4, 0), (RetentionRule::Jobs, 16, 16)] {
         let directory = tempfile::tempdir().unwrap();
         let mut options = patient_options();
-        (options.segment_size_bytes, options.reserve_ahead_bytes) = (64 * MIB, MIB);
+        options.segment_size_bytes = 64 * MIB;
+        options.reserve_ahead_bytes = MIB;
         options.retention_rule = retention_rule;
         let store = Store::open(directory.path(), &options).unwrap();
         let reserved = || allocated(&directory.path().join("commitlog")) - store.max_offset().get();
@@ -119,7 +120,8 @@ mod without_address_space {
         }
         let directory = tempfile::tempdir().unwrap();
         let mut options = patient_options();
-        (options.segment_size_bytes, options.flush_consumer_offset_interval_ms) = (64 << 10, 1000);
+        options.segment_size_bytes = 64 << 10;
+        options.flush_consumer_offset_interval_ms = 1000;
         let store = Store::open(directory.path(), &options).unwrap();
         crate::threads::wait_for_threads(3);
         let message = Message::new("t", b"x");

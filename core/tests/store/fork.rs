@@ -116,7 +116,8 @@ fn the_child_of_a_busy_parent_can_keep_its_own_store_busy() {
         return;
     }
     let mut options = patient_options();
-    (options.segment_size_bytes, options.flush_mode) = (256 * 1024, FlushMode::Sync);
+    options.segment_size_bytes = 256 * 1024;
+    options.flush_mode = FlushMode::Sync;
     let directory = tempfile::tempdir().unwrap();
     let message = Message::new("t", b"x");
     let store = Store::open(directory.path(), &options).unwrap();

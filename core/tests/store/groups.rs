@@ -310,7 +310,8 @@ fn a_message_that_is_given_back_comes_again_at_once() {
         let store = open(directory.path());
         fill(&store, "t", 1, 0..4);
         let mut options = first("t");
-        (options.order, options.max_reconsume_times) = (order, 0);
+        options.order = order;
+        options.max_reconsume_times = 0;
         let consumer = store.consumer("g", options).unwrap();
         let deliveries = consumer.poll(3, LONG).unwrap();
         assert!(consumer.acknowledge(&deliveries[0]));

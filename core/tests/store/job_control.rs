@@ -382,7 +382,8 @@ fn wrong_arguments_are_refused() {
     }
     let directory = tempfile::tempdir().unwrap();
     let mut options = patient_options();
-    (options.segment_size_bytes, options.message_index_enable) = (1 << 20, false);
+    options.segment_size_bytes = 1 << 20;
+    options.message_index_enable = false;
     let store = TestStore::open(directory.path(), &options).unwrap();
     let id = add(&store, job("a").keys(&["k"]));
     let error = store.cancel_ready("jobs", "k").unwrap_err();

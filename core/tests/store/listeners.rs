@@ -34,7 +34,8 @@ fn open(directory: &tempfile::TempDir) -> TestStore {
 
 fn options(timeout_ms: u64) -> ConsumerOptions {
     let mut options = ConsumerOptions::of_topic("t");
-    (options.start_from, options.consume_timeout_ms) = (StartFrom::First, timeout_ms);
+    options.start_from = StartFrom::First;
+    options.consume_timeout_ms = timeout_ms;
     options.retry_delays = vec![Duration::ZERO];
     options
 }

@@ -59,7 +59,8 @@ fn outbox() -> Outbox {
 
 fn options() -> StoreOptions {
     let mut options = patient_options();
-    (options.segment_size_bytes, options.preset) = (1 << 20, Preset::Jobs);
+    options.segment_size_bytes = 1 << 20;
+    options.preset = Preset::Jobs;
     options
 }
 

@@ -88,7 +88,8 @@ fn a_new_store_is_small() {
 fn the_directory_stops_growing() {
     let directory = tempfile::tempdir().unwrap();
     let mut options = small();
-    (options.consume_queue_file_size_bytes, options.max_index_num) = (2000, 100);
+    options.consume_queue_file_size_bytes = 2000;
+    options.max_index_num = 100;
     let store = TestStore::open(directory.path(), &options).unwrap();
     let names = |name: &str| std::fs::read_dir(directory.path().join(name)).unwrap().count();
     for _ in 0..3 {
@@ -101,7 +102,8 @@ fn the_directory_stops_growing() {
 fn waiting_jobs_survive_every_limit() {
     let directory = tempfile::tempdir().unwrap();
     let mut options = small();
-    (options.max_total_bytes, options.file_reserved_time_hours) = (2 * SEGMENT, 0);
+    options.max_total_bytes = 2 * SEGMENT;
+    options.file_reserved_time_hours = 0;
     let store = TestStore::open(directory.path(), &options).unwrap();
     append(&store, 600);
     assert_eq!(store.remove_expired().unwrap().files, 0);
@@ -238,7 +240,8 @@ fn a_slave_gets_the_preset_and_deletes_only_what_its_master_has_deleted() {
     let other = tempfile::tempdir().unwrap();
     let (master, address) = open_master(&one, small());
     let mut options = slave_of(&address);
-    (options.retention_enable, options.file_reserved_time_hours) = (true, 0);
+    options.retention_enable = true;
+    options.file_reserved_time_hours = 0;
     let slave = Store::open(other.path(), &options).unwrap();
     append(&master, 300);
     wait_until(|| slave.max_offset() == master.max_offset());

@@ -22,7 +22,8 @@ fn store() -> (tempfile::TempDir, StoreOptions, Vec<PathBuf>) {
     let directory = tempfile::tempdir().unwrap();
     let mut options = patient_options();
     options.segment_size_bytes = 1 << 16;
-    (options.max_hash_slot_num, options.max_index_num) = (5, 4);
+    options.max_hash_slot_num = 5;
+    options.max_index_num = 4;
     let store = TestStore::open(directory.path(), &options).unwrap();
     for number in 0..MESSAGES {
         let key = format!("key-{number}");

@@ -63,7 +63,8 @@ fn the_panic_of_a_listener_in_another_process_gets_into_the_dead_letter() {
     let two = Store::open(directory.path(), &options()).unwrap();
     one.append(&Message::new("t", b"one")).unwrap();
     let mut wanted = ConsumerOptions::of_topic("t");
-    (wanted.start_from, wanted.max_reconsume_times) = (StartFrom::First, 0);
+    wanted.start_from = StartFrom::First;
+    wanted.max_reconsume_times = 0;
     let fail = |_: &[Delivery]| -> ConsumeStatus { panic!("no such card") };
     let consumer = two.push_consumer("g", wanted, PushOptions::default(), Arc::new(fail)).unwrap();
     assert!(one.wait_message("%DLQ%g", 0, QueueOffset::new(0), LONG).unwrap());
@@ -576,7 +577,9 @@ fn killed_consumers_leave_their_messages_to_others() {
 fn killed_workers_leave_their_prefetched_jobs_to_others() {
     if let Some(path) = std::env::var_os(STORE) {
         let mut wanted = ConsumerOptions::of_topic("t");
-        (wanted.competing, wanted.max_per_poll, wanted.prefetch) = (true, 1, 32);
+        wanted.competing = true;
+        wanted.max_per_poll = 1;
+        wanted.prefetch = 32;
         return work_until_killed(Path::new(&path), wanted, Duration::ZERO);
     }
     const TEST: &str = "killed_workers_leave_their_prefetched_jobs_to_others";

@@ -34,7 +34,8 @@ const HOUR: Duration = Duration::from_secs(3600);
 
 fn options() -> StoreOptions {
     let mut options = patient_options();
-    (options.segment_size_bytes, options.preset) = (1 << 20, Preset::Jobs);
+    options.segment_size_bytes = 1 << 20;
+    options.preset = Preset::Jobs;
     options
 }
 

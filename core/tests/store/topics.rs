@@ -188,7 +188,8 @@ fn dead_letters_and_retries_keep_their_files() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
     let mut options = ConsumerOptions::of_topic("orders");
-    (options.start_from, options.max_reconsume_times) = (StartFrom::First, 0);
+    options.start_from = StartFrom::First;
+    options.max_reconsume_times = 0;
     store.append(&Message::new("orders", b"fails")).unwrap();
     let consumer = store.consumer("billing", options.clone()).unwrap();
     consumer.retry_later(&consumer.poll(1, LONG).unwrap()[0]).unwrap();

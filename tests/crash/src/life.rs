@@ -185,7 +185,8 @@ impl<'a> Writer<'a> {
     fn note(&mut self, said: Said) {
         if let Said::Stage(stage, at) = said {
             self.usual.learn(self.stage, at - self.since);
-            (self.stage, self.since) = (stage, at);
+            self.stage = stage;
+            self.since = at;
         }
     }
 

@@ -76,7 +76,8 @@ pub(super) fn of(line: &[u8]) -> impl Iterator<Item = Field<'_>> {
     std::iter::from_fn(move || {
         let (name, after_name) = value_after(separator, rest)?;
         let (value, after_value) = value_after(b":", after_name)?;
-        (rest, separator) = (after_value, b",");
+        rest = after_value;
+        separator = b",";
         Some(Field { name, value })
     })
 }

@@ -237,7 +237,8 @@ fn options(kind: Kind) -> StoreOptions {
     if kind != Kind::Default {
         options.segment_size_bytes = SMALL_LOG_FILE_BYTES;
         options.consume_queue_file_size_bytes = 200_000;
-        (options.max_hash_slot_num, options.max_index_num) = (1000, 40_000);
+        options.max_hash_slot_num = 1000;
+        options.max_index_num = 40_000;
     }
     if matches!(kind, Kind::Sync | Kind::Shared) {
         options.flush_mode = FlushMode::Sync;

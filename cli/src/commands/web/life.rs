@@ -182,7 +182,8 @@ impl Life<'_> {
         is_wanted: &dyn Fn(&MessageView) -> bool,
     ) -> Result<(Vec<MessageView>, bool), Failure> {
         let mut search = Search::new(is_wanted);
-        (search.times.0, search.deadline) = (from_ms, self.deadline);
+        search.times.0 = from_ms;
+        search.deadline = self.deadline;
         search.run(self.site, Some(topic))?;
         Ok((search.found, search.is_cut))
     }

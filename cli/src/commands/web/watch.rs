@@ -158,7 +158,8 @@ fn all_groups(site: &Site, read: &mut Instant, ranges: &mut Ranges) -> Outcome {
         all.insert(name, group);
     }
     let mut seen = site.seen();
-    (seen.groups, seen.consumed_per_second) = (Some(Arc::new(all)), consumed as f64 / seconds);
+    seen.groups = Some(Arc::new(all));
+    seen.consumed_per_second = consumed as f64 / seconds;
     Ok(())
 }
 

@@ -87,7 +87,9 @@ pub(super) struct Client {
 impl Client {
     /// Fails unless a name server answers. Call [`Client::close`] at the end.
     pub(super) fn connect(address: Address, options: StoreOptions) -> Result<Arc<Self>> {
-        let (doubt, checks, check_arrived) = Default::default();
+        let doubt = Default::default();
+        let checks = Default::default();
+        let check_arrived = Default::default();
         let keys = Keys::of(&options)?;
         let tls = Tls::of(&address)?;
         let is_closed = AtomicBool::new(false);

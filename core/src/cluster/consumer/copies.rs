@@ -268,7 +268,8 @@ impl Session {
     /// can try again, and so does the consumer's thread if the broker was only unavailable.
     pub(super) fn end_attempt(&self, id: u64, from: State, ending: Ending) -> Result<bool> {
         let begun = self.leases.lock().get_in(id, from).map(|lease| {
-            (lease.state, lease.owed) = (State::Copying, None);
+            lease.state = State::Copying;
+            lease.owed = None;
             (lease.handle.clone(), lease.job.clone(), lease.has_failed_to_end)
         });
         let Some((handle, job, is_repeated)) = begun else { return Ok(false) };
@@ -278,7 +279,8 @@ impl Session {
         match (&ended, leases.all.get_mut(&id)) {
             (Ok(state), _) => leases.end(id, *state),
             (Err(error), Some(lease)) => {
-                (lease.state, lease.has_failed_to_end) = (from, true);
+                lease.state = from;
+                lease.has_failed_to_end = true;
                 lease.owed = is_unanswered(error).then_some((ending, again_at));
                 leases.last_error = Some(error.clone());
                 leases.look_at(again_at);

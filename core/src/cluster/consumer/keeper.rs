@@ -200,7 +200,8 @@ impl Session {
                 (Ok(new), Some(lease)) => {
                     let handle = &mut lease.handle;
                     (handle.pop_time_ms, handle.invisible_ms, handle.revive_queue) = new;
-                    (handle.start, lease.ends) = (handle.offset, now + length);
+                    handle.start = handle.offset;
+                    lease.ends = now + length;
                 }
                 (Err(error), _) => self.warn(&error, "the lease of a message was not renewed"),
                 (Ok(_), None) => {}

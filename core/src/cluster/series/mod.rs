@@ -69,7 +69,9 @@ impl Series {
     pub(super) fn new(producer: &Arc<Producer>, offsets: &Offsets) -> Arc<Self> {
         let producer = Arc::clone(producer);
         let offsets = offsets.clone();
-        let (state, changing, signal) = Default::default();
+        let state = Default::default();
+        let changing = Default::default();
+        let signal = Default::default();
         let warnings = WarningLimit::default();
         Arc::new(Self { producer, offsets, state, changing, signal, warnings })
     }

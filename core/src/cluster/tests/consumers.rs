@@ -179,7 +179,8 @@ fn the_acknowledgement_has_the_handle_of_the_last_renewal() {
     let store = open(&broker.address, 60_000);
     let mut options = ConsumerOptions::of_topic("t");
     // The lease is then the shortest one, and is renewed when half of it is over.
-    (options.consume_timeout_ms, options.auto_extend) = (1, true);
+    options.consume_timeout_ms = 1;
+    options.auto_extend = true;
     let consumer = store.consumer("g", options).unwrap();
     let running = next(&consumer);
     wait_until(|| !broker.seen(Request::Hide).is_empty());

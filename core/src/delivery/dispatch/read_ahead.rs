@@ -95,7 +95,8 @@ impl Reader {
         batch: &mut DispatchBatch,
     ) -> Result<()> {
         (batch.begin, batch.end, batch.timestamp_ms) = (begin, begin, None);
-        (batch.oldest_ms, batch.records) = (None, 0);
+        batch.oldest_ms = None;
+        batch.records = 0;
         let mut walk = Walk::new(&parts.log, begin, CrcCheck::Skip);
         for _ in 0..MAX_BATCH_RECORDS {
             let take = |record: &RecordView<'_>| {

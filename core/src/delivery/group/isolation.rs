@@ -104,7 +104,8 @@ impl Admissions {
         let admission = Arc::new(Admission { due: Mutex::new(due) });
         self.all.push(Arc::downgrade(&admission));
         if is_suspect {
-            (self.of_suspect, self.drains_until) = (Arc::downgrade(&admission), None);
+            self.of_suspect = Arc::downgrade(&admission);
+            self.drains_until = None;
         }
         admission
     }

@@ -274,7 +274,8 @@ impl World {
                     "{offset}"
                 );
             }
-            (self.committed[queue], self.delivery_state[queue]) = (next, delivery_state);
+            self.committed[queue] = next;
+            self.delivery_state[queue] = delivery_state;
         }
         for (messages, committed) in self.queues.iter().zip(&self.committed) {
             let done = messages.iter().take_while(|message| message.is_done).count();
@@ -488,7 +489,8 @@ impl World {
         assert!(is_held || !is_done, "the member does not have {got:?}");
         if is_done {
             let message = &mut self.queues[got.queue][got.offset as usize];
-            (message.is_done, message.holder) = (true, None);
+            message.is_done = true;
+            message.holder = None;
         }
     }
 
@@ -535,7 +537,8 @@ impl World {
         for message in messages {
             message.holder = message.holder.filter(|(holder, _)| *holder != id);
         }
-        (self.paused[got.queue], self.has_failed[got.queue]) = (self.now + PAUSE, true);
+        self.paused[got.queue] = self.now + PAUSE;
+        self.has_failed[got.queue] = true;
         self.group.pause(got.queue, self.now + PAUSE);
     }
 
@@ -570,7 +573,8 @@ impl World {
             if got.restarts == self.restarts[got.queue] {
                 message.is_retry_pending = false;
                 if arrived {
-                    (message.is_done, message.holder) = (true, None);
+                    message.is_done = true;
+                    message.holder = None;
                 }
             }
         }

@@ -627,7 +627,8 @@ impl Position {
                 self.unacknowledged.get(*offset).filter(|one| is_behind(*offset, one))
             {
                 let count = self.attempts.entry(last_of(message.end)).or_default();
-                (*count, has_failed) = (count.saturating_add(i32::from(*count <= *before)), true);
+                *count = count.saturating_add(i32::from(*count <= *before));
+                has_failed = true;
             }
         }
         self.wait_where(Cause::Release, is_behind);

@@ -432,7 +432,8 @@ impl Transactions {
         if let Err(error) = self.writer.after_async_append() {
             tracing::error!(%error, %half, "a half message cannot be committed to the page cache");
         }
-        (open.index, open.times) = (appended.queue_offset.get(), times);
+        open.index = appended.queue_offset.get();
+        open.times = times;
         halves.insert(appended.physical_offset.get(), open);
         Some(appended.physical_offset)
     }

@@ -101,7 +101,8 @@ impl StateFile {
             main = find(&*file.disk, &file.path, &decode)?;
         }
         if let FileContent::Content(content, mark) = main {
-            (file.good, file.mark) = (true, mark);
+            file.good = true;
+            file.mark = mark;
             return Ok((file, Some(content)));
         }
         let damage = match (main, find(&*file.disk, &file.beside(".bak"), &decode)?) {

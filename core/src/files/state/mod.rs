@@ -239,7 +239,8 @@ impl<T: Content> State<T> {
         let (content, other) = decoded.map_err(|error| Error::new(Status::Corruption, error))?;
         let mut stored = self.stored.lock();
         let mut current = self.current.write();
-        (current.content, stored.other) = (content, other);
+        current.content = content;
+        stored.other = other;
         current.changes += 1;
         Ok(())
     }

@@ -20,9 +20,9 @@ pub(crate) struct AppendLock<T> {
     /// Goes up by 1 when the lock is taken, and again when it is released. So it is odd while the
     /// lock is held.
     turn: AtomicU64,
-    /// The last turn in which another thread found the lock held, and when, packed by [`Contention`]. That
-    /// thread reads the clock. So the holder never has to, which saves time because other threads
-    /// seldom wait.
+    /// The last turn in which another thread found the lock held, and when, packed by
+    /// [`Contention`]. That thread reads the clock. So the holder never has to, which saves time
+    /// because other threads seldom wait.
     met: AtomicU64,
     adaptive_spins: AtomicU32,
 }

@@ -423,7 +423,8 @@ impl Iterator for Entries<'_> {
             }
             thread::sleep(PAUSE);
             self.walk = Walk::new(&self.log.queue, position, CrcCheck::Verify);
-            (self.ended, self.complete_to) = (false, position);
+            self.ended = false;
+            self.complete_to = position;
         }
         self.step()
     }

@@ -341,7 +341,8 @@ impl Scan {
         match self.queue.removed_up_to(at) {
             None => Ok(true),
             Some(first) if self.is_tail => {
-                (self.cursor.position, self.on_boundary) = (first, true);
+                self.cursor.position = first;
+                self.on_boundary = true;
                 Ok(false)
             }
             Some(first) => Err(was_removed(at, first)),

@@ -263,7 +263,8 @@ impl FileWalks<'_> {
                 }
             }
         }
-        (part.walked.end, part.walked.damage) = (torn_at.unwrap_or(walk.position()), damage);
+        part.walked.end = torn_at.unwrap_or(walk.position());
+        part.walked.damage = damage;
         part.walked.incomplete_batch = open_batch.first().map(|it| it.physical_offset().get());
         Ok(part)
     }
@@ -289,7 +290,8 @@ impl FileWalks<'_> {
                     walked.records += part.walked.records;
                     walked.last_timestamp_ms =
                         walked.last_timestamp_ms.max(part.walked.last_timestamp_ms);
-                    (walked.end, walked.damage) = (part.walked.end, part.walked.damage);
+                    walked.end = part.walked.end;
+                    walked.damage = part.walked.damage;
                     walked.incomplete_batch = part.walked.incomplete_batch;
                 }
                 (Err(error), walked) => *walked = Err(error),

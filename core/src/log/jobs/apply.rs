@@ -277,7 +277,8 @@ impl Table {
 
     /// Does what a clock note at a physical offset says.
     fn move_times(&mut self, note: &[u8], offset: u64) -> Result<()> {
-        (self.summary.clock_end, self.summary.last_change) = (offset, offset);
+        self.summary.clock_end = offset;
+        self.summary.last_change = offset;
         for (start, end, by_ms) in serde_json::from_slice::<ClockNote>(note).unwrap_or_default() {
             self.for_each_row(start..end, |table, job| {
                 if job.is_relative {

@@ -170,7 +170,8 @@ impl Jobs {
     /// Says that a slave has copied its last record, which has the time `newest_ms`.
     pub(crate) fn end_copying(&self, newest_ms: i64) {
         let mut unread = self.unread.lock();
-        (unread.all_before, unread.newest_ms) = (self.parts.log.published(), newest_ms);
+        unread.all_before = self.parts.log.published();
+        unread.newest_ms = newest_ms;
     }
 
     /// Calls `write`, whose records concern jobs.

@@ -168,7 +168,8 @@ impl Shared {
         results: &mut Vec<AppendResult>,
     ) -> (bool, Result<()>) {
         let first = self.election().session.marks(appends.count());
-        let (found, begun) = Default::default();
+        let found = Default::default();
+        let begun = Default::default();
         let mut sending = Sending { rest: appends, first, found, begun, is_complete: false };
         let mut is_durable = true;
         let mut step = || -> Result<bool> {

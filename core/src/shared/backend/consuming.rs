@@ -97,8 +97,8 @@ impl Consuming for Shared {
     fn backlogs(&self, group: Option<&str>, topic: Option<&str>) -> Result<Vec<GroupBacklog>> {
         let ask = self.ask_about_groups()?;
         let whole = |(mut row, (age_ms, paused)): (GroupBacklog, _)| {
-            (row.counts.oldest_ready_age, row.counts.paused) =
-                (Duration::from_millis(age_ms), paused);
+            row.counts.oldest_ready_age = Duration::from_millis(age_ms);
+            row.counts.paused = paused;
             row
         };
         match ask.whole_backlogs(group, topic) {

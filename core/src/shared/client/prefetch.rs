@@ -60,7 +60,8 @@ impl Prefetch {
 
     /// `received_at` is `None` if the poll has found nothing.
     pub(super) fn end_asking(&mut self, offer: Option<Offer>, received_at: Option<Instant>) {
-        (self.is_asking, self.received_at) = (false, received_at);
+        self.is_asking = false;
+        self.received_at = received_at;
         self.rest = offer.zip(received_at).map(|(Offer { number, receipts }, since)| {
             (receipts.into_iter(), Ticket { number, index: 0 }, since)
         });

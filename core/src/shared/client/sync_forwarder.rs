@@ -30,7 +30,9 @@ struct Requests {
 
 impl SyncForwarder {
     pub(crate) fn new(view: &Arc<LogView>) -> Self {
-        let (groups, appended, completions) = Default::default();
+        let groups = Default::default();
+        let appended = Default::default();
+        let completions = Default::default();
         let requests = Requests { view: Arc::clone(view), groups, appended, completions };
         Self { requests: Arc::new(requests), thread: OnDemandThread::default() }
     }

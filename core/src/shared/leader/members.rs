@@ -436,7 +436,8 @@ mod tests {
         let members = leader.election().service().unwrap().members();
         let group = "g".to_owned();
         let options = ConsumerOptions::of_topic("t");
-        let (claims, queues) = Default::default();
+        let claims = Default::default();
+        let queues = Default::default();
         let asked =
             Joining { session: 7, process: 7, group, options, is_listener: false, claims, queues };
         assert!(members.join(MemberEpoch { id: 9, epoch: 1 }, asked.clone()).unwrap().is_none());

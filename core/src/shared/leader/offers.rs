@@ -54,7 +54,10 @@ impl Drop for Pause<'_> {
 
 impl Offers {
     pub(super) fn new(clock: Arc<dyn Clock>) -> Arc<Self> {
-        let (prefetchers, open, pauses, thread) = Default::default();
+        let prefetchers = Default::default();
+        let open = Default::default();
+        let pauses = Default::default();
+        let thread = Default::default();
         Arc::new(Self { clock, prefetchers, open, pauses, thread })
     }
 

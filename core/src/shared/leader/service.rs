@@ -84,7 +84,9 @@ impl Service {
         let engine = Arc::new(engine);
         let stored = Mutex::new(stored);
         let members = ClientMembers::new(&engine, session);
-        let (own_appends, is_outdated, has_resigned) = Default::default();
+        let own_appends = Default::default();
+        let is_outdated = Default::default();
+        let has_resigned = Default::default();
         Self { engine, members, own_appends, own, stored, is_outdated, has_resigned, keepalive }
     }
 

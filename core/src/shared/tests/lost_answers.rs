@@ -49,7 +49,8 @@ fn waiting(store: &Store) -> u64 {
 /// A consumer whose failed messages become dead letters at once.
 fn strict_consumer(store: &Store) -> Consumer {
     let mut options = ConsumerOptions::of_topic("jobs");
-    (options.start_from, options.max_reconsume_times) = (StartFrom::First, 0);
+    options.start_from = StartFrom::First;
+    options.max_reconsume_times = 0;
     store.consumer("workers", options).unwrap()
 }
 

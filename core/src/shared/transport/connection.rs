@@ -46,7 +46,12 @@ pub(super) struct Connection {
 
 impl Connection {
     pub(super) fn new(link: Link) -> Self {
-        let (has_ended, inbox, seat, mailbox, answer, requests) = Default::default();
+        let has_ended = Default::default();
+        let inbox = Default::default();
+        let seat = Default::default();
+        let mailbox = Default::default();
+        let answer = Default::default();
+        let requests = Default::default();
         Self {
             line: Line::Calls,
             link,

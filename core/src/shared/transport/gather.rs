@@ -88,7 +88,9 @@ impl Gatherer {
     pub(super) fn start(mut gather: impl Gather + 'static) -> Result<Self> {
         let pair = socket_pair().map_err(|source| Error::io("cannot connect threads", source));
         let (bell, heard) = pair?;
-        let (new, sleeps, ends) = Default::default();
+        let new = Default::default();
+        let sleeps = Default::default();
+        let ends = Default::default();
         let lanes = Arc::new(Lanes { new, bell, sleeps, ends });
         let own = Arc::clone(&lanes);
         let body = move |_: &Signal| {

@@ -72,7 +72,8 @@ pub(crate) struct Stalls {
 
 impl Stalls {
     pub(super) fn new(directory: HeldDirectory, program_goes_on: Callback<LockWait>) -> Self {
-        let (is_stalled, is_closing) = Default::default();
+        let is_stalled = Default::default();
+        let is_closing = Default::default();
         Self { directory, program_goes_on, is_stalled, is_closing }
     }
 

@@ -73,7 +73,8 @@ impl Server {
     ) -> Result<Self> {
         let begin = Box::new(begin);
         let gatherer = Gatherer::start(gather)?;
-        let (ends, connections) = Default::default();
+        let ends = Default::default();
+        let connections = Default::default();
         let shared = Arc::new(Served { begin, ends, connections, gatherer });
         Ok(Self { listener: Mutex::default(), shared })
     }

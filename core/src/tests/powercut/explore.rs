@@ -60,7 +60,9 @@ fn mix(seed: u64, name: &str, step: usize, round: u64) -> u64 {
 
 impl Explorer {
     pub(super) fn new(seed: u64, stride: u64) -> Self {
-        let (counts, failures, seen) = Default::default();
+        let counts = Default::default();
+        let failures = Default::default();
+        let seen = Default::default();
         Self { seed, stride, counts, failures, seen }
     }
 

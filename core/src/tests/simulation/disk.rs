@@ -62,7 +62,10 @@ impl CrashDisk {
     pub(super) fn new(root: &Path, tracks_syncs: bool) -> Self {
         let root = root.to_owned();
         let synced = Synced::default();
-        let (countdown, crash, is_full, space) = Default::default();
+        let countdown = Default::default();
+        let crash = Default::default();
+        let is_full = Default::default();
+        let space = Default::default();
         let state = State { root, synced, tracks_syncs, countdown, crash, is_full, space };
         Self(Arc::new(Mutex::new(state)))
     }

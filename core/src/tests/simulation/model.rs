@@ -360,7 +360,8 @@ impl Model {
         self.attempts[index].finish();
         let Attempt { job, group, crashes, .. } = self.attempts[index];
         let mut next = self.new_attempt(job, group, wait, due);
-        (next.source, next.failures) = (Source::Retries, failures);
+        next.source = Source::Retries;
+        next.failures = failures;
         (next.deliveries.max, next.crashes.max) = (1, crashes.max);
         self.attempts.push(next);
     }
@@ -522,7 +523,8 @@ impl Model {
     /// Allows some groups to forget their deliveries, or to count them as if they were new.
     pub(super) fn doubt_starts(&mut self, is_meant: impl Fn(usize) -> bool) {
         for start in self.starts.iter_mut().filter(|start| is_meant(start.group)) {
-            (start.at_ms, start.is_sure) = (self.time.elapsed_ms, false);
+            start.at_ms = self.time.elapsed_ms;
+            start.is_sure = false;
         }
     }
 

@@ -272,7 +272,8 @@ impl Run {
         self.check_order(worker, &attempt, &delivery, is_first)?;
         let elapsed_ms = model.time.elapsed_ms;
         let until_ms = self.setup.deadline_ms(worker, elapsed_ms, self.setup.timeout);
-        (attempt.state, attempt.is_started) = (State::Running { worker, until_ms }, true);
+        attempt.state = State::Running { worker, until_ms };
+        attempt.is_started = true;
         attempt.deliveries.add(true);
         // If it was skipped when it was cancelled, it has not been revoked.
         attempt.is_revoked &= !std::mem::take(&mut attempt.may_be_expired);

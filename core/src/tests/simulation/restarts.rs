@@ -104,16 +104,19 @@ impl Run {
         let (before, after) = self.models_around(end);
         let last = std::mem::replace(&mut self.model, after.clone());
         let Model { time, starts, has_alerts, .. } = last;
-        (self.model.time, self.model.starts, self.model.has_alerts) = (time, starts, has_alerts);
+        self.model.time = time;
+        self.model.starts = starts;
+        self.model.has_alerts = has_alerts;
         self.model.ids.clone_from(&before.ids);
         for (attempt, last) in self.model.attempts.iter_mut().zip(&last.attempts) {
             let doubt = |done| if done == Done::Unsaved { Done::Maybe } else { done };
             (attempt.taken, attempt.alerted) = (doubt(last.taken), doubt(last.alerted));
             attempt.deliveries = last.deliveries;
-            (attempt.failed_attempts.min, attempt.failed_attempts.max) =
-                (0, last.failed_attempts.max);
+            attempt.failed_attempts.min = 0;
+            attempt.failed_attempts.max = last.failed_attempts.max;
             if attempt.position.take_if(|position| position.end > end).is_some() {
-                (attempt.expiry, attempt.alerted) = (None, Done::No);
+                attempt.expiry = None;
+                attempt.alerted = Done::No;
                 attempt.taken = if attempt.taken == Done::No { Done::No } else { Done::Maybe };
             }
         }

@@ -102,7 +102,8 @@ impl Run {
         run.transcript.is_open =
             setup.runs_twice && setup.keeps_jobs() && setup.jitter_percent == 0;
         for (index, op) in ops.iter().enumerate() {
-            (*step, run.transcript.step) = (index, index);
+            *step = index;
+            run.transcript.step = index;
             let loses_answer = index > 0 && ops[index - 1] == Op::LoseAnswer;
             run.apply(*op, loses_answer)?;
             run.note_answers(*op)?;

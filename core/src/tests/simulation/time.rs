@@ -124,7 +124,8 @@ impl Time {
                 // The store may end a delay as soon as its length has really passed.
                 (Keeps::Length(length), Change::Reboot { by_ms, now_ms }) => {
                     let really_ms = window.earliest_ms + by_ms.min(0);
-                    (window.earliest_ms, is_of_boot) = (really_ms.min(now_ms + length.ms()), false);
+                    window.earliest_ms = really_ms.min(now_ms + length.ms());
+                    is_of_boot = false;
                 }
                 (_, Change::Step { by_ms, .. } | Change::Reboot { by_ms, .. }) => {
                     window = window.widened(by_ms);

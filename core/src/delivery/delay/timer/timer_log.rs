@@ -101,7 +101,8 @@ impl<'d> TimerLog<'d> {
             self.write()?;
             self.file.sync_all()?;
             let path = self.directory.join(format!("{next:020}"));
-            (self.file, self.position) = (self.disk.create(&path, self.file_bytes)?, next);
+            self.file = self.disk.create(&path, self.file_bytes)?;
+            self.position = next;
         } else if self.buffer.len() >= WRITE_BYTES {
             self.write()?;
         }

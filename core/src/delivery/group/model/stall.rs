@@ -37,7 +37,8 @@ impl World {
     pub(super) fn end_poll(&mut self, id: MemberId) {
         let member = self.members.get_mut(&id).unwrap();
         if member.reading.is_none() && member.polls.active_at.is_none() {
-            (member.polls.active_at, member.sleep) = (Some(self.now), None);
+            member.polls.active_at = Some(self.now);
+            member.sleep = None;
             member.round.clear();
             self.group.end_poll(id, self.now);
         }

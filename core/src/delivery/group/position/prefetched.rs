@@ -28,7 +28,9 @@ impl Position {
         if let Some((live, slot)) = self.live.as_ref().zip(*slot) {
             live.start(slot);
         }
-        (lease.is_prefetched, lease.since, lease.due) = (false, now, due);
+        lease.is_prefetched = false;
+        lease.since = now;
+        lease.due = due;
         lease.admission.iter().for_each(|admission| admission.extend(due));
         self.overdue_from = [self.overdue_from, due].into_iter().flatten().min();
         if lease.counts_crashes() {

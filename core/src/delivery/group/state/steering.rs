@@ -61,7 +61,8 @@ impl GroupState {
     /// Forgets a topic to which no member subscribes.
     pub(in crate::delivery::group) fn remove_topic(&mut self, topic: &str) {
         for queue in self.queues.iter_mut().filter(|queue| queue.key.0 == topic) {
-            (queue.position, queue.is_removed) = (Position::default(), true);
+            queue.position = Position::default();
+            queue.is_removed = true;
         }
         self.queue_indexes.retain(|(known, _), _| known != topic);
         for former in &mut self.former {

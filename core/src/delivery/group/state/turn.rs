@@ -247,7 +247,8 @@ impl GroupState {
         };
         let mut lease = state.lease(member, turn.admission.clone(), now);
         if turn.purpose == Purpose::Prefetch {
-            (lease.is_prefetched, lease.due) = (true, None);
+            lease.is_prefetched = true;
+            lease.due = None;
         }
         let taken = queue.position.take(read, &lease, turn.interest, &queue.interests);
         let is_known = |kept: &Filter| {
