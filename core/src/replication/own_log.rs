@@ -58,7 +58,7 @@ impl OwnLog {
         if let Piece::Records(bytes) = piece {
             for_each_record(bytes, range.start, |record| {
                 newest_ms = record.store_timestamp_ms();
-                records = records + 1;
+                records += 1;
                 count_in_queue(&record, &self.writer.topics);
             });
             self.writer.topics.check_directories()?;

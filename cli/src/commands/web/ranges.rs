@@ -43,7 +43,7 @@ impl Ranges {
             *self = Self { queues: same, ..Self::default() };
         }
         self.log_end = end;
-        self.look = self.look + 1;
+        self.look += 1;
     }
 
     /// Reads the log up to `end`. `None` if it cannot, or if reading all topics is quicker.

@@ -19,8 +19,7 @@ use crate::{
 /// A record of the topic `t` with the queue offset 0.
 fn record() -> Vec<u8> {
     let directory = tempfile::tempdir().unwrap();
-    let mut options = StoreOptions::default();
-    options.segment_size_bytes = 1 << 16;
+    let options = StoreOptions { segment_size_bytes: 1 << 16, ..StoreOptions::default() };
     let store = Store::open(directory.path(), &options).unwrap();
     let placed = store.append(&job("a job")).unwrap();
     store.read_at(placed.physical_offset).unwrap().record().bytes().to_vec()

@@ -70,8 +70,8 @@ mod tests {
         let mut lost = Duration::ZERO;
         while now - begin < Duration::from_secs(10) {
             if spinner.may_spin(now) {
-                now = now + SLICE;
-                lost = lost + SLICE;
+                now += SLICE;
+                lost += SLICE;
                 spinner.account(SLICE, true, now);
             }
             now += LATE;

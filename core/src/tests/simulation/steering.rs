@@ -42,7 +42,7 @@ impl Run {
         }
         outcome?;
         if pauses {
-            drop(self.paused.insert((group, topic)));
+            self.paused.insert((group, topic));
         } else {
             self.paused.retain(|it| it.0 != group || topic.is_some() && it.1 != topic);
         }
