@@ -57,6 +57,7 @@ nav:
       - Rust: reference/rust.md
       - The tool: reference/cli.md
       - All options: reference/options.md
+      - Calls on a cluster: reference/cluster.md
   - Project:
       - Changelog: changelog.md
       - Security: security.md
