@@ -25,7 +25,8 @@ impl Acknowledged {
 
     /// The error of an append that ends at `end` and was not acknowledged in time.
     pub(crate) fn too_late(&self, end: u64) -> Error {
-        if self.waits_for_sync && self.log.durable().get() < end {
+        // Without slaves, the sync was late even if it has ended since.
+        if self.waits_for_sync && (!self.copies.are_needed() || self.log.durable().get() < end) {
             return sync_too_late();
         }
         let what = "the record is in the log, but the slaves did not have it in time";
@@ -39,4 +40,18 @@ pub(crate) fn sync_too_late() -> Error {
         Status::FlushTimeout,
         "the record is in the log, but its sync did not finish in time",
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sys::disk::OsDisk;
+
+    #[test]
+    fn a_sync_that_ends_just_after_the_deadline_is_not_blamed_on_slaves() {
+        let log = Arc::new(MappedFileQueue::new(Arc::new(OsDisk), 4096, Vec::new()));
+        log.set_end(100);
+        let acknowledged = Acknowledged { log, waits_for_sync: true, copies: Arc::default() };
+        assert_eq!(acknowledged.too_late(100).status(), Status::FlushTimeout);
+    }
 }
