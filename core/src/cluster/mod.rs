@@ -1,7 +1,7 @@
 //! The backend of a store that is a cluster of RocketMQ 5: `rocketmq://nameserver:9876`.
 //!
 //! It is a client of RocketMQ's remoting protocol. Each call has the guarantee that it has in a
-//! directory, or the weaker one that `docs/rocketmq.md` states, or it fails with
+//! directory, or the weaker one in `docs/reference/cluster.md`, or it fails with
 //! [`Status::Unsupported`](crate::Status::Unsupported).
 //!
 //! `client` has connections, routes and records. `producer` appends, `queues` reads, and `consumer`

@@ -42,7 +42,7 @@ fn reopen(store: &Store, name: &str, value: &str) -> Result<()> {
 
 type Call = fn(&Store) -> Result<()>;
 
-/// Each has a word that its error must have. The table in `docs/rocketmq.md` has the same calls.
+/// Each has a word that its error must have. `docs/reference/cluster.md` lists these calls.
 const REFUSED: [(&str, Call); 44] = [
     ("unique_key", |store| store.append(&job().unique_key("k")).map(drop)),
     ("debounce", |store| store.append(&job().delay(HOUR).debounce("k")).map(drop)),

@@ -1,5 +1,5 @@
 //! How programs continue after the handover: their address, and what is weaker on a cluster for the
-//! features that the store has used. `docs/rocketmq.md` has the whole table.
+//! features that the store has used. `docs/reference/cluster.md` has all differences.
 
 use std::collections::BTreeSet;
 
