@@ -1129,7 +1129,7 @@ typedef struct cairn_cursor_message {
     int64_t physical_offset;
     // The physical offset after the record.
     int64_t end_offset;
-    // The queue offset of the message.
+    // The queue offset of the message. The cursor of a queue gives the one in that queue.
     int64_t queue_offset;
     // The store's clock at the append, in milliseconds since the Unix epoch.
     int64_t store_timestamp_ms;

@@ -42,7 +42,7 @@ pub struct cairn_cursor_message {
     pub physical_offset: i64,
     /// The physical offset after the record.
     pub end_offset: i64,
-    /// The queue offset of the message.
+    /// The queue offset of the message. The cursor of a queue gives the one in that queue.
     pub queue_offset: i64,
     /// The store's clock at the append, in milliseconds since the Unix epoch.
     pub store_timestamp_ms: i64,
@@ -219,8 +219,12 @@ pub unsafe extern "C" fn cairn_cursor_next(
         }
         cursor.read(max_messages, wait_limit(timeout_ms))?;
         for (index, message) in (0..max_messages).zip(&cursor.messages) {
+            let mut fields = cairn_cursor_message::from(message);
+            if let Following::Queue(tail) = &cursor.following {
+                fields.queue_offset = tail.offset_of(message).to_i64();
+            }
             // SAFETY: the caller guarantees that the array has room for `max_messages` elements.
-            unsafe { out_messages.wrapping_add(index).write(message.into()) };
+            unsafe { out_messages.wrapping_add(index).write(fields) };
         }
         out_count.set(cursor.messages.len());
         Ok(())

@@ -174,7 +174,7 @@ impl Tail {
         }
         Ok(match cursors.take() {
             Some(message) => Next::Message(message),
-            None => cursors.ends().map_or(Next::More, Next::End),
+            None => cursors.ends(&self.topic).map_or(Next::More, Next::End),
         })
     }
 
@@ -210,7 +210,7 @@ impl Tail {
 
     /// Looks at the cursor in the only queue. Fails if there are several queues, because one number
     /// cannot say where the tail is.
-    fn only<T: Send>(&self, py: Python<'_>, look: fn(&Cursor) -> T) -> PyResult<T> {
+    fn only<T: Send>(&self, py: Python<'_>, look: impl Fn(&Cursor) -> T + Sync) -> PyResult<T> {
         let looked = blocking::run(py, || {
             self.lock().as_ref().map(|cursors| match cursors.0.as_slice() {
                 [only] => Ok(look(only)),
@@ -252,9 +252,10 @@ impl Cursors {
     }
 
     /// Where all queues end. `None` if the end of one was not reached.
-    fn ends(&self) -> Option<Vec<(i32, QueueOffset)>> {
+    fn ends(&self, topic: &str) -> Option<Vec<(i32, QueueOffset)>> {
         let at_end = self.0.iter().all(|cursor| cursor.at_end);
-        at_end.then(|| self.0.iter().map(|cursor| (cursor.queue_id, cursor.offset())).collect())
+        at_end
+            .then(|| self.0.iter().map(|cursor| (cursor.queue_id, cursor.offset(topic))).collect())
     }
 }
 
@@ -263,8 +264,8 @@ impl Cursor {
         Self { queue_id, position, ahead: VecDeque::new(), at_end: false, wanted: READ_AHEAD }
     }
 
-    fn offset(&self) -> QueueOffset {
-        let ahead = self.ahead.front().map(cairnlog::MessageView::queue_offset);
+    fn offset(&self, topic: &str) -> QueueOffset {
+        let ahead = self.ahead.front().map(|next| next.offset_as_read_from(topic, self.queue_id));
         ahead.unwrap_or_else(|| QueueOffset::from_i64(self.position).unwrap_or_default())
     }
 }
@@ -275,7 +276,7 @@ impl Tail {
     /// there. If the tail follows several queues, this raises InvalidArgumentError.
     #[getter]
     fn offset(&self, py: Python<'_>) -> PyResult<u64> {
-        self.only(py, Cursor::offset).map(QueueOffset::get)
+        self.only(py, |cursor| cursor.offset(&self.topic)).map(QueueOffset::get)
     }
 
     /// The topic.
@@ -323,7 +324,7 @@ impl Tail {
 
     /// Returns a wait for the next message, or None if there is more to read. Does not block.
     fn _arrival(&self, py: Python<'_>) -> PyResult<Option<Wait>> {
-        let ends = try_lock(&self.cursors).and_then(|cursors| cursors.as_ref()?.ends());
+        let ends = try_lock(&self.cursors).and_then(|cursors| cursors.as_ref()?.ends(&self.topic));
         let opened = self.store.get().opened();
         let Some(ends) = ends else {
             return Ok(None);

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import gc
+import shutil
 import threading
 import time
 import weakref
@@ -252,3 +253,16 @@ def test_a_busy_queue_does_not_hold_up_others(store: Store) -> None:
             store.append("orders", "0", queue_id=0)
             found += bodies([next(tail)])
         assert len(found) <= 101
+
+
+def test_a_tail_resumes_in_a_light_queue(open_store: OpenStore, directory: Path) -> None:
+    with open_store() as store:
+        store.append("devices", "other")
+        for offset in "012":
+            light = {"INNER_MULTI_DISPATCH": "%LMQ%a", "INNER_MULTI_QUEUE_OFFSET": offset}
+            store.append("devices", offset, properties=light)
+    # An opening builds the light queues, if it finds no queues.
+    shutil.rmtree(directory / "consumequeue")
+    tail = open_store().tail("%LMQ%a", 0, 0, timeout=LONG)
+    assert next(tail).text() == "0"
+    assert tail.offset == 1

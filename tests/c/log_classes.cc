@@ -1,4 +1,5 @@
 // The classes of cairnlog.hpp for a log: batches, readers, tails of queues, and look-ups.
+#include <filesystem>
 #include <map>
 
 #include "check_classes.h"
@@ -185,6 +186,24 @@ static void cursors(const std::string &path) {
     CHECK(is_at_no_message(of_queue) && of_queue.offset() == count);
 }
 
+// RocketMQ lists a message in a light queue under another offset than in its own queue.
+static void a_cursor_resumes_in_a_light_queue(const std::string &path) {
+    Store store = open_small(path);
+    store.append("devices", "other");
+    for (const char *offset : {"0", "1", "2"}) {
+        Message message{"devices", offset};
+        message.properties = {{"INNER_MULTI_DISPATCH", "%LMQ%a"},
+                              {"INNER_MULTI_QUEUE_OFFSET", offset}};
+        store.append(message);
+    }
+    store.close();
+    // An opening builds the light queues, if it finds no queues.
+    std::filesystem::remove_all(path + "/consumequeue");
+    Store opened = open_small(path);
+    auto cursor = opened.queue_cursor("%LMQ%a");
+    CHECK(cursor.next() && cursor.body() == "0" && cursor.offset() == 1);
+}
+
 int main(int argc, char **argv) {
     CHECK(argc == 2);
     const std::string directory = argv[1];
@@ -194,5 +213,6 @@ int main(int argc, char **argv) {
     readers_and_tails(directory + "/readers");
     look_ups(directory + "/look-ups");
     cursors(directory + "/cursors");
+    a_cursor_resumes_in_a_light_queue(directory + "/light-queue");
     return 0;
 }

@@ -139,11 +139,14 @@ fn light_queues_are_built_and_read() {
         assert_eq!(fs::read(queue_file(path, "%LMQ%a")).unwrap()[..40], [both, &[0; 20]].concat());
         assert_eq!(fs::read(queue_file(path, "%LMQ%b")).unwrap()[..40], [both, second].concat());
     }
-    // A group counts the queue offsets of the light queue, not those of the message's own queue.
+    // Tails and groups count the offsets of the light queue, not those of the message's own queue.
     let store = TestStore::open(path, &options()).unwrap();
     let placed = store.append(&Message::new("%LMQ%b", b"third")).unwrap();
     assert_eq!(placed.queue_offset, QueueOffset::new(2));
     assert!(store.wait_dispatched(placed.end_offset(), LONG).unwrap());
+    let mut tail = store.tail("%LMQ%b", 0, QueueOffset::new(0), Filter::all()).unwrap();
+    assert_eq!(tail.next_timeout(LONG).unwrap().unwrap().body(), b"both");
+    assert_eq!(tail.offset(), QueueOffset::new(1));
     store.commit_offset("phone", "%LMQ%b", 0, QueueOffset::new(0)).unwrap();
     let bodies: Vec<_> = received(&store, "phone", "%LMQ%b").into_iter().map(|got| got.0).collect();
     assert_eq!(bodies, [&b"both"[..], b"second", b"third"]);

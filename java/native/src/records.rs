@@ -125,7 +125,7 @@ impl TailHandle {
 impl Tail {
     pub(crate) fn offset(&self) -> i64 {
         match (&self.next, &self.following) {
-            (Some(next), Following::Queue(_)) => next.queue_offset().to_i64(),
+            (Some(next), Following::Queue(tail)) => tail.offset_of(next).to_i64(),
             (Some(next), Following::Topic(_)) => next.physical_offset().to_i64(),
             (None, following) => following.offset(),
         }

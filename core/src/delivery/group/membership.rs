@@ -471,8 +471,7 @@ fn expires_ms(record: &RecordView<'_>) -> Option<i64> {
 
 /// The queue offset of a message in the queue from which it was read.
 pub(super) fn offset_in(queue: &QueueKey, message: &MessageView) -> u64 {
-    let offset = message.record().queue_offset_in(&queue.0, queue.1);
-    offset.unwrap_or(message.queue_offset()).get()
+    message.offset_as_read_from(&queue.0, queue.1).get()
 }
 
 /// The queue offset up to which a read from `start` has examined the queue.

@@ -51,8 +51,16 @@ impl Tail {
     /// The queue offset after the last returned message. A later tail can resume there.
     #[must_use]
     pub fn offset(&self) -> QueueOffset {
-        let ahead = self.ahead.front().map(MessageView::queue_offset);
+        let ahead = self.ahead.front().map(|message| self.offset_of(message));
         ahead.unwrap_or_else(|| QueueOffset::from_i64(self.position).unwrap_or_default())
+    }
+
+    /// The queue offset that a message of this tail has in its queue.
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub fn offset_of(&self, message: &MessageView) -> QueueOffset {
+        message.offset_as_read_from(&self.topic, self.queue_id)
     }
 
     /// Returns the next message, and waits for it if there is none yet. `None` if the time runs out

@@ -67,6 +67,15 @@ impl MessageView {
         self.pin.file()
     }
 
+    /// The queue offset of the message in the queue from which it was read. In a light queue, that
+    /// is not the queue offset in its record.
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub fn offset_as_read_from(&self, topic: &str, queue_id: i32) -> QueueOffset {
+        self.record().queue_offset_in(topic, queue_id).unwrap_or_else(|| self.queue_offset())
+    }
+
     /// Where the record is in memory.
     #[doc(hidden)]
     #[must_use]

@@ -25,7 +25,7 @@ public final class MessageTail extends NativeHandle
   MessageTail(long tail, ReadableStore store, String topic, int queueId, long from) {
     super(new State(tail, Native::tailRelease, "tail"));
     this.topic = topic;
-    this.source = new RecordSource(store, this, queueId != Message.ANY_QUEUE, from);
+    this.source = new RecordSource(store, this, queueId == Message.ANY_QUEUE ? null : topic, from);
     this.ahead = new ReadAhead(source);
   }
 

@@ -263,6 +263,20 @@ public final class MessageView {
     return Optional.ofNullable(decoded().stored.get(name));
   }
 
+  /**
+   * Returns the queue offset in the queue of this topic, from which the message was read. RocketMQ
+   * lists the offsets in light queues in two properties.
+   */
+  long queueOffsetIn(String topic) {
+    if (topic.equals(topic())) {
+      return queueOffset();
+    }
+    int index = List.of(property("INNER_MULTI_DISPATCH").orElse("").split(",")).indexOf(topic);
+    String[] offsets = property("INNER_MULTI_QUEUE_OFFSET").orElse("").split(",");
+    boolean isListed = index >= 0 && index < offsets.length && offsets[index].matches("\\d{1,18}");
+    return isListed ? Long.parseLong(offsets[index]) : queueOffset();
+  }
+
   /** Returns the tag. Empty if there is none. */
   public Optional<String> tag() {
     return property("TAGS");

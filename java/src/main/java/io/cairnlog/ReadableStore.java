@@ -104,7 +104,7 @@ public abstract class ReadableStore extends NativeHandle {
    * @return the iterator, for one thread
    */
   public final LogScan scan(long from) {
-    return new LogScan(new RecordSource(this, null, false, from));
+    return new LogScan(new RecordSource(this, null, null, from));
   }
 
   /** Returns an iterator over the messages of the log, from the oldest one on. For one thread. */
@@ -184,7 +184,7 @@ public abstract class ReadableStore extends NativeHandle {
 
   /** Like {@link #scan(long)}, but allocates nothing for a message. */
   public final MessageCursor cursor(long from) {
-    return new MessageCursor(new RecordSource(this, null, false, from), null);
+    return new MessageCursor(new RecordSource(this, null, null, from), null);
   }
 
   /** Like {@link #follow(String, long, Filter)}, but allocates nothing for a message. */

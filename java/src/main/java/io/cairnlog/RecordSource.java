@@ -1,7 +1,10 @@
 package io.cairnlog;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
+
 import java.nio.ByteBuffer;
 import java.time.Duration;
+import java.util.Arrays;
 import java.util.function.BooleanSupplier;
 
 /**
@@ -20,7 +23,12 @@ final class RecordSource {
   /** The engine's tail. Null for the log. */
   private final @Nullable NativeHandle tail;
 
-  private final boolean hasQueueOffsets;
+  /** The topic of the queue that is read. Null if offsets are physical. */
+  private final @Nullable String queueTopic;
+
+  /** The same in UTF-8, or empty. */
+  private final byte[] queueTopicBytes;
+
   private long nextOffset;
 
   /** Records that the engine has given, while the heap has no room for them. */
@@ -35,10 +43,11 @@ final class RecordSource {
   boolean isAtLarge;
 
   RecordSource(
-      ReadableStore store, @Nullable NativeHandle tail, boolean hasQueueOffsets, long from) {
+      ReadableStore store, @Nullable NativeHandle tail, @Nullable String queueTopic, long from) {
     this.store = store;
     this.tail = tail;
-    this.hasQueueOffsets = hasQueueOffsets;
+    this.queueTopic = queueTopic;
+    this.queueTopicBytes = queueTopic == null ? new byte[0] : queueTopic.getBytes(UTF_8);
     this.nextOffset = from;
   }
 
@@ -47,11 +56,19 @@ final class RecordSource {
     if (at >= size) {
       return nextOffset;
     }
-    return hasQueueOffsets ? Records.queueOffset(records, at) : Records.physicalOffset(records, at);
+    if (queueTopic == null) {
+      return Records.physicalOffset(records, at);
+    }
+    int begin = Records.topicIndex(records, at);
+    int end = begin + Records.topicSize(records, at);
+    if (Arrays.equals(queueTopicBytes, 0, queueTopicBytes.length, records, begin, end)) {
+      return Records.queueOffset(records, at);
+    }
+    return offsetOf(new MessageView(records, at, store.weakly));
   }
 
   long offsetOf(MessageView message) {
-    return hasQueueOffsets ? message.queueOffset() : message.physicalOffset();
+    return queueTopic == null ? message.physicalOffset() : message.queueOffsetIn(queueTopic);
   }
 
   /** Throws if the tail or its store is closed. */

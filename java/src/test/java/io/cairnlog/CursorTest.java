@@ -10,6 +10,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import java.lang.management.ManagementFactory;
 import java.nio.ByteBuffer;
 import java.nio.channels.FileChannel;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardOpenOption;
 import java.time.Duration;
@@ -211,6 +212,32 @@ class CursorTest extends StoreTestCase {
     Class<?> counting = Class.forName("com.sun.management.ThreadMXBean");
     long thread = Thread.currentThread().getId();
     return (long) counting.getMethod("getThreadAllocatedBytes", long.class).invoke(threads, thread);
+  }
+
+  @Test
+  void cursorsAndTailsResumeInLightQueues() throws Exception {
+    try (CairnStore store = openSmall()) {
+      store.append(message("other"));
+      for (int offset = 0; offset < 4; offset++) {
+        store.append(
+            Message.builder(TOPIC, new byte[offset < 2 ? 1 : 1000])
+                .property("INNER_MULTI_DISPATCH", "%LMQ%a")
+                .property("INNER_MULTI_QUEUE_OFFSET", Integer.toString(offset))
+                .build());
+      }
+    }
+    // An opening builds the light queues, if it finds no queues.
+    Files.move(directory.resolve("consumequeue"), directory.resolve("old-queues"));
+    try (CairnStore store = openSmall();
+        MessageCursor cursor = store.cursor("%LMQ%a", 0, 0, Filter.all());
+        MessageTail tail = store.tail("%LMQ%a", 0, 0, Filter.all())) {
+      for (int read = 1; read <= 4; read++) {
+        assertTrue(cursor.next(LONG));
+        assertEquals(read, cursor.offset());
+        assertTrue(tail.next(LONG).isPresent());
+        assertEquals(read, tail.offset());
+      }
+    }
   }
 
   @Test
