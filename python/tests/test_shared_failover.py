@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -76,7 +77,7 @@ def test_a_reader_does_not_take_over(open_store: OpenStore, start: Start, direct
         open_store().close()
 
 
-COUNT = 4000
+COUNT = 20_000
 JOBS = f"""
 jobs = [cairnlog.Message("jobs", str(n)) if n % 20 else cairnlog.Message("later", "x", delay=0.001)
         for n in range({COUNT})]
@@ -96,8 +97,17 @@ def test_append_many_stores_each_message_once(
         leader, sender = start(path).open(), start(path).open()
         sender.run(JOBS)
         with cairnlog.Store.open_reader(path) as reader:
+
+            def has_stored_some() -> bool:
+                """Lets the leader run for a moment. It can store all messages in a few ms."""
+                leader.resume()
+                time.sleep(0.0002)
+                leader.stop()
+                return reader.max_offset > 20_000
+
+            leader.stop()
             sender.begin("len(store.append_many(jobs))")
-            wait_until(lambda: reader.max_offset > 20_000)
+            wait_until(has_stored_some)
             sender.stop()
             leader.kill()
         with open_store(path, **SHARED) as store:
