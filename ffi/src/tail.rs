@@ -89,10 +89,10 @@ impl cairn_tail {
         let mut messages = Vec::new();
         if let Some(tail) = &mut turn.tail {
             let left = timeout.saturating_sub(begin.elapsed());
-            let read = tail.refill(&mut messages, max_messages, left);
+            let taken = tail.take(max_messages, left);
             // If the store was closed during the read, its files are gone. Such an error does not
             // mean damage, so report the close.
-            read.or_else(|error| self.range().and(Err(error)))?;
+            messages = taken.or_else(|error| self.range().and(Err(error)))?;
         }
         let position = turn.tail.as_ref().map(Following::offset);
         drop(turn);
