@@ -20,7 +20,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parent.parent
 sys.path[:0] = [str(ROOT / "tests"), str(ROOT / "tests" / "replication")]
 
-from pairs import stock_store  # noqa: E402
+from controls import stock_store  # noqa: E402
 
 PROGRAM = ROOT / "target" / "release" / "cairnlog-replicas"
 THREADS, MILLISECONDS, BODY_BYTES = 64, 3000, 1024
