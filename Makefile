@@ -1,5 +1,5 @@
 # The targets for all development tasks. They set up what they need inside the checkout.
-# CONTRIBUTING.md explains the three tiers of tests, and tests/tiers.py lists their parts.
+# CONTRIBUTING.md explains the three tiers of tests, and tests/harness/tiers.py lists their parts.
 
 CARGO ?= cargo
 PREFIX ?= /usr/local
@@ -26,6 +26,11 @@ export PROPTEST_RNG_SEED := $(SEED)
 export CARGO_TARGET_DIR := $(CURDIR)/target
 export CAIRNLOG_TARGET := $(debug)
 
+# Runs a module below tests/ as a program.
+test_module = PYTHONPATH=tests $(PYTHON) -m
+# Runs a command in a network that has only the loopback interface.
+loopback = $(PYTHON) tests/harness/loopback.py
+
 # Runs the tests in tests/ that belong to the target, or to its piece. tests/conftest.py assigns
 # them.
 pytest = $(in_network) $(venv)/bin/python -m pytest -q tests --part $@$(addprefix .,$(PIECE))
@@ -33,9 +38,10 @@ pytest = $(in_network) $(venv)/bin/python -m pytest -q tests --part $@$(addprefi
 # No target is a file, although some have the name of a directory.
 .PHONY: $(shell sed -n 's/^\([a-z][a-z-]*\):.*/\1/p' Makefile)
 
-# Recipes start with defined signals, umask, limits and variables. tests/needs.sh reports a missing
-# Python. Builds for users and measurements keep the settings of their caller.
-SHELL := $(if $(shell command -v $(PYTHON) 2>/dev/null),$(PYTHON) -I tests/defined_start.py )/bin/sh
+# Recipes start with defined signals, umask, limits and variables. tests/harness/needs.sh reports a
+# missing Python. Builds for users and measurements keep the settings of their caller.
+defined_start := $(PYTHON) -I tests/harness/defined_start.py
+SHELL := $(if $(shell command -v $(PYTHON) 2>/dev/null),$(defined_start) )/bin/sh
 build install clean growth bench: SHELL := /bin/sh
 
 # The optimized tool `cairnlog` and libraries for C, Java and Python, in target/release.
@@ -44,13 +50,13 @@ build:
 
 # Stores real text, kills the writer, recovers, and reads everything back in each language.
 demo:
-	@tests/needs.sh demo
+	@tests/harness/needs.sh demo
 	@$(PYTHON) tests/demo/demo.py $(if $(FILE),--file "$(FILE)")
 
 # Runs the engine's unit tests, without many seeds and kills. NAME=... runs all tests of the engine
 # whose name contains it, also slow ones and those in core/tests/store. REPEAT=200 runs each so many
 # times.
-rust_tests = $(PYTHON) tests/rust.py --report target/$@.json $(if $(ALL),,--part $@) \
+rust_tests = $(test_module) harness.rust --report target/$@.json $(if $(ALL),,--part $@) \
 	$(if $(NAME),--only $(NAME)) $(if $(REPEAT),--repeat $(REPEAT))
 quick:
 	@mkdir -p target
@@ -59,17 +65,18 @@ quick:
 # --- The tiers. PARTS="..." runs only these parts. Each part is also a target. --------------------
 
 test:
-	@tests/needs.sh test
-	@$(PYTHON) tests/run.py test $(PARTS)
+	@tests/harness/needs.sh test
+	@$(test_module) harness.run test $(PARTS)
 
 check:
-	@tests/needs.sh check
-	@$(PYTHON) tests/run.py check $(PARTS)
+	@tests/harness/needs.sh check
+	@$(test_module) harness.run check $(PARTS)
 
 # Skips the parts that have passed on this tree. To run them again, choose another SEED.
 test-long:
-	@tests/needs.sh test-long
-	@$(PYTHON) tests/run.py $(if $(filter file,$(origin SEED)),,--seed $(SEED)) test-long $(PARTS)
+	@tests/harness/needs.sh test-long
+	@$(test_module) harness.run $(if $(filter file,$(origin SEED)),,--seed $(SEED)) \
+		test-long $(PARTS)
 
 # --- Builds for the tests -------------------------------------------------------------------------
 
@@ -88,13 +95,13 @@ python-package: venv programs
 
 # Builds the program that reads a store with stock RocketMQ.
 stock-judge:
-	$(PYTHON) tests/stock_judge.py
+	$(test_module) rocketmq.stock_judge
 
 # --- Parts of `make test` -------------------------------------------------------------------------
 
 # Runs the tests in Rust: of the engine, the C ABI, the JNI library and the tool. Each must leave no
-# thread, descriptor, mapping or file. ALL=1 adds those that tests/rust_parts.py lists as slow. NAME
-# and REPEAT are as for `quick`. Writes target/rust.json.
+# thread, descriptor, mapping or file. ALL=1 adds those that tests/harness/rust_parts.py lists as
+# slow. NAME and REPEAT are as for `quick`. Writes target/rust.json.
 rust: programs
 	$(rust_tests)
 	$(if $(NAME),,$(CARGO) test $(all) --doc)
@@ -121,13 +128,13 @@ project: python-package
 
 # Checks formatting and lints of all languages except Java. A warning is an error.
 lint:
-	supply/lint.sh
-	$(PYTHON) bindings/generate.py --check
+	tools/supply/lint.sh
+	$(PYTHON) tools/bindings/generate.py --check
 	$(CARGO) fmt --all --check
 	$(CARGO) fmt --manifest-path bench/peers/Cargo.toml --check
 	$(CARGO) fmt --manifest-path tests/loom/Cargo.toml --check
 	$(CARGO) fmt --manifest-path core/examples/outbox/Cargo.toml --check
-	$(CARGO) fmt --manifest-path fuzz/Cargo.toml --all --check
+	$(CARGO) fmt --manifest-path tests/fuzz/Cargo.toml --all --check
 	$(CARGO) clippy $(all) --all-targets --test cluster -- -D warnings
 
 # Compares the number of instructions of an append and other calls, and the sizes of the libraries,
@@ -158,22 +165,24 @@ cross:
 
 # --- Parts of `make test-long` --------------------------------------------------------------------
 # The tier also runs `crash`, and with ALL=1 `rust`, `c`, `released` and `cross`. It runs some
-# targets in pieces, which tests/tiers.py lists. PIECE=... runs only one piece of such a target.
+# targets in pieces, which tests/harness/tiers.py lists. PIECE=... runs only one piece of such a
+# target.
 
 # Tests `cairnlog web` and Django's admin in Chromium, which must be installed. CHROMIUM=... names
 # the program.
-in_browser = PYTHONPATH=python:tests $(PYTHON) tests/loopback.py target/browser-venv/bin/python
+in_browser = PYTHONPATH=python:tests $(loopback) target/browser-venv/bin/python
 browser: python-package
-	supply/venv.sh browser-venv requirements-browser.txt
+	tools/supply/venv.sh browser-venv requirements-browser.txt
 	$(in_browser) -m pytest -q -s --confcutdir tests/web $(wildcard tests/web/test_*.py)
 
 # Builds the site, which fails for a broken link. Tries its search and a phone's width in Chromium.
-build_site = supply/venv.sh site-venv requirements-site.txt && \
-	target/site-venv/bin/python site/build.py $(debug)/cairnlog $(if $(REUSE),--reuse)
+build_site = tools/supply/venv.sh site-venv requirements-site.txt && \
+	target/site-venv/bin/python tools/site/build.py $(debug)/cairnlog $(if $(REUSE),--reuse)
 site: programs
 	$(build_site)
-	target/site-venv/bin/python -m mypy --strict --cache-dir target/site-mypy site/*.py
-	PYTHONPATH=site:tests target/site-venv/bin/python -m pytest -q --confcutdir tests/site tests/site
+	target/site-venv/bin/python -m mypy --strict --cache-dir target/site-mypy tools/site/*.py
+	PYTHONPATH=tools/site:tests target/site-venv/bin/python -m pytest -q \
+		--confcutdir tests/site tests/site
 
 # Runs the tasks of Django and Celery in real workers, and kills them.
 frameworks: python-package
@@ -181,7 +190,7 @@ frameworks: python-package
 
 # Tests the starter on Spring Boot 3 and 4, and kills and stops its example application. On Boot 4,
 # the example also gets a full disk and a stopped leader. Needs Java 17.
-spring: in_network = $(PYTHON) tests/loopback.py
+spring: in_network = $(loopback)
 spring: python-package
 	$(if $(filter boot-4,$(PIECE)),,tests/spring/run.sh 3)
 	$(if $(filter boot-3,$(PIECE)),,tests/spring/run.sh 4)
@@ -189,13 +198,13 @@ spring: python-package
 
 # Runs the examples in Go and Node.js over the C ABI. Leaves one out if `go` or `npm` is missing.
 go-and-node: programs
-	$(PYTHON) tests/go_and_node.py
+	$(test_module) packages.go_and_node
 
 # Installs cairnlog below target/ with the README's commands, and tries it. The default languages
 # share one build of the engine. LANGUAGES="rust shell" chooses the others, which each compile it
 # again. ALL=1 tries all languages, and also the commands with a git URL. The compiler optimizes
 # only with OPTIMIZED=1.
-install_and_try = $(PYTHON) tests/installed.py $(if $(OPTIMIZED),,--unoptimized)
+install_and_try = $(test_module) packages.installed $(if $(OPTIMIZED),,--unoptimized)
 installed:
 	$(install_and_try) $(or $(LANGUAGES),$(if $(ALL),,python c java))
 	$(if $(ALL),$(install_and_try) docs/operations.md#from-git $(LANGUAGES))
@@ -232,7 +241,7 @@ compat: python-package stock-judge
 
 # Runs programs of all languages on clusters of stock RocketMQ, and kills their brokers. NAME=...
 # runs only the tests whose name contains it. MINUTES=60 lets the test with bad days take so long.
-cluster: in_network = $(PYTHON) tests/loopback.py
+cluster: in_network = $(loopback)
 cluster: python-package stock-judge
 	$(CARGO) build-tested --test cluster
 	$(pytest) $(if $(NAME),-k "$(NAME)")
@@ -240,9 +249,9 @@ cluster: python-package stock-judge
 # Runs the outbox with PostgreSQL and MariaDB, which must be installed, and its examples in C and
 # Rust. Also runs it in gunicorn and in uWSGI, which the first run compiles with Python's headers.
 # NAME=... runs only the tests whose name contains it.
-databases: in_network = $(PYTHON) tests/loopback.py
+databases: in_network = $(loopback)
 databases: python-package
-	supply/venv.sh uwsgi-venv requirements-uwsgi.txt
+	tools/supply/venv.sh uwsgi-venv requirements-uwsgi.txt
 	$(CARGO) build --locked --manifest-path core/examples/outbox/Cargo.toml \
 		--target-dir target/outbox-example --config profile.dev.debug=false
 	java/run-tests.sh -Dtest=OutboxTest
@@ -250,20 +259,20 @@ databases: python-package
 
 # Runs the tests of the backends for Celery with its oldest supported version.
 celery-oldest: python-package
-	supply/venv.sh celery-oldest-venv requirements-celery-oldest.txt
+	tools/supply/venv.sh celery-oldest-venv requirements-celery-oldest.txt
 	PYTHONPATH=$(CURDIR)/python target/celery-oldest-venv/bin/python -m pytest -q \
 		tests/frameworks/test_celery.py
 
 # Opens STORES=100 randomly damaged stores with stock RocketMQ and with cairnlog, which must never
 # keep less. ONLY=... is one store of a seed. Writes target/differential.json.
 differential: programs stock-judge
-	PYTHONPATH=tests $(PYTHON) -m differential.run $(if $(STORES),--stores $(STORES)) \
+	$(test_module) differential.run $(if $(STORES),--stores $(STORES)) \
 		$(if $(ONLY),--only $(ONLY))
 
 # Copies stores between cairnlog and stock RocketMQ, with kills, slow networks, and slow, small and
 # full disks. Runs the scenarios in NAMES="...", or all. Kills ROUNDS=10 pairs.
 replication: python-package stock-judge
-	ROUNDS=$(or $(ROUNDS),10) $(PYTHON) tests/loopback.py \
+	ROUNDS=$(or $(ROUNDS),10) $(loopback) \
 		$(venv)/bin/python tests/replication/pairs.py $(or $(NAMES),$(PIECE))
 
 scenarios = PYTHONPATH=tests $(venv)/bin/python -m workers.run
@@ -313,19 +322,20 @@ faults: programs
 	CAIRNLOG_FAULTS_REPORT=$(CURDIR)/target/faults.json \
 		$(if $(ALL),CAIRNLOG_FAULTS_ALL=1,CAIRNLOG_FAULTS_ROUNDS=$(or $(ROUNDS),1)) \
 		$(CARGO) test $(all) --lib tests::faults
-	PYTHONPATH=tests $(PYTHON) -m faults.faults $(if $(ALL),--all)
+	$(test_module) faults.faults $(if $(ALL),--all)
 
 # Like `rust`, but on the disk and with LeakSanitizer, which finds objects that nothing points to.
 # Writes target/leaks.json.
 leaks: programs
-	$(PYTHON) tests/rust.py --leak-sanitizer $(if $(NAME),--only $(NAME)) --report target/leaks.json
+	$(test_module) harness.rust --leak-sanitizer $(if $(NAME),--only $(NAME)) \
+		--report target/leaks.json
 
 # Runs the tests in Rust, C and Python under AddressSanitizer and ThreadSanitizer, with an
-# instrumented engine. ALL=1 adds the tests in Rust that tests/rust_parts.py lists as slow or heavy.
-# NAME=... runs the tests whose name contains it. Writes target/sanitize/PIECE.json. Needs rustup,
-# and clang with the LLVM version of rustc.
+# instrumented engine. ALL=1 adds the tests in Rust that tests/harness/rust_parts.py lists as slow
+# or heavy. NAME=... runs the tests whose name contains it. Writes target/sanitize/PIECE.json. Needs
+# rustup, and clang with the LLVM version of rustc.
 sanitize: venv
-	PYTHONPATH=tests $(PYTHON) -m sanitize.run $(if $(ALL),--all) \
+	$(test_module) sanitize.run $(if $(ALL),--all) \
 		$(if $(NAME),--only $(NAME)) $(PIECE)
 
 # Runs the engine's locks and signals in every possible order of threads. NAME=... runs only the
@@ -334,13 +344,13 @@ loom:
 	CARGO_TARGET_DIR=$(CARGO_TARGET_DIR)/loom $(CARGO) run --quiet --locked \
 		--manifest-path tests/loom/Cargo.toml -- $(NAME)
 
-# Lints the code in fuzz/. Then runs libFuzzer under AddressSanitizer, for SECONDS=40 on each target
-# or only on TARGET=name. SECONDS=0 runs only the stored inputs. Prints seeds, executions and
-# coverage, and writes them to target/fuzz.json. Inputs that fail go to fuzz/artifacts.
+# Lints the code in tests/fuzz/. Then runs libFuzzer under AddressSanitizer, for SECONDS=40 on each
+# target or only on TARGET=name. SECONDS=0 runs only the stored inputs. Prints seeds, executions and
+# coverage, and writes them to target/fuzz.json. Inputs that fail go to tests/fuzz/artifacts.
 fuzz:
-	CARGO_TARGET_DIR=$(CARGO_TARGET_DIR)/fuzz $(CARGO) clippy --manifest-path fuzz/Cargo.toml \
-		-p cairnlog-fuzz-bodies --all-targets --locked -- -D warnings
-	$(PYTHON) fuzz/run.py --seed $(SEED) --seconds $(or $(SECONDS),40) \
+	CARGO_TARGET_DIR=$(CARGO_TARGET_DIR)/fuzz $(CARGO) clippy -p cairnlog-fuzz-bodies \
+		--manifest-path tests/fuzz/Cargo.toml --all-targets --locked -- -D warnings
+	$(PYTHON) tests/fuzz/run.py --seed $(SEED) --seconds $(or $(SECONDS),40) \
 		$(if $(TARGET),--target $(TARGET))
 
 # Uses a store in every way for MINUTES=8, and checks whether the process grows. Writes
@@ -357,12 +367,12 @@ bench-smoke: python-package
 # Checks licences, sources and known vulnerabilities of all crates, with cargo-deny. If that is not
 # installed, the first run builds it.
 deny:
-	supply/deny.sh
+	tools/supply/deny.sh
 
 # Writes the product's bill of materials in CycloneDX format to target/sbom, and compares it with
 # the linked crates.
 sbom: python-package
-	supply/sbom.sh
+	tools/supply/sbom.sh
 	$(pytest)
 
 # --- Tests outside the tiers ----------------------------------------------------------------------
@@ -377,30 +387,30 @@ miri:
 # Runs Celery's own integration tests with cairnlog and with Redis, which must be installed.
 # NAME=... runs only those whose name contains it. They mostly wait, for about 20 minutes.
 celery-suite: python-package
-	supply/celery-source.sh
-	$(PYTHON) tests/loopback.py target/celery-venv/bin/python tests/frameworks/celery_suite.py \
+	tools/supply/celery-source.sh
+	$(loopback) target/celery-venv/bin/python tests/frameworks/celery_suite.py \
 		$(if $(NAME),-k "$(NAME)")
 
 # --- Files that are written from the sources ------------------------------------------------------
 
 fmt:
-	supply/lint.sh format
+	tools/supply/lint.sh format
 	$(CARGO) fmt --all
 	$(CARGO) fmt --manifest-path bench/peers/Cargo.toml
 	$(CARGO) fmt --manifest-path tests/loom/Cargo.toml
 	$(CARGO) fmt --manifest-path core/examples/outbox/Cargo.toml
-	$(CARGO) fmt --manifest-path fuzz/Cargo.toml --all
+	$(CARGO) fmt --manifest-path tests/fuzz/Cargo.toml --all
 
 # Writes the lists of options, statuses and read outcomes in all languages, and Native.java. They
 # come from core/src/options/mod.rs, core/src/delivery/group/options.rs, core/src/types/status.rs
 # and java/native/src/natives.rs.
 generated:
-	$(PYTHON) bindings/generate.py
+	$(PYTHON) tools/bindings/generate.py
 	$(MAKE) header
 	BLESS=1 $(CARGO) test $(all) --test library -- generated:: abi::
 	BLESS=1 $(CARGO) test $(all) --lib natives::generated
 	python/run-tests.sh build debug
-	target/venv/bin/python bindings/stub.py
+	target/venv/bin/python tools/bindings/stub.py
 
 # Writes include/cairnlog.h from the sources of the C ABI.
 header:
@@ -419,7 +429,7 @@ counted:
 
 # Takes the picture of `cairnlog web` for the manual. Needs Chromium.
 picture: python-package
-	supply/venv.sh browser-venv requirements-browser.txt
+	tools/supply/venv.sh browser-venv requirements-browser.txt
 	$(in_browser) tests/web/picture.py
 
 # --- Packages and benchmarks ----------------------------------------------------------------------
@@ -427,9 +437,9 @@ picture: python-package
 # Builds packages that install without a compiler, in dist/. Tries those for this machine, and those
 # for Linux also in systems without a compiler.
 dist:
-	$(PYTHON) supply/dist.py $(PLATFORMS)
-	$(PYTHON) tests/installed.py docs/operations.md#packages
-	$(PYTHON) tests/elsewhere.py
+	$(PYTHON) tools/supply/dist.py $(PLATFORMS)
+	$(test_module) packages.installed docs/operations.md#packages
+	$(test_module) packages.elsewhere
 
 # Installs the C library with its pkg-config file and CMake package.
 install:
@@ -451,7 +461,7 @@ peers:
 # first how much disk, memory and time it needs. ONLY=messages measures one case.
 growth:
 	$(CARGO) build --release $(all) --bins
-	supply/venv.sh plot-venv requirements-plot.txt
+	tools/supply/venv.sh plot-venv requirements-plot.txt
 	target/plot-venv/bin/python bench/growth.py $(if $(ONLY),--only $(ONLY))
 
 # Builds the manual with the references of all languages, as a site in target/site. Needs a JDK and

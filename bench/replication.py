@@ -1,6 +1,6 @@
 """Measures what copies on a second machine cost, beside a pair of stock RocketMQ 5.3.3.
 
-    python3 tests/loopback.py python3 bench/replication.py [ROUNDS]
+    python3 tests/harness/loopback.py python3 bench/replication.py [ROUNDS]
 
 Both machines are processes on this one, connected by the loopback interface.
 

@@ -36,9 +36,9 @@ build)
     ;;
 cluster)
     # Measures appends and consumers on a broker, beside RocketMQ's own client.
-    "$python" tests/stock_judge.py
+    PYTHONPATH=tests "$python" -m rocketmq.stock_judge
     build_package
-    PYTHONPATH=tests:tests/cluster "$python" tests/loopback.py \
+    PYTHONPATH=tests:tests/cluster "$python" tests/harness/loopback.py \
         "$venv_python" bench/programs/cluster.py
     ;;
 failover)
@@ -49,8 +49,8 @@ failover)
 outbox)
     # Measures the outbox beside queues in SQLite and in PostgreSQL, which must be installed.
     build_package
-    supply/venv.sh outbox-venv requirements-outbox.txt
-    PYTHONPATH=python:tests/outbox "$python" tests/loopback.py \
+    tools/supply/venv.sh outbox-venv requirements-outbox.txt
+    PYTHONPATH=python:tests/outbox "$python" tests/harness/loopback.py \
         target/outbox-venv/bin/python bench/outbox.py
     ;;
 steady)

@@ -144,7 +144,7 @@ extern "C++" template <typename Struct> inline Struct cairn_init() {
 #define CAIRN_REPLICATION_PEER_INIT CAIRN_INIT(cairn_replication_peer)
 #define CAIRN_DISTRIBUTION_INIT CAIRN_INIT(cairn_distribution)
 #define CAIRN_TRANSACTION_CHECK_INIT CAIRN_INIT(cairn_transaction_check)
-// `make generated` writes from here on, from bindings/table.py.
+// `make generated` writes from here on, from tools/bindings/table.py.
 #define CAIRN_BACKLOG_INIT CAIRN_INIT(cairn_backlog)
 #define CAIRN_JOB_ERROR_INIT CAIRN_INIT(cairn_job_error)
 #define CAIRN_JOB_INIT CAIRN_INIT(cairn_job)

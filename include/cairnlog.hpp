@@ -772,7 +772,7 @@ private:
     std::int64_t from_;
 };
 
-// `make generated` writes from here on, from bindings/table.py.
+// `make generated` writes from here on, from tools/bindings/table.py.
 
 // Why one attempt of a job has failed.
 struct JobError {
@@ -1269,7 +1269,7 @@ public:
         return listed;
     }
 
-    // `make generated` writes from here on, from bindings/table.py.
+    // `make generated` writes from here on, from tools/bindings/table.py.
 
     // The log files that a call has deleted. Their disk space is free when no message from them is
     // in use.

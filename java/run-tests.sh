@@ -5,8 +5,8 @@
 set -euo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
-# shellcheck source=tests/systems.sh
-. "$root/tests/systems.sh"
+# shellcheck source=tests/harness/systems.sh
+. "$root/tests/harness/systems.sh"
 built=${CAIRNLOG_TARGET:-$root/target/debug}
 output=$root/target/java
 repository=$root/target/m2

@@ -13,8 +13,8 @@
 set -eu
 
 root=$(cd "$(dirname "$0")/.." && pwd)
-# shellcheck source=tests/systems.sh
-. "$root/tests/systems.sh"
+# shellcheck source=tests/harness/systems.sh
+. "$root/tests/harness/systems.sh"
 venv=${CAIRNLOG_VENV:-$root/target/venv}
 requirements=$root/python/requirements-dev.txt
 
@@ -70,7 +70,7 @@ VIRTUAL_ENV=$venv PATH=$venv/bin:$PATH
 export VIRTUAL_ENV PATH
 unset PYTHONHOME CONDA_PREFIX
 python -m pytest "$@"
-python ../bindings/stub.py --check
+python ../tools/bindings/stub.py --check
 python -m mypy
 DJANGO_SETTINGS_MODULE=django.conf.global_settings python -m mypy.stubtest \
     --mypy-config-file pyproject.toml --allowlist tests/stubtest-allowlist.txt cairnlog

@@ -12,22 +12,28 @@ from pathlib import Path
 
 import pytest
 
-from stock_judge import why_not
-from systems import USES_LINUX
-from tiers import TIERS
+from harness.systems import USES_LINUX
+from harness.tiers import TIERS
+from rocketmq.stock_judge import why_not
 
-WITH_STOCK = ["test_compat.py", "test_differential.py", "test_languages.py", "test_stock_*.py"]
+WITH_STOCK = [
+    "cluster",
+    "rocketmq/test_compat.py",
+    "rocketmq/test_differential.py",
+    "rocketmq/test_languages.py",
+    "rocketmq/test_stock_*.py",
+]
 # The first pattern that matches a file gives its part. A name in braces is a parameter of the test.
 PARTS_OF_FILES = {
-    "test_compat.py": "compat.languages",
-    "test_languages.py": "compat.languages",
-    "test_stock_backup.py": "compat.languages",
-    "test_stock_handover.py": "compat.handover",
-    "test_stock_judge.py": "compat.stores",
-    "test_stock_queries.py": "compat.stores",
-    "test_differential.py": "compat.stores",
-    "test_stock_*.py": "compat.brokers",
-    "test_released_*.py": "released",
+    "rocketmq/test_compat.py": "compat.languages",
+    "rocketmq/test_languages.py": "compat.languages",
+    "rocketmq/test_stock_backup.py": "compat.languages",
+    "rocketmq/test_stock_handover.py": "compat.handover",
+    "rocketmq/test_stock_judge.py": "compat.stores",
+    "rocketmq/test_stock_queries.py": "compat.stores",
+    "rocketmq/test_differential.py": "compat.stores",
+    "rocketmq/test_stock_*.py": "compat.brokers",
+    "released/*.py": "released",
     "cluster/test_access.py": "cluster.access",
     "cluster/test_bad_days.py": "cluster.bad-days-{release}",
     "cluster/test_handover_history.py": "cluster.handover-history",
@@ -42,7 +48,7 @@ PARTS_OF_FILES = {
     "spring/*.py": "spring.boot-4",
     "*": "project",
 }
-collect_ignore_glob = [*WITH_STOCK, "cluster"] if why_not() else []
+collect_ignore_glob = WITH_STOCK if why_not() else []
 # `make browser` and `make site` run these.
 collect_ignore = ["web", "site"]
 LEFT_OUT = pytest.StashKey[list[str]]()
@@ -95,7 +101,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 def pytest_terminal_summary(
     terminalreporter: pytest.TerminalReporter, config: pytest.Config
 ) -> None:
-    """Reports which tests were left out. For a part, tests/run.py names those with RocketMQ."""
+    """Reports which tests were left out. For a part, harness/run.py names those with RocketMQ."""
     for line in config.stash.get(LEFT_OUT, []):
         terminalreporter.write_line(f"LEFT OUT: {line}")
     if not config.getoption("part") and (why := why_not()):

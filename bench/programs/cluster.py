@@ -26,7 +26,7 @@ Case = Callable[[cairnlog.Store, str, int], float]
 COUNTS = {1: 30_000, 50: 8000}
 QUEUES = 4
 ROUNDS = 3
-# These two are also in tests/stock/src/v5/Client.java.
+# These two are also in tests/rocketmq/stock/src/v5/Client.java.
 IN_FLIGHT = 256
 BODY = bytes(1024)
 

@@ -46,7 +46,7 @@ WARM_UP_JOBS = 20
 IDLE_SECONDS, IDLE_JOBS_PER_SECOND = 0.01, 200
 # After this time, the workers and the server stop by themselves.
 LIFETIME_SECONDS = 60
-LOOPBACK = pathlib.Path(__file__).resolve().parents[2] / "tests" / "loopback.py"
+LOOPBACK = pathlib.Path(__file__).resolve().parents[2] / "tests" / "harness" / "loopback.py"
 
 
 def job(number: int) -> Job:

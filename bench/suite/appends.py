@@ -116,7 +116,7 @@ def measure_peer(peer: Peer, work: Work, context: Context) -> Result:
     words = [str(peers.rust_program(context))]
     if peer.language == "Java":
         # RocketMQ listens on all addresses. This script lets no other machine reach it.
-        alone = [sys.executable, str(ROOT / "tests" / "loopback.py")]
+        alone = [sys.executable, str(ROOT / "tests" / "harness" / "loopback.py")]
         words = [*alone, *peers.java(context, "JavaPeers")]
     # If a program is killed, it leaves its files behind.
     with tempfile.TemporaryDirectory(prefix="peer-", dir=context.directory) as directory:

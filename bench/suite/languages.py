@@ -20,7 +20,7 @@ from .syncs import Result
 
 sys.path.append(str(ROOT / "tests"))
 
-import build_outputs  # It is in the directory of the tests.
+from harness import build_outputs  # It is in the directory of the tests.
 
 SOURCES = ROOT / "bench" / "languages"
 # The store prepares the next file when 1/8 of the first one is used. The programs end before that.

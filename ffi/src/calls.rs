@@ -1,6 +1,6 @@
 //! The functions of a store that take texts and numbers.
 //!
-//! `make generated` writes this file from bindings/table.py.
+//! `make generated` writes this file from tools/bindings/table.py.
 
 use crate::arguments;
 use crate::error::cairn_error;

@@ -1,6 +1,6 @@
 //! The lists of results.
 //!
-//! `make generated` writes this file from bindings/table.py.
+//! `make generated` writes this file from tools/bindings/table.py.
 
 use crate::arguments::element;
 use crate::boundary;

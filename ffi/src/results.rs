@@ -1,6 +1,6 @@
 //! The structs of results.
 //!
-//! `make generated` writes this file from bindings/table.py.
+//! `make generated` writes this file from tools/bindings/table.py.
 
 use crate::jobs::cairn_job_state;
 use crate::open_struct::OpenStruct;

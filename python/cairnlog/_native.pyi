@@ -854,7 +854,7 @@ class QueueRange:
     def __eq__(self, other: object, /) -> bool: ...
     def __hash__(self) -> int: ...
 
-# `make generated` writes from here on, from bindings/table.py.
+# `make generated` writes from here on, from tools/bindings/table.py.
 
 @final
 class Backlog:
@@ -1636,7 +1636,7 @@ class ReadableStore:
         this key or unique key; default None: all limit: how many messages to return at most;
         the `count` has them all; default 100
         """
-    # `make generated` writes from here on, from bindings/table.py.
+    # `make generated` writes from here on, from tools/bindings/table.py.
     def topics(self) -> list[str]:
         """Lists the topics that have had messages, sorted by name.
 
@@ -2381,7 +2381,7 @@ class Store(ReadableStore):
 
         Returns False if the time runs out.
         """
-    # `make generated` writes from here on, from bindings/table.py.
+    # `make generated` writes from here on, from tools/bindings/table.py.
     def next_queue_offset(self, topic: str, queue_id: int) -> int:
         """Looks up the end of a queue.
 

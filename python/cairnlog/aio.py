@@ -136,7 +136,7 @@ class AsyncReadableStore:
     query_key = in_thread(ReadableStore.query_key)
     find_by_message_id = in_thread(ReadableStore.find_by_message_id)
     delays = in_thread(ReadableStore.delays)
-    # `make generated` writes from here on, from bindings/table.py.
+    # `make generated` writes from here on, from tools/bindings/table.py.
     topics = in_thread(ReadableStore.topics)
     queues_of = in_thread(ReadableStore.queues_of)
     backlog = in_thread(ReadableStore.backlog)
@@ -446,7 +446,7 @@ class AsyncStore(AsyncReadableStore):
     begin_transaction = in_thread(Store.begin_transaction)
     commit_transaction = in_thread(Store.commit_transaction)
     set_transaction_checker = in_thread(Store.set_transaction_checker)
-    # `make generated` writes from here on, from bindings/table.py.
+    # `make generated` writes from here on, from tools/bindings/table.py.
     purge_topic = in_thread(Store.purge_topic)
     delete_topic = in_thread(Store.delete_topic)
     job_state = in_thread(Store.job_state)

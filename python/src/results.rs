@@ -1,6 +1,6 @@
 //! The classes of results.
 //!
-//! `make generated` writes this file from bindings/table.py.
+//! `make generated` writes this file from tools/bindings/table.py.
 
 use std::collections::HashMap;
 use std::hash::{Hash, Hasher};

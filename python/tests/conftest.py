@@ -18,8 +18,8 @@ import pytest
 import cairnlog
 from processes import Process, Start
 
-# Whether tests may use what only Linux has. tests/systems.py of the repository explains this. It is
-# not imported, because the tests of a released version run without it.
+# Whether tests may use what only Linux has. tests/harness/systems.py of the repository explains
+# this. It is not imported, because the tests of a released version run without it.
 USES_LINUX = sys.platform == "linux" and os.environ.get("CAIRNLOG_TEST_SYSTEM") != "macos"
 LEFT_OUT = pytest.StashKey[list[str]]()
 

@@ -24,8 +24,8 @@ set -eu
 
 root=$(cd "$(dirname "$0")/../.." && pwd)
 cd "$root"
-# shellcheck source=tests/systems.sh
-. "$root/tests/systems.sh"
+# shellcheck source=tests/harness/systems.sh
+. "$root/tests/harness/systems.sh"
 python=${PYTHON:-python3}
 build=${BUILD_DIR:-}
 if [ -z "$build" ]; then

@@ -124,7 +124,7 @@ class Proxy:
 
 
 def lists_servers(data: bytes) -> bool:
-    """Whether this is a route, or the line of tests/stock/src/v5/Clusters.java."""
+    """Whether this is a route, or the line of tests/rocketmq/stock/src/v5/Clusters.java."""
     return b'"brokerAddrs"' in data or bool(re.fullmatch(rb"[\d.:]+\n", data))
 
 

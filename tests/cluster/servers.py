@@ -1,6 +1,7 @@
 """Runs name servers and brokers of stock RocketMQ, each in its own process.
 
-This process must be in a network of its own, as under tests/loopback.py. A server ends with it.
+This process must be in a network of its own, as under tests/harness/loopback.py. A server ends with
+it.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -22,8 +23,8 @@ from pathlib import Path
 from typing import TypeVar
 
 import cairnlog
-from stock_broker import BrokerRelease
-from stock_judge import java
+from rocketmq.stock_broker import BrokerRelease
+from rocketmq.stock_judge import java
 
 T = TypeVar("T")
 
@@ -85,7 +86,9 @@ class Server:
         self.start()
 
     def start(self) -> None:
-        assert [name for _, name in socket.if_nameindex()] == ["lo"], "use tests/loopback.py"
+        assert [name for _, name in socket.if_nameindex()] == ["lo"], (
+            "use tests/harness/loopback.py"
+        )
         with self._log.open("w") as log:
             self.process = subprocess.Popen(
                 ["setpriv", "--pdeathsig", "KILL", *self._command],
@@ -208,7 +211,7 @@ class Cluster:
         return cairnlog.Store.open(self.address, **{"cluster_timeout_ms": 60_000, **options})
 
     def stock_client(self, what: str, topic: str, count: int, address: str = "") -> list[str]:
-        """Runs tests/stock/src/v5/Client.java, and returns its lines."""
+        """Runs tests/rocketmq/stock/src/v5/Client.java, and returns its lines."""
         command = java(self.release, self.work, "io.cairnlog.stock.Client", *self._java_options)
         command += [what, (address or self.address).removeprefix("rocketmq://"), topic, str(count)]
         ended = subprocess.run(

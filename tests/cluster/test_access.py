@@ -14,10 +14,10 @@ from contextlib import suppress
 import pytest
 
 import cairnlog
-from build_outputs import CHECKOUT
 from cluster_jobs import take, texts
+from harness.build_outputs import CHECKOUT
+from rocketmq.stock_broker import BROKER_RELEASES
 from servers import LIST_VALUES, SHORT_LIVED, Cluster, wait_for
-from stock_broker import BROKER_RELEASES
 
 CREATE_USER, CREATE_ACL = 3001, 3006
 ADMIN = "ada", "pears"

@@ -19,8 +19,8 @@ import pytest
 
 from cluster_ledger import FORGOTTEN_SECONDS, RECOVERY_SECONDS, Ledger
 from delaying_proxy import far_away
+from rocketmq.stock_broker import BROKER_RELEASES
 from servers import LIMIT_SECONDS, Cluster, allow_consuming, wait_for
-from stock_broker import BROKER_RELEASES
 
 SIGNALS = signal.SIGKILL, signal.SIGTERM, signal.SIGSTOP
 WITH_SLAVE = {

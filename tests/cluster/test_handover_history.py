@@ -16,10 +16,10 @@ from types import SimpleNamespace
 import pytest
 
 import cairnlog
-from build_outputs import built
 from cluster_jobs import take, texts
+from harness.build_outputs import built
+from rocketmq.stock_broker import BROKER_RELEASES
 from servers import FOR_TESTS, LIMIT_SECONDS, Cluster, new_port, wait_for, write_settings
-from stock_broker import BROKER_RELEASES
 
 sys.path.append(str(Path(__file__).parents[1] / "frameworks"))
 from real_workers import Processes

@@ -13,10 +13,10 @@ from collections import Counter
 import pytest
 
 import cairnlog
-from build_outputs import CHECKOUT, built, c_program, java_program
 from cluster_jobs import crash, take
+from harness.build_outputs import CHECKOUT, built, c_program, java_program
+from rocketmq.stock_broker import BROKER_RELEASES
 from servers import FOR_TESTS, LIMIT_SECONDS, Cluster, new_port, wait_for, write_settings
-from stock_broker import BROKER_RELEASES
 
 SOURCES = {
     "python": "python/examples/mailer/{}.py",

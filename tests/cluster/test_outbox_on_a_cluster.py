@@ -17,8 +17,8 @@ import pytest
 import cairnlog
 from cairnlog.aio import AsyncOutbox, AsyncStore
 from cluster_jobs import take
+from rocketmq.stock_broker import BROKER_RELEASES
 from servers import LIMIT_SECONDS, UPDATE_BROKER, Cluster
-from stock_broker import BROKER_RELEASES
 
 
 @pytest.mark.parametrize("release", BROKER_RELEASES[-1:], ids=str)

@@ -12,10 +12,11 @@ from contextlib import ExitStack
 import pytest
 
 import cairnlog
-from build_outputs import built
 from cluster_jobs import crash, take, texts
 from delaying_proxy import far_away
+from harness.build_outputs import built
 from mixed.versions import version
+from rocketmq.stock_broker import BROKER_RELEASES
 from servers import (
     DELETE_VALUE,
     FOR_TESTS,
@@ -26,7 +27,6 @@ from servers import (
     wait_for,
     write_settings,
 )
-from stock_broker import BROKER_RELEASES
 
 TOPICS = ["mails", "videos"]
 WORKER = """

@@ -13,12 +13,12 @@ from contextlib import nullcontext
 
 import pytest
 
-from build_outputs import CHECKOUT
 from delaying_proxy import far_away
+from harness.build_outputs import CHECKOUT
 from not_on_a_cluster import LEFT_OUT
+from rocketmq.stock_broker import BROKER_RELEASES
+from rocketmq.stock_judge import java
 from servers import LIMIT_SECONDS, SETTINGS, SHORT_LIVED, write_settings
-from stock_broker import BROKER_RELEASES
-from stock_judge import java
 
 AT_ONCE = 4
 # A broker that has stopped does not free all its memory.

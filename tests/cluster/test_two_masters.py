@@ -14,10 +14,10 @@ import pytest
 
 import cairnlog
 import cairnlog.aio
-from build_outputs import built
 from cluster_jobs import crash, take, texts
+from harness.build_outputs import built
+from rocketmq.stock_broker import BROKER_RELEASES
 from servers import LIMIT_SECONDS, ROUTE, UPDATE_BROKER, Cluster, allow_consuming, wait_for
-from stock_broker import BROKER_RELEASES
 
 
 @pytest.fixture(scope="module", params=BROKER_RELEASES)

@@ -10,8 +10,8 @@
 set -euo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
-# shellcheck source=tests/systems.sh
-. "$root/tests/systems.sh"
+# shellcheck source=tests/harness/systems.sh
+. "$root/tests/harness/systems.sh"
 writers=$root/tests/languages
 built=$(cd "${CAIRNLOG_TARGET:-$root/target/debug}" && pwd)
 cargo_target=${CARGO_TARGET_DIR:-$root/target}

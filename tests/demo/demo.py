@@ -26,9 +26,9 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tests"))
 
-from build_outputs import c_program, java_program  # noqa: E402  (it is in the directory above)
-from progress import Progress  # noqa: E402
-from systems import shared_library  # noqa: E402
+from harness.build_outputs import c_program, java_program  # noqa: E402
+from harness.progress import Progress  # noqa: E402
+from harness.systems import shared_library  # noqa: E402
 
 PROGRAMS = ROOT / "tests" / "languages"
 TARGET = ROOT / "target"
@@ -60,7 +60,7 @@ def run(
 
 
 def left_out() -> list[str]:
-    """Why Java cannot take part. Empty if it can. tests/needs.sh wrote the file."""
+    """Why Java cannot take part. Empty if it can. tests/harness/needs.sh wrote the file."""
     return [line.partition("|")[2] for line in (TARGET / "missing").read_text().splitlines()]
 
 

@@ -15,8 +15,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-from stock_judge import Record, Release
-from writer_program import write
+from rocketmq.stock_judge import Record, Release
+from rocketmq.writer_program import write
 
 FIXTURES = Path(__file__).resolve().parents[1] / "fixtures"
 _FIXTURES: dict[str, tuple[Release, ...]] = {

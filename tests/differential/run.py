@@ -23,10 +23,10 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from random import Random
 
-import seeds
-from build_outputs import CHECKOUT
-from scratch import scratch
-from stock_judge import RELEASES, Record, Release, build
+from harness import seeds
+from harness.build_outputs import CHECKOUT
+from harness.scratch import scratch
+from rocketmq.stock_judge import RELEASES, Record, Release, build
 
 from .bases import Base, make_bases
 from .damage import damage

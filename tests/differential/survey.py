@@ -12,8 +12,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
-from build_outputs import built
-from stock_judge import JudgeError, Record, Release, java
+from harness.build_outputs import built
+from rocketmq.stock_judge import JudgeError, Record, Release, java
 
 from .bases import Base
 

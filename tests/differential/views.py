@@ -9,7 +9,7 @@ import zlib
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from stock_judge import Record
+from rocketmq.stock_judge import Record
 
 from .bases import Base, Truth, slice_of
 
@@ -122,7 +122,7 @@ def _only_altered(record: Truth, data: bytes, record_crc: bool) -> bool:
 
 
 def stock_view(line: Record, base: Base) -> Stock:
-    """Parses a survey of tests/stock."""
+    """Parses a survey of tests/rocketmq/stock."""
     if not line.get("loaded") or "threw" in line:
         return Stock(None, str(line.get("threw", "does not load")))
     kept = _kept(line["kept"], line["queues"], base, line["max"])

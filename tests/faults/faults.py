@@ -27,10 +27,10 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from pathlib import Path
 
-from build_outputs import calls_library
 from faults.host import MODES, Host, Ledger, Wrong, verify
-from scratch import scratch
-from seeds import seed
+from harness.build_outputs import calls_library
+from harness.scratch import scratch
+from harness.seeds import seed
 
 KIB = 1024
 TMPFS_KIB = 4 * KIB

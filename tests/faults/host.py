@@ -16,7 +16,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from build_outputs import built
+from harness.build_outputs import built
 
 # A host that takes longer to answer counts as hanging.
 PATIENCE_S = 120

@@ -8,7 +8,7 @@ import subprocess
 from pathlib import Path
 
 import cairnlog
-from build_outputs import CHECKOUT
+from harness.build_outputs import CHECKOUT
 from real_workers import MAX_SECONDS, Processes, until
 
 MANAGE = str(CHECKOUT / "python/examples/django_shop/manage.py")

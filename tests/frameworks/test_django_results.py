@@ -12,7 +12,6 @@ import pytest
 from django.utils import timezone
 
 import django_project
-from build_outputs import built
 from cairnlog import BusyError, Consumer, CorruptionError, Delivery
 from cairnlog._tasks import Results
 from cairnlog.django import TaskCancelledError, WorkerDiedError
@@ -29,6 +28,7 @@ from django_project import (
     tasks,
     work_here,
 )
+from harness.build_outputs import built
 from real_workers import MAX_SECONDS, notes, until
 
 project = django_project.project

@@ -20,7 +20,7 @@ import time
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
-from systems import USES_LINUX
+from harness.systems import USES_LINUX
 
 HERE = Path(__file__).resolve().parent
 # A test that takes longer hangs.

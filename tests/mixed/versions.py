@@ -16,8 +16,8 @@ from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 
-from build_outputs import CHECKOUT, built
-from systems import shared_library
+from harness.build_outputs import CHECKOUT, built
+from harness.systems import shared_library
 
 COMMIT = "72ff93a9466e68de3e6991d25520be75f4f3076c"
 KEPT = CHECKOUT / "target" / "mixed-versions" / f"{COMMIT[:7]}-default-features"

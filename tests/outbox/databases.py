@@ -91,7 +91,7 @@ def _commands(kind, data):
 @contextmanager
 def server(kind):
     """Runs a server, which ends with this process. Call it in a network of its own."""
-    assert "CAIRNLOG_ALONE" in os.environ, "run this with tests/loopback.py"
+    assert "CAIRNLOG_ALONE" in os.environ, "run this with tests/harness/loopback.py"
     # The servers refuse to run as root, and another user cannot enter the folders of pytest.
     with tempfile.TemporaryDirectory(dir="/var/tmp") as folder, open(f"{folder}/log", "w+") as log:
         wrapper = ["setpriv", "--pdeathsig", "QUIT"]

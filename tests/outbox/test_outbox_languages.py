@@ -8,8 +8,8 @@ import subprocess
 
 import pytest
 
-from build_outputs import CHECKOUT, c_program
 from databases import PORTS
+from harness.build_outputs import CHECKOUT, c_program
 
 pytestmark = pytest.mark.part("databases")
 EXAMPLES = CHECKOUT / "core" / "examples" / "outbox"

@@ -20,10 +20,10 @@ import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from harness.rust import TESTS_PER_CORE, built_tests
+from harness.rust_needs_linux import NEEDS_LINUX
+from harness.scratch import scratch
 from leaks.checker import Test
-from rust import TESTS_PER_CORE, built_tests
-from rust_needs_linux import NEEDS_LINUX
-from scratch import scratch
 
 ROOT = Path(__file__).resolve().parents[2]
 HERE = Path(__file__).resolve().parent

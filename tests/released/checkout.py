@@ -190,7 +190,7 @@ def reported(report: Path, ended: Ended) -> Iterator[Outcome]:
 
 
 def leave_out(what: str, why: str) -> None:
-    """Says what was not tried, in the form that tests/run.py repeats at its end."""
+    """Says what was not tried, in the form that tests/harness/run.py repeats at its end."""
     print(f"LEFT OUT: {what}: {why}", file=sys.stderr)
 
 

@@ -192,7 +192,8 @@ def suite(release: Release, main: Path, modules: Chosen) -> Iterator[Outcome]:
     yield outcome(str(main.relative_to(release.tree)), compiled)
     if compiled[0]:
         return
-    is_quick = runpy.run_path(str(release.tree / "tests/rust_parts.py"))["PARTS"]["rust"]
+    (rust_parts,) = files(release.tree, "tests/**/rust_parts.py")
+    is_quick = runpy.run_path(str(rust_parts))["PARTS"]["rust"]
     listed = re.findall(r"^(\S+): test$", must([binary, "--list"]), re.MULTILINE)
     wanted = []
     for path, tests in modules.items():

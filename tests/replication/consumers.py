@@ -12,10 +12,10 @@ from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 
-from build_outputs import built
 from controls import PATIENCE_S, SIZES, compare_logs, listens, master, start, wait
-from stock_broker import BROKER_RELEASES, BrokerRelease, StockBroker
-from stock_judge import java
+from harness.build_outputs import built
+from rocketmq.stock_broker import BROKER_RELEASES, BrokerRelease, StockBroker
+from rocketmq.stock_judge import java
 
 NAMES = "127.0.0.1:9876"
 # On a busy machine, a broker needs more than a minute to start and to connect.

@@ -15,8 +15,8 @@ from contextlib import nullcontext
 from pathlib import Path
 from typing import Any
 
-from stock_broker import LOG_SIZE
-from stock_judge import Release, java
+from rocketmq.stock_broker import LOG_SIZE
+from rocketmq.stock_judge import Release, java
 
 HERE = Path(__file__).resolve().parent
 PATIENCE_S = 60

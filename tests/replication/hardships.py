@@ -16,7 +16,6 @@ from contextlib import contextmanager
 from pathlib import Path
 from shutil import disk_usage
 
-from build_outputs import built, calls_library
 from controls import (
     MASTER_PORT,
     SLAVE_PORT,
@@ -28,9 +27,10 @@ from controls import (
     wait,
 )
 from faults.faults import small_file_system, why_no_mount
+from harness.build_outputs import built, calls_library
 from proxy import Proxy
-from stock_broker import BROKER_RELEASES
-from stock_judge import Release
+from rocketmq.stock_broker import BROKER_RELEASES
+from rocketmq.stock_judge import Release
 
 Kind = Release | None
 """A release of RocketMQ, or None for cairnlog."""

@@ -10,7 +10,7 @@ import sys
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 
-import loopback
+from harness import loopback
 
 Network = list[str]
 """The beginning of a command that runs a program there."""

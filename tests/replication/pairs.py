@@ -1,6 +1,6 @@
 """Masters and slaves, of cairnlog and of RocketMQ, in one network without other machines.
 
-    python3 tests/loopback.py target/venv/bin/python tests/replication/pairs.py [NAME...]
+    python3 tests/harness/loopback.py target/venv/bin/python tests/replication/pairs.py [NAME...]
 
 Runs the pieces or scenarios with these names, or all. Each prints ``ok`` or what was wrong.
 
@@ -28,7 +28,6 @@ from pathlib import Path
 HERE = Path(__file__).resolve().parent
 sys.path.insert(0, str(HERE.parent))
 
-from build_outputs import CHECKOUT, built  # noqa: E402
 from consumers import (  # noqa: E402
     a_cluster_serves_two_programs,
     a_stock_slave_copies_and_serves,
@@ -52,11 +51,12 @@ from controls import (  # noqa: E402
 )
 from faults.faults import small_file_system, why_no_mount  # noqa: E402
 from hardships import a_small_slave, a_small_stock_slave, slow_link_and_slow_cold_disk  # noqa: E402
+from harness.build_outputs import CHECKOUT, built  # noqa: E402
+from harness.seeds import seed  # noqa: E402
 from networks import run, two_machines, why_no_machines  # noqa: E402
 from proxy import Proxy  # noqa: E402
-from seeds import seed  # noqa: E402
-from stock_broker import LOG_SIZE, StockBroker  # noqa: E402
-from stock_judge import Release  # noqa: E402
+from rocketmq.stock_broker import LOG_SIZE, StockBroker  # noqa: E402
+from rocketmq.stock_judge import Release  # noqa: E402
 
 STOCK_RELEASES: tuple[Release, ...] = ("533", "498")
 

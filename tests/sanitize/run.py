@@ -25,9 +25,9 @@ from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from harness.rust import SMALL_AMOUNTS, built_tests
+from harness.rust_parts import PARTS as RUST_PARTS
 from leaks.checker import Test, execute
-from rust import SMALL_AMOUNTS, built_tests
-from rust_parts import PARTS as RUST_PARTS
 
 HERE = Path(__file__).resolve().parent
 ROOT = HERE.parents[1]

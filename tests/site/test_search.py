@@ -1,7 +1,7 @@
 """The first result of the site's search answers the questions of a new user.
 
-If a question fails, first give the section a heading in the user's words. site/assets/search.js
-has the weights.
+If a question fails, first give the section a heading in the user's words.
+tools/site/assets/search.js has the weights.
 
 SPDX-License-Identifier: Apache-2.0
 """

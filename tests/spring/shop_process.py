@@ -18,7 +18,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
 
-from build_outputs import CHECKOUT, QUICK_JVM, built
+from harness.build_outputs import CHECKOUT, QUICK_JVM, built
 
 MAX_SECONDS = 240
 # A process ends with the test's process, also if that is killed.

@@ -7,7 +7,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from build_outputs import CHECKOUT
+from harness.build_outputs import CHECKOUT
 from scene import chromium, shop, web
 
 with (

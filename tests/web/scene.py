@@ -13,7 +13,7 @@ from pathlib import Path
 
 from playwright.sync_api import sync_playwright
 
-from build_outputs import built
+from harness.build_outputs import built
 
 # A server ends after this time, whatever happens to the test.
 LIFE = ("timeout", "900")

@@ -18,8 +18,8 @@ import django
 import pytest
 from playwright.sync_api import expect
 
-from build_outputs import CHECKOUT
 from cairnlog import DiskFullError
+from harness.build_outputs import CHECKOUT
 
 TOPIC = "django-default"
 MARKUP = '"></pre><img src=x onerror=alert(1)><script>alert(2)</script>&amp;'

@@ -11,7 +11,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from build_outputs import built
+from harness.build_outputs import built
 from scene import web
 
 

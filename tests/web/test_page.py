@@ -15,9 +15,9 @@ from zoneinfo import ZoneInfo
 import pytest
 from playwright.sync_api import expect
 
-from build_outputs import CHECKOUT, calls_library
 from cairnlog import Store, backup
 from faults.faults import small_file_system, why_no_mount
+from harness.build_outputs import CHECKOUT, calls_library
 from scene import running, shop, tool, web
 
 

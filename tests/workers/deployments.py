@@ -23,7 +23,7 @@ from contextlib import ExitStack, chdir
 from pathlib import Path
 
 import cairnlog
-from build_outputs import CHECKOUT, built
+from harness.build_outputs import CHECKOUT, built
 from workers.judge import Job, Tally
 from workers.scenario import HERE, PATIENCE_SECONDS, Scenario, Worker
 from workers.web_server import GUNICORN, UVICORN, WebServer

@@ -29,8 +29,8 @@ import tempfile
 import time
 from pathlib import Path
 
-import loopback
-from seeds import seed
+from harness import loopback
+from harness.seeds import seed
 from workers import failover, full_disk
 from workers.crashes import Crashes
 from workers.deployments import DEPLOYMENTS, Deployment

@@ -19,9 +19,9 @@ from contextlib import suppress
 from pathlib import Path
 
 import cairnlog
-from build_outputs import QUICK_JVM, built, c_program, java_program
-from seeds import seed
-from systems import USES_LINUX
+from harness.build_outputs import QUICK_JVM, built, c_program, java_program
+from harness.seeds import seed
+from harness.systems import USES_LINUX
 from workers.judge import Delivery, Job, Judge, Position, Record
 from workers.worker import GROUP, TOPIC, fails
 

@@ -17,7 +17,7 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
-from seeds import seed
+from harness.seeds import seed
 from workers.scenario import PATIENCE_SECONDS
 
 CLIENTS = 4

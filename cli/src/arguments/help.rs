@@ -1,7 +1,7 @@
 //! The texts at the end of the long help: the rules of all commands, and the examples of each.
 //!
-//! `tests/test_help.py` runs the examples of each command after those of `append`. `...` stands for
-//! any text. A line has at most 80 columns, so that clap does not wrap it.
+//! `tests/project/test_help.py` runs the examples of each command after those of `append`. `...`
+//! stands for any text. A line has at most 80 columns, so that clap does not wrap it.
 
 pub(super) const RULES: &str = "\
 Exit status:

@@ -1,5 +1,5 @@
-//! `handover`: a store gets what a broker needs. `tests/test_stock_handover.py` lets one continue
-//! with it.
+//! `handover`: a store gets what a broker needs. `tests/rocketmq/test_stock_handover.py` lets one
+//! continue with it.
 
 use std::fs;
 use std::path::Path;

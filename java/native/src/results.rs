@@ -1,6 +1,6 @@
 //! Writes results in the order in which their classes in Java read them.
 //!
-//! `make generated` writes this file from bindings/table.py.
+//! `make generated` writes this file from tools/bindings/table.py.
 
 use crate::records::write_whole_record;
 use crate::wire::Writer;

@@ -1,6 +1,6 @@
 //! The methods of a store that take texts and numbers.
 //!
-//! `make generated` writes this file from bindings/table.py.
+//! `make generated` writes this file from tools/bindings/table.py.
 
 use std::sync::Arc;
 

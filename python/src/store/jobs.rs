@@ -1,4 +1,4 @@
-//! The methods for jobs that `bindings/table.py` does not have.
+//! The methods for jobs that `tools/bindings/table.py` does not have.
 
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;

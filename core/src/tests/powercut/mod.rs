@@ -29,7 +29,8 @@
 //! `CAIRNLOG_POWERCUT_CUT` repeats one reported cut. `CAIRNLOG_POWERCUT_REPORT` names a file for
 //! the counts.
 //!
-//! `tests/test_powercut.py` checks that the real disk makes the calls that this model assumes.
+//! `tests/kills/test_powercut.py` checks that the real disk makes the calls that this model
+//! assumes.
 
 mod check;
 mod disk;

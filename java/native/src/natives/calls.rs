@@ -1,6 +1,6 @@
 //! The native methods of a store that take texts and numbers.
 //!
-//! `make generated` writes this file from bindings/table.py.
+//! `make generated` writes this file from tools/bindings/table.py.
 
 use jni::Env;
 use jni::objects::{JByteArray, JClass};

@@ -481,7 +481,7 @@ public final class CairnStore extends ReadableStore {
     return new RecoveryReport(Wire.reader(callHere(Native::storeRecoveryReport)));
   }
 
-  // `make generated` writes from here on, from bindings/table.py.
+  // `make generated` writes from here on, from tools/bindings/table.py.
 
   /**
    * Gives a topic a fixed number of queues, so that all consumers of a group get messages.

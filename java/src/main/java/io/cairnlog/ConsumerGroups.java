@@ -52,7 +52,7 @@ public final class ConsumerGroups {
     return PushConsumer.start(store, options, push, listener);
   }
 
-  // `make generated` writes from here on, from bindings/table.py.
+  // `make generated` writes from here on, from tools/bindings/table.py.
 
   /**
    * Counts the jobs of a topic that a group has in each state. A retry counts for the topic to

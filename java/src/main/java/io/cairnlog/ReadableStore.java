@@ -444,7 +444,7 @@ public abstract class ReadableStore extends NativeHandle {
     return () -> new AllJobs(cursor -> jobPage(group, topic, state, cursor, 1000));
   }
 
-  // `make generated` writes from here on, from bindings/table.py.
+  // `make generated` writes from here on, from tools/bindings/table.py.
 
   /**
    * Lists the topics that have had messages, sorted by name.

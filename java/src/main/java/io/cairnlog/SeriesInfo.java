@@ -1,4 +1,4 @@
-// `make generated` writes this file from bindings/table.py.
+// `make generated` writes this file from tools/bindings/table.py.
 package io.cairnlog;
 
 import java.nio.ByteBuffer;

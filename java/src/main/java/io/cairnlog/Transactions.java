@@ -70,7 +70,7 @@ public final class Transactions {
     store.run(handle -> Checks.start(handle, checker));
   }
 
-  // `make generated` writes from here on, from bindings/table.py.
+  // `make generated` writes from here on, from tools/bindings/table.py.
 
   /**
    * Rolls a transaction back: consumers never get its message.

@@ -10,7 +10,7 @@ import org.junit.jupiter.api.extension.ExecutionCondition;
 import org.junit.jupiter.api.extension.ExtendWith;
 import org.junit.jupiter.api.extension.ExtensionContext;
 
-/** Leaves a test out on other systems than Linux, and prints its name. See tests/systems.py. */
+/** Leaves a test out on other systems than Linux, and names it. See tests/harness/systems.py. */
 @Target(ElementType.METHOD)
 @Retention(RetentionPolicy.RUNTIME)
 @ExtendWith(NeedsLinux.Condition.class)

@@ -1,0 +1,75 @@
+"""Finds the programs and libraries that cargo builds, and compiles programs that use them.
+
+The outputs of cargo are in the directory that CAIRNLOG_TARGET names. If it is not set, cargo builds
+them into target/debug of this checkout.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+import subprocess
+from functools import cache
+from pathlib import Path
+
+from harness.systems import SONAME, shared_library
+
+CHECKOUT = Path(__file__).resolve().parents[2]
+# A compiler or Maven ends too soon to gain from the optimizing compiler of the JVM.
+QUICK_JVM = ("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC")
+
+
+def built(name: str) -> Path:
+    """Returns the path of a program or library. Raises FileNotFoundError if it was not built."""
+    path = _directory() / name
+    if not path.is_file():
+        raise FileNotFoundError(f"{path} was not built; is CAIRNLOG_TARGET right?")
+    return path
+
+
+def calls_library(library: Path) -> Path:
+    """Compiles preload/calls.c, which records, fails or delays the calls of a program."""
+    source = CHECKOUT / "tests" / "preload" / "calls.c"
+    compiler = os.environ.get("CC", "cc")
+    subprocess.run([compiler, "-shared", "-fPIC", "-O1", source, "-o", library], check=True)
+    return library
+
+
+def c_program(source: Path, folder: Path, *flags: str) -> list[str]:
+    """Compiles a program in C or C++ that uses the library. Returns the command that runs it."""
+    library = built(shared_library("cairnlog"))
+    for name in (library.name, SONAME):
+        # macOS kills a program whose library was overwritten in place.
+        (folder / name).unlink(missing_ok=True)
+        shutil.copy(library, folder / name)
+    program = folder / source.stem
+    compiler = ["c++", "-std=c++17"] if source.suffix == ".cc" else ["cc", "-std=c11"]
+    command = [*compiler, "-O2", "-Wall", "-Wextra", "-Werror", f"-I{CHECKOUT / 'include'}"]
+    command += ["-o", str(program), str(source), f"-L{folder}", "-lcairnlog", "-pthread"]
+    subprocess.run([*command, *flags, f"-Wl,-rpath,{folder}"], check=True)
+    return [str(program)]
+
+
+def java_program(source: Path, folder: Path, *flags: str) -> list[str]:
+    """Compiles a program in Java that uses the library. Returns the command that runs it."""
+    classes = folder / "classes"
+    # Programs in one folder share the classes of the package.
+    is_first = not (classes / "io" / "cairnlog").is_dir()
+    package = (CHECKOUT / "java" / "src" / "main").rglob("*.java") if is_first else ()
+    command = ["javac", *(f"-J{option}" for option in QUICK_JVM), "--release", "11"]
+    command += ["-encoding", "UTF-8", "-cp", str(classes), "-d", str(classes)]
+    subprocess.run([*command, *sorted(package), source], check=True)
+    library = f"-Dio.cairnlog.library.path={built(shared_library('cairnlog_jni'))}"
+    return ["java", *flags, library, "-cp", str(classes), source.stem]
+
+
+@cache
+def _directory() -> Path:
+    if "CAIRNLOG_TARGET" in os.environ:
+        return CHECKOUT / os.environ["CAIRNLOG_TARGET"]
+    command = ["cargo", "programs", "--quiet"]
+    environment = {**os.environ, "CARGO_TARGET_DIR": str(CHECKOUT / "target")}
+    subprocess.run(command, cwd=CHECKOUT, env=environment, check=True)
+    return CHECKOUT / "target" / "debug"

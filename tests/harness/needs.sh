@@ -1,0 +1,114 @@
+#!/bin/sh
+# Names all programs that `make demo` or a tier of the tests misses here, before anything is built.
+#
+#     tests/harness/needs.sh demo|test|check|test-long
+#
+# Ends with 1 if nothing can run without one of them. Writes the others to target/missing, a line
+# each: the part of the tests that is left out, and why, with the command that installs the program.
+set -u
+
+act=$1
+root=$(cd "$(dirname "$0")/../.." && pwd)
+python=${PYTHON:-python3}
+
+# program | acts | part that is left out without it, or - | Debian | Fedora | macOS | what for
+table='cargo|all|-|-|-|-|Rust, for everything
+cc|all|-|build-essential|gcc|-|a C compiler, for everything
+python3|all|-|python3|python3|python3|Python 3.11 or later, for everything
+c++|tiers|-|build-essential|gcc-c++|-|the tests in C++
+venv|tiers|-|python3-venv|python3|python3|the tests in Python
+git|tiers|-|git|git|git|the tests that look through all files
+cmake|test test-long|-|cmake|cmake|cmake|the tests of the installed C library
+pkg-config|tiers|-|pkg-config|pkgconf-pkg-config|pkgconf|the installed C library
+rustup|check test-long|-|-|-|-|more components of the compiler
+npm|check|-|npm|nodejs-npm|node|the lints of JavaScript
+valgrind|check|-|valgrind|valgrind|valgrind|the counts of instructions
+npm|test-long|node|npm|nodejs-npm|node|the example in Node.js
+chromium|test-long|chromium|chromium|chromium|chromium|the web page and site; CHROMIUM=... names one
+doxygen|test-long|doxygen|doxygen|doxygen|doxygen|the reference of C and C++ in the site
+go|check test-long|go|golang-go|golang|go|the example in Go and its lints, with Go 1.21 or later
+postgres|test-long|databases|postgresql|postgresql-server|postgresql|the outbox with PostgreSQL
+mariadbd|test-long|databases|mariadb-server-core|mariadb-server|mariadb|the outbox with MariaDB
+my_print_defaults|test-long|databases|mariadb-client-core|mariadb|mariadb|the setup of MariaDB
+sqlite3.h|test-long|databases|libsqlite3-dev|sqlite-devel|sqlite|the outbox in C and Rust
+Python.h|test-long|databases|python3-dev|python3-devel|python3|the outbox in uWSGI
+javac|all|java|default-jdk|java-latest-openjdk-devel|openjdk|Java, with a JDK 11 or later
+mvn|tiers|java|maven|maven|maven|the tests in Java and with stock RocketMQ'
+
+works() {
+    case $1 in
+    python3) "$python" -c 'import sys; sys.exit(sys.version_info < (3, 11))' ;;
+    venv) "$python" -c 'import ensurepip, venv' ;;
+    # macOS has these commands even if the programs behind them are not installed.
+    cc | c++ | git) "$1" --version ;;
+    chromium) command -v "${CHROMIUM:-chromium}" ;;
+    # "javac 17.0.15"; Java 8 says "javac 1.8.0".
+    javac) [ "$(javac -version 2>&1 | sed 's/^javac \([0-9]*\).*/\1/')" -ge 11 ] ;;
+    postgres) command -v postgres || ls /usr/lib/postgresql/*/bin/postgres ;;
+    mariadbd) command -v mariadbd || ls /usr/sbin/mariadbd ;;
+    sqlite3.h) pkg-config --exists sqlite3 ;;
+    Python.h)
+        ls "$("$python" -c 'import sysconfig; print(sysconfig.get_path("include"))')/Python.h"
+        ;;
+    go) go version | grep -E 'go1\.(2[1-9]|[3-9][0-9])' ;;
+    *) command -v "$1" ;;
+    esac >/dev/null 2>&1
+}
+
+# The command that installs packages on this system.
+if [ "$(uname -s)" = Darwin ]; then
+    install='brew install'
+elif command -v dnf >/dev/null; then
+    install='sudo dnf install'
+else
+    install='sudo apt-get install'
+fi
+
+mkdir -p "$root/target"
+: >"$root/target/missing"
+necessary=
+optional=
+packages=
+while IFS='|' read -r program acts part debian fedora macos purpose; do
+    case " $acts " in
+    ' all ' | *" $act "*) ;;
+    ' tiers ') [ "$act" != demo ] || continue ;;
+    *) continue ;;
+    esac
+    works "$program" && continue
+    case $install in
+    brew*) package=$macos ;;
+    *dnf*) package=$fedora ;;
+    *) package=$debian ;;
+    esac
+    case "$packages " in *" $package "*) ;; *) packages="$packages $package" ;; esac
+    line=$(printf '  %-10s  %s' "$program" "$purpose")
+    if [ "$part" = - ]; then
+        necessary="$necessary$line
+"
+    else
+        optional="$optional$line
+"
+        echo "$part|$purpose: $program is not installed: $install $package" >>"$root/target/missing"
+    fi
+done <<END
+$table
+END
+
+[ -n "$necessary$optional" ] || exit 0
+{
+    [ -z "$necessary" ] || printf 'make %s needs programs that are missing:\n%s' "$act" "$necessary"
+    [ -z "$optional" ] || printf 'Left out, because programs are missing:\n%s' "$optional"
+    echo 'Install them with'
+    packages=$(echo "$packages" | sed 's/ -//g')
+    [ -z "$packages" ] || echo "  $install$packages"
+    case $necessary in
+    *' cargo '* | *' rustup '*)
+        echo "  curl --proto '=https' --tlsv1.2 -sSf https://sh.rustup.rs | sh"
+        ;;
+    esac
+    case $install$necessary in
+    brew*' cc '*) echo '  xcode-select --install' ;;
+    esac
+} >&2
+[ -z "$necessary" ]

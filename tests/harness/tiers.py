@@ -1,0 +1,188 @@
+"""The three tiers of tests, and the targets of the Makefile that each one runs.
+
+tests/harness/run.py runs a tier. tests/project/test_tiers.py checks that no target and no test is
+forgotten.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+
+@dataclass(frozen=True)
+class Part:
+    """A target of the Makefile, or one piece of a target that takes long."""
+
+    name: str
+    """`TARGET`, or `TARGET.PIECE`, which runs as `make TARGET PIECE=...`."""
+    after: tuple[str, ...] = ()
+    """The builds that must be complete before it starts."""
+    size: tuple[str, ...] = ()
+    """The variables that the tier sets for make, such as `ALL=1`."""
+    needs: tuple[str, ...] = ()
+    """If one of these is missing, the part is left out. See `missing` in tests/harness/run.py."""
+    on_disk: bool = False
+    """Keeps temporary files on the disk. Other parts keep them in memory if there is room."""
+    is_alone: bool = False
+    """Runs beside no other part. Its many processes would make tests with time limits fail."""
+
+    @property
+    def target(self) -> str:
+        return self.name.partition(".")[0]
+
+    @property
+    def arguments(self) -> list[str]:
+        """The arguments with which make runs this part."""
+        piece = self.name.partition(".")[2]
+        chosen = [f"PIECE={piece}"] if piece else []
+        return [self.target, *chosen, *self.size]
+
+    def in_pieces(self, *pieces: str) -> list[Part]:
+        return [replace(self, name=f"{self.name}.{piece}") for piece in pieces]
+
+
+# A tier starts the builds that its parts need, in this order. Those that download come first, so
+# that they overlap with the compiler.
+BUILDS = (
+    Part("venv"),
+    Part("stock-judge"),
+    Part("programs"),
+    Part("python-package", ("venv", "programs")),
+)
+
+_PROGRAMS = ("programs",)
+_PACKAGE = ("venv", "programs", "python-package")
+_STOCK = (*_PACKAGE, "stock-judge")
+_ALL = ("ALL=1",)
+
+# In each tier, the slowest parts start first.
+TIERS: dict[str, tuple[Part, ...]] = {
+    "test": (
+        Part("rust", _PROGRAMS),
+        Part("java", _PACKAGE, needs=("java",)),
+        Part("python", _PACKAGE),
+        Part("c", _PROGRAMS),
+        Part("project", _PACKAGE),
+    ),
+    "check": (
+        Part("counts"),
+        Part("lint"),
+        Part("cross"),
+        Part("crash", _PACKAGE, size=("KILLS=40",)),
+        Part("released", _PACKAGE),
+    ),
+    # By default, each of these parts should take at most ten minutes on two cores, without its
+    # build. Make a part that takes longer smaller, or divide it into pieces.
+    "test-long": (
+        *Part("sanitize", ("venv",), needs=("sanitize",)).in_pieces(
+            "address-rust",
+            "address-tool",
+            "address-c",
+            "address-python",
+            "thread-rust",
+            "thread-tool",
+            "thread-c",
+            "thread-python",
+        ),
+        *Part("cluster", _STOCK, needs=("stock",)).in_pieces(
+            "bad-days-550",
+            "bad-days-533",
+            "roles-550",
+            "roles-533",
+            "two-masters",
+            "retries",
+            "handover",
+            "handover-history",
+            "outages",
+            "access",
+            "frameworks",
+        ),
+        *Part("workers", _PACKAGE, needs=("java",)).in_pieces(
+            "crashes", "full-disk-crashes", "full-disk"
+        ),
+        Part("installed", size=_ALL, needs=("java",)),
+        Part("fuzz"),
+        Part("soak", _PROGRAMS),
+        *Part("compat", _STOCK, needs=("stock",)).in_pieces(
+            "handover", "brokers", "stores", "languages"
+        ),
+        *Part("replication", _STOCK, needs=("stock",), on_disk=True).in_pieces(
+            "faults", "brokers", "small-disks"
+        ),
+        Part("databases", _PACKAGE, needs=("databases", "java")),
+        Part("rust", _PROGRAMS, size=_ALL),
+        Part("simulation", _PROGRAMS),
+        Part("deployments", _PACKAGE, needs=("java",), on_disk=True),
+        Part("failover", _PACKAGE, needs=("java",)),
+        Part("mixed-versions", _PACKAGE),
+        *Part("spring", _PACKAGE, needs=("java",)).in_pieces("boot-3", "boot-4"),
+        Part("cross", size=_ALL),
+        Part("site", _PROGRAMS, needs=("java", "chromium", "doxygen")),
+        Part("browser", _PACKAGE, needs=("chromium",)),
+        Part("frameworks", _PACKAGE),
+        Part("celery-oldest", _PACKAGE),
+        Part("loom"),
+        Part("without-cluster"),
+        Part("faults", _PROGRAMS),
+        Part("powercut", _PROGRAMS),
+        Part("model", _PROGRAMS),
+        Part("crash", _PACKAGE),
+        Part("differential", ("programs", "stock-judge"), needs=("stock",)),
+        Part("c", _PROGRAMS, size=_ALL),
+        Part("go-and-node", _PROGRAMS, needs=("go", "node")),
+        Part("bench-smoke", _PACKAGE, needs=("java",), on_disk=True),
+        Part("deny"),
+        Part("sbom", _PACKAGE),
+        Part("released", _PACKAGE, size=_ALL, is_alone=True),
+        *Part("portable", ("venv",), is_alone=True).in_pieces("rust", "python"),
+        Part("leaks", _PROGRAMS, on_disk=True, is_alone=True),
+    ),
+}
+
+# The variables that change how much a part tests. A part that has passed with other values of
+# them runs again.
+PARAMETERS = (
+    "ALL",
+    "CAIRNLOG_CLUSTERS",
+    "CAIRNLOG_FAULTS_ONLY",
+    "CAIRNLOG_KILLS",
+    "CAIRNLOG_POWERCUT_CUT",
+    "CAIRNLOG_TEST_SYSTEM",
+    "EVENTS",
+    "FIRST",
+    "JOBS",
+    "KILLS",
+    "KINDS",
+    "LANGUAGES",
+    "LONG_AGO",
+    "LOOM_MAX_PREEMPTIONS",
+    "MINUTES",
+    "NAME",
+    "NAMES",
+    "ONLY",
+    "OPTIMIZED",
+    "PIECE",
+    "REPEAT",
+    "REUSE",
+    "ROUNDS",
+    "SECONDS",
+    "SEEDS",
+    "STATES",
+    "STORE",
+    "STORES",
+    "SURVEY",
+    "TARGET",
+)
+
+# The other targets, which belong to no tier.
+COMMANDS = (
+    # They make something.
+    *("build", "install", "dist", "doc", "clean", "peers", "counted"),
+    *("fmt", "generated", "header", "abi", "counts-bless", "picture"),
+    # They measure something.
+    *("bench", "growth"),
+    # They test something. `miri` needs a nightly compiler, and `celery-suite` takes too long.
+    *("quick", "demo", "miri", "celery-suite"),
+)

@@ -1,0 +1,1 @@
+"""Installs cairnlog as users do, and runs programs with the installed packages."""

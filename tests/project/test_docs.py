@@ -1,0 +1,260 @@
+"""Checks the manual: its commands run, and its snippets belong to tested programs.
+
+`make site` checks its links.
+
+The language of a code block decides what the test does with it:
+
+* `console`: commands after `$ `, and their output. The commands of a page run in one directory, in
+  their order. `...` stands for any text, and on a line of its own for any lines.
+* `sh`: a script. It runs in the same directory, unless `<!-- not run: REASON -->` is above it.
+* A programming language: a part of the program that `<!-- file: PATH -->` above it names.
+* `python` without such a comment: a whole program. It runs in the same directory.
+* `python` below `<!-- add to: PATH -->`: lines that are appended to this file of the directory.
+* `sh` below `<!-- in the background -->`: a command that runs until the end of the page.
+* Any of them below `<!-- run by PATH -->`: the test at PATH reads the page.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import subprocess
+import sys
+import textwrap
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+
+from harness.build_outputs import CHECKOUT, built
+
+PROGRAMS = {"rust", "python", "java", "c", "cpp", "go", "js"}
+NOT_RUN = {"text", "json", "properties", "xml", "toml", "cmake"}
+# Other tests run the programs in these directories.
+TESTED = (
+    "core/examples/",
+    "ffi/examples/",
+    "python/examples/",
+    "java/examples/",
+    "java/src/test/java/io/cairnlog/examples/",
+)
+# The page of each language's tasks, and the beginnings of the files that have its public names.
+PUBLIC_NAMES = {
+    "docs/python.md": ("python/cairnlog/",),
+    "docs/java.md": ("java/src/main/",),
+    "docs/c.md": ("include/",),
+    "docs/rust.md": ("core/src/store/", "core/src/types/", "core/src/delivery/", "core/src/read"),
+}
+NAMES_OF_OTHERS = {
+    "daemon",
+    "ofMinutes",
+    "ofSeconds",
+    "mapToLong",
+    "orElse",
+    "post_fork",
+    "target_link_options",
+    "web_application",
+    "web_application_async",
+}
+# Paraphrases, and the standard terms that readers search for.
+TERMS = {
+    "in hand": "unacknowledged",
+    "comes? (?:again|twice)": "is redelivered",
+    "failed tr(?:y|ies)": "failed attempt",
+    "power cuts?": "power failure",
+    "go(?:es)? on(?! by name)": "resume, continue",
+    "safe to repeat": "idempotent",
+    "99 of 100": "p99",
+    "mend(?:s|ed)?": "fix",
+    "whoever|somebody": "the name of the actor",
+    "(?<![`_.])withdraw(?:s|n|al)?": "cancel, purge",
+    "(?:a|the|is|as) suspects?|suspects": "possible poison message",
+    "(?:a|the|its) floors?|floors": "baseline",
+    "a?sync stores?": 'store with `flush_mode="sync"`',
+    "per cent": "percent",
+    "(?:counts?|counted) as (?:a )?crash(?:es)?": "timeout, dead worker",
+}
+# The width at which paragraphs are wrapped.
+MAX_COLUMNS = 132
+BLOCK = re.compile(r"(?:^<!-- (.*?) -->\n)?^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
+FILE = re.compile(r"`((?:[\w.-]+/)+[\w.-]*)`")
+
+
+def tracked() -> set[str]:
+    listed = subprocess.run(
+        ["git", "-C", CHECKOUT, "ls-files", "-z"], capture_output=True, text=True, check=True
+    )
+    return set(listed.stdout.split("\0")) - {""}
+
+
+FILES = tracked()
+PAGES = sorted(
+    name
+    for name in FILES
+    if re.fullmatch(r"(?:(?:docs(?:/\w+)?|python|tests|bench|fuzz|ffi/examples)/)?[\w-]+\.md", name)
+)
+
+
+@dataclass(frozen=True)
+class Block:
+    """A code block of a page, and the comment above it."""
+
+    note: str
+    language: str
+    text: str
+
+
+def blocks(page: str) -> list[Block]:
+    return [Block(*found) for found in BLOCK.findall((CHECKOUT / page).read_text())]
+
+
+def flattened(text: str) -> list[str]:
+    """Returns the lines without indentation, which can differ between a page and its program."""
+    return [line.strip() for line in textwrap.dedent(text).strip().splitlines()]
+
+
+@pytest.mark.parametrize("page", PAGES)
+def test_snippets_are_parts_of_programs_that_are_tested(page: str) -> None:
+    for block in blocks(page):
+        if block.language not in PROGRAMS:
+            assert block.language in NOT_RUN | {"console", "sh"}, f"what is {block.language!r}?"
+            continue
+        if is_whole_program(block) or block.note.startswith("add to: "):
+            continue
+        if block.note.startswith("run by "):
+            reader = CHECKOUT / block.note.removeprefix("run by ")
+            assert page in reader.read_text()
+            continue
+        name = block.note.removeprefix("file: ")
+        assert name.startswith(TESTED), f"no test runs {name or 'this'}:\n{block.text}"
+        lines, wanted = flattened((CHECKOUT / name).read_text()), flattened(block.text)
+        starts = range(len(lines) - len(wanted) + 1)
+        found = any(lines[start : start + len(wanted)] == wanted for start in starts)
+        assert found, f"{name} has no such lines:\n{block.text}"
+
+
+@pytest.mark.parametrize("page", PUBLIC_NAMES)
+def test_named_calls_exist(page: str) -> None:
+    """Checks the names of functions and arguments, and all names with an underscore."""
+    # A page also names options, and the functions of its examples.
+    starts = (*PUBLIC_NAMES[page], "core/src/options/", "core/src/delivery/group/options.rs")
+    sources = [(CHECKOUT / name).read_text() for name in FILES if name.startswith(starts)]
+    sources += [block.text for block in blocks(page)]
+    known = set(re.findall(r"\w+", " ".join(sources)))
+    code = " ".join(re.findall(r"`([^`]*)`", prose(CHECKOUT / page)))
+    names = set(re.findall(r"\w+(?=[(=])|\w+_\w+", re.sub(r'".*?"', "", code)))
+    assert names
+    # Names in capitals are variables of the environment or of a build.
+    assert {name for name in names - known if not name.isupper()} - NAMES_OF_OTHERS == set()
+
+
+@pytest.mark.parametrize("page", PAGES)
+def test_a_page_uses_the_standard_terms(page: str) -> None:
+    text = " ".join(prose(CHECKOUT / page).split())
+    for paraphrase, term in TERMS.items():
+        found = re.search(rf"\b(?:{paraphrase})\b", text, re.IGNORECASE)
+        assert not found, f"write {term!r} in place of {found[0]!r}"
+
+
+@pytest.mark.parametrize("page", PAGES)
+def test_commands_do_what_the_page_shows(
+    page: str, tmp_path: Path, request: pytest.FixtureRequest
+) -> None:
+    tools = (built("cairnlog").parent, Path(sys.executable).parent)
+    path = os.pathsep.join([*map(str, tools), os.environ["PATH"]])
+    environment = {**os.environ, "PATH": path, "COLUMNS": "80"}
+    # The package is imported from its sources, so it has no entry point.
+    environment["PYTEST_PLUGINS"] = "cairnlog.pytest_plugin"
+    for block in blocks(page):
+        if block.language == "console":
+            for command, shown in commands(block.text):
+                ended = run(command, tmp_path, environment)
+                pattern = matching(shown)
+                assert re.fullmatch(pattern, ended.stdout), f"$ {command}\n{ended.stdout}"
+            continue
+        if block.note.startswith("add to: "):
+            with open(tmp_path / block.note.removeprefix("add to: "), "a") as file:
+                file.write(block.text)
+            continue
+        if block.note == "in the background":
+            process = subprocess.Popen(block.text.split(), cwd=tmp_path, env=environment)
+            request.addfinalizer(process.wait)
+            request.addfinalizer(process.terminate)
+            continue
+        if is_whole_program(block):
+            script = f"python - <<'END'\n{block.text}END"
+        elif block.language == "sh" and not block.note.startswith("not run: "):
+            script = f"set -e\n{block.text}"
+        else:
+            continue
+        ended = run(script, tmp_path, environment)
+        assert ended.returncode == 0, f"{block.text}\n{ended.stdout}"
+
+
+def is_whole_program(block: Block) -> bool:
+    return block.language == "python" and not block.note
+
+
+def run(
+    command: str, directory: Path, environment: dict[str, str]
+) -> subprocess.CompletedProcess[str]:
+    return subprocess.run(
+        ["bash", "-c", command],
+        cwd=directory,
+        env=environment,
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        text=True,
+        timeout=60,
+        check=False,
+    )
+
+
+def commands(console: str) -> list[tuple[str, str]]:
+    """Returns each command with its output. A line after `> ` continues the command."""
+    found: list[tuple[str, str]] = []
+    for line in console.splitlines():
+        if line.startswith("$ "):
+            found.append((line[2:], ""))
+        elif line.startswith("> ") and not found[-1][1]:
+            found[-1] = (f"{found[-1][0]}\n{line[2:]}", "")
+        else:
+            found[-1] = (found[-1][0], f"{found[-1][1]}{line}\n")
+    return found
+
+
+def matching(shown: str) -> str:
+    """Returns the regular expression for the output that a page shows."""
+    return "".join(
+        r"(?:.*\n)*" if line == "..." else ".*".join(map(re.escape, line.split("..."))) + r"\n"
+        for line in shown.splitlines()
+    )
+
+
+@pytest.mark.parametrize("page", PAGES)
+def test_named_files_exist(page: str) -> None:
+    top = {name.split("/")[0] for name in FILES if "/" in name}
+    for name in FILE.findall(prose(CHECKOUT / page)):
+        if name.split("/")[0] in top:
+            assert (CHECKOUT / name).exists(), f"there is no {name}"
+
+
+def prose(page: Path) -> str:
+    """Returns a page without its code blocks."""
+    return re.sub(r"^```.*?^```$", "", page.read_text(), flags=re.MULTILINE | re.DOTALL)
+
+
+@pytest.mark.parametrize("page", PAGES)
+def test_targets_of_make_exist(page: str) -> None:
+    targets = re.findall(r"^([a-z-]+):(?!=)", (CHECKOUT / "Makefile").read_text(), re.MULTILINE)
+    named = re.findall(r"(?:^|`)make ([a-z-]+)", (CHECKOUT / page).read_text(), re.MULTILINE)
+    assert set(named) <= set(targets)
+
+
+@pytest.mark.parametrize("page", PAGES)
+def test_the_paragraphs_of_a_page_are_wrapped(page: str) -> None:
+    for line in prose(CHECKOUT / page).splitlines():
+        assert len(line) <= MAX_COLUMNS or line.startswith(("|", "[")), line

@@ -1,0 +1,141 @@
+"""Each test belongs to a tier, so that none is forgotten when it moves.
+
+conftest.py checks the same for the tests of this directory.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import subprocess
+import threading
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from harness import run
+from harness.build_outputs import CHECKOUT
+from harness.progress import Progress
+from harness.tiers import BUILDS, COMMANDS, PARAMETERS, TIERS, Part
+
+MAX_SECONDS = 120
+MAKEFILE = (CHECKOUT / "Makefile").read_text()
+PREREQUISITES = {
+    target: words.split() for target, words in re.findall(r"^([a-z-]+):(.*)$", MAKEFILE, re.M)
+}
+PARTS = [part for parts in TIERS.values() for part in parts]
+
+
+def recipe(target):
+    return re.search(rf"^{target}:.*\n((?:\t.*\n)*)", MAKEFILE, re.M)[1]
+
+
+def all_prerequisites(target):
+    return {name for one in PREREQUISITES[target] for name in (one, *all_prerequisites(one))}
+
+
+def test_each_target_is_in_a_tier_or_is_listed_as_outside():
+    in_tiers = {part.target for part in (*BUILDS, *PARTS)}
+    assert sorted([*TIERS, *COMMANDS, *in_tiers]) == sorted(PREREQUISITES)
+
+
+def test_no_two_tiers_run_the_same_command():
+    commands = [tuple(part.arguments) for part in PARTS]
+    assert len(set(commands)) == len(commands)
+
+
+@pytest.mark.parametrize("tier", TIERS)
+def test_the_parts_of_a_tier_have_different_names(tier):
+    names = [part.name for part in TIERS[tier]]
+    assert len(set(names)) == len(names)
+
+
+@pytest.mark.parametrize("part", [*BUILDS, *PARTS], ids=lambda part: part.name)
+def test_a_part_waits_for_the_builds_that_its_target_needs(part):
+    assert set(part.after) == all_prerequisites(part.target) - set(COMMANDS)
+
+
+def test_the_long_tier_knows_each_variable_that_changes_a_part():
+    tools = {"CARGO", "CARGO_TARGET_DIR", "CURDIR", "MAKE", "PYTHON"}
+    of_other_targets = {"FILE", "PARTS", "PLATFORMS", "PREFIX", "TESTS"}
+    used = set(re.findall(r"\$\(([A-Z_]+)\)", MAKEFILE))
+    assert used - set(PARAMETERS) == {"SEED", *tools, *of_other_targets}
+
+
+def test_the_rust_tests_that_make_test_does_not_build_are_in_the_long_tier():
+    excluded = re.findall(r"--exclude ([\w-]+)", (CHECKOUT / ".cargo/config.toml").read_text())
+    command = ["cargo", "metadata", "--no-deps", "--format-version=1"]
+    metadata = json.loads(subprocess.check_output(command, cwd=CHECKOUT))
+    targets = [
+        f"--{target['kind'][0]} {target['name']}"
+        for package in metadata["packages"]
+        for target in package["targets"]
+        if package["name"] in excluded and target["test"]
+    ]
+    recipes = "".join(recipe(part.target) for part in TIERS["test-long"])
+    commands = "".join(re.findall(r"\$\(CARGO\) test .*\n", recipes))
+    assert targets
+    assert [target for target in targets if not re.search(rf"{target}\s", commands)] == []
+
+
+def test_continuous_integration_runs_the_demo_and_the_first_two_tiers():
+    script = (CHECKOUT / ".ci/run").read_text()
+    assert re.findall(r"^make (.*)$", script, re.M) == ["demo", "test", "check"]
+
+
+@pytest.mark.parametrize("tier", TIERS)
+def test_the_manual_names_the_parts_of_each_tier(tier):
+    row = re.search(rf"^\| `make {tier}` \|.*", (CHECKOUT / "CONTRIBUTING.md").read_text(), re.M)
+    named = re.findall(r"`([a-z-]+)`", row[0])
+    assert sorted(named) == sorted({part.target for part in TIERS[tier]})
+
+
+@pytest.mark.parametrize(
+    ("one", "other"),
+    [
+        (Part("a", is_alone=True), Part("b")),
+        (Part("a"), Part("b", is_alone=True)),
+        (Part("a.one"), Part("a.two")),
+    ],
+    ids=["the first is alone", "the second is alone", "pieces of one target"],
+)
+def test_a_part_waits_for_one_that_it_must_not_run_beside(monkeypatch, tmp_path, one, other):
+    has_started = threading.Event()
+    may_end = threading.Event()
+    is_waiting = threading.Event()
+    started = []
+
+    class Observed(threading.Condition):
+        def wait(self, timeout=None):
+            is_waiting.set()
+            return super().wait(timeout)
+
+    def make(part, *_):
+        started.append(part)
+        has_started.set()
+        assert may_end.wait(MAX_SECONDS)
+        return run.Result(0, "", 0, 0)
+
+    monkeypatch.setattr(run, "make", make)
+    with Progress() as progress, ThreadPoolExecutor(2) as pool:
+        tier = run.Run([one, other], tmp_path, progress)
+        tier._changed = Observed()
+        lanes = [pool.submit(tier.work) for _ in range(2)]
+        assert has_started.wait(MAX_SECONDS)
+        assert is_waiting.wait(MAX_SECONDS)
+        assert started == [one]
+        may_end.set()
+        for lane in lanes:
+            lane.result()
+    assert tier.passed == [one.name, other.name]
+
+
+def test_the_summary_names_the_tests_that_have_failed(monkeypatch, tmp_path):
+    output = "ok one\nFAILED two: too late\n" + "ok\n" * 100 + "[ERROR] three\nerrors: 0\n"
+    monkeypatch.setattr(run, "make", lambda *_: run.Result(1, output, 0, 0))
+    with Progress() as progress:
+        tier = run.Run([Part("a"), Part("b", ("a",))], tmp_path, progress)
+        tier.work()
+    assert tier.failed == {"a": ["FAILED two: too late", "[ERROR] three"], "b": []}

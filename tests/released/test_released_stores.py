@@ -1,0 +1,354 @@
+"""Stores of released versions open without losses, and new versions can continue them.
+
+The stores and their manifests are in fixtures/format-*. fixtures/write_stores.py wrote them.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import json
+import os
+import shutil
+import stat
+import subprocess
+import sys
+import time
+import zlib
+from collections import Counter
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from cairnlog import MessageView, ReadableStore, Store, StoreReader
+from harness.build_outputs import built
+
+FIXTURES = Path(__file__).parents[1] / "fixtures"
+MANIFESTS = sorted(FIXTURES.glob("format-*/*/manifest.json"))
+CONTENTS = {path.parent: json.loads(path.read_text()) for path in MANIFESTS}
+STORES = [kept for kept, manifest in CONTENTS.items() if "messages" in manifest]
+JOB_STORES = [kept for kept, manifest in CONTENTS.items() if "work" in manifest]
+PRESET_STORES = [kept for kept, manifest in CONTENTS.items() if manifest.get("kind") == "preset"]
+STEERED_STORES = [kept for kept, manifest in CONTENTS.items() if manifest.get("kind") == "steered"]
+TASK_STORES = [kept for kept, manifest in CONTENTS.items() if "ids" in manifest]
+# A message must become visible within this time on a busy machine, in seconds.
+PATIENCE = 60
+# With these options an append does not fail because the machine is slow.
+PATIENT = {"sync_flush_timeout_ms": PATIENCE * 1000, "page_cache_busy_timeout_ms": PATIENCE * 1000}
+# When a store with jobs is opened, in minutes after it was written. No job is due in the 20 minutes
+# after each of these times.
+OPENINGS = (80, 145, 27 * 60 + 30, 6 * 24 * 60 + 30)
+OTHER_BOOT_ID = "11111111-2222-4333-8444-555555555555"
+# The offset of the notes on the log's locations in the checkpoint; see docs/internals/formats.md.
+PLACES_AT = 2560
+
+
+def output_of(command: list[str | Path], environment: dict[str, str] | None) -> str:
+    """Runs a command that must succeed."""
+    done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    return done.stdout
+
+
+class Copy:
+    """A copy of a stored fixture, and the options to open it with."""
+
+    def __init__(self, kept: Path, directory: Path) -> None:
+        shutil.copytree(kept, directory, dirs_exist_ok=True)
+        if (kept / "files.tar.gz").exists():
+            unpack = ["tar", "--extract", "--no-same-owner", "--file=files.tar.gz"]
+            subprocess.run(unpack, cwd=directory, check=True)
+        self.manifest: dict[str, Any] = json.loads((directory / "manifest.json").read_text())
+        self.path = directory / "store"
+        self.options: dict[str, Any] = self.manifest.get("options", {})
+        logs = [str(directory / name) for name in self.manifest.get("log_directories", [])]
+        if logs:
+            self.options["commit_log_paths"] = ",".join(logs)
+        is_shared = self.options.get("shared") or kept in PRESET_STORES + STEERED_STORES
+        if is_shared and self.manifest["closed"] == "killed":
+            # The leader has left its socket, which an archive cannot hold.
+            os.mknod(self.path / "socket", stat.S_IFSOCK | 0o600)
+        self.has_queues: bool = self.options.get("consume_queue_enable", True)
+        self.conf = directory / "store.conf"
+        lines = [f"{name}={value}\n" for name, value in self.options.items()]
+        self.conf.write_text("".join(lines).replace("=True", "=true").replace("=False", "=false"))
+
+    def open(self) -> Store:
+        return Store.open(self.path, create_if_missing=False, **PATIENT, **self.options)
+
+    def verify(self, environment: dict[str, str] | None = None) -> None:
+        """Checks that the command line tool finds no fault in the store."""
+        command: list[str | Path] = [built("cairnlog"), "--conf", self.conf, "verify", self.path]
+        printed = output_of(command, environment)
+        assert printed.startswith("0 findings"), printed
+
+    def pass_for_the_original(self) -> None:
+        """Sets the inode number, the creation time and the machine's start to "unknown" in the
+        checkpoint. Otherwise the engine sees a copy, and in a copy no live positions count."""
+        checkpoint = self.path / "checkpoint"
+        content = bytearray(checkpoint.read_bytes())
+        notes = memoryview(content)[PLACES_AT:]
+        assert bytes(notes[:8]) == b"CAIRNLP1"
+        length = int.from_bytes(notes[8:12])
+        notes[12:36] = bytes(24)
+        notes[length : length + 4] = zlib.crc32(notes[:length]).to_bytes(4)
+        checkpoint.write_bytes(content)
+
+    def files(self) -> dict[str, tuple[int, int]]:
+        """Returns each file with its modification time and its CRC, and each directory."""
+        found = {}
+        for path in sorted(self.path.parent.rglob("*")):
+            content = path.read_bytes() if path.is_file() else b""
+            found[str(path)] = (path.stat().st_mtime_ns, zlib.crc32(content))
+        return found
+
+
+def name_of(kept: Path) -> str:
+    return f"{kept.parent.name}-{kept.name}"
+
+
+@pytest.fixture(params=STORES, ids=name_of)
+def copy(request: pytest.FixtureRequest, tmp_path: Path) -> Copy:
+    return Copy(request.param, tmp_path)
+
+
+def digest(message: MessageView) -> str:
+    return hashlib.sha256(message.body).hexdigest()
+
+
+def check_message(found: MessageView, told: dict[str, Any]) -> None:
+    """Checks that a message has the fields and the position in the manifest."""
+    assert digest(found) == told["body_sha256"]
+    assert len(found.body) == told["body_length"]
+    assert (found.tag, found.keys) == (told.get("tag"), told.get("keys", []))
+    assert told.get("properties", {}).items() <= found.properties.items()
+    if "born_host" in told:
+        assert found.born_host == tuple(told["born_host"])
+    places = ("topic", "queue_id", "queue_offset", "physical_offset", "store_timestamp_ms")
+    for name in (*places, "flag", "reconsume_times", "born_timestamp_ms"):
+        if name in told:
+            assert getattr(found, name) == told[name], name
+
+
+def check_messages(store: ReadableStore, copy: Copy) -> None:
+    """Checks that every message of the manifest is in the log, in its queue and under its keys."""
+    log = {(found.topic, found.queue_id, found.queue_offset): found for found in store.scan()}
+    for told in copy.manifest["messages"]:
+        topic, queue_id, offset = told["topic"], told["queue_id"], told["queue_offset"]
+        check_message(log[topic, queue_id, offset], told)
+        if "physical_offset" in told:
+            check_message(store.read_at(told["physical_offset"]), told)
+        # The writer was killed right after the last message, perhaps before this was in its queue.
+        is_late = isinstance(store, StoreReader) and told.get("tag") == "last"
+        if not copy.has_queues or (is_late and copy.manifest["closed"] == "killed"):
+            continue
+        with store.read(topic, queue_id, offset, max_messages=1) as batch:
+            check_message(batch[0], told)
+        for key in told.get("keys", []):
+            by_key = store.query_key(topic, key, max_messages=1000)
+            assert log[topic, queue_id, offset] in by_key, (topic, key)
+
+
+def bodies(store: Store, topic: str, queue_id: int, count: int) -> Counter[str]:
+    """Waits until a queue has `count` messages, and counts their bodies."""
+    assert store.wait_message(topic, queue_id, count - 1, PATIENCE)
+    with store.read(topic, queue_id, 0, max_messages=1000) as batch:
+        return Counter(digest(message) for message in batch)
+
+
+def check_delayed(store: Store, manifest: dict[str, Any]) -> None:
+    """Checks that each delayed message that is due was delivered once, and no other."""
+    delayed = manifest["delayed"]
+    due = Counter(told["body_sha256"] for told in delayed["delivered"] + delayed["due"])
+    assert bodies(store, "reminders", 0, due.total()) == due
+
+
+def check_group(store: Store, name: str, group: dict[str, Any], messages: list[Any]) -> None:
+    """Checks that a group gets the rest of its messages, and a retry of the one that failed."""
+    committed = {int(queue_id): offset for queue_id, offset in group["committed"].items()}
+    for queue_id, offset in committed.items():
+        assert store.consumer_offset(name, group["topic"], queue_id) == offset
+    left = Counter(
+        told["body_sha256"]
+        for told in messages
+        if told["topic"] == group["topic"]
+        and told["queue_offset"] >= committed.get(told["queue_id"], 0)
+    )
+    if name == "billing":
+        left[group["failed"]] += 1
+    came: Counter[str] = Counter()
+    with store.consumer(name, group["topic"], start_from="first") as consumer:
+        while came.total() < left.total():
+            deliveries = consumer.poll(timeout=PATIENCE)
+            assert deliveries, f"{name} got {came.total()} messages of {left.total()}"
+            for delivery in deliveries:
+                came[digest(delivery.message)] += 1
+                assert delivery.acknowledge()
+        assert consumer.poll(timeout=0) == []
+    assert came == left
+
+
+def go_on(store: Store, manifest: dict[str, Any]) -> None:
+    """Checks that groups, delayed messages and transactions continue."""
+    check_delayed(store, manifest)
+    for name, group in manifest["groups"].items():
+        check_group(store, name, group, manifest["messages"])
+    assert bodies(store, "%DLQ%audit", 0, 1) == {manifest["groups"]["audit"]["failed"]: 1}
+    committed, dropped = manifest["open_transactions"]
+    assert store.open_transactions() == [committed["half_offset"], dropped["half_offset"]]
+    placed = store.commit_transaction(committed["half_offset"])
+    store.rollback_transaction(dropped["half_offset"])
+    message = store.read_at(placed.physical_offset)
+    assert (message.topic, message.queue_id) == ("payments", 1)
+    assert (digest(message), message.tag) == (committed["body_sha256"], committed["tag"])
+
+
+def test_there_are_stores_of_each_format() -> None:
+    tested = STORES + JOB_STORES + PRESET_STORES + STEERED_STORES + TASK_STORES
+    counts = Counter(path.parent.name for path in tested)
+    assert counts == {
+        "format-1": 7,
+        "format-1-076129b": 7,
+        "format-2": 10,
+        "format-4": 14,
+        "format-4-72ff93a": 16,
+    }
+
+
+def test_a_reader_finds_everything_and_changes_nothing(copy: Copy) -> None:
+    before = copy.files()
+    copy.verify()
+    with Store.open_reader(copy.path, **copy.options) as reader:
+        assert reader.max_offset == copy.manifest["max_offset"]
+        check_messages(reader, copy)
+    assert copy.files() == before
+
+
+def test_a_store_opens_whole_and_goes_on(copy: Copy) -> None:
+    manifest = copy.manifest
+    with copy.open() as store:
+        report = store.recovery_report
+        assert report.clean_stop == (manifest["closed"] == "clean shutdown")
+        assert (report.damage, report.bytes_set_aside, report.created) == (None, 0, False)
+        assert (store.min_offset, report.end_offset) == (
+            manifest["min_offset"],
+            manifest["max_offset"],
+        )
+        check_messages(store, copy)
+        if copy.has_queues:
+            go_on(store, manifest)
+        ends = Counter[tuple[str, int]]()
+        for told in manifest["messages"]:
+            queue = told["topic"], told["queue_id"]
+            ends[queue] = max(ends[queue], told["queue_offset"] + told.get("message_count", 1))
+        appended = store.append("orders", b"one more", queue_id=2, keys=["more"])
+        assert appended.queue_offset == ends["orders", 2]
+    copy.verify()
+    with copy.open() as store:
+        assert store.recovery_report.clean_stop
+        assert bytes(store.read_at(appended.physical_offset).body) == b"one more"
+        check_messages(store, copy)
+        if copy.has_queues:
+            check_delayed(store, manifest)
+            assert store.open_transactions() == []
+            assert sum(queue.lag for queue in store.group_progress("billing")) == 1
+    assert not os.path.exists(copy.path / "abort")
+
+
+@pytest.fixture(scope="module")
+def moment_library(tmp_path_factory: pytest.TempPathFactory) -> Path:
+    library = tmp_path_factory.mktemp("moment") / "moment.so"
+    compiler = os.environ.get("CC", "cc")
+    output_of([compiler, "-shared", "-fPIC", "-O1", FIXTURES / "moment.c", "-o", library], None)
+    return library
+
+
+def moment(copy: Copy, library: Path, minutes: int, where: str) -> dict[str, str]:
+    """The environment of a program that starts some minutes after the store was written."""
+    written = copy.manifest["written_at"]
+    boot_id = copy.path.with_name("boot_id")
+    boot_id.write_text(written["boot_id"] if where == "same-boot" else OTHER_BOOT_ID)
+    ahead_ms = minutes * 60_000 - time.monotonic_ns() // 1_000_000
+    return os.environ | {
+        "LD_PRELOAD": str(library),
+        "MOMENT_WALL_MS": str(written["wall_ms"] + ahead_ms),
+        "MOMENT_UPTIME_MS": str((written["uptime_ms"] if where == "same-boot" else 0) + ahead_ms),
+        "MOMENT_BOOT_ID": str(boot_id),
+    }
+
+
+@pytest.mark.parametrize("kept", JOB_STORES, ids=name_of)
+def test_a_reader_lists_the_jobs_and_changes_nothing(
+    kept: Path, moment_library: Path, tmp_path: Path
+) -> None:
+    copy = Copy(kept, tmp_path)
+    environment = moment(copy, moment_library, 1, "copy")
+    before = copy.files()
+    copy.verify(environment)
+    output_of([sys.executable, FIXTURES / "check_jobs.py", tmp_path, "read"], environment)
+    assert copy.files() == before
+
+
+@pytest.mark.parametrize("where", ["same-boot", "next-boot", "copy"])
+@pytest.mark.parametrize("kept", JOB_STORES, ids=name_of)
+def test_jobs_continue(kept: Path, where: str, moment_library: Path, tmp_path: Path) -> None:
+    """The clock and the boot id are set, because they decide which jobs are due, and whether the
+    live positions count. A copy is opened on another machine."""
+    copy = Copy(kept, tmp_path)
+    if where != "copy":
+        copy.pass_for_the_original()
+    check: list[str | Path] = [sys.executable, FIXTURES / "check_jobs.py", tmp_path]
+    for number, minutes in enumerate(OPENINGS):
+        environment = moment(copy, moment_library, minutes, where)
+        output_of([*check, "open", str(number), where], environment)
+        copy.verify(environment)
+
+
+@pytest.mark.parametrize("where", ["same-boot", "next-boot", "copy"])
+@pytest.mark.parametrize("kept", PRESET_STORES, ids=name_of)
+def test_a_job_queue_continues(
+    kept: Path, where: str, moment_library: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    copy = Copy(kept, tmp_path)
+    monkeypatch.chdir(tmp_path)
+    if where != "copy":
+        copy.pass_for_the_original()
+    for step, minutes in (("read", 1), ("waiting", 1), ("due", 145)):
+        environment, before = moment(copy, moment_library, minutes, where), copy.files()
+        output_of([sys.executable, FIXTURES / "check_preset.py", step], environment)
+        copy.verify(environment)
+        assert step != "read" or copy.files() == before
+
+
+@pytest.mark.parametrize("where", ["same-boot", "next-boot", "copy"])
+@pytest.mark.parametrize("kept", STEERED_STORES, ids=name_of)
+def test_pauses_outboxes_retries_and_levels_continue(
+    kept: Path, where: str, moment_library: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    copy = Copy(kept, tmp_path)
+    monkeypatch.chdir(tmp_path)
+    if where != "copy":
+        copy.pass_for_the_original()
+    check: list[str | Path] = [sys.executable, FIXTURES / "check_steered.py"]
+    environment = moment(copy, moment_library, 1, where)
+    before = copy.files()
+    output_of([*check, "read"], environment)
+    assert copy.files() == before
+    # Jobs are due after 60 and 180 minutes. The last opening shows that none of them comes again.
+    for minutes in (1, 120, 240, 480):
+        environment = moment(copy, moment_library, minutes, where)
+        output_of([*check, str(minutes)], environment)
+        copy.verify(environment)
+
+
+@pytest.mark.parametrize("kept", TASK_STORES, ids=name_of)
+def test_a_worker_runs_the_waiting_tasks(
+    kept: Path, moment_library: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    copy = Copy(kept, tmp_path)
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setenv("PYTHONPATH", str(FIXTURES), prepend=os.pathsep)
+    environment = moment(copy, moment_library, 80, "copy")
+    program = f"from tasks_of_{copy.manifest['kind']} import check; check({copy.manifest})"
+    output_of([sys.executable, "-c", program], environment)
+    copy.verify(environment)

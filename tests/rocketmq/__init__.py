@@ -1,0 +1,1 @@
+"""Compares cairnlog with stock RocketMQ, and has the helpers that run RocketMQ."""
