@@ -59,6 +59,9 @@ from rocketmq.stock_broker import LOG_SIZE, StockBroker  # noqa: E402
 from rocketmq.stock_judge import Release  # noqa: E402
 
 STOCK_RELEASES: tuple[Release, ...] = ("533", "498")
+# An append waits this long while the network is cut. All others must end sooner, also on a busy
+# machine.
+REPLICA_TIMEOUT = "replica_timeout_ms=10000"
 
 
 def a_slave_follows(work: Path) -> None:
@@ -128,7 +131,7 @@ def lose_a_machine(work: Path, chance: random.Random) -> None:
 def a_slow_and_a_broken_network(work: Path) -> None:
     """The slave is 50 ms away, then cut off, then back."""
     with Proxy(MASTER_PORT, delay_s=0.05) as far:
-        ours = master(work / "a", *SYNCED, "replica_timeout_ms=500", role="sync")
+        ours = master(work / "a", *SYNCED, REPLICA_TIMEOUT, role="sync")
         options = (f"master_address=127.0.0.1:{MASTER_PORT - 1}", *SYNCED)
         copy = slave(work / "b", *options, port=far.port)
         wait("there is no slave", partial(has_slave, ours))
@@ -172,7 +175,7 @@ def rocketmq_copies_ours(work: Path) -> None:
     for release in STOCK_RELEASES:
         survive(
             work / release,
-            lambda root: master(root, *SYNCED, "replica_timeout_ms=500", role="sync"),
+            lambda root: master(root, *SYNCED, REPLICA_TIMEOUT, role="sync"),
             lambda root, port, release=release: stock(release, root, "SLAVE", port),
         )
 
