@@ -128,9 +128,24 @@ class OnSmallDisk(Scenario):
             )
             await asyncio.sleep(0.1)
 
-    async def is_drained(self) -> bool:
-        counts = await self.backlog()
-        return counts["ready"] + counts["running"] + counts["scheduled"] == 0
+    async def drain(self) -> None:
+        """Waits until no job is left. The time limit begins again whenever the backlog is smaller
+        than ever, because the time for a whole backlog depends on the machine."""
+        fewest = math.inf
+
+        async def has_shrunk() -> bool:
+            nonlocal fewest
+            counts = await self.backlog()
+            unfinished = counts["ready"] + counts["running"] + counts["scheduled"]
+            if unfinished >= fewest:
+                return False
+            fewest = unfinished
+            return True
+
+        await has_shrunk()
+        while fewest > 0:
+            await asyncio.sleep(0.1)
+            await self.eventually("the backlog does not shrink", has_shrunk)
 
     async def is_freed(self) -> bool:
         return self.log_files() <= MAX_LOG_FILES and self.disk.store_bytes() <= MAX_IDLE_BYTES
@@ -169,7 +184,7 @@ class OnSmallDisk(Scenario):
             await self.resume()
             for _ in range(20):
                 await self.append_one()
-        await self.eventually("the backlog does not end", self.is_drained)
+        await self.drain()
         await self.eventually("the files are not freed", self.is_freed)
         self.note("drained:", self.log_files(), "log files,", self.disk.store_bytes(), "bytes")
         self.judge.figures["seconds to drain"] += round(time.monotonic() - begin)
@@ -234,7 +249,7 @@ class FullDisk(OnSmallDisk):
         await self.until("the workers end", lambda: all(one.has_ended for one in ending))
 
     async def rest(self) -> None:
-        await self.eventually("the backlog does not end", self.is_drained)
+        await self.drain()
         async with self.changing:
             await self.end("poller", "listener")
 
