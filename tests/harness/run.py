@@ -29,7 +29,7 @@ from pathlib import Path
 
 from harness.progress import Progress, clock
 from harness.resuming import Record, Tree
-from harness.scratch import scratch
+from harness.scratch import new_directory, remove_directory
 from harness.tiers import BUILDS, PARAMETERS, TIERS, Part
 from rocketmq.stock_judge import why_not as why_no_stock_store
 
@@ -64,7 +64,8 @@ def make(part: Part, log: Path, variables: Sequence[str]) -> Result:
     # Flags such as `-i` would hide a failure. Make also passes its variables in the environment.
     environment = {name: value for name, value in os.environ.items() if name != "MAKEFLAGS"}
     began = time.monotonic()
-    with log.open("wb") as output, scratch(on_disk=part.on_disk) as temporary:
+    with log.open("wb") as output:
+        temporary = new_directory(on_disk=part.on_disk)
         process = subprocess.Popen(
             command,
             cwd=ROOT,
@@ -75,6 +76,10 @@ def make(part: Part, log: Path, variables: Sequence[str]) -> Result:
         )
         _, status, usage = os.wait4(process.pid, 0)
         process.returncode = os.waitstatus_to_exitcode(status)
+        if process.returncode > 0 and any(temporary.iterdir()):
+            output.write(os.fsencode(f"its temporary files stay in {temporary}\n"))
+        else:
+            remove_directory(temporary)
     text = log.read_text("utf-8", "replace")
     seconds = time.monotonic() - began
     return Result(process.returncode, text, seconds, usage.ru_utime + usage.ru_stime)

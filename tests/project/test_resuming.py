@@ -121,6 +121,15 @@ def test_some_parts_can_run_now_and_the_others_later(checkout: Checkout) -> None
     assert "3 of 3 parts have passed" in others.output
 
 
+def test_only_a_failed_part_keeps_its_temporary_files(checkout: Checkout) -> None:
+    checkout.let("first", 'echo failed >"$TMPDIR/journal"; exit 1')
+    checkout.let("second.a", 'echo passed >"$TMPDIR/journal"')
+    ended = checkout.run()
+    (journal,) = checkout.target.glob("*/journal")
+    assert journal.read_text() == "failed\n"
+    assert f"its temporary files stay in {journal.parent}\n" in ended.output
+
+
 def test_a_failed_part_runs_again_with_its_seed_and_its_build(checkout: Checkout) -> None:
     checkout.let("first", "exit 1")
     failed = checkout.run()
