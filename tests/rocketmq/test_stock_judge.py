@@ -213,7 +213,7 @@ def test_nothing_is_left_behind(monkeypatch: pytest.MonkeyPatch, tmp_path: Path)
     for entry in build().iterdir():
         if entry.name != "tmp":
             (tmp_path / entry.name).symlink_to(entry)
-    monkeypatch.setattr("stock_judge.build", lambda: tmp_path)
+    monkeypatch.setattr("rocketmq.stock_judge.build", lambda: tmp_path)
     judge(FIXTURES / "v533-running" / "store", "533", commit_log_size=65536)
     with pytest.raises(JudgeError):
         judge(tmp_path / "nothing", "533")
