@@ -96,9 +96,9 @@ class StockBroker:
         self._process.stdin.close()
         code = self._process.wait(LIMIT_MS / 1000)
         self._process.stdout.close()
-        if code != 0 and not self._killed:
-            raise self._failure()
-        self._work.cleanup()
+        with self._work:
+            if code != 0 and not self._killed:
+                raise self._failure()
 
     def kill(self) -> None:
         """Kills the broker, whatever it is doing."""

@@ -15,7 +15,7 @@ import java.nio.charset.StandardCharsets;
 /** Answers each line of the input with a line of JSON. */
 interface Conversation {
     /** The process ends after this time, so that a forgotten one does not run for ever. */
-    long LIFE_MS = 600_000;
+    long LIFE_MS = 1_800_000;
 
     /** Returns the answer to the words of a line. */
     Object answer(String[] words) throws Exception;
@@ -62,6 +62,7 @@ interface Conversation {
             } catch (InterruptedException e) {
                 Thread.currentThread().interrupt();
             }
+            System.err.println("this process ends, because it has run for " + LIFE_MS + " ms");
             Runtime.getRuntime().halt(3);
         });
         watch.setDaemon(true);
