@@ -94,7 +94,7 @@ pub(super) fn delivery(world: &mut World, input: &mut Input<'_>) {
         let error = world.out_error(input);
         let status = call!(cairn_delivery_extend, batch, index, time, out_done, error);
         world.settle(status);
-        let is_started = time % 2 == 0;
+        let is_started = time.is_multiple_of(2);
         let error = null_mut();
         let status = call!(cairn_delivery_set_started, batch, index, is_started, out_done, error);
         world.settle(status);
