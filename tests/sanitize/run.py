@@ -130,6 +130,9 @@ class Tools:
             # Lets the pinned compiler accept the unstable flags.
             "RUSTC_BOOTSTRAP": "1",
             "RUSTFLAGS": " ".join(self.flags),
+            # Some tests let a thread panic, and wait for the effect. Instrumented code can need
+            # longer for the backtrace than they wait.
+            "RUST_BACKTRACE": "0",
             "ASAN_OPTIONS": joined(options),
             "TSAN_OPTIONS": joined(options | {"detect_leaks": 0} | thread),
             # More cases find faults of the file format, but none of memory.
