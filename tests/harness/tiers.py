@@ -26,7 +26,7 @@ class Part:
     on_disk: bool = False
     """Keeps temporary files on the disk. Other parts keep them in memory if there is room."""
     is_alone: bool = False
-    """Runs beside no other part. Its many processes would make tests with time limits fail."""
+    """Runs beside no other part. It needs so much of the machine that time limits would pass."""
 
     @property
     def target(self) -> str:
@@ -87,8 +87,6 @@ TIERS: dict[str, tuple[Part, ...]] = {
             "thread-python",
         ),
         *Part("cluster", _STOCK, needs=("stock",)).in_pieces(
-            "bad-days-550",
-            "bad-days-533",
             "roles-550",
             "roles-533",
             "two-masters",
@@ -135,6 +133,9 @@ TIERS: dict[str, tuple[Part, ...]] = {
         Part("bench-smoke", _PACKAGE, needs=("java",), on_disk=True),
         Part("deny"),
         Part("sbom", _PACKAGE),
+        *Part("cluster", _STOCK, needs=("stock",), is_alone=True).in_pieces(
+            "bad-days-550", "bad-days-533"
+        ),
         Part("released", _PACKAGE, size=_ALL, is_alone=True),
         *Part("portable", ("venv",), is_alone=True).in_pieces("rust", "python"),
         Part("leaks", _PROGRAMS, on_disk=True, is_alone=True),
