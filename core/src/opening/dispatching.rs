@@ -7,13 +7,11 @@ use std::time::Duration;
 use super::queues::FoundQueues;
 use super::recovered::Recovered;
 use crate::delivery::dispatch::{
-    DispatchLimit, DispatchParts, Dispatcher, QueueFlusher, ReputMessageService, index_start,
+    DispatchLimit, DispatchParts, Dispatcher, QueueFlusher, ReputMessageService,
     start_flush_consume_queue,
 };
 use crate::indexes::consume_queue::ConsumeQueues;
-use crate::indexes::index::{Index, LastStop};
-use crate::log::checkpoint::CheckpointFile;
-use crate::log::commit_log::last_shutdown::LastShutdown;
+use crate::indexes::index::Index;
 use crate::options::delay_levels::DueTimes;
 use crate::runtime::error::Result;
 use crate::runtime::periodic::PeriodicService;
@@ -21,23 +19,6 @@ use crate::runtime::progress::Reporter;
 use crate::runtime::service::Signal;
 use crate::sys::sync::Mutex;
 use crate::types::status::{RecoveryPhase, Status};
-
-/// How the last use of the index ended.
-fn last_stop(before: LastShutdown, checkpoint: &CheckpointFile, trusted: bool) -> LastStop {
-    let index_timestamp_ms = if before.is_copy_of_open() && !trusted {
-        // The index files were copied at different times, so none of them can be trusted.
-        i64::MIN
-    } else {
-        checkpoint.fields().index_msg_timestamp_ms
-    };
-    if before.clean_stop {
-        LastStop::Clean
-    } else if before.same_boot() {
-        LastStop::Killed
-    } else {
-        LastStop::PowerLost { index_timestamp_ms }
-    }
-}
 
 /// The services that keep queues and index up to date in an open store.
 #[derive(Debug)]
@@ -50,15 +31,16 @@ pub(crate) struct Dispatching {
 
 impl Dispatching {
     /// Removes the units after the trusted part of the queues, dispatches the rest of the log, and
-    /// starts the services. If a write fails, the services try again later. If a record is damaged
-    /// that recovery did not read, the call fails.
+    /// starts the services. If a write fails, the services try again later. If a record was damaged
+    /// since recovery read it, the call fails.
     pub(crate) fn start(
         found: FoundQueues,
         recovered: &Recovered,
         reporter: &mut Reporter,
     ) -> Result<Self> {
-        let Recovered { before, options, log, topics, checkpoint, fence, metrics, .. } = recovered;
-        let FoundQueues { queues, index, left_out, walk: _, start, trusted } = found;
+        let Recovered { options, log, topics, checkpoint, fence, metrics, .. } = recovered;
+        let FoundQueues { queues, index, index_repairs, left_out, start, trusted, .. } = found;
+        let from = found.dispatch_from;
         if !trusted {
             // The queues are about to be cut. If the process crashes meanwhile, the next open must
             // not trust the old checkpoint.
@@ -69,16 +51,9 @@ impl Dispatching {
             })?;
         }
         queues.cut(&left_out)?;
-        let from = match &index {
-            None => start.position,
-            Some(index) => {
-                index.recover(log.committed().get(), last_stop(*before, checkpoint, trusted))?;
-                match before.notes.filter(|_| trusted) {
-                    Some(notes) => index_start(index, log, notes.index_end, start)?,
-                    None => log.min_offset(),
-                }
-            }
-        };
+        if let Some(index) = &index {
+            index.repair(&index_repairs)?;
+        }
         let limit = if options.reads_only_durable() {
             DispatchLimit::Durable
         } else {
@@ -122,9 +97,6 @@ impl Dispatching {
         reporter.end(dispatcher.dispatched().get().saturating_sub(from));
         if let Err(error) = rebuilt {
             if trusted && error.status() == Status::Corruption {
-                // Recovery trusted the checkpoint and did not read this part of the log. Make the
-                // checkpoint invalid, so that the next open reads the whole log.
-                checkpoint.update(|_, notes| notes.dispatched_offset = u64::MAX)?;
                 return Err(error);
             }
             tracing::error!(%error, "opening could not write all messages to the queues");

@@ -5,8 +5,9 @@
 //!    again, because another writer may have changed the files.
 //! 2. *Choose where to begin*. If the queues match the checkpoint, recovery reads only the records
 //!    after them. Otherwise, and in a copy of an open store, it reads the whole log.
-//! 3. *Read the log* to its last good record, and decide what the bytes after it mean. Nothing is
-//!    changed until here, so an opening that fails leaves the log as it was.
+//! 3. *Read the log* to its last good record, and decide what the bytes after it mean. Decide which
+//!    files of the index stay. Nothing is changed until here, so an opening that refuses damage
+//!    leaves the store as it was.
 //! 4. *Write `abort`*. From now on, a crash counts as one. Choose the [store host](store_host).
 //! 5. *Cut* what is after the end of the log. After a crash, sync the log above the durable offset.
 //! 6. *Dispatch* the rest of the log to queues and index, and set back the offsets of groups that
@@ -284,22 +285,24 @@ fn decide(
         next_offsets::read(&**disk, path, log, before)?
     };
     if before.is_copy_of_open()
-        && let Some(decided) = decide_of_copy(derived, log, before, reporter)?
+        && let Some(decided) = decide_of_copy(derived, log, found, reporter)?
     {
         return Ok(decided);
     }
     let mut notes = before.notes;
     loop {
-        let queues = FoundQueues::look(derived, log, notes)?;
+        let mut queues = FoundQueues::look(derived, log, notes)?;
         let from_queues = || (TopicTable::default(), queues.walk);
         let (topics, walk) = counted.take().unwrap_or_else(from_queues);
         let plan = recover::plan(log, options, before, walk, &topics, reporter)?;
         check_newest(&found.checkpoint, log, before, options, &plan)?;
-        if queues.are_within(plan.end) {
+        queues.plan_index(log, plan.end, &found.checkpoint, before)?;
+        if queues.are_within(plan.end) && queues.can_dispatch(log) {
             return Ok((queues, topics, plan));
         }
         // The checkpoint says that the queues are complete up to a position that recovery will cut
-        // off the log. So look at the queues again, without the checkpoint.
+        // off the log, or there is damage before that position. So look at the queues again,
+        // without the checkpoint.
         notes = None;
     }
 }
@@ -310,14 +313,17 @@ fn decide(
 fn decide_of_copy(
     derived: DerivedFiles<'_>,
     log: &MappedFileQueue,
-    before: LastShutdown,
+    found: &StoreFiles,
     reporter: &mut Reporter,
 ) -> Result<Option<(FoundQueues, TopicTable, Plan)>> {
     let options = StoreOptions { damage_policy: DamagePolicy::Refuse, ..derived.options.clone() };
-    let queues = FoundQueues::look(derived, log, None)?;
+    let mut queues = FoundQueues::look(derived, log, None)?;
     let topics = TopicTable::default();
-    match recover::plan(log, &options, before, queues.walk, &topics, reporter) {
-        Ok(plan) => Ok(Some((queues, topics, plan))),
+    match recover::plan(log, &options, found.before, queues.walk, &topics, reporter) {
+        Ok(plan) => {
+            queues.plan_index(log, plan.end, &found.checkpoint, found.before)?;
+            Ok(Some((queues, topics, plan)))
+        }
         Err(error) if error.status() == Status::Corruption => Ok(None),
         Err(error) => Err(error),
     }

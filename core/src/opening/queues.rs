@@ -8,8 +8,9 @@ use crate::delivery::dispatch::index_start;
 use crate::files::codec::record::CrcCheck;
 use crate::files::mapped::MappedFileQueue;
 use crate::indexes::consume_queue::{ConsumeQueues, DiscardedQueues};
-use crate::indexes::index::{Index, IndexSettings};
-use crate::log::checkpoint::Notes;
+use crate::indexes::index::{Index, IndexRepairs, IndexSettings, LastStop};
+use crate::log::checkpoint::{Checkpoint, Notes};
+use crate::log::commit_log::last_shutdown::LastShutdown;
 use crate::log::commit_log::walk_files::WalkStart;
 use crate::log::commit_log::{LogItem, TopicTable, Walk};
 use crate::options::StoreOptions;
@@ -30,11 +31,14 @@ pub(crate) struct DerivedFiles<'a> {
 pub(crate) struct FoundQueues {
     pub(crate) queues: Arc<ConsumeQueues>,
     pub(crate) index: Option<Arc<Index>>,
+    pub(crate) index_repairs: IndexRepairs,
     pub(crate) left_out: DiscardedQueues,
     /// Where recovery begins to read the log.
     pub(crate) walk: WalkStart,
     /// The position from which the log must be dispatched to the queues.
     pub(crate) start: WalkStart,
+    /// Where dispatching begins. This is before `start` if the index lacks keys.
+    pub(crate) dispatch_from: u64,
     /// Whether the queues are used as they are. If not, they are all built again, and `start` is
     /// the beginning of the log.
     pub(crate) trusted: bool,
@@ -71,17 +75,86 @@ impl FoundQueues {
                 Some(position) => WalkStart { position, timestamp_ms: 0 },
                 None => start,
             };
-            return Ok(Self { queues, index, left_out, walk, start, trusted: true });
+            return Ok(Self {
+                queues,
+                index,
+                index_repairs: IndexRepairs::default(),
+                left_out,
+                walk,
+                start,
+                dispatch_from: walk.position,
+                trusted: true,
+            });
         }
         let min = log.min_offset();
         let left_out = queues.load(min, min)?;
         let start = WalkStart { position: min, timestamp_ms: 0 };
-        Ok(Self { queues, index, left_out, walk: start, start, trusted: false })
+        Ok(Self {
+            queues,
+            index,
+            index_repairs: IndexRepairs::default(),
+            left_out,
+            walk: start,
+            start,
+            dispatch_from: min,
+            trusted: false,
+        })
+    }
+
+    /// Decides which files of the index stay if the log ends at `log_end`, and so where dispatching
+    /// begins.
+    pub(crate) fn plan_index(
+        &mut self,
+        log: &MappedFileQueue,
+        log_end: u64,
+        checkpoint: &Checkpoint,
+        before: LastShutdown,
+    ) -> Result<()> {
+        let Some(index) = &self.index else {
+            return Ok(());
+        };
+        let stop = last_stop(before, checkpoint, self.trusted);
+        self.index_repairs = index.plan_repairs(log_end, stop)?;
+        if self.trusted
+            && let Some(notes) = before.notes
+        {
+            self.dispatch_from = index_start(index, log, notes.index_end, self.start)?;
+        }
+        Ok(())
+    }
+
+    /// Whether the dispatcher can read the records that it needs before those that recovery has
+    /// read. Like the dispatcher, this does not check bodies: a read reports a damaged one.
+    pub(crate) fn can_dispatch(&self, log: &MappedFileQueue) -> bool {
+        let mut walk = Walk::new(log, self.dispatch_from, CrcCheck::Skip);
+        while walk.position() < self.walk.position {
+            if matches!(walk.visit(|_| ()), LogItem::Free | LogItem::Damaged(_)) {
+                return false;
+            }
+        }
+        true
     }
 
     /// Whether a log that ends at `log_end` has all messages that the queues are trusted to have.
     pub(crate) fn are_within(&self, log_end: u64) -> bool {
         self.start.position <= log_end
+    }
+}
+
+/// How the last use of the index ended.
+fn last_stop(before: LastShutdown, checkpoint: &Checkpoint, trusted: bool) -> LastStop {
+    let index_timestamp_ms = if before.is_copy_of_open() && !trusted {
+        // The index files were copied at different times, so none of them can be trusted.
+        i64::MIN
+    } else {
+        checkpoint.fields.index_msg_timestamp_ms
+    };
+    if before.clean_stop {
+        LastStop::Clean
+    } else if before.same_boot() {
+        LastStop::Killed
+    } else {
+        LastStop::PowerLost { index_timestamp_ms }
     }
 }
 

@@ -282,10 +282,9 @@ fn damage_that_is_met_when_the_index_is_built_again_refuses() {
     assert_eq!(placed.queue_offset.get(), kept);
 }
 
-/// The same after a power failure that lost the newest index file. Recovery notices this only when
-/// it repairs the index, and the next open checks the whole log.
-#[test]
-fn damage_that_is_met_when_a_lost_index_file_is_built_again_refuses() {
+/// A store after a power failure. Its checkpoint covers eight of nine messages, and its only index
+/// file must be built again from the beginning of the log.
+fn with_lost_index_file() -> Scene {
     let scene = Scene::new(FlushMode::Async);
     let store = scene.open().unwrap();
     for _ in 0..8 {
@@ -299,16 +298,50 @@ fn damage_that_is_met_when_a_lost_index_file_is_built_again_refuses() {
     wait_for_queues(&store);
     let mut cut = scene.copy();
     cut.boot_id = 2;
-    let good = cut.bytes(0..SEGMENT);
-    cut.overwrite(0, &vec![0; SEGMENT as usize]);
+    cut
+}
+
+fn count_with_key(store: &Store, key: &str) -> usize {
+    store.query_key("t", key, 0, i64::MAX, 32).unwrap().len()
+}
+
+#[test]
+fn damage_that_is_met_when_a_lost_index_file_is_built_again_refuses() {
+    let scene = with_lost_index_file();
+    let good = scene.bytes(0..SEGMENT);
+    scene.overwrite(0, &vec![0; SEGMENT as usize]);
+    let before = snapshot(scene.path());
     for _ in 0..2 {
-        let error = cut.open().unwrap_err();
+        let error = scene.open().unwrap_err();
         assert_eq!((error.status(), error.offset()), (Status::Corruption, Some(0)), "{error}");
+        assert_unchanged(&before, &snapshot(scene.path()));
     }
-    cut.overwrite(0, &good);
-    let store = cut.open().unwrap();
-    let found = |key: &str| store.query_key("t", key, 0, i64::MAX, 32).unwrap().len();
-    assert_eq!((bodies(&store).len(), found("key"), found("later")), (9, 8, 1));
+    scene.overwrite(0, &good);
+    let store = scene.open().unwrap();
+    assert_eq!(bodies(&store).len(), 9);
+    assert_eq!((count_with_key(&store, "key"), count_with_key(&store, "later")), (8, 1));
+}
+
+#[test]
+fn damage_that_is_met_when_a_lost_index_file_is_built_again_is_cut_by_the_first_opening() {
+    let mut scene = with_lost_index_file();
+    scene.overwrite(SEGMENT, &vec![0; SEGMENT as usize]);
+    scene.options.damage_policy = DamagePolicy::Truncate;
+    let store = scene.open().unwrap();
+    assert_eq!(bodies(&store).len(), 3);
+    assert_eq!((count_with_key(&store, "key"), count_with_key(&store, "later")), (3, 0));
+    assert!(store.recovery_report().set_aside.is_some());
+}
+
+/// The index needs no bodies. So a power failure must not cost the messages after a damaged one.
+#[test]
+fn a_lost_index_file_is_built_again_over_a_damaged_body() {
+    let mut scene = with_lost_index_file();
+    scene.overwrite(1_000, b"damage");
+    scene.options.damage_policy = DamagePolicy::Truncate;
+    let store = scene.open().unwrap();
+    assert_eq!(store.queue_range("t", 0).unwrap().unwrap().end.get(), 9);
+    assert_eq!(count_with_key(&store, "later"), 1);
 }
 
 /// The keys of a record can be in two index files. If the second file is missing, the index still

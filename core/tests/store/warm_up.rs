@@ -49,9 +49,11 @@ fn warm_files_are_locked_until_some_seconds_after_their_end() {
     let placed = store.append(&Message::new("t", &body)).unwrap();
     assert_eq!(placed.physical_offset.get(), SEGMENT);
     assert_eq!(resident_and_locked_kib(&second), Some((64, LOCKED_KIB)));
-    let is_locked = resident_and_locked_kib(&first) == Some((64, LOCKED_KIB));
+    // A flush unmaps pages that are not locked, so the first file need not stay resident.
+    let locked_kib_of_first = || resident_and_locked_kib(&first).unwrap().1;
+    let is_locked = locked_kib_of_first() == LOCKED_KIB;
     assert!(is_locked || ended.elapsed() >= Duration::from_secs(6), "still to be flushed");
-    while resident_and_locked_kib(&first) != Some((64, 0)) {
+    while locked_kib_of_first() != 0 {
         std::thread::sleep(Duration::from_millis(50));
     }
     store.close().unwrap();

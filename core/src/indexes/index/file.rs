@@ -175,7 +175,7 @@ impl IndexFile {
         self.geometry.entries.saturating_sub(self.header().next) as usize
     }
 
-    fn reader(&self, disk: &dyn Disk) -> Result<Arc<dyn DiskFile>> {
+    pub(super) fn reader(&self, disk: &dyn Disk) -> Result<Arc<dyn DiskFile>> {
         if let Some(handle) = &*self.handle.lock() {
             return Ok(Arc::clone(handle));
         }

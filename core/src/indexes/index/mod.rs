@@ -26,7 +26,7 @@ mod table;
 
 pub(crate) use keys::{IndexRecord, Keyed};
 pub(crate) use layout::IndexSettings;
-pub(crate) use recover::LastStop;
+pub(crate) use recover::{IndexRepairs, LastStop};
 
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
@@ -185,7 +185,7 @@ impl Index {
     ///
     /// - [`Status::DiskFull`], [`Status::Io`]: a file could not be written, synced or created.
     /// - [`Status::Fenced`]: an earlier sync of the newest file failed.
-    /// - [`Status::Corruption`]: the newest file needs [`Index::recover`].
+    /// - [`Status::Corruption`]: the newest file needs [`Index::plan_repairs`].
     pub(crate) fn put(&self, keys: &[Keyed]) -> Result<()> {
         let mut writer = self.writer.lock();
         let last = self.last_record(&mut writer)?;

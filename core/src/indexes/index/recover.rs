@@ -29,65 +29,73 @@ pub(crate) enum LastStop {
     },
 }
 
+/// The slots that a killed call has changed, each with the entry to which it must refer again.
+type StaleSlots = HashMap<u32, u32>;
+
+/// The changes that the files of an index need before keys are added.
+#[derive(Debug, Default)]
+#[must_use]
+pub(crate) struct IndexRepairs {
+    /// The files to remove, from the oldest to the newest.
+    discarded: Vec<Arc<IndexFile>>,
+    /// Those of the newest remaining file. `None` after a clean shutdown.
+    stale_slots: Option<StaleSlots>,
+}
+
 impl Index {
-    /// Removes files that cannot be trusted, repairs the damage of a killed call, and returns the
-    /// physical offset from which to index the log again. This is the last record that has a key in
-    /// the index, or 0 if there is none. Keys that are in the index are skipped then. Every removed
+    /// Stops using the files that cannot be trusted, and changes nothing on the disk. The log must
+    /// then be indexed again from [`Index::end_offset`], after [`Index::repair`]. Every discarded
     /// file began at or after this offset, so its own header is not needed.
     ///
-    /// A file is removed, durably and with all newer ones, in these cases:
+    /// A file is discarded, with all newer ones, in these cases:
     ///
     /// - Its header is implausible.
-    /// - It has records at or after `log_end`, where the log was cut.
+    /// - It has records at or after `log_end`, where the log will be cut.
     /// - There was a power failure, and it has records newer than the checkpoint's time.
     ///
     /// The newest remaining file may have been written to when the process ended. So after a power
     /// failure, its chains are checked, too. RocketMQ never rebuilds the files that it removes
     /// here.
-    pub(crate) fn recover(&self, log_end: u64, stop: LastStop) -> Result<u64> {
-        let mut writer = self.writer.lock();
-        writer.last = None;
-        while let Some(path) = writer.unfinished.last() {
-            self.remove_file(path)?;
-            writer.unfinished.pop();
-        }
+    pub(crate) fn plan_repairs(&self, log_end: u64, stop: LastStop) -> Result<IndexRepairs> {
         let files = self.files.read().clone();
-        for damaged in files.iter().filter(|file| file.is_damaged()) {
-            let path = damaged.path().display();
-            tracing::warn!(%path, "a damaged index file is made again, with all newer ones");
-        }
-        let mut kept = files.len() - files.iter().skip_while(|file| !file.is_damaged()).count();
-        kept = kept.min(sound_files(&files, log_end, stop));
-        while let Some(newest) = files.get(..kept).and_then(|kept| kept.last()) {
-            if stop == LastStop::Clean || self.mend(newest, stop)? {
+        let undamaged = files.iter().take_while(|file| !file.is_damaged()).count();
+        let mut kept = undamaged.min(sound_files(&files, log_end, stop));
+        let mut stale_slots = None;
+        while stop != LastStop::Clean
+            && let Some(newest) = files.get(..kept).and_then(|kept| kept.last())
+        {
+            stale_slots = check_newest(newest, &*self.disk, stop)?;
+            if stale_slots.is_some() {
                 break;
             }
             kept -= 1;
         }
-        for _ in kept..files.len() {
-            self.remove_newest()?;
+        self.writer.lock().last = None;
+        let discarded = self.files.write().split_off(kept);
+        Ok(IndexRepairs { discarded, stale_slots })
+    }
+
+    /// Undoes the writes of a killed call, and durably removes the discarded files.
+    pub(crate) fn repair(&self, repairs: &IndexRepairs) -> Result<()> {
+        let mut writer = self.writer.lock();
+        while let Some(path) = writer.unfinished.last() {
+            self.remove_file(path)?;
+            writer.unfinished.pop();
         }
-        Ok(self.end_offset().unwrap_or(0))
-    }
-
-    /// Durably removes the newest file. Only then may the next one be removed, so that the
-    /// remaining files never have gaps.
-    fn remove_newest(&self) -> Result<()> {
-        let newest = self.files.read().last().cloned();
-        let Some(newest) = newest else {
-            return Ok(());
-        };
-        self.remove_file(newest.path())?;
-        self.files.write().pop();
+        if let Some(stale_slots) = &repairs.stale_slots
+            && let Some(newest) = self.files.read().last()
+        {
+            undo_killed_call(newest, &*self.disk, stale_slots)?;
+        }
+        // The newest goes first, so that the remaining files never have gaps.
+        for file in repairs.discarded.iter().rev() {
+            if file.is_damaged() {
+                let path = file.path().display();
+                tracing::warn!(%path, "a damaged index file is made again, with all newer ones");
+            }
+            self.remove_file(file.path())?;
+        }
         Ok(())
-    }
-
-    /// Repairs a file that may have been written to when the process ended. Returns false if it
-    /// cannot be used.
-    fn mend(&self, file: &IndexFile, stop: LastStop) -> Result<bool> {
-        let disk = &*self.disk;
-        let whole = file.is_whole(disk)? && repair(file, disk)?;
-        Ok(whole && (stop == LastStop::Killed || chains_are_whole(file, disk)?))
     }
 }
 
@@ -111,31 +119,43 @@ fn sound_files(files: &[Arc<IndexFile>], log_end: u64, stop: LastStop) -> usize 
     files.len()
 }
 
-/// Changes slots that refer to entries after the header's count to the newest entry before it. Then
-/// clears the entries after the count. Returns false if that is impossible.
-fn repair(file: &IndexFile, disk: &dyn Disk) -> Result<bool> {
-    let handle = file.writer(disk)?;
+/// Checks a file that may have been written to when the process ended. Returns `None` if it cannot
+/// be repaired.
+fn check_newest(file: &IndexFile, disk: &dyn Disk, stop: LastStop) -> Result<Option<StaleSlots>> {
+    if !file.is_whole(disk)? {
+        return Ok(None);
+    }
+    let handle = file.reader(disk)?;
+    let Some(stale) = find_stale_slots(file, &*handle)? else {
+        return Ok(None);
+    };
+    let is_usable = stop == LastStop::Killed || chains_are_whole(file, &*handle, &stale)?;
+    Ok(is_usable.then_some(stale))
+}
+
+/// Finds the slots that refer to entries after the header's count, and for each the newest entry
+/// before it. Returns `None` if the chain of such a slot is broken.
+fn find_stale_slots(file: &IndexFile, handle: &dyn DiskFile) -> Result<Option<StaleSlots>> {
     let header = file.header();
-    let geometry = file.geometry();
-    let mut stale = HashMap::new();
-    for_each_slot(file, &*handle, |slot, value| {
+    let mut stale = StaleSlots::new();
+    let whole = for_each_slot(file, handle, |slot, value| {
         if u32::try_from(value).is_ok_and(|value| value < header.next) {
             return Ok(true);
         }
-        let resolved = file.resolve(&*handle, slot, value, header.next)?;
+        let resolved = file.resolve(handle, slot, value, header.next)?;
         Ok(resolved.is_some_and(|number| stale.insert(slot, number).is_none()))
-    })
-    .and_then(|whole| {
-        if !whole {
-            return Ok(false);
-        }
-        for (slot, number) in &stale {
-            let at = geometry.slot_position(*slot);
-            file.write(&*handle, &number.to_be_bytes(), at)?;
-        }
-        clear_entries(file, &*handle, &header)?;
-        Ok(true)
-    })
+    })?;
+    Ok(whole.then_some(stale))
+}
+
+/// Sets the stale slots back. Then clears the entries to which they referred.
+fn undo_killed_call(file: &IndexFile, disk: &dyn Disk, stale: &StaleSlots) -> Result<()> {
+    let handle = file.writer(disk)?;
+    for (slot, number) in stale {
+        let at = file.geometry().slot_position(*slot);
+        file.write(&*handle, &number.to_be_bytes(), at)?;
+    }
+    clear_entries(file, &*handle, &file.header())
 }
 
 /// Clears the entries after the header's count, up to the first one that is clear.
@@ -153,16 +173,16 @@ fn clear_entries(file: &IndexFile, handle: &dyn DiskFile, header: &Header) -> Re
     Ok(())
 }
 
-/// Whether all entries are valid, and form the chains that the slots refer to.
-fn chains_are_whole(file: &IndexFile, disk: &dyn Disk) -> Result<bool> {
-    let handle = file.writer(disk)?;
+/// Whether all entries are valid, and form the chains that the slots refer to once they are set
+/// back.
+fn chains_are_whole(file: &IndexFile, handle: &dyn DiskFile, stale: &StaleSlots) -> Result<bool> {
     let header = file.header();
     let geometry = file.geometry();
     let mut newest: Vec<u32> = vec![0; geometry.slots as usize];
     let mut used_slots = 0;
     let mut before = header.begin_offset;
     let mut seconds = 0;
-    let whole = for_each_entry(file, &*handle, &header, |number, entry| {
+    let whole = for_each_entry(file, handle, &header, |number, entry| {
         let hash = u32::try_from(entry.hash).ok();
         let offset = u64::try_from(entry.offset).ok();
         let slot = hash.and_then(|hash| newest.get_mut(geometry.slot_of(hash) as usize));
@@ -183,8 +203,9 @@ fn chains_are_whole(file: &IndexFile, disk: &dyn Disk) -> Result<bool> {
     if !whole || !last_fits || !(used_slots..header.next).contains(&header.used_slots) {
         return Ok(false);
     }
-    for_each_slot(file, &*handle, |slot, value| {
-        Ok(newest.get(slot as usize) == Some(&value.cast_unsigned()))
+    for_each_slot(file, handle, |slot, value| {
+        let number = stale.get(&slot).copied().unwrap_or(value.cast_unsigned());
+        Ok(newest.get(slot as usize) == Some(&number))
     })
 }
 

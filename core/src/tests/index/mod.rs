@@ -14,7 +14,15 @@ use std::sync::Arc;
 use super::fault_disk::FaultDisk;
 use super::scene::Random;
 use crate::Result;
-use crate::indexes::index::{Index, IndexRecord, IndexSettings, KeyQuery};
+use crate::indexes::index::{Index, IndexRecord, IndexSettings, KeyQuery, LastStop};
+
+impl Index {
+    /// Does both steps of recovery. Returns the physical offset from which to index the log again.
+    fn recover(&self, log_end: u64, stop: LastStop) -> Result<u64> {
+        self.repair(&self.plan_repairs(log_end, stop)?)?;
+        Ok(self.end_offset().unwrap_or(0))
+    }
+}
 
 /// The fields of a record that the index uses.
 #[derive(Debug, Clone, PartialEq, Eq)]
