@@ -120,8 +120,14 @@ with cairnlog.Store.open("store", **options) as store:
         store.append("mails", bytes([count % 10]) * 7000)
         count += 1
     with store.subscribe("g", "mails", work, retry_delays=[1], max_reconsume_times=1):
+        # A slow machine gets more time, as long as jobs end.
+        fewest = count
         end = time.monotonic() + 120
-        while left(store.backlog("g", "mails")) and time.monotonic() < end:
+        while remaining := left(jobs := store.backlog("g", "mails")):
+            if remaining < fewest:
+                fewest = remaining
+                end = time.monotonic() + 120
+            assert time.monotonic() < end, f"stuck: {jobs}"
             time.sleep(0.2)
     print(store.backlog("g", "mails").dead == sum(number % 10 < 6 for number in range(count)))
 """

@@ -37,6 +37,8 @@ TRIPLE = f"{platform.machine()}-unknown-linux-gnu"
 PACKAGES = ("cairnlog", "cairnlog-ffi", "cairnlog-cli", "cairnlog-python")
 # These tests check the header's text, exported symbols and an installation, and not memory.
 NOT_RUN = "ffi/library/"
+# ThreadSanitizer needs mappings for itself, and ends a process that has none left.
+USES_ALL_MAPPINGS = "tests/test_limits.py::test_the_limit_of_mappings_is_named"
 # These parts run tests in Rust. Those of the tool start many processes.
 IN_RUST = ("rust", "tool")
 OF_TOOL = "cli/"
@@ -292,6 +294,8 @@ def python_part(tools: Tools, work: Path, only: str) -> tuple[int, int]:
     line = [venv_python(), "-m", "pytest", "-q", "-p", "no:cacheprovider"]
     line += ["-c", ROOT / "python/pyproject.toml", ROOT / "python/tests"]
     line += ["-k", only] if only else []
+    if tools.sanitizer == "thread":
+        line += ["--deselect", USES_ALL_MAPPINGS]
     status, text = run(line, work / "tests.log", environment, directory=work)
     counts = {word: int(count) for count, word in re.findall(r"(\d+) (passed|failed|error)", text)}
     failed = counts.get("failed", 0) + counts.get("error", 0)
