@@ -33,6 +33,8 @@ HEAVY = (
     "cli/tool/limits::*",
     "cli/tool/*every_fixture*",
     "cli/tool/reading::keys_and_ids_of_fixtures_lead_to_the_manifest_s_records",
+    # Twenty instrumented processes can keep their leader silent for so long that it seems stalled.
+    "cli/tool/sharing::twenty_appends_at_once_all_succeed",
 )
 
 # `make quick` runs the engine's unit tests, without the slow ones, the heavy ones and these.
