@@ -134,7 +134,8 @@ def cases(context: Context) -> list[Case]:
             peers.case(peer, str(work), functools.partial(measure_peer, peer, work))
             for peer in peers_for(context, work)
         ]
-        memory = work.mode == "async" or work.inflight > 1
+        # Syncs can stall in the seconds after much memory was touched and freed.
+        memory = work.mode == "async"
         for case in (own, *peers.only_the_fastest(others)):
             made.append(dataclasses.replace(case, memory=memory))
         if work == IN_BINDINGS and context.is_own_build:
