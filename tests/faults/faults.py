@@ -97,9 +97,10 @@ def filled_while_closed(directory: Path, mode: str) -> None:
             for command in ("open", "read"):
                 host.ok(command)
             host.refused("append 2000 3000", errno.ENOSPC)
-            host.ok("read")
+            # The log may have taken the last space before the new messages were dispatched.
+            host.either("read", errno.ENOSPC)
             ballast.unlink()
-            for command in ("append 30 3000", "dispatch", "close"):
+            for command in ("append 30 3000", "dispatch", "read", "close"):
                 host.ok(command)
         verify(store, mode, ledger)
 

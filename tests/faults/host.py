@@ -145,7 +145,7 @@ class Host:
         told: Told = json.loads(self._read_line(command))
         if command.startswith("append"):
             self.ledger.note(told)
-        elif command == "read" and told["error"] is None:
+        elif command == "read" and (told["error"] is None or "found" in told):
             self.ledger.check(told)
         return told
 
