@@ -35,6 +35,10 @@ _TESTS_BY_FEATURE = {
         "core/store/threads::no_thread_is_left_behind",
         "core/store/warm_up::warm_files_are_locked_until_some_seconds_after_their_end",
     ),
+    "punching holes in a file": (
+        "core/store/footprint::a_closed_store_takes_little_more_space_than_its_messages",
+        "core/store/footprint::the_reserve_has_a_limit_and_stays_only_for_jobs",
+    ),
     "memory that processes share": (
         "core/cairnlog/shared::offer::tests::only_the_open_offer_can_be_used",
         *_in(
