@@ -14,6 +14,7 @@ LEFT_OUT = {
         "queues::a_log_without_keys_is_not_put_into_the_index_again",
         "queues::a_read_ends_with_the_file_of_the_queue",
         "queues::a_unit_that_points_to_another_message_is_named",
+        "queues::each_wrong_byte_stops_a_read_with_and_without_a_filter_alike",
         "queues::outcomes_and_next_offsets_are_rocketmq_s",
         "queues::queues_come_back_after_closing_killing_and_deleting",
         "queues::queues_of_rocketmq_are_read_and_built_to_the_same_bytes",
