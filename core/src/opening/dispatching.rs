@@ -39,21 +39,9 @@ impl Dispatching {
         reporter: &mut Reporter,
     ) -> Result<Self> {
         let Recovered { options, log, topics, checkpoint, fence, metrics, .. } = recovered;
-        let FoundQueues { queues, index, index_repairs, left_out, start, trusted, .. } = found;
-        let from = found.dispatch_from;
-        if !trusted {
-            // The queues are about to be cut. If the process crashes meanwhile, the next open must
-            // not trust the old checkpoint.
-            checkpoint.update(|fields, notes| {
-                fields.logics_msg_timestamp_ms = 0;
-                notes.dispatched_offset = start.position;
-                notes.queues = queues.summary();
-            })?;
-        }
+        let FoundQueues { queues, left_out, start, dispatch_from: from, trusted, .. } = found;
+        let index = found.uses_index.then_some(found.index);
         queues.cut(&left_out)?;
-        if let Some(index) = &index {
-            index.repair(&index_repairs)?;
-        }
         let limit = if options.reads_only_durable() {
             DispatchLimit::Durable
         } else {
@@ -65,6 +53,7 @@ impl Dispatching {
             queues: Arc::clone(&queues),
             topics: Arc::clone(topics),
             index: index.clone(),
+            queued_below: start.position,
             delays: DueTimes::new(&options.message_delay_level, &recovered.clock_steps)?,
             limit,
             fence: Arc::clone(fence),

@@ -10,6 +10,7 @@
 //!    leaves the store as it was.
 //! 4. *Write `abort`*. From now on, a crash counts as one. Choose the [store host](store_host).
 //! 5. *Cut* what is after the end of the log. After a crash, sync the log above the durable offset.
+//!    Repair the index. Only then write the checkpoint of this opening.
 //! 6. *Dispatch* the rest of the log to queues and index, and set back the offsets of groups that
 //!    are after the end of their queue, because new messages get these queue offsets again.
 //!    [`QueueServices::start`] does this.
@@ -205,9 +206,18 @@ fn recover(path: &Path, options: &StoreOptions, environment: &Environment) -> Re
     remove_empty_last_files(&**disk, &found)?;
     log.unshare_from(plan.end)?;
     recover::apply(&mut plan, found.before, &log, path)?;
+    // Once the checkpoint has the present boot id and location, the next opening cannot tell that
+    // the power had failed or that the store is a copy. So what follows from that is done first.
+    queues.index.repair(&queues.index_repairs)?;
+    if let Some((offsets, _)) = &state.groups
+        && found.before.may_have_lost_writes()
+    {
+        offsets.note_untracked(plan.end);
+        offsets.persist()?;
+    }
     let boot_id = environment.boot_id.unwrap_or(0);
     let before = found.before.notes.unwrap_or_default();
-    let notes = Notes {
+    let mut notes = Notes {
         segment_size_bytes: size,
         durable_offset: plan.end,
         boot_id,
@@ -215,7 +225,14 @@ fn recover(path: &Path, options: &StoreOptions, environment: &Environment) -> Re
         host: Some(host),
         ..before
     };
-    let fields = found.checkpoint.fields;
+    let mut fields = found.checkpoint.fields;
+    if options.consume_queue_enable && !queues.trusted {
+        // The queues are about to be built again. If the process crashes meanwhile, the next
+        // opening must not trust them either.
+        fields.logics_msg_timestamp_ms = 0;
+        notes.dispatched_offset = queues.start.position;
+        notes.queues = queues.queues.summary();
+    }
     let clock = &environment.clock;
     let known = found.checkpoint.clock.at_opening(&**clock, environment.boot_id, plan.end);
     let checkpoint = CheckpointFile::new(Arc::clone(disk), path, fields, notes, known.clone());

@@ -38,7 +38,7 @@ impl QueueServices {
             offsets.take_left(boot_id)?;
         }
         let is_pooled = recovered.options.transient_store_pool_enable;
-        if !recovered.before.clean_stop && (is_pooled || !recovered.before.same_boot()) {
+        if is_pooled && !recovered.before.clean_stop {
             offsets.note_untracked(recovered.log.published());
         }
         let mut groups = Groups::new(offsets, settings, Arc::clone(queues), sync);

@@ -30,7 +30,9 @@ pub(crate) struct DerivedFiles<'a> {
 /// The queues and the index as they are before `open` changes anything.
 pub(crate) struct FoundQueues {
     pub(crate) queues: Arc<ConsumeQueues>,
-    pub(crate) index: Option<Arc<Index>>,
+    /// Recovery repairs it even if this opening does not use it, because a later one may.
+    pub(crate) index: Arc<Index>,
+    pub(crate) uses_index: bool,
     pub(crate) index_repairs: IndexRepairs,
     pub(crate) left_out: DiscardedQueues,
     /// Where recovery begins to read the log.
@@ -58,18 +60,15 @@ impl FoundQueues {
     ) -> Result<Self> {
         let DerivedFiles { disk, path, options, access } = files;
         let queues = Arc::new(ConsumeQueues::new(Arc::clone(disk), path, options, access));
-        let index = if options.consume_queue_enable && options.message_index_enable {
-            let settings =
-                IndexSettings { slots: options.max_hash_slot_num, entries: options.max_index_num };
-            Some(Arc::new(Index::open(Arc::clone(disk), path, settings)?))
-        } else {
-            None
-        };
+        let settings =
+            IndexSettings { slots: options.max_hash_slot_num, entries: options.max_index_num };
+        let index = Arc::new(Index::open(Arc::clone(disk), path, settings)?);
+        let uses_index = options.consume_queue_enable && options.message_index_enable;
         if options.consume_queue_enable
             && let Some(notes) = notes
             && let Some((start, left_out)) = trusted_start(&queues, log, notes)?
         {
-            let from = index.as_ref().map(|index| index_start(index, log, notes.index_end, start));
+            let from = uses_index.then(|| index_start(&index, log, notes.index_end, start));
             let from = from.transpose()?;
             let walk = match from.filter(|from| *from < start.position) {
                 Some(position) => WalkStart { position, timestamp_ms: 0 },
@@ -78,6 +77,7 @@ impl FoundQueues {
             return Ok(Self {
                 queues,
                 index,
+                uses_index,
                 index_repairs: IndexRepairs::default(),
                 left_out,
                 walk,
@@ -92,6 +92,7 @@ impl FoundQueues {
         Ok(Self {
             queues,
             index,
+            uses_index,
             index_repairs: IndexRepairs::default(),
             left_out,
             walk: start,
@@ -110,21 +111,20 @@ impl FoundQueues {
         checkpoint: &Checkpoint,
         before: LastShutdown,
     ) -> Result<()> {
-        let Some(index) = &self.index else {
-            return Ok(());
-        };
         let stop = last_stop(before, checkpoint, self.trusted);
-        self.index_repairs = index.plan_repairs(log_end, stop)?;
-        if self.trusted
+        self.index_repairs = self.index.plan_repairs(log_end, stop)?;
+        if self.uses_index
+            && self.trusted
             && let Some(notes) = before.notes
         {
-            self.dispatch_from = index_start(index, log, notes.index_end, self.start)?;
+            self.dispatch_from = index_start(&self.index, log, notes.index_end, self.start)?;
         }
         Ok(())
     }
 
     /// Whether the dispatcher can read the records that it needs before those that recovery has
-    /// read. Like the dispatcher, this does not check bodies: a read reports a damaged one.
+    /// read. It checks no CRC, because these records go only to the index. A read reports a damaged
+    /// one.
     pub(crate) fn can_dispatch(&self, log: &MappedFileQueue) -> bool {
         let mut walk = Walk::new(log, self.dispatch_from, CrcCheck::Skip);
         while walk.position() < self.walk.position {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::PATIENCE;
+use super::fault_disk::{Call, Hits};
 use super::retention::THIRD;
 use super::scene::{Scene, eventually, wait_for_queues};
 use crate::files::clock::Clock;
@@ -198,6 +199,21 @@ fn after_a_power_failure_each_old_message_can_be_a_redelivery() {
     wait_for_queues(&store);
     let (_, jobs) = take(&store, "t", &["old", "new", "delayed", "delayed"]);
     assert!(jobs.iter().map(Delivery::is_redelivery).eq([true, false, true, true]));
+}
+
+#[test]
+fn an_opening_that_fails_does_not_hide_a_power_failure_from_groups() {
+    let mut scene = killed_after(scene(), |store| {
+        fill(store, "t", &["old"]);
+        store.flush().unwrap();
+        take(store, "t", &["old"])
+    });
+    scene.boot_id += 1;
+    scene.disk.fail(Call::Create, "consumerOffset", Hits::From(1), libc::EIO);
+    assert_eq!(scene.open().unwrap_err().os_code(), Some(libc::EIO));
+    scene.disk.mend();
+    let store = scene.open().unwrap();
+    assert!(take(&store, "t", &["old"]).1[0].is_redelivery());
 }
 
 #[test]

@@ -159,6 +159,8 @@ struct Shared {
     use_percent: Mutex<Vec<(String, u64)>>,
     /// Whether the disk says that it ignores letter case.
     ignores_case: AtomicBool,
+    /// Whether the disk distinguishes a file from its copies.
+    identifies_files: AtomicBool,
     /// Whether it seems that a whole file system can be synced at once.
     syncs_file_systems: AtomicBool,
     /// A temporary directory that must exist as long as anything uses the disk.
@@ -263,6 +265,11 @@ impl FaultDisk {
     /// Makes the disk say that it ignores letter case. It still has a file for each name.
     pub(super) fn ignore_case(&self) {
         self.0.ignores_case.store(true, Ordering::Relaxed);
+    }
+
+    /// From now on, a store notices that it is a copy.
+    pub(super) fn identify_files(&self) {
+        self.0.identifies_files.store(true, Ordering::Relaxed);
     }
 
     /// From now on, it seems that a whole file system can be synced at once. Such a sync is only
@@ -390,6 +397,10 @@ impl Disk for FaultDisk {
                 Ok(DiskUsage { total_bytes: 100 << 12, free_bytes, available_bytes })
             }
         }
+    }
+
+    fn identity(&self, path: &Path) -> Option<(u64, u64)> {
+        self.0.identifies_files.load(Ordering::Relaxed).then(|| self.0.disk.identity(path))?
     }
 
     fn ignores_case(&self, _path: &Path) -> bool {

@@ -5,7 +5,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use super::fault_disk::{Call, Hits};
-use super::scene::{SEGMENT, Scene, assert_unchanged, bodies, fill, snapshot};
+use super::scene::{SEGMENT, Scene, assert_unchanged, bodies, fill, snapshot, wait_for_queues};
 use crate::{Error, FlushMode, LogReader, Message, Result, Status, Store, StoreOptions};
 
 /// A directory for a store and other files.
@@ -186,6 +186,28 @@ fn a_copy_of_an_open_store_opens_whatever_was_copied_first() {
         copy.close().unwrap();
         drop(copy);
         assert_eq!(Store::open(&to, &options).unwrap().recovery_report().damage, None);
+    }
+}
+
+/// The queues of such a copy may have gaps, so recovery must read the whole log.
+#[test]
+fn an_opening_that_fails_does_not_hide_that_the_store_is_a_copy() {
+    let scene = Scene::new(FlushMode::Async);
+    scene.disk.identify_files();
+    let store = scene.open().unwrap();
+    fill(&store, 8, 100);
+    store.flush().unwrap();
+    wait_for_queues(&store);
+    store.flush_queues().unwrap();
+    for failing_write in 1..=2 {
+        let copy = Scene::new(FlushMode::Async);
+        copy.disk.identify_files();
+        copy_in_order(scene.path(), copy.path(), &PARTS, |_| {});
+        copy.disk.fail(Call::WriteAt, "checkpoint", Hits::From(failing_write), libc::EIO);
+        assert_eq!(copy.open().unwrap_err().os_code(), Some(libc::EIO));
+        copy.disk.mend();
+        let checked_records = copy.open().unwrap().recovery_report().records;
+        assert_eq!(checked_records, 8, "write {failing_write}");
     }
 }
 

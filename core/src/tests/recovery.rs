@@ -1,8 +1,11 @@
 //! Opens logs that were not closed or are damaged.
 
+use std::os::unix::fs::FileExt;
+
 use super::fault_disk::{Call, Hits};
 use super::scene::{SEGMENT, Scene, assert_unchanged, bodies, fill, snapshot, wait_for_queues};
-use crate::{DamagePolicy, FlushMode, Message, PhysicalOffset, Status, Store};
+use crate::files::codec::java_hash;
+use crate::{DamagePolicy, FlushMode, Message, PhysicalOffset, ReadRequest, Status, Store};
 
 /// A record without properties ends with their length, which is two zero bytes. The copy of removed
 /// bytes ends with the last byte that is not zero.
@@ -342,6 +345,110 @@ fn a_lost_index_file_is_built_again_over_a_damaged_body() {
     let store = scene.open().unwrap();
     assert_eq!(store.queue_range("t", 0).unwrap().unwrap().end.get(), 9);
     assert_eq!(count_with_key(&store, "later"), 1);
+}
+
+#[test]
+fn a_damaged_queue_offset_gets_into_no_queue_when_the_index_is_built_again() {
+    const QUEUE_OFFSET_AT: u64 = 20;
+    let scene = with_lost_index_file();
+    scene.overwrite(QUEUE_OFFSET_AT, &300_u64.to_be_bytes());
+    let store = scene.open().unwrap();
+    assert_eq!(store.queue_range("t", 0).unwrap().unwrap().end.get(), 9);
+    let found = store.read(&ReadRequest::new("t", 0, 8)).unwrap();
+    assert_eq!(found.messages()[0].body(), b"later");
+}
+
+/// A store after a power failure. The hash slot of the key `lost` has not reached the disk.
+fn with_lost_index_slot() -> Scene {
+    const HEADER_BYTES: u32 = 40;
+    const SLOT_BYTES: u32 = 4;
+    let scene = Scene::new(FlushMode::Async);
+    let store = scene.open().unwrap();
+    for key in ["first", "lost", "last"] {
+        store.append(&Message::new("t", b"body").keys(&[key])).unwrap();
+    }
+    store.flush().unwrap();
+    wait_for_queues(&store);
+    store.flush_queues().unwrap();
+    let mut cut = scene.copy();
+    cut.boot_id = 2;
+    let entry = std::fs::read_dir(cut.path().join("index")).unwrap().next().unwrap().unwrap();
+    let file = std::fs::OpenOptions::new().write(true).open(entry.path()).unwrap();
+    let slot = java_hash("t#lost").unsigned_abs() % scene.options.max_hash_slot_num;
+    let position = HEADER_BYTES + slot * SLOT_BYTES;
+    file.write_all_at(&[0; SLOT_BYTES as usize], position.into()).unwrap();
+    cut
+}
+
+#[test]
+fn an_opening_that_fails_does_not_hide_a_power_failure_from_the_index() {
+    let scene = with_lost_index_slot();
+    scene.disk.fail(Call::Remove, "index", Hits::From(1), libc::EIO);
+    assert_eq!(scene.open().unwrap_err().os_code(), Some(libc::EIO));
+    scene.disk.mend();
+    let store = scene.open().unwrap();
+    assert_eq!(count_with_key(&store, "lost"), 1);
+}
+
+#[test]
+fn an_opening_without_the_index_does_not_hide_a_power_failure_from_it() {
+    let mut scene = with_lost_index_slot();
+    scene.options.message_index_enable = false;
+    scene.open().unwrap().close().unwrap();
+    scene.options.message_index_enable = true;
+    let store = scene.open().unwrap();
+    assert_eq!(count_with_key(&store, "lost"), 1);
+}
+
+/// Otherwise the index would end in the middle of a new record, once the log has grown again.
+#[test]
+fn the_index_is_cut_with_the_log_also_while_it_is_not_used() {
+    for unused in ["message_index_enable", "consume_queue_enable"] {
+        let mut scene = Scene::new(FlushMode::Async);
+        let append_and_close = |scene: &Scene, key: &str, bytes: usize| {
+            let store = scene.open().unwrap();
+            for _ in 0..8 {
+                store.append(&Message::new("t", &vec![7; bytes]).keys(&[key])).unwrap();
+            }
+            store.close().unwrap();
+        };
+        append_and_close(&scene, "old", 20_000);
+        scene.overwrite(SEGMENT, &vec![0; SEGMENT as usize]);
+        scene.remove_checkpoint();
+        let usual = scene.options.clone();
+        scene.options.damage_policy = DamagePolicy::Truncate;
+        scene.options.set(unused, "false").unwrap();
+        append_and_close(&scene, "new", 19_000);
+
+        scene.options = usual;
+        let store = scene.open().unwrap();
+        let counts = (count_with_key(&store, "old"), count_with_key(&store, "new"));
+        assert_eq!(counts, (3, 8), "{unused}");
+    }
+}
+
+/// Opening a store does not read the records that are in its queues, so it does not notice this
+/// damage. A reader begins its search for the end of the log among them.
+#[test]
+fn a_reader_finds_the_messages_after_a_damaged_record() {
+    const MAGIC_AT: u64 = 4;
+    let scene = Scene::new(FlushMode::Async);
+    let store = scene.open().unwrap();
+    let starts = fill(&store, 8, 1000);
+    store.close().unwrap();
+    drop(store);
+    for damaged in [2, 5] {
+        scene.overwrite(starts[damaged].get() + MAGIC_AT, b"junk");
+    }
+    let store = scene.open().unwrap();
+    let reader = Store::open_reader(scene.path(), &scene.options).unwrap();
+    store.append(&Message::new("t", b"later").keys(&["later"])).unwrap();
+    wait_for_queues(&store);
+
+    assert_eq!(reader.query_key("t", "later", 0, i64::MAX, 32).unwrap().len(), 1);
+    let read_from = |offset| reader.read(&ReadRequest::new("t", 0, offset));
+    assert_eq!(read_from(6).unwrap().messages().len(), 3);
+    assert_eq!(read_from(5).unwrap_err().status(), Status::Corruption);
 }
 
 /// The keys of a record can be in two index files. If the second file is missing, the index still

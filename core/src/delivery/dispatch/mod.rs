@@ -70,6 +70,9 @@ pub(crate) struct DispatchParts {
     pub(crate) topics: Arc<TopicTable>,
     /// `None` in a store without a key index.
     pub(crate) index: Option<Arc<Index>>,
+    /// The records below this offset were in their queues when the store was opened. They go only
+    /// to the index. Recovery has not checked their CRCs, so their queue offsets may be damaged.
+    pub(crate) queued_below: u64,
     pub(crate) delays: DueTimes,
     pub(crate) limit: DispatchLimit,
     pub(crate) fence: Arc<Fence>,

@@ -134,7 +134,7 @@ impl Reader {
         if parts.index.is_some() && has_properties {
             properties.add_keys(record, &mut batch.keys);
         }
-        if !record.is_queued() {
+        if !record.is_queued() || record.physical_offset().get() < parts.queued_below {
             return;
         }
         let unit = Unit {

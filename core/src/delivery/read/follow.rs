@@ -55,9 +55,7 @@ enum Compared {
 }
 
 impl Follower {
-    /// Finds the end of the log. Begins at a record near `durable`, up to where the log is durable
-    /// according to the checkpoint. Without one, begins at the newest file that has a record,
-    /// because a file always begins with one.
+    /// Finds the end of the log, which is durable up to `durable` according to the checkpoint.
     pub(crate) fn new(
         store_path: &Path,
         paths: QueuePaths,
@@ -67,11 +65,6 @@ impl Follower {
         durable: u64,
         spin: Duration,
     ) -> Self {
-        let newest = log.last_used().map_or_else(|| log.min_offset(), |file| file.start());
-        let near = durable.saturating_sub(SEARCHED_BYTES).max(newest);
-        log.set_end(durable);
-        let first = find_record(&log, near..durable);
-        log.set_end(first.unwrap_or(newest));
         let listed = Mutex::new(Instant::now());
         let lacking = QueueGaps::default();
         let exchanged = Mutex::default();
@@ -96,8 +89,31 @@ impl Follower {
             failure,
             closed,
         };
-        follower.look();
+        follower.find_end();
         follower
+    }
+
+    /// Walks to the end of the log, from a record near the durable offset. Without such a record,
+    /// it walks from the newest file that has one, because a file always begins with a record.
+    ///
+    /// If the walk stops below the durable offset, it has met damage, and continues at the next
+    /// good record. Otherwise the reader would never see the messages after the damage.
+    fn find_end(&self) {
+        let log = &self.log;
+        let durable = self.durable_at_opening;
+        let mut end = log.last_used().map_or_else(|| log.min_offset(), |file| file.start());
+        let mut search_from = durable.saturating_sub(SEARCHED_BYTES).max(end);
+        loop {
+            log.set_end(durable);
+            let record = find_record(log, search_from..durable);
+            log.set_end(record.unwrap_or(end));
+            self.look();
+            end = log.committed().get();
+            if record.is_none() || end >= durable {
+                return;
+            }
+            search_from = end + 1;
+        }
     }
 
     /// Ends all waits, and closes the files of queues and index.

@@ -34,6 +34,12 @@ impl LastShutdown {
         noted.is_some_and(|boot_id| boot_id != 0) && noted == self.boot_id
     }
 
+    /// Whether writes that were not synced can be missing. This is so if the power was cut, a sync
+    /// failed, or the store was copied while it was open.
+    pub(crate) fn may_have_lost_writes(&self) -> bool {
+        !self.clean_stop && !self.same_boot()
+    }
+
     /// Whether the store is a copy that was made while the store was open. Its files were copied at
     /// different times.
     pub(crate) fn is_copy_of_open(&self) -> bool {
@@ -54,11 +60,10 @@ impl LastShutdown {
     }
 
     /// Whether bytes from `position` on can be missing although later ones are there. This happens
-    /// only after the durable part of the log, if the power was cut, a sync failed, or the store
-    /// was copied while it was open.
+    /// only after the durable part of the log.
     pub(crate) fn may_have_holes_at(&self, position: u64) -> bool {
-        let may_have_holes = !self.clean_stop && !self.same_boot();
-        may_have_holes && self.notes.is_some_and(|notes| position >= notes.durable_offset)
+        self.may_have_lost_writes()
+            && self.notes.is_some_and(|notes| position >= notes.durable_offset)
     }
 
     /// Whether a crash can have cut the record at `position` short.
