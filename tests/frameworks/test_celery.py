@@ -396,6 +396,9 @@ def test_the_death_of_a_child_in_a_shutdown_does_not_count(app, worker, monkeypa
     app.tasks["wait_for_file"].delay("never")
     stopped = worker("-c1")
     child = int(notes(1)[0].split()[0])
+    # A cold shutdown cancels only the tasks whose start the parent has seen. It waits for others.
+    inspect = app.control.inspect(limit=1, timeout=MAX_SECONDS)
+    until(lambda: inspect.active()["a@test"])
     stopped.send_signal(number)
     if number == signal.SIGTERM:
         os.kill(child, signal.SIGTERM)
