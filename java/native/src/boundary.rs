@@ -8,7 +8,8 @@ use jni::errors::Error::JniCall;
 use jni::errors::ErrorPolicy;
 use jni::errors::JniError::NoMemory;
 use jni::objects::{JByteArray, JObject, JString, JThrowable, JValue};
-use jni::{Env, EnvUnowned, jni_sig, jni_str};
+use jni::refs::{LoaderContext, Reference};
+use jni::{Env, EnvUnowned, exceptions, jni_sig, jni_str};
 
 use crate::outcome::write_append_result;
 use crate::wire::Writer;
@@ -58,6 +59,34 @@ pub(crate) fn write_optional_error(writer: &mut Writer, error: Option<&Error>) {
 
 fn offset_of(error: &Error) -> i64 {
     error.offset().and_then(|offset| i64::try_from(offset).ok()).unwrap_or(-1)
+}
+
+/// Makes the crate `jni` look up all classes with which it compares an exception. Otherwise it does
+/// so at the first exception. If that look-up throws, too, as with a full heap, the crate calls
+/// itself until the stack overflows and the process ends.
+///
+/// These classes belong to the virtual machine, so they keep no class loader of a program alive.
+pub(crate) fn load_exception_classes(env: &Env<'_>) -> jni::errors::Result<()> {
+    let loader = LoaderContext::None;
+    exceptions::JArrayIndexOutOfBoundsException::lookup_class(env, &loader)?;
+    exceptions::JArrayStoreException::lookup_class(env, &loader)?;
+    exceptions::JClassCircularityError::lookup_class(env, &loader)?;
+    exceptions::JClassFormatError::lookup_class(env, &loader)?;
+    exceptions::JClassNotFoundException::lookup_class(env, &loader)?;
+    exceptions::JExceptionInInitializerError::lookup_class(env, &loader)?;
+    exceptions::JIllegalArgumentException::lookup_class(env, &loader)?;
+    exceptions::JIllegalMonitorStateException::lookup_class(env, &loader)?;
+    exceptions::JInstantiationException::lookup_class(env, &loader)?;
+    exceptions::JLinkageError::lookup_class(env, &loader)?;
+    exceptions::JNoClassDefFoundError::lookup_class(env, &loader)?;
+    exceptions::JNoSuchFieldError::lookup_class(env, &loader)?;
+    exceptions::JNoSuchMethodError::lookup_class(env, &loader)?;
+    exceptions::JNumberFormatException::lookup_class(env, &loader)?;
+    exceptions::JOutOfMemoryError::lookup_class(env, &loader)?;
+    exceptions::JRuntimeException::lookup_class(env, &loader)?;
+    exceptions::JSecurityException::lookup_class(env, &loader)?;
+    exceptions::JStringIndexOutOfBoundsException::lookup_class(env, &loader)?;
+    Ok(())
 }
 
 /// Looks the class up each time. A reference to it would keep its class loader in memory, with all

@@ -20,7 +20,7 @@ use jni::objects::{JByteArray, JClass};
 use jni::sys::{JNI_ERR, JNI_VERSION_1_8, jboolean, jint, jlong};
 use jni::{Env, JavaVM, NativeMethod, jni_str};
 
-use crate::boundary::{CairnErrorPolicy, Outcome};
+use crate::boundary::{CairnErrorPolicy, Outcome, load_exception_classes};
 use crate::checker::*;
 use crate::completion::await_completions;
 use crate::delays::*;
@@ -456,6 +456,7 @@ fn register_loader(env: &mut Env<'_>) -> jni::errors::Result<()> {
 }
 
 fn register_natives<'local>(env: &mut Env<'local>, _class: JClass<'local>) -> Outcome<()> {
+    load_exception_classes(env)?;
     let natives = env.find_class(jni_str!("io/cairnlog/Native"))?;
     // SAFETY: `native!` makes the function of each entry match its signature.
     unsafe {

@@ -189,6 +189,34 @@ class GuestTest extends StoreTestCase {
     assertEquals("0\n", said.output, said.errors);
   }
 
+  /** Makes the first call that fails on a thread where each look-up of a class fails, too. */
+  static final class FailingWithoutAClassLoader extends Thread {
+    public static void main(String[] arguments) {
+      CairnStore.open(Path.of(arguments[0]), small().build()).close();
+      new FailingWithoutAClassLoader().start();
+    }
+
+    @Override
+    public ClassLoader getContextClassLoader() {
+      throw new OutOfMemoryError("on purpose");
+    }
+
+    @Override
+    public void run() {
+      try {
+        Native.outboxNew(Wire.utf8("no such database"), Wire.utf8("jobs"));
+      } catch (CairnException error) {
+        System.out.println(error.status());
+      }
+    }
+  }
+
+  @Test
+  void aNativeMethodThrowsWhenTheLookUpOfAClassFails() throws Exception {
+    Said said = runJvm(0, List.of(), FailingWithoutAClassLoader.class, "" + directory);
+    assertEquals("INVALID_ARGUMENT\n", said.output, said.errors);
+  }
+
   /** Some jobs fill the heap, while the other threads of the listener work. */
   static final class FillingTheHeap {
     public static void main(String[] arguments) {
