@@ -40,6 +40,8 @@
     <cairnlog.native.libc/>
     <cairnlog.native.platform>${native.os}-${native.arch}${cairnlog.native.libc}</cairnlog.native.platform>
     <junit.version>5.11.4</junit.version>
+    <!-- The only resource is the native library, which does not belong in the jar of sources. -->
+    <maven.source.excludeResources>true</maven.source.excludeResources>
   </properties>
 
   <dependencies>

@@ -166,10 +166,20 @@ def check_glibc() -> int:
     return checked
 
 
+def check_jars_of_sources() -> None:
+    """Ends the program if a jar of sources contains a native library."""
+    for path in DIST.rglob("*-sources.jar"):
+        with zipfile.ZipFile(path) as packed:
+            for name in packed.namelist():
+                if name.endswith((".so", ".dylib")):
+                    sys.exit(f"elsewhere: {path.name} contains {name}")
+
+
 def main() -> None:
     with Progress() as progress:
         if not list(DIST.glob("cairnlog*")):
             sys.exit("elsewhere: dist/ has no packages: run make dist")
+        check_jars_of_sources()
         if not list(DIST.glob("*linux*")):
             progress.say("LEFT OUT: packages in Debian systems: dist/ has none for Linux")
             return
