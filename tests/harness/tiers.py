@@ -78,10 +78,12 @@ TIERS: dict[str, tuple[Part, ...]] = {
     "test-long": (
         *Part("sanitize", ("venv",), needs=("sanitize",)).in_pieces(
             "address-rust",
+            "address-store",
             "address-tool",
             "address-c",
             "address-python",
             "thread-rust",
+            "thread-store",
             "thread-tool",
             "thread-c",
             "thread-python",

@@ -2,11 +2,13 @@
 
     PYTHONPATH=tests python3 -m sanitize.run [--all] [--only TEXT] [PIECE...]
 
-A piece is a sanitizer and a language or the tool, such as `thread-c`. The pieces of a sanitizer
-share one instrumented build, which the pinned compiler makes. First, the sanitizer must report a
-defect of its kind in a program that is built and started like those of the piece. The reports of
-all processes go to `target/sanitize/<sanitizer>/<language>`, and any report is a failure. The
-results are printed, and written to `target/sanitize/<piece>.json`.
+A piece is a sanitizer and a part of the tests, such as `thread-c`. The part `store` has the tests
+in core/tests/store, `tool` those of the tool, and `rust` all other tests in Rust.
+
+The pieces of a sanitizer share one instrumented build, which the pinned compiler makes. First, the
+sanitizer must report a defect of its kind in a program that is built and started like those of the
+piece. The reports of all processes go to `target/sanitize/<sanitizer>/<part>`, and any report is a
+failure. The results are printed, and written to `target/sanitize/<piece>.json`.
 """
 
 from __future__ import annotations
@@ -39,9 +41,8 @@ PACKAGES = ("cairnlog", "cairnlog-ffi", "cairnlog-cli", "cairnlog-python")
 NOT_RUN = "ffi/library/"
 # ThreadSanitizer needs mappings for itself, and ends a process that has none left.
 USES_ALL_MAPPINGS = "tests/test_limits.py::test_the_limit_of_mappings_is_named"
-# These parts run tests in Rust. Those of the tool start many processes.
-IN_RUST = ("rust", "tool")
-OF_TOOL = "cli/"
+# These parts run tests in Rust.
+IN_RUST = ("rust", "store", "tool")
 TESTS_PER_CORE = 2
 REPORT = re.compile(r"(?m)^(?:==\d+==ERROR: |WARNING: )(?:\w+Sanitizer): .*$")
 DEFECTS = {"address": 1, "thread": 2}
@@ -228,7 +229,7 @@ def check_that_defects_are_reported(tools: Tools, part: str) -> None:
 
 
 def part_environment(tools: Tools, part: str, reports: Path) -> dict[str, str]:
-    """The environment for the programs of a language."""
+    """The environment for the programs of a part."""
     environment = tools.environment(reports)
     if part in IN_RUST:
         # `make leaks` looks for leaks in these tests, and knows the intended ones.
@@ -308,18 +309,27 @@ def venv_python() -> Path:
     return venv / "bin" / "python"
 
 
+def part_of(test: Test) -> str:
+    """Returns the part that runs a test in Rust."""
+    if test.name.startswith("core/store/"):
+        return "store"
+    if test.name.startswith("cli/"):
+        return "tool"
+    return "rust"
+
+
 def chosen(tests: Sequence[Test], part: str, given: argparse.Namespace) -> list[Test]:
     """Returns the tests in Rust that the user wants. A name also finds slow and heavy ones."""
     named = [test for test in tests if given.only in test.name]
     named = [test for test in named if not test.name.startswith(NOT_RUN)]
-    named = [test for test in named if test.name.startswith(OF_TOOL) == (part == "tool")]
+    named = [test for test in named if part_of(test) == part]
     if given.all or given.only:
         return named
     return [test for test in named if RUST_PARTS["sanitize"](test.name)]
 
 
 def run_part(tools: Tools, part: str, given: argparse.Namespace) -> dict[str, int]:
-    """Runs the tests of a language, and returns their results."""
+    """Runs the tests of a part, and returns their results."""
     work = tools.directory / part
     shutil.rmtree(work, ignore_errors=True)
     work.mkdir(parents=True)
