@@ -110,7 +110,9 @@ def with_help(stub: str) -> str:
 def main() -> None:
     before = STUB.read_text()
     after = with_help(before)
-    if "--check" in sys.argv and after != before:
+    if after == before:
+        return
+    if "--check" in sys.argv:
         sys.exit("the help in _native.pyi is old: run tools/bindings/stub.py")
     STUB.write_text(after)
 
