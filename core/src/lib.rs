@@ -142,7 +142,7 @@ pub use files::codec::properties::{
     PROPERTY_TAGS, PROPERTY_TRANSACTION_CHECK_TIMES, PROPERTY_UNIQUE_KEY, PROPERTY_WAIT,
 };
 #[doc(hidden)]
-pub use files::codec::{CopiedRecord, content_of};
+pub use files::codec::{CopiedRecord, content_of, properties::table::is_changed_by_delivery};
 pub use files::codec::{PropertyIter, QueueKind, RecordView};
 #[doc(hidden)]
 pub use files::mapped::Place;

@@ -11,13 +11,14 @@ use std::time::{Duration, Instant};
 use serde_json::json;
 
 use super::client::{Answer, Call, Client, Outcome, Peer, Records, once_stored};
-use super::producer::{End as LogEnd, PROPERTY_PRODUCER_GROUP, Producer};
+use super::producer::{End as LogEnd, Producer};
 use crate::delivery::transaction::{
     CountedCheck, EndTransactions, Transaction, TransactionAnswer, TransactionCheck,
     TransactionChecker,
 };
 use crate::files::codec::properties::{
-    PROPERTY_TRANSACTION_CHECK_TIMES, PROPERTY_TRANSACTION_PREPARED, PROPERTY_UNIQUE_KEY,
+    PROPERTY_PRODUCER_GROUP, PROPERTY_TRANSACTION_CHECK_TIMES, PROPERTY_TRANSACTION_PREPARED,
+    PROPERTY_UNIQUE_KEY,
 };
 use crate::files::codec::record::sys_flag;
 use crate::protocol::remoting::Request;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::scene::{Scene, fill, wait_for_queues};
+use crate::files::codec::properties::PROPERTY_EARLIER_BOOT;
 use crate::types::names::TIMER_TOPIC;
 use crate::{DelayQuery, FlushMode, Message, ReadRequest, Store};
 
@@ -159,6 +160,66 @@ fn a_weekly_series_can_begin_anew_after_its_cancellation() {
         count(&store);
     }
     assert_eq!(count(&store), 1);
+}
+
+/// Retention moves the waiting run after a reboot, and so gives it more properties.
+#[test]
+fn a_moved_run_keeps_its_series_and_its_time() {
+    let mut scene = Scene::new(FlushMode::Async);
+    let store = scene.open().unwrap();
+    store.every("7d", "look", &job()).unwrap();
+    let next_run_ms = store.series(None).unwrap()[0].next_run_ms;
+    store.close().unwrap();
+    for _ in 0..2 {
+        scene.boot_id += 1;
+        scene.clock.advance_wall_and_steady(2 * 24 * 60 * MINUTE_MS);
+        let store = scene.open().unwrap();
+        fill(&store, 4, 20_000);
+        store.remove_before(store.max_offset()).unwrap();
+        let moved = store.delays(&DelayQuery::default()).unwrap().first.remove(0).message;
+        assert!(moved.property(PROPERTY_EARLIER_BOOT).is_some());
+        assert!(store.every("7d", "look", &job()).unwrap().is_repeated);
+        assert_eq!(store.series(None).unwrap()[0].next_run_ms, next_run_ms);
+        store.close().unwrap();
+    }
+    let changed = job().properties(&[("b", "d")]);
+    assert!(!scene.open().unwrap().every("7d", "look", &changed).unwrap().is_repeated);
+}
+
+/// A broker adds these properties when it appends a waiting run again.
+#[test]
+fn a_run_that_a_broker_has_rolled_keeps_its_series() {
+    let source = Scene::new(FlushMode::Async).open().unwrap();
+    let first = source.every("7d", "look", &job()).unwrap();
+    let run = source.read_at(first.physical_offset).unwrap();
+    let text = |bytes| str::from_utf8(bytes).unwrap();
+    let mut properties: Vec<_> =
+        run.properties().map(|(name, value)| (text(name), text(value))).collect();
+    properties.extend([("TIMER_ENQUEUE_MS", "1"), ("TIMER_DEQUEUE_MS", "2")]);
+    let store = Scene::new(FlushMode::Async).open().unwrap();
+    store.append(&Message::new(TIMER_TOPIC, run.body()).properties(&properties)).unwrap();
+    assert!(store.every("7d", "look", &job()).unwrap().is_repeated);
+}
+
+#[test]
+fn the_same_call_keeps_a_series_whatever_its_message_has() {
+    let store = Scene::new(FlushMode::Async).open().unwrap();
+    let plain = Message::new("jobs", b"look");
+    let messages = [
+        plain.properties(&[("TAGS", "a")]),
+        plain.properties(&[("TAGS", "b")]),
+        plain.properties(&[("_SYS_MSG_PRIORITY_", "2")]),
+        plain.properties(&[("DELAY", "0")]),
+        plain.properties(&[("__S", "1.1"), ("INNER_MULTI_QUEUE_OFFSET", "7")]),
+        // A directory does not add this property of brokers.
+        plain.properties(&[("CLUSTER", "east")]),
+        plain.properties(&[("CLUSTER", "west")]),
+        plain.expires(Duration::MAX),
+    ];
+    for message in messages {
+        let is_repeated = || store.every("7d", "look", &message).unwrap().is_repeated;
+        assert_eq!([is_repeated(), is_repeated()], [false, true], "{message:?}");
+    }
 }
 
 /// The next message is appended before the one that is due.

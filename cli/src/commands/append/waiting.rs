@@ -8,9 +8,7 @@
 use std::borrow::Cow;
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-use cairnlog::{
-    PROPERTY_DELAY, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_UNIQUE_KEY, PROPERTY_WAIT,
-};
+use cairnlog::{PROPERTY_DELAY, PROPERTY_REAL_TOPIC, PROPERTY_UNIQUE_KEY, is_changed_by_delivery};
 use memchr::memmem;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -30,8 +28,6 @@ const PROPERTY_FIRST_HALF: &str = "TRAN_PREPARED_QUEUE_OFFSET";
 /// A field of records that name the one which they replace. The number is -1 minus its physical
 /// offset.
 const REPLACES: &str = "\"prepared_transaction_offset\":-";
-/// The property with the delay of a waiting message whose level had another delay than in RocketMQ.
-const PROPERTY_OWN_DELAY: &str = "CAIRN_DELAY_MS";
 /// The property with the time of a message that waits for it, or did so.
 const PROPERTY_DUE: &str = "TIMER_OUT_MS";
 /// A property of records that cancel a waiting message: its unique key, or topic and key.
@@ -48,9 +44,6 @@ const ENTRY_BYTES: usize = 128;
 const PROPERTY_JOB: &str = "CAIRN_JOB";
 /// The property with the physical offset of the waiting job that a record cancels or replaces.
 const PROPERTY_ENDS: &str = "CAIRN_ENDS";
-/// The property with the time at which the delay of a level began.
-const PROPERTY_BEGIN: &str = "CAIRN_BEGIN_MS";
-const PROPERTY_EARLIER_BOOT: &str = "CAIRN_EARLIER_BOOT";
 /// The property that says what kind of note a record is.
 const PROPERTY_NOTE: &str = "CAIRN_NOTE";
 
@@ -318,19 +311,8 @@ impl Record<'_> {
         add(&self.keys.join(" "));
         add(&self.born_timestamp.to_string());
         add(self.properties.get(PROPERTY_REAL_TOPIC).map_or(&*self.topic, String::as_str));
-        // A delivery can change these properties, and most of the timer's.
-        let changing = [
-            PROPERTY_DELAY,
-            PROPERTY_OWN_DELAY,
-            PROPERTY_BEGIN,
-            PROPERTY_EARLIER_BOOT,
-            PROPERTY_WAIT,
-            PROPERTY_REAL_TOPIC,
-            PROPERTY_REAL_QUEUE_ID,
-        ];
         for (name, value) in &self.properties {
-            let is_kept = !name.starts_with("TIMER_") || name == PROPERTY_DUE;
-            if is_kept && !changing.contains(&name.as_str()) {
+            if !is_changed_by_delivery(name) {
                 add(name);
                 add(value);
             }

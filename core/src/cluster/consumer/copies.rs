@@ -9,14 +9,15 @@ use super::Session;
 use super::leases::{Ending, Handle, Job, State};
 use super::sources::LOOK_EVERY;
 use crate::cluster::client::{Peer, is_unanswered, now_ms, once_stored};
-use crate::cluster::producer::{PROPERTY_ATTEMPTS, PROPERTY_SUBSCRIBED, Producer, Target};
+use crate::cluster::producer::{Producer, Target};
 use crate::cluster::queues::Queues;
 use crate::cluster::retry_queues::RetryQueues;
 use crate::cluster::warnings::WarningLimit;
 use crate::delivery::group::moves::record::{is_copy_of_delivered, is_moved_unfailed};
 use crate::delivery::group::{CopyLog, Outcome, Retry, first_topic};
 use crate::files::codec::properties::{
-    PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_REAL_TOPIC, PROPERTY_RETRY_TOPIC, PROPERTY_UNIQUE_KEY,
+    PROPERTY_ATTEMPTS, PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_REAL_TOPIC, PROPERTY_RETRY_TOPIC,
+    PROPERTY_SUBSCRIBED, PROPERTY_UNIQUE_KEY,
 };
 use crate::files::state::RetryQueue;
 use crate::log::commit_log::MessageView;

@@ -9,13 +9,15 @@ use super::leases::{Ending, Handle, Job, Lease, Leases, State};
 use super::sources::{Content, LOOK_EVERY, Source};
 use super::turns::Popped;
 use crate::cluster::client::{Answer, Call, Records, code, is_unanswered, now_ms};
-use crate::cluster::producer::{PROPERTY_ATTEMPTS, PROPERTY_ORIGIN_GROUP};
 use crate::delivery::group::{
     Delivery, DeliveryOwner, Failure, Outcome, Rate, Reason, Receipt, Receiver,
 };
 use crate::files::codec::RecordView;
 use crate::files::codec::pop::{pop_origin, pop_retry_topics};
-use crate::files::codec::properties::{PROPERTY_DELIVERED, PROPERTY_EXPIRES, PROPERTY_MOVED};
+use crate::files::codec::properties::{
+    PROPERTY_ATTEMPTS, PROPERTY_DELIVERED, PROPERTY_EXPIRES, PROPERTY_MOVED, PROPERTY_ORIGIN_GROUP,
+    PROPERTY_POP_HANDLE,
+};
 use crate::log::commit_log::MessageView;
 use crate::protocol::remoting::Request;
 use crate::runtime::error::{Error, Result};
@@ -222,7 +224,7 @@ impl Session {
         let queue_id = record.queue_id();
         let offset = record.queue_offset().get();
         // The broker gives a message of its own retry topic the first topic, and a handle.
-        let given = record.property("POP_CK").unwrap_or_default();
+        let given = record.property(PROPERTY_POP_HANDLE).unwrap_or_default();
         let start = match given.split(' ').collect::<Vec<_>>()[..] {
             [start, time, _, _, kind, ..] if time.parse() == Ok(pop_time_ms) && kind != "0" => {
                 let [first, second] = pop_retry_topics(&self.copies.group, &source.topic);

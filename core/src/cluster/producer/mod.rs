@@ -19,10 +19,7 @@ use std::time::Instant;
 use completions::Completions;
 pub(super) use ends::End;
 use ends::Ends;
-pub(super) use outgoing::{
-    Encoder, Outgoing, PROPERTY_ATTEMPTS, PROPERTY_ORIGIN_GROUP, PROPERTY_PRODUCER_GROUP,
-    PROPERTY_SUBSCRIBED, is_of_record,
-};
+pub(super) use outgoing::{Encoder, Outgoing, is_of_record};
 use router::Router;
 use sender::Sender;
 use target::Selector;

@@ -6,11 +6,11 @@ use crate::cluster::client::{Call, Client, now_ms};
 use crate::files::clock::{Clock, SystemClock};
 use crate::files::codec::batch::{BatchItems, encode_batch_item};
 use crate::files::codec::inherited::own_properties;
+use crate::files::codec::properties::table::properties_that_are;
 use crate::files::codec::properties::{
-    MAX_PROPERTIES_BYTES, PROPERTY_CANCELS, PROPERTY_DELAY, PROPERTY_DELIVER_MS, PROPERTY_DUE,
-    PROPERTY_EXPIRES, PROPERTY_PRIORITY, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC,
-    PROPERTY_ROLLED, PROPERTY_SENDER, PROPERTY_TRANSACTION_PREPARED, PROPERTY_UNIQUE_KEY,
-    PropertyIter, PropertySource,
+    MAX_PROPERTIES_BYTES, PROPERTY_CLUSTER, PROPERTY_DELAY, PROPERTY_DELIVER_MS, PROPERTY_EXPIRES,
+    PROPERTY_PRIORITY, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_TIMER_DELAY_MS,
+    PROPERTY_UNIQUE_KEY, PropertyIter, PropertySource,
 };
 use crate::files::codec::record::sys_flag;
 use crate::log::commit_log::{RecordBuilder, check_topic, properties_of, waits};
@@ -21,41 +21,6 @@ use crate::types::message::{Due, EncodedBatch, Message, milliseconds};
 use crate::types::names::RETRY_TOPIC_PREFIX;
 use crate::types::status::Status;
 
-/// The number of failed attempts in the copy of a job. Its record also counts crashes.
-pub(in crate::cluster) const PROPERTY_ATTEMPTS: &str = "CAIRN_ATTEMPTS";
-/// In a copy, the topic from which the group has got the job, unless that is the job's first topic.
-/// They differ if a group consumes the dead letters of another one.
-pub(in crate::cluster) const PROPERTY_SUBSCRIBED: &str = "CAIRN_SUBSCRIBED";
-pub(in crate::cluster) const PROPERTY_PRODUCER_GROUP: &str = "PGROUP";
-/// From RocketMQ 5.5 on, the group for which a broker has copied a message after its lease.
-pub(in crate::cluster) const PROPERTY_ORIGIN_GROUP: &str = "ORIGIN_GROUP";
-const PROPERTY_CLUSTER: &str = "CLUSTER";
-/// Properties that describe one record, and not the message. A broker sets them or acts on them.
-const OF_A_RECORD: [&str; 23] = [
-    "POP_CK",
-    "1ST_POP_TIME",
-    PROPERTY_CLUSTER,
-    "MSG_REGION",
-    "TRACE_ON",
-    PROPERTY_ORIGIN_GROUP,
-    "TIMER_DELAY_LEVEL",
-    "TIMER_DELAY_MS",
-    "TIMER_DELAY_SEC",
-    "TIMER_DEQUEUE_MS",
-    "TIMER_ENQUEUE_MS",
-    PROPERTY_CANCELS,
-    PROPERTY_DELIVER_MS,
-    PROPERTY_DUE,
-    PROPERTY_ROLLED,
-    PROPERTY_ATTEMPTS,
-    PROPERTY_DELAY,
-    PROPERTY_PRODUCER_GROUP,
-    PROPERTY_REAL_QUEUE_ID,
-    PROPERTY_REAL_TOPIC,
-    PROPERTY_SENDER,
-    PROPERTY_SUBSCRIBED,
-    PROPERTY_TRANSACTION_PREPARED,
-];
 /// A copy leaves room for the properties that a broker adds, and a message also for those of its
 /// copies.
 const MAX_BYTES_OF_COPY: usize = MAX_PROPERTIES_BYTES - 512;
@@ -133,7 +98,9 @@ impl Encoder {
             // A delay counts from the broker's time, so the clock of this machine does not matter.
             match due {
                 Due::Now | Due::After(Duration::ZERO) => None,
-                Due::After(delay) => Some(("TIMER_DELAY_MS", milliseconds(delay).to_string())),
+                Due::After(delay) => {
+                    Some((PROPERTY_TIMER_DELAY_MS, milliseconds(delay).to_string()))
+                }
                 Due::At(_) => Some((PROPERTY_DELIVER_MS, due_ms.to_string())),
             },
             end.map(|end| (PROPERTY_EXPIRES, end.to_string())),
@@ -223,8 +190,9 @@ fn encode(source: &PropertySource<'_>) -> Result<String> {
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
+/// Whether a property describes one record, and not its message.
 pub(in crate::cluster) fn is_of_record(property: &str) -> bool {
-    OF_A_RECORD.contains(&property)
+    properties_that_are!(NotSentToBroker).contains(&property)
 }
 
 /// Refuses a property that would not arrive. A program can pass on all properties of a message that
@@ -234,7 +202,8 @@ fn check_names(names: &[&[u8]]) -> Result<()> {
     let is_passed_on = has(PROPERTY_CLUSTER) && has(PROPERTY_UNIQUE_KEY)
         || has(PROPERTY_REAL_TOPIC) && has(PROPERTY_REAL_QUEUE_ID);
     // As in a directory, `DELAY` sets the delay level.
-    match OF_A_RECORD.iter().find(|name| **name != PROPERTY_DELAY && has(name)) {
+    let of_record = properties_that_are!(NotSentToBroker);
+    match of_record.iter().find(|name| **name != PROPERTY_DELAY && has(name)) {
         Some(name) if !is_passed_on => {
             let what = format!("a broker would drop or overwrite the property {name}");
             Err(Error::new(Status::PropertiesIllegal, what).advise("give it another name"))

@@ -9,11 +9,12 @@ use sha1::{Digest, Sha1};
 
 use crate::cluster::producer::is_of_record;
 use crate::collections::Sort;
-use crate::delivery::delay::{Framework, Recurrence, framework_of, is_own_property};
+use crate::delivery::delay::{Framework, Recurrence, RunContent, framework_of};
 use crate::files::codec::RecordView;
+use crate::files::codec::properties::table::is_compared_in_series;
 use crate::files::codec::properties::{
-    PROPERTY_DELIVER_MS, PROPERTY_EARLIER_BOOT, PROPERTY_EVERY, PROPERTY_EXPIRES,
-    PROPERTY_PRIORITY, PROPERTY_REAL_TOPIC, PROPERTY_UNIQUE_KEY,
+    PROPERTY_DELIVER_MS, PROPERTY_DEQUEUED, PROPERTY_EVERY, PROPERTY_EXPIRES, PROPERTY_PRIORITY,
+    PROPERTY_REAL_TOPIC, PROPERTY_UNIQUE_KEY,
 };
 use crate::log::writer::ANY_QUEUE;
 use crate::runtime::error::Result;
@@ -65,18 +66,13 @@ impl Job {
         Ok(job)
     }
 
-    /// Whether two jobs have the same schedule and message. As in a directory, the queue and the
-    /// `UNIQ_KEY` do not count.
+    /// Whether two jobs have the same schedule and message, by the rules of a directory.
     pub(super) fn is_like(&self, other: &Self) -> bool {
-        let is_own = |(name, _): &&(String, String)| is_own_property(name.as_bytes());
-        self.recurrence.text == other.recurrence.text
-            && self.body == other.body
-            && self.tag == other.tag
-            && self.keys == other.keys
-            && self.properties.iter().filter(is_own).eq(other.properties.iter().filter(is_own))
-            && self.rest.flag == other.rest.flag
-            && self.rest.priority == other.rest.priority
-            && self.rest.expires.map(milliseconds) == other.rest.expires.map(milliseconds)
+        let has_content = |own: &Message<'_>| {
+            let content = RunContent::of_message(own);
+            other.with_message(None, |other| RunContent::of_message(other) == content)
+        };
+        self.recurrence.text == other.recurrence.text && self.with_message(None, has_content)
     }
 
     pub(super) fn key(&self) -> &str {
@@ -158,8 +154,9 @@ impl Run {
         let keys = run.keys();
         let keys: Vec<_> = keys.iter().map(|key| &**key).collect();
         let texts = |(name, value)| str::from_utf8(name).ok().zip(str::from_utf8(value).ok());
-        let own = run.properties().filter(|(name, _)| is_own_property(name)).filter_map(texts);
-        let own = own.filter(|(name, _)| !is_of_record(name) && *name != PROPERTY_EARLIER_BOOT);
+        let own =
+            run.properties().filter(|(name, _)| is_compared_in_series(name)).filter_map(texts);
+        let own = own.filter(|(name, _)| !is_of_record(name));
         let topic = run.property(PROPERTY_REAL_TOPIC).unwrap_or_else(|| run.topic());
         let message = Message {
             queue_id: ANY_QUEUE,
@@ -181,7 +178,7 @@ impl Run {
     /// Reads a record in a topic. `None` unless a broker has delivered it after a handover.
     pub(super) fn delivered_by_broker(run: &RecordView<'_>) -> Option<Self> {
         // A directory marks its own deliveries with this offset.
-        run.property("TIMER_DEQUEUE_MS").filter(|_| run.prepared_transaction_offset() == 0)?;
+        run.property(PROPERTY_DEQUEUED).filter(|_| run.prepared_transaction_offset() == 0)?;
         Self::of(run)
     }
 }
@@ -190,4 +187,23 @@ impl Run {
 pub(super) fn hash(parts: &[&[u8]]) -> u64 {
     let digest = parts.iter().fold(Sha1::new(), Digest::chain_update).finalize();
     digest.iter().take(8).fold(0, |sum, byte| sum << 8 | u64::from(*byte))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn job(message: &Message<'_>) -> Job {
+        Job::new("7d", "weekly", message).unwrap()
+    }
+
+    #[test]
+    fn only_what_the_program_has_chosen_tells_jobs_apart() {
+        let plain = Message::new("reports", b"report");
+        let given = job(&plain.properties(&[("TAGS", "a"), ("to", "Ada")]));
+        let taken_over = [("CAIRN_EARLIER_BOOT", "0"), ("to", "Ada")];
+        assert!(given.is_like(&job(&plain.tag("a").properties(&taken_over))));
+        assert!(!given.is_like(&job(&plain.tag("a").properties(&[("to", "Bob")]))));
+        assert!(!given.is_like(&job(&plain.tag("b").properties(&[("to", "Ada")]))));
+    }
 }

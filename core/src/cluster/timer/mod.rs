@@ -20,7 +20,7 @@ use crate::delivery::delay::{DelayedMessage, DelayedMessages};
 use crate::files::codec::handover::{TimerNote, key_of_job};
 use crate::files::codec::properties::{
     PROPERTY_CALLER_KEY, PROPERTY_CANCELS, PROPERTY_DELIVER_MS, PROPERTY_DUE, PROPERTY_JOB,
-    PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_UNIQUE_KEY,
+    PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_TIMER_DELAY_MS, PROPERTY_UNIQUE_KEY,
 };
 use crate::log::commit_log::MessageView;
 use crate::log::jobs::JobProperties;
@@ -51,7 +51,7 @@ impl Timers<'_> {
         let route = self.client.route(topic)?;
         let listed = |ScheduledMessage { broker, message, slot_ms, .. }| {
             let id = number(&message, PROPERTY_REAL_QUEUE_ID).unwrap_or(0) as i32;
-            let delayed = number(&message, "TIMER_DELAY_MS")
+            let delayed = number(&message, PROPERTY_TIMER_DELAY_MS)
                 .map(|delay| message.store_timestamp_ms().saturating_add(delay));
             DelayedMessage {
                 deliver_at_ms: number(&message, PROPERTY_DELIVER_MS).or(delayed).unwrap_or(slot_ms),

@@ -4,6 +4,7 @@
 //! delivered, the next one is appended with the same unique key. So a crash loses no message, and a
 //! message whose successor is in the log already appends none.
 
+mod content;
 mod cron;
 #[cfg(test)]
 mod vixie;
@@ -14,16 +15,12 @@ use std::time::Duration;
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 
+pub(crate) use self::content::RunContent;
 use self::cron::CronExpression;
 pub use self::zone::check_local_time_zone;
 use self::zone::{local_zone, zone_named};
-use crate::collections::Sort;
 use crate::files::codec::RecordView;
-use crate::files::codec::properties::{
-    PROPERTY_DELIVER_MS, PROPERTY_EVERY, PROPERTY_EXPIRES, PROPERTY_KEYS, PROPERTY_PRIORITY,
-    PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_RECORD_CRC, PROPERTY_RULE, PROPERTY_TAGS,
-    PROPERTY_UNIQUE_KEY, PROPERTY_WAIT, TIMER_PROPERTIES,
-};
+use crate::files::codec::properties::{PROPERTY_EVERY, PROPERTY_RULE};
 use crate::log::jobs::Rule;
 use crate::options::parse_duration;
 use crate::runtime::error::{Error, Result};
@@ -33,19 +30,6 @@ use crate::types::status::Status;
 /// The timer distinguishes the messages of a series by their seconds.
 const LEAST_INTERVAL_MS: i64 = 1000;
 const MAX_SCHEDULE_BYTES: usize = 4096;
-/// Besides those of the timer, the properties that a message has from its fields.
-const OF_FIELDS: [&str; 10] = [
-    PROPERTY_TAGS,
-    PROPERTY_KEYS,
-    PROPERTY_UNIQUE_KEY,
-    PROPERTY_WAIT,
-    PROPERTY_EXPIRES,
-    PROPERTY_PRIORITY,
-    PROPERTY_REAL_TOPIC,
-    PROPERTY_REAL_QUEUE_ID,
-    PROPERTY_RECORD_CRC,
-    PROPERTY_RULE,
-];
 
 /// The schedule of a recurring job. [`Store::every`](crate::Store::every) takes one of these:
 ///
@@ -199,30 +183,10 @@ impl Recurrence {
 
     /// Whether a waiting message is `message` with this schedule, apart from its time.
     pub(crate) fn has_made(&self, record: &RecordView<'_>, message: &Message<'_>) -> bool {
-        let number = |name| record.property(name).and_then(|text| text.parse::<i64>().ok());
-        let expires = number(PROPERTY_EXPIRES).zip(number(PROPERTY_DELIVER_MS));
-        let mut stored: Vec<_> =
-            record.properties().filter(|(name, _)| is_own_property(name)).collect();
-        let given = message.properties.iter();
-        let given = given.map(|(name, value)| (name.as_bytes(), value.as_bytes()));
-        let mut given: Vec<_> = given.filter(|(name, _)| is_own_property(name)).collect();
-        stored.order();
-        given.order();
-        stored == given
-            && record.property(PROPERTY_EVERY).is_some_and(|found| found == self.text)
-            && record.body() == message.body
-            && record.flag() == message.flag
+        record.property(PROPERTY_EVERY).is_some_and(|found| found == self.text)
             && record.property(PROPERTY_RULE).as_deref() == Rule::of_series(message).map(Rule::name)
-            && record.keys() == message.keys
-            && record.property(PROPERTY_TAGS).as_deref() == message.tag
-            && number(PROPERTY_PRIORITY).unwrap_or(0) == i64::from(message.priority)
-            && expires.map(|(end_ms, due_ms)| end_ms - due_ms) == message.expires.map(milliseconds)
+            && RunContent::of_record(record) == RunContent::of_message(message)
     }
-}
-
-/// Whether the run of a series has this property because the program has set it.
-pub(crate) fn is_own_property(name: &[u8]) -> bool {
-    !TIMER_PROPERTIES.iter().chain(&OF_FIELDS).any(|other| other.as_bytes() == name)
 }
 
 fn illegal(text: &str, why: &str) -> Error {

@@ -22,7 +22,7 @@ mod timer;
 pub(crate) use append::real_queue;
 pub(crate) use every::Recurrence;
 #[cfg(feature = "cluster")]
-pub(crate) use every::is_own_property;
+pub(crate) use every::RunContent;
 pub use every::{Schedule, check_local_time_zone};
 pub(crate) use framework::{Framework, framework_of};
 pub(crate) use list::{ScheduleReader, Scheduled};

@@ -11,13 +11,14 @@ mod transition;
 
 use std::borrow::Cow;
 
-use self::properties::{CopyProperties, LEFT_OUT};
+use self::properties::CopyProperties;
 pub(crate) use self::transition::Deliveries;
 use self::transition::{Transition, Wait};
 use super::backoff::{DEFAULT_MAX_RETRIES, FIRST_LEVEL, Outcome};
 use crate::files::codec::QueueKind;
 use crate::files::codec::batch::{BatchItem, BatchItems};
 use crate::files::codec::pop::{pop_origin, pop_retry_topics};
+use crate::files::codec::properties::table::properties_that_are;
 use crate::files::codec::properties::{
     PROPERTY_DELAY, PROPERTY_JOB, PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_PRIORITY,
     PROPERTY_RETRY_TOPIC, PropertyIter,
@@ -186,9 +187,10 @@ impl Retry<'_> {
         let prefix = if is_dead { DEAD_LETTER_TOPIC_PREFIX } else { RETRY_TOPIC_PREFIX };
         let topic = format!("{prefix}{}", self.group);
         let text = |bytes| std::str::from_utf8(bytes).ok();
+        let left_out = properties_that_are!(NotRetried);
         let properties: Vec<_> = PropertyIter::new(sent.properties.as_bytes())
             .filter_map(|(name, value)| text(name).zip(text(value)))
-            .filter(|(name, _)| !LEFT_OUT.contains(name) || *name == PROPERTY_DELAY && !is_dead)
+            .filter(|(name, _)| !left_out.contains(name) || *name == PROPERTY_DELAY && !is_dead)
             .collect();
         let mut again = Message::new(&topic, sent.body).properties(&properties);
         again.flag = sent.flag;

@@ -3,13 +3,8 @@
 //! A program passes on the properties of a job, for a trace id say. The new message must get
 //! neither the identity, nor the expiry, nor the attempts of that job.
 
-use super::properties::{
-    PROPERTY_BEGIN, PROPERTY_DUE, PROPERTY_EARLIER_BOOT, PROPERTY_ENDS, PROPERTY_ERRORS,
-    PROPERTY_EXPIRES, PROPERTY_FINISHES, PROPERTY_FIRST_OFFSET, PROPERTY_JOB, PROPERTY_MOVED,
-    PROPERTY_NOTE, PROPERTY_OUTBOX, PROPERTY_OUTBOX_ID, PROPERTY_REAL_QUEUE_ID,
-    PROPERTY_REAL_TOPIC, PROPERTY_REPLACES, PROPERTY_RULE, PROPERTY_TTL_END, PROPERTY_UNIQUE,
-    PROPERTY_UNIQUE_KEY, TIMER_PROPERTIES,
-};
+use super::properties::table::properties_that_are;
+use super::properties::{PROPERTY_DUE, PROPERTY_JOB, PROPERTY_RULE, PROPERTY_UNIQUE};
 use crate::types::message::Message;
 use crate::types::names::{HALF_TOPIC, SCHEDULE_TOPIC, TIMER_TOPIC};
 
@@ -33,21 +28,13 @@ pub(crate) fn own_properties<'m>(message: &Message<'m>) -> Vec<(&'m str, &'m str
     let is_of_job =
         [PROPERTY_DUE, PROPERTY_UNIQUE, PROPERTY_JOB, PROPERTY_RULE].into_iter().any(has);
     let is_own = |name: &str| match name {
-        PROPERTY_JOB
-        | PROPERTY_ENDS
-        | PROPERTY_NOTE
-        | PROPERTY_BEGIN
-        | PROPERTY_EARLIER_BOOT
-        | PROPERTY_MOVED => false,
-        PROPERTY_FIRST_OFFSET | PROPERTY_REPLACES => false,
-        // They concern only the append that has them.
-        PROPERTY_FINISHES | PROPERTY_OUTBOX => false,
+        _ if properties_that_are!(NotAppended).contains(&name) => false,
         PROPERTY_UNIQUE => message.topic == TIMER_TOPIC,
         PROPERTY_RULE => [TIMER_TOPIC, SCHEDULE_TOPIC].contains(&message.topic),
         _ if is_record => true,
-        PROPERTY_EXPIRES | PROPERTY_TTL_END | PROPERTY_ERRORS | PROPERTY_OUTBOX_ID => false,
-        PROPERTY_UNIQUE_KEY | PROPERTY_REAL_TOPIC | PROPERTY_REAL_QUEUE_ID => !is_of_job,
-        _ => !TIMER_PROPERTIES.contains(&name),
+        _ if properties_that_are!(NotInherited).contains(&name) => false,
+        _ if properties_that_are!(NotInheritedFromJob).contains(&name) => !is_of_job,
+        _ => !properties_that_are!(OfTheTimer).contains(&name),
     };
     message.properties.iter().copied().filter(|(name, _)| is_own(name)).collect()
 }

@@ -6,13 +6,12 @@
 //! separated by commas.
 
 use super::RecordView;
-use super::properties::PROPERTY_LIGHT_QUEUE_OFFSETS;
+use super::properties::{PROPERTY_LIGHT_QUEUE_OFFSETS, PROPERTY_LIGHT_QUEUES};
 use crate::types::names::{
     LIGHT_QUEUE_PREFIX, RETRY_TOPIC_PREFIX, SCHEDULE_TOPIC, SYSTEM_TOPIC_PREFIX,
 };
 use crate::types::offset::QueueOffset;
 
-const PROPERTY_QUEUES: &str = "INNER_MULTI_DISPATCH";
 /// Topics with these prefixes have no messages in light queues, whatever the properties say.
 const WITHOUT: [&str; 3] = [RETRY_TOPIC_PREFIX, SYSTEM_TOPIC_PREFIX, SCHEDULE_TOPIC];
 
@@ -47,7 +46,8 @@ impl RecordView<'_> {
 /// The positions of a message in its light queues.
 pub(crate) fn light_positions<'a>(record: &RecordView<'a>) -> Vec<LightPosition<'a>> {
     let list = |name| record.properties().find(name).and_then(|list| str::from_utf8(list).ok());
-    let (Some(indexes), Some(topics)) = (list(PROPERTY_LIGHT_QUEUE_OFFSETS), list(PROPERTY_QUEUES))
+    let (Some(indexes), Some(topics)) =
+        (list(PROPERTY_LIGHT_QUEUE_OFFSETS), list(PROPERTY_LIGHT_QUEUES))
     else {
         return Vec::new();
     };

@@ -4,11 +4,9 @@
 //! its group and topic. This is `%RETRY%group_topic`, or `%RETRY%group+topic` with
 //! `enableRetryTopicV2`.
 
-use super::properties::PropertyIter;
+use super::properties::{PROPERTY_FIRST_POP_TIME, PropertyIter};
 use crate::types::names::RETRY_TOPIC_PREFIX;
 
-/// The property with the time at which a POP consumer first got the message.
-const PROPERTY_FIRST_POP_TIME: &str = "1ST_POP_TIME";
 /// The characters that can separate group and topic in the name of a POP retry topic.
 const SEPARATORS: [char; 2] = ['_', '+'];
 

@@ -1,8 +1,13 @@
 //! Encodes and reads the properties of a record: `name 0x01 value 0x02` for each. The last 0x02 may
 //! be missing.
+//!
+//! Each property that is named here has a row in the [`table`].
+
+pub(crate) mod table;
 
 use std::borrow::Cow;
 
+use self::table::properties_that_are;
 use super::Sink;
 use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
@@ -49,6 +54,10 @@ pub(crate) const PROPERTY_DELIVER_MS: &str = "TIMER_DELIVER_MS";
 /// The property with this time as the timer rounds it: down to the precision, and an exact multiple
 /// one step lower.
 pub(crate) const PROPERTY_DUE: &str = "TIMER_OUT_MS";
+/// The property that asks a broker to delay a message by so many milliseconds.
+pub(crate) const PROPERTY_TIMER_DELAY_MS: &str = "TIMER_DELAY_MS";
+/// The property with the time at which a broker has taken a message out of its timer.
+pub(crate) const PROPERTY_DEQUEUED: &str = "TIMER_DEQUEUE_MS";
 /// The property that counts how often a message of the timer was appended again while it waited.
 pub(crate) const PROPERTY_ROLLED: &str = "TIMER_ROLL_TIMES";
 /// The property that cancels a message of the timer. It has the unique key of that message, and in
@@ -107,24 +116,11 @@ pub(crate) const PROPERTY_RUNNING: &str = "CAIRN_RUNNING";
 pub const PROPERTY_OUTBOX_ID: &str = "CAIRN_OUTBOX_ID";
 /// The property of such a job with the number of its outbox in this store.
 pub(crate) const PROPERTY_OUTBOX: &str = "CAIRN_OUTBOX";
-/// The properties with which the timer works. A new message has none from an earlier wait.
-pub(crate) const TIMER_PROPERTIES: [&str; 12] = [
-    PROPERTY_OWN_DELAY,
-    PROPERTY_JOB,
-    PROPERTY_CALLER_KEY,
-    PROPERTY_UNIQUE,
-    PROPERTY_ENDS,
-    PROPERTY_DELIVER_MS,
-    "TIMER_DELAY_SEC",
-    "TIMER_DELAY_MS",
-    PROPERTY_DUE,
-    PROPERTY_ROLLED,
-    PROPERTY_CANCELS,
-    PROPERTY_EVERY,
-];
 /// The property with the CRC of the whole record. It is always the last one.
 pub const PROPERTY_RECORD_CRC: &str = "__CRC32#";
 
+/// The property that names RocketMQ's light queues of a message.
+pub(crate) const PROPERTY_LIGHT_QUEUES: &str = "INNER_MULTI_DISPATCH";
 /// The property with the queue offsets of a message in RocketMQ's light queues.
 pub(crate) const PROPERTY_LIGHT_QUEUE_OFFSETS: &str = "INNER_MULTI_QUEUE_OFFSET";
 /// The property of a retry or a dead letter that says why the last attempt failed.
@@ -140,9 +136,22 @@ pub const PROPERTY_FINISHES: &str = "CAIRN_FINISHES";
 pub const PROPERTY_RESULT: &str = "CAIRN_RESULT";
 /// The property by which a process of a shared store finds the messages that it has sent.
 pub(crate) const PROPERTY_SENDER: &str = "__S";
-/// Properties that are not copied to another message, because they would act on it, too.
-const OF_ONE_MESSAGE: [&str; 5] =
-    [PROPERTY_DELAY, PROPERTY_WAIT, PROPERTY_LIGHT_QUEUE_OFFSETS, PROPERTY_SENDER, PROPERTY_ERRORS];
+/// The property with the number of failed attempts in the copy of a job on a cluster. Its record
+/// also counts crashes.
+pub(crate) const PROPERTY_ATTEMPTS: &str = "CAIRN_ATTEMPTS";
+/// The property of a copy on a cluster with the topic from which the group has got the job, unless
+/// that is its first topic. They differ if a group consumes the dead letters of another one.
+pub(crate) const PROPERTY_SUBSCRIBED: &str = "CAIRN_SUBSCRIBED";
+/// The property with the group of the producers that a broker asks about a transaction.
+pub(crate) const PROPERTY_PRODUCER_GROUP: &str = "PGROUP";
+/// From RocketMQ 5.5 on, the group for which a broker has copied a message after its lease.
+pub(crate) const PROPERTY_ORIGIN_GROUP: &str = "ORIGIN_GROUP";
+/// The property with the cluster of the broker that has stored a message.
+pub(crate) const PROPERTY_CLUSTER: &str = "CLUSTER";
+/// The property with the handle by which a POP consumer acknowledges a message.
+pub(crate) const PROPERTY_POP_HANDLE: &str = "POP_CK";
+/// The property with the time at which a POP consumer first got the message.
+pub(crate) const PROPERTY_FIRST_POP_TIME: &str = "1ST_POP_TIME";
 
 /// The length of the record CRC property: name, separator, ten digits, separator.
 pub(crate) const RECORD_CRC_BYTES: usize = RECORD_CRC_NAME.len() + RECORD_CRC_DIGITS + 1;
@@ -553,7 +562,7 @@ pub(crate) fn with_values(properties: &[u8], values: &[(&str, Option<&[u8]>)]) -
 #[derive(Debug, Clone)]
 pub struct PropertyIter<'a> {
     rest: &'a [u8],
-    /// Whether to leave out the properties in [`OF_ONE_MESSAGE`].
+    /// Whether to leave out the properties that must not be copied to another message.
     to_forward: bool,
 }
 
@@ -594,8 +603,8 @@ impl<'a> Iterator for PropertyIter<'a> {
             };
             let name = all.get(..split)?;
             let value = all.get(split + 1..end)?;
-            let left_out =
-                self.to_forward && OF_ONE_MESSAGE.iter().any(|own| own.as_bytes() == name);
+            let left_out = self.to_forward
+                && properties_that_are!(NotForwarded).iter().any(|own| own.as_bytes() == name);
             if !name.is_empty() && !value.is_empty() && !left_out {
                 return Some((name, value));
             }

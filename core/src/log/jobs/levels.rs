@@ -11,9 +11,8 @@ use super::record::JobProperties;
 use super::table::{Job, ROWS_AT_ONCE, Table, TableSnapshot, broker_hash, kind, within};
 use crate::collections::Sort;
 use crate::files::clock::HeldClock;
-use crate::files::codec::properties::{
-    PROPERTY_BEGIN, PROPERTY_OWN_DELAY, PROPERTY_REAL_QUEUE_ID, PROPERTY_SENDER, PROPERTY_WAIT,
-};
+use crate::files::codec::properties::PROPERTY_REAL_QUEUE_ID;
+use crate::files::codec::properties::table::properties_that_are;
 use crate::files::codec::{PropertyIter, RecordView};
 use crate::files::state::DelayOffsets;
 use crate::indexes::sorted_set::Entry;
@@ -26,7 +25,7 @@ use crate::types::message::milliseconds;
 fn is_delivery_of(record: &RecordView<'_>, waited: &RecordView<'_>) -> bool {
     fn content<'r>(record: &RecordView<'r>) -> impl PartialEq + use<'r> {
         // A broker writes properties in the order of a hash map, and may add `WAIT`.
-        let differs = [PROPERTY_WAIT, PROPERTY_SENDER, PROPERTY_OWN_DELAY, PROPERTY_BEGIN];
+        let differs = properties_that_are!(ChangedByBrokerDelivery);
         let mut properties: Vec<_> = PropertyIter::new(record.own_properties_raw()).collect();
         properties.retain(|(name, _)| !differs.iter().any(|other| other.as_bytes() == *name));
         properties.order();

@@ -3,10 +3,11 @@
 
 use super::{ANY_QUEUE, Writer};
 use crate::files::codec::inherited::own_properties;
+use crate::files::codec::properties::table::properties_that_are;
 use crate::files::codec::properties::{
     PROPERTY_CALLER_KEY, PROPERTY_DELIVER_MS, PROPERTY_DUE, PROPERTY_ENDS, PROPERTY_EVERY,
-    PROPERTY_EXPIRES, PROPERTY_JOB, PROPERTY_OUTBOX_ID, PROPERTY_PRIORITY, PROPERTY_REAL_QUEUE_ID,
-    PROPERTY_REAL_TOPIC, PROPERTY_RULE, PROPERTY_UNIQUE, PROPERTY_UNIQUE_KEY, TIMER_PROPERTIES,
+    PROPERTY_EXPIRES, PROPERTY_JOB, PROPERTY_OUTBOX_ID, PROPERTY_PRIORITY, PROPERTY_RULE,
+    PROPERTY_UNIQUE, PROPERTY_UNIQUE_KEY,
 };
 use crate::files::codec::record::sys_flag;
 use crate::log::commit_log::{RecordBuilder, check_queue_id, check_topic};
@@ -179,10 +180,8 @@ impl Writer {
             PROPERTY_JOB => true,
             PROPERTY_EXPIRES => is_relayed(builder, message) && end.is_none(),
             PROPERTY_PRIORITY => priority == 0,
-            PROPERTY_UNIQUE_KEY | PROPERTY_REAL_TOPIC | PROPERTY_REAL_QUEUE_ID => {
-                unique_key.is_none()
-            }
-            _ => !TIMER_PROPERTIES.contains(&name),
+            _ if properties_that_are!(NotInheritedFromJob).contains(&name) => unique_key.is_none(),
+            _ => !properties_that_are!(OfTheTimer).contains(&name),
         };
         let mut properties = Vec::with_capacity(message.properties.len() + 8);
         properties.extend(message.properties.iter().filter(|(name, _)| is_kept(name)));

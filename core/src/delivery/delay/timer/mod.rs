@@ -26,9 +26,9 @@ use super::ScheduleCounts;
 use super::append::deliver;
 use super::query::{DelayQuery, DelayedList};
 use crate::files::codec::RecordView;
+use crate::files::codec::properties::table::properties_that_are;
 use crate::files::codec::properties::{
-    PROPERTY_BEGIN, PROPERTY_CALLER_KEY, PROPERTY_DELIVER_MS, PROPERTY_DUE, PROPERTY_EARLIER_BOOT,
-    PROPERTY_ENDS, PROPERTY_EXPIRES, PROPERTY_JOB, PROPERTY_OWN_DELAY, PROPERTY_SENDER,
+    PROPERTY_DELIVER_MS, PROPERTY_DUE, PROPERTY_EXPIRES, PROPERTY_JOB, PROPERTY_SENDER,
     PROPERTY_UNIQUE_KEY, with_values,
 };
 use crate::log::commit_log::read_at;
@@ -202,13 +202,7 @@ fn with_delivery_changes<T>(
     let id = gets_id(writer, job, record, properties).then(|| table.id_of(job, record, properties));
     let id = id.transpose()?;
     let times = moved_times(table, record, properties, job.due_ms)?;
-    let dropped = [
-        PROPERTY_OWN_DELAY,
-        PROPERTY_BEGIN,
-        PROPERTY_EARLIER_BOOT,
-        PROPERTY_ENDS,
-        PROPERTY_CALLER_KEY,
-    ];
+    let dropped = properties_that_are!(NotDelivered);
     let mut changes = Vec::with_capacity(times.len() + dropped.len() + 3);
     changes.extend(times.iter().map(|(name, ms)| (*name, Some(ms.as_bytes()))));
     changes.extend(dropped.map(|name| (name, None)));

@@ -10,10 +10,8 @@ use crate::collections::Sort;
 use crate::delivery::delay::every::Recurrence;
 use crate::files::codec::RecordView;
 use crate::files::codec::inherited::own_properties;
-use crate::files::codec::properties::{
-    PROPERTY_EARLIER_BOOT, PROPERTY_ENDS, PROPERTY_JOB, PROPERTY_ROLLED, PROPERTY_SENDER,
-    PROPERTY_UNIQUE_KEY,
-};
+use crate::files::codec::properties::table::properties_that_are;
+use crate::files::codec::properties::{PROPERTY_ENDS, PROPERTY_SENDER, PROPERTY_UNIQUE_KEY};
 use crate::files::codec::record::{NewRecord, RecordFields};
 use crate::log::commit_log::find_at;
 use crate::log::jobs::{Job, JobProperties, Rule, Table};
@@ -166,8 +164,7 @@ pub(super) fn append_run(
     let key = writer.keys.next(now_ms);
     let times = moved_times(table, record, &JobProperties::of(record), due_ms)?;
     let mut changes: Vec<_> = times.iter().map(|(name, ms)| (*name, Some(ms.as_bytes()))).collect();
-    let dropped = [PROPERTY_ROLLED, PROPERTY_JOB, PROPERTY_EARLIER_BOOT];
-    changes.extend(dropped.map(|name| (name, None)));
+    changes.extend(properties_that_are!(NotInNextRun).map(|name| (name, None)));
     let replaces = replaces.map(|offset| offset.to_string());
     changes.push((PROPERTY_ENDS, replaces.as_deref().map(str::as_bytes)));
     changes.push((PROPERTY_SENDER, sender.map(str::as_bytes)));

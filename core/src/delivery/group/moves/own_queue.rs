@@ -4,12 +4,10 @@ use super::record::{first_queue_offset, first_stored_ms, ttl_end};
 use crate::delivery::group::first_id;
 use crate::files::clock::HeldClock;
 use crate::files::codec::batch::encode_batch_item;
+use crate::files::codec::properties::table::properties_that_are;
 use crate::files::codec::properties::{
-    PROPERTY_DELAY, PROPERTY_DELIVERED, PROPERTY_ERROR, PROPERTY_ERRORS, PROPERTY_EXPIRES,
-    PROPERTY_FIRST_OFFSET, PROPERTY_INNER_BASE, PROPERTY_INNER_NUM, PROPERTY_JOB,
-    PROPERTY_LIGHT_QUEUE_OFFSETS, PROPERTY_MOVED, PROPERTY_ORIGIN_MESSAGE_ID,
-    PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_REPLACES, PROPERTY_RETRY_TOPIC,
-    PROPERTY_SENDER, PROPERTY_STORED, PROPERTY_TTL_END, TIMER_PROPERTIES, with_values,
+    PROPERTY_EXPIRES, PROPERTY_FIRST_OFFSET, PROPERTY_JOB, PROPERTY_MOVED, PROPERTY_STORED,
+    with_values,
 };
 use crate::files::codec::record::{NewRecord, RecordFields, sys_flag};
 use crate::files::codec::{PropertyIter, QueueKind};
@@ -22,24 +20,6 @@ use crate::types::status::Status;
 
 /// The first queue offset of a retry, which has lost its turn. No message has this one.
 const NO_OFFSET: u64 = u64::MAX;
-
-/// Properties that describe the place of a record, and not its message.
-const OF_THE_RECORD: [&str; 4] =
-    [PROPERTY_SENDER, PROPERTY_LIGHT_QUEUE_OFFSETS, PROPERTY_INNER_NUM, PROPERTY_INNER_BASE];
-
-/// Properties that a job gets on its way to a retry topic.
-const OF_A_RETRY_TOPIC: [&str; 10] = [
-    PROPERTY_RETRY_TOPIC,
-    PROPERTY_ORIGIN_MESSAGE_ID,
-    PROPERTY_DELIVERED,
-    PROPERTY_REPLACES,
-    PROPERTY_TTL_END,
-    PROPERTY_DELAY,
-    PROPERTY_REAL_TOPIC,
-    PROPERTY_REAL_QUEUE_ID,
-    PROPERTY_ERROR,
-    PROPERTY_ERRORS,
-];
 
 /// Appends a copy of a message to the end of its queue. Does not wait for its sync.
 pub(crate) fn append_to_own_queue(
@@ -85,12 +65,13 @@ fn append_copy(
     let mut left_out: &[&str] = &[];
     let mut reconsume_times = record.reconsume_times();
     if record.topic() != topic {
-        left_out = &OF_A_RETRY_TOPIC;
+        left_out = &properties_that_are!(NotReturned);
         reconsume_times = 0;
         added.extend(ttl_end(message).map(|end| (PROPERTY_EXPIRES, end.into_owned())));
     }
     let removed =
-        TIMER_PROPERTIES.iter().chain(&OF_THE_RECORD).chain(left_out).map(|name| (*name, None));
+        [&properties_that_are!(OfTheTimer)[..], &properties_that_are!(NotMoved), left_out];
+    let removed = removed.into_iter().flatten().map(|name| (*name, None));
     let added = added.iter().map(|(name, value)| (*name, Some(value.as_bytes())));
     let changes: Vec<_> = removed.chain(added).collect();
     let properties = with_values(record.own_properties_raw(), &changes);

@@ -8,39 +8,15 @@ use crate::delivery::group::errors::{self, errors_of};
 use crate::delivery::group::moves::record::{
     first_queue_offset, is_copy_of_delivered, is_moved_unfailed, ttl_end,
 };
+use crate::files::codec::properties::table::properties_that_are;
 use crate::files::codec::properties::{
     PROPERTY_DELAY, PROPERTY_DELIVERED, PROPERTY_ERROR, PROPERTY_ERRORS, PROPERTY_EXPIRES,
-    PROPERTY_FIRST_OFFSET, PROPERTY_INNER_BASE, PROPERTY_INNER_NUM, PROPERTY_JOB,
-    PROPERTY_LIGHT_QUEUE_OFFSETS, PROPERTY_MOVED, PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_PRIORITY,
-    PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_RECORD_CRC, PROPERTY_REPLACES,
-    PROPERTY_RETRY_TOPIC, PROPERTY_SENDER, PROPERTY_STORED, PROPERTY_TRANSACTION_PREPARED,
-    PROPERTY_TTL_END, PROPERTY_UNIQUE, PROPERTY_WAIT, PropertyIter, TIMER_PROPERTIES,
+    PROPERTY_FIRST_OFFSET, PROPERTY_JOB, PROPERTY_MOVED, PROPERTY_ORIGIN_MESSAGE_ID,
+    PROPERTY_PRIORITY, PROPERTY_REPLACES, PROPERTY_RETRY_TOPIC, PROPERTY_STORED, PROPERTY_TTL_END,
+    PROPERTY_UNIQUE, PropertyIter,
 };
 use crate::log::jobs::Identity;
 use crate::types::message::Due;
-
-/// Properties that do not describe the message, but how this record of it was stored. RocketMQ's
-/// POP consumers add `1ST_POP_TIME`. A copy with the original's offsets in light queues would get
-/// into these queues when they are built again. A message that was taken in time does not expire.
-pub(super) const LEFT_OUT: [&str; 17] = [
-    PROPERTY_FIRST_OFFSET,
-    PROPERTY_REPLACES,
-    PROPERTY_MOVED,
-    PROPERTY_DELIVERED,
-    PROPERTY_DELAY,
-    PROPERTY_ERROR,
-    PROPERTY_EXPIRES,
-    PROPERTY_REAL_TOPIC,
-    PROPERTY_REAL_QUEUE_ID,
-    PROPERTY_WAIT,
-    PROPERTY_RECORD_CRC,
-    PROPERTY_TRANSACTION_PREPARED,
-    PROPERTY_INNER_NUM,
-    PROPERTY_INNER_BASE,
-    PROPERTY_LIGHT_QUEUE_OFFSETS,
-    PROPERTY_SENDER,
-    "1ST_POP_TIME",
-];
 
 /// If a copy is too long, it loses these properties, in this order. [`PROPERTY_DELAY`] stands for
 /// any delay. Only if the copy still does not fit, it loses properties of the program.
@@ -192,7 +168,10 @@ fn is_kept(name: &str, original: &Original<'_>, transition: Transition<'_>) -> b
         PROPERTY_RETRY_TOPIC | PROPERTY_ORIGIN_MESSAGE_ID => !original.is_in_first_topic,
         PROPERTY_ERROR | PROPERTY_STORED => transition.is_move() && !original.is_in_first_topic,
         PROPERTY_TTL_END => false,
-        _ => !LEFT_OUT.contains(&name) && !TIMER_PROPERTIES.contains(&name),
+        _ => {
+            !properties_that_are!(NotRetried).contains(&name)
+                && !properties_that_are!(OfTheTimer).contains(&name)
+        }
     }
 }
 

@@ -23,8 +23,11 @@ import java.util.Optional;
  * share an array, or all those of a batch. To keep only a few messages for long, keep their fields.
  */
 public final class MessageView {
-  /** Properties that would change the append of a new message that has them. */
-  private static final List<String> OF_ONE_MESSAGE =
+  /**
+   * Properties that would change the append of a new message that has them. A test of the engine
+   * compares them with its table of properties.
+   */
+  private static final List<String> NOT_FORWARDED =
       List.of("DELAY", "WAIT", "INNER_MULTI_QUEUE_OFFSET", "CAIRN_ERRORS");
 
   /** The array with the record, and the index of its prefix. See {@link Records}. */
@@ -42,16 +45,16 @@ public final class MessageView {
   private @Nullable Properties properties;
 
   private static final class Properties {
-    /** Also those of {@link #OF_ONE_MESSAGE}. */
+    /** Also those of {@link #NOT_FORWARDED}. */
     final Map<String, String> stored;
 
     final Map<String, String> shown;
 
     Properties(Map<String, String> pairs) {
       stored = pairs;
-      if (!Collections.disjoint(pairs.keySet(), OF_ONE_MESSAGE)) {
+      if (!Collections.disjoint(pairs.keySet(), NOT_FORWARDED)) {
         pairs = new LinkedHashMap<>(pairs);
-        pairs.keySet().removeAll(OF_ONE_MESSAGE);
+        pairs.keySet().removeAll(NOT_FORWARDED);
       }
       shown = Collections.unmodifiableMap(pairs);
     }
