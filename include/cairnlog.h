@@ -2606,9 +2606,9 @@ cairn_status cairn_delivery_set_started(const struct cairn_batch *batch,
                                         bool *out_done,
                                         struct cairn_error **out_error);
 
-// Tells whether `cairn_store_cancel_job` has cancelled a job since its delivery. Ask between the
-// steps of long work, and stop if it has. The job is not retried, however the attempt ends.
-// `batch` and `index` are those of `cairn_delivery_extend`.
+// Tells whether a job was cancelled or purged since its delivery. Ask between the steps of long
+// work, and stop if it was. The job is not retried, however the attempt ends. `batch` and `index`
+// are those of `cairn_delivery_extend`.
 CAIRN_MUST_CHECK
 cairn_status cairn_delivery_is_cancelled(const struct cairn_batch *batch,
                                          size_t index,

@@ -535,7 +535,7 @@ public:
         return detail::ask<bool>(cairn_delivery_set_started, batch_.get(), index_, is_started);
     }
 
-    // Whether cancel_job has cancelled the job since its delivery. Ask between steps of long work.
+    // Whether the job was cancelled or purged since its delivery. Ask between steps of long work.
     bool is_cancelled() const {
         return detail::ask<bool>(cairn_delivery_is_cancelled, batch_.get(), index_);
     }

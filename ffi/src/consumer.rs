@@ -346,9 +346,9 @@ pub unsafe extern "C" fn cairn_delivery_set_started(
     })
 }
 
-/// Tells whether `cairn_store_cancel_job` has cancelled a job since its delivery. Ask between the
-/// steps of long work, and stop if it has. The job is not retried, however the attempt ends.
-/// `batch` and `index` are those of `cairn_delivery_extend`.
+/// Tells whether a job was cancelled or purged since its delivery. Ask between the steps of long
+/// work, and stop if it was. The job is not retried, however the attempt ends. `batch` and `index`
+/// are those of `cairn_delivery_extend`.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_delivery_is_cancelled(

@@ -573,8 +573,8 @@ impl Delivery {
         }
     }
 
-    /// Whether `cancel_job` has cancelled the job since its delivery. Ask between the steps of long
-    /// work, and stop if it has. The job is not retried, however the attempt ends.
+    /// Whether the job was cancelled or purged since its delivery. Ask between the steps of long
+    /// work, and stop if it was. The job is not retried, however the attempt ends.
     ///
     /// In a client of a shared store, this asks the leader each time. On a cluster it is False.
     #[getter]

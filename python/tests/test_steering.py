@@ -75,6 +75,18 @@ def test_a_distant_time_is_listed(store: Store) -> None:
     assert next(store.jobs("g", "mails", "scheduled")).due == datetime(9999, 12, 30, tzinfo=UTC)
 
 
+def test_a_worker_learns_of_a_purge_and_of_a_cancellation_by_key(store: Store) -> None:
+    store.append("mails", "mail all customers", keys=["mailing"])
+    store.append("texts", "text all customers")
+    with store.consumer("g", "mails") as mails, store.consumer("h", "texts") as texts:
+        (mail,) = mails.poll(1, LONG)
+        (text,) = texts.poll(1, LONG)
+        store.cancel("mails", "mailing", ready=True)
+        assert (mail.cancelled, text.cancelled) == (True, False)
+        store.purge_topic("texts")
+        assert text.cancelled
+
+
 def test_an_operator_steers_from_an_event_loop(store: Store) -> None:
     async def main() -> None:
         steering = AsyncStore(store)

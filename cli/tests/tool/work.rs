@@ -168,6 +168,28 @@ fn cancelling_a_job_ends_its_command() {
     assert_eq!(job(&path, &ids[0])["state"], "cancelled");
 }
 
+/// The worker has asked about the first job again when it has ended the commands of two later ones.
+#[test]
+fn a_purge_lets_a_command_finish() {
+    let (directory, path) = new_store();
+    let ids = append(&path, "Ada\n");
+    let gate = text(&directory.path().join("gate"));
+    let script = format!("cat; echo; until [ -e '{gate}' ]; do sleep 0.05; done; echo done");
+    let (mut worker, mut output) = begun(&work(&path, &["--parallel", "2"], &script), 1);
+    stdout_of(&run(&["topics", &path, "--purge", "mails", "--yes"]));
+    for _ in 0..2 {
+        let later = append(&path, "Bob\n");
+        assert_eq!(output.by_ref().lines().next().unwrap().unwrap(), "Bob");
+        stdout_of(&run(&["jobs", &path, "--id", &later[0], "--cancel"]));
+        wait_until("the command ends", || job(&path, &later[0])["state"] == "cancelled");
+    }
+    std::fs::write(gate, "").unwrap();
+    interrupt(&worker);
+    assert_eq!(rest(output), "done\n");
+    assert!(worker.wait().unwrap().success());
+    assert_eq!(job(&path, &ids[0])["state"], "finished");
+}
+
 #[test]
 fn a_missing_program_costs_no_attempt() {
     let (_directory, path) = new_store();

@@ -162,15 +162,26 @@ impl Engine {
         self.writer.check_room(unfinished, 0)
     }
 
-    /// Whether the worker of a delivery must stop. Retention can have moved its record.
-    pub(crate) fn is_cancelled(&self, record: PhysicalOffset, job: u64) -> Result<bool> {
+    /// Whether the job of a delivery was cancelled or purged.
+    pub(crate) fn is_revoked(&self, record: PhysicalOffset, job: u64) -> Result<bool> {
+        let Some(message) = self.find_delivered(record, job)? else { return Ok(false) };
+        self.writer.jobs()?.is_revoked(&message.record())
+    }
+
+    /// Whether `cancel_job` has cancelled the job of a delivery.
+    pub(crate) fn must_stop(&self, record: PhysicalOffset, job: u64) -> Result<bool> {
+        let Some(message) = self.find_delivered(record, job)? else { return Ok(false) };
+        self.writer.jobs()?.must_stop(&message.record())
+    }
+
+    /// The record of a delivery, or the newest one of its job if retention has moved it.
+    fn find_delivered(&self, record: PhysicalOffset, job: u64) -> Result<Option<MessageView>> {
         self.writer.check_readable()?;
         let jobs = self.writer.jobs()?;
-        let found = match find_at(self.writer.log.queue(), record.get()) {
-            None => jobs.with(|table| table.records_of(job))?.pop(),
-            found => found,
-        };
-        found.map_or(Ok(false), |message| jobs.must_stop(&message.record()))
+        match find_at(self.writer.log.queue(), record.get()) {
+            None => Ok(jobs.with(|table| table.records_of(job))?.pop()),
+            found => Ok(found),
+        }
     }
 
     /// The ids of the jobs of a topic that have a key. Some of them may be finished.

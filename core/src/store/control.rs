@@ -45,9 +45,10 @@ impl Store {
     /// Returns their number. [`Store::cancel`] cancels only those with a due time or a delay level.
     ///
     /// No group gets a cancelled job from then on, and neither does a group that begins later. Its
-    /// unique key is free again. A job that is running in any group does not count. It finishes
-    /// there, but is not retried if it fails, and its key is free when the attempt ends. Dead
-    /// letters stay, and can be retried. Reads that belong to no group still return the message.
+    /// unique key is free again. A job that is running in any group does not count. Its worker can
+    /// finish it, or ask [`Delivery::is_cancelled`](crate::Delivery::is_cancelled) and stop. It is
+    /// not retried, and its key is free when the attempt ends. Dead letters stay, and can be
+    /// retried. Reads that belong to no group still return the message.
     ///
     /// With a key, the call reads all messages of the topic that have this key. The id of a run
     /// that is no longer scheduled cancels only that run, and its series continues.
@@ -81,8 +82,9 @@ impl Store {
 
     /// Removes all jobs that were appended to a topic before this call, for all groups: scheduled
     /// jobs, recurring jobs, ready jobs, retries and dead letters. Their unique keys are free
-    /// again. A running job finishes, but is not retried if it fails. The purge is durable when
-    /// this returns.
+    /// again. A running job is not retried. Its worker can finish it, or ask
+    /// [`Delivery::is_cancelled`](crate::Delivery::is_cancelled) and stop. The purge is durable
+    /// when this returns.
     ///
     /// The messages stay in the log until retention deletes their files. Until then, reads that
     /// belong to no group still return them. Open transactions are not affected.

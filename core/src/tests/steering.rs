@@ -43,7 +43,8 @@ fn a_cancellation_records_what_was_asked() {
                 }
             }
             let stops = asked.ends_with("stop");
-            assert_eq!(running.is_cancelled(), stops, "{asked}");
+            assert!(running.is_cancelled(), "{asked}");
+            assert_eq!(running.must_stop(), stops, "{asked}");
             if !asked.starts_with("purge") {
                 assert_eq!(store.append(&unique).unwrap().offset_message_id(), id, "{asked}");
             }

@@ -17,6 +17,7 @@ in_each_role!(
     pages_have_each_job_once,
     a_job_has_its_last_errors_and_each_of_its_ids_names_it,
     a_running_job_shows_its_worker_and_can_be_cancelled,
+    a_worker_learns_of_a_purge_and_of_a_cancellation_by_key,
     a_pause_holds_one_topic_back_and_survives_a_restart,
     a_poll_that_waits_ends_with_the_pause,
     jobs_are_retried_and_deleted_by_topic_and_state,
@@ -148,11 +149,32 @@ fn a_running_job_shows_its_worker_and_can_be_cancelled() {
 
     assert!(!delivery.is_cancelled() && store.leader().cancel_job(&id).unwrap());
     assert!(delivery.is_cancelled() && store.job("g", &id).unwrap().unwrap().cancelled);
+    assert!(delivery.must_stop());
     delivery.retry_after(Duration::ZERO).unwrap();
     assert!(is_idle(&consumer) && store.backlog("g", "mails").unwrap() == Default::default());
     assert!(!store.cancel_job(&id).unwrap());
     consumer.close();
     assert_eq!(store.workers("g").unwrap(), []);
+}
+
+fn a_worker_learns_of_a_purge_and_of_a_cancellation_by_key() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path());
+    let consumer = store.consumer("g", of_both()).unwrap();
+    for is_purged in [false, true] {
+        let id = add(&store, mail("Ada").keys(&["mailing"]));
+        let delivery = next(&consumer);
+        store.leader().purge_topic("texts").unwrap();
+        assert!(!delivery.is_cancelled());
+        if is_purged {
+            store.leader().purge_topic("mails").unwrap();
+        } else {
+            assert_eq!(store.leader().cancel_ready("mails", "mailing").unwrap(), 0);
+        }
+        assert!(delivery.is_cancelled() && !delivery.must_stop());
+        assert!(consumer.acknowledge(&delivery));
+        assert_eq!(store.job_state("g", &id).unwrap(), JobState::Finished);
+    }
 }
 
 fn a_pause_holds_one_topic_back_and_survives_a_restart() {

@@ -319,6 +319,12 @@ const NATIVES: &[Entry] = &[
         }
     },
     native! {
+        batch_must_stop(batch: BatchHandle, index: jint) -> jboolean {
+            let delivery = batch.get()?.delivery(index)?;
+            answered(|| delivery.must_stop())?
+        }
+    },
+    native! {
         consumer_extend(
             consumer: ConsumerHandle, batch: BatchHandle, index: jint, time_ms: jlong) -> jboolean {
             consumer.get()?.check_store()?;

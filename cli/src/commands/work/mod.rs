@@ -27,7 +27,7 @@ use crate::{names, open};
 const LOOK: Duration = Duration::from_millis(20);
 /// The first pause between the end of the error output and a check for the end of the command.
 const FIRST_LOOK: Duration = Duration::from_micros(50);
-/// How often to ask whether a running job was cancelled.
+/// How often to ask whether `cancel_job` has cancelled a running job.
 const CANCEL_LOOK: Duration = Duration::from_millis(500);
 /// How long a command has between SIGTERM and SIGKILL.
 const KILL_AFTER: Duration = Duration::from_secs(5);
@@ -289,7 +289,7 @@ impl Worker {
             return None;
         }
         *asked = Instant::now();
-        job.is_cancelled().then_some(Ending::Cancelled)
+        job.must_stop().then_some(Ending::Cancelled)
     }
 }
 

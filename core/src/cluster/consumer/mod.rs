@@ -394,7 +394,11 @@ impl DeliveryOwner for Session {
         self.is_usable() && self.end_for_program(delivery.delivery_id(), ending).unwrap_or(false)
     }
 
-    fn is_cancelled(&self, _: &Delivery) -> bool {
+    fn is_revoked(&self, _: &Delivery) -> bool {
+        false
+    }
+
+    fn must_stop(&self, _: &Delivery) -> bool {
         false
     }
 }

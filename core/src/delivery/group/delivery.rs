@@ -202,14 +202,21 @@ impl Delivery {
         consumer.is_some_and(|consumer| consumer.set_started(&self.receipt(), is_started))
     }
 
-    /// Whether [`cancel_job`](crate::Store::cancel_job) has cancelled the job since its delivery.
-    /// Ask between the steps of long work, and stop if it has. The job is not retried, however the
-    /// attempt ends. Other cancellations and purges let a running job finish.
+    /// Whether the job was cancelled or purged since its delivery. Ask between the steps of long
+    /// work, and stop if it was. The job is not retried, however the attempt ends.
     ///
     /// In a client of a shared store, each call asks the leader. On a cluster it is always false.
     #[must_use]
     pub fn is_cancelled(&self) -> bool {
-        self.route.receiver.consumer.upgrade().is_some_and(|consumer| consumer.is_cancelled(self))
+        self.route.receiver.consumer.upgrade().is_some_and(|consumer| consumer.is_revoked(self))
+    }
+
+    /// Like [`Delivery::is_cancelled`], but only for [`cancel_job`](crate::Store::cancel_job).
+    /// After other cancellations and purges, an acknowledgement still finishes the job.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn must_stop(&self) -> bool {
+        self.route.receiver.consumer.upgrade().is_some_and(|consumer| consumer.must_stop(self))
     }
 
     /// Records why this attempt fails. Call it before you ask for a retry. The retry or the dead
@@ -280,7 +287,9 @@ pub(crate) trait DeliveryOwner: std::fmt::Debug + Send + Sync {
     /// Like [`Delivery::give_back`].
     fn release(&self, delivery: &Delivery) -> bool;
     /// Like [`Delivery::is_cancelled`], also after the attempt.
-    fn is_cancelled(&self, delivery: &Delivery) -> bool;
+    fn is_revoked(&self, delivery: &Delivery) -> bool;
+    /// Like [`Delivery::must_stop`], also after the attempt.
+    fn must_stop(&self, delivery: &Delivery) -> bool;
 }
 
 /// A message that a consumer got, without its content. The numbers after the queue are those that

@@ -236,7 +236,12 @@ impl DeliveryOwner for Membership {
         self.writer.check_readable().is_ok() && self.release_at(delivery.address())
     }
 
-    fn is_cancelled(&self, delivery: &Delivery) -> bool {
+    fn is_revoked(&self, delivery: &Delivery) -> bool {
+        let jobs = self.writer.check_readable().and_then(|()| self.writer.jobs());
+        jobs.and_then(|jobs| jobs.is_revoked(&delivery.message.record())).unwrap_or(false)
+    }
+
+    fn must_stop(&self, delivery: &Delivery) -> bool {
         let jobs = self.writer.check_readable().and_then(|()| self.writer.jobs());
         jobs.and_then(|jobs| jobs.must_stop(&delivery.message.record())).unwrap_or(false)
     }

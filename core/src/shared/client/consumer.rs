@@ -168,8 +168,12 @@ impl DeliveryOwner for ClientConsumer {
         self.set_started_at(&key_of(receipt), receipt.queue_index, is_started)
     }
 
-    fn is_cancelled(&self, delivery: &Delivery) -> bool {
-        self.is_usable() && self.ask_if_cancelled(&delivery.receipt())
+    fn is_revoked(&self, delivery: &Delivery) -> bool {
+        self.is_usable() && self.ask_if_revoked(&delivery.receipt())
+    }
+
+    fn must_stop(&self, delivery: &Delivery) -> bool {
+        self.is_usable() && self.ask_if_must_stop(&delivery.receipt())
     }
 }
 

@@ -181,7 +181,7 @@ calls! {
     repeated 78 settled.locate_job(group: &str, id: &str) -> Option<Located>;
     repeated 79 engine.series(topic: Option<&str>) -> Vec<SeriesInfo>;
     repeated 80 settled.workers(group: &str) -> Vec<WorkerInfo>;
-    repeated 81 engine.is_cancelled(record: PhysicalOffset, job: u64) -> bool;
+    repeated 81 engine.must_stop(record: PhysicalOffset, job: u64) -> bool;
     looked_up 82 service.cancel_job(sender: Sender, id: &str) -> u64;
 
     repeated 90 without_offers.pause(group: &str, topic: Option<&str>) -> ();
@@ -215,4 +215,6 @@ calls! {
     repeated 122 engine.outbox_mark(outbox: &str) -> u64;
     repeated 123 engine.store_rows(outbox: &str, mark: u64, rows: Vec<OutboxRow<'_>>) -> Relayed;
     repeated 124 engine.confirm_rows(outbox: &str, relayed: Relayed) -> ();
+
+    repeated 130 engine.is_revoked(record: PhysicalOffset, job: u64) -> bool;
 }

@@ -22,7 +22,8 @@ pub(super) fn protocol_of(request: u8) -> u32 {
     match request {
         ..75 => 6,
         75..110 => 7,
-        110.. => 8,
+        110..130 => 8,
+        130.. => 9,
     }
 }
 
@@ -40,7 +41,7 @@ structs! {
 
 impl Greeting {
     pub(super) fn own() -> Self {
-        Self { oldest: 6, newest: 8, version: env!("CARGO_PKG_VERSION").to_owned() }
+        Self { oldest: 6, newest: 9, version: env!("CARGO_PKG_VERSION").to_owned() }
     }
 
     /// Version 0.0.3 speaks only this protocol. As a client it sends only its number, and as the
@@ -127,6 +128,13 @@ mod tests {
                 assert!(matches!(meet(client, leader), (true, Ok(()))));
             }
         }
+    }
+
+    /// Version 0.3.0 speaks protocol 8, and closes the connection for a request that it lacks.
+    #[test]
+    fn a_later_call_needs_a_later_protocol() {
+        assert_eq!([81, 124, 130].map(protocol_of), [7, 8, 9]);
+        assert_eq!(Greeting::own().newest, protocol_of(u8::MAX));
     }
 
     #[test]

@@ -45,7 +45,7 @@ impl Run {
         let held = self.held.remove(nth % self.held.len());
         let index = held.attempt;
         let elapsed_ms = self.model.time.elapsed_ms;
-        self.check_must_stop(&held)?;
+        self.check_cancelled(&held)?;
         let is_taken = self.call(&held, answer)?;
         self.confirm()?;
         let attempt = &self.model.attempts[index];

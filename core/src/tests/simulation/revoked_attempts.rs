@@ -17,8 +17,8 @@ impl Model {
 }
 
 impl Run {
-    /// Only `cancel_job` tells a worker to stop.
-    pub(super) fn check_must_stop(&self, held: &Held) -> Checked {
+    /// A worker learns of each cancellation and purge. Only after `cancel_job` must it stop.
+    pub(super) fn check_cancelled(&self, held: &Held) -> Checked {
         let attempt = &self.model.attempts[held.attempt];
         if held.is_late
             || !attempt.after_timeout(self.model.time.elapsed_ms).is_running()
@@ -28,8 +28,12 @@ impl Run {
         }
         // A client would not wait for a slow leader.
         let receipt = held.delivery.receipt();
-        let must_stop = self.store().engine().is_cancelled(receipt.physical_offset, receipt.job)?;
+        let engine = self.store().engine();
+        let is_revoked = engine.is_revoked(receipt.physical_offset, receipt.job)?;
+        let must_stop = engine.must_stop(receipt.physical_offset, receipt.job)?;
         let text = || self.model.describe(attempt.job);
+        let rule = format!("a worker gets {is_revoked} for `cancelled`");
+        ensure!(is_revoked == attempt.is_revoked, rule, "{}", text());
         ensure!(must_stop == attempt.must_stop, "a worker is told wrong to stop", "{}", text());
         Ok(())
     }

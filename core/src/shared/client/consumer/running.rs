@@ -88,10 +88,19 @@ impl ClientConsumer {
         was_held.unwrap_or(false)
     }
 
-    /// False also if the leader is stalled, or of an earlier version.
-    pub(super) fn ask_if_cancelled(&self, receipt: &Receipt) -> bool {
+    /// A leader before protocol 9 can only say whether the worker must stop.
+    pub(super) fn ask_if_revoked(&self, receipt: &Receipt) -> bool {
         let ask = self.election().ask_within(Limit::now());
-        ask.is_cancelled(receipt.physical_offset, receipt.job).unwrap_or(false)
+        match ask.is_revoked(receipt.physical_offset, receipt.job) {
+            Err(error) if error.status() == Status::Unsupported => self.ask_if_must_stop(receipt),
+            answer => answer.unwrap_or(false),
+        }
+    }
+
+    /// False also if the leader is stalled, or does not know the call.
+    pub(super) fn ask_if_must_stop(&self, receipt: &Receipt) -> bool {
+        let ask = self.election().ask_within(Limit::now());
+        ask.must_stop(receipt.physical_offset, receipt.job).unwrap_or(false)
     }
 
     /// Why an attempt has failed, as far as the leader can store it.

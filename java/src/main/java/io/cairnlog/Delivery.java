@@ -193,14 +193,23 @@ public final class Delivery {
   }
 
   /**
-   * Returns whether {@link CairnStore#cancelJob} has cancelled the job since its delivery. Ask
-   * between the steps of long work, and stop if it has. The job is not retried, however the attempt
-   * ends.
+   * Returns whether the job was cancelled or purged since its delivery. Ask between the steps of
+   * long work, and stop if it was. The job is not retried, however the attempt ends.
    *
    * <p>In a client of a shared store, this asks the leader each time. On a cluster it is false.
    */
   public boolean isCancelled() {
     return consumer.callWith(this, (member, given, at) -> Native.batchIsCancelled(given, at));
+  }
+
+  /**
+   * Like {@link #isCancelled}, but only for {@link CairnStore#cancelJob}. After other cancellations
+   * and purges, an acknowledgement still finishes the job.
+   *
+   * @hidden for the metrics of the Spring Boot starter
+   */
+  public boolean mustStop() {
+    return consumer.callWith(this, (member, given, at) -> Native.batchMustStop(given, at));
   }
 
   private void note(byte[] bytes) {

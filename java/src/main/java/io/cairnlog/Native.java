@@ -4,7 +4,7 @@ package io.cairnlog;
 /** The native methods of the engine. */
 final class Native {
   /** A hash of these methods and the version of their formats. The library must have the same. */
-  static final int ABI_VERSION = 1694333238;
+  static final int ABI_VERSION = 1994377984;
 
   private Native() {}
 
@@ -131,6 +131,8 @@ final class Native {
   static native boolean batchSetStarted(long batch, int index, boolean isStarted);
 
   static native boolean batchIsCancelled(long batch, int index);
+
+  static native boolean batchMustStop(long batch, int index);
 
   static native boolean consumerExtend(long consumer, long batch, int index, long timeMs);
 

@@ -77,7 +77,10 @@ class SteeringTest extends StoreTestCase {
         assertEquals(List.of(job.id()), worker.running());
         assertTrue(store.job("g", job.id()).orElseThrow().runningSince().isPresent());
         assertFalse(job.isCancelled());
-        assertTrue(store.cancelJob(job.id()) && job.isCancelled());
+        store.purgeTopic(TOPIC);
+        assertTrue(job.isCancelled());
+        assertFalse(job.mustStop());
+        assertTrue(store.cancelJob(job.id()) && job.isCancelled() && job.mustStop());
       }
       assertThrows(CairnException.class, () -> store.deleteJobs("g", TOPIC, JobSet.RUNNING));
       assertTrue(store.groups().unsubscribe("g", TOPIC));
