@@ -74,8 +74,8 @@ pub(crate) enum Command {
     /// Its environment has CAIRNLOG_JOB_ID, CAIRNLOG_TOPIC, CAIRNLOG_GROUP and CAIRNLOG_ATTEMPT,
     /// which counts from 1. No shell interprets them. Exit status 0 acknowledges the job. Otherwise
     /// the job is retried, and the end of the command's error output is its error. If the command
-    /// cannot be started, or the standard output of the worker is closed, the worker gives the job
-    /// back and fails.
+    /// cannot be started, or fails while the standard output of the worker is closed, the worker
+    /// gives the job back and fails.
     ///
     /// If nothing reads the error output for a second, the worker drops what exceeds 1 MiB, and at
     /// its end the rest. A line says how much is missing. If that blocks, too, the worker fails.

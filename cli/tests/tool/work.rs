@@ -1,11 +1,13 @@
 //! `work`: a command for each job.
 
 use std::io::{BufRead, BufReader, Read};
-use std::process::{Child, ChildStdout};
+use std::os::fd::OwnedFd;
+use std::process::{Child, ChildStdout, Stdio};
 
 use serde_json::Value;
 
 use crate::common::*;
+use crate::typing::terminal;
 
 /// Says that it runs. It and its child keep the output of the worker open.
 const ENDLESS: &str = "sleep 600 & echo begun; wait";
@@ -29,6 +31,13 @@ fn begun(arguments: &[&str], commands: usize) -> (Child, BufReader<ChildStdout>)
     let mut output = BufReader::new(worker.stdout.take().unwrap());
     assert_eq!(output.by_ref().lines().take(commands).count(), commands);
     (worker, output)
+}
+
+/// Starts a worker whose standard output has lost its other side.
+fn with_closed_output(arguments: &[&str], is_terminal: bool) -> Child {
+    let output: OwnedFd =
+        if is_terminal { terminal(80).1 } else { std::io::pipe().unwrap().1.into() };
+    cairnlog(arguments).stdout(output).stderr(Stdio::piped()).spawn().unwrap()
 }
 
 /// Returns when the worker and all processes of its commands have ended.
@@ -223,4 +232,27 @@ fn a_closed_output_stops_the_worker_and_costs_no_attempt() {
     for job in ids.iter().map(|id| job(&path, id)) {
         assert!(job["state"] == "ready" && job["attempts"] == 0, "{job}");
     }
+}
+
+#[test]
+fn a_closed_output_does_not_stop_a_worker_whose_commands_succeed() {
+    for is_terminal in [false, true] {
+        let (_directory, path) = new_store();
+        let ids = append(&path, "Ada\nBob\n");
+        let worker = with_closed_output(&work(&path, &["--idle", "0"], "true"), is_terminal);
+        stdout_of(&worker.wait_with_output().unwrap());
+        assert!(ids.iter().all(|id| job(&path, id)["state"] == "finished"));
+    }
+}
+
+/// A command that ignores its failed writes can run until its time limit.
+#[test]
+fn the_time_limit_costs_no_attempt_while_the_output_is_closed() {
+    let (_directory, path) = new_store();
+    let ids = append(&path, "Ada\n");
+    let arguments = work(&path, &["--idle", "0", "--time-limit", "200ms"], "sleep 600");
+    let worker = with_closed_output(&arguments, false);
+    assert_fails(&worker.wait_with_output().unwrap(), 1, &["its standard output is closed"]);
+    let job = job(&path, &ids[0]);
+    assert!(job["state"] == "ready" && job["attempts"] == 0, "{job}");
 }

@@ -144,7 +144,7 @@ struct Worker {
     last_job: Mutex<Instant>,
     /// When the worker got its signal.
     stopped: OnceLock<Instant>,
-    /// Why no command can be started.
+    /// Why the worker stops and fails.
     failure: OnceLock<String>,
 }
 
@@ -158,18 +158,18 @@ enum Ending {
 
 impl Worker {
     fn is_stopping(&self) -> bool {
-        interrupt::interrupted() || self.failure.get().is_some() || self.has_lost_output()
+        interrupt::interrupted() || self.failure.get().is_some()
     }
 
-    /// The commands write to the standard output of the worker. Without it, each one would fail.
-    fn has_lost_output(&self) -> bool {
-        let is_closed = pipe::is_stdout_closed();
+    /// The commands write to the standard output of the worker. If one fails while that is closed,
+    /// the next ones are likely to fail, too, through no fault of their jobs.
+    fn stop_for_closed_output(&self) {
         // Ctrl-C also ends the reader of a pipe.
-        if is_closed && !interrupt::interrupted() {
-            let why = "the worker stops, because its standard output is closed";
+        if !interrupt::interrupted() {
+            let why = "the worker stops, because a command has failed while its standard output is \
+                       closed";
             self.failure.get_or_init(|| why.to_owned());
         }
-        is_closed
     }
 
     fn consume(&self, job: &Delivery) -> ConsumeStatus {
@@ -190,10 +190,6 @@ impl Worker {
                 self.failure.get_or_init(|| why);
                 return ConsumeStatus::GiveBack;
             }
-            Ok(Ok((_, Some(Ending::TimeLimit(limit))))) => {
-                let limit = SignedDuration::try_from(limit).unwrap_or_default();
-                format!("the time limit of {limit:#} has passed")
-            }
             // A command can answer SIGTERM with the status 0, although its work is not done.
             Ok(Ok((_, Some(Ending::Stop)))) => return ConsumeStatus::GiveBack,
             Ok(Ok((_, Some(Ending::Cancelled)))) => {
@@ -202,9 +198,16 @@ impl Worker {
                 return ConsumeStatus::Success;
             }
             Ok(Ok((status, None))) if status.success() => return ConsumeStatus::Success,
-            Ok(Ok((_, None))) if self.has_lost_output() => return ConsumeStatus::GiveBack,
             Ok(Ok((status, None))) if process::was_stopped(status) && self.stops_soon() => {
                 return ConsumeStatus::GiveBack;
+            }
+            Ok(Ok(_)) if pipe::is_stdout_closed() => {
+                self.stop_for_closed_output();
+                return ConsumeStatus::GiveBack;
+            }
+            Ok(Ok((_, Some(Ending::TimeLimit(limit))))) => {
+                let limit = SignedDuration::try_from(limit).unwrap_or_default();
+                format!("the time limit of {limit:#} has passed")
             }
             Ok(Ok((status, None))) => {
                 status.code().map_or(status.to_string(), |code| format!("exit status {code}"))
