@@ -2720,7 +2720,9 @@ void cairn_consumer_free(struct cairn_consumer *consumer);
 // started.
 //
 // A call that outlasts its visibility timeout is a failed attempt, and a warning names its job.
-// The next attempt of this job waits for the first call, and can time out, too.
+// The call continues, and an idle thread gets the retry. So the retry can overlap the call that
+// hangs: guard the data that both use. A job never gets a third thread, nor the last one that
+// does not hang. Its attempt then waits, and can time out, too.
 CAIRN_MUST_CHECK
 cairn_status cairn_push_consumer_start(const struct cairn_store *store,
                                        struct cairn_str group,

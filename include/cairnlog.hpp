@@ -10,6 +10,9 @@
 // The methods have the names of the C functions: cairn_store_backlog is Store::backlog. The comment
 // of the C function has the limits and the rare cases. For everything else, call the C functions
 // with get().
+//
+// For a listener, call cairn_push_consumer_start. The retry of a call that hangs can overlap that
+// call on another thread, so guard the data that both use.
 #ifndef CAIRNLOG_HPP
 #define CAIRNLOG_HPP
 

@@ -14,6 +14,7 @@ use crate::roles::TestStore;
 
 in_each_role!(
     an_exception_is_a_stop_only_while_the_listener_stops,
+    the_retry_of_a_hanging_job_overlaps_its_call,
     the_retry_of_a_hanging_job_does_not_take_the_last_thread,
     an_extended_call_is_not_overdue,
     a_job_that_was_given_back_takes_no_second_thread,
@@ -62,6 +63,19 @@ fn an_exception_is_a_stop_only_while_the_listener_stops() {
     assert!(calls.next(0).unwrap().is_none() && calls.next(1).unwrap().is_none());
     let again = store.consumer("g", options(0)).unwrap().poll(1, LONG).unwrap();
     assert_eq!(again[0].reconsume_times(), 1);
+}
+
+fn the_retry_of_a_hanging_job_overlaps_its_call() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(&directory);
+    let mut options = options(100);
+    options.max_reconsume_times = 10_000;
+    let calls =
+        store.listener_loop("g", options, PushOptions { threads: 3, max_batch: 1 }).unwrap();
+    let hanging = calls.next(0).unwrap().unwrap();
+    assert_eq!(calls.next_overdue(), Some(OverdueCall { thread: 0, call: 0 }));
+    assert_eq!(calls.next(1).unwrap().unwrap()[0].id(), hanging[0].id());
+    assert_eq!(calls.state().busy_threads, 2);
 }
 
 fn the_retry_of_a_hanging_job_does_not_take_the_last_thread() {

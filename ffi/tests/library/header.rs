@@ -264,6 +264,15 @@ fn each_open_struct_has_its_beginning() {
     assert_eq!(found, 22);
 }
 
+/// A program that expects one call for each job would have a data race.
+#[test]
+fn the_comment_of_listeners_warns_that_attempts_overlap() {
+    let header = header();
+    let (before, _) = header.split_once("cairn_status cairn_push_consumer_start(").unwrap();
+    let comment = before.rsplit("\n\n").next().unwrap().replace("\n//", "");
+    assert!(comment.contains("the retry can overlap the call that hangs"), "{comment}");
+}
+
 #[test]
 fn the_header_is_in_ascii_and_not_blessed_in_ci() {
     assert!(header().is_ascii());

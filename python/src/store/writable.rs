@@ -386,8 +386,9 @@ impl Store {
     /// `order="orderly"` it can take as long as it needs.
     ///
     /// Such a late call keeps its thread, unless `interrupt_on_timeout` ends it, and a warning
-    /// names its job. An idle thread gets the retry. But a job never gets a third thread of this
-    /// listener, nor the last one that does not hang. Its attempt then waits, and can time out.
+    /// names its job. An idle thread gets the retry, which can overlap the late call. But a job
+    /// never gets a third thread of this listener, nor the last one that does not hang. Its attempt
+    /// then waits, and can time out.
     ///
     /// If the function returns, its messages are acknowledged. If it raises an exception or returns
     /// False, the group retries them later. Exceptions go to the logger "cairnlog". The function

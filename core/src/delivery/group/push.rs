@@ -15,6 +15,11 @@ use crate::runtime::service::{ServiceThread, Signal, catch_panic};
 ///
 /// It can use the store and the consumer, and it can close the [`PushConsumer`] that calls it. A
 /// panic counts as [`ConsumeStatus::RetryLater`].
+///
+/// A call that outlasts its visibility timeout is a failed attempt, and a warning names its job.
+/// The call continues, and an idle thread gets the retry. So the retry can overlap the call that
+/// hangs: guard the data that both use. A job never gets a third thread, nor the last one that
+/// does not hang. Its attempt then waits, and can time out, too.
 pub trait MessageListener: Send + Sync {
     /// Processes messages of one queue, which are in their order.
     fn consume(&self, deliveries: &[Delivery]) -> ConsumeStatus;

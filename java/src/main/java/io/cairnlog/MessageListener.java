@@ -6,8 +6,10 @@ import java.util.List;
  * Processes the messages of a {@link PushConsumer}, on several threads at the same time.
  *
  * <p>A call that outlasts its visibility timeout is a failed attempt, and a warning names its job.
- * The next attempt of this job waits for the first call, and can time out, too. The call keeps its
- * thread, unless {@link PushOptions#interruptOnTimeout} ends it.
+ * The call keeps its thread, unless {@link PushOptions#interruptOnTimeout} ends it, and an idle
+ * thread gets the retry. So <b>the retry can overlap the call that hangs:</b> guard the data that
+ * both use. A job never gets a third thread, nor the last one that does not hang. Its attempt then
+ * waits, and can time out, too.
  */
 @FunctionalInterface
 public interface MessageListener {
