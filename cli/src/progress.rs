@@ -1,10 +1,11 @@
 //! Progress bars. They are on stderr, and only if it is a terminal.
 
 use std::io::{self, IsTerminal};
-use std::sync::{LazyLock, Mutex};
+use std::sync::LazyLock;
 
 use cairnlog::{RecoveryPhase, RecoveryProgress, StoreOptions};
 use indicatif::{MultiProgress, ProgressBar, ProgressDrawTarget, ProgressStyle};
+use parking_lot::Mutex;
 
 /// All progress bars. Lines can be printed between them.
 static BARS: LazyLock<MultiProgress> =
@@ -41,9 +42,7 @@ pub(crate) fn of_recovery(options: &mut StoreOptions) {
     }
     let shown: Mutex<Option<ProgressBar>> = Mutex::new(None);
     options.on_recovery_progress(move |progress| {
-        let Ok(mut shown) = shown.lock() else {
-            return;
-        };
+        let mut shown = shown.lock();
         if !progress.is_complete() {
             let begin = || bytes(Some(progress.bytes_total), doing(progress));
             shown.get_or_insert_with(begin).set_position(progress.bytes_done);

@@ -1,8 +1,8 @@
 //! Prints the engine's warnings on standard error.
 
 use std::fmt::{self, Debug, Display};
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
@@ -34,7 +34,7 @@ impl Subscriber for Warnings {
         let mut text = Text::default();
         event.record(&mut text);
         let text = text.to_string();
-        let mut last = self.last.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.last.lock();
         if *last != text {
             failure::report(&text);
             *last = text;

@@ -6,12 +6,13 @@
 //! When the engine drops its side, the Java thread ends. If the Java thread ends first, no thread
 //! answers any more. Checks without an answer do not count.
 
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use cairnlog::{TransactionAnswer, TransactionCheck, TransactionChecker};
 use jni::Env;
 use jni::objects::{JByteArray, JClass};
 use jni::sys::{jint, jlong};
+use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use crate::boundary::Outcome;
 use crate::handle::{Handle, StoreHandle};
@@ -38,10 +39,6 @@ struct Exchange {
 }
 
 impl Exchange {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn set(&self, mut state: MutexGuard<'_, State>, to: State) {
         *state = to;
         drop(state);
@@ -50,8 +47,9 @@ impl Exchange {
 
     /// Waits while `not_yet` returns true for the state.
     fn wait_while(&self, not_yet: impl Fn(&State) -> bool) -> MutexGuard<'_, State> {
-        let waited = self.changed.wait_while(self.lock(), |state| not_yet(state));
-        waited.unwrap_or_else(PoisonError::into_inner)
+        let mut state = self.state.lock();
+        self.changed.wait_while(&mut state, |state| not_yet(state));
+        state
     }
 
     /// Waits for the next check. `None` if there will be none.
@@ -67,14 +65,14 @@ impl Exchange {
     }
 
     fn answer(&self, answer: Option<TransactionAnswer>) {
-        let state = self.lock();
+        let state = self.state.lock();
         if matches!(*state, State::Taken) {
             self.set(state, State::Answered(answer));
         }
     }
 
     fn end(&self) {
-        self.set(self.lock(), State::Ended);
+        self.set(self.state.lock(), State::Ended);
     }
 }
 
@@ -83,7 +81,7 @@ struct Asking(Arc<Exchange>);
 
 impl Asking {
     fn ask(&self, check: &TransactionCheck) -> Option<TransactionAnswer> {
-        let state = self.0.lock();
+        let state = self.0.state.lock();
         if !matches!(*state, State::Idle) {
             return None;
         }

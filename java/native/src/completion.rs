@@ -5,11 +5,12 @@
 //! thread is ever attached to the virtual machine, because such a thread could keep it from ending.
 
 use std::sync::mpsc::{Receiver, Sender, channel};
-use std::sync::{Arc, LazyLock, Mutex, PoisonError};
+use std::sync::{Arc, LazyLock};
 
 use cairnlog::{Completion, CompletionSink};
 use jni::Env;
 use jni::objects::{JByteArray, JClass};
+use parking_lot::Mutex;
 
 use crate::boundary::{Outcome, write_error};
 use crate::diagnostics::MAX_WAIT;
@@ -65,7 +66,7 @@ fn write_completion(writer: &mut Writer, completion: &Completion) {
 /// Waits for completions, and returns all that are there, in order. None if there are none within
 /// [`MAX_WAIT`].
 fn take_completions() -> Vec<Completion> {
-    let receiver = QUEUE.receiver.lock().unwrap_or_else(PoisonError::into_inner);
+    let receiver = QUEUE.receiver.lock();
     let mut taken = receiver.recv_timeout(MAX_WAIT).unwrap_or_default();
     for group in receiver.try_iter().take(MAX_GROUPS_PER_CALL) {
         taken.extend(group);

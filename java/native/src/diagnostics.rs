@@ -4,14 +4,15 @@
 //! is dropped and counted. One daemon thread of the Java package takes the events from the queue.
 
 use std::fmt::{Debug, Write};
+use std::sync::LazyLock;
 use std::sync::atomic::{AtomicI32, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
-use std::sync::{LazyLock, Mutex, PoisonError};
 use std::time::Duration;
 
 use jni::Env;
 use jni::objects::{JByteArray, JClass};
 use jni::sys::jint;
+use parking_lot::Mutex;
 use tracing::field::{Field, Visit};
 use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
@@ -151,7 +152,7 @@ pub(crate) fn await_diagnostics<'local>(
     env: &mut Env<'local>,
     _class: JClass<'local>,
 ) -> Outcome<JByteArray<'local>> {
-    let receiver = QUEUE.receiver.lock().unwrap_or_else(PoisonError::into_inner);
+    let receiver = QUEUE.receiver.lock();
     let Ok(first) = receiver.recv_timeout(MAX_WAIT) else { return Ok(JByteArray::null()) };
     let mut events = vec![first];
     events.extend(receiver.try_iter().take(MAX_EVENTS_PER_CALL));

@@ -5,12 +5,13 @@
 //! consumer to finish a job.
 #![allow(unsafe_code, reason = "only the C library can call a function after the shutdown hooks")]
 
-use std::sync::{Arc, Mutex, Once, PoisonError, Weak, mpsc};
+use std::sync::{Arc, Once, Weak, mpsc};
 use std::time::Duration;
 
 use cairnlog::Consumer;
 use jni::Env;
 use jni::objects::JClass;
+use parking_lot::Mutex;
 
 use crate::boundary::Outcome;
 use crate::handle::ConsumerHandle;
@@ -28,7 +29,7 @@ pub(crate) fn consumer_close_at_exit<'local>(
     consumer: ConsumerHandle,
 ) -> Outcome<()> {
     static REGISTERED: Once = Once::new();
-    CONSUMERS.lock().unwrap_or_else(PoisonError::into_inner).push(Arc::downgrade(consumer.get()?));
+    CONSUMERS.lock().push(Arc::downgrade(consumer.get()?));
     REGISTERED.call_once(|| {
         // SAFETY: the function does not unwind, and does not need the virtual machine.
         unsafe { libc::atexit(close_all) };
@@ -40,7 +41,7 @@ extern "C" fn close_all() {
     let (running, ended) = mpsc::channel::<()>();
     // If the thread cannot start, the channel closes, too.
     let _ = std::thread::Builder::new().name("cairnlog-exit".to_owned()).spawn(move || {
-        let consumers = CONSUMERS.lock().unwrap_or_else(PoisonError::into_inner);
+        let consumers = CONSUMERS.lock();
         consumers.iter().filter_map(Weak::upgrade).for_each(|consumer| consumer.close());
         drop(running);
     });

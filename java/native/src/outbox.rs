@@ -1,11 +1,10 @@
 //! The native methods of outboxes. `io.cairnlog.SqlStatement` runs the statements.
 
-use std::sync::{Mutex, PoisonError};
-
 use cairnlog::{Outbox, Relay, Result, Row, SqlValue, Statement};
 use jni::Env;
 use jni::objects::{JByteArray, JClass};
 use jni::sys::{jboolean, jlong};
+use parking_lot::Mutex;
 
 use crate::boundary::Outcome;
 use crate::handle::{Handle, StoreHandle};
@@ -121,7 +120,7 @@ pub(crate) fn relay_advance<'local>(
     store: StoreHandle,
     rows: JByteArray<'local>,
 ) -> Outcome<JByteArray<'local>> {
-    let mut relay = relay.get()?.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut relay = relay.get()?.lock();
     if !rows.is_null() {
         relay.advance(store.writer()?, &read_rows(&env.convert_byte_array(rows)?)?)?;
     }

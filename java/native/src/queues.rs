@@ -1,7 +1,5 @@
 //! The native methods that read by queue, by key and by message id.
 
-use std::sync::Mutex;
-
 use cairnlog::{
     Error, Filter, Following, PhysicalOffset, QueueOffset, ReadRequest, Result, Status,
     TimeBoundary,
@@ -9,6 +7,7 @@ use cairnlog::{
 use jni::Env;
 use jni::objects::{JByteArray, JClass, JLongArray};
 use jni::sys::{jboolean, jint, jlong};
+use parking_lot::Mutex;
 
 use crate::boundary::Outcome;
 use crate::handle::{Handle, StoreHandle};

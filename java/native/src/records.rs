@@ -3,12 +3,11 @@
 //! Each record has a prefix of [`PREFIX_BYTES`], as `io.cairnlog.Records` reads it: the number of
 //! its mapping, its index there, and whether its body is left out.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 use cairnlog::{Error, Following, MessageView, Place, RecordView, Result, Status};
 use jni::EnvUnowned;
 use jni::objects::JClass;
 use jni::sys::{jint, jlong};
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::boundary;
 use crate::handle::{Handle, ScratchAddress, StoreHandle};
@@ -118,7 +117,7 @@ pub(crate) type TailHandle = Handle<Mutex<Tail>>;
 
 impl TailHandle {
     pub(crate) fn lock(&self) -> Result<MutexGuard<'_, Tail>> {
-        Ok(self.get()?.lock().unwrap_or_else(PoisonError::into_inner))
+        Ok(self.get()?.lock())
     }
 }
 

@@ -4,11 +4,10 @@
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
 use std::path::Path;
-use std::sync::Mutex;
-use std::sync::PoisonError;
 use std::time::Duration;
 
 use cairnlog::AppendResult;
+use parking_lot::Mutex;
 
 use crate::failure::{Failure, Outcome};
 use crate::latency::Latencies;
@@ -160,7 +159,7 @@ impl Acknowledgements {
 
     /// Counts the message and writes its line. On return the line has left this process.
     pub(crate) fn add(&self, acknowledged: &Acknowledged) -> Outcome {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         state.totals.messages += 1;
         state.totals.repeated += u64::from(acknowledged.placed.is_repeated);
         state.totals.body_bytes += acknowledged.body_bytes;
@@ -184,12 +183,6 @@ impl Acknowledgements {
     /// Reads the totals. Returns `None` while another thread writes a line, because a full pipe can
     /// block that thread for a long time.
     pub(crate) fn totals<R>(&self, look: impl FnOnce(&Totals) -> R) -> Option<R> {
-        match self.state.try_lock() {
-            Ok(state) => Some(look(&state.totals)),
-            Err(std::sync::TryLockError::Poisoned(poisoned)) => {
-                Some(look(&poisoned.into_inner().totals))
-            }
-            Err(std::sync::TryLockError::WouldBlock) => None,
-        }
+        self.state.try_lock().map(|state| look(&state.totals))
     }
 }

@@ -18,12 +18,13 @@ mod worker;
 
 use std::io::{self, IsTerminal, Write};
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, channel, sync_channel};
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use cairnlog::{FlushMode, Store, StoreOptions};
+use parking_lot::Mutex;
 use serde::Serialize;
 
 use self::acknowledgement::{Acknowledgements, Totals};

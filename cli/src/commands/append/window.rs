@@ -1,10 +1,11 @@
 //! The appends of one thread that are not acknowledged yet.
 
+use std::sync::Arc;
 use std::sync::mpsc::Sender;
-use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use cairnlog::{Completion, CompletionSink};
+use parking_lot::{Condvar, Mutex};
 
 /// How often a waiting thread checks whether to stop.
 const LOOK: Duration = Duration::from_millis(50);
@@ -43,7 +44,7 @@ impl Window {
 
     /// Takes a free slot. If there is none, waits for one while `goes_on` returns true.
     pub(crate) fn take(&self, append: InFlight, goes_on: impl Fn() -> bool) -> Option<u64> {
-        let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut slots = self.slots.lock();
         loop {
             if let Some(slot) = slots.free.pop() {
                 if let Some(entry) = slots.in_flight.get_mut(slot) {
@@ -54,14 +55,14 @@ impl Window {
             if !goes_on() {
                 return None;
             }
-            slots = self.freed.wait_timeout(slots, LOOK).unwrap_or_else(PoisonError::into_inner).0;
+            self.freed.wait_for(&mut slots, LOOK);
         }
     }
 
     /// Frees a slot and returns its append.
     pub(crate) fn give_back(&self, token: u64) -> Option<InFlight> {
         let slot = usize::try_from(token).ok()?;
-        let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut slots = self.slots.lock();
         let append = slots.in_flight.get_mut(slot)?.take()?;
         slots.free.push(slot);
         drop(slots);
@@ -71,9 +72,9 @@ impl Window {
 
     /// Waits until all slots are free, or until `goes_on` returns false.
     pub(crate) fn drain(&self, goes_on: impl Fn() -> bool) {
-        let mut slots = self.slots.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut slots = self.slots.lock();
         while slots.free.len() < slots.in_flight.len() && goes_on() {
-            slots = self.freed.wait_timeout(slots, LOOK).unwrap_or_else(PoisonError::into_inner).0;
+            self.freed.wait_for(&mut slots, LOOK);
         }
     }
 }
@@ -95,7 +96,7 @@ pub(crate) struct Sink {
 
 impl CompletionSink for Sink {
     fn complete(&self, group: Vec<Completion>) {
-        let events = self.events.lock().unwrap_or_else(PoisonError::into_inner);
+        let events = self.events.lock();
         // The receiver is gone only if the command has given up.
         let _ = events.send(Event::Completed(Arc::clone(&self.window), group, Instant::now()));
     }

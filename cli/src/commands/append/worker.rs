@@ -1,14 +1,15 @@
 //! The threads that append and the thread that takes completions.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use cairnlog::{
     AppendResult, CompletionSink, Error, Message, Result as StoreResult, Status, Store,
 };
+use parking_lot::Mutex;
 
 use super::acknowledgement::{Acknowledged, Acknowledgements};
 use super::copy::{self, Kind};
@@ -133,7 +134,7 @@ impl Worker {
             if self.stop.stopped() {
                 return None;
             }
-            let chunks = self.chunks.lock().unwrap_or_else(PoisonError::into_inner);
+            let chunks = self.chunks.lock();
             match chunks.recv_timeout(LOOK) {
                 Ok(chunk) => return Some(chunk),
                 Err(RecvTimeoutError::Timeout) => {}

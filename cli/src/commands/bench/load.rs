@@ -1,11 +1,12 @@
 //! The appends that `bench` measures.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::thread;
 use std::time::{Duration, Instant};
 
 use cairnlog::{Completion, CompletionSink, Error, Message, QueueAppender, Store};
+use parking_lot::{Condvar, Mutex};
 
 use super::{Rate, Turn};
 use crate::arguments::Bench;
@@ -206,9 +207,9 @@ impl Pipeline {
 
     /// Takes all free tokens. If there is none, waits for one.
     fn take_free(&self, free: &mut Vec<u64>) -> Result<(), Failure> {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         while state.free.is_empty() {
-            state = self.changed.wait(state).unwrap_or_else(PoisonError::into_inner);
+            self.changed.wait(&mut state);
         }
         if let Some(failure) = &state.failure {
             return Err(failure.clone().into());
@@ -220,10 +221,10 @@ impl Pipeline {
     /// Returns the unused tokens, waits for all appends in flight, and exchanges their latencies
     /// for the empty `latencies`.
     fn drain(&self, mut unused: Vec<u64>, latencies: &mut Latencies) -> Outcome {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         state.free.append(&mut unused);
         while state.free.len() < self.size {
-            state = self.changed.wait(state).unwrap_or_else(PoisonError::into_inner);
+            self.changed.wait(&mut state);
         }
         if let Some(failure) = state.failure.take() {
             return Err(failure.into());
@@ -236,7 +237,7 @@ impl Pipeline {
 impl CompletionSink for Pipeline {
     fn complete(&self, group: Vec<Completion>) {
         let now = u64::try_from(self.epoch.elapsed().as_nanos()).unwrap_or(u64::MAX);
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         for completion in group {
             let started = usize::try_from(completion.token)
                 .ok()

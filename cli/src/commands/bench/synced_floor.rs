@@ -6,9 +6,11 @@
 
 use std::fs::File;
 use std::io::{self, Read};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::thread;
 use std::time::Instant;
+
+use parking_lot::{Condvar, Mutex};
 
 use super::{Rate, Turn};
 use crate::sys::files::{FileExt, reserve};
@@ -96,7 +98,7 @@ impl SyncedFloor {
         thread::scope(|scope| {
             let start = |_| {
                 // The lock keeps the thread from ending before it is counted.
-                let mut group = shared.lock();
+                let mut group = shared.group.lock();
                 let append = || shared.append(records, turn);
                 let thread = thread::Builder::new().spawn_scoped(scope, append);
                 thread.inspect(|_| group.running_threads += 1).map_err(no_thread)
@@ -124,10 +126,6 @@ impl Log {
 }
 
 impl Shared {
-    fn lock(&self) -> MutexGuard<'_, Group> {
-        self.group.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Appends the records until the turn is over or a sync fails. Returns how often.
     fn append(&self, records: &[u8], turn: Turn) -> u64 {
         let mut writes = 0;
@@ -137,13 +135,13 @@ impl Shared {
                 break;
             }
         }
-        self.lock().running_threads -= 1;
+        self.group.lock().running_threads -= 1;
         self.changed.notify_one();
         writes
     }
 
     fn join_group(&self, records: &[u8]) -> Arc<OnceLock<bool>> {
-        let mut group = self.lock();
+        let mut group = self.group.lock();
         let is_first = group.bytes.is_empty();
         group.bytes.extend_from_slice(records);
         let synced = Arc::clone(&group.synced);
@@ -160,8 +158,8 @@ impl Shared {
         let mut bytes = Vec::new();
         let mut outcome = Ok(());
         loop {
-            let waited = self.changed.wait_while(self.lock(), is_idle);
-            let mut group = waited.unwrap_or_else(PoisonError::into_inner);
+            let mut group = self.group.lock();
+            self.changed.wait_while(&mut group, is_idle);
             if group.bytes.is_empty() {
                 return outcome;
             }

@@ -5,10 +5,11 @@ use std::fs;
 use std::ops::Range;
 use std::path::PathBuf;
 use std::str::FromStr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::SystemTime;
 
 use cairnlog::{Condition, LogEntry, LogReader, MessageView, StoreOptions};
+use parking_lot::{Mutex, MutexGuard};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -98,7 +99,7 @@ impl Site {
     }
 
     pub(super) fn seen(&self) -> MutexGuard<'_, Seen> {
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
+        self.seen.lock()
     }
 
     /// The groups as they were read last.
@@ -134,7 +135,7 @@ impl Site {
         let written = fs::metadata(self.dir.join("checkpoint")).and_then(|file| file.modified());
         let written = written.unwrap_or(SystemTime::UNIX_EPOCH);
         let closed = (!self.condition()?.is_open).then_some(written);
-        let mut kept = self.queues.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut kept = self.queues.lock();
         kept.take_if(|(then, queues)| {
             *then != closed || queues.reader.scan(queues.reader.max_offset()).is_err()
         });

@@ -6,7 +6,7 @@ mod forwarder;
 use std::ffi::OsString;
 use std::io;
 use std::process::{Command, ExitStatus};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -14,6 +14,7 @@ use cairnlog::{
     ConsumeStatus, ConsumerOptions, Delivery, PushConsumer, PushOptions, Store, StoreOptions,
 };
 use jiff::SignedDuration;
+use parking_lot::Mutex;
 
 use self::error_output::ErrorOutput;
 use self::forwarder::Forwarder;
@@ -86,7 +87,7 @@ fn listen(
         move |jobs: &[Delivery]| jobs.first().map_or(ConsumeStatus::Success, |it| own.consume(it));
     let push = PushOptions { threads: command.parallel.into(), max_batch: 1 };
     let consumer = store.push_consumer(&member.group, options, push, Arc::new(listener))?;
-    *lock(&worker.last_job) = Instant::now();
+    *worker.last_job.lock() = Instant::now();
     while !worker.is_stopping() && !is_idle(command, store, &consumer, worker) {
         if consumer.state().stopped {
             return Err(Failure::Failed("the store gives the worker no more jobs".to_owned()));
@@ -109,7 +110,7 @@ fn listen(
 /// Whether the time of `--idle` has passed.
 fn is_idle(command: &Work, store: &Store, consumer: &PushConsumer, worker: &Worker) -> bool {
     let has_waited = |idle: Duration| {
-        let mut last_job = lock(&worker.last_job);
+        let mut last_job = worker.last_job.lock();
         if consumer.state().busy_threads > 0 {
             *last_job = Instant::now();
         }
@@ -123,10 +124,6 @@ fn is_idle(command: &Work, store: &Store, consumer: &PushConsumer, worker: &Work
     };
     let are_quiet = || command.member.topics.iter().all(is_quiet);
     command.idle.is_some_and(|idle| has_waited(idle) && are_quiet() && has_waited(idle))
-}
-
-fn lock<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
-    value.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// What the threads of the listener share.
@@ -181,7 +178,7 @@ impl Worker {
         let record = job.message().record();
         let mut errors = ErrorOutput::new(&self.output);
         let ended = record.content().map(|body| self.execute(job, &body, &mut errors));
-        *lock(&self.last_job) = Instant::now();
+        *self.last_job.lock() = Instant::now();
         let why = match ended {
             Err(error) => error.to_string(),
             Ok(Err(error)) => {
@@ -241,14 +238,14 @@ impl Worker {
             ("CAIRNLOG_GROUP", self.group.clone()),
             ("CAIRNLOG_ATTEMPT", attempt(job).to_string()),
         ]);
-        let kept = lock(&self.guards).pop().and_then(|mut guard| guard.is_alive().then_some(guard));
+        let kept = self.guards.lock().pop().and_then(|mut guard| guard.is_alive().then_some(guard));
         let mut guard = kept.map_or_else(Guard::start, Ok)?;
         let mut running = guard.run(command, body)?;
         let ending = self.watch(job, &mut running, errors);
         let status = running.finish()?;
         errors.take_rest(&mut running);
         drop(running);
-        lock(&self.guards).push(guard);
+        self.guards.lock().push(guard);
         Ok((status, ending))
     }
 
