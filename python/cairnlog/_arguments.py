@@ -58,6 +58,7 @@ class ConsumerOptions(TypedDict, total=False):
     order: Literal["concurrent", "orderly"]
     start_from: Literal["last", "first"] | Moment
     replaces: str
+    continues: str
     competing: bool
     forget_filter: str
     max_per_poll: int

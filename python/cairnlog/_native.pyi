@@ -2688,6 +2688,9 @@ class Store(ReadableStore):
           replaces: The name of the group whose place this one takes. For each topic that is
               new to this group, the other one leaves the topic, and this one begins with its
               unfinished jobs; default none
+          continues: The name of a group whose work this one continues. For each topic that is
+              new to this group, it begins with the unfinished jobs of the other one, which
+              keeps the topic and all its jobs; default none
           competing: Lets the consumer read all queues of its topics, so that it never idles
               while a message is ready. Otherwise the consumers of a group divide the queues.
               The preset `jobs` turns it on; default False

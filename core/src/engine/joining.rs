@@ -2,7 +2,7 @@
 //!
 //! | The group | It begins with |
 //! |---|---|
-//! | replaces another | the unfinished jobs of that group |
+//! | replaces or continues another | the unfinished jobs of that group |
 //! | has the default start, and a predecessor | the jobs that this has not finished |
 //! | any other | what `start_from` says, with the jobs that have moved for other groups |
 
@@ -34,7 +34,7 @@ impl Engine {
         };
         if options.mode == ConsumeMode::Broadcasting
             || self.writer.log.is_copy()
-            || !self.keeps_jobs() && options.replaces.is_empty()
+            || !self.keeps_jobs() && options.replaces.is_empty() && options.continues.is_empty()
             || !topics().any(|topic| is_new(topic) || becomes_orderly(topic))
         {
             return Ok(None);
@@ -73,27 +73,38 @@ impl Engine {
         let groups = self.all_groups()?;
         let offsets = &groups.offsets;
         let replaced = offsets.departure(&options.replaces, topic);
-        let start_from = if replaced.is_some() { StartFrom::First } else { options.start_from };
+        let continued = offsets
+            .consumes(&options.continues, topic)
+            .then(|| self.continue_group(group, &options.continues, topic))
+            .transpose()?;
+        let named = replaced.as_ref().or(continued.as_ref());
+        let start_from = if named.is_some() { StartFrom::First } else { options.start_from };
         let by_default = || options.skips_finished.then(|| offsets.predecessor(group, topic))?;
-        let predecessor = replaced.clone().or_else(by_default);
+        let predecessor = named.cloned().or_else(by_default);
         let has_others = group_of_failed(topic).is_none() && !groups.consumers_of(topic).is_empty();
         let since_ms = match start_from {
             StartFrom::First => Some(i64::MIN),
             StartFrom::Timestamp(time_ms) => Some(time_ms),
             StartFrom::Last => None,
         };
-        if has_others && let Some(since_ms) = since_ms {
+        if has_others
+            && continued.is_none()
+            && let Some(since_ms) = since_ms
+        {
             self.cleaner.make_room();
             self.moved_jobs(group, topic)?.adopt(since_ms, None, predecessor.as_ref())?;
         }
         let log_end = self.writer.log.queue().published();
         let skipped_before = if start_from == StartFrom::First { 0 } else { log_end };
         offsets.set_start(group, topic, Some(Start { log_end, skipped_before }));
-        if let Some(replaced) = replaced {
+        if let Some(replaced) = &replaced {
             offsets.set_successor(&replaced.group, topic, group);
-            for filter in replaced.filters {
-                offsets.add_filter(group, topic, filter);
-            }
+        }
+        if let Some(continued) = &continued {
+            offsets.note_continued(group, topic, &continued.group);
+        }
+        for filter in named.iter().flat_map(|it| &it.filters) {
+            offsets.add_filter(group, topic, filter.clone());
         }
         if let Some(predecessor) = predecessor {
             self.set_first_positions(group, topic, predecessor)?;

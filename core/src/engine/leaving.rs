@@ -42,13 +42,16 @@ struct RemainingGroup {
     name: String,
     start: Start,
     filters: Vec<Filter>,
+    /// Whether it has begun with the unfinished jobs of the group that leaves.
+    has_continued: bool,
 }
 
 impl RemainingGroup {
-    fn new(groups: &Groups, name: String, topic: &str) -> Self {
+    fn new(groups: &Groups, name: String, leaving: &str, topic: &str) -> Self {
         let start = groups.offsets.start(&name, topic).unwrap_or_default();
         let filters = groups.known_filters(&name, topic);
-        Self { name, start, filters }
+        let has_continued = groups.offsets.has_continued(&name, topic, leaving);
+        Self { name, start, filters, has_continued }
     }
 
     /// Whether the group has got a job of the one that leaves, or will get it.
@@ -58,8 +61,9 @@ impl RemainingGroup {
         let is_original = identity.group.is_none() && !is_copy_in_own_queue(job);
         let came = if is_original { job.physical_offset().get() } else { identity.id };
         let was_skipped = came < self.start.skipped_before;
-        // A group does not get the retries of the groups before it.
-        let has_failed_before = job.reconsume_times() > 0 && identity.id < self.start.log_end;
+        // A group gets the retries of the groups before it only if it continues them.
+        let has_failed_before =
+            job.reconsume_times() > 0 && identity.id < self.start.log_end && !self.has_continued;
         let is_wanted = self.filters.is_empty() || self.filters.iter().any(|it| it.matches(job));
         is_wanted && !was_skipped && !has_failed_before && !groups.is_repeat(&self.name, job)
     }
@@ -148,7 +152,7 @@ impl Engine {
         let mut others = groups.consumers_of(topic);
         others.retain(|other| other != group && successor == Successor::Unknown);
         let others: Vec<_> =
-            others.into_iter().map(|it| RemainingGroup::new(groups, it, topic)).collect();
+            others.into_iter().map(|it| RemainingGroup::new(groups, it, group, topic)).collect();
         let must_wait = |job: &MessageView| !others.iter().any(|other| other.has(groups, job));
 
         // Jobs can still wait since the group has left before.
@@ -191,8 +195,6 @@ impl Engine {
         let source = self.job_source()?;
         // Adds a job to the leftovers, or else returns that it needs a new record.
         let mut needs_record = |table: &Table, copy: &MessageView| -> Result<bool> {
-            // The other messages of an inner batch can be finished.
-            let is_single = |it: &MessageView| it.record().queue_kind() == QueueKind::Simple;
             if let Some(record) = source.record_in_topic(table, topic, copy)?.filter(is_single) {
                 let waits = must_wait(&record);
                 add_unfinished(queues, copy, &record.record().append_result(), waits);
@@ -252,8 +254,13 @@ impl Engine {
     }
 }
 
+/// Whether a record can stand for one job. The other messages of an inner batch can be finished.
+pub(super) fn is_single(record: &MessageView) -> bool {
+    record.record().queue_kind() == QueueKind::Simple
+}
+
 /// Notes that a record in the topic stands for a moved job or a retry, and whether it `waits`.
-fn add_unfinished(
+pub(super) fn add_unfinished(
     queues: &mut OrderedMap<i32, Leftovers>,
     copy: &MessageView,
     record: &AppendResult,

@@ -5,6 +5,7 @@
 mod appending;
 mod closing;
 mod consuming;
+mod continuing;
 mod controlling;
 mod handover;
 #[cfg(test)]

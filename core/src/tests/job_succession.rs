@@ -250,3 +250,113 @@ fn an_orderly_group_gets_left_and_adopted_jobs_in_their_order() {
     let order = ConsumeOrder::Orderly;
     assert_eq!(run(&store, "new", ConsumerOptions { order, ..defaults() }), ids);
 }
+
+fn continuing(group: &str) -> ConsumerOptions {
+    ConsumerOptions { continues: group.to_owned(), ..defaults() }
+}
+
+/// The ready, running, scheduled and dead jobs of a group.
+fn counts(store: &Store, group: &str) -> [u64; 4] {
+    let counts = store.backlog(group, "t").unwrap();
+    [counts.ready, counts.running, counts.scheduled, counts.dead]
+}
+
+#[test]
+fn a_group_continues_another_that_keeps_all_its_jobs() {
+    for bits in 0..8 {
+        let [moves_before, moves_after, has_worker] = [1, 2, 4].map(|it| bits & it > 0);
+        let scene = scene();
+        let store = scene.open().unwrap();
+        drop(join(&store, "audit", "t"));
+        let unfinished = live_a_while(&store);
+        if moves_before {
+            move_all(&store);
+        }
+        let worker = has_worker.then(|| join(&store, "old", "t"));
+        let running = worker.as_ref().map(|worker| take(&store, worker));
+        let before = counts(&store, "old");
+        assert_eq!(before, if has_worker { [0, 2, 1, 1] } else { [2, 0, 1, 1] });
+        drop(store.consumer("new", continuing("old")).unwrap());
+        assert_eq!(counts(&store, "old"), before, "{bits}");
+        drop((running, worker));
+        if moves_after {
+            move_all(&store);
+        }
+        settle(&store);
+        let killed = scene.copy();
+        for store in [&store, &killed.open().unwrap()] {
+            let next = store.consumer("new", continuing("old")).unwrap();
+            assert_eq!(sorted_ids(store, &next), unfinished, "{bits}");
+            assert_eq!(counts(store, "old"), [2, 0, 1, 1], "{bits}");
+            assert_eq!(run(store, "old", defaults()), unfinished[1..], "{bits}");
+        }
+    }
+}
+
+#[test]
+fn a_continued_retry_is_the_same_job_with_all_its_attempts_and_without_its_ttl() {
+    let scene = scene();
+    let store = scene.open().unwrap();
+    store.create_priority_topic("t", 2).unwrap();
+    let old = join(&store, "old", "t");
+    let properties = [("UNIQ_KEY", "own"), ("colour", "red")];
+    let job = Message::new("t", b"job").properties(&properties).priority(1);
+    let id = store.append(&job.expires(Duration::from_secs(1))).unwrap().offset_message_id();
+    assert!(take(&store, &old)[0].retry_after(Duration::from_hours(1)).unwrap());
+    let later = append(&store, "t", 1, 10);
+    move_all(&store);
+    scene.clock.advance_wall_and_steady(2000);
+
+    let new = store.consumer("new", continuing("old")).unwrap();
+    let retry = new.poll(1, Duration::ZERO).unwrap().remove(0);
+    assert_eq!((retry.id(), retry.message().reconsume_times()), (id, 0));
+    for (name, value) in properties {
+        assert_eq!(retry.message().property(name).as_deref(), Some(value));
+    }
+    assert!(new.acknowledge(&retry));
+    assert_eq!(finish(&store, &new), later);
+}
+
+#[test]
+fn a_group_whose_start_was_not_saved_continues_with_each_job_once() {
+    let scene = scene();
+    let store = scene.open().unwrap();
+    let unfinished = live_a_while(&store);
+    move_all(&store);
+    scene.disk.fail(Call::Create, "consumerOffset", Hits::From(1), libc::ENOSPC);
+    drop(store.consumer("new", continuing("old")).unwrap());
+    let killed = scene.copy();
+    scene.disk.mend();
+    for store in [&store, &killed.open().unwrap()] {
+        assert_eq!(
+            sorted_ids(store, &store.consumer("new", continuing("old")).unwrap()),
+            unfinished
+        );
+    }
+}
+
+#[test]
+fn a_deleted_group_leaves_no_jobs_that_were_continued() {
+    let scene = scene();
+    let store = scene.open().unwrap();
+    let unfinished = live_a_while(&store);
+    move_all(&store);
+    drop(store.consumer("new", continuing("old")).unwrap());
+    drop(store.consumer("newer", continuing("new")).unwrap());
+    store.close().unwrap();
+    let store = scene.open().unwrap();
+    assert!(store.delete_group("new").unwrap() && store.delete_group("old").unwrap());
+    assert!(store.backlogs().unwrap().iter().all(|row| row.group.is_some()));
+    assert_eq!(sorted_ids(&store, &store.consumer("newer", defaults()).unwrap()), unfinished);
+}
+
+#[test]
+fn continues_needs_a_group_with_the_topic_and_excludes_replaces() {
+    let scene = scene();
+    let store = scene.open().unwrap();
+    let ids = append(&store, "t", 2, 10);
+    work(&store, "old", "t");
+    assert_eq!(run(&store, "new", continuing("unknown")), ids);
+    let both = ConsumerOptions { replaces: "old".to_owned(), ..continuing("old") };
+    assert_eq!(store.consumer("next", both).unwrap_err().status(), Status::InvalidArgument);
+}

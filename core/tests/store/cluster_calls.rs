@@ -86,6 +86,7 @@ const REFUSED: [(&str, Call); 44] = [
     ("promote", Store::promote),
     ("open_reader", |store| Store::open_reader(store.path(), &StoreOptions::default()).map(drop)),
     ("broadcasting", |store| join(store, "mode", "broadcasting")),
+    ("continues", |store| join(store, "continues", "old")),
     ("group_max_in_flight", |store| join(store, "group_max_in_flight", "1")),
     ("group_rate", |store| join(store, "group_rate", "1/s")),
     ("retry topic", |store| store.consumer("g", ConsumerOptions::of_topic("%RETRY%g")).map(drop)),

@@ -183,6 +183,7 @@ fn check_options(options: &ConsumerOptions) -> Result<()> {
         (has_retry_topic, "a subscription to a retry topic"),
         (options.mode == ConsumeMode::Broadcasting, "a consumer with mode = broadcasting"),
         (!options.replaces.is_empty(), "a consumer with replaces"),
+        (!options.continues.is_empty(), "a consumer with continues"),
         (options.group_max_in_flight > 0, "a consumer with group_max_in_flight"),
         (options.group_rate.is_some(), "a consumer with group_rate"),
     ];

@@ -16,6 +16,7 @@ mod located;
 mod moved;
 mod positions;
 mod selection;
+mod snapshot;
 
 use std::ops::Range;
 use std::time::Duration;
@@ -28,6 +29,7 @@ pub(crate) use moved::MovedJob;
 pub(super) use positions::without;
 pub(crate) use positions::{Positions, SavedPositions};
 pub(crate) use selection::Selection;
+pub(crate) use snapshot::Snapshot;
 
 use super::moves::record::queued_ms;
 use super::retry::{first_topic, has_failed_jobs_of, is_of_failed_messages, topics_with_jobs};

@@ -186,6 +186,17 @@ consumer_options! {
     /// A cluster refuses the option. So do broadcasting consumers, and those of retry and
     /// dead-letter topics.
     replaces: String = String::new(), value::text;
+    /// The name of a group whose work this one continues. For each topic that is new to this group,
+    /// it begins with the unfinished jobs of the other one, which keeps the topic and all its jobs.
+    ///
+    /// This group gets the ready and running jobs of the other one, and inherits its filters. It
+    /// gets the retries at once, with all their attempts. It gets no finished jobs and no dead
+    /// letters. Both groups get each later job, so the store keeps these until you delete the other
+    /// group. If that does not have the topic, `start_from` decides.
+    ///
+    /// A cluster refuses the option, and so does a leader of version 0.3.0 or earlier. You cannot
+    /// use it with `replaces`, with broadcasting, or for retry and dead-letter topics.
+    continues: String = String::new(), value::text;
     /// Lets the consumer read all queues of its topics, so that it never idles while a message is
     /// ready. Otherwise the consumers of a group divide the queues. The preset `jobs` turns it on.
     ///
@@ -404,12 +415,19 @@ impl ConsumerOptions {
             return Err(Error::new(Status::InvalidArgument, what));
         }
         self.check_limits()?;
-        if !self.replaces.is_empty() {
-            check_group(&self.replaces)?;
+        if !self.replaces.is_empty() && !self.continues.is_empty() {
+            let what = "a consumer can have the option replaces or continues, but not both";
+            return Err(Error::new(Status::InvalidArgument, what));
+        }
+        let others = [("replaces", &self.replaces), ("continues", &self.continues)];
+        for (name, other) in others.into_iter().filter(|(_, other)| !other.is_empty()) {
+            check_group(other)?;
             let reads_failed = self.subscriptions.keys().any(|it| group_of_failed(it).is_some());
             if self.mode == ConsumeMode::Broadcasting || reads_failed {
-                let what = "option replaces is not for broadcasting, or for topics of retries and \
-                            dead letters";
+                let what = format!(
+                    "option {name} is not for broadcasting, or for topics of retries and dead \
+                     letters"
+                );
                 return Err(Error::new(Status::InvalidArgument, what));
             }
         }

@@ -15,6 +15,7 @@ use self::properties::CopyProperties;
 pub(crate) use self::transition::Deliveries;
 use self::transition::{Transition, Wait};
 use super::backoff::{DEFAULT_MAX_RETRIES, FIRST_LEVEL, Outcome};
+use super::moves::record::{is_copy_of_delivered, is_moved_unfailed};
 use crate::files::codec::QueueKind;
 use crate::files::codec::batch::{BatchItem, BatchItems};
 use crate::files::codec::pop::{pop_origin, pop_retry_topics};
@@ -95,8 +96,8 @@ pub(crate) trait CopyLog {
     fn queue_of_priority(&self, topic: &str, priority: u32) -> Result<i32>;
     /// The queue of a retry topic for some content with a priority.
     fn retry_queue_id(&self, topic: &str, content: RetryQueue, priority: i32) -> Result<i32>;
-    /// A copy that retention has `moved` does not wait for a sync.
-    fn append_copy(&self, copy: &Message<'_>, moved: bool) -> Result<AppendResult>;
+    /// A copy that is made `in_bulk`, as by retention, does not wait for a sync.
+    fn append_copy(&self, copy: &Message<'_>, in_bulk: bool) -> Result<AppendResult>;
 }
 
 impl CopyLog for Writer {
@@ -108,8 +109,8 @@ impl CopyLog for Writer {
         self.retry_queue_id(topic, content, priority)
     }
 
-    fn append_copy(&self, copy: &Message<'_>, moved: bool) -> Result<AppendResult> {
-        if moved { self.write_moved(copy) } else { self.reappend(copy) }
+    fn append_copy(&self, copy: &Message<'_>, in_bulk: bool) -> Result<AppendResult> {
+        if in_bulk { self.write_moved(copy) } else { self.reappend(copy) }
     }
 }
 
@@ -167,7 +168,28 @@ impl Retry<'_> {
         job: &MessageView,
         queue_id: i32,
     ) -> Result<()> {
-        self.append(writer, job, Transition::Adoption { queue_id }).map(drop)
+        let deliveries = Deliveries::None;
+        self.append(writer, job, Transition::Adoption { queue_id, deliveries }).map(drop)
+    }
+
+    /// Appends a moved job or a retry of a group that this one continues. A moved job keeps its
+    /// turn in the queue `queue_id` of its `topic`. A retry is ready at once, with all its
+    /// attempts. Does not wait for a sync.
+    pub(crate) fn take_over(
+        &self,
+        writer: &Writer,
+        job: &MessageView,
+        topic: &str,
+        queue_id: i32,
+    ) -> Result<()> {
+        let was_delivered = is_copy_of_delivered(&job.topic(), job);
+        let deliveries = if was_delivered { Deliveries::Some } else { Deliveries::None };
+        let transition = if is_moved_unfailed(job) {
+            Transition::Adoption { queue_id, deliveries }
+        } else {
+            Transition::Continuation { topic }
+        };
+        self.append(writer, job, transition).map(drop)
     }
 
     /// Appends a message to a retry topic, because the consumer that had it is gone.
@@ -217,7 +239,7 @@ impl Retry<'_> {
         message: &MessageView,
         transition: Transition<'_>,
     ) -> Result<Option<AppendResult>> {
-        let original = Original::new(self.group, writer, message);
+        let original = Original::new(self.group, writer, message, transition);
         let topic = transition.topic(self.group);
         let queue_id = self.queue_id(writer, &topic, &original, transition)?;
         let mut last = None;
@@ -235,7 +257,7 @@ impl Retry<'_> {
             last = loop {
                 let pairs = properties.pairs();
                 let copy = Message { due: properties.due, ..copy }.properties(&pairs);
-                match writer.append_copy(&copy, transition.is_move()) {
+                match writer.append_copy(&copy, transition.is_in_bulk()) {
                     Err(error) if is_too_long(&error) && properties.shorten() => {}
                     appended => break Some(appended?),
                 }
@@ -259,7 +281,9 @@ impl Retry<'_> {
             // A retry topic of POP is for one topic.
             _ if topic.strip_prefix(RETRY_TOPIC_PREFIX) != Some(self.group) => return Ok(priority),
             _ if transition.is_move() && message.topic() == topic => return Ok(message.queue_id()),
-            Transition::Adoption { queue_id } => RetryQueue::Moved { topic: first_topic, queue_id },
+            Transition::Adoption { queue_id, .. } => {
+                RetryQueue::Moved { topic: first_topic, queue_id }
+            }
             Transition::Move { .. } if original.is_in_first_topic => {
                 RetryQueue::Moved { topic: first_topic, queue_id: message.queue_id() }
             }
@@ -285,9 +309,19 @@ struct Original<'m> {
 }
 
 impl<'m> Original<'m> {
-    fn new(group: &str, writer: &dyn CopyLog, message: &'m MessageView) -> Self {
-        let first_topic = first_topic(group, &message.topic(), message);
-        let is_in_first_topic = !is_of_failed_messages(&message.topic());
+    fn new(
+        group: &str,
+        writer: &dyn CopyLog,
+        message: &'m MessageView,
+        transition: Transition<'_>,
+    ) -> Self {
+        let (first_topic, is_in_first_topic) =
+            if let Transition::Continuation { topic } = transition {
+                (topic.to_owned(), false)
+            } else {
+                let topic = message.topic();
+                (first_topic(group, &topic, message), !is_of_failed_messages(&topic))
+            };
         let queue_of = |priority: Option<u32>| {
             let priority = priority.filter(|priority| *priority > 0);
             priority.and_then(|it| writer.queue_of_priority(&first_topic, it).ok()).unwrap_or(0)

@@ -34,6 +34,8 @@ const OFFSET_TABLE: &str = "offsetTable";
 const GROUP_TOPIC_MAP: &str = "groupTopicMap";
 /// In cairnlog's own field: the topics that each group has begun to consume.
 const BEGUN: &str = "begun";
+/// In cairnlog's own field: see [`ConsumerOffsets::has_continued`].
+const CONTINUED: &str = "continued";
 /// In cairnlog's own field: see [`ConsumerOffsets::untracked_before`].
 const UNTRACKED: &str = "untrackedBefore";
 /// In cairnlog's own field: the groups whose consumers had different filters for a topic.
@@ -85,6 +87,8 @@ pub(super) struct OffsetTable {
     mixed: OrderedSet<String>,
     subscriptions: Subscriptions,
     starts: Starts,
+    /// See [`ConsumerOffsets::has_continued`]. The keys are `topic@group`.
+    continued: OrderedMap<String, OrderedSet<String>>,
     leftovers: LeftoverTable,
     paused: OrderedMap<String, OrderedSet<String>>,
     /// See [`ConsumerOffsets::untracked_before`].
@@ -128,6 +132,7 @@ impl OffsetTable {
         self.delivery_state.retain(is_kept);
         self.subscriptions.retain(is_kept);
         self.starts.retain(|key, _| is_kept(key));
+        self.continued.retain(|key, _| is_kept(key));
         self.offsets.len() < before
     }
 }
@@ -172,6 +177,7 @@ impl Content for OffsetTable {
             log_end,
             subscriptions: Subscriptions::decode(&notes, &begun),
             starts: starts::decode(&notes),
+            continued: serde_json::from_value(note(CONTINUED)).unwrap_or_default(),
             leftovers: LeftoverTable::decode(&notes),
             begun,
             mixed: serde_json::from_value(note(MIXED)).unwrap_or_default(),
@@ -217,6 +223,9 @@ impl Content for OffsetTable {
         }
         self.subscriptions.encode(&mut notes);
         starts::encode(&self.starts, &mut notes);
+        if !self.continued.is_empty() {
+            notes.insert(CONTINUED.to_owned(), serde_json::json!(self.continued));
+        }
         self.leftovers.encode(&mut notes);
         if !self.paused.is_empty() {
             notes.insert(PAUSED.to_owned(), serde_json::json!(self.paused));

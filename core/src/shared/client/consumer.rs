@@ -60,6 +60,8 @@ pub(crate) struct ClientConsumer {
     /// Joining needs it alone, because the last answer of a leader may still be on its way when the
     /// next one asks for the claims.
     epoch: RecursiveRwLock<u64>,
+    /// Whether a leader has let it join, so that its group has all its topics.
+    has_joined: AtomicBool,
     /// The lock by which the next leader knows that this consumer will join.
     mark: Mutex<Option<FileLock>>,
     /// Moves when it has finished a message, so that it may get another one.
@@ -89,6 +91,7 @@ impl ClientConsumer {
             messages: Mutex::default(),
             prefetch: Mutex::default(),
             epoch: RecursiveRwLock::default(),
+            has_joined: AtomicBool::new(false),
             mark: Mutex::new(context.mark(id)),
             finished: Arc::default(),
             interrupts: Interrupts::default(),

@@ -16,6 +16,8 @@ pub(crate) const WITH_TEMPORARY_SETTINGS: u32 = 7;
 pub(crate) const WITH_TRACEBACKS: u32 = 7;
 /// From this protocol on, a leader knows which jobs were finished by groups that have left.
 pub(crate) const WITH_LEFTOVERS: u32 = 8;
+/// From this protocol on, a leader knows the option `continues` of a consumer.
+pub(crate) const WITH_CONTINUES: u32 = 9;
 
 /// The first protocol that has the request with a number.
 pub(super) fn protocol_of(request: u8) -> u32 {

@@ -32,7 +32,9 @@ mod wire;
 pub(super) use appends::{AnswerWhen, Appended, MessageBytes, Sender, put_appends, with_appends};
 pub(super) use connection::Line;
 pub(super) use gather::{Gather, GathererWaker};
-pub(super) use greeting::{WITH_LEFTOVERS, WITH_TEMPORARY_SETTINGS, WITH_TRACEBACKS};
+pub(super) use greeting::{
+    WITH_CONTINUES, WITH_LEFTOVERS, WITH_TEMPORARY_SETTINGS, WITH_TRACEBACKS,
+};
 pub(super) use leader_wait::{Limit, milliseconds};
 pub(super) use link::{CHECK_EVERY, Link};
 pub(super) use server::{Reply, Serve, Server};

@@ -314,8 +314,13 @@ fn any(it: &mut Generator) -> Op {
 }
 
 fn succeed(it: &mut Generator) -> Op {
-    let ways =
-        [Leaving::Unsubscribed, Leaving::Deleted, Leaving::BesideSkipping, Leaving::Replaced];
+    let ways = [
+        Leaving::Unsubscribed,
+        Leaving::Deleted,
+        Leaving::BesideSkipping,
+        Leaving::Replaced,
+        Leaving::Continued,
+    ];
     Op::Succeed(it.below(2), it.pick(&ways), it.percent(50))
 }
 

@@ -283,6 +283,8 @@ pub(super) enum Leaving {
     /// It is unsubscribed beside a group that has skipped its jobs.
     BesideSkipping,
     Replaced,
+    /// It stays, and the next group continues it.
+    Continued,
 }
 
 /// A kind of retention.

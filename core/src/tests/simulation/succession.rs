@@ -40,7 +40,8 @@ impl Run {
     /// Checks this in a copy of the store. With `moves`, retention runs in between.
     pub(super) fn succeed(&self, group: usize, leaving: Leaving, moves: bool) -> Checked {
         // The first topic also has the other group.
-        let topic = SUBSCRIPTIONS[group][usize::from(leaving != Leaving::Replaced)];
+        let is_named = matches!(leaving, Leaving::Replaced | Leaving::Continued);
+        let topic = SUBSCRIPTIONS[group][usize::from(!is_named)];
         if !self.setup.keeps_jobs() || !self.model.begun.contains(&(group, topic)) {
             return Ok(());
         }
@@ -68,6 +69,10 @@ impl Run {
                 options.replaces = name.to_owned();
                 drop(copy.consumer(NEXT, options.clone())?);
             }
+            Leaving::Continued => {
+                options.continues = name.to_owned();
+                drop(copy.consumer(NEXT, options.clone())?);
+            }
         }
         let kept_for = Span::Hours(self.setup.keep_unconsumed_hours.cast_signed());
         if moves && self.model.time.age_ms < kept_for.ms() {
@@ -80,7 +85,17 @@ impl Run {
             ensure!(found.is_empty(), "a group gets jobs that it has skipped", "{found:?}");
         }
         let found = self.work_off(&copy, NEXT, options)?;
-        self.check_successor(group, &expected, &found)
+        self.check_successor(group, &expected, &found)?;
+        if leaving == Leaving::Continued {
+            copy.resume(name, None)?;
+            copy.retry_jobs(name, topic_name, Set::Retrying)?;
+            let kept = self.work_off(&copy, name, options_for(topic_name)?)?;
+            for job in &expected {
+                let kind = "a continued group loses a job";
+                ensure!(kept.contains(job), kind, "{}", self.model.describe(*job));
+            }
+        }
+        Ok(())
     }
 
     /// Finishes the ready jobs of a group. Returns those that cannot have expired.

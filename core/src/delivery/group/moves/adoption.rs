@@ -117,6 +117,19 @@ impl MovedJobs<'_> {
         Ok(())
     }
 
+    /// Gives the group a moved job or a retry of a group that it continues.
+    pub(crate) fn take_over(&self, job: &MessageView) -> Result<()> {
+        let Self { writer, group, topic, .. } = *self;
+        // The job table stays locked, so that no job is cancelled before its copy.
+        writer.jobs()?.with(|table| {
+            if table.is_revoked(&job.record())? {
+                Ok(())
+            } else {
+                Retry { group }.take_over(writer, job, topic, self.queue_id_of(job))
+            }
+        })
+    }
+
     /// Gives the jobs their turn back that have moved to the end of their queue while they waited
     /// for a group. Call this before the group gets its first orderly member.
     pub(crate) fn restore_order(&self) -> Result<()> {

@@ -10,11 +10,12 @@ use crate::delivery::group::moves::record::{
 };
 use crate::files::codec::properties::table::properties_that_are;
 use crate::files::codec::properties::{
-    PROPERTY_DELAY, PROPERTY_DELIVERED, PROPERTY_ERROR, PROPERTY_ERRORS, PROPERTY_EXPIRES,
-    PROPERTY_FIRST_OFFSET, PROPERTY_JOB, PROPERTY_MOVED, PROPERTY_ORIGIN_MESSAGE_ID,
-    PROPERTY_PRIORITY, PROPERTY_REPLACES, PROPERTY_RETRY_TOPIC, PROPERTY_STORED, PROPERTY_TTL_END,
-    PROPERTY_UNIQUE, PropertyIter,
+    PROPERTY_CALLER_KEY, PROPERTY_DELAY, PROPERTY_DELIVERED, PROPERTY_ERROR, PROPERTY_ERRORS,
+    PROPERTY_EXPIRES, PROPERTY_FIRST_OFFSET, PROPERTY_JOB, PROPERTY_MOVED,
+    PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_PRIORITY, PROPERTY_REPLACES, PROPERTY_RETRY_TOPIC,
+    PROPERTY_STORED, PROPERTY_TTL_END, PROPERTY_UNIQUE, PROPERTY_UNIQUE_KEY, PropertyIter,
 };
+use crate::log::commit_log::MessageView;
 use crate::log::jobs::Identity;
 use crate::types::message::Due;
 
@@ -73,6 +74,9 @@ impl<'m> CopyProperties<'m> {
         if transition.is_move() {
             copy.add_move(original, transition);
         }
+        if let Transition::Continuation { .. } = transition {
+            copy.leave_timer(message);
+        }
         if let Some(end) = ttl_end(message) {
             let name =
                 if can_expire(original, transition) { PROPERTY_EXPIRES } else { PROPERTY_TTL_END };
@@ -80,6 +84,16 @@ impl<'m> CopyProperties<'m> {
         }
         copy.add_errors(original, transition);
         copy
+    }
+
+    /// Undoes what a record has got only for its wait in the timer.
+    fn leave_timer(&mut self, message: &'m MessageView) {
+        for name in properties_that_are!(NotDelivered) {
+            self.remove(name);
+        }
+        if let Some(key) = message.property(PROPERTY_CALLER_KEY) {
+            self.set(PROPERTY_UNIQUE_KEY, key);
+        }
     }
 
     fn add_move(&mut self, original: &Original<'_>, transition: Transition<'_>) {
@@ -94,9 +108,14 @@ impl<'m> CopyProperties<'m> {
         if let Transition::OrderlyMove { .. } = transition {
             self.set(PROPERTY_REPLACES, message.physical_offset().to_string());
         }
-        if let Transition::Move { deliveries } | Transition::OrderlyMove { deliveries } = transition
-            && (deliveries != Deliveries::None || is_copy_of_delivered(&message.topic(), message))
-        {
+        let was_delivered = match transition {
+            Transition::Move { deliveries } | Transition::OrderlyMove { deliveries } => {
+                deliveries != Deliveries::None || is_copy_of_delivered(&message.topic(), message)
+            }
+            Transition::Adoption { deliveries, .. } => deliveries != Deliveries::None,
+            _ => false,
+        };
+        if was_delivered {
             self.set(PROPERTY_DELIVERED, "true");
         }
         // A copy of version 0.1.0 has lost this time.
@@ -178,7 +197,7 @@ fn is_kept(name: &str, original: &Original<'_>, transition: Transition<'_>) -> b
 /// Whether the TTL of a job counts for the copy. It does until the group has taken the job.
 fn can_expire(original: &Original<'_>, transition: Transition<'_>) -> bool {
     match transition {
-        Transition::Adoption { .. } => true,
+        Transition::Adoption { deliveries, .. } => deliveries == Deliveries::None,
         // The expiry that a broker has left in a retry does not count.
         Transition::Move { deliveries } | Transition::OrderlyMove { deliveries } => {
             deliveries != Deliveries::Some

@@ -24,7 +24,10 @@ pub(super) enum Transition<'a> {
     /// The same, for one of several jobs that must move together to keep their order.
     OrderlyMove { deliveries: Deliveries },
     /// A new group gets a job that has moved for another one, out of the queue with this id.
-    Adoption { queue_id: i32 },
+    Adoption { queue_id: i32, deliveries: Deliveries },
+    /// A new group gets a retry of this topic from the group that it continues. The retry can still
+    /// wait in the timer.
+    Continuation { topic: &'a str },
 }
 
 /// How long a copy waits before the group gets it.
@@ -60,7 +63,7 @@ impl<'a> Transition<'a> {
                 before.saturating_add(1)
             }
             Self::Release | Self::Move { .. } | Self::OrderlyMove { .. } => before,
-            Self::Revival | Self::Adoption { .. } => 0,
+            Self::Revival | Self::Adoption { .. } | Self::Continuation { .. } => 0,
         }
     }
 
@@ -76,6 +79,11 @@ impl<'a> Transition<'a> {
             Self::Retry { errors, .. } | Self::DeadLetter { errors } => errors,
             _ => &[],
         }
+    }
+
+    /// Whether the caller makes many such copies. It checks the room for all, and syncs them once.
+    pub(super) fn is_in_bulk(self) -> bool {
+        self.is_move() || matches!(self, Self::Continuation { .. })
     }
 
     /// Whether the job only changes its place, and keeps its state.

@@ -49,6 +49,24 @@ impl ConsumerOffsets {
         self.set_start(group, topic, Some(Start { log_end: began, skipped_before: log_end }));
     }
 
+    /// Whether a group has begun with the unfinished jobs of another one that has kept the topic,
+    /// also by way of further groups.
+    pub(crate) fn has_continued(&self, group: &str, topic: &str, other: &str) -> bool {
+        let key = key_of(group, topic);
+        self.0.read(|table| table.continued.get(&key).is_some_and(|all| all.contains(other)))
+    }
+
+    pub(crate) fn note_continued(&self, group: &str, topic: &str, other: &str) {
+        let earlier = self.0.read(|table| table.continued.get(&key_of(other, topic)).cloned());
+        let mut all = earlier.unwrap_or_default();
+        all.retain(|it| self.consumes(it, topic));
+        all.insert(other.to_owned());
+        self.0.change(|table| {
+            table.continued.insert(key_of(group, topic), all);
+            true
+        });
+    }
+
     pub(crate) fn set_start(&self, group: &str, topic: &str, start: Option<Start>) {
         let key = key_of(group, topic);
         self.0.change(|table| match start {

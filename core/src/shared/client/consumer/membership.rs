@@ -7,13 +7,13 @@ use std::time::{Duration, Instant};
 use super::ClientConsumer;
 use crate::delivery::group::{ConsumeMode, Member, Receipt, StartFrom};
 use crate::log::flush::store_closed;
-use crate::runtime::error::Result;
+use crate::runtime::error::{Error, Result};
 use crate::shared::client::held::{Held, key_of};
 use crate::shared::client::prefetch::Prefetch;
 use crate::shared::election::Asking;
 use crate::shared::leader::calls::Calls;
 use crate::shared::leader::members::{Joined, Joining, MemberEpoch};
-use crate::shared::transport::{CHECK_EVERY, Limit, WITH_LEFTOVERS, milliseconds};
+use crate::shared::transport::{CHECK_EVERY, Limit, WITH_CONTINUES, WITH_LEFTOVERS, milliseconds};
 use crate::types::status::Status;
 
 /// The facts about claimed messages that a new leader does not know yet.
@@ -115,7 +115,14 @@ impl ClientConsumer {
         *self.prefetch.lock() = Prefetch::default();
         let ask = self.election().ask_within(limit);
         let member = MemberEpoch { id: self.id, epoch: *epoch };
-        let Some(joined) = ask.join(member, self.joining())? else { return Ok(false) };
+        let joining = self.joining();
+        if !joining.options.continues.is_empty() && !self.leader_speaks(WITH_CONTINUES) {
+            let what = "the leader of the store has an earlier version of cairnlog, without the \
+                        option continues";
+            return Err(Error::new(Status::Unsupported, what).advise("upgrade all processes"));
+        }
+        let Some(joined) = ask.join(member, joining)? else { return Ok(false) };
+        self.has_joined.store(true, Ordering::Release);
         let untold = self.take_granted(joined);
         self.note_finished();
         self.confirm(ask, member)?;
@@ -133,11 +140,18 @@ impl ClientConsumer {
         Ok(true)
     }
 
+    fn leader_speaks(&self, protocol: u32) -> bool {
+        self.election().service().is_some() || self.context.attachment.protocol() >= protocol
+    }
+
     fn joining(&self) -> Joining {
         let messages = self.messages.lock();
         let mut options = self.options.clone();
-        options.skips_finished &= self.election().service().is_some()
-            || self.context.attachment.protocol() >= WITH_LEFTOVERS;
+        options.skips_finished &= self.leader_speaks(WITH_LEFTOVERS);
+        if self.has_joined.load(Ordering::Acquire) {
+            // The option has done its work, and the next leader may not know it.
+            options.continues.clear();
+        }
         let now = self.election().now();
         // Another consumer can have such a message by now, and must win the claim.
         let held = messages.held.values().filter(|held| !self.has_timed_out(held, now));

@@ -248,6 +248,15 @@ public final class ConsumerOptions {
     }
 
     /**
+     * The name of a group whose work this one continues. For each topic that is new to this group,
+     * it begins with the unfinished jobs of the other one, which keeps the topic and all its jobs.
+     * Default none.
+     */
+    public Builder continues(String value) {
+      return set("continues", value);
+    }
+
+    /**
      * Lets the consumer read all queues of its topics, so that it never idles while a message is
      * ready. Otherwise the consumers of a group divide the queues. The preset {@code jobs} turns it
      * on. Default false.

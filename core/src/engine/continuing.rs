@@ -1,0 +1,109 @@
+//! Gives a new group the unfinished jobs of another group, which does not change.
+//!
+//! 1. The new group gets a copy of each moved job and retry that has no record in the topic.
+//! 2. One write of the offsets gives it the topic, with the other jobs (`joining.rs`).
+//!
+//! After a failure or a crash in between, the next call adds the copies that are missing.
+
+use super::Engine;
+use super::leaving::{add_unfinished, is_single};
+use crate::collections::{OrderedMap, OrderedSet};
+use crate::delivery::group::backlog::{Selection, Snapshot};
+use crate::delivery::group::moves::{MovedJobs, read_to_move};
+use crate::files::state::consumer_offsets::{Departure, Leftovers};
+use crate::log::commit_log::MessageView;
+use crate::log::jobs::{Identity, Table};
+use crate::runtime::error::Result;
+use crate::types::jobs::JobSet;
+use crate::types::offset::PhysicalOffset;
+
+/// A moved job or a retry that its topic no longer has.
+struct CopiedJob {
+    name: JobName,
+    record: PhysicalOffset,
+    size_bytes: u32,
+}
+
+/// The physical offset in the id of a job, which the messages of an inner batch share, and the CRC
+/// of its body.
+type JobName = (u64, u32);
+
+fn name_of(job: &MessageView) -> JobName {
+    (Identity::of(&job.record()).id, job.body_crc())
+}
+
+impl Engine {
+    /// Copies the jobs of `other` that are not in the topic to `group`. Returns what `other` would
+    /// leave in the topic if it left now. The caller keeps retention from moving jobs.
+    pub(super) fn continue_group(
+        &self,
+        group: &str,
+        other: &str,
+        topic: &str,
+    ) -> Result<Departure> {
+        let groups = &**self.all_groups()?;
+        self.cleaner.make_room();
+        self.dispatch_appended()?;
+        let snapshot = Snapshot::take(&self.writer, groups, other, topic)?;
+        let mut queues = OrderedMap::new();
+        for (queue_id, _) in groups.ranges_of(&self.writer, topic) {
+            let finished = snapshot.done(topic, queue_id);
+            let taken = groups.offsets.delivery_state(other, topic, queue_id).taken;
+            queues.insert(queue_id, Leftovers { finished, taken, ..Leftovers::default() });
+        }
+
+        let source = self.job_source()?;
+        let mut copies = Vec::new();
+        let mut add = |table: &Table, job: &MessageView| -> Result<()> {
+            match source.record_in_topic(table, topic, job)?.filter(is_single) {
+                Some(it) => add_unfinished(&mut queues, job, &it.record().append_result(), false),
+                None => copies.push(CopiedJob {
+                    name: name_of(job),
+                    record: job.physical_offset(),
+                    size_bytes: job.size_bytes(),
+                }),
+            }
+            Ok(())
+        };
+        let mut waiting = OrderedSet::new();
+        self.change_rows(Selection::new(other, topic, JobSet::Retrying)?, |table, rows, _| {
+            waiting.extend(rows.iter().map(|(row, _)| row.offset));
+            rows.iter().try_for_each(|(_, retry)| add(table, retry))
+        })?;
+        self.dispatch_appended()?;
+        snapshot.for_each_copy(self.job_source()?, &mut |job| {
+            // The delivery of a retry names the record that has waited.
+            let is_known = waiting.contains(&job.prepared_transaction_offset().cast_unsigned());
+            if is_known { Ok(()) } else { source.jobs.with(|table| add(table, job)) }
+        })?;
+        self.append_missing(self.moved_jobs(group, topic)?, copies)?;
+
+        let filters = groups.offsets.filters(other, topic);
+        Ok(Departure { group: other.to_owned(), filters, successor: None, queues })
+    }
+
+    /// Gives a group those of these jobs that it does not have yet.
+    fn append_missing(&self, moved: MovedJobs<'_>, mut jobs: Vec<CopiedJob>) -> Result<()> {
+        let MovedJobs { writer, groups, group, topic, .. } = moved;
+        let mut known = OrderedMap::<JobName, usize>::new();
+        let own = Snapshot::take(writer, groups, group, topic)?;
+        own.for_each_copy(self.job_source()?, &mut |job| {
+            *known.entry(name_of(job)).or_default() += 1;
+            Ok(())
+        })?;
+        jobs.retain(|job| match known.get_mut(&job.name) {
+            Some(count @ 1..) => {
+                *count -= 1;
+                false
+            }
+            _ => true,
+        });
+        moved.check_room(jobs.len(), jobs.iter().map(|job| u64::from(job.size_bytes)).sum())?;
+        for job in jobs {
+            if let Some(job) = read_to_move(writer, job.record)? {
+                moved.take_over(&job)?;
+            }
+        }
+        self.dispatch_appended()
+    }
+}
