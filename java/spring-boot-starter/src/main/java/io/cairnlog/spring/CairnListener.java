@@ -34,6 +34,9 @@ public @interface CairnListener {
    * only ones left. Without {@code spring.application.name}, the class must keep its name. A group
    * stays if another application has it, or if only the bean of its listener is missing.
    *
+   * <p>The old group leaves the topic, unless its name came from a placeholder. It then keeps all
+   * its jobs for another instance, and each start warns of them until you delete the group.
+   *
    * <p>If the old group still has workers, or the pair is not clear, the start stops. If only the
    * value of a placeholder has changed, the new group then starts as an additional one instead. To
    * give each instance a group of its own, name its option {@code start-from}.

@@ -5,6 +5,7 @@ import static java.nio.file.StandardCopyOption.ATOMIC_MOVE;
 import static java.nio.file.StandardOpenOption.CREATE_NEW;
 import static java.nio.file.StandardOpenOption.SYNC;
 
+import io.cairnlog.CairnStore;
 import java.io.IOException;
 import java.io.InputStream;
 import java.io.OutputStream;
@@ -29,7 +30,9 @@ final class GroupOwners {
    *
    * @param application empty if the application has no name
    * @param groupInCode the group in the annotation, with its placeholders
+   * @param topicInCode the same for the topic. Empty in a record of version 0.3.0
    * @param isSuperseded whether the listener has started with another group since then
+   * @param isOld whether that was a rename, after which this group has stayed in the topic
    */
   record Owner(
       String application,
@@ -38,7 +41,9 @@ final class GroupOwners {
       String id,
       String method,
       String groupInCode,
-      boolean isSuperseded) {
+      String topicInCode,
+      boolean isSuperseded,
+      boolean isOld) {
 
     static Owner of(String application, ListenerDefinition listener) {
       return new Owner(
@@ -48,15 +53,40 @@ final class GroupOwners {
           listener.id(),
           listener.method().toString(),
           listener.method().listener().group(),
+          listener.method().listener().topic(),
+          false,
           false);
     }
 
     Owner withMethod(String name) {
-      return new Owner(application, topic, group, id, name, groupInCode, isSuperseded);
+      return new Owner(
+          application, topic, group, id, name, groupInCode, topicInCode, isSuperseded, isOld);
     }
 
     Owner superseded() {
-      return new Owner(application, topic, group, id, method, groupInCode, true);
+      return new Owner(
+          application, topic, group, id, method, groupInCode, topicInCode, true, isOld);
+    }
+
+    Owner asOld() {
+      return new Owner(application, topic, group, id, method, groupInCode, topicInCode, true, true);
+    }
+
+    /**
+     * Returns whether a placeholder has named the group, or the topic whose name it has by default.
+     * If the record lacks the topic's text, that of the next listener counts.
+     */
+    boolean isNamedByProperty(Owner next) {
+      String topicText = topicInCode.isEmpty() ? next.topicInCode : topicInCode;
+      return !group.equals(groupInCode.isEmpty() ? topicText : groupInCode);
+    }
+
+    boolean hasWorkers(CairnStore store) {
+      return store.workers(group).stream().anyMatch(worker -> worker.topics().contains(topic));
+    }
+
+    boolean hasGroupOf(Owner other) {
+      return group.equals(other.group);
     }
 
     boolean hasMethodOf(Owner other) {
@@ -107,7 +137,9 @@ final class GroupOwners {
         values.getProperty("id", ""),
         values.getProperty("method", ""),
         values.getProperty("groupInCode", ""),
-        Boolean.parseBoolean(values.getProperty("superseded")));
+        values.getProperty("topicInCode", ""),
+        Boolean.parseBoolean(values.getProperty("superseded")),
+        Boolean.parseBoolean(values.getProperty("old")));
   }
 
   void write(Owner owner) throws IOException {
@@ -118,7 +150,9 @@ final class GroupOwners {
     values.setProperty("id", owner.id);
     values.setProperty("method", owner.method);
     values.setProperty("groupInCode", owner.groupInCode);
+    values.setProperty("topicInCode", owner.topicInCode);
     values.setProperty("superseded", Boolean.toString(owner.isSuperseded));
+    values.setProperty("old", Boolean.toString(owner.isOld));
     Path draft = Files.createDirectories(folder).resolve(UUID.randomUUID() + ".tmp");
     try {
       try (OutputStream content = Files.newOutputStream(draft, CREATE_NEW, SYNC)) {

@@ -8,6 +8,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.function.Function;
+import java.util.stream.Stream;
 import org.apache.commons.logging.Log;
 import org.apache.commons.logging.LogFactory;
 import org.springframework.util.Assert;
@@ -36,7 +37,7 @@ final class GroupRenames {
     this.present = present;
   }
 
-  /** Returns the old owner for each listener whose group replaces another. */
+  /** Returns the old owner for each listener whose group is new, and follows another. */
   Map<Owner, Owner> find() {
     List<Owner> added = new ArrayList<>(present.keySet());
     added.removeIf(this::hasTopic);
@@ -62,6 +63,21 @@ final class GroupRenames {
     return renames;
   }
 
+  /**
+   * Returns the owners whose listener now has a group that is in the topic already, but has no
+   * record. This happens in a rollback, and if a start has ended before it recorded its groups.
+   */
+  List<Owner> findLeftForExistingGroups() {
+    List<Owner> existing = new ArrayList<>(present.keySet());
+    existing.removeIf(one -> recorded.stream().anyMatch(one::sharesJobsWith));
+    existing.removeIf(one -> present.get(one).namesItsStart() || !hasTopic(one));
+    return recorded.stream()
+        .filter(old -> !old.isSuperseded() && existing.stream().anyMatch(old::hasMethodOf))
+        .filter(old -> present.keySet().stream().noneMatch(old::sharesJobsWith))
+        .filter(old -> !old.hasWorkers(store))
+        .toList();
+  }
+
   private static List<Owner> matching(
       List<Owner> owners, Owner listener, Function<Owner, String> identity) {
     return owners.stream()
@@ -70,11 +86,12 @@ final class GroupRenames {
         .toList();
   }
 
-  /** The option {@code replaces} decides nothing once its group has left the topic. */
+  /** An option that names a group decides nothing once that group has left the topic. */
   private boolean isUndecided(Owner owner) {
     ListenerDefinition listener = present.get(owner);
-    String replaced = listener.replacedGroup();
-    return !listener.namesItsStart() && (replaced == null || !hasTopic(replaced, owner.topic()));
+    return !listener.namesItsStart()
+        && Stream.of(listener.replacedGroup(), listener.continuedGroup())
+            .noneMatch(named -> named != null && hasTopic(named, owner.topic()));
   }
 
   private boolean hasTopic(Owner owner) {
@@ -125,7 +142,7 @@ final class GroupRenames {
     if (isByPlaceholder && candidates.size() > 1) {
       candidates.removeIf(Owner::isSuperseded);
     }
-    Optional<Owner> working = predecessors.stream().filter(this::hasWorkers).findFirst();
+    Optional<Owner> working = predecessors.stream().filter(it -> it.hasWorkers(store)).findFirst();
     String options = "cairnlog.listeners." + next.id() + ".options.";
     String obstacle;
     if (candidates.size() != 1 || successors.size() > 1) {
@@ -145,11 +162,6 @@ final class GroupRenames {
     Assert.state(isByPlaceholder, message);
     LOG.warn(next.group() + " starts as an additional group, because " + message);
     return Optional.empty();
-  }
-
-  private boolean hasWorkers(Owner owner) {
-    return store.workers(owner.group()).stream()
-        .anyMatch(worker -> worker.topics().contains(owner.topic()));
   }
 
   private static List<String> groupsOf(List<Owner> owners) {

@@ -96,7 +96,11 @@ record ListenerDefinition(
   }
 
   ConsumerOptions optionsToReplace(String oldGroup) {
-    return optionsBuilder().replaces(oldGroup).build();
+    return optionsBuilder().continues("").replaces(oldGroup).build();
+  }
+
+  ConsumerOptions optionsToContinue(String oldGroup) {
+    return optionsBuilder().replaces("").continues(oldGroup).build();
   }
 
   private ConsumerOptions.Builder optionsBuilder() {
@@ -117,6 +121,11 @@ record ListenerDefinition(
   /** Returns its option {@code replaces}, or null. */
   String replacedGroup() {
     return optionValues.get("replaces");
+  }
+
+  /** Returns its option {@code continues}, or null. */
+  String continuedGroup() {
+    return optionValues.get("continues");
   }
 
   private static String orElse(String text, Object fallback) {

@@ -3,10 +3,11 @@ package io.cairnlog.spring;
 import io.cairnlog.CairnException;
 import io.cairnlog.CairnStore;
 import io.cairnlog.ConsumerOptions;
+import io.cairnlog.Status;
 import io.cairnlog.spring.GroupOwners.Owner;
 import java.io.IOException;
 import java.nio.file.Files;
-import java.util.Collection;
+import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.LinkedHashMap;
 import java.util.List;
@@ -26,33 +27,84 @@ final class ListenerGroups {
   private final CairnStore store;
   private final ClassLoader classes;
   private final GroupOwners owners;
+  private final String application;
   private final Map<Owner, ListenerDefinition> listeners = new LinkedHashMap<>();
+  private final List<Owner> stored;
+
+  /** The owners whose groups leave their topics in this start. */
+  private final List<Owner> replaced = new ArrayList<>();
+
+  /** The owners whose groups become old ones in this start. */
+  private final List<Owner> leftBehind = new ArrayList<>();
 
   ListenerGroups(CairnStore store, List<ListenerDefinition> all, ApplicationContext context) {
     this.store = store;
     this.classes = context.getClassLoader();
     this.owners = new GroupOwners(store.directory());
-    String application = context.getEnvironment().getProperty("spring.application.name", "");
+    this.application = context.getEnvironment().getProperty("spring.application.name", "");
     all.forEach(listener -> listeners.put(Owner.of(application, listener), listener));
+    this.stored = readOwners();
   }
 
   void create() {
-    List<Owner> stored = readOwners();
-    List<Owner> recorded = stored.stream().map(this::withPresentMethod).toList();
-    Map<Owner, Owner> renames =
-        recorded.isEmpty()
-            ? Map.of()
-            : new GroupRenames(store, classes, recorded, listeners).find();
+    Map<Owner, Owner> renames = findRenames();
     // An additional group joins first, so that its start does not depend on a group that has left.
-    Function<Owner, Boolean> replacesGroup =
+    Function<Owner, Boolean> followsGroup =
         owner -> renames.containsKey(owner) || listeners.get(owner).replacedGroup() != null;
     listeners.keySet().stream()
-        .sorted(Comparator.comparing(replacesGroup))
-        .forEach(owner -> join(listeners.get(owner), renames.get(owner)));
+        .sorted(Comparator.comparing(followsGroup))
+        .forEach(owner -> join(owner, renames.get(owner)));
     // A cluster has no directory, and cannot replace a group.
     if (Files.isDirectory(store.directory())) {
-      updateOwners(stored, renames.values());
+      updateOwners();
     }
+  }
+
+  void warnOfOldGroups() {
+    oldGroups().warn();
+  }
+
+  private OldGroups oldGroups() {
+    List<Owner> users = new ArrayList<>(listeners.keySet());
+    List<Owner> old = new ArrayList<>();
+    for (Owner owner : recorded()) {
+      if (!owner.isOld() && !leftBehind.contains(owner)) {
+        users.add(owner);
+      } else if (owner.application().equals(application)) {
+        old.add(owner);
+      }
+    }
+    return new OldGroups(store, users, old);
+  }
+
+  private List<Owner> recorded() {
+    return stored.stream().map(this::withPresentMethod).toList();
+  }
+
+  /** Returns the old owner for each new group that follows another. Also notes the rollbacks. */
+  private Map<Owner, Owner> findRenames() {
+    List<Owner> recorded = recorded().stream().filter(owner -> !owner.isOld()).toList();
+    if (recorded.isEmpty()) {
+      return Map.of();
+    }
+    GroupRenames finder = new GroupRenames(store, classes, recorded, listeners);
+    leftBehind.addAll(finder.findLeftForExistingGroups());
+    Map<Owner, Owner> renames = finder.find();
+    renames.forEach((next, old) -> (staysBeside(old, next) ? leftBehind : replaced).add(old));
+    return renames;
+  }
+
+  /**
+   * Another instance can have the group with another value of the property. And a group that may
+   * still have the topic cannot replace another.
+   */
+  private boolean staysBeside(Owner old, Owner next) {
+    boolean returns = stored.stream().anyMatch(one -> one.isOld() && one.sharesJobsWith(next));
+    return old.isNamedByProperty(next) || returns && exists(next);
+  }
+
+  private boolean exists(Owner owner) {
+    return store.groups().names().contains(owner.group());
   }
 
   /** A listener stays the same if its bean becomes a subclass or a superclass. */
@@ -73,24 +125,52 @@ final class ListenerGroups {
         && listeners.keySet().stream().noneMatch(old::sharesJobsWith);
   }
 
-  /** Joins and leaves a group. {@code replaced} can be null. */
-  private void join(ListenerDefinition listener, Owner replaced) {
-    ConsumerOptions options =
-        replaced == null ? listener.options() : listener.optionsToReplace(replaced.group());
+  /** Joins and leaves a group. {@code old} is null unless it follows another group. */
+  private void join(Owner owner, Owner old) {
+    ListenerDefinition listener = listeners.get(owner);
     try {
-      store.groups().consumer(options).close();
+      if (old == null) {
+        join(listener.options());
+      } else if (replaced.contains(old)) {
+        replaceGroup(listener, old);
+      } else {
+        continueGroup(listener, old);
+      }
     } catch (CairnException failure) {
       throw ListenerDefinition.illegal(listener.method(), failure);
     }
-    if (replaced != null) {
-      String message =
-          "the group %1$s replaces %2$s in the topic %3$s, and begins with its unfinished jobs."
-              + " The old group keeps its dead letters and its other topics. When you do not need"
-              + " it, delete it: cairnlog groups %4$s --group %2$s --delete";
-      LOG.warn(
-          message.formatted(
-              listener.group(), replaced.group(), listener.topic(), store.directory()));
+  }
+
+  private void join(ConsumerOptions options) {
+    store.groups().consumer(options).close();
+  }
+
+  private void replaceGroup(ListenerDefinition listener, Owner old) {
+    join(listener.optionsToReplace(old.group()));
+    String message =
+        "the group %1$s replaces %2$s in the topic %3$s, and begins with its unfinished jobs."
+            + " The old group keeps its dead letters and its other topics. When you do not need"
+            + " it, delete it: cairnlog groups %4$s --group %2$s --delete";
+    LOG.warn(message.formatted(listener.group(), old.group(), listener.topic(), store.directory()));
+  }
+
+  private void continueGroup(ListenerDefinition listener, Owner old) {
+    String start = "begins with the unfinished jobs of " + old.group();
+    try {
+      join(listener.optionsToContinue(old.group()));
+    } catch (CairnException failure) {
+      if (failure.status() != Status.UNSUPPORTED) {
+        throw failure;
+      }
+      join(listener.options());
+      start =
+          "starts as an additional group, because the leader of the store has an earlier version"
+              + " of cairnlog. So it also runs the jobs that were finished by "
+              + old.group();
     }
+    LOG.warn(
+        "in the topic %s, the group %s %s. The old group stays, and keeps each job. %s"
+            .formatted(listener.topic(), listener.group(), start, oldGroups().adviceFor(old)));
   }
 
   private List<Owner> readOwners() {
@@ -103,16 +183,10 @@ final class ListenerGroups {
   }
 
   /** A worker must still start on a full disk, because its work frees space. */
-  private void updateOwners(List<Owner> stored, Collection<Owner> replaced) {
+  private void updateOwners() {
     try {
       for (Owner entry : stored) {
-        Owner owner = withPresentMethod(entry);
-        if (replaced.contains(owner)
-            || listeners.values().stream().anyMatch(owner::isReplacedByOptionOf)) {
-          owners.remove(owner);
-        } else if (!owner.isSuperseded() && hasOtherGroupNow(owner)) {
-          owners.write(entry.superseded());
-        }
+        updateOwner(entry);
       }
       for (Owner owner : listeners.keySet()) {
         if (!stored.contains(owner) && !listeners.get(owner).isBroadcasting()) {
@@ -121,6 +195,22 @@ final class ListenerGroups {
       }
     } catch (IOException failure) {
       LOG.warn("the groups cannot be recorded; start once more before you rename one", failure);
+    }
+  }
+
+  private void updateOwner(Owner entry) throws IOException {
+    Owner owner = withPresentMethod(entry);
+    if (owner.isOld()) {
+      if (!exists(owner)) {
+        owners.remove(owner);
+      }
+    } else if (leftBehind.contains(owner)) {
+      owners.write(entry.asOld());
+    } else if (replaced.contains(owner)
+        || listeners.values().stream().anyMatch(owner::isReplacedByOptionOf)) {
+      owners.remove(owner);
+    } else if (!owner.isSuperseded() && hasOtherGroupNow(owner)) {
+      owners.write(entry.superseded());
     }
   }
 }

@@ -74,9 +74,11 @@ final class ListenerLifecycle
     List<ListenerMethod> methods = ListenerMethod.findAll(context.getBeanFactory());
     definitions = ListenerDefinition.ofAll(methods, properties, context.getEnvironment());
     recurring = new RecurringJobs(store, definitions, context);
+    ListenerGroups groups = new ListenerGroups(store, definitions, context);
     if (properties.listener().enabled() || properties.test().enabled()) {
-      new ListenerGroups(store, definitions, context).create();
+      groups.create();
     }
+    groups.warnOfOldGroups();
   }
 
   JobRunner newRunner(ListenerDefinition listener) {

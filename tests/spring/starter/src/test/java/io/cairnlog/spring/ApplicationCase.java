@@ -6,6 +6,8 @@ import io.cairnlog.Backlog;
 import io.cairnlog.CairnStore;
 import io.cairnlog.JobInfo;
 import io.cairnlog.JobSet;
+import java.io.IOException;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -15,6 +17,7 @@ import java.util.Map;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.Callable;
 import java.util.concurrent.TimeUnit;
+import java.util.stream.Stream;
 import org.awaitility.Awaitility;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Timeout;
@@ -76,6 +79,15 @@ abstract class ApplicationCase {
   @AfterEach
   void closeApplications() {
     started.forEach(ConfigurableApplicationContext::close);
+  }
+
+  /** Lets the earlier starts have had other code. */
+  void editRecords(String present, String former) throws IOException {
+    try (Stream<Path> files = Files.list(directory.resolve("jobs/spring"))) {
+      for (Path file : files.toList()) {
+        Files.writeString(file, Files.readString(file).replace(present, former));
+      }
+    }
   }
 
   <T> T bean(Class<T> type) {

@@ -8,11 +8,8 @@ import io.cairnlog.ConsumerOptions;
 import io.cairnlog.GroupProgress;
 import io.cairnlog.JobSet;
 import java.io.IOException;
-import java.nio.file.Files;
-import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
-import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
@@ -24,6 +21,11 @@ class RenameTest extends ApplicationCase {
 
   static class Mails {
     @CairnListener(topic = "mails", group = "${group:}")
+    void send() {}
+  }
+
+  static class Literal {
+    @CairnListener(topic = "mails", group = "literal")
     void send() {}
   }
 
@@ -48,15 +50,6 @@ class RenameTest extends ApplicationCase {
     }
     jobs().append("mails", "waiting");
     context.close();
-  }
-
-  /** Lets the first version have had other code. */
-  private void editRecords(String present, String former) throws IOException {
-    try (Stream<Path> files = Files.list(directory.resolve("jobs/spring"))) {
-      for (Path file : files.toList()) {
-        Files.writeString(file, Files.readString(file).replace(present, former));
-      }
-    }
   }
 
   private List<String> ready(String group) {
@@ -85,12 +78,31 @@ class RenameTest extends ApplicationCase {
   }
 
   @Test
-  void aGroupThatHasHadNoJobIsReplaced() {
-    start(Mails.class, OFF).close();
+  void aGroupThatHasHadNoJobIsReplaced() throws IOException {
+    start(Literal.class, OFF).close();
+    editRecords("$Literal", "$Mails");
     start(Mails.class, OFF, "group=senders");
     jobs().append("mails", "first");
     assertThat(ready("senders")).containsExactly("first");
-    assertThat(store().groups().unsubscribe("mails", "mails")).isFalse();
+    assertThat(store().groups().unsubscribe("literal", "mails")).isFalse();
+  }
+
+  @Test
+  void aGroupInTheAnnotationIsReplacedAlsoAfterAPropertyHasNamedEarlierOnes() throws IOException {
+    runFirstVersion("shop");
+    for (String group : List.of("senders", "posters", "senders")) {
+      start(Mails.class, OFF, "group=" + group).close();
+    }
+    editRecords("$Mails", "$Literal");
+    start(Literal.class, OFF).close();
+    editRecords("$Literal", "$Audit");
+    editRecords("Audit\\#send", "Audit\\#read");
+    start(Audit.class, AUDIT_OFF);
+    assertThat(ready("audit")).containsExactly("waiting");
+    assertThat(store().groups().unsubscribe("literal", "mails")).isFalse();
+    for (String group : List.of("mails", "senders", "posters")) {
+      assertThat(store().groups().unsubscribe(group, "mails")).isTrue();
+    }
   }
 
   @Test
@@ -189,7 +201,7 @@ class RenameTest extends ApplicationCase {
     start(Mails.class, OFF, "group=senders", option).close();
     start(Mails.class, OFF, "group=posters", option);
     assertThat(ready("posters")).containsExactly("waiting");
-    assertThat(store().groups().unsubscribe("senders", "mails")).isFalse();
+    assertThat(store().groups().unsubscribe("mails", "mails")).isFalse();
   }
 
   @ParameterizedTest
