@@ -33,6 +33,8 @@ class Job:
     failures: int
     is_redelivered: bool
     worker_id: str
+    must_import: bool = False
+    """Whether a child that cannot import the task leaves the attempt to another child."""
 
 
 @dataclass(frozen=True)
@@ -50,11 +52,11 @@ class Attempt:
         self._backend, self._waiter, self._job = backend, waiter, job
         self._record = job.record
         self._task: Any = None
-        self._import_error: BaseException | None = None
+        self.import_error: BaseException | None = None
         try:
             self._task = job.record.import_task(backend.alias)
         except BaseException as error:
-            self._import_error = error
+            self.import_error = error
 
     @property
     def time_limit_seconds(self) -> float:
@@ -130,8 +132,8 @@ class Attempt:
         return None
 
     def _call(self) -> Any:
-        if self._import_error is not None:
-            raise self._import_error
+        if self.import_error is not None:
+            raise self.import_error
         close_old_connections()
         task, result = self._task, self._record.result(self._task)
         signals.task_started.send(type(self._backend), task_result=result)

@@ -44,8 +44,8 @@ _declared_on_clusters: set[_Declaration] = set()
 class Task(base.Task):
     """A task with options of its own: ``@task(retry_delays=[10, 60], time_limit=30)``.
 
-    These options need Django 6.1 or the package django-tasks. Django's own backends refuse them, so
-    use :class:`ImmediateBackend` or :class:`DummyBackend` in tests.
+    These options need the package django-tasks, or Django 6.1, which is not tested. Django's own
+    backends refuse them, so use :class:`ImmediateBackend` or :class:`DummyBackend` in tests.
     """
 
     retry_delays: Sequence[float | timedelta] | None = None
@@ -105,9 +105,11 @@ class TaskBackend(backends.BaseTaskBackend):
     * A program that makes a process group of its own is not killed.
     * The start of a child, and the time in which it waits to store a result or a task, do not count
       for the limit.
-    * A child is a new interpreter that shares the store. It starts with the command line of the
-      worker, so it runs your ``manage.py``. If a program runs the worker with ``call_command``, the
-      child only loads the settings that ``DJANGO_SETTINGS_MODULE`` names.
+    * A child is a new interpreter that shares the store. It inherits the environment and
+      ``sys.path``, and loads the settings that ``DJANGO_SETTINGS_MODULE`` names.
+    * If the settings are not enough, or with ``--use-manage-py``, a child starts with the command
+      line of the worker, so it runs your ``manage.py``. It never does that with
+      ``--load-only-settings``, or if a program runs the worker with ``call_command``.
     * If a child fails to start, or needs more than 120 seconds for it, no task is blamed. The
       worker runs the tasks without a limit, and tries again after a backoff of 1 to 60 seconds.
       Meanwhile, the tasks that wait have the status ``READY``, and their jobs count as running.

@@ -22,11 +22,12 @@ import traceback
 import weakref
 from collections.abc import Callable, Iterator
 from dataclasses import replace
-from enum import Enum, auto
+from enum import Enum
 from multiprocessing.connection import Connection, Pipe
 
 from ._attempt import Attempt, Failure, Job
-from ._child_command import ChildCommand, environment_with, take_descriptor
+from ._child_command import ChildCommand, environment_with, inherit_path, take_descriptor
+from ._child_settings import Description, describe_settings, missing_in
 from ._forks import handle_signals
 from ._interface import tasks
 from ._record import TimeLimitError
@@ -57,18 +58,24 @@ class _KilledAtStartError(ChildStartError):
     """A signal has ended the child, so the next one may well start."""
 
 
+class _NotImportedError(ChildStartError):
+    """The child of a trial cannot import a task that the worker can."""
+
+
 class ChildDiedError(Exception):
     """A child has ended before its attempt was over."""
 
 
 class _Event(Enum):
-    """The messages of a child. The outcome of its attempt follows them."""
+    """The messages of a child during an attempt. The outcome follows them.
 
-    IS_READY = auto()
-    BEGINS = auto()
-    CALLS_STORE = auto()
-    RETURNS = auto()
-    STOPPED = auto()
+    The numbers stay, because an upgrade of the package reaches the children of a running worker."""
+
+    BEGINS = 2
+    CALLS_STORE = 3
+    RETURNS = 4
+    STOPPED = 5
+    CANNOT_IMPORT = 6
 
 
 class Child:
@@ -88,34 +95,43 @@ class Child:
         TimeLimitError."""
         for _ in range(_MAX_KILLED_STARTS - 1):
             with contextlib.suppress(_KilledAtStartError):
-                return self._run(job, limit_seconds, begin)
+                return self._run(job, limit_seconds, begin, is_last=False)
             if self._waiter.is_stopping:
                 raise Stopped
-        return self._run(job, limit_seconds, begin)
+        return self._run(job, limit_seconds, begin, is_last=True)
 
-    def _run(self, job: Job, limit_seconds: float, begin: Callable[[], object]) -> Failure | None:
+    def _run(
+        self, job: Job, limit_seconds: float, begin: Callable[[], object], is_last: bool
+    ) -> Failure | None:
         if self._process and self._process.has_ended():
             self.close()
-        process = self._process = self._process or self._start()
+        process = self._process = self._process or self._start(self._command, is_last)
         try:
             return process.run(job, limit_seconds, begin, self._waiter)
+        except _NotImportedError as error:
+            self.close()
+            _log_fallback(process.command, error)
+            process.command.needs_fallback = True
         except BaseException:
             self._process = None
             process.kill()
             raise
+        return self._run(job, limit_seconds, begin, is_last)
 
-    def _start(self) -> _Process:
-        command = self._command
+    def _start(self, command: ChildCommand, is_last: bool) -> _Process:
+        """Starts a child with a command or its fallbacks. A child that a signal has ended says
+        little about its command, so only the last such start leads to the fallback."""
         if command.fallback is None:
             return self._start_with(command)
         if not command.needs_fallback:
             try:
                 return self._start_with(command)
-            except _KilledAtStartError:
-                raise
             except ChildStartError as error:
-                _log.warning("%s The next one starts as with --load-only-settings.", error)
-        process = self._start_with(command.fallback)
+                is_repeated = isinstance(error, _KilledAtStartError) and not is_last
+                if is_repeated or command.has_passed_trial:
+                    raise
+                _log_fallback(command, error)
+        process = self._start(command.fallback, is_last)
         command.needs_fallback = True
         return process
 
@@ -125,7 +141,11 @@ class Child:
         except OSError as error:
             raise ChildStartError(f"A child process cannot start: {error}.") from error
         try:
-            process.wait_until_ready(self._alias, self._waiter)
+            description = process.wait_until_ready(self._alias, self._waiter)
+            if command.expected is not None and not command.has_passed_trial:
+                if missing := missing_in(description, command.expected):
+                    raise ChildStartError(f"A child process lacks {', '.join(missing)}.")
+                command.has_passed_trial = True
         except BaseException:
             process.kill()
             raise
@@ -141,8 +161,14 @@ class Child:
             process.close()
 
 
+def _log_fallback(command: ChildCommand, error: ChildStartError) -> None:
+    if command.fallback and not command.needs_fallback:
+        _log.warning("%s The next one starts %s.", error, command.fallback.name)
+
+
 class _Process:
     def __init__(self, command: ChildCommand) -> None:
+        self.command = command
         self.tasks = 0
         self._store_calls = 0
         self._connection, other_end = Pipe()
@@ -163,16 +189,18 @@ class _Process:
             )
             on_failure.pop_all()
 
-    def wait_until_ready(self, alias: str, waiter: Waiter) -> None:
-        """Waits until the child has loaded Django, and names its backend."""
+    def wait_until_ready(self, alias: str, waiter: Waiter) -> Description:
+        """Waits until the child has loaded Django, names its backend, and returns its settings."""
         for _ in range(round(_START_SECONDS / _LOOK_SECONDS)):
             if self._connection.poll(_LOOK_SECONDS):
                 try:
-                    self._connection.recv()
+                    answer: Description | str = self._connection.recv()
+                    if isinstance(answer, str):
+                        raise ChildStartError(f"A child process cannot load Django ({answer}).")
                     self._connection.send(alias)
                 except (EOFError, OSError):
                     raise self._death(has_begun=False) from None
-                return
+                return answer
             if waiter.is_stopping:
                 raise Stopped
             if self.has_ended():
@@ -195,6 +223,8 @@ class _Process:
     ) -> Failure | None:
         self.tasks += 1
         has_begun = False
+        if self.command.expected is None:
+            job = replace(job, must_import=False)
         # If the child has died, the loop finds that out.
         with contextlib.suppress(ConnectionError):
             self._connection.send(job)
@@ -218,6 +248,8 @@ class _Process:
                 return message
             if message is _Event.STOPPED:
                 raise Stopped
+            if message is _Event.CANNOT_IMPORT:
+                raise _NotImportedError(f"A child process cannot import {job.record.task}.")
             if message is _Event.BEGINS:
                 has_begun = True
                 begin()
@@ -267,6 +299,7 @@ def serve_if_child() -> None:
     """In a child, runs attempts until the worker closes the connection, and then exits."""
     descriptor = take_descriptor()
     if descriptor is not None:
+        inherit_path()
         _serve(descriptor)
         sys.exit()
 
@@ -276,7 +309,7 @@ def _serve(descriptor: int) -> None:
     connection, sending = Connection(descriptor), threading.Lock()
     process_id = os.getpid()
 
-    def send(message: _Event | Failure | None) -> None:
+    def send(message: Description | _Event | Failure | None) -> None:
         # A process that a task has forked can enqueue, too.
         if os.getpid() == process_id:
             with sending, contextlib.suppress(ConnectionError):
@@ -294,11 +327,14 @@ def _serve(descriptor: int) -> None:
     handle_signals([signal.SIGTERM], lambda *_: setattr(waiter, "is_stopping", True))
     # The group is in the background of a terminal, which can stop it for writing.
     signal.signal(signal.SIGTTOU, signal.SIG_IGN)
-    send(_Event.IS_READY)
+    send(describe_settings())
     alias: str = connection.recv()
     with waiter.installed():
         while job := _receive(connection):
             attempt = Attempt(tasks.task_backends[alias], waiter, job)
+            if job.must_import and attempt.import_error is not None:
+                send(_Event.CANNOT_IMPORT)
+                return
             try:
                 failure = attempt.run(lambda: send(_Event.BEGINS))
             except Stopped:

@@ -12,6 +12,7 @@ import os
 import select
 import uuid
 from collections.abc import Callable, Sequence
+from dataclasses import replace
 from functools import partial
 from threading import Thread
 
@@ -195,6 +196,7 @@ class Worker:
         if postponed:
             postponed.add(delivery)
             return
+        job = replace(job, must_import=attempt.import_error is None)
         try:
             failure = child.run(job, attempt.time_limit_seconds, begin)
         except TimeLimitError:

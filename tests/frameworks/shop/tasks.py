@@ -2,6 +2,7 @@
 
 import ctypes
 import fcntl
+import importlib
 import logging
 import math
 import multiprocessing
@@ -18,6 +19,9 @@ if django.VERSION < (6, 0):
     from django_tasks import signals, task
 else:
     from django.tasks import signals, task
+
+if "SHOP_NEEDS" in os.environ:
+    importlib.import_module(os.environ["SHOP_NEEDS"])
 
 
 def note(text):
@@ -114,7 +118,12 @@ def fail_and_hang_in_the_log():
 
 @task(time_limit=3600)
 def describe_process():
-    return {"arguments": sys.orig_argv[1:], "directory": os.getcwd()}
+    return {
+        "arguments": sys.orig_argv[1:],
+        "directory": os.getcwd(),
+        "path": sys.path,
+        "color": os.environ.get("SHOP_COLOR"),
+    }
 
 
 @task

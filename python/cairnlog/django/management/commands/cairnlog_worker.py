@@ -30,13 +30,13 @@ class Command(BaseCommand):
     """Runs tasks."""
 
     help = "Runs tasks until SIGTERM or Ctrl-C. A second signal does not wait for running tasks."
-    _child_command: ChildCommand | None = None
+    _default_command: ChildCommand | None = None
 
     def run_from_argv(self, argv: list[str]) -> None:
-        """If the command line of this process names the command, each child repeats that line."""
+        """If the command line of this process names the command, a child can repeat that line."""
         serve_if_child()
         if argv[1] in sys.orig_argv:
-            self._child_command = ChildCommand.of_this_process()
+            self._default_command = ChildCommand.with_settings_if_enough()
         super().run_from_argv(argv)
 
     def add_arguments(self, parser: ArgumentParser) -> None:
@@ -59,7 +59,13 @@ class Command(BaseCommand):
         parser.add_argument(
             "--load-only-settings",
             action="store_true",
-            help="start child processes with the settings alone, and not through manage.py",
+            help="never start child processes through manage.py; "
+            "default: only if the settings alone are not enough",
+        )
+        parser.add_argument(
+            "--use-manage-py",
+            action="store_true",
+            help="always start child processes through manage.py",
         )
         parser.add_argument("--burst", action="store_true", help="stop when no task is ready")
         parser.add_argument(
@@ -78,6 +84,7 @@ class Command(BaseCommand):
                 raise CommandError(f"--{name.replace('_', '-')} must be at least 1.")
         if options["processes"] and options["concurrency"] > 1:
             raise CommandError("--processes and --concurrency exclude each other.")
+        child_command = self._child_command(options["load_only_settings"], options["use_manage_py"])
         reloads = options["reload"]
         if reloads is None:
             reloads = settings.DEBUG and not options["burst"]
@@ -98,7 +105,7 @@ class Command(BaseCommand):
                     burst=options["burst"],
                     uses_children=bool(options["processes"] or options["max_tasks_per_child"]),
                     max_tasks_per_child=options["max_tasks_per_child"],
-                    child_command=None if options["load_only_settings"] else self._child_command,
+                    child_command=child_command,
                 )
                 if not reloads:
                     _stop_at_signals(worker, say)
@@ -110,6 +117,18 @@ class Command(BaseCommand):
             _run_with_reloader(run)
         else:
             run()
+
+    def _child_command(
+        self, loads_only_settings: bool, uses_manage_py: bool
+    ) -> ChildCommand | None:
+        """Returns None for the settings alone."""
+        if not uses_manage_py:
+            return None if loads_only_settings else self._default_command
+        if loads_only_settings:
+            raise CommandError("--use-manage-py and --load-only-settings exclude each other.")
+        if self._default_command is None:
+            raise CommandError("--use-manage-py needs a command line that names cairnlog_worker.")
+        return ChildCommand.through_manage_py()
 
 
 def _backend_of(alias: str) -> TaskBackend:
