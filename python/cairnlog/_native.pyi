@@ -48,7 +48,7 @@ __all__ = [
     "StoreReader", "StoreStats", "Tail", "TopicStats", "Transaction", "TransactionCheck",
     "Wait", "Wakeups", "backup", "begin_child", "close_all", "encode_batch", "hold_locks",
     "next_diagnostics", "print_diagnostics", "release_locks", "set_diagnostics_level",
-    "stop_diagnostics", "suspend_all", "watch_forks",
+    "stop_diagnostics", "suspend_all", "watch_forks", "guard_forks",
 ]  # fmt: skip
 
 VERSION: str
@@ -593,6 +593,12 @@ class Consumer:
         """
     def _join_again(self) -> Consumer:
         """Joins the group as another listener with the same options, also in a forked child."""
+    def _is_store_shared(self) -> bool:
+        """Whether a forked child can use the store."""
+    def _is_broadcasting(self) -> bool:
+        """Whether this is a listener that gets all messages of its group."""
+    def _has_own_limit(self) -> bool:
+        """Whether this is a listener with a limit that each further member would get, too."""
     def interrupt(self) -> None:
         """Ends the polls that wait, in all threads, or else the next poll. They return an empty
         list, and an iteration stops. The consumer stays usable, and keeps its unacknowledged
@@ -2884,6 +2890,9 @@ def close_all() -> None:
 
 def watch_forks() -> None:
     """Lets this process call `_uwsgi.before_fork` before each fork that runs no hooks of Python."""
+
+def guard_forks() -> None:
+    """Lets each fork of this process run the hooks of Python, also a fork in C."""
 
 def suspend_all() -> None:
     """Closes each idle shared store until its next call. No other thread may use one meanwhile."""

@@ -1,4 +1,4 @@
-"""Keeps threads out of the master of uWSGI, and starts them in the processes that it forks.
+"""Tells how uWSGI runs, and defers threads of its master to the processes that it forks.
 
 uWSGI loads the application in its master, and forks in C at any later time. It calls no hook before
 a fork, so a thread cannot release its locks or close its connections first.
@@ -7,6 +7,7 @@ a fork, so a thread cannot release its locks or close its connections first.
 from __future__ import annotations
 
 import os
+import re
 import sys
 import threading
 from collections.abc import Callable
@@ -35,6 +36,39 @@ def is_master() -> bool:
     return not hasattr(uwsgi, "masterpid") or uwsgi.masterpid() in (0, os.getpid())
 
 
+def _has_master() -> bool:
+    """Whether this process only manages the workers. Without `--master`, it becomes the first."""
+    return getattr(_module(), "masterpid", int)() == os.getpid()
+
+
+def has_one_worker() -> bool:
+    return getattr(_module(), "numproc", None) == 1
+
+
+def is_only_process() -> bool:
+    return has_one_worker() and not _has_master()
+
+
+def can_lack_workers() -> bool:
+    """Whether the master can run while no worker has the application."""
+    return (
+        getattr(_module(), "numproc", None) == 0
+        or _is_on("cheap")
+        or (_is_on("idle") and not _is_on("die-on-idle"))
+        or _is_on("worker-exec")
+        or _is_on("worker-exec2")
+    )
+
+
+def _is_on(option: str) -> bool:
+    """uWSGI gives True, the bytes of a value, or a list of them in which the last one counts."""
+    value = getattr(_module(), "opt", {}).get(option, False)
+    if isinstance(value, list):
+        value = value[-1]
+    text = os.fsdecode(value) if isinstance(value, bytes) else str(value)
+    return not re.fullmatch("false|off|no|0+", text.lower())
+
+
 def stalls_threads() -> bool:
     """Whether uWSGI keeps the interpreter's lock between two requests."""
     return not getattr(_module(), "has_threads", True)
@@ -42,7 +76,8 @@ def stalls_threads() -> bool:
 
 def warn_if_threads_stall(what: str) -> None:
     if stalls_threads():
-        logger.warning("%s runs only during requests: start uWSGI with --enable-threads", what)
+        effect = "does not run" if _has_master() else "runs only during requests"
+        logger.warning("%s %s: start uWSGI with --enable-threads", what, effect)
 
 
 def call_after_fork(call: Callable[[], object]) -> None:
@@ -63,8 +98,7 @@ def before_fork() -> None:
 
     A reload closes all descriptors of the master. A leader there would continue without its lock.
     """
-    has_master = getattr(_module(), "masterpid", int)() == os.getpid()
-    if has_master and threading.active_count() == 1:
+    if _has_master() and threading.active_count() == 1:
         _native.suspend_all()
 
 

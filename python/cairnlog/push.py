@@ -19,6 +19,7 @@ from ._interruption import Interruption
 from ._log import logger
 from ._native import Consumer, Delivery, ListenerLoop, ListenerState
 from ._threads import Thread, new_lock, new_thread
+from ._uwsgi_listeners import moves_to_workers
 from ._waits import seconds_of
 from .errors import Error
 
@@ -51,7 +52,9 @@ class PushConsumer:
     :func:`asyncio.run_coroutine_threadsafe`. In both cases the message is done when the result is
     there.
 
-    The master of uWSGI calls no listener. If it subscribes, each of its workers joins the group.
+    If the master of uWSGI subscribes, each of its workers joins the group in its place. If that
+    would change the result, as with broadcasting, the listener stays in the master and logs why.
+    Closing such a listener in a worker does not stop it.
 
     >>> with cairnlog.Store.open(directory) as store:
     ...     arrived = queue.SimpleQueue()
@@ -76,7 +79,7 @@ class PushConsumer:
         # The threads refer only to the pool. So a consumer that the program drops is collected, and
         # its threads end.
         weakref.finalize(self, self._pool.drop).atexit = False
-        if _uwsgi.is_master():
+        if moves_to_workers(consumer, listener):
             self._pool.start_in_workers(threads)
         else:
             self._pool.start(threads)
@@ -149,6 +152,8 @@ class _Pool:
         self._threads: list[Thread] = []
         self._watcher: Thread | None = None
         self._running = 0
+        # The process that has the threads, once they are started.
+        self._process: int | None = None
         self._dropped = False
         self._waits_for_fork = False
         self._is_abandoned = False
@@ -158,6 +163,11 @@ class _Pool:
 
     def is_closed(self) -> bool:
         return self.stopping.is_set() or (self.consumer.closed and not self._waits_for_fork)
+
+    def is_inherited(self) -> bool:
+        """Whether the threads are in a parent process. One of them can have held a lock of the
+        engine's loop at the fork."""
+        return self._process not in (None, os.getpid())
 
     def start_in_workers(self, threads: int) -> None:
         """Leaves the group, because a member without threads would hold back its queues."""
@@ -176,6 +186,7 @@ class _Pool:
 
     def start(self, threads: int) -> None:
         _uwsgi.warn_if_threads_stall(f"the listener of group {self._group}")
+        self._process = os.getpid()
         with _lock:
             _pools.add(self)
             self._running = threads
@@ -203,7 +214,8 @@ class _Pool:
         if seconds is not None:
             self._end = time.monotonic() + seconds
         self.stopping.set()
-        self.calls.stop()
+        if not self.is_inherited():
+            self.calls.stop()
 
     def limit(self) -> float:
         """When a wait with a limit ends. The time counts from the first such wait."""
@@ -218,8 +230,9 @@ class _Pool:
         The garbage collector calls this, perhaps while a lock is held. So it does not log: the last
         thread of the pool does that when it ends.
         """
-        self._dropped = not self.is_closed()
-        self.calls.stop()
+        if not self.is_inherited():
+            self._dropped = not self.is_closed()
+            self.calls.stop()
 
     def finish(self, is_limited: bool) -> bool:
         """Waits for running calls after `stop`. With a limit, leaves the group when it is over.

@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use cairnlog::{
-    ConsumerOptions, Error, ListenerLoop, OptionInfo, Origin, Polled, PushOptions, StartFrom,
-    Status,
+    ConsumeMode, ConsumerOptions, Error, ListenerLoop, OptionInfo, Origin, Polled, PushOptions,
+    StartFrom, Status,
 };
 use pyo3::exceptions::{PyBaseException, PyTypeError};
 use pyo3::prelude::*;
@@ -279,6 +279,24 @@ impl Consumer {
             return Err(pyo3::exceptions::PyTypeError::new_err("this consumer has no listener"));
         };
         Self::join_for_listener(self.store.bind(py), self.engine.group(), options.clone(), *push)
+    }
+
+    /// Whether a forked child can use the store.
+    fn _is_store_shared(&self) -> bool {
+        self.store.get().engine().was_opened_shared()
+    }
+
+    /// Whether this is a listener that gets all messages of its group.
+    fn _is_broadcasting(&self) -> bool {
+        self.listener.as_ref().is_some_and(|it| it.options.mode == ConsumeMode::Broadcasting)
+    }
+
+    /// Whether this is a listener with a limit that each further member would get, too.
+    fn _has_own_limit(&self) -> bool {
+        let Some(Listener { options, .. }) = &self.listener else { return false };
+        options.max_in_flight > 0
+            || options.max_per_second > 0
+            || options.max_in_hand < ConsumerOptions::default().max_in_hand
     }
 
     /// Ends the polls that wait, in all threads, or else the next poll. They return an empty list,

@@ -22,6 +22,7 @@ mod consumer;
 mod delays;
 mod diagnostics;
 mod errors;
+mod fork_hooks;
 mod interrupts;
 mod job_state;
 mod listener;
@@ -72,6 +73,8 @@ mod _native {
     use super::diagnostics::{
         next_diagnostics, print_diagnostics, set_diagnostics_level, stop_diagnostics,
     };
+    #[pymodule_export]
+    use super::fork_hooks::guard_forks;
     #[pymodule_export]
     use super::listener::ListenerLoop;
     #[pymodule_export]

@@ -56,15 +56,18 @@ pub(crate) fn begin_child() {
     diagnostics.begin_child(shared.any(|store| !std::mem::ManuallyDrop::new(store).is_closed()));
 }
 
+/// Whether this thread has run the hooks of Python for a fork that is not finished yet.
+pub(crate) fn is_in_fork() -> bool {
+    HELD.with_borrow(Option::is_some)
+}
+
 /// Lets this process call `_uwsgi.before_fork` before each fork that runs no hooks of Python.
 #[pyfunction]
 pub(crate) fn watch_forks() -> PyResult<()> {
     static WATCHED_PROCESS: AtomicU32 = AtomicU32::new(0);
 
     extern "C" fn before_fork() {
-        if WATCHED_PROCESS.load(Ordering::Relaxed) != std::process::id()
-            || HELD.with_borrow(Option::is_some)
-        {
+        if WATCHED_PROCESS.load(Ordering::Relaxed) != std::process::id() || is_in_fork() {
             return;
         }
         Python::try_attach(|py| {

@@ -131,3 +131,28 @@ def test_only_the_workers_of_uwsgi_have_threads_and_connections(shop, server):
         until(lambda: len(notes("hooks")) == 6)
         order("after-reload")
         until(lambda: "after-reload" in notes("mails"))
+
+
+@pytest.mark.parametrize("flag", ["--cheap", "--idle=3600", "--env=SHOP_MODE=broadcasting"])
+def test_a_listener_that_stays_in_the_master_of_uwsgi_runs_each_job_once(shop, flag):
+    with (
+        serving([*SERVERS["uwsgi"], flag]) as master,
+        Store.open("store", preset="jobs") as store,
+    ):
+        store.append("mails", "without-request")
+        until(lambda: notes("mails"))
+        order("with-request")
+        until(lambda: len(notes("hooks")) == 2 and "with-request" in notes("mails"))
+        assert notes("senders") == [str(master.pid)] * 2
+        assert "--lazy-apps" in Path("log").read_text()
+
+
+@pytest.mark.parametrize("server", ["uwsgi", "uwsgi-fork-hooks"])
+def test_uwsgi_forks_sound_workers_while_the_listener_of_its_master_computes(shop, server):
+    with serving([*SERVERS[server], "--env=SHOP_MODE=broadcasting"]):
+        order("endless")
+        until(lambda: notes("mails") and len(notes("hooks")) == 2)
+        for worker in notes("hooks"):
+            os.kill(int(worker), signal.SIGKILL)
+        until(lambda: len(notes("hooks")) == 4)
+        assert "cairnlog_jobs" in order("after-kill")

@@ -24,6 +24,8 @@ def note(file, word):
 def send(job):
     note("senders", os.getpid())
     note("mails", job.message.text())
+    while job.message.text() == "endless":
+        pass
 
 
 logging.basicConfig(format="logged by %(process)d: %(message)s")
@@ -33,7 +35,7 @@ store = cairnlog.Store.open("store", preset="jobs", page_cache_busy_timeout_ms="
 outbox = cairnlog.Outbox(store, engine.connect)
 outbox.create_tables()
 outbox.start()
-sending = store.subscribe("senders", "mails", send)
+sending = store.subscribe("senders", "mails", send, mode=os.environ.get("SHOP_MODE", "clustering"))
 registry = CollectorRegistry()
 registry.register(StoreCollector(store, "shop", outbox))
 generate_latest(registry)
