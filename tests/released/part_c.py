@@ -52,9 +52,19 @@ def jobs(releases: Sequence[Release], is_full: bool) -> Iterator[tuple[Release, 
         if generator.exists():
             generator.with_name("test_pointers.c").write_text(must([sys.executable, generator]))
         for source in files(release.tree, *EXAMPLES, *TESTS, *ONLY_COMPILED):
-            yield release, partial(compiles, release, source)
+            if is_full or not is_in_checkout(release, source):
+                yield release, partial(compiles, release, source)
         if is_full:
             yield from run_jobs(release, choice)
+
+
+def is_in_checkout(release: Release, source: Path) -> bool:
+    """Whether this checkout has the same program, which its own tests compile with its headers."""
+    for path in (source, *files(source.parent, "*.h")):
+        own = ROOT / path.relative_to(release.tree)
+        if not own.exists() or own.read_bytes() != path.read_bytes():
+            return False
+    return True
 
 
 def run_jobs(release: Release, choice: Choice) -> Iterator[tuple[Release, Job]]:

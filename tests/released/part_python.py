@@ -32,7 +32,9 @@ EXAMPLES = "python/examples/*.py"
 # The number of test functions for which another pytest is started.
 TESTS_PER_PROCESS = 60
 # A parameter that was added breaks no program, and private names are not for programs.
-HARMLESS = re.compile(r"stub does not have|^cairnlog[\w.]*\._[a-z]\w* is |^cairnlog._event_loop")
+HARMLESS = re.compile(
+    r"stub does not have|^cairnlog[\w.]*\._[a-z]\w* (is|variable) |^cairnlog._event_loop"
+)
 
 # mypy must guess these, because the base classes of the frameworks have no types.
 GUESSED = re.compile(r"^cairnlog\.(celery|django)\..*(generated_(kw)?args|metaclass differs)")
@@ -40,7 +42,8 @@ GUESSED = re.compile(r"^cairnlog\.(celery|django)\..*(generated_(kw)?args|metacl
 # Programs cannot reach these parts of private modules. A task has got more slots, and a channel
 # more options.
 INTERNAL = re.compile(
-    r"^cairnlog\.(django\._(child|settings|worker)\.|celery\._transport\.Channel\.descriptors )"
+    r"^cairnlog\.django\._(attempt|child|child_command|settings|worker)\."
+    r"|^cairnlog\.celery\._transport\.Channel\.descriptors "
     r"|^cairnlog\.django\._backend\.Task\.__slots__ "
     r"|^cairnlog\.celery\._transport\.Channel\.from_transport_options "
     r"|^cairnlog\.(_databases\.after_commits|_waits\.end_of) "

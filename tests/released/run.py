@@ -6,6 +6,7 @@
 Each run compares the flags, the defaults and the C ABI of every release with those of this
 checkout. For the newest release it also compares Python and Java, and compiles its programs, which
 come from git. That covers most of the earlier releases, too, because it has kept their interfaces.
+It leaves out the programs in C and C++ that this checkout has unchanged, and so compiles anyway.
 The run starts none of these programs, because they have short time limits that cannot be changed
 any more. So its result does not depend on the speed of the machine.
 
@@ -53,7 +54,8 @@ from checkout import BUILT, CORES, WORK, Job, Outcome, Release, leave_out, run
 
 # The newest is first, so that of several equal examples the newest one runs.
 RELEASES = (
-    Release("72ff93a9466e68de3e6991d25520be75f4f3076c", is_newest=True),
+    Release("a4c7c0dcb02de46feee14703409f7160a3a7ce2c", is_newest=True),
+    Release("72ff93a9466e68de3e6991d25520be75f4f3076c"),
     Release("6d55f12f741a6c84f1d9d1962ab63248365b25c5"),
     Release("1bf42829d7fba0eb6a7cb89c35fedd2b09d7873a"),
     Release("076129b636a53e0cc42e74043bb0f01e2495a7be"),
