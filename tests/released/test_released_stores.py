@@ -12,7 +12,6 @@ import shutil
 import stat
 import subprocess
 import sys
-import time
 import zlib
 from collections import Counter
 from pathlib import Path
@@ -21,6 +20,8 @@ from typing import Any
 import pytest
 
 from cairnlog import MessageView, ReadableStore, Store, StoreReader
+from fixtures.moment import OTHER_BOOT_ID, compile_library, environment_at
+from forked_checks import run_check, start_server
 from harness.build_outputs import built
 
 FIXTURES = Path(__file__).parents[1] / "fixtures"
@@ -30,6 +31,8 @@ STORES = [kept for kept, manifest in CONTENTS.items() if "messages" in manifest]
 JOB_STORES = [kept for kept, manifest in CONTENTS.items() if "work" in manifest]
 PRESET_STORES = [kept for kept, manifest in CONTENTS.items() if manifest.get("kind") == "preset"]
 STEERED_STORES = [kept for kept, manifest in CONTENTS.items() if manifest.get("kind") == "steered"]
+BATCH_STORES = [kept for kept, manifest in CONTENTS.items() if manifest.get("kind") == "batches"]
+HISTORY_STORES = [kept for kept, manifest in CONTENTS.items() if manifest.get("kind") == "history"]
 TASK_STORES = [kept for kept, manifest in CONTENTS.items() if "ids" in manifest]
 # A message must become visible within this time on a busy machine, in seconds.
 PATIENCE = 60
@@ -38,7 +41,6 @@ PATIENT = {"sync_flush_timeout_ms": PATIENCE * 1000, "page_cache_busy_timeout_ms
 # When a store with jobs is opened, in minutes after it was written. No job is due in the 20 minutes
 # after each of these times.
 OPENINGS = (80, 145, 27 * 60 + 30, 6 * 24 * 60 + 30)
-OTHER_BOOT_ID = "11111111-2222-4333-8444-555555555555"
 # The offset of the notes on the log's locations in the checkpoint; see docs/internals/formats.md.
 PLACES_AT = 2560
 
@@ -64,7 +66,8 @@ class Copy:
         logs = [str(directory / name) for name in self.manifest.get("log_directories", [])]
         if logs:
             self.options["commit_log_paths"] = ",".join(logs)
-        is_shared = self.options.get("shared") or kept in PRESET_STORES + STEERED_STORES
+        has_preset = kept in PRESET_STORES + STEERED_STORES + HISTORY_STORES
+        is_shared = self.options.get("shared") or has_preset
         if is_shared and self.manifest["closed"] == "killed":
             # The leader has left its socket, which an archive cannot hold.
             os.mknod(self.path / "socket", stat.S_IFSOCK | 0o600)
@@ -205,6 +208,7 @@ def go_on(store: Store, manifest: dict[str, Any]) -> None:
 
 def test_there_are_stores_of_each_format() -> None:
     tested = STORES + JOB_STORES + PRESET_STORES + STEERED_STORES + TASK_STORES
+    tested += BATCH_STORES + HISTORY_STORES
     counts = Counter(path.parent.name for path in tested)
     assert counts == {
         "format-1": 7,
@@ -212,6 +216,7 @@ def test_there_are_stores_of_each_format() -> None:
         "format-2": 10,
         "format-4": 14,
         "format-4-72ff93a": 16,
+        "format-4-a4c7c0d": 20,
     }
 
 
@@ -255,11 +260,33 @@ def test_a_store_opens_whole_and_goes_on(copy: Copy) -> None:
     assert not os.path.exists(copy.path / "abort")
 
 
+@pytest.mark.parametrize("is_torn", [False, True], ids=["whole", "torn"])
+@pytest.mark.parametrize("kept", BATCH_STORES, ids=name_of)
+def test_a_marked_batch_is_kept_whole_or_not_at_all(
+    kept: Path, is_torn: bool, tmp_path: Path
+) -> None:
+    """In a torn batch, a power failure has lost the last record."""
+    copy = Copy(kept, tmp_path)
+    expected = copy.manifest["synced"] + ([] if is_torn else copy.manifest["unsynced"])
+    if is_torn:
+        begin, end = copy.manifest["last_record"]
+        with (copy.path / "commitlog" / f"{0:020}").open("r+b") as log:
+            log.seek(begin)
+            log.write(bytes(end - begin))
+    with Store.open_reader(copy.path, **copy.options) as reader:
+        assert [message.text() for message in reader.scan()] == expected
+    with copy.open() as store:
+        found = [(message.text(), message.prepared_transaction_offset) for message in store.scan()]
+        assert found == [(body, 0) for body in expected]
+        assert store.append("batches", "one more", queue_id=0).queue_offset == len(expected)
+    copy.verify()
+
+
 @pytest.fixture(scope="module")
 def moment_library(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    library = tmp_path_factory.mktemp("moment") / "moment.so"
-    compiler = os.environ.get("CC", "cc")
-    output_of([compiler, "-shared", "-fPIC", "-O1", FIXTURES / "moment.c", "-o", library], None)
+    """Also starts the server for `run_check`. Each check then sets its own clocks and boot id."""
+    library = compile_library(tmp_path_factory.mktemp("moment"))
+    start_server(environment_at(library, 0, 0, Path(os.devnull)))
     return library
 
 
@@ -268,13 +295,9 @@ def moment(copy: Copy, library: Path, minutes: int, where: str) -> dict[str, str
     written = copy.manifest["written_at"]
     boot_id = copy.path.with_name("boot_id")
     boot_id.write_text(written["boot_id"] if where == "same-boot" else OTHER_BOOT_ID)
-    ahead_ms = minutes * 60_000 - time.monotonic_ns() // 1_000_000
-    return os.environ | {
-        "LD_PRELOAD": str(library),
-        "MOMENT_WALL_MS": str(written["wall_ms"] + ahead_ms),
-        "MOMENT_UPTIME_MS": str((written["uptime_ms"] if where == "same-boot" else 0) + ahead_ms),
-        "MOMENT_BOOT_ID": str(boot_id),
-    }
+    later_ms = minutes * 60_000
+    uptime_ms = written["uptime_ms"] if where == "same-boot" else 0
+    return environment_at(library, written["wall_ms"] + later_ms, uptime_ms + later_ms, boot_id)
 
 
 @pytest.mark.parametrize("kept", JOB_STORES, ids=name_of)
@@ -285,7 +308,7 @@ def test_a_reader_lists_the_jobs_and_changes_nothing(
     environment = moment(copy, moment_library, 1, "copy")
     before = copy.files()
     copy.verify(environment)
-    output_of([sys.executable, FIXTURES / "check_jobs.py", tmp_path, "read"], environment)
+    run_check([FIXTURES / "check_jobs.py", tmp_path, "read"], environment)
     assert copy.files() == before
 
 
@@ -297,10 +320,10 @@ def test_jobs_continue(kept: Path, where: str, moment_library: Path, tmp_path: P
     copy = Copy(kept, tmp_path)
     if where != "copy":
         copy.pass_for_the_original()
-    check: list[str | Path] = [sys.executable, FIXTURES / "check_jobs.py", tmp_path]
+    check: list[str | Path] = [FIXTURES / "check_jobs.py", tmp_path]
     for number, minutes in enumerate(OPENINGS):
         environment = moment(copy, moment_library, minutes, where)
-        output_of([*check, "open", str(number), where], environment)
+        run_check([*check, "open", str(number), where], environment)
         copy.verify(environment)
 
 
@@ -315,7 +338,7 @@ def test_a_job_queue_continues(
         copy.pass_for_the_original()
     for step, minutes in (("read", 1), ("waiting", 1), ("due", 145)):
         environment, before = moment(copy, moment_library, minutes, where), copy.files()
-        output_of([sys.executable, FIXTURES / "check_preset.py", step], environment)
+        run_check([FIXTURES / "check_preset.py", step], environment)
         copy.verify(environment)
         assert step != "read" or copy.files() == before
 
@@ -329,15 +352,31 @@ def test_pauses_outboxes_retries_and_levels_continue(
     monkeypatch.chdir(tmp_path)
     if where != "copy":
         copy.pass_for_the_original()
-    check: list[str | Path] = [sys.executable, FIXTURES / "check_steered.py"]
+    check: list[str | Path] = [FIXTURES / "check_steered.py"]
     environment = moment(copy, moment_library, 1, where)
     before = copy.files()
-    output_of([*check, "read"], environment)
+    run_check([*check, "read"], environment)
     assert copy.files() == before
     # Jobs are due after 60 and 180 minutes. The last opening shows that none of them comes again.
     for minutes in (1, 120, 240, 480):
         environment = moment(copy, moment_library, minutes, where)
-        output_of([*check, str(minutes)], environment)
+        run_check([*check, str(minutes)], environment)
+        copy.verify(environment)
+
+
+@pytest.mark.parametrize("where", ["same-boot", "next-boot", "copy"])
+@pytest.mark.parametrize("kept", HISTORY_STORES, ids=name_of)
+def test_jobs_continue_after_a_replaced_group_a_restore_and_a_reboot(
+    kept: Path, where: str, moment_library: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    copy = Copy(kept, tmp_path)
+    monkeypatch.chdir(tmp_path)
+    if where != "copy":
+        copy.pass_for_the_original()
+    # The last job to be due is the run of a series, after 4 days.
+    for step, minutes in (("waiting", 1), ("due", 5 * 24 * 60)):
+        environment = moment(copy, moment_library, minutes, where)
+        run_check([FIXTURES / "check_history.py", step], environment)
         copy.verify(environment)
 
 
