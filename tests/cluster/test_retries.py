@@ -1,4 +1,4 @@
-"""Each retry reaches a worker of its topic, also beside workers of the last release.
+"""Each retry reaches a worker of its topic, also beside workers of version 0.2.0.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -135,8 +135,8 @@ def test_topics_that_fail_at_the_same_time_get_different_queues(cluster, store):
         wait_for(lambda: list(copies(cluster, "racing").values()) == [1] * len(topics))
 
 
-def test_a_retry_of_the_last_release_moves_once_and_then_waits_for_its_worker(cluster, store):
-    assert work("old", cluster, "upgraded", "videos", "retry_later") == "videos 0"
+def test_a_retry_of_0_2_0_moves_once_and_then_waits_for_its_worker(cluster, store):
+    assert work("0.2.0", cluster, "upgraded", "videos", "retry_later") == "videos 0"
     with join(store, "upgraded", "idle") as idle:
         assert wait_for(lambda: idle.poll(1, 0) or len(copies(cluster, "upgraded")) == 2) is True
         assert not idle.poll(1, 4)
@@ -144,12 +144,12 @@ def test_a_retry_of_the_last_release_moves_once_and_then_waits_for_its_worker(cl
     assert work("new", cluster, "upgraded", "videos", "acknowledge") == "videos 1"
 
 
-def test_the_last_release_gets_retries_beside_new_workers_and_after_a_rollback(cluster, store):
+def test_0_2_0_gets_retries_beside_new_workers_and_after_a_rollback(cluster, store):
     strays = []
     with store.subscribe("mixed", "idle", strays.append, threads=2):
-        for attempts, name in enumerate(["new", "old", "old", "new"]):
+        for attempts, name in enumerate(["new", "0.2.0", "0.2.0", "new"]):
             assert work(name, cluster, "mixed", "videos", "retry_later") == f"videos {attempts}"
-    assert work("old", cluster, "mixed", "videos", "acknowledge") == "videos 4"
+    assert work("0.2.0", cluster, "mixed", "videos", "acknowledge") == "videos 4"
     assert not strays
 
 
@@ -158,7 +158,7 @@ def test_the_retries_of_a_directory_go_to_the_workers_of_their_topics(cluster, s
         assert wait_for(lambda: idle.poll(1, 0) or len(copies(cluster, "inherited")) == 2) is True
         assert not idle.poll(1, 4)
     assert copies(cluster, "inherited") == {1: 1, 2: 1}
-    for name, topic in zip(["new", "old"], TOPICS, strict=True):
+    for name, topic in zip(["new", "0.2.0"], TOPICS, strict=True):
         assert work(name, cluster, "inherited", topic, "acknowledge") == f"{topic} 1"
 
 

@@ -55,6 +55,14 @@ class Peer:
         backlog = self.store.backlog(topic, topic)
         return backlog.ready, backlog.running, backlog.scheduled, backlog.dead
 
+    def next_run(self, topic: str) -> tuple[str, float]:
+        """The id and the time of the next run of the topic's only series."""
+        (series,) = self.store.series(topic)
+        return series.id, series.next_run.timestamp()
+
+    def replace_group(self, old: str, new: str, topic: str) -> None:
+        self.store.consumer(new, topic, replaces=old, prefetch=0).close()
+
     def take(self, topic: str) -> tuple[str, int]:
         """Starts a job of the group with the topic's name. Returns its id and failed attempts."""
         if topic not in self.consumers:
@@ -104,6 +112,9 @@ class Peer:
             if can_delete:
                 raise
         return outbox.metrics().waiting
+
+    def is_cancelled(self, job_id: str) -> bool:
+        return self.running[job_id].cancelled
 
     def end(self, job_id: str, how: str, **arguments: Any) -> bool:
         return bool(getattr(self.running.pop(job_id), how)(**arguments))

@@ -95,7 +95,7 @@ class Peers:
             process.kill()
 
     def start(self, name: str) -> Process:
-        """Starts a process of the version "old" or "new", which has not opened the store yet."""
+        """Starts a process of a version in versions.py. It has not opened the store yet."""
         build = version(name)
         self.started.append(process := Process(build, self.store))
         assert Path(process.package()).is_relative_to(build.packages)

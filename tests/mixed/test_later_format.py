@@ -1,7 +1,8 @@
-"""What the last release offers to a later format that must keep it out.
+"""What the releases offer to a later format that must keep them out.
 
 docs/internals/architecture.md has the rule that follows from them. No later format exists yet, so
-the tests add its marker to a store of this checkout, and imitate the greeting of its leader.
+the tests add its number or its marker to a store of this checkout, and imitate the greeting of its
+leader. They try the last release, and 0.2.0, which is the last one that reads no format number.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -29,8 +30,9 @@ from peers import MAX_SECONDS, QUEUE, CallError, Peers
 
 MARKER = "needs-a-later-cairnlog"
 SHARING_BYTE = 2
-# The release speaks the protocols 6 and 7, and this version 6 to 8.
-LATER_PROTOCOL = 9
+# The protocols that each release speaks.
+PROTOCOLS = {"old": "6 to 8", "0.2.0": "6 to 7"}
+LATER_PROTOCOL = 99
 # The offset of the record of the format in the checkpoint; see docs/internals/formats.md.
 FORMAT_AT = 2160
 OPENINGS: list[dict[str, Any]] = [
@@ -72,6 +74,11 @@ def peers(tmp_path: Path) -> Iterator[Peers]:
         yield started
 
 
+@pytest.fixture(params=PROTOCOLS)
+def release(request: pytest.FixtureRequest) -> str:
+    return str(request.param)
+
+
 def write_store(peers: Peers, ending: str = "close", preset: str = "jobs") -> None:
     writer = peers.open("new", **QUEUE | {"preset": preset, "max_hash_slot_num": 50})
     writer.append("jobs", "ready", keys=["key"])
@@ -93,28 +100,36 @@ def contents(store: Path) -> dict[Path, tuple[int, bytes]]:
     return found
 
 
-def check_refused(peers: Peers, commands: tuple[str, ...], reason: str) -> None:
+def check_refused(peers: Peers, release: str, commands: tuple[str, ...], reason: str) -> None:
     for command in commands:
-        ended = peers.tool("old", *command.split(), text="a line\n")
+        ended = peers.tool(release, *command.split(), text="a line\n")
         assert ended.returncode == 1 and reason in ended.stdout + ended.stderr, ended
+
+
+def check_kept_out(peers: Peers, release: str, status: str, reason: str) -> None:
+    """Each opening and each command of a release fails, and changes nothing."""
+    before = contents(peers.store)
+    old = peers.start(release)
+    refusal = f"^{status}.*{reason}"
+    for options in OPENINGS:
+        with pytest.raises(CallError, match=refusal):
+            old.open(**options)
+    backup = peers.store.with_name("copy")
+    for name, *arguments in (["open_reader"], ["plan_recovery"], ["backup", backup]):
+        with pytest.raises(CallError, match=refusal):
+            old.call(str(name), *arguments)
+    check_refused(peers, release, SHARING_COMMANDS + EXCLUSIVE_COMMANDS + READING_COMMANDS, reason)
+    assert contents(peers.store) == before
 
 
 @pytest.mark.parametrize("preset", ["none", "jobs"])
 @pytest.mark.parametrize("ending", ["close", "kill"])
 def test_a_marker_in_the_log_directory_fails_each_opening_and_nothing_changes(
-    peers: Peers, ending: str, preset: str, tmp_path: Path
+    peers: Peers, release: str, ending: str, preset: str
 ) -> None:
     write_store(peers, ending, preset)
     mark(peers.store)
-    before, old, refusal = contents(peers.store), peers.start("old"), f"^FOREIGN_FILE.*{MARKER}"
-    for options in OPENINGS:
-        with pytest.raises(CallError, match=refusal):
-            old.open(**options)
-    for name, *arguments in (["open_reader"], ["plan_recovery"], ["backup", tmp_path / "copy"]):
-        with pytest.raises(CallError, match=refusal):
-            old.call(str(name), *arguments)
-    check_refused(peers, SHARING_COMMANDS + EXCLUSIVE_COMMANDS + READING_COMMANDS, MARKER)
-    assert contents(peers.store) == before
+    check_kept_out(peers, release, "FOREIGN_FILE", MARKER)
 
 
 def format_record(number: int) -> bytes:
@@ -126,16 +141,27 @@ def recorded_format(store: Path) -> bytes:
     return (store / "checkpoint").read_bytes()[FORMAT_AT : FORMAT_AT + len(format_record(0))]
 
 
+def record_format(store: Path, number: int) -> None:
+    with (store / "checkpoint").open("r+b") as checkpoint:
+        checkpoint.seek(FORMAT_AT)
+        checkpoint.write(format_record(number))
+
+
+@pytest.mark.parametrize("ending", ["close", "kill"])
+def test_a_later_format_number_keeps_the_last_release_out(peers: Peers, ending: str) -> None:
+    write_store(peers, ending)
+    record_format(peers.store, 5)
+    check_kept_out(peers, "old", "UNSUPPORTED", "a later version of cairnlog wrote this store")
+
+
 @pytest.mark.parametrize("ending", ["close", "kill"])
 @pytest.mark.parametrize("number", [4, 5])
-def test_the_release_ignores_the_record_of_the_format_and_erases_it(
+def test_0_2_0_ignores_the_record_of_the_format_and_erases_it(
     peers: Peers, number: int, ending: str
 ) -> None:
     write_store(peers, ending)
-    with (peers.store / "checkpoint").open("r+b") as checkpoint:
-        checkpoint.seek(FORMAT_AT)
-        checkpoint.write(format_record(number))
-    old = peers.open("old")
+    record_format(peers.store, number)
+    old = peers.open("0.2.0")
     old.append("jobs", "of the release")
     assert old.counts("jobs") == (2, 0, 1, 0)
     old.close()
@@ -143,7 +169,7 @@ def test_the_release_ignores_the_record_of_the_format_and_erases_it(
     assert peers.open("new").counts("jobs") == (2, 0, 1, 0)
 
 
-def test_the_release_ignores_other_signs_of_a_later_format(peers: Peers) -> None:
+def test_a_release_ignores_other_signs_of_a_later_format(peers: Peers, release: str) -> None:
     write_store(peers)
     for name in ("format", "config/format.json"):
         (peers.store / name).write_text("5\n")
@@ -151,17 +177,19 @@ def test_the_release_ignores_other_signs_of_a_later_format(peers: Peers) -> None
     settings.write_text(settings.read_text().replace("{", '{"format": "5",', 1))
     checkpoint = peers.store / "checkpoint"
     checkpoint.write_bytes(checkpoint.read_bytes().replace(b"CAIRNCK5", b"CAIRNCK6"))
-    old = peers.open("old")
+    old = peers.open(release)
     old.append("jobs", "of the release")
     assert old.counts("jobs") == (2, 0, 1, 0)
 
 
-def test_the_marker_does_not_keep_a_client_from_changing_settings(peers: Peers) -> None:
+def test_the_marker_does_not_keep_a_client_from_changing_settings(
+    peers: Peers, release: str
+) -> None:
     """A client greets the leader and sends its settings before it looks at the log."""
     peers.open("new", **QUEUE).append("jobs", "ready")
     mark(peers.store)
     with pytest.raises(CallError):
-        peers.open("old", dedup_window_ms=12345)
+        peers.open(release, dedup_window_ms=12345)
     assert "12345" in (peers.store / "config" / "settings.json").read_text()
 
 
@@ -190,17 +218,18 @@ def later_leader() -> Iterator[None]:
 
 
 def test_a_leader_with_a_later_protocol_refuses_each_client_and_nothing_changes(
-    peers: Peers, monkeypatch: pytest.MonkeyPatch
+    peers: Peers, release: str, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     write_store(peers)
     monkeypatch.chdir(peers.store)
     with later_leader():
-        before, old = contents(peers.store), peers.start("old")
+        before, old = contents(peers.store), peers.start(release)
+        refusal = rf"^STORE_LOCKED.*9\.9\.9.*protocols {PROTOCOLS[release]}"
         with lock_bytes(peers.store, 0, 2):
             for options in ({}, {"shared": True, "dedup_window_ms": 12345}):
-                with pytest.raises(CallError, match=r"^STORE_LOCKED.*9\.9\.9.*protocols 6 to 7"):
+                with pytest.raises(CallError, match=refusal):
                     old.open(**options)
-            check_refused(peers, SHARING_COMMANDS, "version 9.9.9")
+            check_refused(peers, release, SHARING_COMMANDS, "version 9.9.9")
         assert contents(peers.store) == before
 
 
@@ -220,8 +249,8 @@ def is_locked(store: Path, byte: int) -> bool:
         return True
 
 
-def test_a_lock_shows_a_client_also_between_two_leaders(peers: Peers) -> None:
-    leader, client = peers.open("new", **QUEUE), peers.open("old")
+def test_a_lock_shows_a_client_also_between_two_leaders(peers: Peers, release: str) -> None:
+    leader, client = peers.open("new", **QUEUE), peers.open(release)
     client.process.send_signal(signal.SIGSTOP)
     os.waitpid(client.process.pid, os.WUNTRACED)
     leader.kill()
@@ -230,8 +259,10 @@ def test_a_lock_shows_a_client_also_between_two_leaders(peers: Peers) -> None:
     assert not is_locked(peers.store, SHARING_BYTE)
 
 
-def test_a_client_that_outlives_its_leader_cannot_lead_a_marked_store(peers: Peers) -> None:
-    leader, client = peers.open("new", **QUEUE), peers.open("old")
+def test_a_client_that_outlives_its_leader_cannot_lead_a_marked_store(
+    peers: Peers, release: str
+) -> None:
+    leader, client = peers.open("new", **QUEUE), peers.open(release)
     client.append("jobs", "ready")
     client.process.send_signal(signal.SIGSTOP)
     os.waitpid(client.process.pid, os.WUNTRACED)
@@ -245,9 +276,9 @@ def test_a_client_that_outlives_its_leader_cannot_lead_a_marked_store(peers: Pee
     assert contents(peers.store) == before
 
 
-def test_an_open_reader_has_no_lock_and_does_not_see_the_marker(peers: Peers) -> None:
+def test_an_open_reader_has_no_lock_and_does_not_see_the_marker(peers: Peers, release: str) -> None:
     write_store(peers)
-    reader = peers.start("old")
+    reader = peers.start(release)
     reader.open_reader()
     with lock_bytes(peers.store, 0, 0):
         pass

@@ -230,6 +230,64 @@ def test_each_retry_reaches_the_worker_of_its_topic(peers: Peers, first: str, en
         assert worker.run_ready("senders", topic, 1) == [topic]
 
 
+@each_leader
+@each_ending
+def test_a_group_replaces_another_in_the_other_version(
+    peers: Peers, first: str, ending: str
+) -> None:
+    leader, client = pair(peers, first)
+    for body, how in (("finished", "acknowledge"), ("retry", "retry_later")):
+        leader.append("mails", body)
+        assert client.run_ready("default", "mails", 1, how) == [body]
+    leader.append("mails", "ready")
+    client.replace_group("default", "mailers", "mails")
+
+    leader, client = client, fail_over(peers, leader, client, ending)
+    assert client.run_ready("mailers", "mails", 2) == ["ready", "retry"]
+
+
+@each_leader
+def test_a_series_continues_after_a_run_that_the_other_version_skips(
+    peers: Peers, first: str
+) -> None:
+    leader, client = pair(peers, first)
+    leader.every("1h", "reports", "series", key="series")
+    run, due = leader.next_run("reports")
+    assert client.skip_run(run)
+
+    leader, client = client, fail_over(peers, leader, client, "kill")
+    assert client.every("1h", "reports", "series", key="series").repeated
+    assert client.next_run("reports")[1] == pytest.approx(due + HOUR, abs=0.001)
+
+
+def cancel_running_job(worker: Process, operator: Process, call: str, is_told: bool) -> None:
+    topic = worker.version
+    job = append(operator, topic, "job")
+    assert worker.take(topic) == (job, 0)
+    assert not worker.is_cancelled(job)
+    if call == "cancel_job":
+        assert operator.cancel_job(job)
+    elif call == "cancel":
+        # The result counts no running jobs.
+        assert operator.cancel(topic, job, ready=True) == 0
+    else:
+        operator.purge_topic(topic)
+    until(lambda: worker.is_cancelled(job) == is_told, f"cancelled is {is_told}")
+    worker.end(job, "acknowledge")
+    state = "cancelled" if call == "cancel_job" else "finished"
+    until(lambda: operator.job_state(topic, job) == state, f"the job is {state}")
+
+
+@each_leader
+@pytest.mark.parametrize("call", ["cancel_job", "cancel", "purge_topic"])
+def test_a_running_job_learns_that_it_is_cancelled(peers: Peers, first: str, call: str) -> None:
+    """If the worker or the leader is of the release, only `cancel_job` tells the worker."""
+    leader, client = pair(peers, first)
+    for worker, operator in ((leader, client), (client, leader)):
+        is_all_new = worker.version == leader.version == "new"
+        cancel_running_job(worker, operator, call, is_told=call == "cancel_job" or is_all_new)
+
+
 def has_worked(ledger: Ledger, since: int, names: set[str]) -> bool:
     """Whether both processes have appended and finished jobs, and the series has run."""
     lines = ledger.read()[since:]

@@ -1,7 +1,7 @@
-"""The two versions that share a store in these tests: the last release and this checkout.
+"""The versions that share a store in these tests: released ones, and this checkout.
 
-The release is built from git, without optimization. Only its Python package and its tool are kept,
-in target/mixed-versions, so that later runs build nothing. Run this file to build them.
+A release is built from git, without optimization. Only its Python package and its tool are kept, in
+target/mixed-versions, so that later runs build nothing. Run this file to build all releases.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -12,6 +12,7 @@ import os
 import shutil
 import subprocess
 import sys
+from collections.abc import Iterable
 from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
@@ -19,9 +20,15 @@ from pathlib import Path
 from harness.build_outputs import CHECKOUT, built
 from harness.systems import shared_library
 
-COMMIT = "72ff93a9466e68de3e6991d25520be75f4f3076c"
-KEPT = CHECKOUT / "target" / "mixed-versions" / f"{COMMIT[:7]}-default-features"
-# The release optimizes these packages also for its tests, which takes minutes.
+COMMITS = {
+    # The last release.
+    "old": "a4c7c0dcb02de46feee14703409f7160a3a7ce2c",
+    # The last release that reads no format number, and that reads all retry queues of a cluster.
+    "0.2.0": "72ff93a9466e68de3e6991d25520be75f4f3076c",
+}
+KEPT = CHECKOUT / "target" / "mixed-versions"
+WORK = KEPT / "building"
+# The releases optimize these packages also for their tests, which takes minutes.
 OPTIMIZED = ("cairnlog", "crc32fast", "memchr", "serde_json", "sha2")
 
 
@@ -39,42 +46,54 @@ class Version:
         return os.environ | {"PYTHONPATH": str(self.packages)}
 
 
-def build_release() -> None:
-    """Fills KEPT in one step, so that an interrupted build is not taken for a complete one."""
-    if subprocess.run(["git", "cat-file", "-e", COMMIT], cwd=CHECKOUT, check=False).returncode:
-        sys.exit(f"commit {COMMIT} is not in this clone; `git fetch --unshallow` brings it")
-    work = KEPT.with_name("building")
-    tree = work / "tree"
-    results = work / "results"
+def directory_of(commit: str) -> Path:
+    return KEPT / f"{commit[:7]}-default-features"
+
+
+def build_release(commit: str) -> None:
+    """Fills its directory in one step, so that an interrupted build does not count as complete."""
+    if subprocess.run(["git", "cat-file", "-e", commit], cwd=CHECKOUT, check=False).returncode:
+        sys.exit(f"commit {commit} is not in this clone; `git fetch --unshallow` brings it")
+    tree = WORK / commit
+    results = WORK / "results"
     for directory in (tree, results):
         shutil.rmtree(directory, ignore_errors=True)
         directory.mkdir(parents=True)
-    archive = subprocess.check_output(["git", "archive", COMMIT], cwd=CHECKOUT)
-    subprocess.run(["tar", "-xf", "-"], input=archive, cwd=tree, check=True)
+    archive = subprocess.check_output(["git", "archive", commit], cwd=CHECKOUT)
+    # With new modification times, cargo never takes the outputs of another release for these.
+    subprocess.run(["tar", "-xmf", "-"], input=archive, cwd=tree, check=True)
     command = [os.environ.get("CARGO", "cargo"), "build", "--locked", "--lib", "--bins"]
-    command += ["-p", "cairnlog-python", "-p", "cairnlog-cli", f"--target-dir={work / 'target'}"]
+    command += ["-p", "cairnlog-python", "-p", "cairnlog-cli", f"--target-dir={WORK / 'target'}"]
     command += [f"--config=profile.dev.package.{name}.opt-level=0" for name in OPTIMIZED]
     variables = {"PYO3_BUILD_EXTENSION_MODULE": "1", "PYO3_NO_PYTHON": "1"}
     variables["CARGO_INCREMENTAL"] = "0"
     subprocess.run(command, cwd=tree, env=os.environ | variables, check=True)
-    outputs = work / "target" / "debug"
+    outputs = WORK / "target" / "debug"
     package = results / "python" / "cairnlog"
     shutil.copytree(tree / "python" / "cairnlog", package)
     shutil.copy(outputs / shared_library("_native"), package / "_native.abi3.so")
     shutil.copy(outputs / "cairnlog", results)
-    results.rename(KEPT)
-    shutil.rmtree(work)
+    results.rename(directory_of(commit))
+
+
+def build_missing(commits: Iterable[str]) -> None:
+    """The builds share a target directory, so that their common dependencies are compiled once."""
+    missing = [commit for commit in commits if not directory_of(commit).exists()]
+    for commit in missing:
+        build_release(commit)
+    if missing:
+        shutil.rmtree(WORK)
 
 
 @cache
 def version(name: str) -> Version:
-    """Returns "old", which is the release, or "new", which is this checkout."""
+    """Returns "new", which is this checkout, or a release of COMMITS."""
     if name == "new":
         return Version(name, built("cairnlog"), CHECKOUT / "python")
-    if not KEPT.exists():
-        build_release()
-    return Version(name, KEPT / "cairnlog", KEPT / "python")
+    build_missing([COMMITS[name]])
+    directory = directory_of(COMMITS[name])
+    return Version(name, directory / "cairnlog", directory / "python")
 
 
 if __name__ == "__main__":
-    version("old")
+    build_missing(COMMITS.values())
