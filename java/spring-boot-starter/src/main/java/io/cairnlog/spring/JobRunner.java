@@ -104,7 +104,7 @@ final class JobRunner implements MessageListener {
       if (status == ConsumeStatus.GIVE_BACK) {
         return Outcome.INTERRUPTED;
       }
-      if (job.isCancelled()) {
+      if (job.mustStop()) {
         return Outcome.CANCELLED;
       }
     } catch (StoreClosedException closed) {
