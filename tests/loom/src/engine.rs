@@ -48,6 +48,7 @@ pub(crate) mod status {
 pub(crate) mod sys {
     use std::time::Instant;
 
+    pub(crate) use crate::locks::Waiters;
     pub(crate) use crate::sync;
     use crate::sync::{Condvar, Mutex};
 

@@ -1,11 +1,17 @@
 //! Explores every order in which threads can use the engine's locks, signals and flush groups.
 //!
 //! This compiles the engine's files unchanged, but with locks, atomics and threads of the model
-//! checker loom. For this, `sync.rs` here replaces the engine's. `cairnlog-test-loom [NAME]`
-//! explores all models, or those whose name contains NAME. It prints the number of orders for each.
+//! checker loom. There are two layers:
 //!
-//! `LOOM_MAX_PREEMPTIONS` limits how often the threads are interrupted in one order. The default is
-//! 3 or 2; see [`models::ALL`].
+//! * `locks/` checks the engine's own locks, on a model of the kernel's waiting and of its clock.
+//! * `models.rs` checks the code that uses locks. It gets loom's locks from `sync.rs`, because these
+//!   have far fewer steps.
+//!
+//! `cairnlog-test-loom [NAME]` explores all models, or those whose name contains NAME. It prints
+//! the number of orders for each.
+//!
+//! `LOOM_MAX_PREEMPTIONS` limits how often the threads are interrupted in one order. Each model has
+//! its default in [`models::ALL`] or [`locks::models::ALL`].
 
 // The models do not use everything in those files.
 #![allow(dead_code, reason = "the engine's files are compiled whole")]
@@ -15,6 +21,7 @@ mod append_lock;
 mod engine;
 #[path = "../../../core/src/log/flush/group.rs"]
 mod group;
+mod locks;
 mod models;
 #[path = "../../../core/src/runtime/service.rs"]
 mod service;
@@ -41,7 +48,8 @@ mod types {
 
 fn main() -> ExitCode {
     let wanted = std::env::args().nth(1).unwrap_or_default();
-    let chosen: Vec<_> = models::ALL.iter().filter(|(name, ..)| name.contains(&wanted)).collect();
+    let all = locks::models::ALL.iter().chain(models::ALL);
+    let chosen: Vec<_> = all.filter(|(name, ..)| name.contains(&wanted)).collect();
     if chosen.is_empty() {
         let _ = writeln!(std::io::stderr(), "there is no model {wanted}");
         return ExitCode::FAILURE;

@@ -1,9 +1,9 @@
 //! The condition variable for a [`Mutex`](super::Mutex).
 
-use std::sync::atomic::{AtomicU32, AtomicUsize, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use super::MutexGuard;
+use super::atomic::{AtomicU32, AtomicUsize, Ordering};
+use super::{Instant, MutexGuard};
 use crate::sys::Waiters;
 
 /// A condition variable. Change what threads wait for under the lock that they hold, and then

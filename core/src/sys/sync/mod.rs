@@ -1,13 +1,14 @@
-//! The locks of the engine, and the atomics and threads of the parts that a model checker tests. In
-//! these tests (`tests/loom`), it replaces them with its own.
+//! The locks of the engine. No two of them share any state, so a child made by `fork` can use new
+//! ones. `docs/internals/design.md` says why the engine has its own.
 //!
-//! No two locks share any state, so a child made by `fork` can use new ones. The locks of
-//! `parking_lot` keep a list of all waiting threads of the process. In a child these threads do not
-//! exist, and new threads get their memory, so the list would be damaged.
+//! A model checker (`tests/loom`) tests the locks, and some of their users. These files take their
+//! atomics, threads and clock from this module, so that the model checker can replace them.
 
 mod condvar;
 mod mutex;
 mod rw_lock;
+
+use std::time::Instant;
 
 pub(crate) use condvar::Condvar;
 pub(crate) use mutex::{Mutex, MutexGuard};

@@ -2,11 +2,12 @@
 //! for with a time limit.
 #![allow(unsafe_code, reason = "`lock_api` relies on the mutual exclusion")]
 
-use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use lock_api::GuardNoSend;
 
+use super::Instant;
+use super::atomic::{AtomicU32, Ordering};
 use crate::sys::Waiters;
 
 pub(crate) type Mutex<T> = lock_api::Mutex<RawMutex, T>;

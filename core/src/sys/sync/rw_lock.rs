@@ -2,11 +2,11 @@
 #![allow(unsafe_code, reason = "`lock_api` relies on the mutual exclusion")]
 
 use std::sync::{self, PoisonError, RwLockReadGuard, RwLockWriteGuard};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use lock_api::{GuardNoSend, RawRwLockTimed};
 
-use super::{Condvar, Mutex};
+use super::{Condvar, Instant, Mutex};
 
 /// A writer that waits keeps new readers out. So a reader must not take the lock a second time.
 #[derive(Debug, Default)]

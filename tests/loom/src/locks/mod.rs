@@ -1,0 +1,19 @@
+//! The engine's own locks, on a model of the machine. This module replaces the engine's
+//! `sys/sync/mod.rs`.
+
+#[path = "../../../../core/src/sys/sync/condvar.rs"]
+mod condvar;
+#[path = "../../../../core/src/sys/sync/mutex.rs"]
+mod mutex;
+#[path = "../../../../core/src/sys/sync/rw_lock.rs"]
+mod rw_lock;
+
+mod atomic;
+mod kernel;
+pub(crate) mod models;
+
+use condvar::Condvar;
+use kernel::Instant;
+pub(crate) use kernel::Waiters;
+use mutex::{Mutex, MutexGuard};
+use rw_lock::RecursiveRwLock;
