@@ -60,6 +60,9 @@ class Platform:
         output = str(self.output(static).parents[1])
         path = f"{VENV}:{os.environ['PATH']}"
         variables = {**os.environ, "PATH": path, "RUSTFLAGS": flags, "CARGO_TARGET_DIR": output}
+        # One unit gives the smallest code. It takes longer, but users of packages do not wait.
+        variables["CARGO_PROFILE_RELEASE_CODEGEN_UNITS"] = "1"
+        variables["CARGO_PROFILE_RELEASE_LTO"] = "off"
         if not self.is_macos:
             # Zig would also remove the function names. `strip` does this step instead.
             variables["CARGO_PROFILE_RELEASE_STRIP"] = "none"
@@ -72,8 +75,10 @@ class Platform:
         sysroot = printed_by_rustc("sysroot")
         objcopy = printed_by_rustc("target-libdir").with_name("bin") / "rust-objcopy"
         libraries = dict.fromkeys(("LD_LIBRARY_PATH", "DYLD_LIBRARY_PATH"), str(sysroot / "lib"))
+        # The tables for unwinding have labels, which no backtrace shows.
+        flags = ("--strip-debug", "--wildcard", "--strip-symbol=GCC_except_table*")
         for file in files:
-            run(objcopy, "--strip-debug", file, environment={**os.environ, **libraries})
+            run(objcopy, *flags, file, environment={**os.environ, **libraries})
 
     def output(self, static: bool) -> Path:
         """The directory with the libraries and programs that cargo builds."""
@@ -207,10 +212,7 @@ def archive(name: str, directory: Path) -> None:
 
 def pages() -> dict[str, str]:
     """The manual page of the tool, and what shells need to complete its commands."""
-    # With an example, the crates get the features that they have in the tests, so that cargo uses
-    # the build of the tests again.
-    targets = ("--bin", "cairnlog", "--example", "append_messages")
-    run("cargo", "build-tested", *targets, "--target-dir", ROOT / "target")
+    run("cargo", "build-tested", "--bin", "cairnlog", "--target-dir", ROOT / "target")
     program = ROOT / "target" / "debug" / "cairnlog"
     wanted = {
         "share/man/man1/cairnlog.1": ["man"],

@@ -155,6 +155,7 @@ impl<K: Ord, V> OrderedMap<K, V> {
         self.find(key).is_ok()
     }
 
+    #[inline]
     pub(crate) fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
     where
         K: Borrow<Q>,
@@ -195,6 +196,7 @@ impl<K: Ord, V> OrderedMap<K, V> {
 
     /// Like [`Self::insert`], but without a search if the key is after all others. Such keys also
     /// fill their blocks completely.
+    #[inline]
     pub(crate) fn insert_ascending(&mut self, key: K, value: V) -> Option<V> {
         let is_before = |block: &&mut Vec<(K, V)>| block.last().is_some_and(|last| last.0 < key);
         let Some(block) = self.blocks.last_mut().filter(is_before) else {

@@ -38,9 +38,12 @@ pub(crate) struct Detail {
     pub(crate) advice: Option<Cow<'static, str>>,
 }
 
+// Errors are rare. Inlined, their construction would make each caller larger.
 impl Error {
     /// Creates an error from a status and a text that says what went wrong.
     #[must_use]
+    #[cold]
+    #[inline(never)]
     pub fn new(status: Status, what: impl Into<Cow<'static, str>>) -> Self {
         Self(Arc::new(Detail {
             status,
@@ -57,6 +60,8 @@ impl Error {
 
     /// Creates an error for a failed system call. Its kind decides the status.
     #[must_use]
+    #[cold]
+    #[inline(never)]
     pub fn io(what: impl Into<Cow<'static, str>>, source: io::Error) -> Self {
         let foreign = source.get_ref().is_some_and(|source| source.is::<ForeignEntry>());
         let status = match source.kind() {
@@ -100,6 +105,8 @@ impl Error {
 
     /// Adds the file or directory.
     #[must_use]
+    #[cold]
+    #[inline(never)]
     pub fn at_path(self, path: impl AsRef<Path>) -> Self {
         let path = path.as_ref().to_path_buf();
         self.with(|detail| detail.path = Some(path))
@@ -113,6 +120,8 @@ impl Error {
 
     /// Adds what was expected and what was found.
     #[must_use]
+    #[cold]
+    #[inline(never)]
     pub fn expected(self, expected: impl fmt::Display, found: impl fmt::Display) -> Self {
         let expected = expected.to_string();
         let found = found.to_string();
@@ -123,6 +132,8 @@ impl Error {
     }
 
     /// Adds what the caller can do.
+    #[cold]
+    #[inline(never)]
     pub(crate) fn advise(self, advice: impl Into<Cow<'static, str>>) -> Self {
         self.with(|detail| detail.advice = Some(advice.into()))
     }

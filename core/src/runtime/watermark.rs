@@ -101,7 +101,7 @@ impl Watermark {
     }
 
     /// Moves the position forward to `value`. A smaller value changes nothing.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn advance(&self, value: u64) {
         if self.moves(value) {
             self.wake(false).wake_all();

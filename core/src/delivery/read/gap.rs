@@ -46,6 +46,7 @@ impl QueueGaps {
 impl Reading {
     /// The queue offset at which a queue continues after a gap at `index`. `None` if there is no
     /// gap. `units` are the units that were read from `index` on.
+    #[inline]
     pub(super) fn index_behind_gap(
         &self,
         queue: &ConsumeQueue,

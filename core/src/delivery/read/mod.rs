@@ -606,6 +606,7 @@ impl Reading {
     }
 
     /// The current state of a queue. `None` if it never had a message.
+    #[inline]
     pub(crate) fn queue(&self, topic: &str, queue_id: i32) -> Result<Option<Arc<ConsumeQueue>>> {
         match &self.source {
             Source::Dispatcher(_) => {

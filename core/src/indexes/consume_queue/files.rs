@@ -159,6 +159,7 @@ impl QueueFiles {
         (self.path(self.start_of(number)), number * self.unit_bytes())
     }
 
+    #[inline]
     fn handle(&self, start: u64) -> Result<Arc<dyn DiskFile>> {
         let path = || self.path(start);
         self.shared

@@ -76,6 +76,7 @@ impl HandleCache {
     }
 
     /// The file, which is opened if necessary. Calls `path` only in that case.
+    #[inline]
     pub(super) fn get(
         &self,
         disk: &dyn Disk,

@@ -124,6 +124,7 @@ impl Table {
         }
     }
 
+    #[inline]
     fn find(&self, topic: &str, queue_id: i32) -> Option<&Arc<ConsumeQueue>> {
         self.topics.get(topic)?.find(queue_id)
     }
@@ -263,6 +264,7 @@ impl ConsumeQueues {
         (&self.shared.disk, &self.store_path)
     }
 
+    #[inline]
     pub(crate) fn find(&self, topic: &str, queue_id: i32) -> Option<Arc<ConsumeQueue>> {
         self.table.read().find(topic, queue_id).cloned()
     }

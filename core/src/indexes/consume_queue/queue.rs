@@ -312,6 +312,7 @@ impl ConsumeQueue {
     }
 
     /// The number of the unit that contains `index`, or of the next unit if none does.
+    #[inline]
     fn number_of(&self, index: u64, end: u64) -> Result<u64> {
         match self.kind() {
             QueueKind::Simple => Ok(index),

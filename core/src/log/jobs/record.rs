@@ -128,6 +128,7 @@ pub(crate) struct JobProperties<'a> {
     pub(super) outbox: Option<u64>,
 }
 
+#[inline]
 fn number<T: std::str::FromStr + TryFrom<u64>>(text: &[u8]) -> Option<T> {
     if (1..19).contains(&text.len()) && text.iter().all(u8::is_ascii_digit) {
         return text
@@ -186,10 +187,9 @@ impl<'a> JobProperties<'a> {
     /// The identity of the record that has these properties.
     pub(super) fn identity(&self, record: &RecordView<'a>) -> Identity<'a> {
         let text = |bytes| str::from_utf8(bytes).unwrap_or_default();
-        let goes_to = match text(record.topic_bytes()) {
-            TIMER_TOPIC | SCHEDULE_TOPIC => text(self.real_topic.unwrap_or_default()),
-            topic => topic,
-        };
+        let stored_in = record.topic_bytes();
+        let waits = stored_in == TIMER_TOPIC.as_bytes() || stored_in == SCHEDULE_TOPIC.as_bytes();
+        let goes_to = text(if waits { self.real_topic.unwrap_or_default() } else { stored_in });
         let group = group_of_failed(goes_to);
         let own = record.physical_offset();
         let id = self.noted_id(goes_to).map(text).and_then(decode_offset_message_id);

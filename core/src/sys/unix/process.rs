@@ -65,7 +65,7 @@ impl<T: Default + Send + Sync + 'static> ProcessLocal<T> {
         Self(AtomicPtr::new(std::ptr::null_mut()))
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn get(&self) -> &'static T {
         loop {
             let known = self.0.load(Ordering::Acquire);
