@@ -31,9 +31,10 @@ test_module = PYTHONPATH=tests $(PYTHON) -m
 # Runs a command in a network that has only the loopback interface.
 loopback = $(PYTHON) tests/harness/loopback.py
 
-# Runs the tests in tests/ that belong to the target, or to its piece. tests/conftest.py assigns
-# them.
-pytest = $(in_network) $(venv)/bin/python -m pytest -q tests --part $@$(addprefix .,$(PIECE))
+# The name of the target, or of its piece.
+part = $@$(addprefix .,$(PIECE))
+# Runs the tests in tests/ that belong to this part. tests/conftest.py assigns them.
+pytest = $(in_network) $(venv)/bin/python -m pytest -q tests --part $(part)
 
 # No target is a file, although some have the name of a directory.
 .PHONY: $(shell sed -n 's/^\([a-z][a-z-]*\):.*/\1/p' Makefile)
@@ -56,7 +57,7 @@ demo:
 # Runs the engine's unit tests, without many seeds and kills. NAME=... runs all tests of the engine
 # whose name contains it, also slow ones and those in core/tests/store. REPEAT=200 runs each so many
 # times.
-rust_tests = $(test_module) harness.rust --report target/$@.json $(if $(ALL),,--part $@) \
+rust_tests = $(test_module) harness.rust --report target/$(part).json $(if $(ALL),,--part $(part)) \
 	$(if $(NAME),--only $(NAME)) $(if $(REPEAT),--repeat $(REPEAT))
 quick:
 	@mkdir -p target
@@ -80,7 +81,7 @@ test-long:
 
 # --- Builds for the tests -------------------------------------------------------------------------
 
-# Builds the libraries, the tool and the tests in Rust, in target/debug with the engine's
+# Builds the libraries, the tool and the examples in Rust, in target/debug with the engine's
 # assertions. .cargo/config.toml has the command.
 programs:
 	$(CARGO) programs
@@ -99,12 +100,22 @@ stock-judge:
 
 # --- Parts of `make test` -------------------------------------------------------------------------
 
-# Runs the tests in Rust: of the engine, the C ABI, the JNI library and the tool. Each must leave no
-# thread, descriptor, mapping or file. ALL=1 adds those that tests/harness/rust_parts.py lists as
-# slow. NAME and REPEAT are as for `quick`. Writes target/rust.json.
+# Runs the tests in Rust. Each must leave no thread, descriptor, mapping or file. `make test` runs
+# PIECE=product, which are the tests of the store and of the tool. `make check` runs the others as
+# PIECE=internals. ALL=1 runs both, and those that tests/harness/rust_parts.py lists as slow. NAME
+# and REPEAT are as for `quick`. Writes target/rust.json, or target/rust.PIECE.json.
 rust: programs
 	$(rust_tests)
-	$(if $(NAME),,$(CARGO) test $(all) --doc)
+	$(if $(NAME)$(filter product,$(PIECE)),,$(CARGO) test $(all) --doc)
+
+python: python-package
+	python/run-tests.sh test
+
+# Runs the producer, the worker and the admin program with which each language's page begins.
+languages: python-package
+	$(pytest)
+
+# --- Parts of `make check` ------------------------------------------------------------------------
 
 # Runs the tests and examples of the C ABI in C and C++. ALL=1 also runs them as C17 under
 # AddressSanitizer, and tries the static library and clang. The example of a key-value store is
@@ -113,18 +124,16 @@ c: programs
 	KILLS=$(or $(KILLS),$(if $(ALL),1000,20)) BUILD_DIR=$(debug) tests/c/run.sh
 	$(if $(ALL),BUILD_DIR=$(debug) tests/c/run.sh variants)
 
-python: python-package
-	python/run-tests.sh test
-
-java: python-package
+java: programs
 	java/run-tests.sh
-	$(pytest)
+
+# Checks the types of the Python package, and compares its stub with the library.
+python-types: python-package
+	python/run-tests.sh types
 
 # Checks the manual, the layout of the code, and the helpers of tests and benchmarks.
 project: python-package
 	$(pytest)
-
-# --- Parts of `make check` ------------------------------------------------------------------------
 
 # Checks formatting and lints of all languages except Java. A warning is an error.
 lint:
@@ -407,9 +416,9 @@ fmt:
 generated:
 	$(PYTHON) tools/bindings/generate.py
 	$(MAKE) header
-	BLESS=1 $(CARGO) test $(all) --test library -- generated:: abi::
+	BLESS=1 $(CARGO) test $(all) --test library generated::
 	BLESS=1 $(CARGO) test $(all) --lib natives::generated
-	python/run-tests.sh build debug
+	$(MAKE) abi python-package
 	target/venv/bin/python tools/bindings/stub.py
 
 # Writes include/cairnlog.h from the sources of the C ABI.
@@ -417,7 +426,7 @@ header:
 	BLESS=1 $(CARGO) test $(all) --test library header::
 
 # Writes the lists of symbols and struct layouts that later versions must keep.
-abi:
+abi: programs
 	BLESS=1 $(CARGO) test $(all) --test library abi::
 
 # Writes the present numbers of instructions and sizes to bench/counts.json.
@@ -442,8 +451,9 @@ dist:
 	$(test_module) packages.elsewhere
 
 # Installs the C library with its pkg-config file and CMake package.
+# CARGO_FLAGS=--no-default-features leaves out the support for clusters.
 install:
-	$(CARGO) build --release --locked -p cairnlog-ffi
+	$(CARGO) build --release --locked -p cairnlog-ffi $(CARGO_FLAGS)
 	ffi/install.sh "$(PREFIX)" "$(release)"
 
 # Builds and runs a benchmark. The default is all of bench/suite, in the same rounds as other

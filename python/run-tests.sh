@@ -5,11 +5,13 @@
 #
 #   python/run-tests.sh [debug|release] [arguments for pytest]
 #   python/run-tests.sh build [debug]    only builds and installs the package, in release
-#   python/run-tests.sh test [arguments] only tests the package that is installed
+#   python/run-tests.sh test [arguments] only runs pytest on the package that is installed
+#   python/run-tests.sh types            only checks the types of that package
 #   python/run-tests.sh environment      only makes the virtual environment
 #
 # Nothing is installed outside the checkout. CARGO_TARGET_DIR is respected; the environment is
-# target/venv unless CAIRNLOG_VENV names another.
+# target/venv unless CAIRNLOG_VENV names another. If CAIRNLOG_TARGET is set, as by the Makefile,
+# the library for debug is already built.
 set -eu
 
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -19,14 +21,13 @@ venv=${CAIRNLOG_VENV:-$root/target/venv}
 requirements=$root/python/requirements-dev.txt
 
 profile=debug
-only_build=
-only_environment=
-only_test=
+steps='install_package run_pytest check_types'
 case "${1:-}" in
     debug | release) profile=$1; shift ;;
-    build) profile=${2:-release}; only_build=yes; shift $# ;;
-    test) only_test=yes; shift ;;
-    environment) only_environment=yes ;;
+    build) profile=${2:-release}; steps=install_package ;;
+    test) steps=run_pytest; shift ;;
+    types) steps=check_types ;;
+    environment) steps= ;;
 esac
 
 # The environment is complete when it holds a copy of the requirements it was made from.
@@ -42,16 +43,19 @@ if ! cmp -s "$requirements" "$venv/cairnlog-requirements.txt"; then
         -r "$requirements"
     cp "$requirements" "$venv/cairnlog-requirements.txt"
 fi
-[ -z "$only_environment" ] || exit 0
+
+VIRTUAL_ENV=$venv PATH=$venv/bin:$PATH
+export VIRTUAL_ENV PATH
+unset PYTHONHOME CONDA_PREFIX
 
 install_package() {
     # The commands and variables of the Makefile, so that nothing is compiled again.
     cd "$root"
     export PYO3_BUILD_EXTENSION_MODULE=1 PYO3_NO_PYTHON=1
-    if [ "$profile" = debug ]; then
-        "${CARGO:-cargo}" programs --quiet
-    else
+    if [ "$profile" = release ]; then
         "${CARGO:-cargo}" build --quiet --workspace --locked --lib --release
+    elif [ -z "${CAIRNLOG_TARGET:-}" ]; then
+        "${CARGO:-cargo}" programs --quiet
     fi
 
     # The environment imports the package from the sources. Renamed into place: it may be in use.
@@ -62,15 +66,20 @@ install_package() {
     packages=$("$venv/bin/python" -c 'import site; print(site.getsitepackages()[0])')
     echo "$root/python" >"$packages/cairnlog.pth"
 }
-[ -n "$only_test" ] || install_package
-[ -z "$only_build" ] || exit 0
 
-cd "$root/python"
-VIRTUAL_ENV=$venv PATH=$venv/bin:$PATH
-export VIRTUAL_ENV PATH
-unset PYTHONHOME CONDA_PREFIX
-python -m pytest "$@"
-python ../tools/bindings/stub.py --check
-python -m mypy
-DJANGO_SETTINGS_MODULE=django.conf.global_settings python -m mypy.stubtest \
-    --mypy-config-file pyproject.toml --allowlist tests/stubtest-allowlist.txt cairnlog
+run_pytest() {
+    cd "$root/python"
+    python -m pytest "$@"
+}
+
+check_types() {
+    cd "$root/python"
+    python ../tools/bindings/stub.py --check
+    python -m mypy
+    DJANGO_SETTINGS_MODULE=django.conf.global_settings python -m mypy.stubtest \
+        --mypy-config-file pyproject.toml --allowlist tests/stubtest-allowlist.txt cairnlog
+}
+
+for step in $steps; do
+    "$step" "$@"
+done

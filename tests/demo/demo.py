@@ -40,10 +40,7 @@ TOPIC = "lines"
 QUEUES = 4
 # Into a pipe, the demo prints what it is doing if it has said nothing for so long.
 LONGEST_SILENCE_S = 20
-# The demo uses no cluster, and its engine is fast enough without optimization.
-BUILD = ("build", "--locked", "--no-default-features")
-UNOPTIMIZED = ("--config", "profile.dev.package.cairnlog.opt-level=0")
-FIRST_RUN = "compiling first: the engine, the tool and their dependencies"
+FIRST_RUN = "compiling for some minutes: the engine, the tool and their dependencies"
 BUILD_VARIABLES = {"PYO3_BUILD_EXTENSION_MODULE": "1", "PYO3_NO_PYTHON": "1"}
 
 
@@ -65,14 +62,11 @@ def left_out() -> list[str]:
 
 
 def build(progress: Progress, what: str, *targets: str) -> None:
-    """Runs cargo, and shows its progress."""
+    """Runs cargo, and shows its progress. `make test` uses the same build."""
     progress.running(what)
-    # Each build names all packages, because cargo compiles the engine again for another choice.
-    packages = ["cli", "ffi", "python"] if left_out() else ["cli", "ffi", "python", "jni"]
-    chosen = [f"--package=cairnlog-{package}" for package in packages]
     variables = {"CARGO_TERM_PROGRESS_WHEN": "always", "CARGO_TERM_PROGRESS_WIDTH": "80"}
     cargo = subprocess.Popen(
-        [os.environ.get("CARGO", "cargo"), *BUILD, *UNOPTIMIZED, *chosen, *targets],
+        [os.environ.get("CARGO", "cargo"), "build-tested", *targets],
         cwd=ROOT,
         env={**os.environ, **BUILD_VARIABLES, **variables, "CARGO_TARGET_DIR": str(TARGET)},
         stderr=subprocess.PIPE,
@@ -305,8 +299,7 @@ def main() -> None:
     print(
         f"\nLook at the store:  {tool} topics {store}\n"
         f"Read some of it:    {tool} cat {store} -t {TOPIC} | head\n"
-        "This tool is not optimized, and cannot use a cluster. `make build` makes the full one in\n"
-        "target/release."
+        "This tool is built for tests. `make build` makes the fast one in target/release."
     )
 
 

@@ -18,8 +18,8 @@ python3|all|-|python3|python3|python3|Python 3.11 or later, for everything
 c++|tiers|-|build-essential|gcc-c++|-|the tests in C++
 venv|tiers|-|python3-venv|python3|python3|the tests in Python
 git|tiers|-|git|git|git|the tests that look through all files
-cmake|test test-long|-|cmake|cmake|cmake|the tests of the installed C library
-pkg-config|tiers|-|pkg-config|pkgconf-pkg-config|pkgconf|the installed C library
+cmake|check test-long|-|cmake|cmake|cmake|the tests of the installed C library
+pkg-config|check test-long|-|pkg-config|pkgconf-pkg-config|pkgconf|the installed C library
 rustup|check test-long|-|-|-|-|more components of the compiler
 npm|check|-|npm|nodejs-npm|node|the lints of JavaScript
 valgrind|check|-|valgrind|valgrind|valgrind|the counts of instructions
@@ -33,7 +33,7 @@ my_print_defaults|test-long|databases|mariadb-client-core|mariadb|mariadb|the se
 sqlite3.h|test-long|databases|libsqlite3-dev|sqlite-devel|sqlite|the outbox in C and Rust
 Python.h|test-long|databases|python3-dev|python3-devel|python3|the outbox in uWSGI
 javac|all|java|default-jdk|java-latest-openjdk-devel|openjdk|Java, with a JDK 11 or later
-mvn|tiers|java|maven|maven|maven|the tests in Java and with stock RocketMQ'
+mvn|check test-long|java|maven|maven|maven|the tests in Java and with stock RocketMQ'
 
 works() {
     case $1 in

@@ -26,7 +26,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 from harness.rust_needs_linux import NEEDS_LINUX
-from harness.rust_parts import HEAVY, NOT_QUICK, PARTS, SLOW, matches
+from harness.rust_parts import HEAVY, NOT_QUICK, PARTS, PRODUCT, SLOW, matches
 from harness.scratch import scratch
 from harness.systems import USES_LINUX
 from leaks.checker import WAIT_MS, LeakChecker, Result, Test
@@ -37,6 +37,7 @@ ROOT = Path(__file__).resolve().parents[2]
 TESTS_PER_CORE = 3
 # A sanitizer slows the test of the model down, and that test has a long run of its own.
 SMALL_AMOUNTS = {"CAIRNLOG_MODEL_CASES": "2"}
+ALL_TESTS = ("all-tests",)
 
 
 def tests_of(executable: str, package: Path, target: str, is_bin: bool) -> Iterator[Test]:
@@ -56,7 +57,7 @@ def tests_of(executable: str, package: Path, target: str, is_bin: bool) -> Itera
         )
 
 
-def built_tests(arguments: Sequence[str] = ("programs",)) -> Iterator[Test]:
+def built_tests(arguments: Sequence[str] = ALL_TESTS) -> Iterator[Test]:
     """Builds and lists tests. Cargo gets the arguments; .cargo/config.toml has its aliases."""
     command = [os.environ.get("CARGO", "cargo"), *arguments, "--quiet"]
     command += ["--message-format=json-render-diagnostics"]
@@ -66,6 +67,16 @@ def built_tests(arguments: Sequence[str] = ("programs",)) -> Iterator[Test]:
             target, package = message["target"], Path(message["manifest_path"]).parent
             is_bin = "bin" in target["kind"]
             yield from tests_of(message["executable"], package, target["name"], is_bin)
+
+
+def build_for(part: str | None, only: str) -> tuple[str, ...]:
+    """Returns the arguments with which cargo builds no more than a part needs."""
+    if part == "rust.product":
+        return ("product-tests",)
+    if part == "quick":
+        # The tests of the store need the engine without `cfg(test)`, which is a second build.
+        return ("engine-tests", "--test", "store") if only else ("engine-tests",)
+    return ALL_TESTS
 
 
 def unexpected(result: Result) -> list[str]:
@@ -103,7 +114,7 @@ def unknown_names(every: Collection[str]) -> list[str]:
     lists = {
         "leaks/purpose.py": [*ON_PURPOSE, *NOT_SANITIZED],
         "rust_needs_linux.py": NEEDS_LINUX,
-        "rust_parts.py": [*SLOW, *HEAVY, *NOT_QUICK],
+        "rust_parts.py": [*PRODUCT, *SLOW, *HEAVY, *NOT_QUICK],
     }
     return [
         f"{name} is in {file}, but is no test"
@@ -126,14 +137,7 @@ def main() -> int:
     given = parser.parse_args()
     if given.leak_sanitizer:
         os.environ.update(SMALL_AMOUNTS)
-    is_quick = given.part == "quick"
-    if not is_quick:
-        build = ["programs"]
-    elif given.only:
-        # These tests need the engine without `cfg(test)`, so it is compiled a second time.
-        build = ["engine-tests", "--test", "store"]
-    else:
-        build = ["engine-tests"]
+    build = build_for(given.part, given.only)
     every = {test.name: test for test in built_tests(build)}
     seconds = {name: took for name, took in known_seconds(given.report).items() if name in every}
 
@@ -146,7 +150,7 @@ def main() -> int:
     if not names and not left_out:
         sys.exit(f"no test has {given.only!r} in its name")
     names.sort(key=lambda name: (-seconds.get(name, 0), name))
-    failures = [] if is_quick else unknown_names(every)
+    failures = unknown_names(every) if build == ALL_TESTS else []
     began = time.monotonic()
     with scratch(on_disk=given.leak_sanitizer) as work:
         checker = LeakChecker(work, with_sanitizer=given.leak_sanitizer)

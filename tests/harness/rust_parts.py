@@ -11,6 +11,9 @@ from fnmatch import fnmatchcase
 _ENGINE = "core/cairnlog/"
 _STORE = "core/store/"
 
+# `make test` runs these programs. They use the engine as it is built for the demo.
+PRODUCT = (f"{_STORE}*", "cli/tool/*")
+
 # `make rust` runs these only with ALL=1. It has other seeds of the simulation, and the leader's
 # code runs beside each client.
 SLOW = (
@@ -54,5 +57,7 @@ def matches(name: str, patterns: Sequence[str]) -> bool:
 PARTS: dict[str, Callable[[str], bool]] = {
     "quick": lambda name: not matches(name, (*SLOW, *HEAVY, *NOT_QUICK)),
     "rust": lambda name: not matches(name, SLOW),
+    "rust.product": lambda name: not matches(name, SLOW) and matches(name, PRODUCT),
+    "rust.internals": lambda name: not matches(name, (*SLOW, *PRODUCT)),
     "sanitize": lambda name: not matches(name, (*SLOW, *HEAVY)),
 }

@@ -60,14 +60,18 @@ _ALL = ("ALL=1",)
 # In each tier, the slowest parts start first.
 TIERS: dict[str, tuple[Part, ...]] = {
     "test": (
-        Part("rust", _PROGRAMS),
-        Part("java", _PACKAGE, needs=("java",)),
+        Part("rust.product", _PROGRAMS),
         Part("python", _PACKAGE),
-        Part("c", _PROGRAMS),
-        Part("project", _PACKAGE),
+        Part("languages.java", _PACKAGE, needs=("java",)),
+        Part("languages.others", _PACKAGE),
     ),
     "check": (
+        Part("rust.internals", _PROGRAMS),
         Part("counts"),
+        Part("java", _PROGRAMS, needs=("java",)),
+        Part("c", _PROGRAMS),
+        Part("project", _PACKAGE),
+        Part("python-types", _PACKAGE),
         Part("lint"),
         Part("cross"),
         Part("crash", _PACKAGE, size=("KILLS=40",)),

@@ -59,7 +59,7 @@ def test_a_part_waits_for_the_builds_that_its_target_needs(part):
 
 def test_the_long_tier_knows_each_variable_that_changes_a_part():
     tools = {"CARGO", "CARGO_TARGET_DIR", "CURDIR", "MAKE", "PYTHON"}
-    of_other_targets = {"FILE", "PARTS", "PLATFORMS", "PREFIX", "TESTS"}
+    of_other_targets = {"CARGO_FLAGS", "FILE", "PARTS", "PLATFORMS", "PREFIX", "TESTS"}
     used = set(re.findall(r"\$\(([A-Z_]+)\)", MAKEFILE))
     assert used - set(PARAMETERS) == {"SEED", *tools, *of_other_targets}
 

@@ -51,12 +51,16 @@ pub(crate) fn compare_or_bless(path: &Path, expected: &str) {
     );
 }
 
-/// The directory that holds the libraries of this build. They are brought up to date first: a test
-/// does not link them, so building the tests does not build them.
+/// The directory that holds the libraries of this build. A test does not link them, so building the
+/// tests does not build them. This brings them up to date, unless `CAIRNLOG_TARGET` says that the
+/// Makefile has done so. Cargo would wait for each other build that runs beside the tests.
 pub(crate) fn library_directory() -> PathBuf {
     static BUILT: OnceLock<PathBuf> = OnceLock::new();
     let built = BUILT.get_or_init(|| {
         let tests = std::env::current_exe().unwrap().parent().unwrap().to_path_buf();
+        if std::env::var_os("CAIRNLOG_TARGET").is_some() {
+            return tests;
+        }
         let profile = tests.parent().unwrap();
         let mut build = Command::new(env!("CARGO"));
         build.arg("programs");

@@ -54,7 +54,8 @@ def postpone_the_retry(path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    "language", ["python", "rust", "c", "cc", pytest.param("java", marks=pytest.mark.part("java"))]
+    "language",
+    ["python", "rust", "c", "cc", pytest.param("java", marks=pytest.mark.part("languages.java"))],
 )
 def test_a_job_is_sent_a_failed_one_backs_off_and_the_backup_has_the_nightly_job(
     language: str, tmp_path: Path
