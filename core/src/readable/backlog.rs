@@ -111,10 +111,43 @@ impl StoreReader {
             let queues = &*jobs.parts.queues;
             let settings = &Topics::read(self.path())?;
             found = work(JobSource { log, queues, jobs, settings, dispatched })?;
+            // Otherwise the list of the files could be some milliseconds old.
+            self.follower.list_now();
             if self.min_offset() == log_min && self.max_offset().get() <= log.committed().get() {
                 break;
             }
         }
         Ok(found)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use crate::{Message, Store, StoreOptions};
+
+    #[test]
+    fn a_count_begins_again_if_the_writer_has_begun_a_log_file() {
+        let directory = tempfile::tempdir().unwrap();
+        let options = StoreOptions { segment_size_bytes: 16 << 10, ..StoreOptions::default() };
+        let store = Store::open(directory.path(), &options).unwrap();
+        let job = Message::new("mails", &[1; 10_000]);
+        store.append(&job).unwrap();
+        let reader = Store::open_reader(directory.path(), &options).unwrap();
+
+        let last_job = Cell::new(None);
+        let counted_end = reader.with_jobs(false, |source| {
+            let end = source.log.committed().get();
+            if last_job.get().is_none() {
+                // A reader lists the files only at intervals. This begins one.
+                reader.follower.list_now();
+                while store.max_offset().get() <= end {
+                    last_job.set(Some(store.append(&job)?.physical_offset.get()));
+                }
+            }
+            Ok(end)
+        });
+        assert!(last_job.get().unwrap() < counted_end.unwrap());
     }
 }
