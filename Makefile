@@ -108,8 +108,11 @@ rust: programs
 	$(rust_tests)
 	$(if $(NAME)$(filter product,$(PIECE)),,$(CARGO) test $(all) --doc)
 
+# Runs the tests of the Python package. PIECE=a-l runs the files whose names have such a letter
+# after `test_`.
+python_files = $(sort $(patsubst python/%,%,$(wildcard python/tests/test_[$(PIECE)]*.py)))
 python: python-package
-	python/run-tests.sh test
+	python/run-tests.sh test $(if $(PIECE),$(python_files))
 
 # Runs the producer, the worker and the admin program with which each language's page begins.
 languages: python-package
@@ -211,12 +214,13 @@ go-and-node: programs
 
 # Installs cairnlog below target/ with the README's commands, and tries it. The default languages
 # share one build of the engine. LANGUAGES="rust shell" chooses the others, which each compile it
-# again. ALL=1 tries all languages, and also the commands with a git URL. The compiler optimizes
-# only with OPTIMIZED=1.
+# again. ALL=1 tries all languages, and also the commands with a git URL and those without clusters.
+# The compiler optimizes only with OPTIMIZED=1.
 install_and_try = $(test_module) packages.installed $(if $(OPTIMIZED),,--unoptimized)
 installed:
 	$(install_and_try) $(or $(LANGUAGES),$(if $(ALL),,python c java))
 	$(if $(ALL),$(install_and_try) docs/operations.md#from-git $(LANGUAGES))
+	$(if $(ALL),$(install_and_try) docs/operations.md#without-clusters $(LANGUAGES))
 
 # Builds the libraries and the tool without the feature `cluster`. The tool must then use a
 # directory, and refuse a cluster by name.
@@ -236,8 +240,8 @@ without-cluster:
 portable: venv
 	PYTHONPATH=tests $(venv)/bin/python tests/portable/run.py $(if $(NAME),--only $(NAME)) $(PIECE)
 
-# Builds the last release from git, once, and shares stores with it, as its leader and its client.
-# Also checks how a later format can keep that release out.
+# Builds the last release and 0.2.0 from git, once. Shares stores with the last release, as its
+# leader and its client. Also checks how a later format can keep both out.
 mixed-versions: python-package
 	PYTHONPATH=tests $(PYTHON) tests/mixed/versions.py
 	$(pytest)

@@ -87,7 +87,8 @@ def make(part: Part, log: Path, variables: Sequence[str]) -> Result:
 
 def collide(one: Part, other: Part) -> bool:
     """Whether two parts must not run together. The pieces of a target share its directories."""
-    return one.is_alone or other.is_alone or one.target == other.target
+    share_files = one.target == other.target and not (one.is_isolated and other.is_isolated)
+    return one.is_alone or other.is_alone or share_files
 
 
 class Run:

@@ -27,6 +27,8 @@ class Part:
     """Keeps temporary files on the disk. Other parts keep them in memory if there is room."""
     is_alone: bool = False
     """Runs beside no other part. It needs so much of the machine that time limits would pass."""
+    is_isolated: bool = False
+    """Writes only temporary files, so it can run beside other pieces of its target."""
 
     @property
     def target(self) -> str:
@@ -61,9 +63,9 @@ _ALL = ("ALL=1",)
 TIERS: dict[str, tuple[Part, ...]] = {
     "test": (
         Part("rust.product", _PROGRAMS),
-        Part("python", _PACKAGE),
-        Part("languages.java", _PACKAGE, needs=("java",)),
-        Part("languages.others", _PACKAGE),
+        *Part("python", _PACKAGE, is_isolated=True).in_pieces("a-l", "m-z"),
+        Part("languages.java", _PACKAGE, needs=("java",), is_isolated=True),
+        Part("languages.others", _PACKAGE, is_isolated=True),
     ),
     "check": (
         Part("rust.internals", _PROGRAMS),

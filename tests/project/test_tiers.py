@@ -80,6 +80,13 @@ def test_the_rust_tests_that_make_test_does_not_build_are_in_the_long_tier():
     assert [target for target in targets if not re.search(rf"{target}\s", commands)] == []
 
 
+def test_each_file_of_the_python_package_is_in_one_piece():
+    pieces = [part.name.partition(".")[2] for part in TIERS["test"] if part.target == "python"]
+    tests = CHECKOUT / "python" / "tests"
+    chosen = [path for piece in pieces for path in tests.glob(f"test_[{piece}]*.py")]
+    assert sorted(chosen) == sorted(tests.rglob("test_*.py"))
+
+
 def test_continuous_integration_runs_the_demo_and_the_first_two_tiers():
     script = (CHECKOUT / ".ci/run").read_text()
     assert re.findall(r"^make (.*)$", script, re.M) == ["demo", "test", "check"]
