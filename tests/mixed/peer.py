@@ -63,6 +63,9 @@ class Peer:
     def replace_group(self, old: str, new: str, topic: str) -> None:
         self.store.consumer(new, topic, replaces=old, prefetch=0).close()
 
+    def continue_group(self, old: str, new: str, topic: str) -> None:
+        self.store.consumer(new, topic, continues=old, prefetch=0).close()
+
     def take(self, topic: str) -> tuple[str, int]:
         """Starts a job of the group with the topic's name. Returns its id and failed attempts."""
         if topic not in self.consumers:

@@ -246,6 +246,22 @@ def test_a_group_replaces_another_in_the_other_version(
     assert client.run_ready("mailers", "mails", 2) == ["ready", "retry"]
 
 
+def test_a_group_continues_another_only_under_a_new_leader(peers: Peers) -> None:
+    old, new = pair(peers, OTHER["new"])
+    for body, how in (("finished", "acknowledge"), ("retry", "retry_later")):
+        old.append("mails", body)
+        assert old.run_ready("north", "mails", 1, how) == [body]
+    old.append("mails", "ready")
+    with pytest.raises(CallError, match=r"^UNSUPPORTED"):
+        new.continue_group("north", "south", "mails")
+
+    old = fail_over(peers, old, new, "close")
+    new.continue_group("north", "south", "mails")
+    fail_over(peers, new, old, "kill")
+    for group in ("south", "north"):
+        assert old.run_ready(group, "mails", 2) == ["ready", "retry"]
+
+
 @each_leader
 def test_a_series_continues_after_a_run_that_the_other_version_skips(
     peers: Peers, first: str

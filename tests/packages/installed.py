@@ -40,6 +40,7 @@ CHECKOUT = ROOT / "target" / "installed-checkout"
 M2 = ROOT / "target" / "m2"
 PAGE = next((word for word in sys.argv[1:] if ".md" in word), "README.md")
 PAGE_OF_PACKAGES = "docs/operations.md#packages"
+PAGE_WITHOUT_CLUSTERS = "docs/operations.md#without-clusters"
 UNOPTIMIZED = {
     "CARGO_PROFILE_RELEASE_OPT_LEVEL": "0",
     "CARGO_PROFILE_RELEASE_LTO": "off",
@@ -239,6 +240,7 @@ LANGUAGES: dict[str, Callable[[], str]] = {
 PAGES: dict[str, Iterable[str]] = {
     "README.md": ("python", "rust", "shell", "c", "java"),
     PAGE_OF_PACKAGES: LANGUAGES,
+    PAGE_WITHOUT_CLUSTERS: ("python", "rust", "shell", "c", "java"),
     "docs/operations.md#from-git": ("python", "rust", "shell"),
 }
 
@@ -250,11 +252,12 @@ INSTALLED_CODE = {
     "c": "cairnlog/lib/libcairnlog.so",
 }
 # Unoptimized code is several times as large.
-MAX_OPTIMIZED_BYTES = 16 << 20
+MAX_OPTIMIZED_BYTES = 20 << 20
 
 
 def check_code(language: str) -> None:
-    """Fails unless the code is optimized, and has function names but no debug information."""
+    """Fails unless the code is optimized, has function names but no debug information, and has the
+    client for clusters if the page says so."""
     if language not in INSTALLED_CODE or sys.platform != "linux":
         return
     path = next(HOME.glob(INSTALLED_CODE[language]))
@@ -263,6 +266,9 @@ def check_code(language: str) -> None:
         sys.exit(f"installed: {path} has debug information, or no function names:\n{sections}")
     if "--unoptimized" not in sys.argv and path.stat().st_size > MAX_OPTIMIZED_BYTES:
         sys.exit(f"installed: {path} has {path.stat().st_size} bytes")
+    has_tls = "rustls" in run(f"readelf --symbols --wide {path}")
+    if has_tls == (PAGE == PAGE_WITHOUT_CLUSTERS):
+        sys.exit(f"installed: {path} {'has' if has_tls else 'lacks'} the client for clusters")
 
 
 def copy_checkout() -> None:
