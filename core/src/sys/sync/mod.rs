@@ -2,7 +2,8 @@
 //! ones. `docs/internals/design.md` says why the engine has its own.
 //!
 //! A model checker (`tests/loom`) tests the locks, and some of their users. These files take their
-//! atomics, threads and clock from this module, so that the model checker can replace them.
+//! atomics, threads, clock and spinning from this module, so that the model checker can replace
+//! them.
 
 mod condvar;
 mod mutex;
@@ -13,6 +14,11 @@ use std::time::Instant;
 pub(crate) use condvar::Condvar;
 pub(crate) use mutex::{Mutex, MutexGuard};
 pub(crate) use rw_lock::{RecursiveRwLock, RwLock};
+
+/// Before it sleeps for a mutex, a thread looks this often after a few spins, and then this often
+/// after it has yielded the processor. Meanwhile the holder needs no system call to unlock.
+const SPIN_ROUNDS: u32 = 3;
+const YIELD_ROUNDS: u32 = 7;
 
 pub(crate) mod atomic {
     #[cfg(cairnlog_thread_sanitizer)]

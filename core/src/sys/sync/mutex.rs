@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use lock_api::GuardNoSend;
 
-use super::Instant;
 use super::atomic::{AtomicU32, Ordering};
+use super::{Instant, SPIN_ROUNDS, YIELD_ROUNDS};
 use crate::sys::Waiters;
 
 pub(crate) type Mutex<T> = lock_api::Mutex<RawMutex, T>;
@@ -17,11 +17,6 @@ const FREE: u32 = 0;
 const HELD: u32 = 1;
 /// The mutex is held, and a thread may sleep until it is free.
 const AWAITED: u32 = 2;
-
-/// Before it sleeps, a thread looks this often after a few spins, and then this often after it has
-/// yielded the processor. Meanwhile the holder needs no system call to unlock.
-const SPIN_ROUNDS: u32 = 3;
-const YIELD_ROUNDS: u32 = 7;
 
 #[derive(Debug)]
 pub(crate) struct RawMutex {

@@ -17,3 +17,7 @@ use kernel::Instant;
 pub(crate) use kernel::Waiters;
 use mutex::{Mutex, MutexGuard};
 use rw_lock::RecursiveRwLock;
+
+/// More rounds would only repeat the first one, and multiply the orders.
+const SPIN_ROUNDS: u32 = 1;
+const YIELD_ROUNDS: u32 = 0;
