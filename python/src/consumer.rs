@@ -121,7 +121,7 @@ impl Consumer {
         let py = store.py();
         let engine = store.get().engine();
         let joined = Arc::new(blocking::run(py, || engine.consumer(group, options)).or_raise(py)?);
-        shutdown::register_consumer(engine, &joined);
+        shutdown::register_consumer(py, engine, &joined);
         Ok(Self::new(store, joined, timeout))
     }
 

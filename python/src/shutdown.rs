@@ -3,7 +3,7 @@
 
 use std::cell::RefCell;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, TryLockError, Weak};
 
 use pyo3::exceptions::PyException;
 use pyo3::prelude::*;
@@ -31,12 +31,23 @@ thread_local! {
     static HELD: RefCell<Option<Held>> = const { RefCell::new(None) };
 }
 
+/// Locks the list of stores for a thread that is attached to the interpreter. A thread that forks
+/// has this lock, and can need the interpreter before it releases it.
+fn lock_stores(py: Python<'_>) -> MutexGuard<'static, Vec<Registered>> {
+    loop {
+        match OPEN_STORES.try_lock() {
+            Ok(stores) => return stores,
+            Err(TryLockError::Poisoned(poisoned)) => return poisoned.into_inner(),
+            Err(TryLockError::WouldBlock) => py.detach(|| drop(OPEN_STORES.lock())),
+        }
+    }
+}
+
 /// Takes the locks of this module before a `fork()`. Otherwise another thread could hold one of
 /// them in the child, where that thread does not exist.
 #[pyfunction]
-pub(crate) fn hold_locks() {
-    // No thread waits for the interpreter while it holds one of these locks.
-    let stores = OPEN_STORES.lock().unwrap_or_else(PoisonError::into_inner);
+pub(crate) fn hold_locks(py: Python<'_>) {
+    let stores = lock_stores(py);
     HELD.set(Some((stores, diagnostics::hold())));
 }
 
@@ -85,7 +96,7 @@ pub(crate) fn watch_forks() -> PyResult<()> {
 /// Closes each idle shared store until its next call. No other thread may use one meanwhile.
 #[pyfunction]
 pub(crate) fn suspend_all(py: Python<'_>) {
-    let known = OPEN_STORES.lock().unwrap_or_else(PoisonError::into_inner);
+    let known = lock_stores(py);
     let stores: Vec<_> = known.iter().filter_map(|known| known.store.upgrade()).collect();
     drop(known);
     blocking::run_to_end(py, || {
@@ -108,8 +119,12 @@ pub(crate) fn register(store: &Arc<cairnlog::Store>, is_shared: bool) {
 }
 
 /// Remembers a consumer for [`abandon_consumers`].
-pub(crate) fn register_consumer(store: &cairnlog::Store, consumer: &Arc<cairnlog::Consumer>) {
-    let mut stores = OPEN_STORES.lock().unwrap_or_else(PoisonError::into_inner);
+pub(crate) fn register_consumer(
+    py: Python<'_>,
+    store: &cairnlog::Store,
+    consumer: &Arc<cairnlog::Consumer>,
+) {
+    let mut stores = lock_stores(py);
     if let Some(known) = stores.iter_mut().find(|known| std::ptr::eq(known.store.as_ptr(), store)) {
         known.consumers.retain(|consumer| consumer.strong_count() > 0);
         known.consumers.push(Arc::downgrade(consumer));
@@ -119,7 +134,7 @@ pub(crate) fn register_consumer(store: &cairnlog::Store, consumer: &Arc<cairnlog
 /// Counts a crash for the unacknowledged jobs of a store, or of all stores, because an exception
 /// closes it.
 pub(crate) fn abandon_consumers(py: Python<'_>, store: Option<&cairnlog::Store>) {
-    let stores = OPEN_STORES.lock().unwrap_or_else(PoisonError::into_inner);
+    let stores = lock_stores(py);
     let is_it = |known: &&Registered| store.is_none_or(|it| std::ptr::eq(known.store.as_ptr(), it));
     let consumers: Vec<_> =
         stores.iter().filter(is_it).flat_map(|it| it.consumers.clone()).collect();

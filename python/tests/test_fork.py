@@ -142,3 +142,26 @@ def test_a_forked_child_goes_on_with_a_shared_store(open_store: OpenStore, tmp_p
     with open_store(tmp_path / "store") as store:
         stored = [bytes(message.body) for message in store.scan()]
     assert stored == [b"parent", b"child", b"child again", b"parent again"]
+
+
+# The hook runs after that of cairnlog, because it is older. It lets the other thread begin its fork.
+TWO_THREADS = """
+import os, threading, time
+os.register_at_fork(before=lambda: time.sleep(0.05))
+import cairnlog
+
+def fork():
+    for _ in range(3):
+        if (child := os.fork()) == 0:
+            os._exit(0)
+        os.waitpid(child, 0)
+
+other = threading.Thread(target=fork)
+other.start()
+fork()
+other.join()
+"""
+
+
+def test_two_threads_can_fork_at_once() -> None:
+    run(TWO_THREADS)
