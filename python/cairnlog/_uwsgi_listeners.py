@@ -21,8 +21,10 @@ def moves_to_workers(consumer: Consumer, listener: object) -> bool:
     if not _uwsgi.is_only_process():
         guard_forks()
         logger.warning(
-            "the listener of group %s stays in the master of uWSGI, because %s. To run a listener"
-            " in each worker, use a shared store and start uWSGI with --lazy-apps",
+            "the listener of group %s stays in the master of uWSGI, because %s. The master can"
+            " take the exit status of a program that the listener starts, which then seems to"
+            " have succeeded. To run a listener in each worker, use a shared store and start"
+            " uWSGI with --lazy-apps",
             consumer.group,
             reason,
         )
