@@ -9,6 +9,7 @@ use super::Engine;
 use super::leaving::{add_unfinished, is_single};
 use crate::collections::{OrderedMap, OrderedSet};
 use crate::delivery::group::backlog::{Selection, Snapshot};
+use crate::delivery::group::moves::record::was_there;
 use crate::delivery::group::moves::{MovedJobs, read_to_move};
 use crate::files::state::consumer_offsets::{Departure, Leftovers};
 use crate::log::commit_log::MessageView;
@@ -45,6 +46,8 @@ impl Engine {
         self.cleaner.make_room();
         self.dispatch_appended()?;
         let snapshot = Snapshot::take(&self.writer, groups, other, topic)?;
+        // A later record continues one that is found, too.
+        let log_end = self.commit_log();
         let mut queues = OrderedMap::new();
         for (queue_id, _) in groups.ranges_of(&self.writer, topic) {
             let finished = snapshot.done(topic, queue_id);
@@ -66,15 +69,21 @@ impl Engine {
             Ok(())
         };
         let mut waiting = OrderedSet::new();
-        self.change_rows(Selection::new(other, topic, JobSet::Retrying)?, |table, rows, _| {
+        let mut retrying = Selection::new(other, topic, JobSet::Retrying)?;
+        retrying.before = log_end;
+        self.change_rows(retrying, |table, rows, _| {
             waiting.extend(rows.iter().map(|(row, _)| row.offset));
             rows.iter().try_for_each(|(_, retry)| add(table, retry))
         })?;
         self.dispatch_appended()?;
         snapshot.for_each_copy(self.job_source()?, &mut |job| {
             // The delivery of a retry names the record that has waited.
-            let is_known = waiting.contains(&job.prepared_transaction_offset().cast_unsigned());
-            if is_known { Ok(()) } else { source.jobs.with(|table| add(table, job)) }
+            let waited = job.prepared_transaction_offset().cast_unsigned();
+            let counts = was_there(job, log_end) || (1..log_end).contains(&waited);
+            if counts && !waiting.contains(&waited) {
+                source.jobs.with(|table| add(table, job))?;
+            }
+            Ok(())
         })?;
         self.append_missing(self.moved_jobs(group, topic)?, copies)?;
 

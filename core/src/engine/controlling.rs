@@ -26,6 +26,15 @@ impl GroupStates for Groups {
         &self.offsets
     }
 
+    fn is_left_behind(&self, group: &str, topic: &str) -> bool {
+        let is_rolled_back = || {
+            let earlier = self.offsets.continued_by(group, topic);
+            earlier.iter().any(|other| self.has_members_in(other, topic))
+        };
+        let is_continued = !self.offsets.continuers(group, topic).is_empty();
+        (is_continued || is_rolled_back()) && !self.has_members_in(group, topic)
+    }
+
     fn state_of(&self, group: &str, record: &RecordView<'_>) -> JobState {
         let offset = record.queue_offset().get();
         let finished =

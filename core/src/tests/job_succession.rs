@@ -360,3 +360,102 @@ fn continues_needs_a_group_with_the_topic_and_excludes_replaces() {
     let both = ConsumerOptions { replaces: "old".to_owned(), ..continuing("old") };
     assert_eq!(store.consumer("next", both).unwrap_err().status(), Status::InvalidArgument);
 }
+
+#[test]
+fn a_retried_dead_letter_reaches_the_group_that_has_continued_its_own() {
+    for bits in 0..4 {
+        let [moves, deletes_first] = [1, 2].map(|it| bits & it > 0);
+        let scene = scene();
+        let store = scene.open().unwrap();
+        let ids = append(&store, "t", 1, 10);
+        let old = join(&store, "old", "t");
+        assert!(take(&store, &old)[0].give_up().unwrap());
+        drop(old);
+        let new = store.consumer("new", continuing("old")).unwrap();
+        if moves {
+            move_all(&store);
+        }
+        if deletes_first {
+            assert!(store.delete_group("old").unwrap());
+        }
+        assert!(store.retry_dead_letter("old", &ids[0]).unwrap());
+        if !deletes_first {
+            assert_eq!(counts(&store, "old"), [1, 0, 0, 0], "{bits}");
+            assert!(store.delete_group("old").unwrap());
+        }
+        assert_eq!(finish(&store, &new), ids, "{bits}");
+        assert!(store.backlogs().unwrap().iter().all(|row| row.counts.unfinished() == 0), "{bits}");
+    }
+}
+
+#[test]
+fn a_job_that_dies_after_a_continuation_is_retried_only_in_its_own_group() {
+    let scene = scene();
+    let store = scene.open().unwrap();
+    let old = join(&store, "old", "t");
+    let ids = append(&store, "t", 1, 10);
+    let new = store.consumer("new", continuing("old")).unwrap();
+    assert_eq!(finish(&store, &new), ids);
+    assert!(take(&store, &old)[0].give_up().unwrap());
+    assert!(store.retry_dead_letter("old", &ids[0]).unwrap());
+    assert_eq!(finish(&store, &old), ids);
+    assert!(finish(&store, &new).is_empty());
+}
+
+#[test]
+fn a_group_that_was_left_behind_holds_no_key() {
+    let scene = scene();
+    let store = scene.open().unwrap();
+    let job = Message::new("t", b"job").unique_until_finished("key");
+    let is_stored = || !store.append(&job).unwrap().is_repeated;
+    drop(join(&store, "old", "t"));
+    drop(store.consumer("new", continuing("old")).unwrap());
+
+    // Without any consumer, the new group holds the key.
+    assert!(is_stored() && !is_stored());
+    assert_eq!(run(&store, "new", defaults()).len(), 1);
+    assert!(is_stored());
+
+    // Both groups have consumers.
+    let old = join(&store, "old", "t");
+    let new = join(&store, "new", "t");
+    assert_eq!(finish(&store, &new).len(), 1);
+    assert!(!is_stored());
+    assert_eq!(finish(&store, &old).len(), 2);
+    assert!(is_stored());
+    assert_eq!(finish(&store, &old).len(), 1);
+    assert!(!is_stored());
+
+    // A rollback.
+    drop(new);
+    assert!(is_stored());
+}
+
+#[test]
+fn a_group_gets_each_job_that_the_continued_one_is_retrying() {
+    let scene = scene();
+    let store = scene.open().unwrap();
+    let mut options = defaults();
+    options.set("max_reconsume_times", "1000000").unwrap();
+    let old = store.consumer("old", options).unwrap();
+    let mut ids = append(&store, "t", 20, 10);
+    ids.sort();
+    move_all(&store);
+    let (retried, retries) = std::sync::mpsc::channel();
+    std::thread::scope(|scope| {
+        let old = &old;
+        scope.spawn(move || {
+            for _ in 0..400 {
+                let job = old.poll(1, super::PATIENCE).unwrap().remove(0);
+                assert!(job.retry_after(Duration::ZERO).unwrap());
+                retried.send(()).unwrap();
+            }
+        });
+        assert_eq!(retries.iter().take(30).count(), 30);
+        drop(store.consumer("new", continuing("old")).unwrap());
+    });
+    let mut found = run(&store, "new", defaults());
+    found.sort();
+    found.dedup();
+    assert_eq!(found, ids);
+}

@@ -205,8 +205,9 @@ impl<'a> DeadLetters<'a> {
                     // This checks the CRC. Otherwise the copy of a damaged body would get a CRC
                     // that fits.
                     let letter = read_at(self.source.log, letter.physical_offset())?;
-                    let topic = first_topic(self.group, &self.topic, &letter);
-                    let group = &groups.offsets.present_name(self.group, &topic);
+                    let (group, others) = &self.recipients(groups, &letter);
+                    // After a crash in between, the letter is still dead.
+                    others.iter().try_for_each(|group| Retry { group }.revive(writer, &letter))?;
                     queue.replace(writer, offset, |_| Retry { group }.revive(writer, &letter))?;
                 }
             }
@@ -216,6 +217,23 @@ impl<'a> DeadLetters<'a> {
             }
             Ok(true)
         })
+    }
+
+    /// The group that gets a retried letter, and the further ones. Those have continued the group
+    /// after the job had died, so they have never had it.
+    fn recipients(&self, groups: &Groups, letter: &MessageView) -> (String, Vec<String>) {
+        let offsets = &groups.offsets;
+        let topic = first_topic(self.group, &self.topic, letter);
+        let owner = offsets.present_name(self.group, &topic);
+        let mut continuers = offsets.continuers(self.group, &topic);
+        if !offsets.consumes(&owner, &topic) {
+            return (continuers.pop().unwrap_or(owner), continuers);
+        }
+        let began_later = |group: &str| {
+            offsets.start(group, &topic).is_some_and(|start| was_there(letter, start.log_end))
+        };
+        continuers.retain(|group| *group != owner && began_later(group));
+        (owner, continuers)
     }
 
     fn matcher(&self, which: Which<'_>) -> Result<impl Fn(&MessageView) -> bool> {

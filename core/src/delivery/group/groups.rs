@@ -592,6 +592,10 @@ impl Groups {
         self.active.lock().contains_key(group)
     }
 
+    pub(crate) fn has_members_in(&self, group: &str, topic: &str) -> bool {
+        self.active.lock().get(group).is_some_and(|group| group.state.lock().is_subscribed(topic))
+    }
+
     /// Forgets a group without members, if `first` succeeds. That runs while no member can join.
     /// Returns whether the group was known. Call [`Groups::persist`] after it.
     pub(crate) fn forget(&self, group: &str, first: impl FnOnce() -> Result<()>) -> Result<bool> {

@@ -194,6 +194,11 @@ consumer_options! {
     /// letters. Both groups get each later job, so the store keeps these until you delete the other
     /// group. If that does not have the topic, `start_from` decides.
     ///
+    /// If you retry an earlier dead letter of the other group, this one gets it, too. While that
+    /// group has no consumers, its jobs hold no unique key and delay no series. The same is true of
+    /// this group's jobs while only the other one has consumers, as after a rollback. If the other
+    /// group retries a job just as this one begins, this one can get the job twice.
+    ///
     /// A cluster refuses the option, and so does a leader of version 0.3.0 or earlier. You cannot
     /// use it with `replaces`, with broadcasting, or for retry and dead-letter topics.
     continues: String = String::new(), value::text;

@@ -50,6 +50,12 @@ pub(crate) trait GroupStates: Send + Sync {
         if waiting.is_empty() { JobState::Finished } else { JobState::Ready }
     }
 
+    /// Whether a group has no consumers in a topic, and another one does its work. That one has
+    /// continued it, or was continued by it and has consumers again. Only the writer can tell.
+    fn is_left_behind(&self, _group: &str, _topic: &str) -> bool {
+        false
+    }
+
     /// Whether a record is ready, running or finished in a group.
     fn state_of(&self, group: &str, record: &RecordView<'_>) -> JobState;
 }
@@ -80,10 +86,15 @@ impl RecordState {
 }
 
 /// Whether a job with these states holds a key that counts until it is finished. Beside the groups
-/// of its topic, a job that only waits for the next one must not keep their jobs out.
-fn holds_key(states: &[RecordState]) -> bool {
+/// of its topic, a job must not keep their jobs out if it only waits for the next group, or for one
+/// that was left behind.
+fn holds_key(groups: &dyn GroupStates, topic: &str, states: &[RecordState]) -> bool {
     let has_groups = states.iter().any(|one| one.group.is_some());
-    states.iter().any(|one| one.is_unfinished() && one.group.is_some() == has_groups)
+    let counts = |one: &RecordState| match &one.group {
+        Some(group) => !groups.is_left_behind(group, topic),
+        None => !has_groups,
+    };
+    states.iter().any(|one| one.is_unfinished() && counts(one))
 }
 
 impl Jobs {
@@ -139,8 +150,9 @@ impl Jobs {
         self.read_new_records(table)?;
         for id in table.holders(topic, rule, key)? {
             let found = self.states_in_topic(table, id, topic)?;
-            let oldest = found.first().filter(|_| holds_key(&found));
-            if let Some(oldest) = oldest.map(|oldest| oldest.message.record()) {
+            if holds_key(&*self.groups()?, topic, &found)
+                && let Some(oldest) = found.first().map(|oldest| oldest.message.record())
+            {
                 // If retention has deleted the first record, the result still has the job's id.
                 return Ok(Some(AppendResult {
                     physical_offset: PhysicalOffset::new(id),
@@ -160,7 +172,7 @@ impl Jobs {
         let Some((rule, key)) = key else { return Ok(false) };
         for id in table.holders(own.topic, rule, key)?.into_iter().filter(|id| *id != own.id) {
             let found = self.states_in_topic(table, id, own.topic)?;
-            if holds_key(&found) {
+            if holds_key(&*self.groups()?, own.topic, &found) {
                 return Ok(true);
             }
         }

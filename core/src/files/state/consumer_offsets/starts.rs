@@ -56,6 +56,22 @@ impl ConsumerOffsets {
         self.0.read(|table| table.continued.get(&key).is_some_and(|all| all.contains(other)))
     }
 
+    /// The groups of a topic that have continued another one. Sorted.
+    pub(crate) fn continuers(&self, other: &str, topic: &str) -> Vec<String> {
+        if self.0.read(|table| table.continued.is_empty()) {
+            return Vec::new();
+        }
+        let mut groups = self.consumers_of(topic);
+        groups.retain(|group| group != other && self.has_continued(group, topic, other));
+        groups
+    }
+
+    /// The groups that a group has continued in a topic.
+    pub(crate) fn continued_by(&self, group: &str, topic: &str) -> Vec<String> {
+        let key = key_of(group, topic);
+        self.0.read(|table| table.continued.get(&key).into_iter().flatten().cloned().collect())
+    }
+
     pub(crate) fn note_continued(&self, group: &str, topic: &str, other: &str) {
         let earlier = self.0.read(|table| table.continued.get(&key_of(other, topic)).cloned());
         let mut all = earlier.unwrap_or_default();
