@@ -4,8 +4,8 @@
 //! checker loom. There are two layers:
 //!
 //! * `locks/` checks the engine's own locks, on a model of the kernel's waiting and of its clock.
-//! * `models.rs` checks the code that uses locks. It gets loom's locks from `sync.rs`, because these
-//!   have far fewer steps.
+//! * `models.rs` checks the code that uses locks. It gets loom's locks from `sync.rs`, because
+//!   these have far fewer steps.
 //!
 //! `cairnlog-test-loom [NAME]` explores all models, or those whose name contains NAME. It prints
 //! the number of orders for each.
