@@ -144,7 +144,7 @@ def test_a_forked_child_goes_on_with_a_shared_store(open_store: OpenStore, tmp_p
     assert stored == [b"parent", b"child", b"child again", b"parent again"]
 
 
-# The hook runs after that of cairnlog, because it is older. It lets the other thread begin its fork.
+# The older hook runs after that of cairnlog. Meanwhile, the other thread begins its fork.
 TWO_THREADS = """
 import os, threading, time
 os.register_at_fork(before=lambda: time.sleep(0.05))
