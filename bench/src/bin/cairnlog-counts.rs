@@ -89,9 +89,9 @@ fn run(directory: &Path) -> Result<()> {
         }
         look_up(&store)?;
         jobs(&directory.join(format!("jobs-{round}")), &small)?;
+        due_jobs(&directory.join(format!("due-{round}")), &small)?;
     }
     delay_levels(&directory.join("levels"), &small)?;
-    due_jobs(&directory.join("due"), &small)?;
     store.close()?;
     Ok(synced.close()?)
 }
