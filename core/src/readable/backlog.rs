@@ -130,9 +130,9 @@ mod tests {
     #[test]
     fn a_count_begins_again_if_the_writer_has_begun_a_log_file() {
         let directory = tempfile::tempdir().unwrap();
-        let options = StoreOptions { segment_size_bytes: 16 << 10, ..StoreOptions::default() };
+        let options = StoreOptions { segment_size_bytes: 64 << 10, ..StoreOptions::default() };
         let store = Store::open(directory.path(), &options).unwrap();
-        let job = Message::new("mails", &[1; 10_000]);
+        let job = Message::new("mails", &[1; 40_000]);
         store.append(&job).unwrap();
         let reader = Store::open_reader(directory.path(), &options).unwrap();
 
