@@ -314,6 +314,10 @@ workers: python-package
 model: programs
 	CAIRNLOG_MODEL_CASES=$(or $(ROUNDS),200) $(CARGO) test $(all) --test model
 
+# Damages one file in each of SEEDS=2000 random stores, and reads them in each way and role.
+damage: programs
+	CAIRNLOG_DAMAGE_SEEDS=$(or $(SEEDS),2000) $(CARGO) test $(all) --test store damage::
+
 # Compares jobs with a model in SEEDS=2000 random plans, in virtual time. FIRST=... is the first
 # seed. SURVEY=3 goes on after failures, and shrinks 3 of each kind.
 simulation: programs

@@ -189,7 +189,7 @@ extern "C++" template <typename Struct> inline Struct cairn_init() {
 
 // The version of the ABI in this header. The upper 16 bits change only together with the soname.
 // The lower 16 bits change with every added function, number or field.
-#define CAIRN_ABI_VERSION 7
+#define CAIRN_ABI_VERSION 8
 
 // A timeout in milliseconds that never ends.
 #define CAIRN_WAIT_FOREVER 18446744073709551615ull
@@ -268,8 +268,8 @@ enum cairn_status
     // A queue file or an index file cannot be written, so consumers do not get new messages. The
     // error has the cause. The store tries again every second.
     CAIRN_STATUS_DISPATCH_BLOCKED = 110,
-    // The disk is fuller than `disk_space_warning_ratio`. The store refuses appends until there is
-    // room.
+    // The disk is fuller than `disk_space_warning_ratio`, or the log has reached its limit and
+    // `when_full` is `refuse`. The store refuses appends until there is room.
     CAIRN_STATUS_DISK_USAGE_HIGH = 111,
     // The message is in the log, but too few slaves had it within `replica_timeout_ms`. The error
     // has its position. Do not append it again.
@@ -288,6 +288,9 @@ enum cairn_status
     CAIRN_STATUS_BROKER_UNAVAILABLE = 117,
     // A broker has refused the request. The text has its reason.
     CAIRN_STATUS_BROKER_REFUSED = 118,
+    // A conditional append would have got another queue offset than it names. Nothing was stored.
+    // The offset of the error is the next queue offset of the queue.
+    CAIRN_STATUS_CONFLICT = 119,
     // A system call failed. The error has the operating system's error number.
     CAIRN_STATUS_IO = 200,
     // The disk or the quota is full. Nothing was stored. Appends work again when there is room.
@@ -1550,6 +1553,9 @@ cairn_status cairn_store_append(struct cairn_store *store,
 // `items` comes from `cairn_batch_items_bytes` or a RocketMQ client. `shared` has what all
 // messages have in common: topic, queue, system flags, addresses, tag, keys and properties. Its
 // body and flag are ignored. `out_result` can be NULL.
+//
+// If `shared` has `CAIRN_ANY_QUEUE` and no keys, and all items have the same first key, the batch
+// goes to the queue of this key.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_append_batch(struct cairn_store *store,
                                       const struct cairn_message *shared,
@@ -1824,6 +1830,22 @@ void cairn_options_free(struct cairn_options *options);
 
 // ---- Appending ----
 
+// Appends a message only if it gets `queue_offset`, so only if no other message was appended to
+// its queue since you have read it. An empty queue has the queue offset 0.
+//
+// Otherwise this gives `CAIRN_STATUS_CONFLICT` and stores nothing. `cairn_error_offset` then has
+// the next queue offset of the queue.
+//
+// The message can have no delay, and cannot belong to a transaction. In a topic with several
+// queues, it needs a queue id or a key. A cluster gives `CAIRN_STATUS_UNSUPPORTED`. The rest is as
+// in `cairn_store_append`.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_append_if(struct cairn_store *store,
+                                   const struct cairn_message *message,
+                                   int64_t queue_offset,
+                                   struct cairn_append_result *out_result,
+                                   struct cairn_error **out_error);
+
 // Appends a recurring message, at the times of a schedule. Topic and `key` name the series. A call
 // for the same ones with another schedule or message replaces it. A call with the same ones
 // changes nothing, and sets `repeated` of the result to 1. So a program can make this call at each
@@ -1880,6 +1902,24 @@ cairn_status cairn_store_append_async(struct cairn_store *store,
                                       cairn_append_callback callback,
                                       void *user_data,
                                       struct cairn_error **out_error);
+
+// Like `cairn_store_append_batch`, but the keys of the items do not choose the queue.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_append_batch_in_turn(struct cairn_store *store,
+                                              const struct cairn_message *shared,
+                                              struct cairn_bytes items,
+                                              struct cairn_append_result *out_result,
+                                              struct cairn_error **out_error);
+
+// Like `cairn_store_append_batch`, but only if the first message gets `queue_offset`. Otherwise it
+// fails as `cairn_store_append_if` does.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_append_batch_if(struct cairn_store *store,
+                                         const struct cairn_message *shared,
+                                         struct cairn_bytes items,
+                                         int64_t queue_offset,
+                                         struct cairn_append_result *out_result,
+                                         struct cairn_error **out_error);
 
 // Appends an encoded batch as one record that contains all messages (RocketMQ's inner batch). The
 // arguments are those of `cairn_store_append_batch`.
@@ -3223,9 +3263,9 @@ cairn_status cairn_store_rollback_transaction(struct cairn_store *store,
 // needed.
 //
 // The documentation of the option `retention_rule` says how messages move. With that rule, a log
-// that is larger than `max_total_bytes` only causes a warning. A master keeps the files that a
-// slave has not copied, for up to an hour after the slave has disconnected. A slave deletes a file
-// after its master has.
+// that is larger than `max_total_bytes` loses no job. A master keeps the files that a slave has
+// not copied, for up to an hour after the slave has disconnected. A slave deletes a file after its
+// master has.
 //
 // `*out_files` is the number of deleted log files. `*out_bytes` is the size of the deleted log
 // files, in bytes. The pointers can be NULL.
@@ -3668,7 +3708,8 @@ const char *cairn_error_message(const struct cairn_error *error);
 struct cairn_str cairn_error_path(const struct cairn_error *error);
 
 // Returns the offset that the error is about, or -1 if there is none. For the log this is a
-// physical offset. Otherwise it is a position in the file or in the argument, in bytes.
+// physical offset. Otherwise it is a position in the file or in the argument, in bytes. After
+// `CAIRN_STATUS_CONFLICT`, it is the next queue offset of the queue.
 int64_t cairn_error_offset(const struct cairn_error *error);
 
 // Returns whether the record is in the log although the call failed, for example after

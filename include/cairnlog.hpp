@@ -50,6 +50,9 @@ class Error : public std::runtime_error {
 public:
     Error(cairn_status status, const cairn_error *error)
         : std::runtime_error(cairn_error_message(error)), status_(status) {
+        if (status == CAIRN_STATUS_CONFLICT) {
+            next_queue_offset_ = cairn_error_offset(error);
+        }
         cairn_append_result result = CAIRN_APPEND_RESULT_INIT;
         if (cairn_error_appended(error, &result) == CAIRN_STATUS_OK) {
             appended_ = std::make_shared<const Results>(1, result);
@@ -71,10 +74,14 @@ public:
     // them again. After CAIRN_STATUS_FLUSH_TIMEOUT they may not be durable yet.
     std::vector<cairn_append_result> appended() const { return appended_ ? *appended_ : Results(); }
 
+    // After CAIRN_STATUS_CONFLICT, the queue offset that the next message of the queue gets.
+    std::optional<std::int64_t> next_queue_offset() const noexcept { return next_queue_offset_; }
+
 private:
     using Results = std::vector<cairn_append_result>;
 
     cairn_status status_;
+    std::optional<std::int64_t> next_queue_offset_;
     // Shared, so that copying an exception cannot throw.
     std::shared_ptr<const Results> appended_;
 };
@@ -331,7 +338,9 @@ public:
         run(cairn_batch_items_add, items_.get(), 0, bytes_of(message.body), bytes_of(properties));
     }
 
-    cairn_append_result append_to(cairn_store *store) const {
+    // With a queue offset, the append is conditional.
+    cairn_append_result append_to(cairn_store *store,
+                                  std::optional<std::int64_t> queue_offset = {}) const {
         if (bytes().length == 0) {
             throw Error(CAIRN_STATUS_BATCH_ILLEGAL, "the batch has no message");
         }
@@ -340,7 +349,11 @@ public:
         shared.queue_id = queue_id_;
         shared.wait_mode = wait_ ? CAIRN_WAIT_MODE_STORE_OK : CAIRN_WAIT_MODE_NONE;
         cairn_append_result result = CAIRN_APPEND_RESULT_INIT;
-        run(cairn_store_append_batch, store, &shared, bytes(), &result);
+        if (queue_offset) {
+            run(cairn_store_append_batch_if, store, &shared, bytes(), *queue_offset, &result);
+        } else {
+            run(cairn_store_append_batch_in_turn, store, &shared, bytes(), &result);
+        }
         return result;
     }
 
@@ -985,6 +998,15 @@ public:
         return append(Message{topic, body});
     }
 
+    // Appends a message only if it gets this queue offset. Otherwise it stores nothing, and throws
+    // an Error with CAIRN_STATUS_CONFLICT, which has the next queue offset. The message can have no
+    // delay. In a topic with several queues, it needs a queue_id or a key.
+    cairn_append_result append_if(const Message &message, std::int64_t queue_offset) {
+        return give(message, [&](const cairn_message &given, auto *result, auto **error) {
+            return cairn_store_append_if(store_.get(), &given, queue_offset, result, error);
+        });
+    }
+
     // Appends the messages of a container in their order, and waits once for all of them. Stops at
     // the first one that it refuses. Error::appended then has the positions of those before it.
     template <typename Range = std::initializer_list<Message>>
@@ -1020,6 +1042,17 @@ public:
             batch.add(message);
         }
         return batch.append_to(get());
+    }
+
+    // Appends a batch only if its first message gets this queue offset, as append_if does. Here a
+    // first key that all messages have chooses the queue, unless they name one.
+    template <typename Range = std::initializer_list<Message>>
+    cairn_append_result append_batch_if(const Range &messages, std::int64_t queue_offset) {
+        detail::GivenBatch batch;
+        for (const Message &message : messages) {
+            batch.add(message);
+        }
+        return batch.append_to(get(), queue_offset);
     }
 
     // Appends a batch with one message for each body in a container.
@@ -1629,9 +1662,9 @@ public:
     // needed.
     //
     // The documentation of the option retention_rule says how messages move. With that rule, a log
-    // that is larger than max_total_bytes only causes a warning. A master keeps the files that a
-    // slave has not copied, for up to an hour after the slave has disconnected. A slave deletes a
-    // file after its master has.
+    // that is larger than max_total_bytes loses no job. A master keeps the files that a slave has
+    // not copied, for up to an hour after the slave has disconnected. A slave deletes a file after
+    // its master has.
     RemovedFiles remove_expired() {
         RemovedFiles result = {};
         detail::run(cairn_store_remove_expired, get(), &result.files, &result.bytes);

@@ -15,7 +15,7 @@ MAIN_HEADER += ["Speed / floor", "What limits it"]
 AGAINST_HEADER = ["Work", "This build", "Range", "Other build", "Range", "Speed / its speed"]
 ALL_HEADER = ["Work", "Store", "Guarantee", "Rounds", "Median", "Range", "cairnlog's speed / its"]
 ALL_HEADER += ["Target"]
-LATENCY_HEADER = ["Work", "Store", "p50", "p99", "p99.99", "Syncs a record"]
+LATENCY_HEADER = ["Work", "Store", "p50", "p99", "p99.99", "Slowest", "Syncs a record"]
 
 
 def number(value: float) -> str:

@@ -171,6 +171,13 @@ pub(crate) struct Append {
     #[arg(long, value_name = "N", requires = "topic",
           value_parser = clap::value_parser!(u32).range(1..=1024))]
     pub(crate) priorities: Option<u32>,
+    /// Append only if the first line gets this queue offset, and each further one the next
+    ///
+    /// If another message was appended to the queue, the command stops with exit status 1, and
+    /// names the next queue offset. The lines before that stay.
+    #[arg(long, value_name = "N", conflicts_with_all = ["queues", "delay", "deliver_at",
+          "delay_level", "every", "inflight", "threads", "format"])]
+    pub(crate) if_queue_offset: Option<u64>,
     /// When an append is acknowledged; default async, or as in --conf
     #[arg(long, ignore_case = true)]
     pub(crate) flush: Option<Flush>,

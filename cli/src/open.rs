@@ -80,6 +80,7 @@ pub(crate) fn with_store<T, E: Into<Failure>>(
 /// Opens an existing store for work that needs the files alone. It deletes no old files.
 pub(crate) fn alone(path: &Path, options: &StoreOptions) -> Result<Store, Failure> {
     let mut options = Store::options_in_effect(path, options)?;
+    options.for_maintenance();
     options.retention_enable = false;
     options.create_if_missing = false;
     options.shared = false;

@@ -157,6 +157,7 @@ pub use log::writer::{ANY_QUEUE, AppendFuture, Pending};
 pub use opening::Condition;
 pub use options::{
     AppendLockKind, DamagePolicy, FlushMode, Preset, RetentionRule, Role, Secret, StoreOptions,
+    WhenFull,
 };
 #[doc(hidden)]
 pub use options::{OptionInfo, PropertiesFile, parse_duration};

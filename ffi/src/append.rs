@@ -2,8 +2,9 @@
 
 use std::ffi::c_void;
 
-use engine::{AppendResult, EncodedBatch, Message, Result, Store};
+use engine::{AppendResult, EncodedBatch, Message, QueueOffset, Result, Store};
 
+use crate::arguments::invalid;
 use crate::callbacks;
 use crate::error::cairn_error;
 use crate::message::{MessageParts, UseTopic, cairn_append_result, cairn_message};
@@ -64,6 +65,47 @@ pub unsafe extern "C" fn cairn_store_append(
         // SAFETY: the caller guarantees that the message's data is readable during the call.
         unsafe { parts.with_message(UseTopic::Yes, append) }
     })
+}
+
+/// Appends a message only if it gets `queue_offset`, so only if no other message was appended to
+/// its queue since you have read it. An empty queue has the queue offset 0.
+///
+/// Otherwise this gives `CAIRN_STATUS_CONFLICT` and stores nothing. `cairn_error_offset` then has
+/// the next queue offset of the queue.
+///
+/// The message can have no delay, and cannot belong to a transaction. In a topic with several
+/// queues, it needs a queue id or a key. A cluster gives `CAIRN_STATUS_UNSUPPORTED`. The rest is as
+/// in `cairn_store_append`.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_store_append_if(
+    store: *mut cairn_store,
+    message: *const cairn_message,
+    queue_offset: i64,
+    out_result: *mut cairn_append_result,
+    out_error: *mut *mut cairn_error,
+) -> cairn_status {
+    boundary!(out_error, {
+        let store = require!(store);
+        let out_result = optional!(struct out_result);
+        let queue_offset = required_offset(queue_offset)?;
+        // SAFETY: the caller guarantees that this is null, or that the message and its data are
+        // readable and do not change.
+        let parts = unsafe { MessageParts::read(message, "message") }?;
+        let _inside = store.fence.enter_write()?;
+        let writer = store.writer()?;
+        let append = |message: &Message<'_>| {
+            let placed = writer.append_if(message, queue_offset)?;
+            out_result.inspect(|out| out.write(placed.into()));
+            Ok(())
+        };
+        // SAFETY: the caller guarantees that the message's data is readable during the call.
+        unsafe { parts.with_message(UseTopic::Yes, append) }
+    })
+}
+
+fn required_offset(queue_offset: i64) -> Result<QueueOffset> {
+    QueueOffset::from_i64(queue_offset).ok_or_else(|| invalid("queue_offset is negative"))
 }
 
 /// Appends a recurring message, at the times of a schedule. Topic and `key` name the series. A call
@@ -246,6 +288,9 @@ pub unsafe extern "C" fn cairn_store_append_async(
 /// `items` comes from `cairn_batch_items_bytes` or a RocketMQ client. `shared` has what all
 /// messages have in common: topic, queue, system flags, addresses, tag, keys and properties. Its
 /// body and flag are ignored. `out_result` can be NULL.
+///
+/// If `shared` has `CAIRN_ANY_QUEUE` and no keys, and all items have the same first key, the batch
+/// goes to the queue of this key.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_store_append_batch(
@@ -258,6 +303,43 @@ pub unsafe extern "C" fn cairn_store_append_batch(
     boundary!(out_error, {
         // SAFETY: the caller gives the same guarantee.
         unsafe { append_encoded(store, shared, items, out_result, Store::append_batch) }
+    })
+}
+
+/// Like `cairn_store_append_batch`, but the keys of the items do not choose the queue.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_store_append_batch_in_turn(
+    store: *mut cairn_store,
+    shared: *const cairn_message,
+    items: cairn_bytes,
+    out_result: *mut cairn_append_result,
+    out_error: *mut *mut cairn_error,
+) -> cairn_status {
+    boundary!(out_error, {
+        // SAFETY: the caller gives the same guarantee.
+        unsafe { append_encoded(store, shared, items, out_result, Store::append_batch_in_turn) }
+    })
+}
+
+/// Like `cairn_store_append_batch`, but only if the first message gets `queue_offset`. Otherwise it
+/// fails as `cairn_store_append_if` does.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_store_append_batch_if(
+    store: *mut cairn_store,
+    shared: *const cairn_message,
+    items: cairn_bytes,
+    queue_offset: i64,
+    out_result: *mut cairn_append_result,
+    out_error: *mut *mut cairn_error,
+) -> cairn_status {
+    boundary!(out_error, {
+        let append = |store: &Store, batch: &EncodedBatch<'_>| {
+            store.append_batch_if(batch, required_offset(queue_offset)?)
+        };
+        // SAFETY: the caller gives the same guarantee.
+        unsafe { append_encoded(store, shared, items, out_result, append) }
     })
 }
 

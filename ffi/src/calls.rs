@@ -809,9 +809,9 @@ pub unsafe extern "C" fn cairn_store_rollback_transaction(
 /// needed.
 ///
 /// The documentation of the option `retention_rule` says how messages move. With that rule, a log
-/// that is larger than `max_total_bytes` only causes a warning. A master keeps the files that a
-/// slave has not copied, for up to an hour after the slave has disconnected. A slave deletes a file
-/// after its master has.
+/// that is larger than `max_total_bytes` loses no job. A master keeps the files that a slave has
+/// not copied, for up to an hour after the slave has disconnected. A slave deletes a file after its
+/// master has.
 ///
 /// `*out_files` is the number of deleted log files. `*out_bytes` is the size of the deleted log
 /// files, in bytes. The pointers can be NULL.

@@ -58,7 +58,8 @@ pub unsafe extern "C" fn cairn_error_path(error: *const cairn_error) -> cairn_st
 }
 
 /// Returns the offset that the error is about, or -1 if there is none. For the log this is a
-/// physical offset. Otherwise it is a position in the file or in the argument, in bytes.
+/// physical offset. Otherwise it is a position in the file or in the argument, in bytes. After
+/// `CAIRN_STATUS_CONFLICT`, it is the next queue offset of the queue.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_error_offset(error: *const cairn_error) -> i64 {
     value!(-1, |error| error.error.offset().map(u64::cast_signed)?)

@@ -98,6 +98,7 @@ from ._native import (
 from .errors import (
     BusyError,
     ClosedError,
+    ConflictError,
     CorruptionError,
     DiskFullError,
     Error,
@@ -134,6 +135,7 @@ __all__ = [
     "Batch",
     "BusyError",
     "ClosedError",
+    "ConflictError",
     "Consumer",
     "CorruptionError",
     "Delivery",

@@ -1822,6 +1822,7 @@ class Store(ReadableStore):
         check_crc_on_recover: bool | None = ...,
         check_crc_on_read: bool | None = ...,
         reader_spin_us: _Size | None = ...,
+        strict_tail: bool | None = ...,
         damage_policy: Literal["refuse", "truncate"] | None = ...,
         consume_queue_enable: bool | None = ...,
         consume_queue_file_size_bytes: _Size | None = ...,
@@ -1847,6 +1848,7 @@ class Store(ReadableStore):
         file_reserved_time_hours: _Span | None = ...,
         delete_when: str | None = ...,
         max_total_bytes: _Size | None = ...,
+        when_full: Literal[""] | None = ...,
         delete_file_batch_max: _Size | None = ...,
         delete_commit_log_files_interval_ms: _Span | None = ...,
         clean_resource_interval_ms: _Span | None = ...,
@@ -1957,6 +1959,8 @@ class Store(ReadableStore):
               True
           reader_spin_us: How many microseconds a scan spins before it sleeps, while it waits
               for another process; at most 60000000; default 0
+          strict_tail: Lets the tail of a topic fail with `OFFSET_OUT_OF_RANGE` if retention
+              may have deleted messages that it has not returned; default False
           sigbus_guard_enable: Installs a handler for `SIGBUS`, so that a call fails, and the
               process lives, if another program shortens a log file; default True
 
@@ -2012,6 +2016,7 @@ class Store(ReadableStore):
           delete_when: The hours of the day, in local time, in which the store deletes files
               that are old enough: 0 to 23, separated by `;`; default 04
           max_total_bytes: The log's size limit, or 0 for none; default 0 B
+          when_full: What happens at `max_total_bytes`; default delete
           delete_file_batch_max: How many files the store deletes at most each time; at least
               1; default 10
           delete_commit_log_files_interval_ms: The delay between two deletions; default 100 ms
@@ -2087,7 +2092,7 @@ class Store(ReadableStore):
 
         These options of `Store.open` have an effect: `commit_log_paths`,
         `read_only_commit_log_paths`, `message_index_enable`, `max_open_queue_files`,
-        `check_crc_on_read` and `sigbus_guard_enable`.
+        `check_crc_on_read`, `strict_tail` and `sigbus_guard_enable`.
 
         Raises StoreNotFoundError if there is no store, and CorruptionError if the files are
         not a log.
@@ -2224,10 +2229,11 @@ class Store(ReadableStore):
         short. Under gevent, give `result` a timeout. Otherwise gevent raises LoopExit if no
         other greenlet has work.
         """
-    def append_batch(
+    def append_if(
         self,
         topic: str,
-        items: ReadableBuffer,
+        body: _Body,
+        queue_offset: int,
         *,
         queue_id: int | None = None,
         tag: str | None = None,
@@ -2236,19 +2242,63 @@ class Store(ReadableStore):
         wait_store_ok: bool = True,
         **rare: Unpack[_RareFields],
     ) -> AppendResult:
-        """Appends the messages of an encoded batch as one record each: either all of them or
-        none.
+        """Appends a message only if it gets this queue offset, so only if no other message was
+        appended to its queue since you have read it.
 
-          items: the result of `encode_batch`, or a batch that a RocketMQ client encoded
+          queue_offset: the queue offset after the last message that you have read; 0 for an
+              empty queue
+
+        The other arguments are those of `Store.append`. The message can have no delay and no
+        time. In a topic with several queues, it needs a `queue_id` or a key.
+
+        Raises ConflictError if the queue is at another queue offset, which is the
+        `next_queue_offset` of the error. Nothing is stored then. A cluster raises
+        UnsupportedError.
+        """
+    def append_batch_if(
+        self,
+        topic: str,
+        items: ReadableBuffer | Iterable[Message],
+        queue_offset: int,
+        *,
+        queue_id: int | None = None,
+        tag: str | None = None,
+        keys: Iterable[str] | None = None,
+        properties: Mapping[str, str] | None = None,
+        wait_store_ok: bool = True,
+        **rare: Unpack[_RareFields],
+    ) -> AppendResult:
+        """Like `append_batch`, but only if the first message gets this queue offset. Otherwise
+        it raises ConflictError, as `append_if` does.
+        """
+    def append_batch(
+        self,
+        topic: str,
+        items: ReadableBuffer | Iterable[Message],
+        *,
+        queue_id: int | None = None,
+        tag: str | None = None,
+        keys: Iterable[str] | None = None,
+        properties: Mapping[str, str] | None = None,
+        wait_store_ok: bool = True,
+        **rare: Unpack[_RareFields],
+    ) -> AppendResult:
+        """Appends the messages of a batch as one record each: either all of them or none.
+
+          items: `Message` objects of this topic and of one queue, the result of
+              `encode_batch`, or a batch that a RocketMQ client encoded
 
         The other arguments are those of `Store.append` and apply to every message. A batch
         can have no delay, no time, no unique key and no TTL. In place of a priority, name its
         queue.
+
+        Without `queue_id` and `keys`, a batch whose messages all have the same first key goes
+        to the queue of this key.
         """
     def append_inner_batch(
         self,
         topic: str,
-        items: ReadableBuffer,
+        items: ReadableBuffer | Iterable[Message],
         *,
         queue_id: int | None = None,
         tag: str | None = None,
@@ -2609,9 +2659,9 @@ class Store(ReadableStore):
         that are still needed.
 
         The documentation of the option `retention_rule` says how messages move. With that
-        rule, a log that is larger than `max_total_bytes` only causes a warning. A master
-        keeps the files that a slave has not copied, for up to an hour after the slave has
-        disconnected. A slave deletes a file after its master has.
+        rule, a log that is larger than `max_total_bytes` loses no job. A master keeps the
+        files that a slave has not copied, for up to an hour after the slave has disconnected.
+        A slave deletes a file after its master has.
         """
     def remove_consumed(self) -> RemovedFiles:
         """Deletes the log files whose messages all groups have consumed. A file stays if it has

@@ -102,6 +102,7 @@ class StoreOptions(RocketMqOptions, total=False):
     check_crc_on_recover: bool | None
     check_crc_on_read: bool | None
     reader_spin_us: Size | None
+    strict_tail: bool | None
     damage_policy: Literal["refuse", "truncate"] | None
     consume_queue_enable: bool | None
     consume_queue_file_size_bytes: Size | None
@@ -127,6 +128,7 @@ class StoreOptions(RocketMqOptions, total=False):
     file_reserved_time_hours: Span | None
     delete_when: str | None
     max_total_bytes: Size | None
+    when_full: Literal[""] | None
     delete_file_batch_max: Size | None
     delete_commit_log_files_interval_ms: Span | None
     clean_resource_interval_ms: Span | None

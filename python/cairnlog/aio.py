@@ -381,7 +381,9 @@ class AsyncStore(AsyncReadableStore):
         sent.add_done_callback(self._sent.discard)
         return await asyncio.wrap_future(sent)
 
+    append_if = in_thread(Store.append_if)
     append_batch = in_thread(Store.append_batch)
+    append_batch_if = in_thread(Store.append_batch_if)
     append_inner_batch = in_thread(Store.append_inner_batch)
     every = in_thread(Store.every)
     cancel = in_thread(Store.cancel)

@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 __all__ = [
     "BusyError",
     "ClosedError",
+    "ConflictError",
     "CorruptionError",
     "DiskFullError",
     "Error",
@@ -192,6 +193,18 @@ class OutcomeUnknownError(StateError):
     """The answer of a broker was lost. The message may or may not be stored."""
 
 
+class ConflictError(StateError):
+    """A conditional append would have got another queue offset than it names. Nothing was stored.
+
+    The status is ``CONFLICT``.
+    """
+
+    @property
+    def next_queue_offset(self) -> int:
+        """The queue offset that the next message of the queue gets."""
+        return self.offset or 0
+
+
 class StorageError(Error, OSError):
     """The operating system refused a call. ``errno`` has its number.
 
@@ -264,6 +277,7 @@ _CLASSES: dict[int, type[Error]] = {
     Status.UNSUPPORTED: UnsupportedError,
     Status.OUTCOME_UNKNOWN: OutcomeUnknownError,
     Status.BROKER_UNAVAILABLE: BusyError,
+    Status.CONFLICT: ConflictError,
     Status.DISK_FULL: DiskFullError,
 }
 _CLASSES.update(

@@ -79,8 +79,8 @@ class Status(IntEnum):
     """A queue file or an index file cannot be written, so consumers do not get new messages. The
     error has the cause. The store tries again every second."""
     DISK_USAGE_HIGH = 111
-    """The disk is fuller than ``disk_space_warning_ratio``. The store refuses appends until there
-    is room."""
+    """The disk is fuller than ``disk_space_warning_ratio``, or the log has reached its limit and
+    ``when_full`` is ``refuse``. The store refuses appends until there is room."""
     REPLICA_TIMEOUT = 112
     """The message is in the log, but too few slaves had it within ``replica_timeout_ms``. The error
     has its position. Do not append it again."""
@@ -98,6 +98,9 @@ class Status(IntEnum):
     stored nothing."""
     BROKER_REFUSED = 118
     """A broker has refused the request. The text has its reason."""
+    CONFLICT = 119
+    """A conditional append would have got another queue offset than it names. Nothing was stored.
+    The offset of the error is the next queue offset of the queue."""
     IO = 200
     """A system call failed. The error has the operating system's error number."""
     DISK_FULL = 201

@@ -283,3 +283,66 @@ def test_messages_that_a_group_has_missed_are_reported(
         assert len(consumer.poll(100, LONG)) > 0
     wait_until(lambda: "removed unread" in caplog.text)
     assert caplog.text.count(f"missed={missed}") == 2
+
+
+FLOOD = """
+import contextlib, logging, os
+import cairnlog
+
+logging.disable()
+
+def overwrite(offset, data):
+    with open("store/commitlog/" + "0" * 20, "r+b") as file:
+        os.pwrite(file.fileno(), data, offset)
+
+def flood():
+    with open("other", "wb", buffering=0) as other, contextlib.suppress(OSError):
+        while True:
+            other.write(bytes(4096))
+"""
+
+KILLED_IN_A_BATCH = """
+options = dict(segment_size_bytes="8M", flush_interval_ms="1h", flush_thorough_interval_ms="1h")
+with cairnlog.Store.open("store", **options) as store:
+    end = store.append("changes", "acknowledged").end_offset
+if os.fork() == 0:
+    store = cairnlog.Store.open("store", **options, consume_queue_enable=False)
+    store.append_batch("changes", [cairnlog.Message("changes", "x" * 2000)] * 500)
+    os._exit(0)
+os.wait()
+overwrite(end + 7, b"\\x5c")  # The batch is pending, as before its last byte is written.
+flood()
+store = cairnlog.Store.open("store")
+print(*(message.text() for message in store.scan()), os.path.exists("store/lost+found"))
+"""
+
+REFUSED_WITH_BALLAST = """
+import time
+
+def ballast():
+    return os.stat("store/retention.ballast").st_blocks
+
+options = dict(preset="jobs", segment_size_bytes="1M", max_message_size_bytes="8K")
+with cairnlog.Store.open("store", **options, reserve_ahead_bytes="1M") as store:
+    last = [store.append("mails", "x" * 1000) for _ in range(100)][-1]
+    while not os.path.exists("store/retention.ballast") or not ballast():
+        time.sleep(0.01)
+overwrite(last.physical_offset + 200, b"y")
+flood()
+before = ballast()
+try:
+    cairnlog.Store.open("store")
+except cairnlog.CorruptionError:
+    print(before, ballast())
+"""
+
+
+@pytest.mark.needs_linux("a mount in a namespace")
+def test_a_store_that_was_killed_in_a_batch_opens_on_a_full_disk(tmp_path: Path) -> None:
+    assert on_a_small_disk(tmp_path, FLOOD + KILLED_IN_A_BATCH) == ["acknowledged", "False"]
+
+
+@pytest.mark.needs_linux("a mount in a namespace")
+def test_a_refused_opening_keeps_the_ballast(tmp_path: Path) -> None:
+    before, after = on_a_small_disk(tmp_path, FLOOD + REFUSED_WITH_BALLAST)
+    assert before == after != "0"

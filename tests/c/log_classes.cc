@@ -55,6 +55,33 @@ static void batches(const std::string &path) {
     CHECK(bodies_of(store.messages_from(own.end_offset)).empty());
 }
 
+static void conditional_appends(const std::string &path) {
+    Store store = open_small(path);
+    CHECK(store.append_if({"events", "a"}, 0).queue_offset == 0);
+    CHECK(store.append_batch_if({{"events", "b"}, {"events", "c"}}, 1).message_count == 2);
+    std::optional<std::int64_t> next;
+    try {
+        store.append_if({"events", "late"}, 1);
+    } catch (const cairnlog::Error &error) {
+        CHECK(error.status() == CAIRN_STATUS_CONFLICT);
+        next = error.next_queue_offset();
+    }
+    CHECK(next == 3);
+    const auto late = [&] { store.append_batch_if({{"events", "x"}, {"events", "y"}}, 2); };
+    CHECK(status_of(late) == CAIRN_STATUS_CONFLICT);
+    const auto negative = [&] { store.append_if({"events", "x"}, -1); };
+    CHECK(status_of(negative) == CAIRN_STATUS_INVALID_ARGUMENT);
+    CHECK(bodies_of(store.messages()) == "a b c ");
+}
+
+static void the_keys_of_a_batch_choose_no_queue(const std::string &path) {
+    Store store = open_small(path);
+    CHECK(cairn_store_create_topic(store.get(), CAIRN_STR("events"), 4, nullptr) == 0);
+    const std::vector<Message> batch(2, {"events", "a", {}, {"key"}});
+    const auto first = store.append_batch(batch).queue_id;
+    CHECK(store.append_batch(batch).queue_id != first);
+}
+
 static void a_batch_waits_for_its_sync(const std::string &path) {
     Store store(path, {{"segment_size_bytes", "64K"},
                        {"flush_mode", "sync"},
@@ -208,6 +235,8 @@ int main(int argc, char **argv) {
     CHECK(argc == 2);
     const std::string directory = argv[1];
     batches(directory + "/batches");
+    conditional_appends(directory + "/conditional");
+    the_keys_of_a_batch_choose_no_queue(directory + "/keys");
     a_batch_waits_for_its_sync(directory + "/sync");
     replay_after_retention(directory + "/retention");
     readers_and_tails(directory + "/readers");

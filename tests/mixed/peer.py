@@ -45,6 +45,9 @@ class Peer:
     def backup(self, destination: Path) -> None:
         cairnlog.backup(self.path, destination)
 
+    def append_at(self, topic: str, body: str, queue_offset: int) -> None:
+        self.store.append_if(topic, body, queue_offset)
+
     def bodies(self, topic: str) -> list[str]:
         return [message.text() for message in self.store.scan(topic=topic)]
 

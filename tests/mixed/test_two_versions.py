@@ -246,6 +246,18 @@ def test_a_group_replaces_another_in_the_other_version(
     assert client.run_ready("mailers", "mails", 2) == ["ready", "retry"]
 
 
+def test_an_append_is_conditional_only_under_a_new_leader(peers: Peers) -> None:
+    old, new = pair(peers, OTHER["new"])
+    with pytest.raises(CallError, match=r"^UNSUPPORTED"):
+        new.append_at("events", "refused", 0)
+    old = fail_over(peers, old, new, "close")
+    old.append("events", "first")
+    with pytest.raises(CallError, match=r"^CONFLICT"):
+        new.append_at("events", "late", 0)
+    new.append_at("events", "second", 1)
+    assert old.bodies("events") == ["first", "second"]
+
+
 def test_a_group_continues_another_only_under_a_new_leader(peers: Peers) -> None:
     old, new = pair(peers, OTHER["new"])
     for body, how in (("finished", "acknowledge"), ("retry", "retry_later")):

@@ -469,9 +469,9 @@ CALLS = [
         are still needed.
 
         The documentation of the option `retention_rule` says how messages move. With that rule, a
-        log that is larger than `max_total_bytes` only causes a warning. A master keeps the files
-        that a slave has not copied, for up to an hour after the slave has disconnected. A slave
-        deletes a file after its master has.""",
+        log that is larger than `max_total_bytes` loses no job. A master keeps the files that a
+        slave has not copied, for up to an hour after the slave has disconnected. A slave deletes a
+        file after its master has.""",
         record(REMOVED_FILES),
         writes=True,
         is_slow=True,

@@ -411,3 +411,16 @@ fn the_printed_id_cancels_its_message() {
         }
     }
 }
+
+#[test]
+fn lines_are_appended_only_at_the_named_queue_offset() {
+    let (_directory, store) = new_store();
+    let append = |queue_offset, lines: &str| {
+        let arguments = ["append", &store, "-t", "T", "--if-queue-offset", queue_offset];
+        run_with_input(&arguments, lines.as_bytes())
+    };
+    stdout_of(&append("0", "a\nb\n"));
+    assert_fails(&append("1", "late\n"), 1, &["not at queue offset 1, but at 2"]);
+    stdout_of(&append("2", "c\n"));
+    assert_eq!(stdout_of(&run(&["cat", &store])), "a\nb\nc\n");
+}

@@ -14,12 +14,13 @@ use crate::files::codec::record::CrcCheck;
 use crate::files::mapped::{FoundFile, MappedFileQueue};
 use crate::files::state::{CONFIG_DIRECTORY, ConsumerOffsets, MAX_STATE_FILE_BYTES};
 use crate::indexes::consume_queue::MAX_SYNCED_ALONE;
-use crate::log::commit_log::{LogItem, Walk, open_listed, paths_of};
+use crate::log::commit_log::{Walk, open_listed, paths_of};
 use crate::options::StoreOptions;
-use crate::runtime::error::{OrFail, Result};
+use crate::runtime::error::{Error, OrFail, Result};
 use crate::sys::disk::{Access, Disk, Entry, Held, HeldDisk, IfExists, OsDisk};
 use crate::sys::{Own, SYNCS_IN_TWO_STEPS, clone_file, give_back, sync_file};
 use crate::types::names::{JOB_TABLE_DIRECTORY, TIMER_LOG_DIRECTORY, TIMER_WHEEL_FILE};
+use crate::types::status::Status;
 
 /// The directory of the log in a copy.
 pub(super) const LOG_DIRECTORY: &str = "commitlog";
@@ -30,8 +31,8 @@ const CHUNK_BYTES: u64 = 1 << 20;
 const MAX_READINGS: u32 = 16;
 
 /// Copies a range of the log to files of the same names, and syncs them. Returns the number of
-/// bytes. Calls `progress` with the number of bytes that are done. With `check`, it stops with an
-/// error before the first file that has a damaged record.
+/// bytes. Calls `progress` with the number of bytes that are done. Calls `check` with the range of
+/// each file, before it copies that.
 ///
 /// The files of the log are mapped, so they can be read even if retention removes them in the
 /// meantime.
@@ -39,7 +40,7 @@ pub(super) fn log(
     log: &MappedFileQueue,
     range: Range<u64>,
     copy: &Path,
-    check: bool,
+    check: &mut dyn FnMut(Range<u64>) -> Result<()>,
     progress: &mut dyn FnMut(u64),
 ) -> Result<u64> {
     let directory = &copy.join(LOG_DIRECTORY);
@@ -50,9 +51,7 @@ pub(super) fn log(
         if from >= to {
             continue;
         }
-        if check {
-            check_records(log, from..to)?;
-        }
+        check(from..to)?;
         let path = directory.join(format!("{:020}", file.start()));
         if from == file.start() {
             remove_file(&path)?;
@@ -91,19 +90,30 @@ pub(super) fn log(
     Ok(range.end.saturating_sub(range.start))
 }
 
-/// Fails if a record is damaged. With such a record, an older copy could not be opened any more.
-fn check_records(log: &MappedFileQueue, range: Range<u64>) -> Result<()> {
-    let mut walk = Walk::new(log, range.start, CrcCheck::Verify);
-    while walk.position() < range.end {
-        match walk.step() {
-            LogItem::Record(..) | LogItem::Blank(..) => {}
-            LogItem::Damaged(error) => {
-                return Err(error.advise("a backup to a new directory copies it as it is"));
+/// The damaged places of a log that a backup has found.
+#[derive(Debug, Default)]
+pub(super) struct Damage {
+    pub(super) first: Option<Error>,
+    pub(super) places: u64,
+}
+
+impl Damage {
+    /// Checks all records in a range of the log, and adds what is damaged.
+    pub(super) fn find(&mut self, log: &MappedFileQueue, range: Range<u64>) -> Result<()> {
+        let mut walk = Walk::new(log, range.start, CrcCheck::Verify);
+        loop {
+            match walk.next_before(range.end) {
+                Ok(Some(_)) => {}
+                Ok(None) => return Ok(()),
+                Err(error) if error.status() == Status::Corruption => {
+                    self.first.get_or_insert(error);
+                    self.places += 1;
+                    walk.skip_damage(range.end);
+                }
+                Err(error) => return Err(error),
             }
-            LogItem::Free => break,
         }
     }
-    Ok(())
 }
 
 /// Removes the log files of a copy that end at or before a physical offset, oldest first. Never

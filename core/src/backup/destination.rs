@@ -20,13 +20,12 @@ use crate::files::lock::{ABORT_FILE, LOCK_FILE, StoreLock};
 use crate::files::mapped::{MappedFileQueue, is_left_by_system, start_of};
 use crate::files::state::CONFIG_DIRECTORY;
 use crate::log::checkpoint;
-use crate::log::commit_log::{LogItem, Walk, open_listed, paths_of};
+use crate::log::commit_log::{LogItem, Walk, find_record, open_listed, paths_of};
 use crate::options::StoreOptions;
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::runtime::paths;
 use crate::sys::disk::{Disk, IfExists, OsDisk};
-use crate::sys::exchange;
-use crate::sys::give_owner_of;
+use crate::sys::{exchange, give_owner_of};
 use crate::types::names::{
     BACKUP_SOURCE_FILE, JOB_TABLE_DIRECTORY, TIMER_LOG_DIRECTORY, TIMER_WHEEL_FILE,
 };
@@ -136,7 +135,8 @@ impl Destination {
             let other = "the directory has messages that the store does not have";
             let other = Error::new(Status::InvalidArgument, other).at_path(&self.path);
             let other = other.advise("name another directory, or move this one away");
-            match fit(&older, log)? {
+            let notes = checkpoint::read(&OsDisk, &self.path)?.and_then(|known| known.notes);
+            match fit(&older, notes.map_or(0, |notes| notes.durable_offset), log)? {
                 Fit::Other => return Err(other),
                 Fit::Unknown(_) if !self.is_known => return Err(other),
                 Fit::Unknown(end) if end < log.min_offset() => {}
@@ -147,7 +147,7 @@ impl Destination {
             }
         }
         let directory = self.path.join(UNFINISHED);
-        let from = match log_of(&directory)?.map(|begun| fit(&begun, log)).transpose()? {
+        let from = match log_of(&directory)?.map(|begun| fit(&begun, 0, log)).transpose()? {
             Some(Fit::Goes(end)) => Some(end),
             _ => None,
         };
@@ -159,6 +159,19 @@ impl Destination {
         }
         OsDisk.create_inside(&directory).or_fail("cannot create", &directory)?;
         Ok(Target { directory, from, is_older_copy: false })
+    }
+
+    /// Begins a new copy with the log of the older one, which stays as it is.
+    pub(super) fn renewed(&self, log: &MappedFileQueue) -> Result<Target> {
+        let target = self.target(log)?;
+        let (true, Some(end), Some(older)) =
+            (target.is_older_copy, target.from, log_of(&self.path)?)
+        else {
+            return Ok(target);
+        };
+        let directory = self.empty_place(&target)?;
+        copy::log(&older, older.min_offset()..end, &directory, &mut |_| Ok(()), &mut |_| {})?;
+        Ok(Target { directory, from: target.from, is_older_copy: false })
     }
 
     /// The directory for the new files of the timer. They must not be beside an older log.
@@ -293,12 +306,13 @@ fn log_of(copy: &Path) -> Result<Option<MappedFileQueue>> {
 }
 
 /// Compares the last record of a copied log with the same position in the log of the store. A
-/// record contains its time and position, so an equal one means the same log.
-fn fit(copy: &MappedFileQueue, log: &MappedFileQueue) -> Result<Fit> {
+/// record contains its time and position, so an equal one means the same log. The copy is known to
+/// reach up to `durable`.
+fn fit(copy: &MappedFileQueue, durable: u64, log: &MappedFileQueue) -> Result<Fit> {
     if copy.file_size_bytes() != log.file_size_bytes() {
         return Ok(Fit::Other);
     }
-    let Some(Range { start, end }) = last_record(copy) else {
+    let Some(Range { start, end }) = last_record(copy, durable, log) else {
         return Ok(Fit::Unknown(copy.min_offset()));
     };
     if start < log.min_offset() {
@@ -315,8 +329,8 @@ fn fit(copy: &MappedFileQueue, log: &MappedFileQueue) -> Result<Fit> {
 }
 
 /// The newest record of a copied log. Reads the whole newest file, because its end may be missing
-/// or damaged.
-fn last_record(copy: &MappedFileQueue) -> Option<Range<u64>> {
+/// or damaged. Passes the damage before `durable` that the `log` of the store has, too.
+fn last_record(copy: &MappedFileQueue, durable: u64, log: &MappedFileQueue) -> Option<Range<u64>> {
     copy.files().iter().rev().find_map(|file| {
         let mut walk = Walk::new(copy, file.start(), CrcCheck::Verify);
         let mut last = None;
@@ -325,7 +339,10 @@ fn last_record(copy: &MappedFileQueue) -> Option<Range<u64>> {
             match walk.step() {
                 LogItem::Record(..) => last = Some(start..walk.position()),
                 LogItem::Blank(..) => {}
-                LogItem::Free | LogItem::Damaged(_) => break last,
+                _ if start >= durable || find_record(log, start..start + 1).is_some() => {
+                    break last;
+                }
+                LogItem::Free | LogItem::Damaged(_) => walk.skip_damage(durable),
             }
         }
     })

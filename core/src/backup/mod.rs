@@ -20,18 +20,21 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use destination::Destination;
+use copy::Damage;
+use destination::{Destination, Target};
 
 use crate::delivery::delay::DelayQuery;
 use crate::files::clock::KnownClock;
 use crate::files::lock::AbortMarker;
+use crate::files::mapped::{MappedFileQueue, QueuePaths};
 use crate::indexes::consume_queue::has_queues;
 use crate::log::checkpoint::{
     self, Checkpoint, CheckpointFile, Notes, StoreCheckpoint, UNTRUSTED_CACHE,
 };
 use crate::log::commit_log::{open_listed, paths_of};
 use crate::opening::Environment;
-use crate::options::{DamagePolicy, FlushMode, Preset, RetentionRule, StoreOptions};
+use crate::options::{DamagePolicy, FlushMode, Preset, RetentionRule, StoreOptions, WhenFull};
+use crate::readable::StoreReader;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::paths;
 use crate::store::Store;
@@ -65,6 +68,9 @@ pub struct BackupReport {
 /// had returned when the call began, and perhaps later ones, with topics and the offsets of groups.
 /// If the destination has an older copy of the store, only what is new is copied.
 ///
+/// If a record that it copies is damaged, the copy gets the damaged bytes and all intact messages,
+/// and the call logs a warning.
+///
 /// If the call fails, or the process is killed, an older copy stays usable. Call again to resume.
 ///
 /// Of the options, those matter that name the directories of the log, and those of queues and
@@ -93,7 +99,9 @@ pub struct BackupReport {
 ///   files, another store, or messages that the store does not have; or one of the two directories
 ///   is inside the other.
 /// - [`Status::StoreLocked`]: the copy is open, or another backup is writing to it.
-/// - [`Status::Corruption`]: a new record is damaged. An older copy stays as it is.
+/// - [`Status::Corruption`]: the copy could not be opened, because recovery would read a damaged
+///   record. An older copy stays usable.
+/// - [`Status::MissingFile`]: a log file is missing.
 /// - [`Status::Io`], [`Status::DiskFull`], [`Status::PermissionDenied`] and the others of
 ///   [`Store::open`]: a file cannot be read or written.
 pub fn backup(
@@ -133,67 +141,120 @@ pub(crate) fn copy_store(
     let reader = Store::open_reader(store, &without_index)?;
     let store = &paths::real(store);
     let paths = paths_of(store, options);
-    let mut destination = Destination::take(destination, store, paths.writable())?;
-    let mut target = destination.target(&open_listed(&paths)?.1)?;
-
-    let known = checkpoint::read(&OsDisk, store)?.unwrap_or_default();
-    let state = copy::read_state(store, environment.boot_id)?;
-    let mut bytes_copied = 0;
-    if !target.is_older_copy && known.notes.is_some() {
-        bytes_copied += copy::directories(store, &target.directory, &DERIVED)?;
+    let destination = Destination::take(destination, store, paths.writable())?;
+    let mut backup = Backup { store, options, environment, reader, paths, destination, started };
+    let target = backup.destination.target(&backup.log()?)?;
+    let mut damage = Damage::default();
+    let is_older_copy = target.is_older_copy;
+    let mut copied = backup.copy(target, &mut damage, progress);
+    if is_older_copy && damage.first.is_some() {
+        // The queues of the older copy cannot be continued past damage. A new copy gets those of
+        // the store.
+        let target = backup.destination.renewed(&backup.log()?)?;
+        damage = Damage::default();
+        copied = backup.copy(target, &mut damage, progress);
     }
-    bytes_copied += copy::timer(store, &destination.empty_place(&target)?)?;
-    // Retention appends what it keeps of a file, and then removes the file. If it does that after
-    // the end was read, the backup would have neither of them.
-    let mut log = open_listed(&paths)?.1;
-    let end = loop {
-        let min = log.min_offset();
-        let end = reader.max_offset().get();
-        log = open_listed(&paths)?.1;
-        if log.min_offset() == min {
-            break end;
-        }
-    };
-    reader.close();
-    if target.from.is_some_and(|from| from < log.min_offset()) {
-        // In the meantime, retention removed log files that the copy still needed.
-        target = destination.target(&log)?;
+    if let (Ok(_), Damage { first: Some(first), places }) = (&copied, damage) {
+        let what = "the store is damaged: the backup has the same damage, and all intact messages";
+        tracing::warn!(places, %first, "{what}");
     }
-    let from = target.from.unwrap_or(log.min_offset());
-    let has_queues = options.consume_queue_enable && has_queues(&OsDisk, store);
-    let checkpoint = if target.is_older_copy {
-        Checkpoint {
-            clock: known.clock,
-            ..checkpoint::read(&OsDisk, &target.directory)?.unwrap_or_default()
-        }
-    } else {
-        known
-    };
-    destination.note_source()?;
+    copied
+}
 
-    let copy = Copy::begin(&target.directory, checkpoint, log.file_size_bytes())?;
-    let mut progress = |done| progress(done, end - from);
-    bytes_copied += copy::log(&log, from..end, copy.path, target.is_older_copy, &mut progress)
-        .inspect_err(|error| {
-            // An older copy needs some free space to be opened, so the new part of its log is
-            // removed.
-            if error.status() == Status::DiskFull && target.is_older_copy {
-                copy::cut_log(copy.path, from);
+/// One call of [`backup`].
+struct Backup<'a> {
+    store: &'a Path,
+    options: &'a StoreOptions,
+    environment: &'a Environment,
+    /// Finds the end of the log.
+    reader: StoreReader,
+    paths: QueuePaths,
+    destination: Destination,
+    started: Instant,
+}
+
+impl Backup<'_> {
+    /// The log files that the store has now.
+    fn log(&self) -> Result<MappedFileQueue> {
+        open_listed(&self.paths).map(|(_, log)| log)
+    }
+
+    /// The log of the store, and its end.
+    fn log_and_end(&self) -> Result<(MappedFileQueue, u64)> {
+        // Retention appends what it keeps of a file, and then removes the file. If it does that
+        // after the end was read, the backup would have neither of them.
+        let mut min = self.log()?.min_offset();
+        loop {
+            let end = self.reader.max_offset().get();
+            let log = self.log()?;
+            if std::mem::replace(&mut min, log.min_offset()) == min {
+                self.reader.log.check_has_file(end.saturating_sub(1))?;
+                return Ok((log, end));
             }
-        })?;
-    copy::write_state(copy.path, &state)?;
-    destination.install_timer(&target)?;
-    let files_removed = copy::remove_log_before(copy.path, log.min_offset())?;
-    if target.is_older_copy {
-        destination.unlock();
+        }
     }
-    let min_offset = copy
-        .finish(end, log.min_offset(), &options_of_copy(store, options, has_queues), environment)
-        .map_err(|error| name_damage(error, store, &target.directory))?;
-    destination.install(&target)?;
-    let end_offset = PhysicalOffset::new(end);
-    let duration = started.elapsed();
-    Ok(BackupReport { min_offset, end_offset, bytes_copied, files_removed, duration })
+
+    /// Copies the store, and adds the damage that it finds. An older copy gets no damaged record,
+    /// because it could not be opened any more. The call fails then.
+    fn copy(
+        &mut self,
+        mut target: Target,
+        damage: &mut Damage,
+        progress: &mut dyn FnMut(u64, u64),
+    ) -> Result<BackupReport> {
+        let Self { store, options, environment, .. } = *self;
+        let known = checkpoint::read(&OsDisk, store)?.unwrap_or_default();
+        let state = copy::read_state(store, environment.boot_id)?;
+        let mut bytes_copied = 0;
+        if !target.is_older_copy && known.notes.is_some() {
+            bytes_copied += copy::directories(store, &target.directory, &DERIVED)?;
+        }
+        bytes_copied += copy::timer(store, &self.destination.empty_place(&target)?)?;
+        let (log, end) = self.log_and_end()?;
+        if target.from.is_some_and(|from| from < log.min_offset()) {
+            // In the meantime, retention removed log files that the copy still needed.
+            target = self.destination.target(&log)?;
+        }
+        let from = target.from.unwrap_or(log.min_offset());
+        let has_queues = options.consume_queue_enable && has_queues(&OsDisk, store);
+        let checkpoint = if target.is_older_copy {
+            Checkpoint {
+                clock: known.clock,
+                ..checkpoint::read(&OsDisk, &target.directory)?.unwrap_or_default()
+            }
+        } else {
+            known
+        };
+        self.destination.note_source()?;
+        let copy = Copy::begin(&target.directory, checkpoint, log.file_size_bytes())?;
+        let mut check = |part| {
+            damage.find(&log, part)?;
+            damage.first.clone().filter(|_| target.is_older_copy).map_or(Ok(()), Err)
+        };
+        let mut progress = |done| progress(done, end - from);
+        bytes_copied += copy::log(&log, from..end, copy.path, &mut check, &mut progress)
+            .inspect_err(|error| {
+                // An older copy needs some free space to be opened, so the new part of its log is
+                // removed.
+                if error.status() == Status::DiskFull && target.is_older_copy {
+                    copy::cut_log(copy.path, from);
+                }
+            })?;
+        copy::write_state(copy.path, &state)?;
+        self.destination.install_timer(&target)?;
+        let files_removed = copy::remove_log_before(copy.path, log.min_offset())?;
+        if target.is_older_copy {
+            self.destination.unlock();
+        }
+        let options = options_of_copy(store, options, has_queues);
+        let min_offset = copy
+            .finish(end, log.min_offset(), &options, environment)
+            .map_err(|error| name_damage(error, store, &target.directory))?;
+        self.destination.install(&target)?;
+        let end_offset = PhysicalOffset::new(end);
+        let duration = self.started.elapsed();
+        Ok(BackupReport { min_offset, end_offset, bytes_copied, files_removed, duration })
+    }
 }
 
 /// Changes an error about a damaged file of the copy, so that it names the file of the store.
@@ -228,6 +289,8 @@ fn options_of_copy(store: &Path, options: &StoreOptions, has_queues: bool) -> St
         retention_enable: false,
         preset: Preset::None,
         retention_rule: RetentionRule::Age,
+        max_total_bytes: 0,
+        when_full: WhenFull::Delete,
         ..options.clone()
     }
 }

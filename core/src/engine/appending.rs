@@ -35,7 +35,8 @@ impl Engine {
     fn write_one(&self, appends: Appends<'_>) -> Result<AppendResult> {
         let writer = &self.writer;
         match appends {
-            Appends::Batch(batch) => writer.write_batch(&batch),
+            Appends::At(message, queue_offset) => writer.write_if(message, queue_offset),
+            Appends::Batch(batch, placement) => writer.write_batch(&batch, placement),
             Appends::InnerBatch(batch) => writer.write_inner_batch(&batch),
             Appends::Half(message) => {
                 self.dispatching()?;
@@ -68,8 +69,8 @@ impl Appending for Engine {
         let writer = &self.writer;
         let message = match &appends {
             Appends::Each(messages) => return writer.append_many(messages, results, caller),
-            Appends::Batch(batch) | Appends::InnerBatch(batch) => &batch.shared,
-            Appends::Half(message) => message,
+            Appends::Batch(batch, _) | Appends::InnerBatch(batch) => &batch.shared,
+            Appends::At(message, _) | Appends::Half(message) => message,
         };
         let appended = writer.timed(|| {
             let written = self.write_one(appends)?;

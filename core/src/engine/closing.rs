@@ -26,6 +26,7 @@ impl Engine {
     /// Shuts everything down in this order:
     ///
     /// 1. Listeners finish their messages, for at most `grace`. They can use the store until then.
+    ///    If it `cleans`, retention then deletes the files that are due.
     /// 2. Everything that appends ends: the store's own services, the copying from a master, then
     ///    the calls of the program. After that the log does not grow, so one more sync covers all
     ///    of it.
@@ -40,12 +41,15 @@ impl Engine {
     ///    complete without it. If it fails, the next open finds that in the log.
     /// 10. The threads that still run after a failure stop. Then waiting readers give up, files are
     ///     unmapped, and another process can open the store.
-    pub(super) fn shut_down(&self, grace: Duration) -> Result<()> {
+    pub(super) fn shut_down(&self, grace: Duration, cleans: bool) -> Result<()> {
         if self.writer.origin.is_parent() {
             return self.writer.check_readable();
         }
         if let Some(groups) = self.stop_listeners() {
             groups.finish(grace);
+        }
+        if cleans {
+            self.clean_before_closing();
         }
         let mut ending = self.ending.lock();
         if let Some(outcome) = &ending.outcome {
@@ -95,6 +99,17 @@ impl Engine {
         let path = self.readable.path().display();
         tracing::info!(%path, end, ok = outcome.is_ok(), "store closed");
         outcome
+    }
+
+    /// Lets retention do a last pass, if it runs here. Otherwise a store that only short commands
+    /// use would never delete a file.
+    pub(crate) fn clean_before_closing(&self) {
+        if self.retention_thread.is_some()
+            && self.writer.check().is_ok()
+            && let Err(error) = self.cleaner.closing_pass()
+        {
+            tracing::warn!(%error, "old files cannot be removed before the store closes");
+        }
     }
 
     /// Ends the polls of consumers. Returns the groups if the store has any and is open.

@@ -161,6 +161,7 @@ impl Backend for Engine {
     }
 
     fn close(&self, grace: Duration) -> Result<()> {
-        self.shut_down(grace)
+        // A leader does its last pass while it still serves its clients, and not in a failover.
+        self.shut_down(grace, !self.writer.options.shared)
     }
 }

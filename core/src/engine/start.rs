@@ -21,7 +21,9 @@ use crate::opening::{Buffers, Dispatching, Opening, QueueServices, Recovered};
 use crate::options::{FlushMode, RetentionRule, Role, StoreOptions};
 use crate::readable::ReadableStore;
 use crate::replication::{Replication, ReplicationParts};
-use crate::retention::{Cleaner, CleanerParts, RetentionRules, start_clean_commit_log};
+use crate::retention::{
+    Cleaner, CleanerParts, RetentionRules, max_log_bytes, start_clean_commit_log, warn_of_limit,
+};
 use crate::runtime::error::Result;
 use crate::runtime::periodic::PeriodicService;
 use crate::runtime::replica_acks::ReplicaAcks;
@@ -51,6 +53,7 @@ pub(super) fn start(opening: Opening) -> Result<Engine> {
         opening;
     recovered.say_opened();
     let rules = RetentionRules::new(&recovered.options)?;
+    warn_of_limit(&recovered.path, &recovered.options, recovered.log.file_size_bytes());
     let log = start_log(&recovered, buffers)?;
     let services = if let Some((offsets, settings)) = state.groups {
         let sync = &log.flush.sync;
@@ -67,7 +70,7 @@ pub(super) fn start(opening: Opening) -> Result<Engine> {
     engine.deliver_delayed();
     engine.replication.start().inspect_err(|_| {
         // Report why replication did not start, and not an error of closing.
-        let _ = engine.shut_down(Duration::ZERO);
+        let _ = engine.shut_down(Duration::ZERO, false);
     })?;
     Ok(engine)
 }
@@ -97,6 +100,8 @@ fn new_writer(
         max_percent: rules.warning_percent,
         refusing_percent: 0.into(),
         finishing_end: u64::MAX.into(),
+        max_log_bytes: max_log_bytes(options, log.file_size_bytes()),
+        cleaner: Arc::clone(&recovered.cleaner),
     };
     let of_records = StoreOptions { store_host: recovered.store_host, ..options.clone() };
     let builder = RecordBuilder::new(&of_records, log.file_size_bytes())?;
@@ -204,6 +209,7 @@ fn new_job_table(recovered: &Recovered, writer: &Writer, dispatching: &Dispatchi
             delays: Arc::clone(&writer.builder.levels),
         },
         dispatched: Arc::clone(dispatching.dispatcher.dispatched()),
+        known_end: u64::MAX,
         clock_steps: Arc::clone(clock_steps),
         window_ms: Some(writer.deduplicator.window_ms),
         keeps_jobs: options.retention_rule == RetentionRule::Jobs,

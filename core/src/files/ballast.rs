@@ -34,6 +34,21 @@ impl Ballast<'_> {
         file.allocate(0, bytes)
     }
 
+    /// Takes back as much of the space as the disk has, after an opening that has failed.
+    pub(crate) fn restore(self, bytes: u64) {
+        if self.bytes() >= bytes {
+            return;
+        }
+        let path = self.1.join(BALLAST_FILE);
+        let free = self.0.usage(self.1).map_or(0, |usage| usage.available_bytes);
+        let bytes = bytes.min(free);
+        if bytes > 0
+            && let Err(error) = self.0.create(&path, bytes).and_then(|it| it.allocate(0, bytes))
+        {
+            tracing::debug!(%error, "no space is held back for a full disk");
+        }
+    }
+
     /// Frees its space. Returns whether there was any.
     pub(crate) fn release(self) -> bool {
         self.bytes() > 0 && self.0.remove(&self.1.join(BALLAST_FILE)).is_ok()

@@ -2,11 +2,12 @@
 //!
 //! The file has 4096 bytes. The first 40 bytes are RocketMQ's five fields. RocketMQ does not change
 //! the bytes after 2048, so cairnlog keeps blocks of its own there: [`Notes`], their write limit,
-//! [`HostNote`], the number of the store's format, [`KnownClock`] and [`LogLocations`]. Each has a
-//! checksum.
+//! [`HostNote`], the number of the store's format, [`KnownClock`], the files of the index, and
+//! [`LogLocations`]. Each has a checksum.
 
 mod format;
 mod host;
+mod index_files;
 mod locations;
 mod set_clock;
 
@@ -42,11 +43,13 @@ const LIMIT_STEP_BYTES: u64 = 16 << 20;
 const HOST_AT: usize = LIMIT_AT + LIMIT_BYTES;
 const FORMAT_AT: usize = 2160;
 const CLOCK_AT: usize = 2176;
+const INDEX_FILES_AT: usize = 2552;
 /// This block has its own sectors, because it changes seldom and the other one every second.
 const LOCATIONS_AT: usize = 2560;
 const _: () = assert!(HOST_AT + host::HOST_BYTES <= FORMAT_AT);
 const _: () = assert!(FORMAT_AT + format::FORMAT_BYTES <= CLOCK_AT);
-const _: () = assert!(CLOCK_AT + set_clock::CLOCK_BYTES <= LOCATIONS_AT);
+const _: () = assert!(CLOCK_AT + set_clock::CLOCK_BYTES <= INDEX_FILES_AT);
+const _: () = assert!(INDEX_FILES_AT + index_files::INDEX_FILES_BYTES <= LOCATIONS_AT);
 /// The boot id in the notes if the page cache cannot be trusted although the machine was not
 /// restarted. This is so after a failed sync or a close that failed.
 pub(crate) const UNTRUSTED_CACHE: u64 = u64::MAX;
@@ -83,6 +86,9 @@ pub(crate) struct Notes {
     /// The physical offset of the last record before `dispatched_offset` that has a key in the
     /// index. `u64::MAX` if there was none.
     pub(crate) index_end: u64,
+    /// The fingerprint of the index files up to `index_end`. `None` without an index, and if a
+    /// version before 0.4.0 wrote the file.
+    pub(crate) index_files: Option<u32>,
     /// The log has only zeros from this physical offset on. Kept where the system cannot find the
     /// holes of a file. `None` if another program may have written to the log since.
     pub(crate) write_limit: Option<u64>,
@@ -341,13 +347,16 @@ fn decode_notes(bytes: &[u8]) -> Option<Notes> {
         return None;
     }
     let queues = QueueSummary { fingerprint: field(5)?, files: field(7)? };
+    let index_end = field(6)?;
+    let index_block = bytes.get(INDEX_FILES_AT - NOTES_AT..).unwrap_or_default();
     Some(Notes {
         segment_size_bytes: size,
         durable_offset: field(2)?,
         boot_id: field(3)?,
         dispatched_offset: field(4)?,
         queues,
-        index_end: field(6)?,
+        index_end,
+        index_files: index_files::decode(index_block, index_end),
         write_limit: None,
         host: bytes.get(HOST_AT - NOTES_AT..).and_then(HostNote::decode),
         copied: false,
@@ -401,6 +410,9 @@ fn encode(
     if *clock != KnownClock::default() {
         place(CLOCK_AT, &set_clock::encode(clock));
     }
+    if let Some(fingerprint) = notes.index_files {
+        place(INDEX_FILES_AT, &index_files::encode(fingerprint, notes.index_end));
+    }
     if *locations != LogLocations::default() {
         place(LOCATIONS_AT, &locations.encode(store_path, CHECKPOINT_BYTES - LOCATIONS_AT));
     }
@@ -427,6 +439,7 @@ mod tests {
             dispatched_offset: 98,
             queues: QueueSummary { fingerprint: 11, files: 3 },
             index_end: 97,
+            index_files: Some(96),
             write_limit: Some(100),
             host: Some(HostNote {
                 address: [127, 1, 2, 3].into(),

@@ -7,11 +7,14 @@ use std::sync::Arc;
 
 use super::queues::{last_message, trusted_start};
 use crate::delivery::delay::{ScheduleReader, Scheduled};
+use crate::delivery::dispatch::{first_without_keys, lost_keys};
 use crate::delivery::group::{Popped, PoppedSource};
 use crate::files::clock::ClockSteps;
-use crate::files::mapped::MappedFileQueue;
+use crate::files::lock::AbortMarker;
 use crate::files::state::{ConsumerOffsets, Topics};
 use crate::indexes::consume_queue::ConsumeQueues;
+use crate::indexes::index::{Index, IndexSettings};
+use crate::log::checkpoint::Notes;
 use crate::log::commit_log::LogReader;
 use crate::log::jobs::{Jobs, JobsParts, Levels};
 use crate::options::StoreOptions;
@@ -71,8 +74,32 @@ impl LogReader {
         Ok((PhysicalOffset::new(last.unwrap_or(min).max(min)), false))
     }
 
-    /// The same offset according to the checkpoint, without a look at the queues. `u64::MAX` if
-    /// RocketMQ wrote the store last.
+    /// The physical offset of the first record whose keys were in an index file that is missing.
+    /// `None` if there is none, or if the checkpoint does not say which files the index had.
+    ///
+    /// # Errors
+    ///
+    /// - [`Status::Io`](crate::Status::Io),
+    ///   [`Status::PermissionDenied`](crate::Status::PermissionDenied): a file cannot be read.
+    #[doc(hidden)]
+    pub fn first_lost_key(&self) -> Result<Option<PhysicalOffset>> {
+        let (path, log, known) = self.parts();
+        let index = Index::open(Arc::new(OsDisk), path, IndexSettings::default())?;
+        let has_other_files = |notes: &Notes| {
+            notes.index_files.is_some_and(|files| files != index.fingerprint(notes.index_end))
+        };
+        let Some(notes) = known.notes.filter(has_other_files) else { return Ok(None) };
+        let mut lost = lost_keys(&index, log, Some(notes))?.first().map(|part| part.start);
+        // After a crash, the newest file need not have been written.
+        if lost.is_none() && !AbortMarker::exists(&OsDisk, path)? {
+            let from = index.end_offset().unwrap_or(0).max(log.min_offset());
+            lost = first_without_keys(&index, log, from..notes.index_end + 1)?;
+        }
+        Ok(lost.map(PhysicalOffset::new))
+    }
+
+    /// [`LogReader::dispatched_offset`] according to the checkpoint, without a look at the queues.
+    /// `u64::MAX` if RocketMQ wrote the store last.
     pub(crate) fn noted_as_dispatched(&self) -> u64 {
         self.parts().2.notes.map_or(u64::MAX, |notes| notes.dispatched_offset)
     }
@@ -126,9 +153,11 @@ pub(crate) fn schedule_of(
         Err(error) if error.status() != Status::ForeignFile => return Err(error),
         _ => {}
     }
-    let files = log.files();
-    let log = MappedFileQueue::new(Arc::new(OsDisk), log.file_size_bytes(), files);
-    let log = Arc::new(log);
+    let log = Arc::new(log.with_all_readable());
+    // The checkpoint of a copy can be ahead of its log.
+    let notes = known.notes.filter(|notes| !notes.copied);
+    let known_end = notes.map_or(0, |notes| notes.durable_offset).max(dispatched);
+    let known_end = known_end.min(log.committed().get());
     let clock = Arc::clone(&reader.clock);
     let clock_steps = Arc::new(ClockSteps::of_reader(&clock, reader.boot_id, &log, &known.clock));
     let queues = Arc::new(queues);
@@ -138,6 +167,7 @@ pub(crate) fn schedule_of(
         levels: Levels { queues: Arc::clone(&queues), delays },
         queues,
         dispatched: Arc::default(),
+        known_end,
         clock_steps: Arc::clone(&clock_steps),
         window_ms: None,
         keeps_jobs: false,

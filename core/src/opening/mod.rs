@@ -59,8 +59,7 @@ use crate::runtime::metrics::Recorder;
 use crate::runtime::paths;
 use crate::runtime::progress::Reporter;
 use crate::sys::disk::{Access, Disk, Entry, OsDisk};
-use crate::sys::guard;
-use crate::sys::{FINDS_HOLES, boot_time_s};
+use crate::sys::{FINDS_HOLES, boot_time_s, guard};
 use crate::types::names::CHECKPOINT_FILE;
 use crate::types::offset::host::own_host;
 use crate::types::status::Status;
@@ -104,6 +103,18 @@ impl StoreFiles {
         });
         let before = LastShutdown { created: files.is_empty(), clean_stop, notes, boot_id };
         Ok(Self { paths, files, checkpoint, before })
+    }
+
+    /// Warns if the oldest log files were removed while the store was closed.
+    fn warn_of_missing_beginning(&self) {
+        let noted = self.checkpoint.locations.as_ref().map(|locations| locations.first_offset);
+        if let (Some(noted), Some(first)) = (noted, self.files.first())
+            && self.before.clean_stop
+            && first.start > noted
+        {
+            let what = "the oldest log files were removed since cairnlog closed the store";
+            tracing::warn!(path = %first.path.display(), from = noted, to = first.start, "{what}");
+        }
     }
 
     fn file_size_bytes(&self, options: &StoreOptions) -> u64 {
@@ -160,7 +171,8 @@ pub(crate) fn open<S, U: FnOnce()>(
     // Before this call took the lock, another process may have created a store here and closed it.
     let is_missing = |name: &&str| disk.find(&path.join(name)).is_ok_and(|found| found.is_none());
     made.is_new &= [CHECKPOINT_FILE, ABORT_FILE].iter().all(is_missing);
-    Ballast(&**disk, &path).release_if_full();
+    let ballast = Ballast(&**disk, &path);
+    let ballast_bytes = ballast.bytes();
     // If this fails, the lock is held until the new files are removed again.
     let mut undo = None;
     let opened = when_locked().and_then(|function| {
@@ -173,6 +185,7 @@ pub(crate) fn open<S, U: FnOnce()>(
             if let Some(undo) = undo {
                 undo();
             }
+            ballast.restore(ballast_bytes);
             made.remove(&**disk, &path, found.paths.writable());
             Err(error)
         }
@@ -200,6 +213,8 @@ fn recover(path: &Path, options: &StoreOptions, environment: &Environment) -> Re
     check_last_is_writable(&found.files, plan.end)?;
     let state = StateFiles::load(disk, path, options)?;
     let buffers = Buffers::new(options, size)?;
+    found.warn_of_missing_beginning();
+    Ballast(&**disk, path).release_if_full();
     let abort = AbortMarker::set(&**disk, path)?;
     let host = store_host::choose(&**disk, path, options, &found, &plan)?;
     next_offsets::remove(&**disk, path)?;
@@ -225,6 +240,9 @@ fn recover(path: &Path, options: &StoreOptions, environment: &Environment) -> Re
         host: Some(host),
         ..before
     };
+    if found.before.created && queues.uses_index {
+        notes.index_files = Some(queues.index.fingerprint(notes.index_end));
+    }
     let mut fields = found.checkpoint.fields;
     if options.consume_queue_enable && !queues.trusted {
         // The queues are about to be built again. If the process crashes meanwhile, the next
@@ -266,6 +284,7 @@ fn recover(path: &Path, options: &StoreOptions, environment: &Environment) -> Re
         fence: Arc::new(Fence::shown_in(&metrics)),
         metrics,
         starter: Arc::default(),
+        cleaner: Arc::default(),
     };
     Ok(Opening { recovered, queues, state, buffers, abort, keep_abort, reporter })
 }
@@ -314,12 +333,12 @@ fn decide(
         let plan = recover::plan(log, options, before, walk, &topics, reporter)?;
         check_newest(&found.checkpoint, log, before, options, &plan)?;
         queues.plan_index(log, plan.end, &found.checkpoint, before)?;
-        if queues.are_within(plan.end) && queues.can_dispatch(log) {
+        if queues.are_within(plan.end) && queues.can_dispatch(log) && !plan.cuts_batch(log) {
             return Ok((queues, topics, plan));
         }
         // The checkpoint says that the queues are complete up to a position that recovery will cut
-        // off the log, or there is damage before that position. So look at the queues again,
-        // without the checkpoint.
+        // off the log, or there is damage before that position, or a damaged batch begins before
+        // it. So look at the queues again, without the checkpoint.
         notes = None;
     }
 }

@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::delivery::dispatch::index_start;
+use crate::delivery::dispatch::{index_start, lost_keys};
 use crate::files::codec::record::CrcCheck;
 use crate::files::mapped::MappedFileQueue;
 use crate::indexes::consume_queue::{ConsumeQueues, DiscardedQueues};
@@ -112,7 +112,15 @@ impl FoundQueues {
         before: LastShutdown,
     ) -> Result<()> {
         let stop = last_stop(before, checkpoint, self.trusted);
-        self.index_repairs = self.index.plan_repairs(log_end, stop)?;
+        let lost =
+            self.uses_index.then(|| lost_keys(&self.index, log, before.notes)).transpose()?;
+        let lost_from = lost.and_then(|parts| parts.first().map(|part| part.start));
+        if let Some(from) = lost_from.filter(|from| *from < log_end) {
+            tracing::warn!(from, "an index file is missing, so the index is made again from there");
+        }
+        // Keys can only be added at the end of the index, so the files after a gap go, too.
+        self.index_repairs =
+            self.index.plan_repairs(lost_from.unwrap_or(log_end).min(log_end), stop)?;
         if self.uses_index
             && self.trusted
             && let Some(notes) = before.notes

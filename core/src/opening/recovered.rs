@@ -23,6 +23,7 @@ use crate::runtime::fence::Fence;
 use crate::runtime::metrics::Recorder;
 use crate::runtime::periodic::Starter;
 use crate::runtime::progress::Reporter;
+use crate::runtime::service::Signal;
 use crate::sys::boot_id;
 use crate::sys::disk::{Disk, HeldDisk};
 use crate::types::status::Status;
@@ -85,6 +86,8 @@ pub(crate) struct Recovered {
     pub(crate) fence: Arc<Fence>,
     pub(crate) metrics: Arc<Recorder>,
     pub(crate) starter: Arc<Starter>,
+    /// Asks retention for a pass.
+    pub(crate) cleaner: Arc<Signal>,
 }
 
 impl Recovered {
@@ -103,6 +106,7 @@ impl Recovered {
             paths: paths.clone(),
             write_limit: Arc::clone(&self.checkpoint) as _,
             starter: Arc::clone(&self.starter),
+            cleaner: Arc::clone(&self.cleaner),
             reserve_ahead_bytes: options.reserve_ahead_bytes,
             max_reserved_bytes,
             kept_bytes,

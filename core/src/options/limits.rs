@@ -3,7 +3,9 @@
 use std::fmt;
 use std::net::IpAddr;
 
-use super::{Preset, RetentionRule, Role, SEGMENT_SIZE_UNIT_BYTES, StoreOptions, delete_hours};
+use super::{
+    Preset, RetentionRule, Role, SEGMENT_SIZE_UNIT_BYTES, StoreOptions, WhenFull, delete_hours,
+};
 use crate::files::mapped::{MAX_SEGMENT_SIZE_BYTES, MIN_SEGMENT_SIZE_BYTES};
 use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
@@ -53,6 +55,13 @@ impl StoreOptions {
             && !self.consume_queue_enable
         {
             let what = "the retention rule and the preset `jobs` need consume_queue_enable";
+            return Err(Error::new(Status::InvalidArgument, what));
+        }
+        let has_no_jobs = self.named.has("retention_rule") || !self.consume_queue_enable;
+        let deletes_by_age = self.retention_enable && self.retention_rule == RetentionRule::Age;
+        if self.when_full == WhenFull::Refuse && deletes_by_age && has_no_jobs {
+            let what = "when_full=refuse deletes nothing that is unfinished, so with retention it \
+                        needs consume_queue_enable and retention_rule=jobs";
             return Err(Error::new(Status::InvalidArgument, what));
         }
         self.delays()?;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use self::broker_conf::Origin;
-pub use self::modes::{AppendLockKind, DamagePolicy, FlushMode, RetentionRule, Role};
+pub use self::modes::{AppendLockKind, DamagePolicy, FlushMode, RetentionRule, Role, WhenFull};
 pub use self::preset::Preset;
 pub use self::properties_file::PropertiesFile;
 pub(crate) use self::properties_file::decode as decode_text;
@@ -298,6 +298,9 @@ options! {
     flush_mode: FlushMode = FlushMode::Async, "flushDiskType", value::flush_mode;
     /// How long an append waits for its sync. Then it fails with `FLUSH_TIMEOUT`, although the
     /// message is in the log and can still become durable.
+    ///
+    /// If no sync is running, an append runs the sync on its own thread. It then returns only when
+    /// the system call does, which can be later.
     sync_flush_timeout_ms: u64 = 5000, "syncFlushTimeout", value::positive_ms, from 1;
     /// With async flush: how often the store checks if there is enough to sync.
     flush_interval_ms: u64 = 500, "flushIntervalCommitLog", value::positive_ms, from 1;
@@ -341,8 +344,9 @@ options! {
     /// full.
     warm_mapped_file_enable: bool = false, "warmMapedFileEnable", value::switch;
     /// How much disk space the store reserves for the next messages, so that appends do not wait.
-    /// As a log file fills, the store reserves more, up to four times as much. It prepares up to
-    /// this much memory, too.
+    /// It prepares up to this much memory, too. As a log file fills, the store reserves up to four
+    /// times as much. While it gets more than 64 MiB each second, it may reserve the rest of the
+    /// file and the next one.
     ///
     /// Closing the store frees the space. With the retention rule `jobs`, the reserve can grow to
     /// 16 MiB in any case, and up to that much stays. So workers can finish their jobs on a disk
@@ -378,9 +382,16 @@ options! {
     /// or from a RocketMQ broker within 50 ms. The tail of a queue reads the queue's file, which
     /// gets a message within 20 ms.
     reader_spin_us: usize = 0, "", value::count, from 0 to 60_000_000;
+    /// Lets the tail of a topic fail with `OFFSET_OUT_OF_RANGE` if retention may have deleted
+    /// messages that it has not returned. With `false` it logs a warning, and continues.
+    ///
+    /// A tail may have missed messages if retention overtakes it, or if it begins before the oldest
+    /// log file and the store has no queues. If the queues show that it has missed some, opening
+    /// the tail fails in any case. A tail that begins at 0 always opens.
+    strict_tail: bool = false, "", value::switch;
     /// How opening treats a damaged record that has good records after it. `refuse` fails with
-    /// `CORRUPTION` and changes nothing. `truncate` ends the log at the damage and keeps the
-    /// removed bytes in `lost+found/`.
+    /// `CORRUPTION` and changes nothing. `truncate` ends the log at the damage, or before its
+    /// marked batch, and keeps the removed bytes in `lost+found/`.
     damage_policy: DamagePolicy = DamagePolicy::Refuse, "", value::damage_policy;
     /// Keeps queues; without them there are no reads by queue, groups, delays, transactions or
     /// search by key, and opening after a crash reads the whole log.
@@ -507,14 +518,36 @@ options! {
     ///
     /// In containers, local time is mostly UTC.
     delete_when: String = "04".to_owned(), "deleteWhen", value::text;
-    /// The log's size limit, or 0 for none. Above it the oldest files are deleted at any hour, but
-    /// never the newest. With the rule `jobs`, the store only logs a warning.
+    /// The log's size limit, or 0 for none. It needs `retention_enable` or `when_full`. Above it
+    /// the oldest files are deleted at any hour, but never the newest. With the rule `jobs`, the
+    /// store only logs a warning, unless `when_full` is `refuse`.
+    ///
+    /// On the disk, the log can take two log files more than this: the rest of the newest one, and
+    /// the next one. Queues and index come on top. Opening warns if the limit cannot hold, because
+    /// retention is off or a log file has more than half of it.
     max_total_bytes: u64 = 0, "", value::size;
+    /// What happens at `max_total_bytes`. With `delete`, retention follows its rule. With `refuse`,
+    /// appends fail with `DISK_USAGE_HIGH` until workers have finished the oldest jobs.
+    ///
+    /// With `refuse`, `retention_enable` is `true` unless you name it, `retention_rule` is `jobs`,
+    /// and `clean_resource_interval_ms` is 1 second by default. So no size or age deletes an
+    /// unfinished job. Appends that finish jobs still work, as above `disk_space_warning_ratio`.
+    /// The log can always have two files. A shared store keeps the rule `jobs` until you name
+    /// another one.
+    ///
+    /// A store without queues has no jobs, so it cannot have `retention_enable` with `refuse`. Free
+    /// its log with `remove_before`.
+    when_full: WhenFull = WhenFull::Delete, "", value::when_full;
     /// How many files the store deletes at most each time.
     delete_file_batch_max: u64 = 10, "deleteFileBatchMax", value::positive, from 1;
     /// The delay between two deletions.
     delete_commit_log_files_interval_ms: u64 = 100, "deleteCommitLogFilesInterval", value::ms;
-    /// How often the store measures the disk and deletes files.
+    /// How often the store measures the disk and deletes files. It also does so when a log file
+    /// begins and when it closes, unless this is more than 10 seconds.
+    ///
+    /// In these extra passes, neither `delete_file_batch_max` nor a delay holds back the files
+    /// beyond `max_total_bytes`, but a file stays that a slave has not copied. Closing waits for
+    /// its pass, which a slave leaves out.
     clean_resource_interval_ms: u64 = 10_000, "cleanResourceInterval", value::positive_ms, from 1;
     /// With `false`, the store ignores `disk_space_clean_forcibly_ratio`: a full disk does not make
     /// it delete young files.

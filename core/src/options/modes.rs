@@ -51,6 +51,24 @@ impl fmt::Display for RetentionRule {
     }
 }
 
+/// What a store does when its log has reached `max_total_bytes`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum WhenFull {
+    /// Retention follows its rule. With [`RetentionRule::Age`], it deletes the oldest messages.
+    Delete,
+    /// It refuses appends until jobs are finished, and deletes no unfinished job.
+    Refuse,
+}
+
+impl fmt::Display for WhenFull {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Delete => "delete",
+            Self::Refuse => "refuse",
+        })
+    }
+}
+
 /// Whether a store is copied to other machines, or from one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use super::values::Parsed;
-use super::{RetentionRule, Role, StoreOptions};
+use super::{RetentionRule, Role, StoreOptions, WhenFull};
 
 /// The defaults of a store and its consumers. The store remembers its preset.
 ///
@@ -46,12 +46,15 @@ impl StoreOptions {
         !self.named.has("shared") && self.role == Role::None
     }
 
-    /// Gives the default of the preset to each option that the program has not chosen. The size of
-    /// log files depends on other options, and is chosen when the store is created.
+    /// Whether the store frees its log of finished jobs, so that it can take further ones.
+    pub(crate) fn refuses_until_finished(&self) -> bool {
+        self.when_full == WhenFull::Refuse && self.consume_queue_enable
+    }
+
+    /// Gives the defaults of the preset and of `when_full` to each option that the program has not
+    /// chosen. The size of log files depends on other options, and is chosen when the store is
+    /// created.
     pub(crate) fn apply_preset(&mut self) {
-        if self.preset != Preset::Jobs {
-            return;
-        }
         let plain = Self::default();
         macro_rules! defaults {
             ($($field:ident = $value:expr;)+) => {$(
@@ -60,10 +63,18 @@ impl StoreOptions {
                 }
             )+};
         }
+        if self.preset != Preset::Jobs && !self.refuses_until_finished() {
+            return;
+        }
         defaults! {
             retention_enable = true;
             retention_rule = RetentionRule::Jobs;
             clean_resource_interval_ms = 1000;
+        }
+        if self.preset != Preset::Jobs {
+            return;
+        }
+        defaults! {
             delete_file_batch_max = 100;
             delete_commit_log_files_interval_ms = 10;
             reserve_ahead_bytes = 1 << 20;

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use super::StoreOptions;
+use super::{RetentionRule, StoreOptions};
 use crate::collections::{OrderedMap, OrderedSet};
 use crate::runtime::error::Result;
 use crate::runtime::progress::Callback;
@@ -53,9 +53,10 @@ settings! {
     message_delay_level dedup_window_ms
     transaction_timeout_ms transaction_check_max transaction_check_interval_ms
     retention_rule keep_unconsumed_hours keep_dead_letters_hours
-    retention_enable file_reserved_time_hours delete_when max_total_bytes delete_file_batch_max
-    delete_commit_log_files_interval_ms clean_resource_interval_ms clean_file_forcibly_enable
-    disk_max_used_space_ratio disk_space_clean_forcibly_ratio disk_space_warning_ratio
+    retention_enable file_reserved_time_hours delete_when max_total_bytes when_full
+    delete_file_batch_max delete_commit_log_files_interval_ms clean_resource_interval_ms
+    clean_file_forcibly_enable disk_max_used_space_ratio disk_space_clean_forcibly_ratio
+    disk_space_warning_ratio
 }
 
 /// The text of an option, whose first paragraph also says whether it is a setting.
@@ -73,6 +74,10 @@ impl StoreOptions {
         let defaults = Self::default().settings();
         let mut named = self.settings();
         named.retain(|name, value| self.named.has(name) || defaults.get(name) != Some(value));
+        if self.refuses_until_finished() {
+            // A leader before 0.4.0 ignores `when_full`, and must not delete by size.
+            named.entry("retention_rule".to_owned()).or_insert(RetentionRule::Jobs.to_string());
+        }
         named
     }
 

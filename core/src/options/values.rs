@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use jiff::{Span, SpanTotal, Unit};
 
-use super::{AppendLockKind, DamagePolicy, FlushMode, RetentionRule, Role};
+use super::{AppendLockKind, DamagePolicy, FlushMode, RetentionRule, Role, WhenFull};
 use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
 
@@ -242,6 +242,14 @@ pub(crate) fn retention_rule(text: &str) -> Parsed<RetentionRule> {
         "age" => Ok(RetentionRule::Age),
         "jobs" => Ok(RetentionRule::Jobs),
         _ => Err("age or jobs".to_owned()),
+    }
+}
+
+pub(crate) fn when_full(text: &str) -> Parsed<WhenFull> {
+    match text.to_ascii_lowercase().as_str() {
+        "delete" => Ok(WhenFull::Delete),
+        "refuse" => Ok(WhenFull::Refuse),
+        _ => Err("delete or refuse".to_owned()),
     }
 }
 

@@ -6,7 +6,9 @@ use std::time::{Duration, Instant};
 use super::{ReadableStore, WrittenBy};
 use crate::delivery::filter::Filter;
 use crate::delivery::read::{DurableHere, DurableThere, WaitFuture};
-use crate::log::commit_log::{FollowLog, Scan, check_topic, open_tail};
+use crate::log::checkpoint;
+use crate::log::commit_log::{FollowLog, Scan, check_topic, open_tail, warn_of_missed};
+use crate::options::StoreOptions;
 use crate::runtime::error::{Error, Result};
 use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
@@ -19,7 +21,7 @@ impl ReadableStore {
     /// It has the two rules of the tail of a queue. If the writer has
     /// [`FlushMode::Sync`](crate::FlushMode::Sync), it returns only durable messages, unless
     /// `read_uncommitted` is set. If retention has removed the next messages, it continues with the
-    /// first one that is there.
+    /// first one that is there. It logs a warning if it may have missed messages of its topic.
     ///
     /// # Errors
     ///
@@ -27,7 +29,7 @@ impl ReadableStore {
     ///   no such topic.
     /// - [`Status::OffsetOutOfRange`]: the physical offset is after the end of the log. Or it is
     ///   not 0, and the queues show that retention has already removed messages of the topic after
-    ///   it.
+    ///   it. With the option `strict_tail`, also if no queues show that it has not.
     pub fn follow(&self, topic: &str, from: PhysicalOffset, filter: Filter) -> Result<Scan> {
         check_topic(topic)?;
         self.tail_log(Some(topic), from).map(|tail| tail.select(Some(topic), filter))
@@ -40,28 +42,54 @@ impl ReadableStore {
         self.check_has_log("scan")?;
         let log = self.log_now()?;
         let first = self.min_offset();
-        let is_removed = from.get() > 0 && from < first;
-        if is_removed && topic.map_or(Ok(true), |topic| self.has_lost_since(topic, from))? {
-            let what = "retention has removed messages that the tail would return";
-            return Err(Error::new(Status::OffsetOutOfRange, what)
-                .at_offset(from.get())
-                .advise("begin at 0 to get the messages that are left"));
+        let is_strict = self.options().is_some_and(|options| options.strict_tail);
+        if from.get() > 0 && from < first {
+            let has_lost = topic.map_or(Ok(Some(true)), |it| self.has_lost_since(it, from))?;
+            let what = match has_lost {
+                Some(true) => Some("retention has removed messages that the tail would return"),
+                None if is_strict => Some("retention may have removed messages of the tail"),
+                None | Some(false) => None,
+            };
+            if let Some(what) = what {
+                return Err(Error::new(Status::OffsetOutOfRange, what)
+                    .at_offset(from.get())
+                    .advise("begin at 0 to get the messages that are left"));
+            }
+            if has_lost.is_none() {
+                warn_of_missed(from.get(), first.get());
+            }
         }
-        Ok(open_tail(log, from, self.crc)?.following(self.end_for_tails()))
+        Ok(open_tail(log, from, self.crc, is_strict)?.following(self.end_for_tails()))
     }
 
-    /// Whether the queues show that retention has removed a message of a topic at or after a
-    /// physical offset.
-    fn has_lost_since(&self, topic: &str, from: PhysicalOffset) -> Result<bool> {
-        let Some(reading) = &self.reading else { return Ok(false) };
+    /// `None` for a cluster.
+    fn options(&self) -> Option<&StoreOptions> {
+        match &self.written_by {
+            WrittenBy::ThisProcess(writer) => Some(&writer.options),
+            WrittenBy::OtherProcess(_) | WrittenBy::Cluster(_) => self.reader_options.as_deref(),
+        }
+    }
+
+    /// Whether retention has removed a message of a topic at or after a physical offset. `None` if
+    /// no queues tell that.
+    fn has_lost_since(&self, topic: &str, from: PhysicalOffset) -> Result<Option<bool>> {
+        let Some(reading) = &self.reading else { return Ok(None) };
+        let first = self.log.min_offset();
+        // With queues, retention removes only what the checkpoint says is dispatched.
+        let known = checkpoint::read_if_possible(self.log.disk(), self.path())?;
+        let notes = known.and_then(|known| known.notes);
+        let mut is_known = notes.is_none_or(|notes| notes.dispatched_offset >= first);
         for known in reading.queues_of(topic)? {
             // In another process, this finds where the queue begins now.
             let queue = reading.queue(topic, known.queue_id())?.unwrap_or(known);
-            if queue.last_removed_offset()?.is_some_and(|last| last >= from.get()) {
-                return Ok(true);
+            match queue.last_removed_offset()? {
+                Some(last) if last >= from.get() => return Ok(Some(true)),
+                Some(_) => {}
+                // The queue was built again, or the unit is gone with its file.
+                None => is_known &= queue.range().start == 0,
             }
         }
-        Ok(false)
+        Ok(is_known.then_some(false))
     }
 
     /// Like [`Self::wait_readable`], until a tail can read the byte.

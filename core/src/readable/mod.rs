@@ -30,7 +30,6 @@ use crate::files::codec::record::CrcCheck;
 use crate::files::mapped::{MappedFileQueue, Place};
 use crate::files::state::Topics;
 use crate::indexes::consume_queue::{ConsumeQueues, without_queues};
-use crate::indexes::index::KeyQuery;
 use crate::log::commit_log::{
     self, Batch, FollowLog, MessageView, Scan, check_queue_id, check_topic,
 };
@@ -172,7 +171,7 @@ impl ReadableStore {
     ///
     /// - [`Status::OffsetOutOfRange`]: the physical offset is outside the readable log.
     /// - [`Status::NotARecord`]: no record begins there.
-    /// - [`Status::Corruption`]: the CRC of the record is wrong.
+    /// - [`Status::Corruption`]: the record is damaged.
     pub fn read_at(&self, offset: PhysicalOffset) -> Result<MessageView> {
         self.check_has_log("read_at")?;
         commit_log::read_at(self.log_now()?, offset)
@@ -337,6 +336,7 @@ impl ReadableStore {
         if let WrittenBy::OtherProcess(follower) = &self.written_by {
             follower.look_at_files();
         }
+        reading.check_queues(Some(topic), Some(queue_id))?;
         let queue = self.or_closed(reading.queue(topic, queue_id), Option::is_some)?;
         Ok(queue.map(|queue| {
             let range = queue.range();
@@ -370,6 +370,7 @@ impl ReadableStore {
         }
         let reading = self.reading_now()?;
         reading.clock.check_not_seconds(time_ms, "the time")?;
+        reading.check_queues(Some(topic), Some(queue_id))?;
         let queue = self.or_closed(reading.queue(topic, queue_id), Option::is_some)?;
         let Some(queue) = queue else {
             return Ok(None);
@@ -389,10 +390,11 @@ impl ReadableStore {
             return queues.topics();
         }
         let queues = self.queues_now()?;
+        let reading = self.reading()?;
+        reading.check_queues(None, None)?;
         let Some(settings) = self.settings_with_deletions(queues) else {
             return Ok(queues.topics());
         };
-        let reading = self.reading()?;
         let mut topics = Vec::new();
         for topic in queues.topics() {
             let mut is_listed = !settings.was_deleted(&topic);
@@ -584,18 +586,11 @@ impl ReadableStore {
             _ => Vec::new(),
         };
         found.retain(|job| job.record().may_be_stored_within(begin_ms, end_ms, now_ms));
-        found.extend(match (&self.written_by, topic) {
-            (WrittenBy::ThisProcess(_), Some(topic)) => {
-                let query = KeyQuery { topic, key, begin_ms, end_ms, now_ms };
-                reading.query_key(&query, kind, max_messages)?
-            }
-            _ => {
-                let limit = self.end_for_tails().map_or(u64::MAX, |end| end.limit());
-                let times = (begin_ms, end_ms);
-                Search { store_path: &self.path, topic, key, kind, times, max_messages, limit }
-                    .run(reading)?
-            }
-        });
+        let limit = self.end_for_tails().map_or(u64::MAX, |end| end.limit());
+        let times = (begin_ms, end_ms);
+        let search =
+            Search { store_path: &self.path, topic, key, kind, times, max_messages, limit };
+        found.extend(search.run(reading)?);
         found.order_by(MessageView::physical_offset);
         found.dedup_by_key(|message| message.physical_offset());
         Ok(found.split_off(found.len().saturating_sub(max_messages)))

@@ -8,11 +8,12 @@ use std::sync::Arc;
 use super::ReadableStore;
 use crate::delivery::read::{Follower, KeyKind, Reading, Source};
 use crate::files::clock::{Clock, SystemClock};
-use crate::files::lock::is_locked;
+use crate::files::lock::{AbortMarker, is_locked};
 use crate::files::mapped::MappedFile;
 use crate::indexes::consume_queue::ConsumeQueues;
 use crate::indexes::index::{Index, IndexSettings};
 use crate::log::checkpoint;
+use crate::log::commit_log::last_shutdown::LastShutdown;
 use crate::log::commit_log::presence::{has_store, not_found};
 use crate::log::commit_log::{LogFile, MessageView, open_log, paths_of};
 use crate::options::{RetentionRule, StoreOptions};
@@ -44,7 +45,10 @@ use crate::types::status::Status;
 /// - The writer builds lost queues again. Until it is done, a queue ends where the writer is.
 /// - Files of a queue are missing at its front or in the middle. The reader then looks into the
 ///   log. It waits for messages that the log has, until a writer has built the files again. It
-///   skips only messages that the log does not have.
+///   skips only messages that the log does not have. If no writer has the store open, a call that
+///   would take such a queue for shorter than it is fails with [`Status::Corruption`].
+/// - A record is damaged. The calls that need it fail with [`Status::Corruption`]. The log never
+///   seems to end before the offset up to which it is durable.
 /// - Another directory, such as a backup, takes the place of the store. If its log has everything
 ///   that the reader has seen, the reader continues there. Otherwise all reads fail with
 ///   [`Status::Corruption`] after a few seconds: open the reader again.
@@ -101,7 +105,12 @@ impl StoreReader {
         guard::install_if(options.sigbus_guard_enable);
         let path = paths::absolute(path)?;
         let (known, found, log) = open_log(&disk, &path, options)?;
-        let durable = known.notes.map_or(0, |notes| notes.durable_offset);
+        let before = LastShutdown {
+            created: found.is_empty(),
+            clean_stop: !AbortMarker::exists(&*disk, &path)?,
+            notes: known.notes,
+            boot_id: crate::sys::boot_id(),
+        };
         if found.is_empty() && !has_store(&*disk, &path) {
             return Err(not_found(&path));
         }
@@ -119,7 +128,8 @@ impl StoreReader {
         let followed = Arc::clone(&queues);
         let keys = index.clone();
         let spin = std::time::Duration::from_micros(options.reader_spin_us as u64);
-        let follower = Follower::new(&path, paths, Arc::clone(&log), followed, keys, durable, spin);
+        let follower = Follower::new(&path, paths, Arc::clone(&log), followed, keys, spin);
+        follower.find_end(before);
         let follower = Arc::new(follower);
         let source = Source::Follower(Arc::clone(&follower));
         let crc = options.crc_check_on_read();
@@ -128,13 +138,8 @@ impl StoreReader {
         let options = Arc::new(options.clone());
         let readable =
             ReadableStore::of_follower(path, Arc::clone(&follower), reading, Arc::clone(&options));
-        Ok(Self {
-            readable,
-            follower,
-            options,
-            clock: Arc::new(SystemClock),
-            boot_id: crate::sys::boot_id(),
-        })
+        let clock = Arc::new(SystemClock);
+        Ok(Self { readable, follower, options, clock, boot_id: before.boot_id })
     }
 
     /// Finds the message with an id in any topic, as [`ReadableStore::find_by_message_id`] does in

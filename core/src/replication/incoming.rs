@@ -3,9 +3,8 @@
 
 use std::ops::Range;
 
-use crate::files::codec::RecordView;
-use crate::files::codec::read_i32;
 use crate::files::codec::record::{BLANK_BYTES, CrcCheck, Defect, MAGIC_BLANK, Parsed, parse};
+use crate::files::codec::{RecordView, read_i32};
 use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
 
@@ -80,6 +79,14 @@ impl Incoming {
     pub(super) fn end(&self) -> u64 {
         let in_blank = self.blank.as_ref().map_or(0, |blank| blank.received);
         self.start + in_blank + (self.bytes.len() - self.taken) as u64
+    }
+
+    /// Fails if a part of a record has arrived. Call this when the master has no more of its log.
+    pub(super) fn check_complete(&self) -> Result<()> {
+        if self.rest().len() <= self.open_batch_bytes {
+            return Ok(());
+        }
+        Err(damage(self.start + self.open_batch_bytes as u64, "a record ends after the log"))
     }
 
     /// The buffer to which new bytes are added.

@@ -272,6 +272,7 @@ impl Copier {
         let broken = |source| Error::io("the connection broke", source);
         reporting.send_begin(link).map_err(broken)?;
         let mut no_data_since = None;
+        let mut last_data = Instant::now();
         loop {
             if incoming.end() >= own.end && !reporting.verified.swap(true, Ordering::AcqRel) {
                 let mut state = self.state.lock();
@@ -299,6 +300,12 @@ impl Copier {
             if offset != expected {
                 let what = "the master sent another part of its log than the next";
                 return Err(Error::new(Status::Corruption, what).expected(expected, offset).into());
+            }
+            if !is_empty {
+                last_data = Instant::now();
+            } else if expected >= own.end.max(2) && last_data.elapsed() >= MASTER_HAS_NO_MORE {
+                // The size of a record is damaged. The first byte of the log is not the master's.
+                incoming.check_complete()?;
             }
             self.note_received(is_empty, incoming.end());
             self.take(own_log, &mut incoming, &own)?;

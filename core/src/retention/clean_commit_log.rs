@@ -1,4 +1,5 @@
-//! `CleanCommitLogService`: the thread that removes old files.
+//! `CleanCommitLogService`: the thread that removes old files. It does a round at each interval,
+//! and an extra pass when a log file begins or an append is refused at the limit.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -6,7 +7,7 @@ use std::time::{Duration, Instant};
 use super::{Cleaner, RemovedFiles};
 use crate::options::{RetentionRule, StoreOptions};
 use crate::runtime::error::Result;
-use crate::runtime::periodic::Period;
+use crate::runtime::periodic::PAUSE_AFTER_ERROR;
 use crate::runtime::service::{ServiceThread, Signal};
 use crate::types::status::Status;
 
@@ -27,22 +28,44 @@ pub(crate) fn start_clean_commit_log(
     let pause = Duration::from_millis(options.delete_commit_log_files_interval_ms);
     let keeps_jobs = options.retention_rule == RetentionRule::Jobs;
     cleaner.measure();
-    // The rounds need no wakeup but this one.
-    let signal = Arc::new(Signal::default());
-    signal.wakeup();
-    let failure = "old files cannot be removed";
-    Period { name: "cairn-clean", signal, interval, failure }.start_thread(move |signal| {
-        let begin = Instant::now();
-        match cleaner.round(|| signal.rest(pause)) {
-            Ok(RemovedFiles { files: 0, .. }) if keeps_jobs => {
-                let rest = (begin.elapsed() * REST_PER_WORK).min(LONGEST_REST);
-                signal.rest(rest.saturating_sub(interval));
-                Ok(true)
+    let signal = Arc::clone(cleaner.signal());
+    let body = move |signal: &Signal| {
+        let mut round_at = Instant::now() + interval;
+        loop {
+            let left = round_at.saturating_duration_since(Instant::now());
+            if cleaner.has_extra_passes() {
+                signal.wait(Some(left));
+            } else {
+                signal.rest(left);
             }
-            Err(error) if ![Status::StoreClosed, Status::Fenced].contains(&error.status()) => {
-                Err(error)
+            if signal.is_stopped() {
+                return;
             }
-            _ => Ok(true),
+            let begin = Instant::now();
+            let rest = if begin < round_at {
+                rest_after(cleaner.extra_pass(|| signal.rest(pause)), begin, keeps_jobs)
+            } else {
+                let removed = cleaner.round(|| signal.rest(pause));
+                round_at = Instant::now() + interval;
+                rest_after(removed, begin, keeps_jobs)
+            };
+            signal.rest(rest);
         }
-    })
+    };
+    let on_panic = |message: String| tracing::error!(message, "cairn-clean panicked");
+    ServiceThread::start("cairn-clean", signal, body, on_panic)
+}
+
+/// How long the service pauses after a pass that began at this time. Logs its error.
+fn rest_after(removed: Result<RemovedFiles>, begin: Instant, keeps_jobs: bool) -> Duration {
+    match removed {
+        Ok(RemovedFiles { files: 0, .. }) if keeps_jobs => {
+            (begin.elapsed() * REST_PER_WORK).min(LONGEST_REST)
+        }
+        Err(error) if ![Status::StoreClosed, Status::Fenced].contains(&error.status()) => {
+            tracing::error!(%error, "old files cannot be removed");
+            PAUSE_AFTER_ERROR
+        }
+        _ => Duration::ZERO,
+    }
 }

@@ -18,12 +18,18 @@ use super::{CleanerParts, Pressure, Removal, RemovedFiles};
 use crate::delivery::read::Follower;
 use crate::files::codec::QueueKind;
 use crate::files::mapped::MappedFile;
+use crate::log::writer::Caller;
 use crate::options::RetentionRule;
 use crate::replication::ask_log_of_master;
 use crate::runtime::error::{Error, Result};
+use crate::runtime::service::Signal;
 use crate::sys::disk::DiskUsage;
 use crate::sys::sync::Mutex;
 use crate::types::status::Status;
+
+/// Closing reads no larger file to find its newest message. Such a file goes when the first message
+/// of the next one has expired, too.
+const MAX_READ_AT_CLOSING_BYTES: u64 = 16 << 20;
 
 /// The state of the cleaner. Only the thread that holds its lock removes files.
 #[derive(Debug, Default)]
@@ -57,8 +63,20 @@ pub(crate) struct Cleaner {
     parts: CleanerParts,
     state: Mutex<CleanerState>,
     closed: AtomicBool,
+    /// The end of the log when the store was opened.
+    opened_at: u64,
     /// In a shared store, this process has a second mapping of each file.
     follower: OnceLock<Weak<Follower>>,
+}
+
+/// Why the cleaner looks for files to remove.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Pass {
+    /// Its interval is over, or the program has called it.
+    Round,
+    /// A log file has begun, or an append was refused at the limit.
+    Woken,
+    Closing,
 }
 
 /// The oldest file, which is the next to be removed, and the file after it.
@@ -68,6 +86,7 @@ impl Cleaner {
     /// Call this before a group can begin.
     pub(crate) fn new(parts: CleanerParts) -> Self {
         Self {
+            opened_at: parts.writer.log.queue().published(),
             parts,
             state: Mutex::default(),
             closed: AtomicBool::new(false),
@@ -129,7 +148,7 @@ impl Cleaner {
             self.state.lock().estimate.forget();
             return self.remove_finished(|_| false);
         }
-        self.remove_while(|state, oldest| self.is_due(state, oldest), |_| false)
+        self.remove_while(|state, oldest| self.is_due(state, oldest, Pass::Round), |_| false)
     }
 
     /// Removes the files that end at or before a physical offset.
@@ -161,7 +180,7 @@ impl Cleaner {
 
     /// Removes the files that the rule `jobs` releases.
     fn remove_finished(&self, is_enough: impl Fn(RemovedFiles) -> bool) -> Result<RemovedFiles> {
-        if self.parts.writer.log.is_copy() {
+        if self.follows_master() {
             let released = self.released_by_master();
             return self.remove_while(|_, [oldest, _]| oldest.end() <= released, is_enough);
         }
@@ -279,20 +298,102 @@ impl Cleaner {
     /// One round of the cleaner's thread. It measures the disk and removes the files that are due,
     /// up to the limit in the rules. `pause` waits between two files, and returns whether to stop.
     pub(crate) fn round(&self, pause: impl Fn() -> bool) -> Result<RemovedFiles> {
+        self.pass(Pass::Round, &pause)
+    }
+
+    /// Whether the cleaner's thread calls [`Self::extra_pass`] when it is woken.
+    pub(super) fn has_extra_passes(&self) -> bool {
+        self.parts.rules.has_extra_passes
+    }
+
+    /// Wakes the cleaner's thread.
+    pub(super) fn signal(&self) -> &Arc<Signal> {
+        &self.parts.writer.disk_limit.cleaner
+    }
+
+    /// Like [`Self::round`], but nothing holds back the files beyond the size limit.
+    pub(super) fn extra_pass(&self, pause: impl Fn() -> bool) -> Result<RemovedFiles> {
+        let writer = &self.parts.writer;
+        // The new file is in the log only when its first append is done.
+        writer.log.wait_for_append();
+        if writer.log.queue().first_two().is_none() || self.follows_master() {
+            return Ok(RemovedFiles::default());
+        }
+        if writer.is_log_full() {
+            self.catch_up()?;
+        }
+        self.pass(Pass::Woken, &pause)
+    }
+
+    /// Like [`Self::extra_pass`], without pauses. It reads little unless it can remove a file.
+    pub(crate) fn closing_pass(&self) -> Result<RemovedFiles> {
+        let CleanerParts { writer, groups, rules, .. } = &self.parts;
+        let log = writer.log.queue();
+        if !rules.has_extra_passes || log.first_two().is_none() || writer.log.is_copy() {
+            return Ok(RemovedFiles::default());
+        }
+        if rules.keeps_jobs {
+            self.catch_up()?;
+            // A look at all waiting jobs takes time, and finds something new only after a change.
+            let has_changed = log.last().is_some_and(|newest| newest.start() >= self.opened_at)
+                || groups.as_ref().is_some_and(|it| it.has_had_member.load(Ordering::Relaxed))
+                || writer.is_log_full();
+            let estimate = &mut self.state.lock().estimate;
+            if has_changed { estimate.forget() } else { estimate.postpone() }
+        }
+        self.pass(Pass::Closing, &|| false)
+    }
+
+    /// Whether this is a slave that asks its master which files to remove.
+    fn follows_master(&self) -> bool {
+        self.parts.rules.keeps_jobs && self.parts.writer.log.is_copy()
+    }
+
+    fn pass(&self, pass: Pass, pause: &dyn Fn() -> bool) -> Result<RemovedFiles> {
+        let CleanerParts { writer, rules, .. } = &self.parts;
+        let log = writer.log.queue();
         let pressure = Cell::new(self.measure());
         let is_enough = |removed: RemovedFiles| {
             pressure.set(self.measure());
-            removed.files >= self.parts.rules.batch_max || pause()
+            let is_urgent = pass != Pass::Round && rules.is_too_much(log, log.min_offset());
+            !is_urgent && (removed.files >= rules.batch_max || pause())
         };
-        if self.parts.rules.keeps_jobs {
+        if rules.keeps_jobs {
             return self.remove_finished(is_enough);
         }
-        self.remove_while(|state, oldest| self.is_due_now(pressure.get(), state, oldest), is_enough)
+        let is_wanted = |state: &mut _, oldest: &Oldest| {
+            // A slave has the time until the next round to copy a burst of appends.
+            let file = oldest[0].start()..oldest[0].end();
+            (pass == Pass::Round || !writer.acknowledged.copies.is_wanted(&file))
+                && self.is_due_now(pressure.get(), state, oldest, pass)
+        };
+        self.remove_while(is_wanted, is_enough)
+    }
+
+    /// Syncs and dispatches the log, unless all files but the newest are durable and dispatched.
+    fn catch_up(&self) -> Result<()> {
+        let CleanerParts { writer, queues, .. } = &self.parts;
+        let log = writer.log.queue();
+        let end = log.last().map_or(0, |newest| newest.start());
+        if log.durable().get() < end {
+            writer.pending_flush(Caller::WaitsHere)?.wait()?;
+        }
+        if let Some(queues) = queues.as_ref().filter(|it| it.dispatcher.dispatched().get() < end) {
+            // If the queues cannot be written, the files before that can still go.
+            let _ = queues.dispatcher.dispatch_to(log.durable().get());
+        }
+        Ok(())
     }
 
     /// Like `is_due`, but files that have only expired wait for the hour of removal. On a disk that
     /// is too full, a file is removed although no rule makes it due.
-    fn is_due_now(&self, pressure: Pressure, state: &mut CleanerState, oldest: &Oldest) -> bool {
+    fn is_due_now(
+        &self,
+        pressure: Pressure,
+        state: &mut CleanerState,
+        oldest: &Oldest,
+        pass: Pass,
+    ) -> bool {
         let rules = &self.parts.rules;
         // Above either limit files are removed at once, so the lower one counts.
         let at_once = rules.clean_forcibly_percent.min(rules.warning_percent);
@@ -308,13 +409,14 @@ impl Cleaner {
         let any_hour = pressure.is_unknown()
             || pressure.is_above(rules.max_used_percent.min(at_once))
             || rules.is_delete_hour(self.parts.writer.clock.local_hour());
-        any_hour && self.is_due(state, oldest)
+        any_hour && self.is_due(state, oldest, pass)
     }
 
-    fn is_due(&self, state: &mut CleanerState, [oldest, next]: &Oldest) -> bool {
+    fn is_due(&self, state: &mut CleanerState, [oldest, next]: &Oldest, pass: Pass) -> bool {
         let writer = &self.parts.writer;
-        let stop = || self.closed.load(Ordering::Acquire);
         let log = writer.log.queue();
+        let is_too_long = pass == Pass::Closing && oldest.size_bytes() > MAX_READ_AT_CLOSING_BYTES;
+        let stop = || is_too_long || self.closed.load(Ordering::Acquire);
         let newest = &mut state.newest;
         self.parts.rules.is_due(log, &writer.clock_steps, newest, [oldest, next], stop)
     }
@@ -340,17 +442,26 @@ impl Cleaner {
         Ok(file.size_bytes())
     }
 
-    /// Syncs the queues of the oldest file's messages, or returns why the file must stay.
+    /// Syncs the oldest file and the queues of its messages, or returns why the file must stay.
     fn prepare(&self, file: &MappedFile) -> Result<Removal> {
         let CleanerParts { writer, paths, queues, .. } = &self.parts;
         if !paths.is_writable(file.path()) {
             return Ok(Removal::Blocked("its directory is read-only".to_owned()));
+        }
+        if file.end() > queues.as_ref().map_or(writer.log.queue().durable().get(), |it| it.noted())
+        {
+            self.catch_up()?;
         }
         if file.end() > writer.log.queue().durable().get() {
             return Ok(Removal::Blocked("it is not synced yet".to_owned()));
         }
         if let Some(queues) = queues.as_ref().filter(|queues| file.end() > queues.noted()) {
             queues.flush()?;
+            if file.end() > queues.noted() {
+                // The checkpoint gets the queues only when the log is durable as far as they are.
+                writer.pending_flush(Caller::WaitsHere)?.wait()?;
+                queues.flush()?;
+            }
             if let Some(error) = queues.queues.sync_failure() {
                 return Err(error.clone());
             }

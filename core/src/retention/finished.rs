@@ -51,6 +51,11 @@ impl MoveEstimate {
         *self = Self::default();
     }
 
+    /// Lets the next decisions look only at the oldest file, unless the disk is full.
+    pub(super) fn postpone(&mut self) {
+        self.next_ms = u64::MAX..u64::MAX;
+    }
+
     /// Decides about the oldest file. All records before `dispatched` are in their queues.
     /// `room_bytes` is given if jobs cannot finish before retention has freed space.
     pub(super) fn decide(

@@ -21,6 +21,7 @@ mod clean_commit_log;
 mod cleaner;
 mod copy_forward;
 mod finished;
+mod limit;
 mod missed;
 mod moving;
 mod plan;
@@ -29,6 +30,7 @@ mod room;
 
 pub(crate) use clean_commit_log::start_clean_commit_log;
 pub(crate) use cleaner::Cleaner;
+pub(crate) use limit::{max_log_bytes, new_file_bytes, warn_of_limit};
 pub(crate) use plan::removable_files;
 
 use std::path::PathBuf;
@@ -43,11 +45,9 @@ use crate::delivery::group::Groups;
 use crate::delivery::transaction::Transactions;
 use crate::files::clock::ClockSteps;
 use crate::files::codec::QueueKind;
-use crate::files::mapped::{
-    MAX_SEGMENT_SIZE_BYTES, MIN_SEGMENT_SIZE_BYTES, MappedFile, MappedFileQueue, QueuePaths,
-};
+use crate::files::mapped::{MappedFile, MappedFileQueue, QueuePaths};
 use crate::log::writer::Writer;
-use crate::options::{Preset, RetentionRule, StoreOptions, delete_hours};
+use crate::options::{RetentionRule, StoreOptions, delete_hours};
 use crate::runtime::error::Result;
 use crate::sys::disk::DiskUsage;
 
@@ -117,12 +117,8 @@ impl CleanerParts {
     }
 }
 
-/// The number of log files that fit into the `max_total_bytes` of a new store. Large messages need
-/// larger files, and then there are fewer.
-const FILES_WITHIN_LIMIT: u64 = 8;
-
-/// The size of a log file with the preset `jobs`, unless large messages need more.
-const JOB_FILE_BYTES: u64 = 16 << 20;
+/// With a longer `clean_resource_interval_ms` than its default, retention has no extra passes.
+const LONGEST_INTERVAL_MS: u64 = 10_000;
 
 /// When log files are removed, and which ones.
 #[derive(Debug, Clone)]
@@ -135,6 +131,8 @@ pub(crate) struct RetentionRules {
     /// One bit for each hour of the day.
     delete_hours: u32,
     max_total_bytes: u64,
+    /// Whether files are also removed when a log file begins, and when the store closes.
+    has_extra_passes: bool,
     batch_max: u64,
     clean_forcibly: bool,
     max_used_percent: u32,
@@ -153,6 +151,7 @@ impl RetentionRules {
             reserved_ms: ms(options.file_reserved_time_hours),
             delete_hours: delete_hours(&options.delete_when)?,
             max_total_bytes: options.max_total_bytes,
+            has_extra_passes: options.clean_resource_interval_ms <= LONGEST_INTERVAL_MS,
             batch_max: options.delete_file_batch_max,
             clean_forcibly: options.clean_file_forcibly_enable,
             max_used_percent: options.disk_max_used_space_ratio,
@@ -202,32 +201,6 @@ impl Pressure {
     }
 }
 
-/// The size of the log files of a new store, in bytes.
-///
-/// Only whole files are removed, and never the newest. With files of 1 GiB, a small
-/// `max_total_bytes` would have no effect.
-pub(crate) fn new_file_bytes(options: &StoreOptions) -> u64 {
-    let size = options.segment_size_bytes;
-    let max = options.max_total_bytes;
-    let is_chosen = options.segment_size_is_set || size != MAX_SEGMENT_SIZE_BYTES;
-    if is_chosen {
-        return size;
-    }
-    let largest_message = u64::from(options.max_message_size_bytes);
-    let size = match options.preset {
-        Preset::None => size,
-        Preset::Jobs => (largest_message * 4).next_power_of_two().clamp(JOB_FILE_BYTES, size),
-    };
-    if max == 0 {
-        return size;
-    }
-    // All messages of a batch must fit into one file. In the log they need more space than in the
-    // batch.
-    let largest_batch = largest_message * 8;
-    let wanted = (max / FILES_WITHIN_LIMIT).max(largest_batch).max(MIN_SEGMENT_SIZE_BYTES);
-    wanted.checked_next_power_of_two().map_or(size, |wanted| wanted.min(size))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -245,37 +218,6 @@ mod tests {
         let due = (0..=24).filter(|hour| rules.is_delete_hour(Some(*hour)));
         assert_eq!(due.collect::<Vec<_>>(), [4, 23]);
         assert!(!rules.is_delete_hour(None));
-    }
-
-    #[test]
-    fn a_small_log_gets_small_files() {
-        let size = |options: &StoreOptions| new_file_bytes(options) >> 20;
-        let mut options = StoreOptions::default();
-        assert_eq!(size(&options), 1024);
-        for (total_mib, expected) in
-            [(1, 32), (300, 64), (1024, 128), (8000, 1024), (1 << 40, 1024)]
-        {
-            options.max_total_bytes = total_mib << 20;
-            assert_eq!(size(&options), expected, "{total_mib}");
-        }
-        options.max_total_bytes = 1 << 20;
-        options.max_message_size_bytes = u32::MAX;
-        assert_eq!(size(&options), 1024);
-        options.segment_size_bytes = 512 << 20;
-        assert_eq!(size(&options), 512);
-        let mut options = StoreOptions { max_total_bytes: 1 << 20, ..StoreOptions::default() };
-        options.set("segment_size_bytes", "1G").unwrap();
-        assert_eq!(size(&options), 1024);
-    }
-
-    #[test]
-    fn a_job_queue_gets_small_files_that_hold_its_largest_message() {
-        let mut options = StoreOptions { preset: Preset::Jobs, ..StoreOptions::default() };
-        for (message_bytes, file_mib) in [(1, 16), (4 << 20, 16), (20 << 20, 128), (1 << 30, 1024)]
-        {
-            options.max_message_size_bytes = message_bytes;
-            assert_eq!(new_file_bytes(&options) >> 20, file_mib, "{message_bytes}");
-        }
     }
 
     #[test]

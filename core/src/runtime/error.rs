@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use crate::sys;
 use crate::sys::disk::ForeignEntry;
-use crate::types::offset::AppendResult;
+use crate::types::offset::{AppendResult, QueueOffset};
 use crate::types::status::Status;
 
 /// A result with cairnlog's [`Error`].
@@ -162,6 +162,11 @@ impl Error {
         self.0.os.as_ref().and_then(|source| source.raw_os_error())
     }
 
+    /// Whether files of the store are damaged, and not the call or the machine at fault.
+    pub(crate) fn is_damage(&self) -> bool {
+        (300..400).contains(&self.status().code())
+    }
+
     /// Whether a system call failed because a file does not exist.
     pub(crate) fn is_not_found(&self) -> bool {
         self.0.os.as_ref().is_some_and(|source| source.kind() == io::ErrorKind::NotFound)
@@ -179,10 +184,17 @@ impl Error {
     }
 
     /// Where the error is: a physical offset if it is about the log, else a byte position in the
-    /// file, queue, batch or filter expression.
+    /// file, queue, batch or filter expression. With [`Status::Conflict`], it is the
+    /// [next queue offset](Error::next_queue_offset).
     #[must_use]
     pub fn offset(&self) -> Option<u64> {
         self.0.offset
+    }
+
+    /// After [`Status::Conflict`], the queue offset that the next message of the queue gets.
+    #[must_use]
+    pub fn next_queue_offset(&self) -> Option<QueueOffset> {
+        self.0.offset.filter(|_| self.status() == Status::Conflict).map(QueueOffset::new)
     }
 
     /// The position of the message if it is in the log although the call failed, as after

@@ -13,7 +13,7 @@ use crate::sys::sync::Mutex;
 /// How often [`Starter::run`] is called.
 pub(crate) const START_INTERVAL: Duration = Duration::from_millis(500);
 /// After a failure, a periodic service waits this long, and then its interval.
-const PAUSE_AFTER_ERROR: Duration = Duration::from_secs(1);
+pub(crate) const PAUSE_AFTER_ERROR: Duration = Duration::from_secs(1);
 
 /// A service whose thread does not always run.
 pub(crate) trait StartsLater: Send + Sync {

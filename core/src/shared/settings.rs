@@ -129,7 +129,11 @@ pub(crate) fn open_exclusive(
     let before = stored_preset(disk, store).unwrap_or(Preset::None);
     let own = OwnOptions::new(options, options.named_settings());
     let (in_effect, mut named) = match options.chosen_preset().unwrap_or(before) {
-        Preset::None => (options.clone(), Settings::new()),
+        Preset::None => {
+            let mut options = options.clone();
+            options.apply_preset();
+            (options, Settings::new())
+        }
         Preset::Jobs => (own.in_effect(&read_from(disk, store)?)?, own.to_store()),
     };
     let engine = Engine::open(store, &in_effect, environment, || {

@@ -7,10 +7,10 @@ use super::queue_appender::QueueAppender;
 use crate::backend::Appends;
 use crate::log::commit_log::{check_queue_id, check_topic};
 use crate::log::flush::CompletionSink;
-use crate::log::writer::{AppendFuture, Caller, Pending};
+use crate::log::writer::{AppendFuture, Caller, Pending, Placement};
 use crate::runtime::error::Result;
 use crate::types::message::{EncodedBatch, Message};
-use crate::types::offset::AppendResult;
+use crate::types::offset::{AppendResult, QueueOffset};
 #[cfg(doc)]
 use crate::{Error, Status};
 
@@ -32,7 +32,8 @@ impl Store {
     /// - [`Status::BatchIllegal`]: the topic has batch queues, which take only [inner
     ///   batches](Store::append_inner_batch).
     /// - [`Status::PageCacheBusy`]: another append holds the append lock for too long. Try again.
-    /// - [`Status::DiskUsageHigh`]: `retention_enable` is set and the disk is too full. Free space.
+    /// - [`Status::DiskUsageHigh`]: `retention_enable` is set and the disk is too full, or
+    ///   `when_full` is `refuse` and the log has reached its limit. Free space.
     ///   A message with [`PROPERTY_FINISHES`](crate::PROPERTY_FINISHES) is not refused.
     /// - [`Status::DiskFull`], [`Status::FileTooLarge`], [`Status::ReadOnlyFileSystem`],
     ///   [`Status::PathNotFound`], [`Status::TooManyOpenFiles`], [`Status::OutOfMemory`],
@@ -110,13 +111,22 @@ impl Store {
     /// After a power failure, it holds with
     /// [`append_batch_mark`](crate::StoreOptions::append_batch_mark).
     ///
+    /// If the batch names neither a queue nor keys, and all its messages have the same first key,
+    /// it goes to the queue of this key.
+    ///
     /// # Errors
     ///
     /// - [`Status::BatchIllegal`]: the encoding is malformed, the batch is empty or too large, an
     ///   item has no body, or the batch is transactional or delayed.
     /// - Those of [`Store::append`].
     pub fn append_batch(&self, batch: &EncodedBatch<'_>) -> Result<AppendResult> {
-        self.kind.append_one(Appends::Batch(*batch))
+        self.kind.append_one(Appends::batch(batch))
+    }
+
+    /// Like [`Store::append_batch`], but the keys of the messages do not choose the queue.
+    #[doc(hidden)]
+    pub fn append_batch_in_turn(&self, batch: &EncodedBatch<'_>) -> Result<AppendResult> {
+        self.kind.append_one(Appends::Batch(*batch, Placement::IN_TURN))
     }
 
     /// Appends an encoded batch as [`Store::append_batch`] does, but does not wait for its sync. To
@@ -126,7 +136,86 @@ impl Store {
     ///
     /// Those of [`Store::append_batch`]. A failure of the sync shows only in the [`Pending`].
     pub fn begin_append_batch(&self, batch: &EncodedBatch<'_>) -> Result<(AppendResult, Pending)> {
-        self.kind.begin_one(Appends::Batch(*batch), Caller::WaitsLater)
+        self.kind.begin_one(Appends::batch(batch), Caller::WaitsLater)
+    }
+
+    /// Appends a message only if it gets this queue offset, so only if no other message was
+    /// appended to its queue since the caller has read it. An empty queue has the queue offset 0.
+    ///
+    /// In a topic with several queues, the message needs a queue id or a key. If its unique key
+    /// makes it a duplicate, the call returns the first message, as [`Store::append`] does.
+    ///
+    /// ```
+    /// # let directory = tempfile::tempdir()?;
+    /// # let mut options = cairnlog::StoreOptions::default();
+    /// # options.segment_size_bytes = 1 << 20;
+    /// # let store = cairnlog::Store::open(directory.path(), &options)?;
+    /// use cairnlog::{Message, QueueOffset};
+    ///
+    /// let opened = Message::new("account-7", b"opened");
+    /// store.append_if(&opened, QueueOffset::new(0))?;
+    /// let refused = store.append_if(&opened, QueueOffset::new(0)).unwrap_err();
+    /// assert_eq!(refused.next_queue_offset(), Some(QueueOffset::new(1)));
+    /// # Ok::<(), Box<dyn std::error::Error>>(())
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// - [`Status::Conflict`]: the queue is at another queue offset, which
+    ///   [`Error::next_queue_offset`] has. Nothing was stored.
+    /// - [`Status::InvalidArgument`]: the message has a delay, belongs to a transaction, or could
+    ///   go to any of several queues.
+    /// - [`Status::Unsupported`]: the store is a cluster, or its leader has a version before 0.4.0.
+    /// - Those of [`Store::append`].
+    pub fn append_if(
+        &self,
+        message: &Message<'_>,
+        queue_offset: QueueOffset,
+    ) -> Result<AppendResult> {
+        self.kind.append_one(Appends::At(message, queue_offset.get()))
+    }
+
+    /// Appends a message as [`Store::append_if`] does, but does not wait for its sync. To wait, use
+    /// the returned [`Pending`].
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Store::append_if`]. A failure of the sync shows only in the [`Pending`].
+    pub fn begin_append_if(
+        &self,
+        message: &Message<'_>,
+        queue_offset: QueueOffset,
+    ) -> Result<(AppendResult, Pending)> {
+        self.kind.begin_one(Appends::At(message, queue_offset.get()), Caller::WaitsLater)
+    }
+
+    /// Appends a batch as [`Store::append_batch`] does, but only if its first message gets this
+    /// queue offset.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Store::append_if`] and [`Store::append_batch`].
+    pub fn append_batch_if(
+        &self,
+        batch: &EncodedBatch<'_>,
+        queue_offset: QueueOffset,
+    ) -> Result<AppendResult> {
+        self.kind.append_one(Appends::Batch(*batch, Placement::at(queue_offset.get())))
+    }
+
+    /// Appends a batch as [`Store::append_batch_if`] does, but does not wait for its sync. To wait,
+    /// use the returned [`Pending`].
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Store::append_batch_if`]. A failure of the sync shows only in the [`Pending`].
+    pub fn begin_append_batch_if(
+        &self,
+        batch: &EncodedBatch<'_>,
+        queue_offset: QueueOffset,
+    ) -> Result<(AppendResult, Pending)> {
+        let appends = Appends::Batch(*batch, Placement::at(queue_offset.get()));
+        self.kind.begin_one(appends, Caller::WaitsLater)
     }
 
     /// Appends an encoded batch as one record that holds all its messages.

@@ -336,7 +336,7 @@ impl Store {
     /// Opens the store in a directory for reading only, also while another process writes to it.
     ///
     /// These options matter: the directories of the log, `message_index_enable`,
-    /// `max_open_queue_files`, `check_crc_on_read` and `sigbus_guard_enable`.
+    /// `max_open_queue_files`, `check_crc_on_read`, `strict_tail` and `sigbus_guard_enable`.
     ///
     /// # Errors
     ///
@@ -446,6 +446,7 @@ impl Store {
     /// second call returns the result of the first.
     ///
     /// First, consumers get no more messages, and listeners have up to 10 seconds to finish theirs.
+    /// Then retention deletes the log files that are due, if it runs in this process.
     ///
     /// Calls that can fail then fail with [`Status::StoreClosed`]. A
     /// [`MessageView`](crate::MessageView) that you hold stays valid.

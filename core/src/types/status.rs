@@ -147,8 +147,8 @@ numbers! {
         /// A queue file or an index file cannot be written, so consumers do not get new messages.
         /// The error has the cause. The store tries again every second.
         DispatchBlocked = 110, "DISPATCH_BLOCKED";
-        /// The disk is fuller than `disk_space_warning_ratio`. The store refuses appends until
-        /// there is room.
+        /// The disk is fuller than `disk_space_warning_ratio`, or the log has reached its limit and
+        /// `when_full` is `refuse`. The store refuses appends until there is room.
         DiskUsageHigh = 111, "DISK_USAGE_HIGH";
         /// The message is in the log, but too few slaves had it within `replica_timeout_ms`. The
         /// error has its position. Do not append it again.
@@ -167,6 +167,9 @@ numbers! {
         BrokerUnavailable = 117, "BROKER_UNAVAILABLE";
         /// A broker has refused the request. The text has its reason.
         BrokerRefused = 118, "BROKER_REFUSED";
+        /// A conditional append would have got another queue offset than it names. Nothing was
+        /// stored. The offset of the error is the next queue offset of the queue.
+        Conflict = 119, "CONFLICT";
 
         /// A system call failed. The error has the operating system's error number.
         Io = 200, "IO";

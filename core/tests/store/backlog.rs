@@ -1,5 +1,6 @@
 //! The counts of a group's jobs, and single dead letters.
 
+use std::os::unix::fs::FileExt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -16,6 +17,7 @@ in_each_role!(
     retries_and_dead_letters_count_for_their_first_topic,
     all_backlogs_have_the_topics_without_a_group,
     a_job_that_moves_is_never_missed,
+    a_reader_counts_a_job_that_it_has_first_seen_in_part,
     one_dead_letter_is_retried_or_deleted,
     cancelled_and_purged_jobs_do_not_count,
     jobs_and_dead_letters_are_found_while_retention_moves_them,
@@ -170,6 +172,22 @@ fn a_job_that_moves_is_never_missed() {
         assert!(outcome.unwrap());
     });
     assert_eq!(counts(&store, "g", "mails"), [1, 0, 0, 0]);
+}
+
+fn a_reader_counts_a_job_that_it_has_first_seen_in_part() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open_small(directory.path());
+    drop(join(&store, "g", &[]));
+    append(&store, "mails");
+    let reader = Store::open_reader(directory.path(), &StoreOptions::default()).unwrap();
+    // An append stores the size of its record last.
+    let path = directory.path().join("commitlog/00000000000000000000");
+    let file = std::fs::File::options().write(true).open(path).unwrap();
+    file.write_all_at(&[7; 40], store.max_offset().get() + 4).unwrap();
+    assert_eq!(reader.backlog("g", "mails").unwrap().scheduled, 0);
+    store.append(&Message::new("mails", b"job").delay(Duration::from_secs(3600))).unwrap();
+    assert!(store.wait_dispatched(store.max_offset(), LONG).unwrap());
+    assert_eq!(reader.backlog("g", "mails").unwrap().scheduled, 1);
 }
 
 fn one_dead_letter_is_retried_or_deleted() {

@@ -5,7 +5,10 @@ use std::fs::OpenOptions;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
-use cairnlog::{Message, PhysicalOffset, QueueOffset, ReadRequest, Store, StoreOptions};
+use cairnlog::{
+    DamagePolicy, EncodedBatch, Message, PhysicalOffset, QueueOffset, ReadRequest, ReadableStore,
+    Status, Store, StoreOptions, backup, encode_batch,
+};
 
 use crate::common::{LONG, copy_of, patient_options};
 use crate::roles::TestStore;
@@ -17,6 +20,10 @@ in_each_role!(
     a_transaction_is_not_ended_by_what_ended_another_with_its_index,
     queues_whose_files_were_exchanged_are_built_again,
     a_record_whose_end_did_not_reach_the_disk_is_set_aside,
+    the_keys_of_a_lost_index_file_are_found,
+    a_damaged_record_fails_only_the_query_for_its_key,
+    a_scan_does_not_end_at_damage_that_is_far_from_the_end,
+    a_repair_cuts_before_a_marked_batch,
 );
 
 const SEGMENT: u64 = 64 * 1024;
@@ -181,4 +188,110 @@ fn a_record_whose_end_did_not_reach_the_disk_is_set_aside() {
         let store = open(copy.path());
         assert_eq!(store.recovery_report().end_offset, placed.end_offset());
     }
+}
+
+/// The number of keys in an index file.
+const KEYS_IN_FILE: usize = 29;
+
+/// Appends 100 messages whose key is their number, and returns their physical offsets.
+fn append_with_keys(store: &Store) -> Vec<u64> {
+    let append = |number: usize| {
+        let key = number.to_string();
+        store.append(&Message::new("t", b"body").keys(&[&key])).unwrap().physical_offset.get()
+    };
+    (0..100).map(append).collect()
+}
+
+/// The numbers whose query fails or finds nothing.
+fn not_found(store: &ReadableStore) -> Vec<usize> {
+    let query = |number: &usize| store.query_key("t", &number.to_string(), 0, i64::MAX, 9);
+    (0..100).filter(|number| !query(number).is_ok_and(|found| found.len() == 1)).collect()
+}
+
+/// Flips a bit in the first log file.
+fn flip(directory: &Path, offset: u64) {
+    let path = directory.join("commitlog/00000000000000000000");
+    let file = OpenOptions::new().read(true).write(true).open(path).unwrap();
+    let mut byte = [0];
+    file.read_exact_at(&mut byte, offset).unwrap();
+    file.write_all_at(&[byte[0] ^ 1], offset).unwrap();
+}
+
+fn the_keys_of_a_lost_index_file_are_found() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path());
+    append_with_keys(&store);
+    store.close().unwrap();
+    for (number, is_deleted) in (0..4).flat_map(|number| [(number, true), (number, false)]) {
+        let entries = std::fs::read_dir(directory.path().join("index")).unwrap();
+        let mut files: Vec<_> = entries.map(|entry| entry.unwrap().path()).collect();
+        files.sort();
+        let lost = &files[number];
+        if is_deleted { std::fs::remove_file(lost) } else { std::fs::write(lost, "") }.unwrap();
+        let reader = Store::open_reader(directory.path(), &options()).unwrap();
+        assert_eq!(not_found(&reader), [0; 0], "file {number}");
+        let store = open(directory.path());
+        assert!(store.wait_dispatched(store.max_offset(), LONG).unwrap());
+        assert_eq!(not_found(&store), [0; 0], "file {number}");
+        store.close().unwrap();
+    }
+}
+
+fn a_damaged_record_fails_only_the_query_for_its_key() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path());
+    let offsets = append_with_keys(&store);
+    store.close().unwrap();
+    flip(directory.path(), offsets[KEYS_IN_FILE] + 4);
+    let reader = Store::open_reader(directory.path(), &options()).unwrap();
+    let store = open(directory.path());
+    for store in [&*reader, &**store] {
+        assert_eq!(not_found(store), [KEYS_IN_FILE]);
+        let error = store.query_key("t", &KEYS_IN_FILE.to_string(), 0, i64::MAX, 9).unwrap_err();
+        assert_eq!(error.status(), Status::Corruption, "{error}");
+    }
+}
+
+fn a_scan_does_not_end_at_damage_that_is_far_from_the_end() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut options = options();
+    options.segment_size_bytes = 1 << 20;
+    let store = TestStore::open(directory.path(), &options).unwrap();
+    let offsets = append_with_keys(&store);
+    append(&store, &vec![7; 100_000]);
+    let end = store.max_offset();
+    store.close().unwrap();
+    flip(directory.path(), offsets[10] + 4);
+    let reader = Store::open_reader(directory.path(), &options).unwrap();
+    let copy = tempfile::tempdir().unwrap();
+    assert_eq!(backup(directory.path(), copy.path(), &options).unwrap().end_offset, end);
+    let stores = [directory.path(), copy.path()].map(|it| TestStore::open(it, &options).unwrap());
+    for store in [&*reader, &**stores[0], &**stores[1]] {
+        let error = store.scan(store.min_offset()).unwrap().find_map(Result::err).unwrap();
+        assert_eq!((error.status(), error.offset()), (Status::Corruption, Some(offsets[10])));
+        assert_eq!(not_found(store), [10]);
+        let later = store.scan(PhysicalOffset::new(offsets[11])).unwrap();
+        assert_eq!(later.map(Result::unwrap).count(), 90);
+    }
+}
+
+fn a_repair_cuts_before_a_marked_batch() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut options = options();
+    options.append_batch_mark = true;
+    options.consume_queue_enable = false;
+    options.damage_policy = DamagePolicy::Truncate;
+    let store = TestStore::open(directory.path(), &options).unwrap();
+    let shared = Message::new("t", &[7; 200]);
+    let batch = EncodedBatch { shared, items: &encode_batch(&[shared; 10]).unwrap() };
+    let [_, _, third] = [(); 3].map(|()| store.append_batch(&batch).unwrap());
+    store.close().unwrap();
+    std::fs::write(directory.path().join("abort"), "").unwrap();
+    flip(directory.path(), third.physical_offset.get() + u64::from(third.size_bytes) / 2 + 150);
+    let store = TestStore::open(directory.path(), &options).unwrap();
+    assert_eq!(store.max_offset(), third.physical_offset);
+    // The copy leaves out the zeros at its end.
+    let copied = store.recovery_report().bytes_set_aside;
+    assert!(copied + 2 >= third.size_bytes.into(), "{copied}");
+    assert_eq!(store.append_batch(&batch).unwrap().queue_offset, QueueOffset::new(20));
 }

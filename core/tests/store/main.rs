@@ -17,6 +17,8 @@ mod batch_queues;
 mod calls;
 #[path = "../common/mod.rs"]
 mod common;
+mod conditional;
+mod damage;
 mod delay;
 mod descriptors;
 mod examples;
@@ -48,6 +50,7 @@ mod rocketmq5;
 mod search;
 mod shared;
 mod sigbus;
+mod size_limit;
 mod steering;
 mod store_basics;
 mod threads;

@@ -12,6 +12,7 @@
 //! | `descriptors.rs` | it expects a fence, which in a shared store causes a failover |
 //! | three in `reader.rs`, one in `fixtures.rs` | they are about readers alone |
 //! | four in `preset.rs` | they are about how a store is opened |
+//! | `damage/` | each of its seeds has all roles |
 //! | one in `retention.rs` | it checks options, and opens no store |
 
 use std::cell::Cell;

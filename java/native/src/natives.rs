@@ -183,6 +183,11 @@ const NATIVES: &[Entry] = &[
             store: StoreHandle, scratch: ScratchAddress, length: jint, capacity: jint,
             inner: jboolean)
     },
+    native! {
+        store_append_if(
+            store: StoreHandle, scratch: ScratchAddress, length: jint, capacity: jint,
+            is_batch: jboolean, offset: jlong)
+    },
     native! { store_flush(store: StoreHandle) { store.writer()?.flush()? } },
     native! { store_wait_durable(store: StoreHandle, end: jlong, limit_ms: jlong) -> jboolean },
     native! {

@@ -16,7 +16,7 @@ use crate::message_frame::{UseTopic, with_message, with_messages};
 use crate::outcome::{APPEND_RESULT_BYTES, put_append_result, write_metrics};
 use crate::progress::listen;
 use crate::results::{write_backup_report, write_recovery_report};
-use crate::values::{byte_array, long_array, milliseconds, physical_offset, text};
+use crate::values::{byte_array, long_array, milliseconds, physical_offset, queue_offset, text};
 use crate::wire::Reader;
 
 /// The request in the scratch memory.
@@ -206,8 +206,35 @@ pub(crate) fn store_append_batch<'local>(
 ) -> Outcome<()> {
     let store = store.writer()?;
     append_with(scratch, length, capacity, UseTopic::Yes, |message| {
-        let batch = EncodedBatch { shared: Message { body: &[], ..*message }, items: message.body };
+        let batch = batch_of(message);
         if inner { store.append_inner_batch(&batch) } else { store.append_batch(&batch) }
+    })
+}
+
+/// Java sends the items of a batch as the body of what they share.
+fn batch_of<'a>(message: &Message<'a>) -> EncodedBatch<'a> {
+    EncodedBatch { shared: Message { body: &[], ..*message }, items: message.body }
+}
+
+#[expect(clippy::too_many_arguments, reason = "these are the arguments of the native method")]
+pub(crate) fn store_append_if<'local>(
+    _env: &mut Env<'local>,
+    _class: JClass<'local>,
+    store: StoreHandle,
+    scratch: ScratchAddress,
+    length: jint,
+    capacity: jint,
+    is_batch: jboolean,
+    offset: jlong,
+) -> Outcome<()> {
+    let store = store.writer()?;
+    let offset = queue_offset(offset)?;
+    append_with(scratch, length, capacity, UseTopic::Yes, |message| {
+        if is_batch {
+            store.append_batch_if(&batch_of(message), offset)
+        } else {
+            store.append_if(message, offset)
+        }
     })
 }
 

@@ -1,33 +1,79 @@
-//! Appends batches that are encoded already.
+//! Appends batches, which are encoded already or are a list of messages.
 
-use cairnlog::{EncodedBatch, Store};
+use cairnlog::{ANY_QUEUE, EncodedBatch, Error, Message, QueueOffset, Status, Store};
 use pyo3::prelude::*;
+use pyo3::types::{PyDict, PyMemoryView, PyString};
 
 use crate::append_result::AppendResult;
 use crate::blocking::acknowledged;
-use crate::message::{Body, Fields};
+use crate::errors::OrRaise;
+use crate::message::{Body, Fields, collect};
 
-/// How to store an encoded batch: as one record for each message, or as a single record.
+/// How to store a batch.
 #[derive(Clone, Copy)]
 pub(super) enum BatchKind {
+    /// As one record for each message.
     Plain,
+    /// The same, if the first message gets this queue offset.
+    At(QueueOffset),
+    /// As a single record.
     Inner,
 }
 
-pub(super) fn append_encoded(
+pub(super) fn append_items(
     py: Python<'_>,
     store: &Store,
     kind: BatchKind,
     topic: &str,
-    items: &Body<'_>,
+    items: &Bound<'_, PyAny>,
     fields: &Fields,
 ) -> PyResult<AppendResult> {
+    let append = |batch: EncodedBatch<'_>| {
+        let placed = acknowledged(py, || match kind {
+            BatchKind::Plain => store.begin_append_batch(&batch),
+            BatchKind::At(queue_offset) => store.begin_append_batch_if(&batch, queue_offset),
+            BatchKind::Inner => store.begin_append_inner_batch(&batch),
+        })?;
+        Ok(placed.into())
+    };
     let lists = fields.lists();
-    let batch =
-        EncodedBatch { shared: fields.message(topic, &[], &lists), items: items.as_bytes() };
-    let placed = acknowledged(py, || match kind {
-        BatchKind::Plain => store.begin_append_batch(&batch),
-        BatchKind::Inner => store.begin_append_inner_batch(&batch),
-    })?;
-    Ok(placed.into())
+    let shared = fields.message(topic, &[], &lists);
+    if is_encoded(items) {
+        return append(EncodedBatch { shared, items: items.extract::<Body<'_>>()?.as_bytes() });
+    }
+    let messages = collect(items)?;
+    let lists: Vec<_> = messages.iter().map(|message| message.lists()).collect();
+    let lent: Vec<_> =
+        messages.iter().zip(&lists).map(|(message, lists)| message.lend(lists)).collect();
+    let shared = lent.iter().try_fold(shared, with_fields_of).or_raise(py)?;
+    append(EncodedBatch { shared, items: &cairnlog::encode_batch(&lent).or_raise(py)? })
+}
+
+/// Whether an argument is taken as the bytes of a batch, and not as messages.
+fn is_encoded(items: &Bound<'_, PyAny>) -> bool {
+    items.is_instance_of::<PyString>()
+        || items.is_instance_of::<PyDict>()
+        || PyMemoryView::from(items).is_ok()
+}
+
+/// Adds the queue and the system flag of a message to what a batch shares. Fails if the message
+/// has others than the batch, or another topic.
+fn with_fields_of<'a>(shared: Message<'a>, message: &Message<'_>) -> cairnlog::Result<Message<'a>> {
+    let refused = |what, expected: &dyn std::fmt::Display, found: &dyn std::fmt::Display| {
+        let what = format!("a message has another {what} than its batch");
+        Error::new(Status::BatchIllegal, what).expected(expected, found)
+    };
+    let common = |what, unset: i32, of_batch: i32, own: i32| match own {
+        _ if own == unset || own == of_batch => Ok(of_batch),
+        _ if of_batch == unset => Ok(own),
+        _ => Err(refused(what, &of_batch, &own)),
+    };
+    if message.topic != shared.topic {
+        return Err(refused("topic", &shared.topic, &message.topic));
+    }
+    Ok(Message {
+        queue_id: common("queue_id", ANY_QUEUE, shared.queue_id, message.queue_id)?,
+        sys_flag: common("sys_flag", 0, shared.sys_flag, message.sys_flag)?,
+        ..shared
+    })
 }

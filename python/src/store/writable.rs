@@ -5,21 +5,19 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use cairnlog::{CompletionSink, Error, PhysicalOffset, PushOptions, Status};
+use cairnlog::{CompletionSink, Error, PhysicalOffset, PushOptions, QueueOffset, Status};
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyList, PyString, PyTuple, PyType};
 
-use super::encoded::{BatchKind, append_encoded};
+use super::encoded::{BatchKind, append_items};
 use super::{ReadableStore, Store, StoreReader};
 use crate::append_result::{self, AppendResult};
 use crate::blocking::{self, Limit, acknowledged, finish};
 use crate::checker::Checker;
 use crate::completion::{CompletionGroup, FutureSink};
 use crate::consumer::{self, Consumer};
-use crate::diagnostics;
 use crate::errors::{OrRaise, invalid_argument, is_failure};
-use crate::interrupts;
 use crate::message::{Body, CommonFields, Keys, Properties, RareFields, collect};
 use crate::metrics::Metrics;
 use crate::options::from_keywords;
@@ -29,11 +27,11 @@ use crate::queue::QueueAppender;
 use crate::read::FilterArgument;
 use crate::replication::ReplicationStatus;
 use crate::results::RecoveryReport;
-use crate::shutdown;
 use crate::threads::is_completing;
 use crate::time::{self, Delay, Every, Timeout};
 use crate::transaction::Transaction;
 use crate::wait::Wait;
+use crate::{diagnostics, interrupts, shutdown};
 
 #[pymethods(crate = "crate::argument")]
 impl Store {
@@ -80,7 +78,7 @@ impl Store {
     ///
     /// These options of `Store.open` have an effect: `commit_log_paths`,
     /// `read_only_commit_log_paths`, `message_index_enable`, `max_open_queue_files`,
-    /// `check_crc_on_read` and `sigbus_guard_enable`.
+    /// `check_crc_on_read`, `strict_tail` and `sigbus_guard_enable`.
     ///
     /// Raises StoreNotFoundError if there is no store, and CorruptionError if the files are not a
     /// log.
@@ -211,20 +209,26 @@ impl Store {
         Err(error)
     }
 
-    /// Appends the messages of an encoded batch as one record each: either all of them or none.
+    /// Appends a message only if it gets this queue offset, so only if no other message was
+    /// appended to its queue since you have read it.
     ///
-    ///   items: the result of `encode_batch`, or a batch that a RocketMQ client encoded
+    ///   queue_offset: the queue offset after the last message that you have read; 0 for an empty
+    ///       queue
     ///
-    /// The other arguments are those of `Store.append` and apply to every message. A batch can have
-    /// no delay, no time, no unique key and no TTL. In place of a priority, name its queue.
-    #[pyo3(signature = (topic, items, *, queue_id=None, tag=None, keys=None, properties=None,
-                        wait_store_ok=true, **rare))]
+    /// The other arguments are those of `Store.append`. The message can have no delay and no time.
+    /// In a topic with several queues, it needs a `queue_id` or a key.
+    ///
+    /// Raises ConflictError if the queue is at another queue offset, which is the
+    /// `next_queue_offset` of the error. Nothing is stored then. A cluster raises UnsupportedError.
+    #[pyo3(signature = (topic, body, queue_offset, *, queue_id=None, tag=None, keys=None,
+                        properties=None, wait_store_ok=true, **rare))]
     #[expect(clippy::too_many_arguments, reason = "each is a keyword argument in Python")]
-    fn append_batch(
+    fn append_if(
         &self,
         py: Python<'_>,
         topic: &str,
-        items: Body<'_>,
+        body: Body<'_>,
+        queue_offset: u64,
         queue_id: Option<i32>,
         tag: Option<Bound<'_, PyString>>,
         keys: Option<Keys>,
@@ -233,7 +237,63 @@ impl Store {
         rare: Option<&Bound<'_, PyDict>>,
     ) -> PyResult<AppendResult> {
         let common = CommonFields { queue_id, tag, keys, properties, wait_store_ok };
-        append_encoded(py, &self.engine, BatchKind::Plain, topic, &items, &common.with(py, rare)?)
+        let fields = common.with(py, rare)?;
+        let lists = fields.lists();
+        let message = fields.message(topic, body.as_bytes(), &lists);
+        let queue_offset = QueueOffset::new(queue_offset);
+        Ok(acknowledged(py, || self.engine.begin_append_if(&message, queue_offset))?.into())
+    }
+
+    /// Like `append_batch`, but only if the first message gets this queue offset. Otherwise it
+    /// raises ConflictError, as `append_if` does.
+    #[pyo3(signature = (topic, items, queue_offset, *, queue_id=None, tag=None, keys=None,
+                        properties=None, wait_store_ok=true, **rare))]
+    #[expect(clippy::too_many_arguments, reason = "each is a keyword argument in Python")]
+    fn append_batch_if(
+        &self,
+        py: Python<'_>,
+        topic: &str,
+        items: &Bound<'_, PyAny>,
+        queue_offset: u64,
+        queue_id: Option<i32>,
+        tag: Option<Bound<'_, PyString>>,
+        keys: Option<Keys>,
+        properties: Option<Properties>,
+        wait_store_ok: bool,
+        rare: Option<&Bound<'_, PyDict>>,
+    ) -> PyResult<AppendResult> {
+        let common = CommonFields { queue_id, tag, keys, properties, wait_store_ok };
+        let kind = BatchKind::At(QueueOffset::new(queue_offset));
+        append_items(py, &self.engine, kind, topic, items, &common.with(py, rare)?)
+    }
+
+    /// Appends the messages of a batch as one record each: either all of them or none.
+    ///
+    ///   items: `Message` objects of this topic and of one queue, the result of `encode_batch`, or
+    ///       a batch that a RocketMQ client encoded
+    ///
+    /// The other arguments are those of `Store.append` and apply to every message. A batch can have
+    /// no delay, no time, no unique key and no TTL. In place of a priority, name its queue.
+    ///
+    /// Without `queue_id` and `keys`, a batch whose messages all have the same first key goes to
+    /// the queue of this key.
+    #[pyo3(signature = (topic, items, *, queue_id=None, tag=None, keys=None, properties=None,
+                        wait_store_ok=true, **rare))]
+    #[expect(clippy::too_many_arguments, reason = "each is a keyword argument in Python")]
+    fn append_batch(
+        &self,
+        py: Python<'_>,
+        topic: &str,
+        items: &Bound<'_, PyAny>,
+        queue_id: Option<i32>,
+        tag: Option<Bound<'_, PyString>>,
+        keys: Option<Keys>,
+        properties: Option<Properties>,
+        wait_store_ok: bool,
+        rare: Option<&Bound<'_, PyDict>>,
+    ) -> PyResult<AppendResult> {
+        let common = CommonFields { queue_id, tag, keys, properties, wait_store_ok };
+        append_items(py, &self.engine, BatchKind::Plain, topic, items, &common.with(py, rare)?)
     }
 
     /// Like `append_batch`, but stores all messages in one record. You read it as one message,
@@ -249,7 +309,7 @@ impl Store {
         &self,
         py: Python<'_>,
         topic: &str,
-        items: Body<'_>,
+        items: &Bound<'_, PyAny>,
         queue_id: Option<i32>,
         tag: Option<Bound<'_, PyString>>,
         keys: Option<Keys>,
@@ -258,7 +318,7 @@ impl Store {
         rare: Option<&Bound<'_, PyDict>>,
     ) -> PyResult<AppendResult> {
         let common = CommonFields { queue_id, tag, keys, properties, wait_store_ok };
-        append_encoded(py, &self.engine, BatchKind::Inner, topic, &items, &common.with(py, rare)?)
+        append_items(py, &self.engine, BatchKind::Inner, topic, items, &common.with(py, rare)?)
     }
 
     /// Appends a message. The store passes the result to `group`, with `token`.

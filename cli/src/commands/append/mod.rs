@@ -16,6 +16,7 @@ mod waiting;
 mod window;
 mod worker;
 
+use std::cell::Cell;
 use std::io::{self, IsTerminal, Write};
 use std::path::Path;
 use std::sync::Arc;
@@ -214,6 +215,7 @@ fn append_all(
         shared: Shared::new(command),
         format: command.format,
         every: command.every.clone(),
+        queue_offset: Cell::new(command.if_queue_offset),
         inflight: command.inflight as usize,
         chunks,
         acknowledgements: Arc::clone(acknowledgements),

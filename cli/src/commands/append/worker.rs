@@ -1,5 +1,6 @@
 //! The threads that append and the thread that takes completions.
 
+use std::cell::Cell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
@@ -7,7 +8,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use cairnlog::{
-    AppendResult, CompletionSink, Error, Message, Result as StoreResult, Status, Store,
+    AppendResult, CompletionSink, Error, Message, QueueOffset, Result as StoreResult, Status, Store,
 };
 use parking_lot::Mutex;
 
@@ -66,6 +67,8 @@ pub(crate) struct Worker {
     pub(crate) format: Format,
     /// The schedule that makes each message a recurring job.
     pub(crate) every: Option<String>,
+    /// The queue offset that the next message must get.
+    pub(crate) queue_offset: Cell<Option<u64>>,
     /// The most appends in flight at the same time.
     pub(crate) inflight: usize,
     pub(crate) chunks: Arc<Mutex<Receiver<Chunk>>>,
@@ -146,6 +149,13 @@ impl Worker {
     fn append(&self, message: &Message<'_>, line: &Line, pipeline: Option<&Pipeline>) -> Outcome {
         if let Some(schedule) = &self.every {
             return self.append_every(schedule, message, line);
+        }
+        if let Some(offset) = self.queue_offset.get() {
+            return self.append_and_wait(message, line, || {
+                let placed = self.store.append_if(message, QueueOffset::new(offset))?;
+                self.queue_offset.set(Some(offset + u64::from(!placed.is_repeated)));
+                Ok(placed)
+            });
         }
         let Some(pipeline) = pipeline else {
             return self.append_and_wait(message, line, || self.store.append(message));
@@ -263,7 +273,7 @@ mod tests {
     use std::net::{Ipv4Addr, SocketAddr};
     use std::sync::mpsc::channel;
 
-    use cairnlog::{Completion, PhysicalOffset, QueueOffset};
+    use cairnlog::{Completion, PhysicalOffset};
 
     use super::*;
 

@@ -67,6 +67,7 @@ pub(crate) fn run(command: &Verify, options: &StoreOptions) -> Outcome {
                     summary,
                 };
                 check.files(&mut findings)?;
+                check.index_files(&mut findings)?;
                 check.records(&mut findings)?;
                 if let Some(checkpoint) = checkpoint {
                     check.checkpoint(&checkpoint, &mut findings)?;
@@ -173,6 +174,15 @@ impl Check<'_> {
             self.summary.files += 1;
         }
         Ok(())
+    }
+
+    /// Checks that the index has all files that the store has recorded.
+    fn index_files(&self, findings: &mut Findings) -> Outcome {
+        let Some(offset) = self.reader.first_lost_key()? else { return Ok(()) };
+        let what = "an index file is missing or empty, and the next opening builds it again; \
+                    the first record without its keys is";
+        let finding = Finding::new("index_missing", what).path(&self.command.dir.join("index"));
+        findings.add(finding.physical_offset(offset.get()))
     }
 
     fn records(&mut self, findings: &mut Findings) -> Outcome {

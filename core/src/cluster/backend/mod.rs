@@ -27,7 +27,7 @@ use crate::delivery::transaction::{Transaction, TransactionChecker};
 use crate::log::commit_log::MessageView;
 use crate::log::commit_log::recover::RecoveryReport;
 use crate::log::flush::CompletionSink;
-use crate::log::writer::{Caller, Pending};
+use crate::log::writer::{Caller, Pending, Placement};
 use crate::options::StoreOptions;
 use crate::readable::ReadableStore;
 use crate::runtime::error::{Error, Result, unsupported};
@@ -162,7 +162,13 @@ impl Appending for Cluster {
     ) -> (Pending, Result<()>) {
         let appended = match appends {
             Appends::Each(messages) => self.producer.append_all(messages, results),
-            Appends::Batch(batch) => self.producer.append_batch(&batch).map(|it| results.push(it)),
+            Appends::At(..) => self.refuse("append_if"),
+            Appends::Batch(_, Placement { queue_offset: Some(_), .. }) => {
+                self.refuse("append_batch_if")
+            }
+            Appends::Batch(batch, Placement { follows_key, .. }) => {
+                self.producer.append_batch(&batch, follows_key).map(|it| results.push(it))
+            }
             Appends::InnerBatch(_) => self.refuse("append_inner_batch"),
             Appends::Half(message) => {
                 self.transactions.begin(message).map(|it| results.push(it.half()))

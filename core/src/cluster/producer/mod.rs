@@ -27,6 +27,7 @@ pub(super) use target::Target;
 
 use super::client::{Client, Peer, Slot};
 use crate::collections::OrderedMap;
+use crate::files::codec::batch::key_of_batch;
 use crate::log::flush::CompletionSink;
 use crate::runtime::error::{Error, Result};
 use crate::sys::sync::{Condvar, Mutex};
@@ -144,10 +145,16 @@ impl Producer {
         slots.into_iter().map(|slot| self.client.wait(&*slot?)).collect()
     }
 
-    pub(super) fn append_batch(&self, batch: &EncodedBatch<'_>) -> Result<AppendResult> {
+    pub(super) fn append_batch(
+        &self,
+        batch: &EncodedBatch<'_>,
+        follows_key: bool,
+    ) -> Result<AppendResult> {
         self.client.check()?;
         let message = self.encoder.batch(&self.client, batch)?;
-        self.append(message, self.target_of(&batch.shared)?)
+        let key = if follows_key { key_of_batch(batch) } else { None };
+        let keys = if key.is_some() { key.as_slice() } else { batch.shared.keys };
+        self.append(message, self.target_of(&Message { keys, ..batch.shared })?)
     }
 
     /// Appends one message, and waits for the answer.

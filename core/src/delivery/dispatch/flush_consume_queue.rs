@@ -82,6 +82,7 @@ impl QueueFlusher {
             notes.dispatched_offset = snapshot.position;
             notes.queues = snapshot.queues;
             notes.index_end = snapshot.index_end.unwrap_or(u64::MAX);
+            notes.index_files = self.index.as_ref().map(|it| it.fingerprint(notes.index_end));
             if let Some(forced) = self.index.as_ref().and_then(|index| index.forced_timestamp_ms())
             {
                 fields.index_msg_timestamp_ms = forced;
@@ -113,7 +114,14 @@ impl QueueFlusher {
             })?;
         }
         removed?;
-        self.index.as_ref().map_or(Ok(0), |index| index.remove_before(log_min)).map(|_| ())
+        if let Some(index) = &self.index
+            && index.remove_before(log_min)? > 0
+        {
+            self.checkpoint.update(|_, notes| {
+                notes.index_files = notes.index_files.map(|_| index.fingerprint(notes.index_end));
+            })?;
+        }
+        Ok(())
     }
 
     /// The time from which RocketMQ must dispatch again after a crash, if the queues are synced up

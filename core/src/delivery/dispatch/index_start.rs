@@ -1,10 +1,14 @@
-//! Finds the part of the log whose keys the index lacks.
+//! Finds the parts of the log whose keys the index lacks.
+
+use std::ops::Range;
 
 use super::read_ahead::index_keys;
+use crate::files::codec::record::CrcCheck;
 use crate::files::mapped::MappedFileQueue;
 use crate::indexes::index::Index;
-use crate::log::commit_log::find_at;
+use crate::log::checkpoint::Notes;
 use crate::log::commit_log::walk_files::WalkStart;
+use crate::log::commit_log::{Walk, find_at};
 use crate::runtime::error::Result;
 
 /// The position from which the log must be added to the index. If the index has all keys up to
@@ -29,6 +33,47 @@ pub(crate) fn index_start(
     };
     let from = end.unwrap_or(0).clamp(log.min_offset(), queues.position);
     Ok(if lacks { from } else { queues.position })
+}
+
+/// The parts of the log before the end of the index whose keys were in files that are gone. Each
+/// begins at the first record that lacks a key.
+///
+/// If the index has the files that the checkpoint says, it is complete up to the dispatched offset.
+/// Otherwise the log decides, because retention and RocketMQ remove files, too.
+pub(crate) fn lost_keys(
+    index: &Index,
+    log: &MappedFileQueue,
+    notes: Option<Notes>,
+) -> Result<Vec<Range<u64>>> {
+    let notes = notes.filter(|notes| notes.index_files.is_some());
+    let matching = notes.filter(|it| it.index_files == Some(index.fingerprint(it.index_end)));
+    let complete_to = matching.map_or(0, |notes| notes.dispatched_offset).max(log.min_offset());
+    let mut lost = Vec::new();
+    for gap in index.gaps(notes.is_some()) {
+        let first = first_without_keys(index, log, gap.start.max(complete_to)..gap.end)?;
+        lost.extend(first.map(|first| first..gap.end));
+    }
+    Ok(lost)
+}
+
+/// The first record in a gap of the index that has more keys than the index has of it. A damaged
+/// record proves nothing.
+pub(crate) fn first_without_keys(
+    index: &Index,
+    log: &MappedFileQueue,
+    gap: Range<u64>,
+) -> Result<Option<u64>> {
+    let mut walk = Walk::new(log, gap.start, CrcCheck::Verify);
+    let mut keys = Vec::new();
+    while let Some(message) = walk.next_good_before(gap.end)? {
+        let offset = message.physical_offset().get();
+        keys.clear();
+        index_keys(&message.record(), &mut keys);
+        if !keys.is_empty() && keys.len() > index.keys_at_borders(offset)? {
+            return Ok(Some(offset));
+        }
+    }
+    Ok(None)
 }
 
 /// The number of keys that the record at `offset` has in an index. 0 if there is no such record.

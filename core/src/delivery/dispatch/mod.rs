@@ -18,7 +18,7 @@ mod read_ahead;
 mod waiting;
 
 pub(crate) use flush_consume_queue::{QueueFlusher, start_flush_consume_queue};
-pub(crate) use index_start::index_start;
+pub(crate) use index_start::{first_without_keys, index_start, lost_keys};
 pub(crate) use waiting::WaitingReader;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};

@@ -116,6 +116,8 @@ pub(crate) struct Groups {
     processes: Mutex<HashMap<Option<u64>, Weak<Process>>>,
     signal: Arc<Signal>,
     is_ending: AtomicBool,
+    /// Whether a consumer has joined since the store was opened.
+    pub(crate) has_had_member: AtomicBool,
     pub(crate) pauses: Pauses,
     /// Threads that close the store.
     closers: Mutex<Vec<ThreadId>>,
@@ -150,6 +152,7 @@ impl Groups {
             processes,
             signal,
             is_ending,
+            has_had_member: AtomicBool::new(false),
             pauses: Pauses::default(),
             closers,
             #[cfg(test)]
@@ -292,6 +295,7 @@ impl Groups {
         writer: &Writer,
         reading: &Reading,
     ) -> Result<(Arc<Group>, MemberId)> {
+        self.has_had_member.store(true, Ordering::Relaxed);
         let keeps_offsets = options.mode == ConsumeMode::Clustering;
         let made = || {
             let mut state = GroupState::default();

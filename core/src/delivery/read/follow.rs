@@ -8,7 +8,8 @@
 //! file, and about once per second. If the log was removed or replaced for three seconds, all calls
 //! fail. A copy of the same log, such as a restored backup, is followed. After a crash of the
 //! writer, everything that was read stays. Only if the next writer cuts the log (`damage_policy`),
-//! the reader may find damage, and must be opened again.
+//! the reader may find damage, and must be opened again. [`super::end`] keeps damage from ending
+//! the log.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -16,6 +17,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use super::durable::LeftOver;
+use super::end::KnownDurable;
 use super::gap::QueueGaps;
 use super::tail_poller::{LEAST_PAUSE, MAX_PAUSE, TailPoller};
 use super::{Follower, LeaderLog};
@@ -25,7 +27,7 @@ use crate::files::mapped::{FoundFile, MappedFile, MappedFileQueue, QueuePaths, l
 use crate::indexes::consume_queue::{ConsumeQueue, ConsumeQueues, ReadableLog};
 use crate::indexes::index::Index;
 use crate::log::commit_log::last_shutdown::ends_in_zero;
-use crate::log::commit_log::{FollowLog, find_at, find_record};
+use crate::log::commit_log::{FollowLog, find_at};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::metrics::RemoteWriter;
 use crate::sys::disk::Access;
@@ -34,7 +36,7 @@ use crate::types::status::Status;
 
 /// The least time between two listings of a directory, while the next file is missing or a caller
 /// asks for the beginning of the log.
-const LIST_SOON: Duration = Duration::from_millis(10);
+pub(super) const LIST_SOON: Duration = Duration::from_millis(10);
 /// The least time between two listings of a directory, while there are records to read.
 const LIST_LATER: Duration = Duration::from_secs(1);
 
@@ -43,8 +45,14 @@ const LIST_LATER: Duration = Duration::from_secs(1);
 const PATIENCE: Duration = Duration::from_secs(3);
 /// How many of the last readable bytes are compared to tell one log from another.
 const COMPARED_BYTES: u64 = 4096;
-/// How far before the position in the checkpoint a new reader looks for a record.
-const SEARCHED_BYTES: u64 = 64 * 1024;
+
+/// Where a walk to the end of the log has found no complete record.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Stop {
+    pub(super) position: u64,
+    /// Whether a record begins there that is not pending. It is being written, or is damaged.
+    pub(super) has_size: bool,
+}
 
 /// How the files on disk compare with the followed ones.
 enum Compared {
@@ -55,14 +63,13 @@ enum Compared {
 }
 
 impl Follower {
-    /// Finds the end of the log, which is durable up to `durable` according to the checkpoint.
+    /// A follower that has not looked for the end of the log yet. See [`Follower::find_end`].
     pub(crate) fn new(
         store_path: &Path,
         paths: QueuePaths,
         log: Arc<MappedFileQueue>,
         queues: Arc<ConsumeQueues>,
         index: Option<Arc<Index>>,
-        durable: u64,
         spin: Duration,
     ) -> Self {
         let listed = Mutex::new(Instant::now());
@@ -70,10 +77,11 @@ impl Follower {
         let exchanged = Mutex::default();
         let failure = OnceLock::new();
         let closed = AtomicBool::new(false);
-        let follower = Self {
+        Self {
             store_path: store_path.to_owned(),
             writer: Mutex::default(),
-            durable_at_opening: durable,
+            durable: KnownDurable::default(),
+            lost: OnceLock::new(),
             left_over: LeftOver::default(),
             paths,
             log,
@@ -88,31 +96,6 @@ impl Follower {
             leader: OnceLock::new(),
             failure,
             closed,
-        };
-        follower.find_end();
-        follower
-    }
-
-    /// Walks to the end of the log, from a record near the durable offset. Without such a record,
-    /// it walks from the newest file that has one, because a file always begins with a record.
-    ///
-    /// If the walk stops below the durable offset, it has met damage, and continues at the next
-    /// good record. Otherwise the reader would never see the messages after the damage.
-    fn find_end(&self) {
-        let log = &self.log;
-        let durable = self.durable_at_opening;
-        let mut end = log.last_used().map_or_else(|| log.min_offset(), |file| file.start());
-        let mut search_from = durable.saturating_sub(SEARCHED_BYTES).max(end);
-        loop {
-            log.set_end(durable);
-            let record = find_record(log, search_from..durable);
-            log.set_end(record.unwrap_or(end));
-            self.look();
-            end = log.committed().get();
-            if record.is_none() || end >= durable {
-                return;
-            }
-            search_from = end + 1;
         }
     }
 
@@ -261,7 +244,7 @@ impl Follower {
     /// Moves the readable end past the records that were stored after it. Stops before a marked
     /// batch that lacks its end, because recovery will remove it. The log is known to keep
     /// everything before `kept`.
-    fn walk(&self, listed: &mut Instant, kept: u64) {
+    pub(super) fn walk(&self, listed: &mut Instant, kept: u64) -> Stop {
         let mut end = self.log.committed().get();
         loop {
             // The next writer may remove a file without a record and create it again. So such a
@@ -271,7 +254,9 @@ impl Follower {
                 self.list(listed, LIST_SOON);
                 end = end.max(self.log.committed().get());
             }
-            let Some(file) = self.log.find(end) else { break };
+            let Some(file) = self.log.find(end) else {
+                return Stop { position: end, has_size: false };
+            };
             let before = end;
             let mut position = end;
             while let Some((next, is_continued)) = self.behind(&file, position) {
@@ -284,7 +269,8 @@ impl Follower {
                 self.log.follow_to(end);
             }
             if end < file.end() {
-                break;
+                let has_size = file.size_stored_at(position) != 0 && !file.is_pending_at(position);
+                return Stop { position, has_size };
             }
         }
     }
@@ -315,15 +301,18 @@ impl Follower {
     }
 
     /// Updates the known files, if the last listing is older than `interval`. If the files cannot
-    /// be listed or mapped at the moment, or are no log, the known ones stay.
-    fn list(&self, listed: &mut Instant, interval: Duration) {
+    /// be listed or mapped at the moment, or belong to another log, the known ones stay. Returns
+    /// whether it has updated them.
+    pub(super) fn list(&self, listed: &mut Instant, interval: Duration) -> bool {
         if listed.elapsed() < interval || self.is_closed() {
-            return;
+            return false;
         }
         *listed = Instant::now();
         if let Err(error) = self.take_in_files() {
             tracing::debug!(%error, "the log's files could not be looked at");
+            return false;
         }
+        self.exchanged.lock().is_none()
     }
 
     /// Compares the files on disk with the mapped ones. Another directory may have replaced the
@@ -410,14 +399,17 @@ impl Follower {
 impl FollowLog for Follower {
     fn look(&self) {
         let known_end = self.leader().map_or(0, |leader| leader.known_end());
-        let kept = known_end.max(self.durable_at_opening);
+        let kept = known_end.max(self.durable.get());
         let mut listed = self.listed.lock();
-        self.list(&mut listed, LIST_LATER);
-        self.walk(&mut listed, kept);
+        let has_listed = self.list(&mut listed, LIST_LATER);
+        let mut stop = self.walk(&mut listed, kept);
         if self.log.committed().get() < known_end {
             // The rest is in a file that this process has not seen yet.
             self.list(&mut listed, Duration::ZERO);
-            self.walk(&mut listed, kept);
+            stop = self.walk(&mut listed, kept);
+        }
+        if has_listed || stop.has_size || stop.position < kept {
+            self.pass_damage(&mut listed);
         }
     }
 

@@ -11,7 +11,7 @@ use std::ops::Range;
 use super::{Follower, Reading, Source};
 use crate::files::codec::record::CrcCheck;
 use crate::indexes::consume_queue::{ConsumeQueue, DecodedUnit, MAX_INDEX, Units};
-use crate::log::commit_log::{LogItem, Walk};
+use crate::log::commit_log::Walk;
 use crate::runtime::error::Result;
 use crate::sys::sync::Mutex;
 
@@ -118,6 +118,11 @@ impl Follower {
         let from = queue.physical_offset_before(lacked.start)?.unwrap_or(min).max(min);
         let found = self.find_in_log(queue, lacked.start, from)?;
         let found = found.filter(|found| found.index < lacked.end);
+        if let Some(MissingMessage { index, .. }) = found {
+            let what = "a file of the queue is missing: the reader waits until a writer has opened \
+                        the store, and has built it again";
+            tracing::warn!(topic = queue.topic(), queue_id = queue.queue_id(), index, "{what}");
+        }
         self.lacking.note(queue, found);
         Ok(found.is_some())
     }
@@ -131,30 +136,19 @@ impl Follower {
         from: u64,
     ) -> Result<Option<MissingMessage>> {
         let mut walk = Walk::new(&self.log, from, CrcCheck::Skip);
-        loop {
-            match walk.step() {
-                LogItem::Record(message) => {
-                    let record = message.record();
-                    let first = record.queue_offset().get();
-                    let is_of_queue = record.is_queued()
-                        && record.queue_id() == queue.queue_id()
-                        && record.topic_bytes() == queue.topic().as_bytes()
-                        && first <= MAX_INDEX;
-                    if is_of_queue && first + u64::from(record.message_count()) > index {
-                        let physical_offset = record.physical_offset().get();
-                        return Ok(Some(MissingMessage {
-                            index: first.max(index),
-                            physical_offset,
-                        }));
-                    }
-                }
-                LogItem::Blank(..) => {}
-                LogItem::Free => match self.log.removed_up_to(walk.position()) {
-                    Some(first) => walk = Walk::new(&self.log, first, CrcCheck::Skip),
-                    None => return Ok(None),
-                },
-                LogItem::Damaged(error) => return Err(error),
+        let end = self.log.committed().get();
+        while let Some(message) = walk.next_before(end)? {
+            let record = message.record();
+            let first = record.queue_offset().get();
+            let is_of_queue = record.is_queued()
+                && record.queue_id() == queue.queue_id()
+                && record.topic_bytes() == queue.topic().as_bytes()
+                && first <= MAX_INDEX;
+            if is_of_queue && first + u64::from(record.message_count()) > index {
+                let physical_offset = record.physical_offset().get();
+                return Ok(Some(MissingMessage { index: first.max(index), physical_offset }));
             }
         }
+        Ok(None)
     }
 }

@@ -3,9 +3,11 @@
 
 mod async_tail;
 mod durable;
+mod end;
 mod follow;
 mod gap;
 mod key;
+mod lost_queues;
 mod remote;
 mod search;
 mod select;
@@ -23,14 +25,12 @@ pub use tail::Tail;
 pub use wait::WaitFuture;
 pub(crate) use wait::poll_any;
 
-use std::ops::ControlFlow;
 use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use gap::QueueGaps;
-use key::has_key;
 use tail_poller::TailPoller;
 
 use crate::delivery::dispatch::Dispatcher;
@@ -42,8 +42,8 @@ use crate::files::mapped::{MappedFileQueue, Pin, QueuePaths};
 use crate::indexes::consume_queue::{
     ConsumeQueue, ConsumeQueues, DecodedUnit, Unit, Units, partition_point,
 };
-use crate::indexes::index::{Index, KeyQuery};
-use crate::log::commit_log::{MessageView, check_pages, defect_at};
+use crate::indexes::index::Index;
+use crate::log::commit_log::{MessageView, check_pages, check_undamaged_at, defect_at};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::metrics::RemoteWriter;
 use crate::sys::sync::Mutex;
@@ -224,8 +224,9 @@ pub(crate) struct Follower {
     store_path: PathBuf,
     /// Tells of new messages. `None` until a wait has found it.
     writer: Mutex<Option<Arc<RemoteWriter>>>,
-    /// How far the log was durable according to the checkpoint.
-    durable_at_opening: u64,
+    durable: end::KnownDurable,
+    /// Not set until a call needs to know where a queue ends.
+    lost: OnceLock<lost_queues::LostQueues>,
     left_over: durable::LeftOver,
     /// Set in a shared store.
     leader: OnceLock<Weak<dyn LeaderLog>>,
@@ -240,6 +241,8 @@ pub(crate) trait LeaderLog: std::fmt::Debug + Send + Sync {
     fn read_here(&self, request: &ReadRequest<'_>) -> Option<QueueBatch>;
     /// The log extends at least to this physical offset.
     fn known_end(&self) -> u64;
+    /// The log is durable at least up to this physical offset, at which a record ends.
+    fn known_durable(&self) -> u64;
     /// The queues have at least the messages before this physical offset.
     fn dispatched(&self) -> u64;
     /// Brings all messages into their queues. Returns false if one cannot be written there.
@@ -462,13 +465,9 @@ impl Reading {
             if let Some(near) = &filling.near {
                 fetch_later_record(near, units, number, &request.filter);
             }
-            if decoded == DecodedUnit::Free && matches!(self.source, Source::Follower(_)) {
-                // Another process is building the queue again and will write this unit.
-                return Ok(true);
-            }
             if decoded == DecodedUnit::Free {
                 // A queue has no free units before its end, so this is damage.
-                if batch.messages.is_empty() {
+                if batch.messages.is_empty() && !self.is_rebuilt(queue, number, batch.range.end)? {
                     return Err(mismatch(queue, number, "a unit is missing"));
                 }
                 return Ok(true);
@@ -522,6 +521,14 @@ impl Reading {
         Ok(false)
     }
 
+    /// Whether a unit was free because another process builds the queue again. That process writes
+    /// the unit before the one that ends at the queue offset `end`.
+    #[cold]
+    fn is_rebuilt(&self, queue: &ConsumeQueue, number: u64, end: u64) -> Result<bool> {
+        Ok(matches!(self.source, Source::Follower(_))
+            && (!queue.has(end.saturating_sub(1))? || queue.unit(number)? != DecodedUnit::Free))
+    }
+
     /// The message of a unit. `None` if retention removed it. `near` pins an earlier message, which
     /// is usually in the same file.
     // Inlined, because the call alone would take a tenth of the time.
@@ -563,6 +570,7 @@ impl Reading {
         }
         let pin = self.log.pin(unit.physical_offset);
         if pin.is_none() && unit.physical_offset >= self.log.min_offset() {
+            self.log.check_has_file(unit.physical_offset)?;
             return Err(mismatch(queue, number, "a unit points beyond the end of the log"));
         }
         Ok(pin)
@@ -640,10 +648,26 @@ impl Reading {
     pub(crate) fn check_goes_on(&self, topic: &str, queue_id: i32, index: u64) -> Result<()> {
         match &self.source {
             Source::Dispatcher(dispatcher) => dispatcher.check_goes_on(topic, queue_id, index),
-            Source::Follower(follower) => {
-                follower.leader().map_or(Ok(()), |it| it.check_goes_on(topic, queue_id, index))
-            }
+            Source::Follower(follower) => match follower.leader() {
+                Some(leader) => leader.check_goes_on(topic, queue_id, index),
+                // A reader waits for the messages that a queue lacks before its end.
+                None => follower.check_queues(|lost_topic, lost_id, last| {
+                    let end = || self.queues.find(topic, queue_id).map_or(0, |it| it.range().end);
+                    (lost_topic, lost_id) == (topic, queue_id) && last >= index.max(end())
+                }),
+            },
         }
+    }
+
+    /// Fails if files of a topic's queues are lost, or of one of them, or of any queue.
+    pub(crate) fn check_queues(&self, topic: Option<&str>, queue_id: Option<i32>) -> Result<()> {
+        let Source::Follower(follower) = &self.source else { return Ok(()) };
+        follower.check_queues(|lost_topic, lost_id, _| {
+            let is_asked = topic.is_none_or(|topic| topic == lost_topic);
+            // A list of queues or topics is wrong only if a whole queue is gone.
+            let is_gone = || self.queues.find(lost_topic, lost_id).is_none_or(|it| !it.exists());
+            is_asked && queue_id.map_or_else(is_gone, |queue_id| queue_id == lost_id)
+        })
     }
 
     /// The queue offset at which a tail begins that shall begin at `from`. If the queue has
@@ -706,38 +730,6 @@ impl Reading {
         }
     }
 
-    /// The newest messages with a key, at most `max_messages`, in the order of the log.
-    pub(crate) fn query_key(
-        &self,
-        query: &KeyQuery<'_>,
-        kind: KeyKind,
-        max_messages: usize,
-    ) -> Result<Vec<MessageView>> {
-        let Some(index) = &self.index else {
-            let what = "the store was opened with message_index_enable off";
-            return Err(Error::new(Status::InvalidArgument, what));
-        };
-        let mut found = Vec::new();
-        if max_messages == 0 {
-            return Ok(found);
-        }
-        if let Source::Follower(follower) = &self.source {
-            follower.look_at_index()?;
-        }
-        index.query(query, |offset| {
-            // The index can still name messages that retention removed, or that recovery cut off.
-            if let Some(message) =
-                self.message_at(offset)?.filter(|message| has_key(&message.record(), query, kind))
-            {
-                found.push(message);
-            }
-            let full = found.len() >= max_messages;
-            Ok(if full { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
-        })?;
-        found.reverse();
-        Ok(found)
-    }
-
     /// The message with this `offsetMsgId`.
     pub(crate) fn find_by_offset_id(&self, id: &str) -> Result<Option<MessageView>> {
         let Some((_, offset)) = decode_offset_message_id(id) else {
@@ -750,7 +742,7 @@ impl Reading {
     /// The message whose record begins at this physical offset. `None` if no record does.
     pub(crate) fn message_at(&self, offset: u64) -> Result<Option<MessageView>> {
         let Some(pin) = self.log.pin(offset) else {
-            return Ok(None);
+            return self.log.check_has_file(offset).map(|()| None);
         };
         Ok(self.layout_at(&pin, offset)?.map(|layout| MessageView::new(pin, layout)))
     }
@@ -763,7 +755,7 @@ impl Reading {
         match parsed {
             Ok(Parsed::Record(layout)) => Ok(Some(layout)),
             Err(defect) if defect.is_of_crc() => Err(defect_at(pin, offset, defect)),
-            _ => Ok(None),
+            _ => check_undamaged_at(&self.log, offset).map(|()| None),
         }
     }
 

@@ -1,23 +1,25 @@
-//! Finds messages by key or id while another process writes to the store. Uses the key index, and
-//! reads the parts of the log that the index lacks.
+//! Finds messages by key or id. Uses the key index, and reads the parts of the log that the index
+//! lacks.
 //!
-//! The index lacks the newest messages while the store is in use, after a crash, and after the
-//! store was open without an index. It lacks more if its files were removed or damaged.
+//! In another process than the writer, the index lacks the newest messages while the store is in
+//! use, after a crash, and after the store was open without an index. It lacks more if its files
+//! were removed or damaged.
 
-use std::ops::Range;
+use std::ops::{ControlFlow, Range};
 use std::path::Path;
 
-use super::Reading;
 use super::key::{KeyKind, has_key};
+use super::{Reading, Source};
 use crate::collections::OrderedMap;
-use crate::delivery::dispatch::index_start;
+use crate::delivery::dispatch::{index_start, lost_keys};
 use crate::files::codec::record::CrcCheck;
 use crate::files::mapped::MappedFileQueue;
 use crate::indexes::index::{Index, KeyQuery};
 use crate::log::checkpoint::{self, Notes};
 use crate::log::commit_log::walk_files::WalkStart;
-use crate::log::commit_log::{LogItem, MessageView, Walk};
-use crate::runtime::error::Result;
+use crate::log::commit_log::{MessageView, Walk};
+use crate::runtime::error::{Error, Result};
+use crate::types::status::Status;
 
 /// A search for the newest messages with a key.
 #[derive(Debug, Clone, Copy)]
@@ -34,34 +36,45 @@ pub(crate) struct Search<'a> {
     pub(crate) limit: u64,
 }
 
+/// Messages by their physical offsets.
+type Found = OrderedMap<u64, MessageView>;
+
 impl Search<'_> {
     /// The messages that were found, in the order of the log.
     pub(crate) fn run(&self, reading: &Reading) -> Result<Vec<MessageView>> {
-        // Read the checkpoint before the index. The index then has everything that the checkpoint
-        // says.
-        let notes =
-            checkpoint::read(reading.log.disk(), self.store_path)?.and_then(|known| known.notes);
-        let now_ms = reading.clock.wall_ms();
-        let mut found = OrderedMap::new();
+        let Some(index) = &reading.index else {
+            let what = "the store was opened with message_index_enable off";
+            return Err(Error::new(Status::InvalidArgument, what));
+        };
+        if self.max_messages == 0 {
+            return Ok(Vec::new());
+        }
         // The index finds a key only together with its topic. So search all topics that have
         // queues.
         let topics = match self.topic {
             Some(topic) => vec![topic.to_owned()],
             None => reading.queues.topics(),
         };
-        for topic in &topics {
-            let query = self.query(topic, now_ms);
-            for message in reading.query_key(&query, self.kind, self.max_messages)? {
-                found.insert(message.physical_offset().get(), message);
+        let log = &reading.log;
+        let mut unindexed = Vec::new();
+        if let Source::Follower(follower) = &reading.source {
+            // Read the checkpoint before the index. The index then has everything that the
+            // checkpoint says.
+            let known = checkpoint::read(log.disk(), self.store_path)?;
+            follower.look_at_index()?;
+            if topics.is_empty() {
+                unindexed.push(log.min_offset()..log.committed().get());
+            } else {
+                unindexed = lacking(index, log, known.and_then(|known| known.notes))?;
             }
         }
-        if let Some(index) = &reading.index {
-            let log = &reading.log;
-            let whole = log.min_offset()..log.committed().get();
-            let ranges = if topics.is_empty() { vec![whole] } else { lacking(index, log, notes)? };
-            for range in ranges {
-                self.search_log(reading, range.start..range.end.min(self.limit), &mut found)?;
-            }
+        let mut found = Found::new();
+        for topic in &topics {
+            unindexed.extend(self.search_index(reading, index, topic, &mut found)?);
+        }
+        for part in unindexed {
+            let end = part.end.min(self.limit).min(log.committed().get());
+            self.search_log(reading, part.start..end, &mut found)?;
         }
         let surplus = found.len().saturating_sub(self.max_messages);
         Ok(found.into_values().skip(surplus).collect())
@@ -72,37 +85,50 @@ impl Search<'_> {
         KeyQuery { topic, key: self.key, begin_ms, end_ms, now_ms }
     }
 
-    fn search_log(
+    /// Adds the newest messages of a topic that the index names. Returns the parts of the log whose
+    /// index files have shown damage.
+    fn search_index(
         &self,
         reading: &Reading,
-        range: Range<u64>,
-        found: &mut OrderedMap<u64, MessageView>,
-    ) -> Result<()> {
-        let log = &reading.log;
-        let now_ms = reading.clock.wall_ms();
-        let mut walk = Walk::new(log, range.start, CrcCheck::Skip);
-        while walk.position() < range.end {
-            match walk.step() {
-                LogItem::Record(message) => {
-                    let record = message.record();
-                    let offset = record.physical_offset().get();
-                    let is_of = |topic: &str| topic.as_bytes() == record.topic_bytes();
-                    if self.topic.is_none_or(is_of)
-                        && has_key(&record, &self.query(&record.topic(), now_ms), self.kind)
-                        && let Some(message) = reading.message_at(offset)?
-                    {
-                        found.insert(offset, message);
-                        if found.len() > self.max_messages {
-                            found.pop_first();
-                        }
-                    }
+        index: &Index,
+        topic: &str,
+        found: &mut Found,
+    ) -> Result<Vec<Range<u64>>> {
+        let query = self.query(topic, reading.clock.wall_ms());
+        let mut doubted = Vec::new();
+        let mut count = 0;
+        let broken = index.query(&query, |offset| {
+            match reading.message_at(offset)? {
+                Some(message) if has_key(&message.record(), &query, self.kind) => {
+                    found.insert(offset, message);
+                    count += 1;
                 }
-                LogItem::Blank(..) => {}
-                LogItem::Free => match log.removed_up_to(walk.position()) {
-                    Some(first) => walk = Walk::new(log, first, CrcCheck::Skip),
-                    None => break,
-                },
-                LogItem::Damaged(error) => return Err(error),
+                None if reading.log.pin(offset).is_some() => doubted.extend(index.part_of(offset)),
+                // Another key has the same hash, or retention has removed the message.
+                Some(_) | None => {}
+            }
+            let is_full = count >= self.max_messages;
+            Ok(if is_full { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
+        })?;
+        doubted.extend(broken);
+        doubted.dedup();
+        Ok(doubted)
+    }
+
+    fn search_log(&self, reading: &Reading, part: Range<u64>, found: &mut Found) -> Result<()> {
+        let now_ms = reading.clock.wall_ms();
+        let mut walk = Walk::new(&reading.log, part.start, CrcCheck::Skip);
+        while let Some(message) = walk.next_before(part.end)? {
+            let record = message.record();
+            let is_of = |topic: &str| topic.as_bytes() == record.topic_bytes();
+            if self.topic.is_none_or(is_of)
+                && has_key(&record, &self.query(&record.topic(), now_ms), self.kind)
+                && let Some(checked) = reading.message_at(record.physical_offset().get())?
+            {
+                found.insert(record.physical_offset().get(), checked);
+                if found.len() > self.max_messages {
+                    found.pop_first();
+                }
             }
         }
         Ok(())
@@ -122,7 +148,7 @@ fn lacking(index: &Index, log: &MappedFileQueue, notes: Option<Notes>) -> Result
         }
         None => known,
     };
-    let mut ranges = index.gaps(min);
-    ranges.push(from.max(min)..end);
-    Ok(ranges)
+    let mut parts = lost_keys(index, log, notes)?;
+    parts.push(from.max(min)..end);
+    Ok(parts)
 }

@@ -13,6 +13,7 @@ impl Reading {
         if let Source::Follower(follower) = &self.source {
             follower.look_for_queues_of(topic)?;
         }
+        self.check_queues(Some(topic), None)?;
         Ok(self.queues.of_topic(topic))
     }
 

@@ -5,11 +5,12 @@
 
 use super::inherited::own_properties;
 use super::properties::{
-    PROPERTY_DELAY, PROPERTY_REAL_TOPIC, PROPERTY_RECORD_CRC, PropertyIter, PropertySource,
+    PROPERTY_DELAY, PROPERTY_KEYS, PROPERTY_REAL_TOPIC, PROPERTY_RECORD_CRC, PropertyIter,
+    PropertySource,
 };
 use super::{read_i16, read_i32};
 use crate::runtime::error::{Error, Result};
-use crate::types::message::Message;
+use crate::types::message::{EncodedBatch, Message};
 use crate::types::status::Status;
 
 /// One message inside a client's batch.
@@ -82,6 +83,22 @@ impl<'a> Iterator for BatchItems<'a> {
             }
         }
     }
+}
+
+/// The first key of the items of a batch, if all have the same one.
+fn common_key(items: &[u8]) -> Option<&str> {
+    let mut keys = BatchItems::new(items).map(|item| {
+        let keys = PropertyIter::new(item.ok()?.properties).find(PROPERTY_KEYS)?;
+        keys.split(|byte| *byte == b' ').find(|key| !key.is_empty())
+    });
+    let first = keys.next()??;
+    keys.all(|key| key == Some(first)).then(|| str::from_utf8(first).ok())?
+}
+
+/// The key that chooses the queue of a batch which names neither a queue nor keys.
+pub(crate) fn key_of_batch<'a>(batch: &EncodedBatch<'a>) -> Option<&'a str> {
+    let Message { queue_id, keys, .. } = batch.shared;
+    (queue_id < 0 && keys.is_empty()).then(|| common_key(batch.items))?
 }
 
 /// The items of a batch without the first ones.

@@ -520,6 +520,20 @@ pub(crate) fn damaged_record_crc(properties: &[u8]) -> Option<Option<u32>> {
     }
 }
 
+/// What is left of a record CRC and of the separator before it, if some of their bytes are zero and
+/// all others fit. These are the bytes without the last separator.
+pub(crate) fn zeroed_record_crc(properties: &[u8]) -> Option<&[u8]> {
+    let last = properties.get(properties.len().saturating_sub(RECORD_CRC_BYTES + 1)..)?;
+    let mut whole = [0; RECORD_CRC_BYTES];
+    fill_record_crc_property(0, &mut whole);
+    let whole = whole.into_iter().rev().chain([PROPERTY_SEPARATOR]);
+    let fits = |(&found, known): (&u8, u8)| {
+        found == 0 || found == known || known == b'0' && found.is_ascii_digit()
+    };
+    let is_zeroed = last.contains(&0) && last.iter().rev().zip(whole).all(fits);
+    last.split_last().map(|(_, rest)| rest).filter(|_| is_zeroed)
+}
+
 /// The properties without the record CRC.
 #[inline(always)]
 pub(crate) fn without_record_crc(properties: &[u8]) -> &[u8] {

@@ -3,7 +3,7 @@
 use super::pop::is_pop_retry;
 use super::properties::{
     MAX_PROPERTIES_BYTES, PROPERTY_SEPARATOR, PropertySource, RECORD_CRC_BYTES,
-    appended_record_crc, damaged_record_crc, fill_record_crc_property,
+    appended_record_crc, damaged_record_crc, fill_record_crc_property, zeroed_record_crc,
 };
 use super::{Sink, read_i16, read_i32};
 use crate::files::codec::QueueKind;
@@ -695,6 +695,23 @@ fn has_copied_crc(bytes: &[u8], layout: &RecordLayout) -> bool {
     is_pop_retry(topic, properties) && body_crc(bytes) == masked_crc(body)
 }
 
+/// So many bytes tell a record CRC from other text.
+const LEAST_LEFT_OF_CRC_BYTES: usize = 8;
+
+/// Whether properties that do not end with a record CRC have had one.
+fn has_damaged_crc(bytes: &[u8], layout: &RecordLayout, properties: &[u8]) -> bool {
+    let is_intact_otherwise = |stored| stored == crc_with_separator(bytes, layout);
+    // A program may pad a value with zeros. So enough of the property must be left, or the zeros
+    // must go on after the record, as those of a lost sector do.
+    let is_lost = |left: &[u8]| {
+        left.iter().filter(|byte| **byte != 0).count() >= LEAST_LEFT_OF_CRC_BYTES
+            || read_i32(bytes, layout.size as usize).is_none_or(|size| size == 0)
+                && properties.last() == Some(&0)
+    };
+    damaged_record_crc(properties).is_some_and(|stored| stored.is_none_or(is_intact_otherwise))
+        || zeroed_record_crc(properties).is_some_and(is_lost)
+}
+
 fn verify_crc(bytes: &[u8], layout: &RecordLayout) -> std::result::Result<(), Defect> {
     let properties = slice(bytes, layout.properties_start, u32::from(layout.properties_bytes));
     let of_body = || {
@@ -706,9 +723,7 @@ fn verify_crc(bytes: &[u8], layout: &RecordLayout) -> std::result::Result<(), De
     } else if let Some(stored) = appended_record_crc(properties) {
         let covered = slice(bytes, 0, layout.size - RECORD_CRC_BYTES as u32);
         (BAD_RECORD_CRC, stored, masked_crc(covered))
-    } else if let Some(stored) = damaged_record_crc(properties)
-        && stored.is_none_or(|stored| stored == crc_with_separator(bytes, layout))
-    {
+    } else if has_damaged_crc(bytes, layout, properties) {
         let found =
             String::from_utf8_lossy(properties.last_chunk::<RECORD_CRC_BYTES>().map_or(&[], |b| b));
         return Err(damaged(BAD_RECORD_CRC, "__CRC32# and ten digits", found.escape_debug()));

@@ -226,6 +226,22 @@ fn properties_of_32767_bytes_fit_and_one_more_does_not() {
 /// If a record has no CRC of its own, a reader would take the end of these properties for one. It
 /// would then refuse an acknowledged message as damaged.
 #[test]
+fn zeros_in_a_record_crc_are_damage_and_zeros_in_a_value_are_not() {
+    let whole = encoded(&example(true));
+    for start in whole.len() - 30..whole.len() {
+        for end in [whole.len().min(start + 8), whole.len()] {
+            let mut bytes = whole.clone();
+            bytes[start..end].fill(0);
+            assert!(parse(&bytes, 0, CrcCheck::Verify).is_err(), "{start}..{end}");
+        }
+    }
+    let mut padded = encoded(&example(false));
+    let end = padded.len() - 1;
+    padded[end - 20..end].fill(0);
+    assert!(parse(&padded, 0, CrcCheck::Verify).is_ok());
+}
+
+#[test]
 fn properties_that_end_as_a_record_crc_are_refused() {
     let crc = record_crc_property(7);
     let no_number = b"__CRC32#\x01t's\x02TAGS\x01a\x02";

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use super::burst::Burst;
 use super::mapped_file::MappedFile;
 use super::queue::{MappedFileQueue, QueuePaths};
 use super::transient_pool::{PoolBuffer, TransientStorePool};
@@ -75,8 +76,11 @@ pub(crate) struct AllocateSettings {
     pub(crate) paths: QueuePaths,
     pub(crate) write_limit: Arc<dyn WriteLimit>,
     pub(crate) starter: Arc<Starter>,
+    /// Woken when an append takes the next file.
+    pub(crate) cleaner: Arc<Signal>,
     pub(crate) reserve_ahead_bytes: u64,
-    /// The most that is reserved ahead in the current file. Not less than `reserve_ahead_bytes`.
+    /// The most that is reserved ahead in the current file, except in a [`Burst`]. Not less than
+    /// `reserve_ahead_bytes`.
     pub(crate) max_reserved_bytes: u64,
     /// How much of that stays reserved when the store is closed.
     pub(crate) kept_bytes: u64,
@@ -118,6 +122,7 @@ struct NextFiles {
     first: Option<u64>,
     populated: u64,
     populate_ahead: u64,
+    burst: Burst,
     /// A file that a failed attempt to create it may have left on the disk.
     leftover: Option<PathBuf>,
     stopped: bool,
@@ -206,6 +211,7 @@ impl AllocateMappedFileService {
         drop(state);
         self.shared.wake_at.store(u64::MAX, Ordering::Relaxed);
         self.shared.signal.wakeup();
+        self.shared.settings.cleaner.wakeup();
         Ok(target)
     }
 
@@ -387,6 +393,7 @@ impl Allocator {
             return Ok(());
         };
         let position = self.queue.published();
+        self.state.lock().burst.note(position, Instant::now());
         let end = current.file.end();
         let size = current.file.size_bytes();
         let mark = current.file.start() + size / USED_BEFORE_THE_NEXT;
@@ -416,7 +423,8 @@ impl Allocator {
         let used = position.saturating_sub(file.start());
         let times = if next_is_due { RESERVED_BEFORE_A_FILE } else { 1 };
         let AllocateSettings { reserve_ahead_bytes, max_reserved_bytes, .. } = self.settings;
-        let mut step = at_once((used * times).clamp(reserve_ahead_bytes, max_reserved_bytes));
+        let usual = (used * times).clamp(reserve_ahead_bytes, max_reserved_bytes);
+        let mut step = at_once(usual.max(self.state.lock().burst.reserve_bytes()));
         let wanted_end = wanted.map_or(0, |wanted| wanted.next_multiple_of(PAGE_BYTES));
         let is_short = |step: u64| {
             let least = wanted_end.max(position + step / 2);
@@ -596,7 +604,8 @@ impl Allocator {
         let reserved = if self.settings.warm {
             file.reserve(u64::MAX).map_err(|error| self.advise_size(error))
         } else {
-            let ahead = at_once(self.settings.reserve_ahead_bytes);
+            let for_burst = self.state.lock().burst.reserve_bytes();
+            let ahead = at_once(self.settings.reserve_ahead_bytes.max(for_burst));
             let ahead = self.limit_to_free_space(file.path(), ahead);
             let least = start + PAGE_BYTES;
             match file.reserve(least.max(start.saturating_add(ahead))) {

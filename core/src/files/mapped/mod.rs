@@ -17,6 +17,7 @@ pub const MIN_SEGMENT_SIZE_BYTES: u64 = 64 * 1024;
 pub const MAX_SEGMENT_SIZE_BYTES: u64 = 1 << 30;
 
 pub(crate) mod allocate;
+mod burst;
 mod mapped_file;
 mod queue;
 mod region_writer;

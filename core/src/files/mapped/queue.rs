@@ -347,6 +347,23 @@ impl MappedFileQueue {
         Some(Pin::new(file, position, committed))
     }
 
+    /// Fails if a physical offset is before the readable end, but after the newest file.
+    pub(crate) fn check_has_file(&self, position: u64) -> Result<()> {
+        // A file is in the list before the readable end moves into it.
+        let end = self.committed.get();
+        match self.last().filter(|last| (last.end()..end).contains(&position)) {
+            None => Ok(()),
+            Some(last) => Err(Error::new(Status::MissingFile, "a commit log file is missing")
+                .at_path(last.path().with_file_name(format!("{:020}", last.end())))
+                .expected(format!("records up to {end}"), "none")),
+        }
+    }
+
+    /// The same files, with all their bytes readable.
+    pub(crate) fn with_all_readable(&self) -> Self {
+        Self::new(Arc::clone(&self.disk), self.file_size_bytes(), self.files())
+    }
+
     /// The record size that is stored at a physical offset, even after the readable end. 0 if there
     /// is no record.
     pub(crate) fn size_stored_at(&self, position: u64) -> u32 {

@@ -54,6 +54,8 @@ pub(super) struct Wanted {
     /// Only records below this offset are wanted. It is always the last record that was found, so
     /// that none is found twice.
     pub(super) below: u64,
+    /// Set if a chain had an impossible entry. The search may then have missed records.
+    pub(super) is_broken: bool,
 }
 
 /// A slot, with its value before and after an append.
@@ -294,6 +296,18 @@ impl IndexFile {
         Ok(header.next - number)
     }
 
+    /// The number of entries at the beginning of the file that belong to its first record.
+    pub(super) fn count_first(&self, disk: &dyn Disk) -> Result<u32> {
+        let file = self.reader(disk)?;
+        let header = self.header();
+        let is_of_first = |entry: IndexEntry| entry.offset == header.begin_offset.cast_signed();
+        let mut number = 1;
+        while number < header.next && self.entry(&*file, number)?.is_some_and(is_of_first) {
+            number += 1;
+        }
+        Ok(number - 1)
+    }
+
     /// The newest visible entry of a slot whose stored value is `value`. `None` if the stored
     /// numbers make no sense.
     ///
@@ -348,13 +362,22 @@ impl IndexFile {
             header.unwrap_or(Header::EMPTY)
         };
         let value = i32::from_be_bytes(bytes);
-        let mut number = self.resolve(&*file, slot, value, header.next)?.unwrap_or(0);
+        let newest = self.resolve(&*file, slot, value, header.next)?;
+        wanted.is_broken |= newest.is_none();
+        let mut number = newest.unwrap_or(0);
         while number > 0 {
             let Some(entry) = self.entry(&*file, number)? else {
                 break;
             };
             let offset = u64::try_from(entry.offset).unwrap_or(u64::MAX);
-            let found = u32::try_from(entry.hash) == Ok(wanted.hash)
+            let hash = u32::try_from(entry.hash).ok();
+            let previous = u32::try_from(entry.previous).ok().filter(|previous| *previous < number);
+            let is_in_file = header.part().contains(&offset);
+            wanted.is_broken |= !is_in_file
+                || previous.is_none()
+                || hash.is_none_or(|hash| self.geometry.slot_of(hash) != slot);
+            let found = hash == Some(wanted.hash)
+                && is_in_file
                 && offset < wanted.below
                 && in_time(&header, number, &entry, wanted);
             if found {
@@ -363,8 +386,7 @@ impl IndexFile {
                     return Ok(ControlFlow::Break(()));
                 }
             }
-            let previous = u32::try_from(entry.previous).unwrap_or(0);
-            number = if previous < number { previous } else { 0 };
+            number = previous.unwrap_or(0);
         }
         Ok(ControlFlow::Continue(()))
     }

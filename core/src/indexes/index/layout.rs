@@ -4,6 +4,8 @@
 //! All integers are big-endian. Entries are numbered from 1. Entry 0 is never used, so that 0 in a
 //! slot means that it is empty.
 
+use std::ops::Range;
+
 use crate::files::codec::{read_i32, read_i64};
 
 pub(super) const HEADER_BYTES: usize = 40;
@@ -79,6 +81,11 @@ impl Header {
 
     pub(super) fn is_empty(&self) -> bool {
         self.next == 1
+    }
+
+    /// The physical offsets at which the records of the file begin.
+    pub(super) fn part(&self) -> Range<u64> {
+        self.begin_offset..self.end_offset + u64::from(!self.is_empty())
     }
 
     /// RocketMQ's `timeDiff`: a record's store time as an entry contains it.

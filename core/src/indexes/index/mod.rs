@@ -28,7 +28,7 @@ pub(crate) use keys::{IndexRecord, Keyed};
 pub(crate) use layout::IndexSettings;
 pub(crate) use recover::{IndexRepairs, LastStop};
 
-use std::ops::ControlFlow;
+use std::ops::{ControlFlow, Range};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -305,12 +305,13 @@ impl Index {
     ///
     /// Some of these records may have another key with the same hash, or a time outside the range.
     /// No record with the key and the time is missing, as long as store times never decrease along
-    /// the log.
+    /// the log. But records can be missing in the parts of the log that this returns, because their
+    /// files have shown damage.
     pub(crate) fn query(
         &self,
         query: &KeyQuery<'_>,
         mut visit: impl FnMut(u64) -> Result<ControlFlow<()>>,
-    ) -> Result<()> {
+    ) -> Result<Vec<Range<u64>>> {
         let files = self.files.read().clone();
         // The clock was set back. The newest records have store times from before that, although
         // they may have been stored at any time since. So no upper limit applies.
@@ -320,11 +321,16 @@ impl Index {
             begin_ms: query.begin_ms,
             end_ms: if is_ahead { i64::MAX } else { query.end_ms },
             below: u64::MAX,
+            is_broken: false,
         };
+        let mut broken = Vec::new();
         for (age, file) in files.iter().rev().enumerate() {
             let visited = file.visit(&*self.disk, &mut wanted, &mut visit);
             if age >= MAX_OPEN_FILES || self.closed.load(Ordering::SeqCst) {
                 file.close_reader();
+            }
+            if std::mem::take(&mut wanted.is_broken) {
+                broken.push(file.header().part());
             }
             match visited {
                 Ok(ControlFlow::Continue(())) => {}
@@ -333,7 +339,7 @@ impl Index {
                 Err(error) => return Err(error),
             }
         }
-        Ok(())
+        Ok(broken)
     }
 
     /// Closes all files and frees their slots in memory. Queries that are still running do not keep

@@ -287,6 +287,11 @@ impl CommitLog {
         self.parts.allocate.shutdown()
     }
 
+    /// Waits for the append that holds the lock, if there is one.
+    pub(crate) fn wait_for_append(&self) {
+        drop(self.lock.lock());
+    }
+
     /// The store time of the newest record.
     pub(crate) fn last_timestamp_ms(&self) -> i64 {
         self.lock.lock().last_timestamp_ms

@@ -59,6 +59,8 @@ pub(crate) struct RecordBuilder {
     /// delay is that of RocketMQ's default levels.
     own_delays: Arc<[Vec<u8>]>,
     pub(crate) levels: Arc<DelayLevels>,
+    /// The queue offset that the first record of a conditional append must get.
+    pub(crate) queue_offset: Option<u64>,
 }
 
 /// The record of a delayed message, and the queue of the schedule topic in which it waits.
@@ -92,6 +94,7 @@ impl RecordBuilder {
                 .map(|level| levels.own_delay_property(level))
                 .collect(),
             levels: Arc::new(levels),
+            queue_offset: None,
         })
     }
 
@@ -99,6 +102,11 @@ impl RecordBuilder {
     /// delay or a failure.
     pub(crate) fn for_reappend(&self) -> Self {
         Self { are_new: false, ..self.clone() }
+    }
+
+    /// Returns a copy for a conditional append.
+    pub(crate) fn for_queue_offset(&self, queue_offset: u64) -> Self {
+        Self { queue_offset: Some(queue_offset), ..self.clone() }
     }
 
     /// The encoded property with the delay of a level, if a message of this level needs it.

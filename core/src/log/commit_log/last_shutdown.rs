@@ -40,6 +40,13 @@ impl LastShutdown {
         !self.clean_stop && !self.same_boot()
     }
 
+    /// Whether no append has returned for a write that is pending, or for any record after it. This
+    /// is so after a kill, unless appends returned while their records were in a buffer.
+    pub(super) fn has_acknowledged_only_whole_writes(&self) -> bool {
+        let host = self.notes.and_then(|notes| notes.host);
+        self.same_boot() && host.is_some_and(|host| !host.buffers_appends)
+    }
+
     /// Whether the store is a copy that was made while the store was open. Its files were copied at
     /// different times.
     pub(crate) fn is_copy_of_open(&self) -> bool {

@@ -4,6 +4,7 @@
 mod append;
 mod append_lock;
 mod build_record;
+mod damage;
 pub(crate) mod foreign;
 pub(crate) mod last_shutdown;
 mod message_view;
@@ -20,6 +21,7 @@ pub(crate) use append::{CommitLog, CommitLogParts, LockedLog, Publish};
 pub(crate) use build_record::{
     Delayed, HAS_JOB_OPTIONS, RecordBuilder, check_queue_id, check_topic, properties_of, waits,
 };
+pub(crate) use damage::{check_undamaged_at, record_before};
 pub use message_view::MessageView;
 #[cfg(test)]
 pub(crate) use message_view::RECORDS_READ;
@@ -28,6 +30,8 @@ pub(crate) use presence::{absolute_paths, paths_of};
 pub use reader::{Entries, LogEntry, LogFile, LogReader};
 pub(crate) use reader::{check_locations, open_listed, open_log, open_read_only};
 pub use scan::{Batch, Scan};
-pub(crate) use scan::{FollowLog, find_at, open_scan, open_tail, read_at, read_log, visit_log};
+pub(crate) use scan::{
+    FollowLog, find_at, open_scan, open_tail, read_at, read_log, visit_log, warn_of_missed,
+};
 pub(crate) use topics::{QueueState, TopicTable};
-pub(crate) use walk::{LogItem, Walk, check_pages, defect_at, find_record};
+pub(crate) use walk::{LogItem, Walk, check_pages, defect_at, find_record, used_range};

@@ -6,12 +6,12 @@
 //! good record there must be only zeros. If there are other bytes, one of these things happened:
 //!
 //! - A crash cut the last record short (a *torn tail*). Recovery copies its bytes to `lost+found/`
-//!   and zeroes them in the log.
+//!   if there is room, and zeroes them in the log.
 //! - A crash cut a batch short. Its first record is then pending, or its last good record has the
 //!   batch mark ([`atomic_batch`](crate::files::codec::atomic_batch)). Recovery cuts the log before
-//!   the batch, as for a torn tail.
+//!   the batch, as for a torn tail. After a kill, a pending batch gets no copy.
 //! - A record is damaged, and good records follow it. The store then does not open, unless
-//!   `damage_policy` allows recovery to cut the log there.
+//!   `damage_policy` allows recovery to cut the log there, or before the record's marked batch.
 //! - A power failure left holes. This can happen only after the part of the log that was known to
 //!   be durable, and only if the machine may have been rebooted since. Recovery then cuts the log
 //!   as for a torn tail.
@@ -25,10 +25,13 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use super::damage::record_before;
 use super::last_shutdown::{LastShutdown, PROPERTIES_LENGTH_BYTES};
+use super::message_view::MessageView;
 use super::topics::TopicTable;
 use super::walk::{damage_at, data_ranges, find_record, used_range};
-use super::walk_files::{WalkStart, Walked, useful_threads, walk_files};
+use super::walk_files::{WalkStart, Walked, count_in_queue, useful_threads, walk_files};
+use crate::files::ballast::STATE_BYTES;
 use crate::files::codec::atomic_batch::SIZE_AND_MAGIC_BYTES;
 use crate::files::codec::read_i32;
 use crate::files::codec::record::CrcCheck;
@@ -73,7 +76,8 @@ pub struct RecoveryReport {
     /// The damage at the end of the log, if there are bytes after it, or if the store is a copy
     /// that was made while the store was open and lacks the newest messages.
     pub damage: Option<String>,
-    /// How many bytes after the end were copied to `lost+found/` and then zeroed.
+    /// How many bytes after the end were copied to `lost+found/` and then zeroed. A batch that a
+    /// kill has interrupted gets no copy. Neither does a part of a record if the disk is full.
     pub bytes_set_aside: u64,
     /// The file with these bytes.
     pub set_aside: Option<PathBuf>,
@@ -112,9 +116,33 @@ pub(crate) struct Plan {
     pub(crate) last_timestamp_ms: i64,
     /// The range after the end with bytes that are not zero.
     tail: Option<Range<u64>>,
+    copy: CopyOfTail,
     /// Whether the log loses more than the unfinished write that a kill can leave.
     pub(crate) loses_records: bool,
     pub(crate) report: RecoveryReport,
+}
+
+/// Whether recovery copies the bytes after the end of the log to `lost+found/`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum CopyOfTail {
+    /// They are a write that a kill has interrupted, and no append has returned for them.
+    None,
+    /// They are a part of a record or of a batch, which can be of use only for a diagnosis.
+    IfRoom,
+    /// They can have messages that were acknowledged.
+    Must,
+}
+
+impl Plan {
+    /// Whether it cuts the log inside a marked batch, because it did not read its beginning.
+    pub(crate) fn cuts_batch(&self, queue: &MappedFileQueue) -> bool {
+        let is_continued = |last: MessageView| {
+            last.end_offset().get() == self.end && last.record().has_batch_mark()
+        };
+        self.report.damage.is_some()
+            && self.report.walked_from.get() == self.end
+            && record_before(queue, self.end).is_some_and(is_continued)
+    }
 }
 
 /// Reads the log and decides how to recover it. Changes only `topics`.
@@ -142,7 +170,7 @@ pub(crate) fn plan_with(
     let started = Instant::now();
     let crc = if options.check_crc_on_recover { CrcCheck::Verify } else { CrcCheck::Skip };
     reporter.begin(RecoveryPhase::Log, bytes_to_walk(queue, start.position));
-    let Walked { records, last_timestamp_ms, end, damage, incomplete_batch } =
+    let Walked { mut records, mut last_timestamp_ms, end, damage, open_batch } =
         walk_files(queue, before, start, crc, threads, topics, reporter)?;
     reporter.end(end - start.position);
     let tail = used_range(queue, end, before.notes)?;
@@ -176,10 +204,33 @@ pub(crate) fn plan_with(
         |tail: &Range<u64>| before.clean_stop || has_whole_record(queue, end..tail.end);
     let loses_records =
         missing.is_some() || !is_pending && tail.as_ref().is_some_and(is_more_than_torn);
-    let (end, tail, damage) = match incomplete_batch.or(is_pending.then_some(end)) {
+    let copy = if is_pending {
+        if before.has_acknowledged_only_whole_writes() {
+            CopyOfTail::None
+        } else {
+            CopyOfTail::Must
+        }
+    } else if loses_records {
+        CopyOfTail::Must
+    } else {
+        CopyOfTail::IfRoom
+    };
+    let batch_start = open_batch.first().map(|first| first.physical_offset().get());
+    let batch_start = batch_start.filter(|start| before.may_be_torn_at(*start) || damage.is_some());
+    for message in open_batch.iter().filter(|_| batch_start.is_none()) {
+        records += 1;
+        last_timestamp_ms = last_timestamp_ms.max(message.store_timestamp_ms());
+        count_in_queue(&message.record(), topics);
+    }
+    let (end, tail, damage) = match batch_start.or(is_pending.then_some(end)) {
         Some(start) => {
-            let error = damage_in_log(queue, start, "a batch was written in part");
-            (start, Some(start..tail.map_or(end, |tail| tail.end)), Some(error))
+            let torn = || damage_in_log(queue, start, "a batch was written in part");
+            let error = damage.filter(|_| !before.may_be_torn_at(start) && !is_pending);
+            (
+                start,
+                Some(start..tail.map_or(end, |tail| tail.end)),
+                Some(error.unwrap_or_else(torn)),
+            )
         }
         None => (end, tail, damage),
     };
@@ -200,12 +251,15 @@ pub(crate) fn plan_with(
         min_offset: PhysicalOffset::new(queue.min_offset()),
         end_offset: PhysicalOffset::new(end),
         damage,
-        bytes_set_aside: tail.as_ref().map_or(0, |tail| tail.end - end),
+        bytes_set_aside: match (&tail, copy) {
+            (None, _) | (_, CopyOfTail::None) => 0,
+            (Some(tail), _) => tail.end - end,
+        },
         set_aside: None,
         files_removed: files.iter().filter(|file| file.start() > end).count() as u64,
         duration: started.elapsed(),
     };
-    Ok(Plan { end, last_timestamp_ms, tail, loses_records, report })
+    Ok(Plan { end, last_timestamp_ms, tail, copy, loses_records, report })
 }
 
 /// Whether the used bytes after the end of the log have a record that was written to its end. The
@@ -283,13 +337,23 @@ pub(crate) fn apply(
     let started = Instant::now();
     if let Some(tail) = plan.tail.clone() {
         let range = plan.end..tail.end;
-        plan.report.set_aside = Some(set_aside(queue, store_path, range.clone())?);
+        plan.report.set_aside = match plan.copy {
+            CopyOfTail::None => None,
+            CopyOfTail::IfRoom => set_aside_if_room(queue, store_path, range.clone())?,
+            CopyOfTail::Must => Some(set_aside(queue, store_path, range.clone())?),
+        };
         let used = data_ranges(queue, range.start)?;
         // A pending magic goes last. Without it, the records after it would look like damage to the
         // next recovery.
         let pending = if queue.is_pending_at(plan.end) { SIZE_AND_MAGIC_BYTES as u64 } else { 0 };
-        let rest = plan.end + pending..range.end;
+        let mut rest = plan.end + pending..range.end;
+        if plan.report.set_aside.is_none() {
+            plan.report.bytes_set_aside = 0;
+            // If a sync fails, only the last byte tells the next recovery what to zero again.
+            rest.end = (range.end - 1).max(rest.start);
+        }
         zero(queue, used.iter().map(|data| data.start.max(rest.start)..data.end.min(rest.end)))?;
+        zero(queue, std::iter::once(rest.end..range.end))?;
         zero(queue, std::iter::once(plan.end..rest.start))?;
     } else if !plan.report.clean_stop && before.cache_may_differ() {
         // An earlier recovery may have zeroed these bytes, but only in the page cache. So zero them
@@ -354,6 +418,24 @@ fn write_again(queue: &MappedFileQueue, range: Range<u64>) -> Result<()> {
     Ok(())
 }
 
+/// Like [`set_aside`], but makes no copy if that would take the room which the store needs to open.
+fn set_aside_if_room(
+    queue: &MappedFileQueue,
+    store_path: &Path,
+    range: Range<u64>,
+) -> Result<Option<PathBuf>> {
+    let needed_bytes = range.end - range.start + STATE_BYTES;
+    let usage = queue.disk().usage(store_path);
+    if usage.is_ok_and(|usage| usage.total_bytes > 0 && usage.available_bytes < needed_bytes) {
+        return Ok(None);
+    }
+    match set_aside(queue, store_path, range) {
+        // A quota may allow less than the free space.
+        Err(error) if error.status() == Status::DiskFull => Ok(None),
+        copied => copied.map(Some),
+    }
+}
+
 /// Copies a range of the log to a new file in `lost+found/`. Returns its path.
 fn set_aside(queue: &MappedFileQueue, store_path: &Path, range: Range<u64>) -> Result<PathBuf> {
     let disk = queue.disk();
@@ -369,17 +451,18 @@ fn set_aside(queue: &MappedFileQueue, store_path: &Path, range: Range<u64>) -> R
         Err(error) if error.status() == Status::PermissionDenied => create(LOST_AND_FOUND_OF_ROOT)?,
         other => other?,
     };
-    let mut position = range.start;
-    while position < range.end {
-        let Some(pin) = queue.pin(position) else {
-            break;
-        };
-        let length = usize::try_from(range.end - position).unwrap_or(usize::MAX);
-        let bytes = pin.bytes().get(..length).unwrap_or(pin.bytes());
-        file.write_all_at(bytes, position - range.start).or_fail(failed, &path)?;
-        position += bytes.len() as u64;
-    }
-    file.sync_all().and_then(|()| disk.sync_parent(&path)).or_fail(failed, &path)?;
+    let copy = || {
+        let mut position = range.start;
+        while let Some(pin) = queue.pin(position).and_then(|pin| pin.before(range.end)) {
+            file.write_all_at(pin.bytes(), position - range.start)?;
+            position += pin.bytes().len() as u64;
+        }
+        file.sync_all().and_then(|()| disk.sync_parent(&path))
+    };
+    copy().or_fail(failed, &path).inspect_err(|_| {
+        // The log still has the bytes, and this part of a copy would keep the disk full.
+        let _ = disk.remove(&path);
+    })?;
     tracing::warn!(
         path = %path.display(), from = range.start, bytes = range.end - range.start,
         "bytes after the end of the log were copied to lost+found"

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use super::damage::check_undamaged_at;
 use super::message_view::{MessageView, view};
 use super::walk::{Cursor, LogItem, NoRecord, Walk, check_pages, defect_at};
 use crate::files::codec::RecordView;
@@ -58,7 +59,7 @@ pub(crate) fn read_at(queue: &MappedFileQueue, offset: PhysicalOffset) -> Result
     check_range(queue, offset)?;
     let Some(pin) = queue.pin(offset.get()) else {
         // Retention removed the file after the check, or `offset` is the end of the log.
-        check_range(queue, offset)?;
+        check_range(queue, offset).and(queue.check_has_file(offset.get()))?;
         let what = "nothing is stored yet";
         return Err(Error::new(Status::OffsetOutOfRange, what).at_offset(offset.get()));
     };
@@ -67,7 +68,7 @@ pub(crate) fn read_at(queue: &MappedFileQueue, offset: PhysicalOffset) -> Result
     match parsed {
         Ok(Parsed::Record(layout)) => Ok(MessageView::new(pin, layout)),
         Err(defect) if defect.is_of_crc() => Err(defect_at(&pin, offset.get(), defect)),
-        _ => Err(not_a_record(&pin, offset)),
+        _ => Err(not_a_record(queue, &pin, offset)),
     }
 }
 
@@ -80,10 +81,13 @@ pub(crate) fn find_at(queue: &MappedFileQueue, offset: u64) -> Option<MessageVie
     }
 }
 
-fn not_a_record(pin: &Pin, offset: PhysicalOffset) -> Error {
-    Error::new(Status::NotARecord, "no record begins")
-        .at_path(pin.file().path())
-        .at_offset(offset.get())
+/// The error for a physical offset without a good record. It names the damage, if there is any.
+fn not_a_record(queue: &MappedFileQueue, pin: &Pin, offset: PhysicalOffset) -> Error {
+    check_undamaged_at(queue, offset.get()).err().unwrap_or_else(|| {
+        Error::new(Status::NotARecord, "no record begins")
+            .at_path(pin.file().path())
+            .at_offset(offset.get())
+    })
 }
 
 /// Decides where the log ends for a scan, if that is not simply the committed position of this
@@ -121,8 +125,8 @@ impl std::fmt::Debug for Wanted {
 /// with [`Status::OffsetOutOfRange`], and the error names the new beginning of the log. Begin a new
 /// scan there. The messages of the file that the scan is reading stay readable.
 ///
-/// The iterator of [`ReadableStore::follow`](crate::ReadableStore::follow) is a tail, and does not
-/// fail after retention.
+/// The iterator of [`ReadableStore::follow`](crate::ReadableStore::follow) is a tail. It logs a
+/// warning and continues after retention, unless the option `strict_tail` is set.
 #[derive(Debug)]
 pub struct Scan {
     queue: Arc<MappedFileQueue>,
@@ -132,7 +136,7 @@ pub struct Scan {
     on_boundary: bool,
     follower: Option<Arc<dyn FollowLog>>,
     /// Whether the scan continues at the beginning of the log if retention removes the next file.
-    is_tail: bool,
+    skips_removed: bool,
     /// Decides which records are returned. `None` for all.
     wanted: Option<Wanted>,
 }
@@ -147,25 +151,34 @@ pub(crate) fn open_scan(
     Ok(Scan::new(queue, from, crc))
 }
 
-/// Begins a scan that skips what retention has removed, or removes later.
+/// Begins a scan that skips what retention has removed. Unless it `is_strict`, it also skips what
+/// retention removes later.
 pub(crate) fn open_tail(
     queue: &Arc<MappedFileQueue>,
     from: PhysicalOffset,
     crc: CrcCheck,
+    is_strict: bool,
 ) -> Result<Scan> {
     // The end of the log can be in a buffer. The tail then waits there for the commit.
     if from.get() > queue.published() {
         check_range(queue, from)?;
     }
     let from = from.max(PhysicalOffset::new(queue.min_offset()));
-    Ok(Scan { is_tail: true, ..Scan::new(queue, from, crc) })
+    Ok(Scan { skips_removed: !is_strict, ..Scan::new(queue, from, crc) })
 }
 
 impl Scan {
     fn new(queue: &Arc<MappedFileQueue>, from: PhysicalOffset, crc: CrcCheck) -> Self {
         let queue = Arc::clone(queue);
         let cursor = Cursor::new(from.get(), crc);
-        Self { queue, cursor, on_boundary: false, follower: None, is_tail: false, wanted: None }
+        Self {
+            queue,
+            cursor,
+            on_boundary: false,
+            follower: None,
+            skips_removed: false,
+            wanted: None,
+        }
     }
 
     /// Lets `follower` decide where the log ends.
@@ -327,7 +340,7 @@ impl Scan {
                 NoRecord::Defect(defect) if self.on_boundary || defect.is_of_crc() => {
                     defect_at(&pin, at.get(), defect)
                 }
-                NoRecord::Defect(_) => not_a_record(&pin, at),
+                NoRecord::Defect(_) => not_a_record(&self.queue, &pin, at),
                 NoRecord::Unreadable(error) => error,
             }));
         }
@@ -339,8 +352,9 @@ impl Scan {
         self.follower.as_ref().map_or(Ok(()), |follower| follower.check())?;
         let at = self.cursor.position;
         match self.queue.removed_up_to(at) {
-            None => Ok(true),
-            Some(first) if self.is_tail => {
+            None => self.queue.check_has_file(at).map(|()| true),
+            Some(first) if self.skips_removed => {
+                warn_of_missed(at, first);
                 self.cursor.position = first;
                 self.on_boundary = true;
                 Ok(false)
@@ -358,6 +372,13 @@ fn pin_followed(queue: &MappedFileQueue, follower: &dyn FollowLog, at: u64) -> O
     });
     // The limit is read second, because a writer sets it before its first append.
     pin?.before(follower.limit())
+}
+
+/// Logs that a tail continues at `first`, because retention has removed the log from `at` on.
+pub(crate) fn warn_of_missed(at: u64, first: u64) {
+    let what = "retention has removed a part of the log that the tail has not read, so it may have \
+                missed messages; with the option strict_tail, it fails instead";
+    tracing::warn!(from = at, to = first, "{what}");
 }
 
 fn was_removed(at: u64, first: u64) -> Error {

@@ -126,6 +126,45 @@ impl<'q> Walk<'q> {
         self.step_with(MessageView::holding)
     }
 
+    /// The next record that begins before `end`, up to which the log is known to have records. So
+    /// free space is damage. Skips what retention has removed. After an error, the position stays.
+    pub(crate) fn next_before(&mut self, end: u64) -> Result<Option<MessageView>> {
+        while self.position() < end {
+            let at = self.position();
+            match self.step() {
+                LogItem::Record(message) => return Ok(Some(message)),
+                LogItem::Blank(..) => {}
+                LogItem::Damaged(error) => return Err(error),
+                LogItem::Free => match (self.queue.pin(at), self.queue.removed_up_to(at)) {
+                    (Some(pin), _) => return Err(defect_at(&pin, at, Defect::Free)),
+                    (None, Some(first)) => self.move_to(first),
+                    (None, None) => return self.queue.check_has_file(at).map(|()| None),
+                },
+            }
+        }
+        Ok(None)
+    }
+
+    /// Like [`Walk::next_before`], but continues after damage.
+    pub(crate) fn next_good_before(&mut self, end: u64) -> Result<Option<MessageView>> {
+        loop {
+            match self.next_before(end) {
+                Err(error) if error.is_damage() => self.skip_damage(end),
+                found => return found,
+            }
+        }
+    }
+
+    /// Moves to the next good record after the position. If none begins before `end`, moves there.
+    pub(crate) fn skip_damage(&mut self, end: u64) {
+        let rest = (self.position() + 1).max(self.queue.min_offset())..end;
+        self.move_to(find_record(self.queue, rest).unwrap_or(end));
+    }
+
+    fn move_to(&mut self, position: u64) {
+        self.cursor = Cursor::new(position, self.cursor.crc);
+    }
+
     /// Like [`Walk::step`], but only shows a record to `see`. This saves two atomic operations for
     /// its pin.
     #[inline(always)]

@@ -42,7 +42,7 @@ pub(crate) struct WalkStart {
 /// The result of reading the log or a part of it.
 #[derive(Debug)]
 pub(super) struct Walked {
-    /// The number of records before `end`, without those of an incomplete batch.
+    /// The number of records before `end`, without those of the open batch.
     pub(super) records: u64,
     /// The store time of the newest record.
     pub(super) last_timestamp_ms: i64,
@@ -50,14 +50,14 @@ pub(super) struct Walked {
     pub(super) end: u64,
     /// The damage at `end`, if there is any.
     pub(super) damage: Option<Error>,
-    /// Where the batch begins, if the records before `end` are a part of one that a crash has cut
-    /// short.
-    pub(super) incomplete_batch: Option<u64>,
+    /// The last records before `end`, if they begin a marked batch that lacks its end. They are not
+    /// counted in their queue.
+    pub(super) open_batch: Vec<MessageView>,
 }
 
 impl Walked {
     fn nothing(end: u64, last_timestamp_ms: i64) -> Self {
-        Self { records: 0, last_timestamp_ms, end, damage: None, incomplete_batch: None }
+        Self { records: 0, last_timestamp_ms, end, damage: None, open_batch: Vec::new() }
     }
 }
 
@@ -217,8 +217,8 @@ impl FileWalks<'_> {
         let mut part =
             Part { walked: Walked::nothing(file.start, i64::MIN), topics: TopicTable::default() };
         let mut walk = Walk::new(self.queue, file.start, self.crc);
-        // The records of a batch whose end a crash may have taken. They count when anything
-        // follows them, also if that is not their end: RocketMQ continues after a part of a batch.
+        // The records of a batch count when anything follows them, also if that is not their end:
+        // RocketMQ continues after a part of a batch.
         let mut open_batch = Vec::new();
         let mut looked = file.start;
         let mut damage = None;
@@ -234,7 +234,7 @@ impl FileWalks<'_> {
                             Some(damage_at(message.file(), at, "the record was written in part"));
                         break;
                     }
-                    if self.before.may_be_torn_at(at) && record.has_batch_mark() {
+                    if record.has_batch_mark() {
                         open_batch.push(message);
                     } else {
                         if !open_batch.is_empty() {
@@ -265,14 +265,14 @@ impl FileWalks<'_> {
         }
         part.walked.end = torn_at.unwrap_or(walk.position());
         part.walked.damage = damage;
-        part.walked.incomplete_batch = open_batch.first().map(|it| it.physical_offset().get());
+        part.walked.open_batch = open_batch;
         Ok(part)
     }
 
     /// Adds the result of a file, and merges all results that are next in order.
     fn put(&self, number: usize, part: Result<Part>) {
         let end = self.files.get(number).map(|file| file.end);
-        let is_whole = |it: &Walked| Some(it.end) == end && it.incomplete_batch.is_none();
+        let is_whole = |it: &Walked| Some(it.end) == end && it.open_batch.is_empty();
         let whole = part.as_ref().is_ok_and(|part| is_whole(&part.walked));
         if !whole {
             self.cut.fetch_min(number, Ordering::Relaxed);
@@ -292,7 +292,7 @@ impl FileWalks<'_> {
                         walked.last_timestamp_ms.max(part.walked.last_timestamp_ms);
                     walked.end = part.walked.end;
                     walked.damage = part.walked.damage;
-                    walked.incomplete_batch = part.walked.incomplete_batch;
+                    walked.open_batch = part.walked.open_batch;
                 }
                 (Err(error), walked) => *walked = Err(error),
                 (Ok(_), Err(_)) => {}

@@ -72,6 +72,9 @@ pub(crate) struct JobsParts {
     pub(crate) levels: Levels,
     /// All records before this physical offset are in their queues.
     pub(crate) dispatched: Arc<Watermark>,
+    /// The log has records up to this physical offset, so what cannot be read before it is damage.
+    /// A reader does not know where the log ends: after this offset, a writer may be at work.
+    pub(crate) known_end: u64,
     pub(crate) clock_steps: Arc<ClockSteps>,
     /// For how long a unique key counts. `None` if keys are of no interest.
     pub(crate) window_ms: Option<i64>,

@@ -10,9 +10,8 @@ use crate::files::codec::RecordView;
 use crate::files::codec::record::CrcCheck;
 use crate::files::state::{DelayOffsets, Delivered};
 use crate::indexes::consume_queue::ConsumeQueue;
-use crate::log::commit_log::{LogItem, Walk, find_at, find_record};
+use crate::log::commit_log::{LogItem, Walk, find_at};
 use crate::runtime::error::Result;
-use crate::sys::disk::Access;
 use crate::types::names::group_of_failed;
 use crate::types::status::Status;
 
@@ -34,22 +33,19 @@ impl JobsParts {
         if range.is_empty() {
             return Ok(());
         }
-        let from = |at: u64| Walk::new(log, at.max(log.min_offset()), CrcCheck::Skip);
-        let mut walk = from(range.start.max(table.summary.position));
+        let from = range.start.max(table.summary.position).max(log.min_offset());
+        let mut walk = Walk::new(log, from, CrcCheck::Skip);
+        let known_end = self.known_end.min(range.end);
         while walk.position() < range.end {
             let at = walk.position();
             match walk.visit(|record| table.apply(record, delivered)) {
                 LogItem::Record(applied) => applied?,
                 LogItem::Blank(..) => {}
-                // A reader does not know where the log ends.
-                LogItem::Free if self.access == Access::Read => break,
                 LogItem::Damaged(error) if error.status() != Status::Corruption => {
                     return Err(error);
                 }
-                LogItem::Free | LogItem::Damaged(_) => {
-                    let rest = (at + 1).max(log.min_offset())..range.end;
-                    walk = from(find_record(log, rest).unwrap_or(range.end));
-                }
+                LogItem::Free | LogItem::Damaged(_) if at >= known_end => break,
+                LogItem::Free | LogItem::Damaged(_) => walk.skip_damage(known_end),
             }
         }
         table.summary.position = table.summary.position.max(walk.position());

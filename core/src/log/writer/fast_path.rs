@@ -12,16 +12,18 @@
 
 use super::Writer;
 use crate::log::commit_log::{QueueState, check_topic};
-use crate::options::{FlushMode, StoreOptions};
+use crate::options::{FlushMode, StoreOptions, WhenFull};
 use crate::runtime::error::Result;
 use crate::types::message::Message;
 use crate::types::offset::AppendResult;
 
-/// Whether an append to such a store is done as soon as its record is in the mapping.
+/// Whether an append to such a store needs no look at the size of the log, and is done as soon as
+/// its record is in the mapping.
 pub(crate) fn has_fast_path(options: &StoreOptions) -> bool {
     options.flush_mode == FlushMode::Async
         && !options.transient_store_pool_enable
         && !options.wake_flush_when_append
+        && options.when_full != WhenFull::Refuse
 }
 
 impl Writer {

@@ -94,8 +94,8 @@ impl Writer {
             );
         };
         self.with_jobs(|table, now_ms| match Rule::of_key(&message) {
-            Some(Rule::Debounce) => self.debounce(table, &message, key, now_ms),
-            Some(_) => self.write_unless_held(table, &message, key, now_ms),
+            Some(Rule::Debounce) => self.debounce(builder, table, &message, key, now_ms),
+            Some(_) => self.write_unless_held(builder, table, &message, key, now_ms),
             None => match self.deduplicator.find(self.jobs()?, table, topic, key, now_ms)? {
                 Some(first) => Ok(first),
                 None => self.write_at(builder, &message, now_ms, Extras::default()),

@@ -18,6 +18,7 @@
 //! Here an append is *acknowledged* when it is as safe as the options promise: in the page cache,
 //! synced, or copied to slaves. This has nothing to do with the acknowledgement of a consumer.
 
+mod conditional;
 mod deduplicator;
 mod disk_limit;
 mod fast_path;
@@ -40,13 +41,14 @@ pub(crate) use disk_limit::DiskLimit;
 pub(crate) use fast_path::has_fast_path;
 pub(crate) use job_options::{Extras, check_message};
 pub use partitioner::ANY_QUEUE;
-pub(crate) use partitioner::{Partitioner, priorities_of};
+pub(crate) use partitioner::{Partitioner, Placement, priorities_of};
 pub(crate) use pending::Caller;
 pub use pending::{AppendFuture, Pending};
 pub(crate) use unique_key::KeyGenerator;
 
 use crate::files::clock::{Clock, ClockSteps};
 use crate::files::codec::QueueKind;
+use crate::files::codec::batch::key_of_batch;
 use crate::files::codec::inherited::own_properties;
 use crate::files::codec::properties::InnerBatch;
 use crate::files::codec::record::NewRecord;
@@ -313,7 +315,11 @@ impl Writer {
     ) -> Result<AppendResult> {
         let mut new_record = builder.message(message, topic, queue_id);
         builder.check(message, &mut new_record)?;
-        self.write_records(slice::from_ref(&new_record), topic, queue_id, 1)
+        let new_records = slice::from_ref(&new_record);
+        match builder.queue_offset {
+            None => self.write_records(new_records, topic, queue_id, 1),
+            Some(offset) => self.write_records_if(new_records, (topic, queue_id), 1, offset),
+        }
     }
 
     /// Writes a message to the queue of a `QueueAppender`, without waiting for its sync.
@@ -420,19 +426,42 @@ impl Writer {
     }
 
     /// Writes the messages of a batch to the log, one record for each.
-    pub(crate) fn write_batch(&self, batch: &EncodedBatch<'_>) -> Result<AppendResult> {
-        let (topic, queue_id) = self.queue_of(&batch.shared)?;
+    pub(crate) fn write_batch(
+        &self,
+        batch: &EncodedBatch<'_>,
+        placement: Placement,
+    ) -> Result<AppendResult> {
+        let (topic, queue_id) = self.queue_of_batch(batch, placement)?;
         let shared = Message { properties: &own_properties(&batch.shared), ..batch.shared };
         let new_records =
             self.builder.batch(&EncodedBatch { shared, ..*batch }, topic, queue_id)?;
         let count = u32::try_from(new_records.len())
             .map_err(|_| Error::new(Status::BatchIllegal, "the batch has too many items"))?;
-        self.write_records(&new_records, topic, queue_id, count)
+        match placement.queue_offset {
+            None => self.write_records(&new_records, topic, queue_id, count),
+            Some(offset) => self.write_records_if(&new_records, (topic, queue_id), count, offset),
+        }
+    }
+
+    /// Like [`Writer::queue_of`], for a batch.
+    fn queue_of_batch<'m>(
+        &self,
+        batch: &EncodedBatch<'m>,
+        placement: Placement,
+    ) -> Result<(&'m str, i32)> {
+        let needs_key = placement.follows_key && self.partitioner.known(&batch.shared).is_none();
+        let key = if needs_key { key_of_batch(batch) } else { None };
+        let keys = if key.is_some() { key.as_slice() } else { batch.shared.keys };
+        let message = Message { keys, ..batch.shared };
+        if placement.queue_offset.is_some() {
+            self.partitioner.check_has_queue(&message)?;
+        }
+        self.queue_of(&message).map(|(_, queue_id)| (batch.shared.topic, queue_id))
     }
 
     /// Writes a batch to the log as one record.
     pub(crate) fn write_inner_batch(&self, batch: &EncodedBatch<'_>) -> Result<AppendResult> {
-        let (topic, queue_id) = self.queue_of(&batch.shared)?;
+        let (topic, queue_id) = self.queue_of_batch(batch, Placement::BY_KEY)?;
         let shared = Message { properties: &own_properties(&batch.shared), ..batch.shared };
         self.write_as_inner_batch(
             &self.builder,
@@ -469,8 +498,18 @@ impl Writer {
         count: u32,
     ) -> Result<AppendResult> {
         let queue = (&*self.topics, (topic, queue_id));
-        let write =
-            || self.log.lock()?.find_queue_and_write(new_records, queue, count, Publish::AtOnce);
+        self.noting_waiting(topic, || {
+            self.log.lock()?.find_queue_and_write(new_records, queue, count, Publish::AtOnce)
+        })
+    }
+
+    /// Calls `write`, and notes its record for the job table if jobs wait in this topic.
+    #[inline(always)]
+    fn noting_waiting(
+        &self,
+        topic: &str,
+        write: impl FnOnce() -> Result<AppendResult>,
+    ) -> Result<AppendResult> {
         if [TIMER_TOPIC, SCHEDULE_TOPIC].contains(&topic) { self.for_jobs(write) } else { write() }
     }
 

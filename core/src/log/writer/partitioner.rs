@@ -16,11 +16,30 @@ use crate::types::status::Status;
 
 /// As the queue id of a [`Message`]: the store chooses the queue.
 ///
-/// Messages with the same first key get to the same queue, and all others take turns. A topic
+/// Messages with the same first key get to the same queue, and all others take turns. A batch
+/// without keys of its own has the first key of its messages, if all have the same one. A topic
 /// without a fixed number of queues has all these messages in queue 0; see [`Store::create_topic`].
 ///
 /// [`Store::create_topic`]: crate::Store::create_topic
 pub const ANY_QUEUE: i32 = -1;
+
+/// What a call says about the place of its batch, beside the queue id and the keys of the batch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Placement {
+    /// Whether the first key of the messages chooses the queue, if all have the same one.
+    pub(crate) follows_key: bool,
+    /// The queue offset that the first message must get.
+    pub(crate) queue_offset: Option<u64>,
+}
+
+impl Placement {
+    pub(crate) const BY_KEY: Self = Self { follows_key: true, queue_offset: None };
+    pub(crate) const IN_TURN: Self = Self { follows_key: false, queue_offset: None };
+
+    pub(crate) const fn at(queue_offset: u64) -> Self {
+        Self { follows_key: true, queue_offset: Some(queue_offset) }
+    }
+}
 
 /// The topics with a fixed number of queues.
 #[derive(Debug, Default)]
@@ -62,6 +81,18 @@ impl Partitioner {
             ANY_QUEUE => (!self.is_used.load(Ordering::Acquire)).then_some(0),
             queue_id => (queue_id >= 0).then_some(queue_id),
         }
+    }
+
+    /// Fails if the message would go to whichever queue has its turn.
+    pub(super) fn check_has_queue(&self, message: &Message<'_>) -> Result<()> {
+        let has_several =
+            || self.topics.read().get(message.topic).is_some_and(|it| it.queue_count > 1);
+        if message.queue_id == ANY_QUEUE && message.keys.is_empty() && has_several() {
+            let what =
+                "the topic has several queues: a conditional append needs a queue id or a key";
+            return Err(Error::new(Status::InvalidArgument, what));
+        }
+        Ok(())
     }
 
     fn choose(&self, message: &Message<'_>) -> i32 {

@@ -2,6 +2,7 @@
 //! caller has checked the message, and [has the job table](Writer::with_jobs).
 
 use super::{Extras, Writer};
+use crate::log::commit_log::RecordBuilder;
 use crate::log::jobs::{Rule, Table};
 use crate::runtime::error::Result;
 use crate::types::message::Message;
@@ -11,6 +12,7 @@ impl Writer {
     /// Writes a message in place of the job that waits with its key.
     pub(super) fn debounce(
         &self,
+        builder: &RecordBuilder,
         table: &Table,
         message: &Message<'_>,
         key: &str,
@@ -20,7 +22,7 @@ impl Writer {
         // One record ends the old job and begins the new one, so that a crash leaves one of them.
         let replaces = earlier.last().map(|job| job.offset);
         let extras = Extras { schedule: None, rule: Some(Rule::Debounce), replaces };
-        let appended = self.write_at(&self.builder, message, now_ms, extras)?;
+        let appended = self.write_at(builder, message, now_ms, extras)?;
         let marked =
             earlier.into_iter().try_for_each(|job| self.write_cancellation(table, job, None));
         marked.map(|()| appended).map_err(|error| error.with_appended(appended))
@@ -29,6 +31,7 @@ impl Writer {
     /// Writes a message unless an unfinished job holds its key.
     pub(super) fn write_unless_held(
         &self,
+        builder: &RecordBuilder,
         table: &mut Table,
         message: &Message<'_>,
         key: &str,
@@ -40,7 +43,7 @@ impl Writer {
             return Ok(first);
         }
         let extras = Extras { rule: Some(rule), ..Extras::default() };
-        let appended = self.write_at(&self.builder, message, now_ms, extras)?;
+        let appended = self.write_at(builder, message, now_ms, extras)?;
         let noted = self.keep_file_in_rebuilds(table, appended, now_ms);
         noted.map(|()| appended).map_err(|error| error.with_appended(appended))
     }

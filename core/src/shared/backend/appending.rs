@@ -8,13 +8,13 @@ use crate::backend::{Appending, Appends};
 use crate::collections::OrderedMap;
 use crate::files::codec::batch::items_after;
 use crate::log::flush::{CompletionSink, PendingCompletion};
-use crate::log::writer::{Caller, Pending, Writer};
+use crate::log::writer::{Caller, Pending, Placement, Writer};
 use crate::readable::StoreReader;
 use crate::runtime::error::{Error, Result};
 use crate::shared::election::is_of_resignation;
-use crate::shared::leader::calls::{APPEND, Calls, Outcome};
+use crate::shared::leader::calls::{APPEND, APPEND_PLACED, Calls, Outcome};
 use crate::shared::transport::{
-    AnswerWhen, Appended, Frame, Limit, Line, Sender, malformed, put_appends,
+    AnswerWhen, Appended, Frame, Limit, Line, Sender, malformed, placement_of, put_appends,
 };
 use crate::types::message::Message;
 use crate::types::offset::{AppendResult, QueueOffset};
@@ -74,12 +74,13 @@ impl<'a> Sending<'a> {
     fn note(&mut self, index: usize, appended: AppendResult) {
         match (&mut self.rest, self.begun) {
             // A program may have copied the mark to another message.
-            (Appends::Batch(_), Some(begun)) if begun.queue_id != appended.queue_id => {}
-            (Appends::Batch(batch), _) if !batch.items.is_empty() => {
+            (Appends::Batch(..), Some(begun)) if begun.queue_id != appended.queue_id => {}
+            (Appends::Batch(batch, placement), _) if !batch.items.is_empty() => {
+                placement.queue_offset = placement.queue_offset.map(|offset| offset + 1);
                 batch.items = items_after(batch.items, 1);
                 self.begun = Some(self.begun.map_or(appended, |begun| joined(begun, appended)));
             }
-            (Appends::Batch(_), _) => {}
+            (Appends::Batch(..), _) => {}
             _ => drop(self.found.entry(self.first.later(index).number).or_insert(appended)),
         }
     }
@@ -88,8 +89,10 @@ impl<'a> Sending<'a> {
     fn take_found(&mut self, results: &mut Vec<AppendResult>) {
         let whole = match self.rest {
             Appends::Each(_) => None,
-            Appends::Batch(batch) => self.begun.take_if(|_| batch.items.is_empty()),
-            Appends::InnerBatch(_) | Appends::Half(_) => self.found.remove(&self.first.number),
+            Appends::Batch(batch, _) => self.begun.take_if(|_| batch.items.is_empty()),
+            Appends::At(..) | Appends::InnerBatch(_) | Appends::Half(_) => {
+                self.found.remove(&self.first.number)
+            }
         };
         self.advance(whole.into_iter().collect(), results);
     }
@@ -98,7 +101,11 @@ impl<'a> Sending<'a> {
 /// Whether a message can be a duplicate because an earlier job is still running.
 fn asks_whether_finished(appends: Appends<'_>) -> bool {
     let asks = |message: &Message<'_>| message.unique_key.is_some();
-    matches!(appends, Appends::Each(messages) if messages.iter().any(asks))
+    match appends {
+        Appends::Each(messages) => messages.iter().any(asks),
+        Appends::At(message, _) => asks(message),
+        Appends::Batch(..) | Appends::InnerBatch(_) | Appends::Half(_) => false,
+    }
 }
 
 /// The result of a batch of which two leaders have each stored a part.
@@ -153,9 +160,21 @@ impl Shared {
             }
             _ => Line::Calls,
         };
-        let mut request = Frame::of(&(APPEND, (first, when)));
+        let mut request = match placement_of(appends) {
+            None => Frame::of(&(APPEND, (first, when))),
+            Some(placement) => Frame::of(&(APPEND_PLACED, ((first, when), placement))),
+        };
         put_appends(&mut request, appends);
-        self.election().send(limit, || self.election().session.ask(line, &mut request, limit))
+        let election = self.election();
+        match (election.send(limit, || election.session.ask(line, &mut request, limit)), appends) {
+            // A leader before protocol 9 does not look at the keys of a batch.
+            (Err(error), Appends::Batch(batch, Placement::BY_KEY))
+                if error.status() == Status::Unsupported =>
+            {
+                self.send(Appends::Batch(batch, Placement::IN_TURN), first, when, limit)
+            }
+            (sent, _) => sent,
+        }
     }
 
     /// Stores each message once, and adds the results. Returns whether all are known to be durable,

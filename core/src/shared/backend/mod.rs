@@ -314,7 +314,8 @@ impl Backend for Shared {
     ///
     /// 1. Calls no longer wait for a stalled leader. Listeners finish their messages.
     /// 2. The program's calls are refused, and its appends get their results.
-    /// 3. A client has the leader sync its appends and save the offsets of its groups.
+    /// 3. A client has the leader sync its appends and save the offsets of its groups. The
+    ///    leader lets retention do a last pass, and serves its clients meanwhile.
     /// 4. The process leaves the store. If it leads, it closes the engine, and another takes over.
     fn close(&self, grace: Duration) -> Result<()> {
         let election = self.election();
@@ -337,6 +338,7 @@ impl Backend for Shared {
         drop(self.appending.try_write_for(APPENDS_TIMEOUT));
         self.syncs.stop();
         self.consumers.close();
+        election.service().inspect(|service| service.engine.clean_before_closing());
         let saved = if election.leader().is_some() { Ok(()) } else { self.save() };
         // The program can still ask where the log ended.
         let _ = self.view.reader.max_offset();

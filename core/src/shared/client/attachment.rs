@@ -5,12 +5,15 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Instant;
 
+use crate::options::WhenFull;
 use crate::runtime::error::Result;
 use crate::runtime::watermark::Watermark;
 use crate::shared::election::Election;
 use crate::shared::leader::calls::{ATTACH, Call, NOTICE, Outcome};
 use crate::shared::settings;
-use crate::shared::transport::{CHECK_EVERY, Frame, Limit, Link, WITH_TEMPORARY_SETTINGS, Wire};
+use crate::shared::transport::{
+    CHECK_EVERY, Frame, Limit, Link, WITH_TEMPORARY_SETTINGS, WITH_WHEN_FULL, Wire, leader_lacks,
+};
 use crate::sys::sync::Mutex;
 
 #[derive(Debug, Default)]
@@ -37,13 +40,19 @@ impl Attachment {
         let request = |protocol| {
             self.protocol.store(protocol, Ordering::SeqCst);
             let mut named = own.to_store();
+            let refuses = |value: &String| *value == WhenFull::Refuse.to_string();
+            if protocol < WITH_WHEN_FULL
+                && settings::in_force(&named).get("when_full").is_some_and(refuses)
+            {
+                return Err(leader_lacks("the option when_full"));
+            }
             if protocol < WITH_TEMPORARY_SETTINGS {
                 named = settings::in_force(&named);
             }
             let mut request = Frame::new();
             request.put(&(ATTACH, (session.id(), std::process::id())));
             request.put(&(named, own.is_worker()));
-            request
+            Ok(request)
         };
         let send = || session.ask_and_stay::<bool>(request, limit);
         let stays = loop {

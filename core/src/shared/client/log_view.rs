@@ -235,6 +235,13 @@ impl LeaderLog for LogView {
         }
     }
 
+    fn known_durable(&self) -> u64 {
+        match self.election.service() {
+            Some(service) => service.engine.positions().durable.get(),
+            None => self.durable.load(Ordering::Relaxed),
+        }
+    }
+
     fn dispatched(&self) -> u64 {
         match self.election.service() {
             Some(service) => service.engine.positions().dispatched.get(),

@@ -36,6 +36,8 @@ pub(crate) const ATTACH: u8 = 2;
 pub(crate) const NOTICE: u8 = 3;
 /// Asks for the memory in which a consumer gets [offers](crate::shared::offer).
 pub(crate) const OFFERS: u8 = 6;
+/// Like [`APPEND`], with a [`Placement`](crate::log::writer::Placement).
+pub(crate) const APPEND_PLACED: u8 = 131;
 
 /// What became of a call that is not simply repeated.
 pub(crate) enum Outcome<T> {

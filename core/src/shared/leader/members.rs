@@ -31,6 +31,7 @@ use crate::shared::transport::{Fields, Frame, Wire, structs};
 use crate::sys::SharedMemory;
 use crate::sys::sync::Mutex;
 use crate::types::offset::QueueOffset;
+use crate::types::status::Status;
 
 /// How long the consumers of the last leader have time to join. Usually they need some
 /// milliseconds, but the system may have stopped their process.
@@ -325,11 +326,16 @@ impl ClientMembers {
     ) -> Result<Option<bool>> {
         let Some(member) = self.find_settled(member) else { return Ok(None) };
         let mut deliveries = Vec::new();
+        let mut deleted = Vec::new();
         for (receipt, reason) in &failed {
             // A retry is a copy of the message.
             let message = match self.engine.readable().read_at(member.record_of(receipt)) {
                 // Retention can have deleted the record of an attempt that is over.
                 Err(_) if !member.holds(receipt) => continue,
+                Err(error) if error.status() == Status::OffsetOutOfRange => {
+                    deleted.push(receipt);
+                    continue;
+                }
                 read => read?,
             };
             let delivery = Delivery::new(message, member.receiver(), receipt);
@@ -341,8 +347,10 @@ impl ClientMembers {
             ([], _) => Ok(false),
             (all, _) => member.retry_all_later(all).map(|()| true),
         };
+        // The group skips a deleted message when it reads it again, and logs that.
+        let released = deleted.into_iter().filter(|receipt| member.release_at(receipt)).count();
         self.engine.commit_log();
-        retried.map(Some)
+        retried.map(|was_held| Some(was_held || released > 0))
     }
 
     /// Lets a message stay unacknowledged for so many milliseconds from now on.

@@ -5,7 +5,9 @@ use std::time::{Duration, UNIX_EPOCH};
 use super::wire::{Fields, Frame, Wire, choices, malformed, structs};
 use crate::backend::Appends;
 use crate::files::codec::RecordView;
+use crate::files::codec::batch::key_of_batch;
 use crate::files::codec::properties::PROPERTY_SENDER;
+use crate::log::writer::Placement;
 use crate::runtime::error::{Error, Result};
 use crate::types::message::{Due, EncodedBatch, Message, milliseconds};
 use crate::types::offset::AppendResult;
@@ -13,7 +15,28 @@ use crate::types::offset::AppendResult;
 /// What an empty message takes in a frame.
 const LEAST_MESSAGE_BYTES: usize = 13;
 
-/// Writes the messages. [`with_appends`] reads them.
+/// The placement that a request must name beside its messages. `None` if that makes no difference.
+pub(crate) fn placement_of(appends: Appends<'_>) -> Option<Placement> {
+    match appends {
+        Appends::At(_, queue_offset) => Some(Placement::at(queue_offset)),
+        Appends::Batch(batch, placement) => {
+            let has_key = || placement.follows_key && key_of_batch(&batch).is_some();
+            (placement.queue_offset.is_some() || has_key()).then_some(placement)
+        }
+        Appends::Each(_) | Appends::InnerBatch(_) | Appends::Half(_) => None,
+    }
+}
+
+/// The messages of a request, with the placement that it names.
+pub(crate) fn with_placement(appends: Appends<'_>, placement: Placement) -> Result<Appends<'_>> {
+    match (appends, placement.queue_offset) {
+        (Appends::Each([message]), Some(queue_offset)) => Ok(Appends::At(message, queue_offset)),
+        (Appends::Batch(batch, _), _) => Ok(Appends::Batch(batch, placement)),
+        _ => Err(malformed()),
+    }
+}
+
+/// Writes the messages without their placement. [`with_appends`] reads them.
 pub(crate) fn put_appends(frame: &mut Frame, appends: Appends<'_>) {
     let (kind, batch) = match appends {
         Appends::Each(messages) => {
@@ -21,11 +44,12 @@ pub(crate) fn put_appends(frame: &mut Frame, appends: Appends<'_>) {
             frame.put(&(0u8, messages.len() as u32));
             return messages.iter().for_each(|message| put_message(frame, message));
         }
+        Appends::At(message, _) => return put_appends(frame, Appends::one(message)),
         Appends::Half(message) => {
             frame.put(&3u8);
             return put_message(frame, message);
         }
-        Appends::Batch(batch) => (1u8, batch),
+        Appends::Batch(batch, _) => (1u8, batch),
         Appends::InnerBatch(batch) => (2, batch),
     };
     frame.put(&kind);
@@ -218,7 +242,9 @@ pub(crate) fn with_appends<T>(
     }
     let appends = match (kind, &*messages) {
         (0, messages) => Appends::Each(messages),
-        (1, &[shared]) => Appends::Batch(EncodedBatch { shared, items: fields.take()? }),
+        (1, &[shared]) => {
+            Appends::Batch(EncodedBatch { shared, items: fields.take()? }, Placement::IN_TURN)
+        }
         (2, &[shared]) => Appends::InnerBatch(EncodedBatch { shared, items: fields.take()? }),
         (3, [message]) => Appends::Half(message),
         _ => return Err(malformed()),
@@ -300,6 +326,7 @@ impl Sender {
 
 structs! {
     Appended { end, results, error }
+    Placement { follows_key, queue_offset }
     Sender { session, number }
 }
 

@@ -19,6 +19,9 @@ pub(crate) const WITH_LEFTOVERS: u32 = 8;
 /// From this protocol on, a leader knows the option `continues` of a consumer.
 pub(crate) const WITH_CONTINUES: u32 = 9;
 
+/// From this protocol on, a leader knows the setting `when_full`.
+pub(crate) const WITH_WHEN_FULL: u32 = 9;
+
 /// The first protocol that has the request with a number.
 pub(super) fn protocol_of(request: u8) -> u32 {
     match request {
@@ -96,6 +99,13 @@ impl std::fmt::Display for Greeting {
             write!(f, "version {version} (protocols {oldest} to {newest})")
         }
     }
+}
+
+/// The error for a call or an option that the leader does not know.
+pub(crate) fn leader_lacks(what: &str) -> Error {
+    let what =
+        format!("the leader of the store has an earlier version of cairnlog, without {what}");
+    Error::new(Status::Unsupported, what).advise("upgrade all processes")
 }
 
 fn mismatch(process: &str, leader: &Greeting, client: &Greeting) -> Error {

@@ -29,11 +29,15 @@ mod spin;
 mod values;
 mod wire;
 
-pub(super) use appends::{AnswerWhen, Appended, MessageBytes, Sender, put_appends, with_appends};
+pub(super) use appends::{
+    AnswerWhen, Appended, MessageBytes, Sender, placement_of, put_appends, with_appends,
+    with_placement,
+};
 pub(super) use connection::Line;
 pub(super) use gather::{Gather, GathererWaker};
 pub(super) use greeting::{
-    WITH_CONTINUES, WITH_LEFTOVERS, WITH_TEMPORARY_SETTINGS, WITH_TRACEBACKS,
+    WITH_CONTINUES, WITH_LEFTOVERS, WITH_TEMPORARY_SETTINGS, WITH_TRACEBACKS, WITH_WHEN_FULL,
+    leader_lacks,
 };
 pub(super) use leader_wait::{Limit, milliseconds};
 pub(super) use link::{CHECK_EVERY, Link};

@@ -6,7 +6,7 @@ use std::time::SystemTime;
 
 use super::appends::Sender;
 use super::connection::{Connection, Line};
-use super::greeting::{Greeting, protocol_of};
+use super::greeting::{Greeting, leader_lacks, protocol_of};
 use super::leader_wait::{LeaderWait, Limit, Stalls};
 use super::link::Link;
 use super::wire::{Frame, Wire};
@@ -166,9 +166,7 @@ impl Session {
         let number = if line == Line::Calls { request.fields().first() } else { None };
         if number.is_some_and(|number| connection.protocol < protocol_of(*number)) {
             self.keep(connection);
-            let what =
-                "the leader of the store has an earlier version of cairnlog, without this call";
-            return Ok(Err(Error::new(Status::Unsupported, what).advise("upgrade all processes")));
+            return Ok(Err(leader_lacks("this call")));
         }
         let answer = self.exchange(&mut connection, request, &self.leader_wait(limit))?;
         self.keep(connection);
@@ -195,11 +193,14 @@ impl Session {
     /// protocol.
     pub(crate) fn ask_and_stay<T: for<'a> Wire<'a>>(
         &self,
-        request: impl FnOnce(u32) -> Frame,
+        request: impl FnOnce(u32) -> Result<Frame>,
         limit: Limit,
     ) -> Asked<Result<(T, Link)>> {
         let mut connection = self.greet(limit)?;
-        let mut request = request(connection.protocol);
+        let mut request = match request(connection.protocol) {
+            Ok(request) => request,
+            Err(error) => return Ok(Err(error)),
+        };
         let answer = self.exchange(&mut connection, &mut request, &self.leader_wait(limit))?;
         Ok(answer.map(|answer| (answer, connection.link)))
     }

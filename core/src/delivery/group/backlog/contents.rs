@@ -69,9 +69,13 @@ impl<'a> Contents<'a> {
         }
         let end = log.committed().get();
         let mut walk = Walk::new(log, self.end.max(log.min_offset()), CrcCheck::Skip);
+        let known_end = self.source.jobs.parts.known_end.min(end);
         while walk.position() < end {
             if let LogItem::Free | LogItem::Damaged(_) = walk.visit(|record| self.add(record)) {
-                break;
+                if walk.position() >= known_end {
+                    break;
+                }
+                walk.skip_damage(known_end);
             }
         }
         self.end = walk.position();

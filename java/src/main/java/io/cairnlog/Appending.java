@@ -29,6 +29,16 @@ final class Appending {
     }
   }
 
+  static AppendResult append(EncodedBatch batch, Append append) {
+    long bytes = Math.max(batch.encodedBytes(), AppendResult.BYTES);
+    try (Scratch scratch = Scratch.withCapacity(bytes)) {
+      batch.write(scratch.buffer());
+      append.call(scratch.address(), scratch.length(), scratch.capacity());
+      scratch.buffer().clear();
+      return AppendResult.read(scratch.buffer());
+    }
+  }
+
   private static Scratch scratchFor(Message message) {
     return Scratch.withCapacity(Math.max(message.encodedBytes(), AppendResult.BYTES));
   }

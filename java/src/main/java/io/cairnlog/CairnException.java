@@ -146,6 +146,8 @@ public class CairnException extends RuntimeException {
           return new StoreLockedException(this);
         case FENCED:
           return new StoreFencedException(this);
+        case CONFLICT:
+          return new ConflictException(this);
         default:
           break;
       }

@@ -25,9 +25,10 @@ import java.util.concurrent.Executor;
  *
  * <ul>
  * <li>Appending: {@link #every(String, String, Message) every}, {@link #createTopic createTopic},
- * {@link #createPriorityTopic createPriorityTopic}, {@link #queue queue}, {@link #appendBatch
- * appendBatch}, {@link #appendInnerBatch appendInnerBatch}, {@link #beginTransaction
- * beginTransaction}, {@link #transactions transactions}
+ * {@link #createPriorityTopic createPriorityTopic}, {@link #queue queue}, {@link #appendIf
+ * appendIf}, {@link #appendBatch appendBatch}, {@link #appendBatchIf appendBatchIf}, {@link
+ * #appendInnerBatch appendInnerBatch}, {@link #beginTransaction beginTransaction}, {@link
+ * #transactions transactions}
  * <li>Removing jobs: {@link #cancel(String, String, boolean) cancel}, {@link #purgeTopic
  * purgeTopic}, {@link #deleteTopic deleteTopic}
  * <li>Waiting: {@link #flush flush}, {@link #waitDurable waitDurable}, {@link #waitDispatched
@@ -335,7 +336,8 @@ public final class CairnStore extends ReadableStore {
   }
 
   /**
-   * Appends a batch as consecutive records: all of them or none.
+   * Appends a batch as consecutive records: all of them or none. If the batch names neither a queue
+   * nor keys, and all its messages have the same first key, it goes to the queue of this key.
    *
    * @return the position of the first record, and the number of messages
    * @throws CairnException {@link Status#BATCH_ILLEGAL} if the batch is not encoded correctly;
@@ -343,6 +345,36 @@ public final class CairnStore extends ReadableStore {
    */
   public AppendResult appendBatch(EncodedBatch batch) {
     return call(store -> appendEncoded(store, batch, false));
+  }
+
+  /**
+   * Appends a message only if it gets this queue offset, so only if no other message was appended
+   * to its queue since you have read it. An empty queue has the queue offset 0.
+   *
+   * @param message the message, without a delay; in a topic with several queues, it needs a queue
+   *     id or a key
+   * @return its position
+   * @throws ConflictException if the queue is at another queue offset; nothing was stored
+   * @throws CairnException {@link Status#UNSUPPORTED} on a cluster; otherwise as {@link #append}
+   */
+  public AppendResult appendIf(Message message, long queueOffset) {
+    return call(store -> Appending.append(message, conditional(store, false, queueOffset)));
+  }
+
+  /**
+   * Appends a batch as {@link #appendBatch} does, but only if its first message gets this queue
+   * offset.
+   *
+   * @return the position of the first record, and the number of messages
+   * @throws ConflictException if the queue is at another queue offset; nothing was stored
+   */
+  public AppendResult appendBatchIf(EncodedBatch batch, long queueOffset) {
+    return call(store -> Appending.append(batch, conditional(store, true, queueOffset)));
+  }
+
+  private static Appending.Append conditional(long store, boolean isBatch, long queueOffset) {
+    return (scratch, length, capacity) ->
+        Native.storeAppendIf(store, scratch, length, capacity, isBatch, queueOffset);
   }
 
   /**
@@ -358,14 +390,10 @@ public final class CairnStore extends ReadableStore {
   }
 
   private static AppendResult appendEncoded(long store, EncodedBatch batch, boolean inner) {
-    long bytes = Math.max(batch.encodedBytes(), AppendResult.BYTES);
-    try (Scratch scratch = Scratch.withCapacity(bytes)) {
-      batch.write(scratch.buffer());
-      Native.storeAppendBatch(
-          store, scratch.address(), scratch.length(), scratch.capacity(), inner);
-      scratch.buffer().clear();
-      return AppendResult.read(scratch.buffer());
-    }
+    return Appending.append(
+        batch,
+        (scratch, length, capacity) ->
+            Native.storeAppendBatch(store, scratch, length, capacity, inner));
   }
 
   /**
@@ -741,9 +769,9 @@ public final class CairnStore extends ReadableStore {
    * messages that are still needed.
    *
    * <p>The documentation of the option {@code retention_rule} says how messages move. With that
-   * rule, a log that is larger than {@code max_total_bytes} only causes a warning. A master keeps
-   * the files that a slave has not copied, for up to an hour after the slave has disconnected. A
-   * slave deletes a file after its master has.
+   * rule, a log that is larger than {@code max_total_bytes} loses no job. A master keeps the files
+   * that a slave has not copied, for up to an hour after the slave has disconnected. A slave
+   * deletes a file after its master has.
    */
   public RemovedFiles removeExpired() {
     byte[] result = call(Native::storeRemoveExpired);

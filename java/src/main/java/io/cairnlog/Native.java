@@ -4,7 +4,7 @@ package io.cairnlog;
 /** The native methods of the engine. */
 final class Native {
   /** A hash of these methods and the version of their formats. The library must have the same. */
-  static final int ABI_VERSION = 1994377984;
+  static final int ABI_VERSION = 260998553;
 
   private Native() {}
 
@@ -34,6 +34,9 @@ final class Native {
 
   static native void storeAppendBatch(
       long store, long scratch, int length, int capacity, boolean inner);
+
+  static native void storeAppendIf(
+      long store, long scratch, int length, int capacity, boolean isBatch, long offset);
 
   static native void storeFlush(long store);
 

@@ -92,8 +92,8 @@ public enum Status {
    */
   DISPATCH_BLOCKED(110),
   /**
-   * The disk is fuller than {@code disk_space_warning_ratio}. The store refuses appends until there
-   * is room.
+   * The disk is fuller than {@code disk_space_warning_ratio}, or the log has reached its limit and
+   * {@code when_full} is {@code refuse}. The store refuses appends until there is room.
    */
   DISK_USAGE_HIGH(111),
   /**
@@ -119,6 +119,11 @@ public enum Status {
   BROKER_UNAVAILABLE(117),
   /** A broker has refused the request. The text has its reason. */
   BROKER_REFUSED(118),
+  /**
+   * A conditional append would have got another queue offset than it names. Nothing was stored. The
+   * offset of the error is the next queue offset of the queue.
+   */
+  CONFLICT(119),
   /** A system call failed. The error has the operating system's error number. */
   IO(200),
   /** The disk or the quota is full. Nothing was stored. Appends work again when there is room. */

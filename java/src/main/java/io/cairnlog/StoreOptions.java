@@ -369,9 +369,10 @@ public final class StoreOptions {
     }
 
     /**
-     * How much disk space the store reserves for the next messages, so that appends do not wait. As
-     * a log file fills, the store reserves more, up to four times as much. It prepares up to this
-     * much memory, too. 1 MiB to 1 GiB; default 32 MiB.
+     * How much disk space the store reserves for the next messages, so that appends do not wait. It
+     * prepares up to this much memory, too. As a log file fills, the store reserves up to four
+     * times as much. While it gets more than 64 MiB each second, it may reserve the rest of the
+     * file and the next one. 1 MiB to 1 GiB; default 32 MiB.
      */
     public Builder reserveAheadBytes(long value) {
       return set("reserve_ahead_bytes", value);
@@ -428,9 +429,19 @@ public final class StoreOptions {
     }
 
     /**
+     * Lets the tail of a topic fail with {@code OFFSET_OUT_OF_RANGE} if retention may have deleted
+     * messages that it has not returned. With {@code false} it logs a warning, and continues.
+     * Default false.
+     */
+    public Builder strictTail(boolean value) {
+      return set("strict_tail", value);
+    }
+
+    /**
      * How opening treats a damaged record that has good records after it. {@code refuse} fails with
-     * {@code CORRUPTION} and changes nothing. {@code truncate} ends the log at the damage and keeps
-     * the removed bytes in {@code lost+found/}. Refuse or truncate; default refuse.
+     * {@code CORRUPTION} and changes nothing. {@code truncate} ends the log at the damage, or
+     * before its marked batch, and keeps the removed bytes in {@code lost+found/}. Refuse or
+     * truncate; default refuse.
      */
     public Builder damagePolicy(DamagePolicy value) {
       return set("damage_policy", value);
@@ -623,12 +634,22 @@ public final class StoreOptions {
     }
 
     /**
-     * The log's size limit, or 0 for none. Above it the oldest files are deleted at any hour, but
-     * never the newest. With the rule {@code jobs}, the store only logs a warning. A shared store
-     * keeps it. Default 0 B.
+     * The log's size limit, or 0 for none. It needs {@code retention_enable} or {@code when_full}.
+     * Above it the oldest files are deleted at any hour, but never the newest. With the rule {@code
+     * jobs}, the store only logs a warning, unless {@code when_full} is {@code refuse}. A shared
+     * store keeps it. Default 0 B.
      */
     public Builder maxTotalBytes(long value) {
       return set("max_total_bytes", value);
+    }
+
+    /**
+     * What happens at {@code max_total_bytes}. With {@code delete}, retention follows its rule.
+     * With {@code refuse}, appends fail with {@code DISK_USAGE_HIGH} until workers have finished
+     * the oldest jobs. A shared store keeps it. Default delete.
+     */
+    public Builder whenFull(WhenFull value) {
+      return set("when_full", value);
     }
 
     /**
@@ -647,8 +668,9 @@ public final class StoreOptions {
     }
 
     /**
-     * How often the store measures the disk and deletes files. A shared store keeps it. At least 1
-     * ms; default 10000 ms.
+     * How often the store measures the disk and deletes files. It also does so when a log file
+     * begins and when it closes, unless this is more than 10 seconds. A shared store keeps it. At
+     * least 1 ms; default 10000 ms.
      */
     public Builder cleanResourceIntervalMs(long value) {
       return set("clean_resource_interval_ms", value);

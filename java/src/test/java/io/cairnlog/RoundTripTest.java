@@ -179,6 +179,21 @@ class RoundTripTest extends StoreTestCase {
   }
 
   @Test
+  void aConditionalAppendGetsItsQueueOffsetOrNone() {
+    EncodedBatch batch =
+        EncodedBatch.of(Message.builder(TOPIC).build(), List.of(message("b"), message("c")));
+    try (CairnStore store = openSmall()) {
+      assertEquals(0, store.appendIf(message("a"), 0).queueOffset());
+      assertEquals(2, store.appendBatchIf(batch, 1).messageCount());
+      ConflictException late =
+          assertThrows(ConflictException.class, () -> store.appendIf(message("late"), 1));
+      assertEquals(3, late.nextQueueOffset());
+      assertThrows(ConflictException.class, () -> store.appendBatchIf(batch, 4));
+      assertEquals(List.of("a", "b", "c"), bodies(store));
+    }
+  }
+
+  @Test
   void theMarkOfABatchIsNotShown() {
     List<Message> items = List.of(message("a"), message("b"), message("c"));
     StoreOptions options = StoreOptions.builder().appendBatchMark(true).build();

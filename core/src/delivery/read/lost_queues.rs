@@ -1,0 +1,78 @@
+//! Queues whose files were lost while no process had the store open for writing.
+//!
+//! The next writer builds them again. Until then, a reader must not take such a queue for shorter
+//! than it is.
+
+use std::sync::Arc;
+
+use super::Follower;
+use crate::collections::OrderedMap;
+use crate::files::codec::record::CrcCheck;
+use crate::files::lock::is_locked;
+use crate::indexes::consume_queue::{ConsumeQueues, MAX_INDEX};
+use crate::log::checkpoint;
+use crate::log::commit_log::Walk;
+use crate::options::StoreOptions;
+use crate::runtime::error::{Error, Result};
+use crate::sys::disk::Access;
+use crate::types::status::Status;
+
+/// The queue offset of the last message that each such queue lacks, by topic and queue id.
+pub(super) type LostQueues = OrderedMap<(String, i32), u64>;
+
+impl Follower {
+    /// Fails if a queue has lost a message, and no writer is there to build it again. `is_needed`
+    /// gets the topic, the queue id, and the queue offset of the last such message.
+    pub(crate) fn check_queues(&self, is_needed: impl Fn(&str, i32, u64) -> bool) -> Result<()> {
+        let lost = match self.lost.get() {
+            Some(lost) => lost,
+            None => self.find_lost_queues().map(|found| self.lost.get_or_init(|| found))?,
+        };
+        for ((topic, queue_id), &last) in lost {
+            if !is_needed(topic, *queue_id, last) || is_locked(&self.store_path) {
+                continue;
+            }
+            if !self.queue(topic, *queue_id)?.map_or(Ok(false), |queue| queue.has(last))? {
+                let what = format!("a file of queue {queue_id} of {topic} is missing or damaged");
+                return Err(Error::new(Status::Corruption, what)
+                    .at_path(&self.store_path)
+                    .advise("`cairnlog recover`, or any opening for writing, builds it again"));
+            }
+        }
+        Ok(())
+    }
+
+    /// Compares the queues with the checkpoint, and only if they differ also with the log.
+    fn find_lost_queues(&self) -> Result<LostQueues> {
+        let mut lost = LostQueues::new();
+        let path = &self.store_path;
+        if self.has_leader() || is_locked(path) {
+            return Ok(lost);
+        }
+        let known = checkpoint::read_if_possible(self.log.disk(), path)?;
+        let Some(notes) = known.and_then(|known| known.notes) else { return Ok(lost) };
+        let disk = Arc::clone(self.log.shared_disk());
+        let queues = ConsumeQueues::new(disk, path, &StoreOptions::default(), Access::Read);
+        let min = self.log.min_offset();
+        let end = notes.dispatched_offset.min(self.log.committed().get());
+        if end <= min
+            || queues.load(min, end)?.damaged.is_empty() && queues.summary() == notes.queues
+        {
+            return Ok(lost);
+        }
+        let mut walk = Walk::new(&self.log, min, CrcCheck::Verify);
+        while let Some(message) = walk.next_good_before(end)? {
+            let record = message.record();
+            let topic = record.topic();
+            let index = record.queue_offset().get();
+            let queue = queues.find(&topic, record.queue_id());
+            if record.is_queued()
+                && index <= MAX_INDEX
+                && !queue.map_or(Ok(false), |queue| queue.has(index))?
+            {
+                lost.insert((topic.into_owned(), record.queue_id()), index);
+            }
+        }
+        Ok(lost)
+    }
+}

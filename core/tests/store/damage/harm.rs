@@ -1,0 +1,109 @@
+//! What happens to one file of a store.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::Range;
+use std::os::unix::fs::FileExt;
+use std::path::{Path, PathBuf};
+
+use proptest::prelude::RngExt;
+use proptest::test_runner::TestRng;
+
+use super::scene::{SEGMENT, Scene};
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Kind {
+    FlipBit(u8),
+    /// So many bytes become zero.
+    Zero(u64),
+    Shorten,
+    Delete,
+}
+
+#[derive(Debug)]
+pub(super) struct Harm {
+    /// The file, relative to the store.
+    path: PathBuf,
+    /// The position in the file.
+    at: u64,
+    pub(super) kind: Kind,
+}
+
+impl Harm {
+    /// Harms the log in half of all cases. The other directories and files have equal chances.
+    pub(super) fn choose(scene: &Scene, random: &mut TestRng) -> Self {
+        let mut parts = BTreeMap::<_, Vec<_>>::new();
+        for (path, file) in &scene.files {
+            let part = parts.entry(path.iter().next().unwrap()).or_default();
+            part.push((path.clone(), file.used.len()));
+        }
+        let log = parts.remove(std::ffi::OsStr::new("commitlog")).unwrap();
+        let is_in_log = random.random();
+        let other = parts.values().nth(random.random_range(0..parts.len())).unwrap();
+        let files = if is_in_log { &log } else { other };
+        let (path, used) = files[random.random_range(0..files.len())].clone();
+        let kind = match random.random_range(0..10) {
+            0..4 => Kind::FlipBit(random.random_range(0..8)),
+            4..6 => Kind::Zero([8, 512, 4096, SEGMENT][random.random_range(0..4)]),
+            6..8 => Kind::Shorten,
+            _ => Kind::Delete,
+        };
+        let mut harm = Self { path, at: random.random_range(0..used.max(1)) as u64, kind };
+        // Most bytes of the log are bodies, but readers depend on the headers.
+        if let Some(Range { start, .. }) = harm.log_range().filter(|_| random.random())
+            && let Some(hit) = scene.originals.iter().find(|it| it.range.contains(&start))
+        {
+            let within = if random.random() { random.random_range(0..8) } else { harm.at % 88 };
+            harm.at = hit.range.start % SEGMENT + within;
+        }
+        if kind == Kind::Delete || !matches!(kind, Kind::FlipBit(_)) && random.random_ratio(1, 3) {
+            harm.at = 0;
+        }
+        harm
+    }
+
+    pub(super) fn apply(&self, store: &Path) {
+        let path = store.join(&self.path);
+        let file = std::fs::File::options().read(true).write(true).open(&path).unwrap();
+        let rest = file.metadata().unwrap().len() - self.at;
+        match self.kind {
+            Kind::FlipBit(bit) => {
+                let mut byte = [0];
+                let read = file.read_at(&mut byte, self.at).unwrap();
+                file.write_all_at(&[byte[0] ^ 1 << bit][..read], self.at).unwrap();
+            }
+            Kind::Zero(bytes) => {
+                let zeros = vec![0; usize::try_from(bytes.min(rest)).unwrap()];
+                file.write_all_at(&zeros, self.at).unwrap();
+            }
+            Kind::Shorten => file.set_len(self.at).unwrap(),
+            Kind::Delete => std::fs::remove_file(path).unwrap(),
+        }
+    }
+
+    pub(super) fn is_in(&self, directory: &str) -> bool {
+        self.path.starts_with(directory)
+    }
+
+    pub(super) fn is_in_log(&self) -> bool {
+        self.is_in("commitlog")
+    }
+
+    /// The physical offsets that it harms. `None` if it is not in the log.
+    pub(super) fn log_range(&self) -> Option<Range<u64>> {
+        let name = self.path.file_name().filter(|_| self.is_in_log())?;
+        let file: u64 = name.to_str()?.parse().ok()?;
+        let bytes = match self.kind {
+            Kind::FlipBit(_) => 1,
+            Kind::Zero(bytes) => bytes,
+            Kind::Shorten | Kind::Delete => SEGMENT,
+        };
+        Some(file + self.at..file + SEGMENT.min(self.at + bytes))
+    }
+}
+
+impl fmt::Display for Harm {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?} at {} of {}", self.kind, self.at, self.path.display())
+    }
+}

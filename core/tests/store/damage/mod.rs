@@ -1,0 +1,117 @@
+//! Damages, shortens or deletes one file of a closed or killed store. Then it reads in each way and
+//! in each role, and makes a backup. Each answer is right, or is an error that names the damage.
+//!
+//! `CAIRNLOG_SEED` is the first seed, and `CAIRNLOG_DAMAGE_SEEDS` their number. `make damage` runs
+//! many.
+
+mod harm;
+mod reads;
+mod scene;
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use cairnlog::{Store, backup};
+use proptest::test_runner::{RngAlgorithm, TestRng};
+
+use crate::common::wait_until;
+use crate::replication::{open_master, slave_of};
+use harm::Harm;
+use reads::Expected;
+use scene::Scene;
+
+const SEED: &str = "CAIRNLOG_SEED";
+const SEEDS: &str = "CAIRNLOG_DAMAGE_SEEDS";
+/// A seed mostly waits for syncs and threads.
+const THREADS: usize = 4;
+
+#[test]
+fn each_answer_is_right_or_names_the_damage() {
+    let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
+    let first = number(SEED).unwrap_or(1);
+    let end = first + number(SEEDS).unwrap_or(24);
+    let next = AtomicU64::new(first);
+    let work = || {
+        let seeds = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed));
+        let has_failed = |seed: &u64| catch_unwind(AssertUnwindSafe(|| try_seed(*seed))).is_err();
+        seeds.take_while(|seed| *seed < end).filter(has_failed).collect::<Vec<_>>()
+    };
+    let failed: Vec<_> = std::thread::scope(|scope| {
+        let threads: Vec<_> = (0..THREADS).map(|_| scope.spawn(work)).collect();
+        threads.into_iter().flat_map(|thread| thread.join().unwrap()).collect()
+    });
+    assert!(failed.is_empty(), "seeds {failed:?} failed; repeat one with {SEED}=... {SEEDS}=1");
+}
+
+fn try_seed(seed: u64) {
+    let mut random = TestRng::from_seed(RngAlgorithm::ChaCha, &seed.to_be_bytes().repeat(4));
+    let scene = Scene::new(&mut random);
+    let harm = Harm::choose(&scene, &mut random);
+    let damaged = |role: &str| {
+        scene.restore();
+        harm.apply(scene.path());
+        Expected::new(&scene, &harm, format!("seed {seed}, {scene}, {harm}, {role}"))
+    };
+    try_reader(damaged("reader"), &scene);
+    try_backup(&damaged("backup"), &scene);
+    try_exclusive(&damaged("exclusive"), &scene);
+    try_shared(&damaged("shared"), &scene);
+    if harm.is_in_log() && scene.options.consume_queue_enable {
+        try_slave(&damaged("slave"), &scene);
+    }
+}
+
+fn try_reader(expected: Expected<'_>, scene: &Scene) {
+    if let Some(reader) = expected.answer("open", Store::open_reader(scene.path(), &scene.options))
+    {
+        expected.check_reader(&reader);
+    }
+}
+
+fn try_exclusive(expected: &Expected<'_>, scene: &Scene) {
+    if let Some(store) = expected.answer("open", Store::open(scene.path(), &scene.options)) {
+        expected.check_writer(&store, "g");
+    }
+}
+
+fn try_shared(expected: &Expected<'_>, scene: &Scene) {
+    let mut options = scene.options.clone();
+    options.shared = true;
+    if let Some(leader) = expected.answer("open", Store::open(scene.path(), &options)) {
+        expected.check_writer(&leader, "of-leader");
+        if let Some(client) = expected.answer("join", Store::open(scene.path(), &options)) {
+            expected.check_writer(&client, "of-client");
+        }
+    }
+}
+
+fn try_backup(expected: &Expected<'_>, scene: &Scene) {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("copy");
+    if expected.answer("backup", backup(scene.path(), &path, &scene.options)).is_some() {
+        let copy = Store::open(&path, &scene.options);
+        let copy = copy.unwrap_or_else(|error| panic!("{expected}: the copy is refused: {error}"));
+        expected.check_writer(&copy, "g");
+        expected.check_has_intact_messages(&copy);
+    }
+}
+
+/// A slave gets the whole log of its master, or says why it does not.
+fn try_slave(expected: &Expected<'_>, scene: &Scene) {
+    let Some(store) = expected.answer("open", Store::open(scene.path(), &scene.options)) else {
+        return;
+    };
+    drop(store);
+    let (master, address) = open_master(&scene.directory, scene.options.clone());
+    let directory = tempfile::tempdir().unwrap();
+    let mut options = scene.options.clone();
+    options.role = slave_of(&address).role;
+    options.ha_master_address = address;
+    let slave = Store::open(directory.path(), &options).unwrap();
+    let has_all = || slave.max_offset() >= master.max_offset();
+    let has_failed = || slave.replication_status().failure.is_some();
+    wait_until(|| has_all() || has_failed());
+    if has_all() {
+        expected.check_log(&slave);
+    }
+}

@@ -1,0 +1,249 @@
+//! The ways to read, and what each must answer.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::time::{Duration, Instant};
+
+use cairnlog::{
+    ConsumerOptions, DelayQuery, DelayedMessages, Filter, MessageView, PhysicalOffset, QueueOffset,
+    ReadOutcome, ReadRequest, ReadableStore, Result, StartFrom, Store, StoreReader,
+};
+
+use super::harm::{Harm, Kind};
+use super::scene::{Original, QUEUES, Scene};
+use crate::common::LONG;
+
+const SHORT: Duration = Duration::from_millis(20);
+
+/// The right answers of a store that has got a harm.
+pub(super) struct Expected<'a> {
+    scene: &'a Scene,
+    harm: &'a Harm,
+    /// The messages that no read may leave out without an error.
+    required: Vec<&'a Original>,
+    name: String,
+}
+
+impl fmt::Display for Expected<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.name)
+    }
+}
+
+impl<'a> Expected<'a> {
+    pub(super) fn new(scene: &'a Scene, harm: &'a Harm, name: String) -> Self {
+        let mut required: Vec<_> = scene.originals.iter().collect();
+        if let Some(harmed) = harm.log_range() {
+            // A log without its oldest file is a log after retention.
+            if harm.kind == Kind::Delete && harmed.start == 0 {
+                required.retain(|it| it.range.start >= harmed.end);
+            }
+            // After the durable offset, the kill may have torn the last record or batch.
+            let is_torn = |it: &&Original| {
+                it.range.start >= scene.durable
+                    && it.range.end > harmed.start
+                    && it.range.start < harmed.end
+            };
+            if let Some(first) = scene.originals.iter().find(is_torn) {
+                required.retain(|it| it.range.start < first.batch_start);
+            }
+        }
+        Self { scene, harm, required, name }
+    }
+
+    /// `None` if the call has failed, which it may only for damage.
+    #[track_caller]
+    pub(super) fn answer<T>(&self, call: &str, answer: Result<T>) -> Option<T> {
+        if let Err(error) = &answer {
+            assert!((300..400).contains(&error.status().code()), "{self}: {call}: {error}");
+        }
+        answer.ok()
+    }
+
+    /// Checks that the messages were appended so, and that no required one is missing.
+    #[track_caller]
+    fn compare(
+        &self,
+        call: &str,
+        is_asked: impl Fn(&Original) -> bool,
+        answer: Result<Vec<MessageView>>,
+    ) {
+        let Some(found) = self.answer(call, answer) else { return };
+        let mut offsets = BTreeSet::new();
+        for message in found {
+            let at = message.physical_offset().get();
+            let original = self.scene.originals.iter().find(|it| it.range.start == at);
+            let is_right = original.is_some_and(|it| is_asked(it) && it.bytes == message.bytes());
+            assert!(is_right && offsets.insert(at), "{self}: {call} has a wrong message at {at}");
+        }
+        let asked = self.required.iter().filter(|it| is_asked(it));
+        let missing: Vec<_> =
+            asked.map(|it| it.range.start).filter(|at| !offsets.contains(at)).collect();
+        assert!(missing.is_empty(), "{self}: {call} lacks the messages at {missing:?}");
+    }
+
+    /// Reads with `next` until it has the required messages. It must not wait for ever.
+    #[track_caller]
+    fn follow(
+        &self,
+        call: &str,
+        is_asked: impl Fn(&Original) -> bool,
+        mut next: impl FnMut() -> Result<Option<MessageView>>,
+    ) {
+        let last: BTreeSet<_> =
+            self.required.iter().filter(|it| is_asked(it)).map(|it| it.range.start).collect();
+        let deadline = Instant::now() + LONG;
+        let mut read = || {
+            let (mut found, mut missing) = (Vec::new(), last.clone());
+            while !missing.is_empty() && Instant::now() < deadline {
+                if let Some(message) = next()? {
+                    missing.remove(&message.physical_offset().get());
+                    found.push(message);
+                }
+            }
+            Ok(found)
+        };
+        self.compare(call, is_asked, read());
+    }
+
+    pub(super) fn check_reader(mut self, reader: &StoreReader) {
+        self.check_log(reader);
+        if !self.scene.options.consume_queue_enable {
+            return;
+        }
+        self.check_look_ups(reader);
+        self.check_delays(reader.delays(&DelayQuery::default()));
+        if self.harm.is_in("consumequeue") {
+            // The queues look as if the writer was killed before it had dispatched the rest.
+            self.required.retain(|it| it.range.start < self.scene.dispatched);
+        }
+        self.check_queues(reader);
+    }
+
+    pub(super) fn check_writer(&self, store: &Store, group: &str) {
+        self.check_log(store);
+        if !self.scene.options.consume_queue_enable {
+            return;
+        }
+        let dispatched = store.wait_dispatched(store.max_offset(), LONG);
+        assert_ne!(self.answer("wait_dispatched", dispatched), Some(false), "{self}");
+        self.check_queues(store);
+        self.check_look_ups(store);
+        self.check_delays(store.delays(&DelayQuery::default()));
+        let mut options = ConsumerOptions::of_topic("orders");
+        options.start_from = StartFrom::First;
+        if let Some(consumer) = self.answer("consumer", store.consumer(group, options)) {
+            let next = || {
+                let delivery = consumer.poll(1, SHORT)?.pop();
+                Ok(delivery
+                    .inspect(|it| _ = consumer.acknowledge(it))
+                    .map(|it| it.message().clone()))
+            };
+            self.follow("poll", |it| it.topic == "orders", next);
+        }
+    }
+
+    pub(super) fn check_log(&self, store: &ReadableStore) {
+        let first = store.min_offset();
+        self.compare("scan", |_| true, store.scan(first).and_then(Iterator::collect));
+        let pears = |it: &Original| it.topic == "pears";
+        let of_topic = store.scan_topic("pears", first).and_then(Iterator::collect);
+        self.compare("scan_topic", pears, of_topic);
+        self.compare("read_log", |_| true, read_log(store));
+        let tail = store.follow("pears", PhysicalOffset::new(0), Filter::default());
+        if let Some(mut tail) = self.answer("follow", tail) {
+            self.follow("follow", pears, || tail.next_timeout(SHORT));
+        }
+        for original in &self.required {
+            let found = store.read_at(PhysicalOffset::new(original.range.start));
+            self.compare("read_at", |it| it.range == original.range, found.map(|it| vec![it]));
+        }
+        if matches!(self.harm.kind, Kind::FlipBit(_)) {
+            self.check_has_intact_messages(store);
+        }
+    }
+
+    /// Damage fails only the calls that need the damaged records.
+    pub(super) fn check_has_intact_messages(&self, store: &ReadableStore) {
+        let harmed = self.harm.log_range().unwrap_or_default();
+        let is_intact =
+            |it: &&&Original| it.range.end <= harmed.start || it.range.start >= harmed.end;
+        for original in self.required.iter().filter(is_intact) {
+            let found = store.read_at(PhysicalOffset::new(original.range.start));
+            found.unwrap_or_else(|error| panic!("{self}: an intact message is lost: {error}"));
+        }
+    }
+
+    fn check_queues(&self, store: &ReadableStore) {
+        for (topic, queue_id) in QUEUES {
+            let of_queue = |it: &Original| it.topic == topic && it.queue_id == queue_id;
+            let Some(found) = read_queue(store, topic, queue_id).transpose() else {
+                assert!(self.harm.is_in("consumequeue"), "{self}: a file of a queue is missing");
+                continue;
+            };
+            self.compare("read", of_queue, found);
+            let tail = store.tail(topic, queue_id, QueueOffset::new(0), Filter::default());
+            if let Some(mut tail) = self.answer("tail", tail) {
+                self.follow("tail", of_queue, || tail.next_timeout(SHORT));
+            }
+            if self.required.iter().any(|it| of_queue(it)) {
+                let ids = self.answer("queues_of", store.queues_of(topic));
+                assert!(ids.is_none_or(|ids| ids.contains(&queue_id)), "{self}: queues_of");
+            }
+        }
+    }
+
+    fn check_look_ups(&self, store: &ReadableStore) {
+        // The index has no checksums. A changed slot or time looks like that of another key.
+        let is_unnoticed = self.harm.is_in("index")
+            && matches!(self.harm.kind, Kind::FlipBit(_) | Kind::Zero(..512));
+        for original in self.required.iter().filter(|it| !it.key.is_empty()) {
+            let is_it = |it: &Original| it.range == original.range;
+            let found = store.query_key(&original.topic, &original.key, 0, i64::MAX, 9);
+            if !(is_unnoticed && found.as_ref().is_ok_and(Vec::is_empty)) {
+                self.compare("query_key", is_it, found);
+            }
+            let found = store.find_by_message_id(&original.topic, &original.id);
+            self.compare("find_by_message_id", is_it, found.map(Vec::from_iter));
+        }
+    }
+
+    fn check_delays(&self, answer: Result<DelayedMessages>) {
+        let is_delayed = |it: &Original| it.key.is_empty();
+        if let Some(found) = self.answer("delays", answer) {
+            let harmed = self.harm.log_range().unwrap_or_default();
+            let is_intact = |it: &Original| it.range.end <= harmed.start || harmed.is_empty();
+            let least = self.required.iter().filter(|it| is_delayed(it) && is_intact(it)).count();
+            assert!((least as u64..=1).contains(&found.count), "{self}: {} delays", found.count);
+        }
+    }
+}
+
+fn read_log(store: &ReadableStore) -> Result<Vec<MessageView>> {
+    let (mut found, mut from) = (Vec::new(), store.min_offset());
+    loop {
+        let batch = store.read_log(from, 7, usize::MAX)?;
+        if batch.messages().is_empty() {
+            return Ok(found);
+        }
+        from = batch.next_offset();
+        found.extend(batch.into_messages());
+    }
+}
+
+/// `None` if the outcome says that a file is missing, which the next writer builds again.
+fn read_queue(
+    store: &ReadableStore,
+    topic: &str,
+    queue_id: i32,
+) -> Result<Option<Vec<MessageView>>> {
+    let (mut found, mut from) = (Vec::new(), 0);
+    loop {
+        let batch = store.read(&ReadRequest::new(topic, queue_id, from).max_messages(5))?;
+        if batch.next_offset() <= from {
+            return Ok(Some(found).filter(|_| batch.outcome() != ReadOutcome::OffsetFoundNull));
+        }
+        from = batch.next_offset();
+        found.extend(batch.into_messages());
+    }
+}
