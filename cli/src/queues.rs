@@ -74,6 +74,7 @@ impl Queues {
     /// and enough while a program keeps them up to date.
     pub(crate) fn dispatched(store: &Path, options: &StoreOptions) -> Result<Self, Failure> {
         let reader = open::queues(store, options)?;
+        reader.accept_lost_queues();
         let undispatched = BTreeMap::new();
         Ok(Self { log: None, reader, undispatched, damaged: false, may_lack_queues: false })
     }

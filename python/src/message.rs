@@ -532,8 +532,12 @@ impl Message {
 }
 
 /// Takes messages from a Python iterable, and keeps them while the engine reads them.
-pub(crate) fn collect<'py>(messages: &Bound<'py, PyAny>) -> PyResult<Vec<PyRef<'py, Message>>> {
-    keyword("messages", messages, || {
+/// `argument` is the name for errors.
+pub(crate) fn collect<'py>(
+    argument: &'static str,
+    messages: &Bound<'py, PyAny>,
+) -> PyResult<Vec<PyRef<'py, Message>>> {
+    keyword(argument, messages, || {
         let messages = messages.try_iter()?;
         messages.map(|message| Ok(message?.cast_into::<Message>()?.borrow())).collect()
     })
@@ -555,7 +559,7 @@ pub(crate) fn encode_batch<'py>(
     py: Python<'py>,
     messages: &Bound<'py, PyAny>,
 ) -> PyResult<Bound<'py, PyBytes>> {
-    let messages = collect(messages)?;
+    let messages = collect("messages", messages)?;
     let lists: Vec<_> = messages.iter().map(|message| message.lists()).collect();
     let lent: Vec<_> =
         messages.iter().zip(&lists).map(|(message, lists)| message.lend(lists)).collect();

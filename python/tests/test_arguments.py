@@ -30,6 +30,7 @@ RIGHT: dict[str, Any] = {
     "offset": 0,
     "path": "data",
     "queue_id": 0,
+    "queue_offset": 0,
     "queues": 1,
     "schedule": "10m",
     "share": 0.5,

@@ -22,6 +22,8 @@ USES: dict[str, Callable[[Store], Any]] = {
     "append": lambda store: store.append("orders", b"x"),
     "append_many": lambda store: store.append_many([Message("orders", b"x")]),
     "append_batch": lambda store: store.append_batch("orders", ITEMS),
+    "append_if": lambda store: store.append_if("orders", "x", 0),
+    "append_batch_if": lambda store: store.append_batch_if("orders", ITEMS, 0),
     "append_inner_batch": lambda store: store.append_inner_batch("orders", ITEMS),
     "append_async": lambda store: store.append_async("orders", b"x"),
     "queue": lambda store: store.queue("orders", 0),

@@ -128,6 +128,15 @@ fn stdout(output: &std::process::Output) -> String {
 }
 
 #[test]
+fn a_worker_that_has_stopped_at_damage_fails() {
+    let (_directory, store) = three();
+    damage_two(&store);
+    let output = run(&["work", &store, "-g", "g", "-t", "T", "--idle", "0", "--", "cat"]);
+    assert_eq!((output.status.code(), stdout(&output)), (Some(1), "one".to_owned()));
+    assert!(stderr(&output).contains("CRC"), "{}", stderr(&output));
+}
+
+#[test]
 fn a_damaged_message_hides_no_other_from_a_query() {
     let (_directory, store) = three();
     damage_two(&store);
@@ -186,7 +195,8 @@ fn a_missing_end_of_the_log_is_reported() {
             (&["groups", &store], 2),
         ] {
             let output = run(arguments);
-            assert_fails(&output, 1, &["durable records are missing"]);
+            assert_eq!(output.status.code(), Some(1), "{arguments:?}");
+            assert!(stderr(&output).contains("durable records are missing"), "{arguments:?}");
             assert_eq!(stdout(&output).lines().count(), count, "{arguments:?}");
         }
         assert_eq!(run(&["verify", &store]).status.code(), Some(1));
@@ -195,6 +205,7 @@ fn a_missing_end_of_the_log_is_reported() {
     check();
     fs::remove_file(&newest).unwrap();
     check();
+    assert_fails(&run(&["jobs", &store]), 1, &["durable records are missing"]);
 }
 
 #[test]
@@ -210,6 +221,17 @@ fn a_missing_end_of_a_log_of_rocketmq_is_reported() {
     ] {
         assert_fails(&run(arguments), 1, &["durable records are missing"]);
     }
+}
+
+#[test]
+fn verify_reports_a_lost_index_file() {
+    let (_directory, store) = three();
+    fs::remove_file(files(Path::new(&store).join("index")).remove(0)).unwrap();
+    let verified = run(&["verify", &store]);
+    assert_eq!(verified.status.code(), Some(1));
+    assert!(stdout(&verified).contains("an index file is missing"), "{}", stdout(&verified));
+    stdout_of(&run(&["recover", &store]));
+    assert!(lines(&["verify", &store])[0].starts_with("0 findings"));
 }
 
 #[test]

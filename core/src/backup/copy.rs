@@ -94,6 +94,8 @@ pub(super) fn log(
 #[derive(Debug, Default)]
 pub(super) struct Damage {
     pub(super) first: Option<Error>,
+    /// The physical offset of the file with the first one.
+    pub(super) first_file: Option<u64>,
     pub(super) places: u64,
 }
 
@@ -107,6 +109,8 @@ impl Damage {
                 Ok(None) => return Ok(()),
                 Err(error) if error.status() == Status::Corruption => {
                     self.first.get_or_insert(error);
+                    self.first_file
+                        .get_or_insert(range.start - range.start % log.file_size_bytes());
                     self.places += 1;
                     walk.skip_damage(range.end);
                 }

@@ -4,6 +4,7 @@
 //! | In the directory | Content |
 //! |---|---|
 //! | `backup-of` | the path of the store |
+//! | `backup-damage` | the physical offset of the first log file that was copied with damage |
 //! | `backup-unfinished/` | a new copy, until it is complete |
 //! | everything else | a store |
 
@@ -16,10 +17,11 @@ use std::path::{Path, PathBuf};
 use super::copy::LOG_DIRECTORY;
 use super::{DERIVED, copy};
 use crate::files::codec::record::CrcCheck;
-use crate::files::lock::{ABORT_FILE, LOCK_FILE, StoreLock};
+use crate::files::lock::{ABORT_FILE, AbortMarker, LOCK_FILE, StoreLock};
 use crate::files::mapped::{MappedFileQueue, is_left_by_system, start_of};
 use crate::files::state::CONFIG_DIRECTORY;
 use crate::log::checkpoint;
+use crate::log::commit_log::next_offsets::TOPIC_QUEUE_TABLE_FILE;
 use crate::log::commit_log::{LogItem, Walk, find_record, open_listed, paths_of};
 use crate::options::StoreOptions;
 use crate::runtime::error::{Error, OrFail, Result};
@@ -27,16 +29,16 @@ use crate::runtime::paths;
 use crate::sys::disk::{Disk, IfExists, OsDisk};
 use crate::sys::{exchange, give_owner_of};
 use crate::types::names::{
-    BACKUP_SOURCE_FILE, JOB_TABLE_DIRECTORY, TIMER_LOG_DIRECTORY, TIMER_WHEEL_FILE,
+    BACKUP_SOURCE_FILE, BACKUP_UNFINISHED_DIRECTORY as UNFINISHED, JOB_TABLE_DIRECTORY,
+    TIMER_LOG_DIRECTORY, TIMER_WHEEL_FILE,
 };
 use crate::types::status::Status;
 
-/// The directory of a new copy, until it is complete.
-const UNFINISHED: &str = "backup-unfinished";
+const DAMAGE_FILE: &str = "backup-damage";
 const TIMER: [&str; 3] = [TIMER_WHEEL_FILE, TIMER_LOG_DIRECTORY, JOB_TABLE_DIRECTORY];
 /// Names that may be in a directory that counts as empty. A volume or an earlier call may have
 /// created them.
-const COUNTS_AS_EMPTY: [&str; 3] = ["lost+found", LOCK_FILE, BACKUP_SOURCE_FILE];
+const COUNTS_AS_EMPTY: [&str; 4] = ["lost+found", LOCK_FILE, BACKUP_SOURCE_FILE, DAMAGE_FILE];
 
 /// The locked directory of a backup.
 #[derive(Debug)]
@@ -161,7 +163,20 @@ impl Destination {
         Ok(Target { directory, from, is_older_copy: false })
     }
 
-    /// Begins a new copy with the log of the older one, which stays as it is.
+    /// The physical offset of the first log file that an earlier call has copied with damage.
+    pub(super) fn damaged_from(&self) -> Option<u64> {
+        fs::read_to_string(self.path.join(DAMAGE_FILE)).ok()?.parse().ok()
+    }
+
+    pub(super) fn note_damaged_from(&self, first_file: Option<u64>) -> Result<()> {
+        let path = self.path.join(DAMAGE_FILE);
+        match first_file {
+            Some(offset) => copy::replace(&path, offset.to_string().as_bytes()),
+            None => remove(&path),
+        }
+    }
+
+    /// Begins a new copy with the intact log of the older one, which stays as it is.
     pub(super) fn renewed(&self, log: &MappedFileQueue) -> Result<Target> {
         let target = self.target(log)?;
         let (true, Some(end), Some(older)) =
@@ -170,8 +185,12 @@ impl Destination {
             return Ok(target);
         };
         let directory = self.empty_place(&target)?;
-        copy::log(&older, older.min_offset()..end, &directory, &mut |_| Ok(()), &mut |_| {})?;
-        Ok(Target { directory, from: target.from, is_older_copy: false })
+        let intact = older.min_offset()..end.min(self.damaged_from().unwrap_or(end));
+        let from = (intact.end > log.min_offset().max(intact.start)).then_some(intact.end);
+        if from.is_some() {
+            copy::log(&older, intact, &directory, &mut |_| Ok(()), &mut |_| {})?;
+        }
+        Ok(Target { directory, from, is_older_copy: false })
     }
 
     /// The directory for the new files of the timer. They must not be beside an older log.
@@ -207,6 +226,17 @@ impl Destination {
         copy::replace(&self.path.join(BACKUP_SOURCE_FILE), &self.source)
     }
 
+    /// Lets a copy that recovery has refused be opened as its store is: after a crash, or after a
+    /// clean shutdown.
+    pub(super) fn keep_unrecovered(&self, store: &Path) -> Result<()> {
+        if AbortMarker::exists(&OsDisk, store)? {
+            return AbortMarker::set(&OsDisk, &self.path).map(drop);
+        }
+        let table = store.join(TOPIC_QUEUE_TABLE_FILE);
+        let bytes = fs::read(&table).if_exists().or_fail("cannot read", &table)?;
+        bytes.map_or(Ok(()), |bytes| copy::replace(&self.path.join(TOPIC_QUEUE_TABLE_FILE), &bytes))
+    }
+
     /// Puts a complete new copy in the place of an older one. An older copy that was continued
     /// stays where it is.
     ///
@@ -219,7 +249,7 @@ impl Destination {
         let old = &self.path;
         let new = &target.directory;
         // The older log does not need these files, and they do not match the new one.
-        for name in ["checkpoint", "topicqueuetable"].iter().chain(&DERIVED).chain(&TIMER) {
+        for name in ["checkpoint", TOPIC_QUEUE_TABLE_FILE].iter().chain(&DERIVED).chain(&TIMER) {
             remove(&old.join(name))?;
         }
         let [first, second] = if old.join(LOG_DIRECTORY).exists() {

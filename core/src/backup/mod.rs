@@ -69,7 +69,7 @@ pub struct BackupReport {
 /// If the destination has an older copy of the store, only what is new is copied.
 ///
 /// If a record that it copies is damaged, the copy gets the damaged bytes and all intact messages,
-/// and the call logs a warning.
+/// and the call logs a warning. The next call copies the log again from there.
 ///
 /// If the call fails, or the process is killed, an older copy stays usable. Call again to resume.
 ///
@@ -99,8 +99,8 @@ pub struct BackupReport {
 ///   files, another store, or messages that the store does not have; or one of the two directories
 ///   is inside the other.
 /// - [`Status::StoreLocked`]: the copy is open, or another backup is writing to it.
-/// - [`Status::Corruption`]: the copy could not be opened, because recovery would read a damaged
-///   record. An older copy stays usable.
+/// - [`Status::Corruption`]: a state file is damaged, or a record in a store without a checkpoint
+///   of cairnlog. An older copy stays usable.
 /// - [`Status::MissingFile`]: a log file is missing.
 /// - [`Status::Io`], [`Status::DiskFull`], [`Status::PermissionDenied`] and the others of
 ///   [`Store::open`]: a file cannot be read or written.
@@ -143,7 +143,11 @@ pub(crate) fn copy_store(
     let paths = paths_of(store, options);
     let destination = Destination::take(destination, store, paths.writable())?;
     let mut backup = Backup { store, options, environment, reader, paths, destination, started };
-    let target = backup.destination.target(&backup.log()?)?;
+    // The store may have been repaired since its damage was copied.
+    let target = match backup.destination.damaged_from() {
+        Some(_) => backup.destination.renewed(&backup.log()?)?,
+        None => backup.destination.target(&backup.log()?)?,
+    };
     let mut damage = Damage::default();
     let is_older_copy = target.is_older_copy;
     let mut copied = backup.copy(target, &mut damage, progress);
@@ -154,7 +158,7 @@ pub(crate) fn copy_store(
         damage = Damage::default();
         copied = backup.copy(target, &mut damage, progress);
     }
-    if let (Ok(_), Damage { first: Some(first), places }) = (&copied, damage) {
+    if let (Ok(_), Damage { first: Some(first), places, .. }) = (&copied, damage) {
         let what = "the store is damaged: the backup has the same damage, and all intact messages";
         tracing::warn!(places, %first, "{what}");
     }
@@ -206,7 +210,8 @@ impl Backup<'_> {
         let known = checkpoint::read(&OsDisk, store)?.unwrap_or_default();
         let state = copy::read_state(store, environment.boot_id)?;
         let mut bytes_copied = 0;
-        if !target.is_older_copy && known.notes.is_some() {
+        let has_notes = known.notes.is_some();
+        if !target.is_older_copy && has_notes {
             bytes_copied += copy::directories(store, &target.directory, &DERIVED)?;
         }
         bytes_copied += copy::timer(store, &self.destination.empty_place(&target)?)?;
@@ -247,10 +252,25 @@ impl Backup<'_> {
             self.destination.unlock();
         }
         let options = options_of_copy(store, options, has_queues);
-        let min_offset = copy
-            .finish(end, log.min_offset(), &options, environment)
-            .map_err(|error| name_damage(error, store, &target.directory))?;
+        let finished = copy.finish(end, log.min_offset(), &options, environment);
+        let is_refused = finished.as_ref().is_err_and(Error::is_damage);
+        let min_offset = match finished {
+            // Its files are complete. The checkpoint tells readers and a repair where the log ends.
+            Err(_) if is_refused && damage.first.is_some() && has_notes => {
+                PhysicalOffset::new(log.min_offset())
+            }
+            finished => finished.map_err(|error| name_damage(error, store, &target.directory))?,
+        };
+        if damage.first.is_some() {
+            self.destination.note_damaged_from(damage.first_file)?;
+        }
         self.destination.install(&target)?;
+        if damage.first.is_none() {
+            self.destination.note_damaged_from(None)?;
+        }
+        if is_refused {
+            self.destination.keep_unrecovered(store)?;
+        }
         let end_offset = PhysicalOffset::new(end);
         let duration = self.started.elapsed();
         Ok(BackupReport { min_offset, end_offset, bytes_copied, files_removed, duration })
@@ -291,6 +311,7 @@ fn options_of_copy(store: &Path, options: &StoreOptions, has_queues: bool) -> St
         retention_rule: RetentionRule::Age,
         max_total_bytes: 0,
         when_full: WhenFull::Delete,
+        is_of_backup: true,
         ..options.clone()
     }
 }

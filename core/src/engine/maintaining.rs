@@ -17,6 +17,10 @@ impl Maintaining for Engine {
         self.writer.options.preset
     }
 
+    fn refuses_until_finished(&self) -> bool {
+        self.writer.options.refuses_until_finished()
+    }
+
     fn remove_expired(&self) -> Result<RemovedFiles> {
         self.prepare_removal()?;
         self.cleaner.remove_expired()

@@ -16,6 +16,7 @@ use crate::indexes::consume_queue::ConsumeQueues;
 use crate::indexes::index::{Index, IndexSettings};
 use crate::log::checkpoint::Notes;
 use crate::log::commit_log::LogReader;
+use crate::log::commit_log::recover::durable_is_missing;
 use crate::log::jobs::{Jobs, JobsParts, Levels};
 use crate::options::StoreOptions;
 use crate::options::delay_levels::{DEFAULT_DELAY_LEVELS, DelayLevels};
@@ -156,8 +157,12 @@ pub(crate) fn schedule_of(
     let log = Arc::new(log.with_all_readable());
     // The checkpoint of a copy can be ahead of its log.
     let notes = known.notes.filter(|notes| !notes.copied);
-    let known_end = notes.map_or(0, |notes| notes.durable_offset).max(dispatched);
-    let known_end = known_end.min(log.committed().get());
+    let durable = notes.map_or(0, |notes| notes.durable_offset);
+    let files_end = log.committed().get();
+    if durable > files_end {
+        return Err(durable_is_missing(&log, files_end, durable));
+    }
+    let known_end = durable.max(dispatched).min(files_end);
     let clock = Arc::clone(&reader.clock);
     let clock_steps = Arc::new(ClockSteps::of_reader(&clock, reader.boot_id, &log, &known.clock));
     let queues = Arc::new(queues);

@@ -52,7 +52,7 @@ use crate::log::commit_log::recover::{self, Plan, RecoveryReport};
 use crate::log::commit_log::{TopicTable, check_locations, next_offsets, open_read_only, paths_of};
 use crate::options::{DamagePolicy, Role, StoreOptions};
 use crate::replication::adopt_options;
-use crate::retention::new_file_bytes;
+use crate::retention::{new_file_bytes, restore_queue_ends};
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::runtime::fence::Fence;
 use crate::runtime::metrics::Recorder;
@@ -205,6 +205,7 @@ fn recover(path: &Path, options: &StoreOptions, environment: &Environment) -> Re
     let mut behind = DiscardedQueues::default();
     if !options.consume_queue_enable {
         behind.empty = queues.queues.load(log.min_offset(), plan.end)?.empty;
+        restore_queue_ends(disk, path, &topics);
     }
     raise_next_offsets(&queues.queues, &topics);
     if options.consume_queue_enable && disk.ignores_case(&path.join(LOCK_FILE)) {
@@ -333,7 +334,8 @@ fn decide(
         let plan = recover::plan(log, options, before, walk, &topics, reporter)?;
         check_newest(&found.checkpoint, log, before, options, &plan)?;
         queues.plan_index(log, plan.end, &found.checkpoint, before)?;
-        if queues.are_within(plan.end) && queues.can_dispatch(log) && !plan.cuts_batch(log) {
+        let can_dispatch = || options.is_of_backup || queues.can_dispatch(log);
+        if queues.are_within(plan.end) && can_dispatch() && !plan.cuts_batch(log) {
             return Ok((queues, topics, plan));
         }
         // The checkpoint says that the queues are complete up to a position that recovery will cut

@@ -62,7 +62,8 @@ impl StoreOptions {
         if self.when_full == WhenFull::Refuse && deletes_by_age && has_no_jobs {
             let what = "when_full=refuse deletes nothing that is unfinished, so with retention it \
                         needs consume_queue_enable and retention_rule=jobs";
-            return Err(Error::new(Status::InvalidArgument, what));
+            return Err(Error::new(Status::InvalidArgument, what)
+                .advise("to delete the oldest messages instead, set when_full=delete"));
         }
         self.delays()?;
         delete_hours(&self.delete_when)?;

@@ -125,6 +125,8 @@ macro_rules! options {
             pub(crate) named: Named,
             /// See [`StoreOptions::for_maintenance`].
             pub(crate) is_maintenance: bool,
+            /// Whether a backup opens its copy. The index then leaves out damaged records.
+            pub(crate) is_of_backup: bool,
             /// Whether the size of log files was set by name. Then 1 GiB is chosen, and not the
             /// default.
             pub(crate) segment_size_is_set: bool,
@@ -143,6 +145,7 @@ macro_rules! options {
                     leader_wait: Callback::default(),
                     named: Named::default(),
                     is_maintenance: false,
+                    is_of_backup: false,
                     segment_size_is_set: false,
                     any_segment_size: false,
                     origin: None,
@@ -531,9 +534,12 @@ options! {
     ///
     /// With `refuse`, `retention_enable` is `true` unless you name it, `retention_rule` is `jobs`,
     /// and `clean_resource_interval_ms` is 1 second by default. So no size or age deletes an
-    /// unfinished job. Appends that finish jobs still work, as above `disk_space_warning_ratio`.
-    /// The log can always have two files. A shared store keeps the rule `jobs` until you name
-    /// another one.
+    /// unfinished job. A new group begins with the unfinished jobs, as with the preset. A shared
+    /// store keeps the rule `jobs` until you name another one.
+    ///
+    /// The log can always have two files. Dead letters count towards the limit. Retries and appends
+    /// that finish jobs are not refused. Each retry is a copy, so while many jobs fail quickly, the
+    /// log can take several times the limit. An orderly group makes no such copies.
     ///
     /// A store without queues has no jobs, so it cannot have `retention_enable` with `refuse`. Free
     /// its log with `remove_before`.

@@ -10,7 +10,7 @@ use crate::files::state::{ConsumerOffsets, Topics};
 use crate::log::commit_log::{LogReader, MessageView};
 use crate::opening::schedule_of;
 use crate::options::RetentionRule;
-use crate::runtime::error::Result;
+use crate::runtime::error::{Error, Result};
 use crate::types::jobs::{Backlog, GroupBacklog};
 use crate::types::status::Status;
 
@@ -91,7 +91,7 @@ impl StoreReader {
         follows_ids: bool,
         work: impl Fn(JobSource<'_>) -> Result<T>,
     ) -> Result<T> {
-        let mut found = T::default();
+        let mut found = Ok(T::default());
         for _ in 0..MAX_COUNTS {
             self.log_now()?;
             let log_min = self.min_offset();
@@ -102,22 +102,37 @@ impl StoreReader {
             };
             reader.clock = Arc::clone(&self.clock);
             reader.boot_id = self.boot_id;
-            // Read this before the queues. They then have all messages up to this offset.
-            let dispatched = reader.dispatched_offset()?.get();
-            let jobs = &mut schedule_of(&reader, dispatched, |_| true)?.jobs;
-            jobs.parts.rebuilds_retry_links = follows_ids;
-            jobs.parts.keeps_jobs = self.options.retention_rule == RetentionRule::Jobs;
-            let log = &*jobs.parts.log;
-            let queues = &*jobs.parts.queues;
-            let settings = &Topics::read(self.path())?;
-            found = work(JobSource { log, queues, jobs, settings, dispatched })?;
+            found = self.work_on(&reader, follows_ids, &work);
             // Otherwise the list of the files could be some milliseconds old.
             self.follower.list_now();
-            if self.min_offset() == log_min && self.max_offset().get() <= log.committed().get() {
+            let files_end = reader.parts().1.last().map_or(0, |file| file.end());
+            // Retention removes the files of queues after those of the log.
+            let has_lost_file = found.as_ref().is_err_and(Error::is_not_found);
+            if self.min_offset() == log_min
+                && self.max_offset().get() <= files_end
+                && !has_lost_file
+            {
                 break;
             }
         }
-        Ok(found)
+        found
+    }
+
+    fn work_on<T>(
+        &self,
+        reader: &LogReader,
+        follows_ids: bool,
+        work: impl Fn(JobSource<'_>) -> Result<T>,
+    ) -> Result<T> {
+        // Read this before the queues. They then have all messages up to this offset.
+        let dispatched = reader.dispatched_offset()?.get();
+        let jobs = &mut schedule_of(reader, dispatched, |_| true)?.jobs;
+        jobs.parts.rebuilds_retry_links = follows_ids;
+        jobs.parts.keeps_jobs = self.options.retention_rule == RetentionRule::Jobs;
+        let log = &*jobs.parts.log;
+        let queues = &*jobs.parts.queues;
+        let settings = &Topics::read(self.path())?;
+        work(JobSource { log, queues, jobs, settings, dispatched })
     }
 }
 

@@ -45,8 +45,8 @@ use crate::types::status::Status;
 /// - The writer builds lost queues again. Until it is done, a queue ends where the writer is.
 /// - Files of a queue are missing at its front or in the middle. The reader then looks into the
 ///   log. It waits for messages that the log has, until a writer has built the files again. It
-///   skips only messages that the log does not have. If no writer has the store open, a call that
-///   would take such a queue for shorter than it is fails with [`Status::Corruption`].
+///   skips only messages that the log does not have. But if the reader has found the queue so and
+///   no writer has the store open, a call that needs these files fails with [`Status::Corruption`].
 /// - A record is damaged. The calls that need it fail with [`Status::Corruption`]. The log never
 ///   seems to end before the offset up to which it is durable.
 /// - Another directory, such as a backup, takes the place of the store. If its log has everything
@@ -86,6 +86,13 @@ impl Deref for StoreReader {
 impl StoreReader {
     pub(crate) fn open(path: &Path, options: &StoreOptions) -> Result<Self> {
         Self::open_on(Arc::new(OsDisk), path, options)
+    }
+
+    /// Lets a queue end where its files end, also if some are lost. This is for a caller that reads
+    /// the rest from the log.
+    #[doc(hidden)]
+    pub fn accept_lost_queues(&self) {
+        self.follower.accept_lost_queues();
     }
 
     /// The files as a process of a shared store reads them. Unlike a reader, it has no queues if

@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::ops::Range;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 use super::age::NewestTime;
@@ -65,6 +65,8 @@ pub(crate) struct Cleaner {
     closed: AtomicBool,
     /// The end of the log when the store was opened.
     opened_at: u64,
+    /// Without consume queues, the saved ends of the queues count the log up to here.
+    ends_saved_at: AtomicU64,
     /// In a shared store, this process has a second mapping of each file.
     follower: OnceLock<Weak<Follower>>,
 }
@@ -87,6 +89,7 @@ impl Cleaner {
     pub(crate) fn new(parts: CleanerParts) -> Self {
         Self {
             opened_at: parts.writer.log.queue().published(),
+            ends_saved_at: AtomicU64::new(0),
             parts,
             state: Mutex::default(),
             closed: AtomicBool::new(false),
@@ -454,6 +457,14 @@ impl Cleaner {
         }
         if file.end() > writer.log.queue().durable().get() {
             return Ok(Removal::Blocked("it is not synced yet".to_owned()));
+        }
+        if queues.is_none() && file.end() > self.ends_saved_at.load(Ordering::Relaxed) {
+            match super::queue_ends::save(writer) {
+                Ok(log_end) => self.ends_saved_at.store(log_end, Ordering::Relaxed),
+                // Only removing files can make room. The next file tries again.
+                Err(error) if error.status() == Status::DiskFull => {}
+                Err(error) => return Err(error),
+            }
         }
         if let Some(queues) = queues.as_ref().filter(|queues| file.end() > queues.noted()) {
             queues.flush()?;

@@ -25,6 +25,7 @@ mod limit;
 mod missed;
 mod moving;
 mod plan;
+mod queue_ends;
 mod reserve;
 mod room;
 
@@ -32,6 +33,7 @@ pub(crate) use clean_commit_log::start_clean_commit_log;
 pub(crate) use cleaner::Cleaner;
 pub(crate) use limit::{max_log_bytes, new_file_bytes, warn_of_limit};
 pub(crate) use plan::removable_files;
+pub(crate) use queue_ends::restore_queue_ends;
 
 use std::path::PathBuf;
 use std::sync::Arc;

@@ -71,6 +71,8 @@ impl Store {
 
     fn join(&self, group: &str, options: ConsumerOptions, is_listener: bool) -> Result<Consumer> {
         let options = match self.backend().preset() {
+            // Retention would delete the messages that a new group skips.
+            Preset::None if self.backend().refuses_until_finished() => options.with_job_start(),
             Preset::None => options,
             Preset::Jobs => options.with_job_defaults(is_listener),
         };

@@ -301,17 +301,14 @@ fn a_removal_on_request_syncs_first() {
     }
 }
 
-/// Retention keeps files that are not durable or not dispatched.
 #[test]
-fn what_is_not_durable_or_not_dispatched_stays() {
+fn what_is_not_dispatched_stays() {
     let mut scene = scene();
     scene.options.flush_consume_queue_interval_ms = 1;
     let store = scene.open().unwrap();
     fill(&store, 7, THIRD);
     let end = store.max_offset();
     assert!(store.wait_dispatched(end, PATIENCE).unwrap());
-    assert_eq!(store.durable_offset().get(), 0);
-    assert_eq!(store.cleaner().remove_before(end.get()).unwrap(), removed(0));
     store.flush().unwrap();
     eventually("noted", || scene.notes().dispatched_offset == end.get());
     scene.disk.fail(Call::WriteAt, "consumequeue", Hits::From(1), libc::ENOSPC);
@@ -327,15 +324,17 @@ fn what_is_not_durable_or_not_dispatched_stays() {
 }
 
 #[test]
-fn what_is_not_durable_stays_in_a_store_without_queues() {
-    let mut scene = scene();
-    scene.options.consume_queue_enable = false;
-    let store = scene.open().unwrap();
-    fill(&store, 7, THIRD);
-    let end = store.max_offset().get();
-    assert_eq!(store.cleaner().remove_before(end).unwrap(), removed(0));
-    store.flush().unwrap();
-    assert_eq!(store.cleaner().remove_before(end).unwrap(), removed(2));
+fn a_file_goes_only_after_the_log_is_synced() {
+    for has_queues in [true, false] {
+        let mut scene = scene();
+        scene.options.consume_queue_enable = has_queues;
+        let store = scene.open().unwrap();
+        fill(&store, 7, THIRD);
+        assert_eq!(store.durable_offset().get(), 0);
+        let end = store.max_offset();
+        assert_eq!(store.cleaner().remove_before(end.get()).unwrap(), removed(2));
+        assert_eq!(store.durable_offset(), end);
+    }
 }
 
 /// After a power failure, a queue must still have its end. Its newest file may exist without being

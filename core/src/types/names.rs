@@ -34,6 +34,8 @@ pub(crate) const SYSTEM_TOPIC_PREFIX: &str = "rmq_sys_";
 pub(crate) const CHECKPOINT_FILE: &str = "checkpoint";
 /// The file of a backup with the path of its store.
 pub(crate) const BACKUP_SOURCE_FILE: &str = "backup-of";
+/// The directory of a new copy in a backup, until it is complete.
+pub(crate) const BACKUP_UNFINISHED_DIRECTORY: &str = "backup-unfinished";
 
 /// Whether the store itself, and no group, knows which records of a topic are still needed.
 pub(crate) fn is_store_topic(topic: &str) -> bool {

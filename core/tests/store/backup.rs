@@ -1,8 +1,9 @@
 //! Backups of a store in use: repeated, interrupted and opened.
 
 use std::fs;
+use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -24,6 +25,8 @@ in_each_role!(
     a_copy_delivers_delayed_messages_once,
     a_copy_has_the_attempts_that_have_just_ended,
     a_damaged_record_is_copied_as_it_is,
+    a_backup_has_the_damage_of_its_store_and_loses_it_with_a_repair,
+    a_backup_that_was_never_completed_is_no_empty_store,
     a_store_without_queues_is_copied_without,
     a_copy_is_as_open_to_others_as_its_store,
     a_copy_uses_the_same_file_with_group_offsets,
@@ -275,8 +278,7 @@ fn a_damaged_record_is_copied_as_it_is() {
     assert_eq!(copy.queue_range("t", 0).unwrap(), store.queue_range("t", 0).unwrap());
     copy.close().unwrap();
 
-    // With a new damaged record the older copy could not be opened, so the backup leaves it as it
-    // is.
+    // The older copy gets a new damaged record, too.
     append(&store, 380..400);
     let damaged = store.max_offset();
     append(&store, 400..410);
@@ -286,10 +288,8 @@ fn a_damaged_record_is_copied_as_it_is() {
     let mut bytes = fs::read(&file).unwrap();
     bytes[within as usize] ^= 1;
     fs::write(&file, bytes).unwrap();
-    let error = backup(scene.path("store"), scene.path("copy"), &scene.options).unwrap_err();
-    assert_eq!(error.status(), Status::Corruption);
-    assert!(error.to_string().contains("new directory"), "{error}");
-    assert_eq!(scene.open("copy").max_offset(), report.end_offset);
+    let end = scene.back_up().end_offset;
+    assert!(end > damaged && scene.open("copy").max_offset() == end);
     let anew = backup(scene.path("store"), scene.path("anew"), &scene.options).unwrap();
     assert_eq!(scene.open("anew").max_offset(), anew.end_offset);
 
@@ -399,4 +399,42 @@ fn messages_that_wait_for_their_time_wait_in_the_copy() {
         assert_eq!(bodies(&copy, "t").len(), round + 1, "nothing comes again");
         copy.close().unwrap();
     }
+}
+
+/// Flips a bit of the log.
+fn flip(store: &Path, offset: u64) {
+    let file = store.join(format!("commitlog/{:020}", offset / 65536 * 65536));
+    let mut bytes = fs::read(&file).unwrap();
+    bytes[offset as usize % 65536] ^= 1;
+    fs::OpenOptions::new().write(true).open(file).unwrap().write_all(&bytes).unwrap();
+}
+
+fn a_backup_has_the_damage_of_its_store_and_loses_it_with_a_repair() {
+    for (is_open, is_newest) in [(false, false), (false, true), (true, false)] {
+        let scene = Scene::new();
+        let store = scene.open("store");
+        let keyed = Message::new("t", &[7; 600]).keys(&["key"]);
+        let placed: Vec<_> = (0..300).map(|_| store.append(&keyed).unwrap()).collect();
+        store.close().unwrap();
+        let _open = is_open.then(|| scene.open("store"));
+        let damaged = placed[if is_newest { 299 } else { 50 }].physical_offset.get();
+        let intact = || {
+            scene.back_up();
+            let copy = Store::open_reader(scene.path("copy"), &scene.options).unwrap();
+            placed.iter().filter(|it| copy.read_at(it.physical_offset).is_ok()).count()
+        };
+        flip(&scene.path("store"), damaged + 4);
+        assert_eq!([intact(), intact()], [299; 2]);
+        assert_eq!(Store::plan_recovery(scene.path("copy"), &scene.options).is_err(), is_newest);
+        flip(&scene.path("store"), damaged + 4);
+        assert_eq!(intact(), 300);
+    }
+}
+
+fn a_backup_that_was_never_completed_is_no_empty_store() {
+    let scene = Scene::new();
+    fs::create_dir_all(scene.path("copy/backup-unfinished")).unwrap();
+    fs::write(scene.path("copy/lock"), "lock").unwrap();
+    let error = backup(scene.path("copy"), scene.path("restored"), &scene.options).unwrap_err();
+    assert!(error.to_string().contains("never completed"), "{error}");
 }

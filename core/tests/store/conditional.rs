@@ -7,8 +7,8 @@ use cairnlog::{
     encode_batch,
 };
 
-use crate::common::{LONG, copy_of};
-use crate::roles::open_small;
+use crate::common::{copy_of, patient_options};
+use crate::roles::{TestStore, open_small};
 
 in_each_role!(
     only_the_append_that_names_the_next_offset_is_stored,
@@ -61,7 +61,8 @@ fn of_the_appends_that_race_for_an_offset_one_gets_it() {
     let directory = tempfile::tempdir().unwrap();
     let store = open_small(directory.path());
     let count = |store: &Store| {
-        let (mut next, mut stored) = (0u64, 0);
+        let mut next = 0u64;
+        let mut stored = 0;
         while stored < EACH {
             next = match append_if(store, &Message::new("t", &next.to_be_bytes()), next) {
                 Ok(_) => {
@@ -82,18 +83,24 @@ fn of_the_appends_that_race_for_an_offset_one_gets_it() {
 }
 
 fn the_offset_outlives_retention_and_a_kill() {
+    [true, false].into_iter().for_each(outlive_retention_and_a_kill);
+}
+
+fn outlive_retention_and_a_kill(has_queues: bool) {
     let directory = tempfile::tempdir().unwrap();
-    let store = open_small(directory.path());
+    let mut options = patient_options();
+    options.segment_size_bytes = 1 << 20;
+    options.consume_queue_enable = has_queues;
+    let store = TestStore::open(directory.path(), &options).unwrap();
     batch_if(&store, 0).unwrap();
     for _ in 0..3 {
         store.append(&Message::new("other", &vec![7; 600_000])).unwrap();
     }
-    assert!(store.wait_dispatched(store.max_offset(), LONG).unwrap());
     assert_eq!(store.remove_before(store.max_offset()).unwrap().files, 2);
     let killed = copy_of(directory.path());
     store.close().unwrap();
     for path in [directory.path(), killed.path()] {
-        let store = open_small(path);
+        let store = TestStore::open(path, &options).unwrap();
         assert_eq!(conflict(batch_if(&store, 0)), 3);
         batch_if(&store, 3).unwrap();
     }

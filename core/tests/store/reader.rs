@@ -560,6 +560,10 @@ fn nothing_is_passed_over_that_is_about_to_come_back() {
     holes[20 * 50..20 * 60].fill(0);
     std::fs::write(file(7), &holes).unwrap();
     assert_eq!(read(700), (ReadOutcome::Found, 50, 750));
+    let missing = reader.read(&ReadRequest::new("t", 0, 750)).unwrap_err();
+    assert_eq!(missing.status(), Status::Corruption, "{missing}");
+    // A power failure can leave such units, unless the checkpoint says that they were synced.
+    std::fs::remove_file(path.join("checkpoint")).unwrap();
     assert_eq!(read(750), (ReadOutcome::NoMatchedMessage, 0, 750));
     let wait = |index| {
         reader.wait_message("t", 0, QueueOffset::new(index), Duration::from_millis(5)).unwrap()
@@ -608,6 +612,7 @@ fn what_the_log_has_and_a_queue_lacks_is_waited_for() {
     let whole: Vec<_> = (0..10).map(|number| std::fs::read(file(number)).unwrap()).collect();
     for left in [vec![9], vec![4, 9], vec![0, 9], vec![2, 3, 5, 9], vec![0, 1, 2, 7, 8, 9]] {
         let reader = Store::open_reader(path, &options(0)).unwrap();
+        assert_eq!(reader.topics().unwrap(), ["t"]);
         let gone = (0..10).filter(|number| !left.contains(number));
         // The reader can read an open file even after it was removed.
         let first = gone.clone().next().unwrap();
@@ -641,10 +646,11 @@ fn what_the_log_has_and_a_queue_lacks_is_waited_for() {
             let short = Duration::from_millis(2);
             assert!(!reader.wait_message("t", 0, offset, short).unwrap(), "left are {left:?}");
         }
-        // A new reader waits as well.
+        // A new reader reports the loss.
         let late = Store::open_reader(path, &options(0)).unwrap();
         let mut tail = late.tail("t", 0, QueueOffset::new(0), Filter::all()).unwrap();
-        let there = tail.by_ref().count();
+        let there = tail.by_ref().map_while(Result::ok).count();
+        assert_eq!(tail.next().unwrap().unwrap_err().status(), Status::Corruption);
         assert_eq!(there, 100 * (0..10).take_while(|number| left.contains(number)).count());
         for number in gone.rev() {
             std::fs::write(file(number), &whole[number as usize]).unwrap();

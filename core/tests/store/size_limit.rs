@@ -124,7 +124,7 @@ fn a_full_log_refuses_appends_until_its_jobs_are_finished() {
             let error = store.append(&job).unwrap_err();
             assert_eq!(error.status(), Status::DiskUsageHigh, "{error}");
             assert!(error.to_string().contains("max_total_bytes"), "{error}");
-            let mut options = from_first();
+            let mut options = ConsumerOptions::of_topic("t");
             options.set("retry_delays", "1ms").unwrap();
             let consumer = store.consumer("g", options).unwrap();
             let first = consumer.poll(1, LONG).unwrap().remove(0);

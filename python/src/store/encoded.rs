@@ -41,7 +41,7 @@ pub(super) fn append_items(
     if is_encoded(items) {
         return append(EncodedBatch { shared, items: items.extract::<Body<'_>>()?.as_bytes() });
     }
-    let messages = collect(items)?;
+    let messages = collect("items", items)?;
     let lists: Vec<_> = messages.iter().map(|message| message.lists()).collect();
     let lent: Vec<_> =
         messages.iter().zip(&lists).map(|(message, lists)| message.lend(lists)).collect();

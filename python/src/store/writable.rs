@@ -183,7 +183,7 @@ impl Store {
         py: Python<'py>,
         messages: &Bound<'py, PyAny>,
     ) -> PyResult<Bound<'py, PyList>> {
-        let messages = collect(messages)?;
+        let messages = collect("messages", messages)?;
         let lists: Vec<_> = messages.iter().map(|message| message.lists()).collect();
         let lent: Vec<_> =
             messages.iter().zip(&lists).map(|(message, lists)| message.lend(lists)).collect();

@@ -22,6 +22,7 @@ pub(super) fn run(
 ) -> Result<Option<PhysicalOffset>, Failure> {
     let command = printer.command;
     let reader = open::queues(&command.dir, options)?;
+    reader.accept_lost_queues();
     // Read this offset before the queue, so that the queue has all messages before it.
     let dispatched = log.dispatched_offset()?.min(reader.max_offset());
     let Some(range) = range_in_files(&reader, topic, queue_id)? else {

@@ -178,10 +178,13 @@ impl Check<'_> {
 
     /// Checks that the index has all files that the store has recorded.
     fn index_files(&self, findings: &mut Findings) -> Outcome {
-        let Some(offset) = self.reader.first_lost_key()? else { return Ok(()) };
+        let directory = self.command.dir.join("index");
+        // Who deletes the directory asks for a new index. The summary counts what that will add.
+        let lost = self.reader.first_lost_key()?.filter(|_| directory.exists());
+        let Some(offset) = lost else { return Ok(()) };
         let what = "an index file is missing or empty, and the next opening builds it again; \
                     the first record without its keys is";
-        let finding = Finding::new("index_missing", what).path(&self.command.dir.join("index"));
+        let finding = Finding::new("index_missing", what).path(&directory);
         findings.add(finding.physical_offset(offset.get()))
     }
 

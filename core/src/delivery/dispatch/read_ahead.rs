@@ -12,8 +12,7 @@ use crate::indexes::consume_queue::{ConsumeQueue, ConsumeQueues, MAX_INDEX, Unit
 use crate::indexes::index::{IndexRecord, Keyed};
 use crate::log::commit_log::{LogItem, Walk};
 use crate::runtime::error::{Error, Result};
-use crate::sys::usable_cores;
-use crate::sys::without_signals;
+use crate::sys::{usable_cores, without_signals};
 use crate::types::names::SCHEDULE_TOPIC;
 use crate::types::status::Status;
 
@@ -86,7 +85,7 @@ pub(super) struct Reader {
 
 impl Reader {
     /// Reads the next records below `limit` into an empty batch. A damaged record ends the batch.
-    /// It is an error only if it is the first record.
+    /// It is an error only if it is the first record, and is not in its queue yet.
     pub(super) fn read(
         &self,
         parts: &DispatchParts,
@@ -107,6 +106,10 @@ impl Reader {
                 LogItem::Record(None) => break,
                 LogItem::Record(Some(())) | LogItem::Blank(..) => {}
                 LogItem::Free | LogItem::Damaged(_) if batch.end > begin => break,
+                LogItem::Free | LogItem::Damaged(_) if begin < parts.queued_below => {
+                    tracing::warn!(offset = begin, "the index lacks the keys of a damaged record");
+                    walk.skip_damage(parts.queued_below.min(limit));
+                }
                 LogItem::Free => {
                     return Err(Error::new(Status::Corruption, "a record is missing")
                         .at_offset(walk.position()));

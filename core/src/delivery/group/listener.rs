@@ -122,6 +122,8 @@ struct State {
     is_stopped: bool,
     /// The last error of a poll. A queue that cannot be read is tried again every second.
     last_error: Option<String>,
+    /// The first error of a poll that has met damage.
+    damage: Option<Error>,
 }
 
 impl State {
@@ -195,7 +197,7 @@ impl ListenerLoop {
             max_batch: options.max_batch,
             timeout,
             poll: Duration::from_secs(if is_exclusive { 3600 } else { 1 }),
-            state: Mutex::new(State { threads, is_stopped: false, last_error: None }),
+            state: Mutex::new(State { threads, is_stopped: false, last_error: None, damage: None }),
             changed: Condvar::new(),
             watcher: Arc::default(),
         }
@@ -228,6 +230,9 @@ impl ListenerLoop {
                 }
                 Err(error) => {
                     let text = error.to_string();
+                    if error.is_damage() {
+                        self.state.lock().damage.get_or_insert_with(|| error.clone());
+                    }
                     if self.state.lock().last_error.replace(text.clone()) != Some(text) {
                         return Err(error);
                     }
@@ -419,6 +424,10 @@ impl ListenerLoop {
             self.changed.wait_for(&mut state, left.min(Duration::from_secs(3600)));
         }
         state.has_ended()
+    }
+
+    pub(super) fn damage(&self) -> Option<Error> {
+        self.state.lock().damage.clone()
     }
 
     /// What the threads are doing.

@@ -378,16 +378,23 @@ impl ConsumerOptions {
         })
     }
 
+    /// Lets a new group begin with the unfinished jobs, unless the program has chosen its start.
+    pub(crate) fn with_job_start(mut self) -> Self {
+        let is_chosen = self.start_from != StartFrom::Last || self.named.contains("start_from");
+        if self.mode != ConsumeMode::Broadcasting && !is_chosen {
+            self.start_from = StartFrom::First;
+            self.skips_finished = true;
+        }
+        self
+    }
+
     /// Gives the options that the program has not chosen the defaults of the preset `jobs`.
     pub(crate) fn with_job_defaults(mut self, is_listener: bool) -> Self {
         if self.mode == ConsumeMode::Broadcasting {
             return self;
         }
+        self = self.with_job_start();
         let is_free = |name| !self.named.contains(name);
-        if self.start_from == StartFrom::Last && is_free("start_from") {
-            self.start_from = StartFrom::First;
-            self.skips_finished = true;
-        }
         self.competing |= is_free("competing");
         if self.max_per_poll == 0 && !is_listener && is_free("max_per_poll") {
             self.max_per_poll = 1;

@@ -80,6 +80,13 @@ impl PushConsumer {
         self.calls.consumer()
     }
 
+    /// The first damage that has kept the consumer from a message.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn damage(&self) -> Option<crate::runtime::error::Error> {
+        self.calls.damage()
+    }
+
     /// What the threads are doing.
     #[must_use]
     pub fn state(&self) -> ListenerState {

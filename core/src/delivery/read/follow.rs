@@ -17,7 +17,6 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use super::durable::LeftOver;
-use super::end::KnownDurable;
 use super::gap::QueueGaps;
 use super::tail_poller::{LEAST_PAUSE, MAX_PAUSE, TailPoller};
 use super::{Follower, LeaderLog};
@@ -80,8 +79,9 @@ impl Follower {
         Self {
             store_path: store_path.to_owned(),
             writer: Mutex::default(),
-            durable: KnownDurable::default(),
+            durable: Default::default(),
             lost: OnceLock::new(),
+            accepts_lost_queues: AtomicBool::new(false),
             left_over: LeftOver::default(),
             paths,
             log,

@@ -7,10 +7,12 @@
 
 use std::collections::HashMap;
 use std::ops::Range;
+use std::sync::atomic::Ordering;
 
 use super::{Follower, Reading, Source};
 use crate::files::codec::record::CrcCheck;
 use crate::indexes::consume_queue::{ConsumeQueue, DecodedUnit, MAX_INDEX, Units};
+use crate::log::checkpoint;
 use crate::log::commit_log::Walk;
 use crate::runtime::error::Result;
 use crate::sys::sync::Mutex;
@@ -61,12 +63,36 @@ impl Reading {
     }
 
     /// Whether a queue will get the messages that it lacks, so that the reader must wait for them.
+    /// Fails if the reader has found the queue so, and no writer is there.
     pub(super) fn will_come(&self, queue: &ConsumeQueue, lacked: Range<u64>) -> Result<bool> {
         match &self.source {
             // An open store does not build queue files again.
             Source::Dispatcher(_) => Ok(false),
-            Source::Follower(follower) => follower.will_come(queue, lacked),
+            Source::Follower(follower) => {
+                let will_come = follower.will_come(queue, lacked)?;
+                if will_come {
+                    self.check_queues(Some(queue.topic()), Some(queue.queue_id()))?;
+                }
+                Ok(will_come)
+            }
         }
+    }
+
+    /// Whether another process will write a unit that was free. `rest` has the queue offsets from
+    /// that of the unit to the end of the queue.
+    #[cold]
+    pub(super) fn will_be_written(
+        &self,
+        queue: &ConsumeQueue,
+        number: u64,
+        rest: Range<u64>,
+    ) -> Result<bool> {
+        let Source::Follower(follower) = &self.source else { return Ok(false) };
+        // A process that builds the queue again writes this unit before the last one.
+        Ok(follower.accepts_lost_queues.load(Ordering::Relaxed)
+            || !queue.has(rest.end.saturating_sub(1))?
+            || queue.unit(number)? != DecodedUnit::Free
+            || !follower.has_leader() && !follower.was_synced(queue, rest.start)?)
     }
 
     /// Whether the log has a message of a queue at `index` or later, where `index` is after the end
@@ -125,6 +151,17 @@ impl Follower {
         }
         self.lacking.note(queue, found);
         Ok(found.is_some())
+    }
+
+    /// Whether the checkpoint says that the unit of a queue offset was synced. A power failure can
+    /// leave later ones free, and the next writer writes them again.
+    fn was_synced(&self, queue: &ConsumeQueue, index: u64) -> Result<bool> {
+        let known = checkpoint::read_if_possible(self.log.disk(), &self.store_path)?;
+        let Some(notes) = known.and_then(|known| known.notes) else { return Ok(false) };
+        let min = self.log.min_offset();
+        let from = queue.physical_offset_before(index)?.unwrap_or(min).max(min);
+        let found = self.find_in_log(queue, index, from)?;
+        Ok(found.is_some_and(|found| found.physical_offset < notes.dispatched_offset))
     }
 
     /// Searches the log from the position `from` on for the first message of a queue at `index` or

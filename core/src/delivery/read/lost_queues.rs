@@ -4,6 +4,7 @@
 //! than it is.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use super::Follower;
 use crate::collections::OrderedMap;
@@ -21,9 +22,16 @@ use crate::types::status::Status;
 pub(super) type LostQueues = OrderedMap<(String, i32), u64>;
 
 impl Follower {
+    pub(crate) fn accept_lost_queues(&self) {
+        self.accepts_lost_queues.store(true, Ordering::Relaxed);
+    }
+
     /// Fails if a queue has lost a message, and no writer is there to build it again. `is_needed`
     /// gets the topic, the queue id, and the queue offset of the last such message.
     pub(crate) fn check_queues(&self, is_needed: impl Fn(&str, i32, u64) -> bool) -> Result<()> {
+        if self.accepts_lost_queues.load(Ordering::Relaxed) {
+            return Ok(());
+        }
         let lost = match self.lost.get() {
             Some(lost) => lost,
             None => self.find_lost_queues().map(|found| self.lost.get_or_init(|| found))?,

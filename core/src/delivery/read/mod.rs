@@ -227,6 +227,8 @@ pub(crate) struct Follower {
     durable: end::KnownDurable,
     /// Not set until a call needs to know where a queue ends.
     lost: OnceLock<lost_queues::LostQueues>,
+    /// Whether the caller takes from the log what the queues lack, so that this is no error.
+    accepts_lost_queues: AtomicBool,
     left_over: durable::LeftOver,
     /// Set in a shared store.
     leader: OnceLock<Weak<dyn LeaderLog>>,
@@ -467,7 +469,8 @@ impl Reading {
             }
             if decoded == DecodedUnit::Free {
                 // A queue has no free units before its end, so this is damage.
-                if batch.messages.is_empty() && !self.is_rebuilt(queue, number, batch.range.end)? {
+                let lacked = filling.next..batch.range.end;
+                if batch.messages.is_empty() && !self.will_be_written(queue, number, lacked)? {
                     return Err(mismatch(queue, number, "a unit is missing"));
                 }
                 return Ok(true);
@@ -519,14 +522,6 @@ impl Reading {
             batch.outcome = ReadOutcome::Found;
         }
         Ok(false)
-    }
-
-    /// Whether a unit was free because another process builds the queue again. That process writes
-    /// the unit before the one that ends at the queue offset `end`.
-    #[cold]
-    fn is_rebuilt(&self, queue: &ConsumeQueue, number: u64, end: u64) -> Result<bool> {
-        Ok(matches!(self.source, Source::Follower(_))
-            && (!queue.has(end.saturating_sub(1))? || queue.unit(number)? != DecodedUnit::Free))
     }
 
     /// The message of a unit. `None` if retention removed it. `near` pins an earlier message, which
@@ -650,7 +645,6 @@ impl Reading {
             Source::Dispatcher(dispatcher) => dispatcher.check_goes_on(topic, queue_id, index),
             Source::Follower(follower) => match follower.leader() {
                 Some(leader) => leader.check_goes_on(topic, queue_id, index),
-                // A reader waits for the messages that a queue lacks before its end.
                 None => follower.check_queues(|lost_topic, lost_id, last| {
                     let end = || self.queues.find(topic, queue_id).map_or(0, |it| it.range().end);
                     (lost_topic, lost_id) == (topic, queue_id) && last >= index.max(end())

@@ -1,8 +1,7 @@
 //! Tells a damaged record from a physical offset at which no record begins.
 
 use super::message_view::MessageView;
-use super::scan::find_at;
-use super::walk::{check_pages, defect_at, find_record};
+use super::walk::{check_pages, defect_at, find_at, find_record};
 use crate::files::codec::record::{CrcCheck, parse};
 use crate::files::mapped::MappedFileQueue;
 use crate::runtime::error::Result;

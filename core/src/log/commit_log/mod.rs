@@ -31,7 +31,7 @@ pub use reader::{Entries, LogEntry, LogFile, LogReader};
 pub(crate) use reader::{check_locations, open_listed, open_log, open_read_only};
 pub use scan::{Batch, Scan};
 pub(crate) use scan::{
-    FollowLog, find_at, open_scan, open_tail, read_at, read_log, visit_log, warn_of_missed,
+    FollowLog, open_scan, open_tail, read_at, read_log, visit_log, warn_of_missed,
 };
 pub(crate) use topics::{QueueState, TopicTable};
-pub(crate) use walk::{LogItem, Walk, check_pages, defect_at, find_record, used_range};
+pub(crate) use walk::{LogItem, Walk, check_pages, defect_at, find_at, find_record, used_range};

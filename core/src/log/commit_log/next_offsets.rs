@@ -17,7 +17,7 @@ use crate::runtime::error::{OrFail, Result};
 use crate::sys::disk::{Disk, IfExists};
 
 /// The name of the file in the store's directory. RocketMQ has a table of this name in memory.
-const TOPIC_QUEUE_TABLE_FILE: &str = "topicqueuetable";
+pub(crate) const TOPIC_QUEUE_TABLE_FILE: &str = "topicqueuetable";
 const MAGIC: &[u8; 8] = b"CAIRNTQ1";
 /// The size limit of the file, in bytes. Enough for about two million queues.
 const MAX_BYTES: usize = 64 << 20;

@@ -26,7 +26,7 @@ use crate::options::StoreOptions;
 use crate::runtime::error::{Error, Result};
 use crate::sys::disk::{Access, Disk, OsDisk};
 use crate::sys::{boot_id, guard, not_a_directory};
-use crate::types::names::JOB_TABLE_DIRECTORY;
+use crate::types::names::{BACKUP_UNFINISHED_DIRECTORY, JOB_TABLE_DIRECTORY};
 use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
 
@@ -120,6 +120,10 @@ pub(crate) fn open_log(
     let (found, log) = open_found(disk, || find_files(&**disk, store_path, options, &known))?;
     if !found.is_empty() {
         return Ok((known, found, log));
+    }
+    if disk.find(&store_path.join(BACKUP_UNFINISHED_DIRECTORY)).is_ok_and(|it| it.is_some()) {
+        let error = Error::new(Status::MissingFile, "this backup was never completed");
+        return Err(error.at_path(store_path).advise("make the backup again"));
     }
     // The log has no file yet. Its first one will have this size.
     let size = known.notes.map(|notes| notes.segment_size_bytes);

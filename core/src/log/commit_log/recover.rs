@@ -313,7 +313,7 @@ fn free_space_is_used(queue: &MappedFileQueue, end: u64, tail: &Range<u64>) -> E
 }
 
 /// The error for a log that ends before an offset up to which it was durable.
-pub(super) fn durable_is_missing(queue: &MappedFileQueue, end: u64, durable: u64) -> Error {
+pub(crate) fn durable_is_missing(queue: &MappedFileQueue, end: u64, durable: u64) -> Error {
     let error = damage_in_log(queue, end, "durable records are missing");
     error.expected(format!("records up to {durable}"), "none")
 }

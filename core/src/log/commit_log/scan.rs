@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::damage::check_undamaged_at;
 use super::message_view::{MessageView, view};
-use super::walk::{Cursor, LogItem, NoRecord, Walk, check_pages, defect_at};
+use super::walk::{Cursor, NoRecord, check_pages, defect_at};
 use crate::files::codec::RecordView;
 use crate::files::codec::record::{CrcCheck, Parsed, RecordLayout, parse};
 use crate::files::mapped::{MappedFileQueue, Pin, Place};
@@ -69,15 +69,6 @@ pub(crate) fn read_at(queue: &MappedFileQueue, offset: PhysicalOffset) -> Result
         Ok(Parsed::Record(layout)) => Ok(MessageView::new(pin, layout)),
         Err(defect) if defect.is_of_crc() => Err(defect_at(&pin, offset.get(), defect)),
         _ => Err(not_a_record(queue, &pin, offset)),
-    }
-}
-
-/// The message whose record begins at a physical offset, with its CRC not checked. `None` if there
-/// is none.
-pub(crate) fn find_at(queue: &MappedFileQueue, offset: u64) -> Option<MessageView> {
-    match Walk::new(queue, offset, CrcCheck::Skip).step() {
-        LogItem::Record(message) => Some(message),
-        LogItem::Blank(..) | LogItem::Free | LogItem::Damaged(_) => None,
     }
 }
 

@@ -302,6 +302,15 @@ fn nonzero_range(bytes: &[u8]) -> Option<Range<usize>> {
     Some(start..end + 1)
 }
 
+/// The message whose record begins at a physical offset, with its CRC not checked. `None` if there
+/// is none.
+pub(crate) fn find_at(queue: &MappedFileQueue, offset: u64) -> Option<MessageView> {
+    match Walk::new(queue, offset, CrcCheck::Skip).step() {
+        LogItem::Record(message) => Some(message),
+        LogItem::Blank(..) | LogItem::Free | LogItem::Damaged(_) => None,
+    }
+}
+
 /// Finds the first good record that begins in `range`. Its CRC must be right, and it must contain
 /// its own physical offset.
 pub(crate) fn find_record(queue: &MappedFileQueue, range: Range<u64>) -> Option<u64> {

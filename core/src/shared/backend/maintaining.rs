@@ -2,7 +2,7 @@
 
 use super::Shared;
 use crate::backend::Maintaining;
-use crate::options::{Preset, Role};
+use crate::options::{Preset, Role, StoreOptions};
 use crate::replication::{BrokerSettings, ReplicationStatus};
 use crate::retention::RemovedFiles;
 use crate::runtime::error::{Error, Result};
@@ -40,13 +40,23 @@ impl Shared {
     }
 }
 
-impl Maintaining for Shared {
-    fn preset(&self) -> Preset {
-        // Another process may have changed it.
+impl Shared {
+    /// Reads the options as they are now, because another process may have changed a setting.
+    fn with_present_options<T>(&self, read: impl Fn(&StoreOptions) -> T) -> T {
         let election = self.election();
         let stored = election.directory().path().ok().and_then(|path| settings::read(&path).ok());
         let options = stored.and_then(|stored| election.own.in_effect(&stored).ok());
-        options.map_or(self.options_at_opening().preset, |options| options.preset)
+        options.as_ref().map_or_else(|| read(self.options_at_opening()), &read)
+    }
+}
+
+impl Maintaining for Shared {
+    fn preset(&self) -> Preset {
+        self.with_present_options(|options| options.preset)
+    }
+
+    fn refuses_until_finished(&self) -> bool {
+        self.with_present_options(StoreOptions::refuses_until_finished)
     }
 
     fn remove_expired(&self) -> Result<RemovedFiles> {

@@ -152,7 +152,7 @@ fn a_program_is_warned_if_it_inherits_retention() {
     assert_eq!(warnings(&[("retention_enable", "true"), ("max_total_bytes", "1G")]), [""; 0]);
     assert!(warnings(&[("retention_enable", "true")])[0].contains("max_total_bytes="));
     assert_eq!(warnings_of(|| command(path, &[])).1, [""; 0]);
-    drop(open(path, &[("retention_enable", "false")]));
+    drop(open(path, &[("retention_enable", "false"), ("max_total_bytes", "0")]));
     assert_eq!(warnings(&[]), [""; 0]);
 }
 

@@ -53,7 +53,7 @@ fn try_seed(seed: u64) {
         Expected::new(&scene, &harm, format!("seed {seed}, {scene}, {harm}, {role}"))
     };
     try_reader(damaged("reader"), &scene);
-    try_backup(&damaged("backup"), &scene);
+    try_backup(damaged("backup"), &scene);
     try_exclusive(&damaged("exclusive"), &scene);
     try_shared(&damaged("shared"), &scene);
     if harm.is_in_log() && scene.options.consume_queue_enable {
@@ -85,14 +85,16 @@ fn try_shared(expected: &Expected<'_>, scene: &Scene) {
     }
 }
 
-fn try_backup(expected: &Expected<'_>, scene: &Scene) {
+fn try_backup(expected: Expected<'_>, scene: &Scene) {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("copy");
     if expected.answer("backup", backup(scene.path(), &path, &scene.options)).is_some() {
-        let copy = Store::open(&path, &scene.options);
-        let copy = copy.unwrap_or_else(|error| panic!("{expected}: the copy is refused: {error}"));
-        expected.check_writer(&copy, "g");
-        expected.check_has_intact_messages(&copy);
+        let reader = Store::open_reader(&path, &scene.options).unwrap();
+        expected.check_log(&reader);
+        expected.check_has_intact_messages(&reader);
+        if let Some(copy) = expected.answer("open", Store::open(&path, &scene.options)) {
+            expected.without_harmed_keys().check_writer(&copy, "g");
+        }
     }
 }
 

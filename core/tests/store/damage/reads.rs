@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use cairnlog::{
     ConsumerOptions, DelayQuery, DelayedMessages, Filter, MessageView, PhysicalOffset, QueueOffset,
-    ReadOutcome, ReadRequest, ReadableStore, Result, StartFrom, Store, StoreReader,
+    ReadRequest, ReadableStore, Result, StartFrom, Store, StoreReader,
 };
 
 use super::harm::{Harm, Kind};
@@ -21,6 +22,8 @@ pub(super) struct Expected<'a> {
     harm: &'a Harm,
     /// The messages that no read may leave out without an error.
     required: Vec<&'a Original>,
+    /// The keys of the records in this part of the log need not be found.
+    unindexed: Range<u64>,
     name: String,
 }
 
@@ -48,7 +51,12 @@ impl<'a> Expected<'a> {
                 required.retain(|it| it.range.start < first.batch_start);
             }
         }
-        Self { scene, harm, required, name }
+        Self { scene, harm, required, unindexed: 0..0, name }
+    }
+
+    /// A backup builds its newest index file again, and warns of the damage.
+    pub(super) fn without_harmed_keys(self) -> Self {
+        Self { unindexed: self.harm.log_range().unwrap_or_default(), ..self }
     }
 
     /// `None` if the call has failed, which it may only for damage.
@@ -94,7 +102,8 @@ impl<'a> Expected<'a> {
             self.required.iter().filter(|it| is_asked(it)).map(|it| it.range.start).collect();
         let deadline = Instant::now() + LONG;
         let mut read = || {
-            let (mut found, mut missing) = (Vec::new(), last.clone());
+            let mut found = Vec::new();
+            let mut missing = last.clone();
             while !missing.is_empty() && Instant::now() < deadline {
                 if let Some(message) = next()? {
                     missing.remove(&message.physical_offset().get());
@@ -177,11 +186,7 @@ impl<'a> Expected<'a> {
     fn check_queues(&self, store: &ReadableStore) {
         for (topic, queue_id) in QUEUES {
             let of_queue = |it: &Original| it.topic == topic && it.queue_id == queue_id;
-            let Some(found) = read_queue(store, topic, queue_id).transpose() else {
-                assert!(self.harm.is_in("consumequeue"), "{self}: a file of a queue is missing");
-                continue;
-            };
-            self.compare("read", of_queue, found);
+            self.compare("read", of_queue, read_queue(store, topic, queue_id));
             let tail = store.tail(topic, queue_id, QueueOffset::new(0), Filter::default());
             if let Some(mut tail) = self.answer("tail", tail) {
                 self.follow("tail", of_queue, || tail.next_timeout(SHORT));
@@ -200,7 +205,9 @@ impl<'a> Expected<'a> {
         for original in self.required.iter().filter(|it| !it.key.is_empty()) {
             let is_it = |it: &Original| it.range == original.range;
             let found = store.query_key(&original.topic, &original.key, 0, i64::MAX, 9);
-            if !(is_unnoticed && found.as_ref().is_ok_and(Vec::is_empty)) {
+            let Range { start, end } = original.range;
+            let may_lack = is_unnoticed || start < self.unindexed.end && self.unindexed.start < end;
+            if !(may_lack && found.as_ref().is_ok_and(Vec::is_empty)) {
                 self.compare("query_key", is_it, found);
             }
             let found = store.find_by_message_id(&original.topic, &original.id);
@@ -220,7 +227,8 @@ impl<'a> Expected<'a> {
 }
 
 fn read_log(store: &ReadableStore) -> Result<Vec<MessageView>> {
-    let (mut found, mut from) = (Vec::new(), store.min_offset());
+    let mut found = Vec::new();
+    let mut from = store.min_offset();
     loop {
         let batch = store.read_log(from, 7, usize::MAX)?;
         if batch.messages().is_empty() {
@@ -231,17 +239,13 @@ fn read_log(store: &ReadableStore) -> Result<Vec<MessageView>> {
     }
 }
 
-/// `None` if the outcome says that a file is missing, which the next writer builds again.
-fn read_queue(
-    store: &ReadableStore,
-    topic: &str,
-    queue_id: i32,
-) -> Result<Option<Vec<MessageView>>> {
-    let (mut found, mut from) = (Vec::new(), 0);
+fn read_queue(store: &ReadableStore, topic: &str, queue_id: i32) -> Result<Vec<MessageView>> {
+    let mut found = Vec::new();
+    let mut from = 0;
     loop {
         let batch = store.read(&ReadRequest::new(topic, queue_id, from).max_messages(5))?;
         if batch.next_offset() <= from {
-            return Ok(Some(found).filter(|_| batch.outcome() != ReadOutcome::OffsetFoundNull));
+            return Ok(found);
         }
         from = batch.next_offset();
         found.extend(batch.into_messages());

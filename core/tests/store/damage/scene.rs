@@ -133,7 +133,8 @@ fn save(store: &Path, directory: &Path, files: &mut BTreeMap<PathBuf, SavedFile>
             save(store, &name, files);
         // A thread of an open store can rename a temporary file meanwhile.
         } else if let Ok(file) = File::open(entry.path()) {
-            let (mut used, size_bytes) = (Vec::new(), file.metadata().unwrap().len());
+            let size_bytes = file.metadata().unwrap().len();
+            let mut used = Vec::new();
             file.take(SEGMENT).read_to_end(&mut used).unwrap();
             used.truncate(used.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1));
             files.insert(name, SavedFile { used, size_bytes });

@@ -52,6 +52,7 @@ class StatusTest extends StoreTestCase {
   void everyStatusHasItsException() {
     Map<Status, Class<?>> single =
         Map.of(
+            Status.CONFLICT, ConflictException.class,
             Status.STORE_CLOSED, StoreClosedException.class,
             Status.STORE_LOCKED, StoreLockedException.class,
             Status.FENCED, StoreFencedException.class);
