@@ -99,6 +99,16 @@ impl LogReader {
         Ok(lost.map(PhysicalOffset::new))
     }
 
+    /// The physical offset at which the newest file ends. Fails if later files are missing.
+    pub(crate) fn files_end(&self) -> Result<u64> {
+        let (_, log, known) = self.parts();
+        let end = log.last().map_or(0, |file| file.end());
+        match known.notes.filter(|notes| !notes.copied && notes.durable_offset > end) {
+            Some(notes) => Err(durable_is_missing(log, end, notes.durable_offset)),
+            None => Ok(end),
+        }
+    }
+
     /// [`LogReader::dispatched_offset`] according to the checkpoint, without a look at the queues.
     /// `u64::MAX` if RocketMQ wrote the store last.
     pub(crate) fn noted_as_dispatched(&self) -> u64 {
@@ -157,12 +167,8 @@ pub(crate) fn schedule_of(
     let log = Arc::new(log.with_all_readable());
     // The checkpoint of a copy can be ahead of its log.
     let notes = known.notes.filter(|notes| !notes.copied);
-    let durable = notes.map_or(0, |notes| notes.durable_offset);
-    let files_end = log.committed().get();
-    if durable > files_end {
-        return Err(durable_is_missing(&log, files_end, durable));
-    }
-    let known_end = durable.max(dispatched).min(files_end);
+    let known_end = notes.map_or(0, |notes| notes.durable_offset).max(dispatched);
+    let known_end = known_end.min(log.committed().get());
     let clock = Arc::clone(&reader.clock);
     let clock_steps = Arc::new(ClockSteps::of_reader(&clock, reader.boot_id, &log, &known.clock));
     let queues = Arc::new(queues);

@@ -100,12 +100,12 @@ impl StoreReader {
                 Err(error) if error.status() == Status::StoreNotFound => break,
                 reader => reader?,
             };
+            let files_end = reader.files_end()?;
             reader.clock = Arc::clone(&self.clock);
             reader.boot_id = self.boot_id;
             found = self.work_on(&reader, follows_ids, &work);
             // Otherwise the list of the files could be some milliseconds old.
             self.follower.list_now();
-            let files_end = reader.parts().1.last().map_or(0, |file| file.end());
             // Retention removes the files of queues after those of the log.
             let has_lost_file = found.as_ref().is_err_and(Error::is_not_found);
             if self.min_offset() == log_min

@@ -50,6 +50,7 @@ impl LogReader {
 
     fn schedule(&self) -> Result<ScheduleReader> {
         let has_waiting = |topic: &str| [SCHEDULE_TOPIC, TIMER_TOPIC].contains(&topic);
+        self.files_end()?;
         schedule_of(self, self.noted_as_dispatched(), has_waiting)
     }
 }

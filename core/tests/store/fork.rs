@@ -118,6 +118,9 @@ fn the_child_of_a_busy_parent_can_keep_its_own_store_busy() {
     let mut options = patient_options();
     options.segment_size_bytes = 256 * 1024;
     options.flush_mode = FlushMode::Sync;
+    // No service may start or end its thread during a fork; see `started`.
+    options.flush_consume_queue_interval_ms = 3_600_000;
+    options.flush_consumer_offset_interval_ms = 3_600_000;
     let directory = tempfile::tempdir().unwrap();
     let message = Message::new("t", b"x");
     let store = Store::open(directory.path(), &options).unwrap();
