@@ -1,10 +1,12 @@
 //! What `groups` says about jobs: their counts, the state of one, and the dead letters.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
 use cairnlog::{
-    Backlog, GroupBacklog, MessageView, PROPERTY_ERROR, Store, StoreOptions, StoreReader,
+    Backlog, ConsumerOffsets, GroupBacklog, MessageView, PROPERTY_ERROR, Store, StoreOptions,
+    StoreReader,
 };
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -14,6 +16,7 @@ use crate::failure::{Failure, Outcome, report};
 use crate::open;
 use crate::output::Output;
 use crate::queues::Queues;
+use crate::rocketmq::DEAD_LETTER_TOPIC_PREFIX;
 use crate::sys::interrupt;
 
 pub(super) const BACKLOG_COLUMNS: &str = "group topic ready running scheduled dead";
@@ -24,10 +27,29 @@ pub(super) fn print_backlogs(command: &Groups, options: &StoreOptions) -> Outcom
     let mut output = Output::new();
     write_backlogs(command, &queues, &mut output)?;
     output.flush()?;
-    if let Some(group) = command.group.as_ref().filter(|name| !offsets.groups().contains(name)) {
+    if let Some(group) = &command.group
+        && !names(&offsets, &queues)?.contains(group)
+    {
         report(&format!("{}: group {group} has had no consumer", command.dir.display()));
     }
     queues.check()
+}
+
+/// The groups of a store, and the deleted ones that still have dead letters.
+pub(super) fn names(
+    offsets: &ConsumerOffsets,
+    queues: &Queues,
+) -> Result<BTreeSet<String>, Failure> {
+    let mut names: BTreeSet<_> = offsets.groups().into_iter().collect();
+    for topic in queues.topics()? {
+        if let Some(group) = topic.strip_prefix(DEAD_LETTER_TOPIC_PREFIX)
+            && !names.contains(group)
+            && queues.reader.dead_letters(group).is_ok_and(|letters| !letters.is_empty())
+        {
+            names.insert(group.to_owned());
+        }
+    }
+    Ok(names)
 }
 
 pub(super) fn write_backlogs(command: &Groups, queues: &Queues, output: &mut Output) -> Outcome {

@@ -24,9 +24,11 @@ use copy::Damage;
 use destination::{Destination, Target};
 
 use crate::delivery::delay::DelayQuery;
+use crate::delivery::group::moves::Bookmark;
 use crate::files::clock::KnownClock;
 use crate::files::lock::AbortMarker;
 use crate::files::mapped::{MappedFileQueue, QueuePaths};
+use crate::files::state::ConsumerOffsets;
 use crate::indexes::consume_queue::has_queues;
 use crate::log::checkpoint::{
     self, Checkpoint, CheckpointFile, Notes, StoreCheckpoint, UNTRUSTED_CACHE,
@@ -208,6 +210,7 @@ impl Backup<'_> {
     ) -> Result<BackupReport> {
         let Self { store, options, environment, .. } = *self;
         let known = checkpoint::read(&OsDisk, store)?.unwrap_or_default();
+        let end_before_state = self.reader.max_offset().get();
         let state = copy::read_state(store, environment.boot_id)?;
         let mut bytes_copied = 0;
         let has_notes = known.notes.is_some();
@@ -246,6 +249,12 @@ impl Backup<'_> {
                 }
             })?;
         copy::write_state(copy.path, &state)?;
+        if end > end_before_state && Bookmark::exists(store) {
+            let offsets = ConsumerOffsets::load(Arc::new(OsDisk), copy.path)?;
+            let earlier = offsets.replay_from().unwrap_or(u64::MAX);
+            offsets.set_replay_from(Some(earlier.min(end_before_state)));
+            offsets.persist()?;
+        }
         self.destination.install_timer(&target)?;
         let files_removed = copy::remove_log_before(copy.path, log.min_offset())?;
         if target.is_older_copy {

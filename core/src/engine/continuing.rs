@@ -19,10 +19,16 @@ use crate::types::jobs::JobSet;
 use crate::types::offset::PhysicalOffset;
 
 /// A moved job or a retry that its topic no longer has.
-struct CopiedJob {
+pub(super) struct CopiedJob {
     name: JobName,
     record: PhysicalOffset,
     size_bytes: u32,
+}
+
+impl CopiedJob {
+    pub(super) fn of(job: &MessageView) -> Self {
+        Self { name: name_of(job), record: job.physical_offset(), size_bytes: job.size_bytes() }
+    }
 }
 
 /// The physical offset in the id of a job, which the messages of an inner batch share, and the CRC
@@ -46,8 +52,6 @@ impl Engine {
         self.cleaner.make_room();
         self.dispatch_appended()?;
         let snapshot = Snapshot::take(&self.writer, groups, other, topic)?;
-        // A later record continues one that is found, too.
-        let log_end = self.commit_log();
         let mut queues = OrderedMap::new();
         for (queue_id, _) in groups.ranges_of(&self.writer, topic) {
             let finished = snapshot.done(topic, queue_id);
@@ -60,20 +64,34 @@ impl Engine {
         let mut add = |table: &Table, job: &MessageView| -> Result<()> {
             match source.record_in_topic(table, topic, job)?.filter(is_single) {
                 Some(it) => add_unfinished(&mut queues, job, &it.record().append_result(), false),
-                None => copies.push(CopiedJob {
-                    name: name_of(job),
-                    record: job.physical_offset(),
-                    size_bytes: job.size_bytes(),
-                }),
+                None => copies.push(CopiedJob::of(job)),
             }
             Ok(())
         };
+        self.for_each_unfinished_copy(&snapshot, other, topic, &mut add)?;
+        self.append_missing(self.moved_jobs(group, topic)?, copies)?;
+
+        let filters = groups.offsets.filters(other, topic);
+        Ok(Departure { group: other.to_owned(), filters, queues, ..Departure::default() })
+    }
+
+    /// Calls `visit` with each retry and each moved job that a group had at its snapshot.
+    pub(super) fn for_each_unfinished_copy(
+        &self,
+        snapshot: &Snapshot<'_>,
+        group: &str,
+        topic: &str,
+        visit: &mut dyn FnMut(&Table, &MessageView) -> Result<()>,
+    ) -> Result<()> {
+        let jobs = self.writer.jobs()?;
+        // A later record continues one that is found, too.
+        let log_end = self.commit_log();
         let mut waiting = OrderedSet::new();
-        let mut retrying = Selection::new(other, topic, JobSet::Retrying)?;
+        let mut retrying = Selection::new(group, topic, JobSet::Retrying)?;
         retrying.before = log_end;
         self.change_rows(retrying, |table, rows, _| {
             waiting.extend(rows.iter().map(|(row, _)| row.offset));
-            rows.iter().try_for_each(|(_, retry)| add(table, retry))
+            rows.iter().try_for_each(|(_, retry)| visit(table, retry))
         })?;
         self.dispatch_appended()?;
         snapshot.for_each_copy(self.job_source()?, &mut |job| {
@@ -81,18 +99,18 @@ impl Engine {
             let waited = job.prepared_transaction_offset().cast_unsigned();
             let counts = was_there(job, log_end) || (1..log_end).contains(&waited);
             if counts && !waiting.contains(&waited) {
-                source.jobs.with(|table| add(table, job))?;
+                jobs.with(|table| visit(table, job))?;
             }
             Ok(())
-        })?;
-        self.append_missing(self.moved_jobs(group, topic)?, copies)?;
-
-        let filters = groups.offsets.filters(other, topic);
-        Ok(Departure { group: other.to_owned(), filters, successor: None, queues })
+        })
     }
 
     /// Gives a group those of these jobs that it does not have yet.
-    fn append_missing(&self, moved: MovedJobs<'_>, mut jobs: Vec<CopiedJob>) -> Result<()> {
+    pub(super) fn append_missing(
+        &self,
+        moved: MovedJobs<'_>,
+        mut jobs: Vec<CopiedJob>,
+    ) -> Result<()> {
         let MovedJobs { writer, groups, group, topic, .. } = moved;
         let mut known = OrderedMap::<JobName, usize>::new();
         let own = Snapshot::take(writer, groups, group, topic)?;

@@ -3,8 +3,11 @@
 //! | The group | It begins with |
 //! |---|---|
 //! | replaces or continues another | the unfinished jobs of that group |
+//! | has the default start, and was replaced | the unfinished jobs of its successor |
 //! | has the default start, and a predecessor | the jobs that this has not finished |
 //! | any other | what `start_from` says, with the jobs that have moved for other groups |
+//!
+//! If a group replaces another one in a topic that it has already, see `merging.rs`.
 
 use super::Engine;
 use super::leaving::Successor;
@@ -32,10 +35,15 @@ impl Engine {
                 && !offsets.is_orderly(group, topic)
                 && group_of_failed(topic).is_none()
         };
+        let is_merged = |topic: &String| {
+            options.replaces != group
+                && !is_new(topic)
+                && offsets.consumes(&options.replaces, topic)
+        };
         if options.mode == ConsumeMode::Broadcasting
             || self.writer.log.is_copy()
             || !self.keeps_jobs() && options.replaces.is_empty() && options.continues.is_empty()
-            || !topics().any(|topic| is_new(topic) || becomes_orderly(topic))
+            || !topics().any(|topic| is_new(topic) || becomes_orderly(topic) || is_merged(topic))
         {
             return Ok(None);
         }
@@ -52,6 +60,9 @@ impl Engine {
             return Ok(None);
         }
         let paused = self.cleaner.pause();
+        for topic in topics().filter(|topic| is_merged(topic)) {
+            self.merge_or_warn(group, &options.replaces, topic);
+        }
         let new: Vec<String> = topics().filter(|topic| is_new(topic)).cloned().collect();
         let mut replaced = new.clone();
         replaced.retain(|topic| offsets.consumes(&options.replaces, topic));
@@ -73,10 +84,21 @@ impl Engine {
         let groups = self.all_groups()?;
         let offsets = &groups.offsets;
         let replaced = offsets.departure(&options.replaces, topic);
-        let continued = offsets
-            .consumes(&options.continues, topic)
-            .then(|| self.continue_group(group, &options.continues, topic))
-            .transpose()?;
+        let is_named = replaced.is_some() || offsets.consumes(&options.continues, topic);
+        let successor = if is_named { None } else { offsets.replaced_by(group, topic) };
+        if let Some(successor) = &successor {
+            let what = "a replaced group has returned, so it and its successor now both get each \
+                        job; to end that, delete one of them, or let one name the other in replaces";
+            tracing::warn!(group, topic, successor, "{what}");
+        }
+        let continued = if offsets.consumes(&options.continues, topic) {
+            Some(self.continue_group(group, &options.continues, topic)?)
+        } else if let Some(successor) = successor.filter(|_| options.skips_finished) {
+            let left = self.continue_group(group, &successor, topic)?;
+            Some(Departure { filters: Default::default(), ..left })
+        } else {
+            None
+        };
         let named = replaced.as_ref().or(continued.as_ref());
         let start_from = if named.is_some() { StartFrom::First } else { options.start_from };
         let by_default = || options.skips_finished.then(|| offsets.predecessor(group, topic))?;
@@ -102,6 +124,11 @@ impl Engine {
         }
         if let Some(continued) = &continued {
             offsets.note_continued(group, topic, &continued.group);
+        }
+        if !has_others {
+            offsets.set_heir(None, topic, group);
+        } else if let Some(predecessor) = &predecessor {
+            offsets.set_heir(Some(&predecessor.group), topic, group);
         }
         for filter in named.iter().flat_map(|it| &it.filters) {
             offsets.add_filter(group, topic, filter.clone());

@@ -30,15 +30,17 @@ use crate::types::offset::AppendResult;
 
 /// Who gets the unfinished jobs of a group that leaves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Successor {
+pub(super) enum Successor<'a> {
     /// A group that replaces it now gets all of them.
     Joining,
     /// In a job queue, those wait for the next group that no other group has had.
     Unknown,
+    /// This group replaces it, and has all of them already.
+    Merged(&'a str),
 }
 
-/// A group that stays in the topic.
-struct RemainingGroup {
+/// A group of a topic, beside another one that leaves it.
+pub(super) struct RemainingGroup {
     name: String,
     start: Start,
     filters: Vec<Filter>,
@@ -47,7 +49,7 @@ struct RemainingGroup {
 }
 
 impl RemainingGroup {
-    fn new(groups: &Groups, name: String, leaving: &str, topic: &str) -> Self {
+    pub(super) fn new(groups: &Groups, name: String, leaving: &str, topic: &str) -> Self {
         let start = groups.offsets.start(&name, topic).unwrap_or_default();
         let filters = groups.known_filters(&name, topic);
         let has_continued = groups.offsets.has_continued(&name, topic, leaving);
@@ -64,8 +66,20 @@ impl RemainingGroup {
         // A group gets the retries of the groups before it only if it continues them.
         let has_failed_before =
             job.reconsume_times() > 0 && identity.id < self.start.log_end && !self.has_continued;
-        let is_wanted = self.filters.is_empty() || self.filters.iter().any(|it| it.matches(job));
-        is_wanted && !was_skipped && !has_failed_before && !groups.is_repeat(&self.name, job)
+        self.wants(groups, job) && !was_skipped && !has_failed_before
+    }
+
+    /// Whether the group would run a job that is ready for it.
+    pub(super) fn wants(&self, groups: &Groups, job: &MessageView) -> bool {
+        let matches = self.filters.is_empty() || self.filters.iter().any(|it| it.matches(job));
+        matches && !groups.is_repeat(&self.name, job)
+    }
+
+    /// Like [`Self::has`], also for a dead letter that the other group has retried. `is_in_turn`
+    /// tells that the job is in its topic, or has only moved.
+    pub(super) fn surely_has(&self, groups: &Groups, job: &MessageView, is_in_turn: bool) -> bool {
+        let is_newer = Identity::of(&job.record()).id >= self.start.log_end;
+        self.has(groups, job) && (is_in_turn || is_newer || self.has_continued)
     }
 }
 
@@ -90,7 +104,7 @@ impl Engine {
         &self,
         group: &str,
         topics: &[String],
-        successor: Successor,
+        successor: Successor<'_>,
     ) -> Result<()> {
         if topics.is_empty() {
             return Ok(());
@@ -105,7 +119,7 @@ impl Engine {
         }
         // If the offsets cannot be written, the call fails before it has changed a job.
         groups.rewrite_offsets()?;
-        let passes_on = self.keeps_jobs() || successor == Successor::Joining;
+        let passes_on = self.keeps_jobs() || successor != Successor::Unknown;
         let mut left = Vec::new();
         for topic in topics {
             let has_jobs =
@@ -113,7 +127,12 @@ impl Engine {
             let departure = (passes_on && has_jobs).then(|| self.pass_on(group, topic, successor));
             left.push((topic.clone(), departure.transpose()?));
         }
+        let paused = groups.offsets.paused(group);
         groups.leave_topics(group, &left)?;
+        for topic in topics.iter().filter(|it| successor != Successor::Unknown && paused.has(it)) {
+            let what = "the pause of a replaced group has ended: its successor gets the jobs";
+            tracing::warn!(group, topic, "{what}");
+        }
         for topic in topics {
             self.writer.after_change(self.delete_copies(group, topic))?;
         }
@@ -147,13 +166,15 @@ impl Engine {
     }
 
     /// Returns what a group leaves in a topic.
-    fn pass_on(&self, group: &str, topic: &str, successor: Successor) -> Result<Departure> {
+    fn pass_on(&self, group: &str, topic: &str, successor: Successor<'_>) -> Result<Departure> {
         let groups = &**self.all_groups()?;
         let mut others = groups.consumers_of(topic);
         others.retain(|other| other != group && successor == Successor::Unknown);
         let others: Vec<_> =
             others.into_iter().map(|it| RemainingGroup::new(groups, it, group, topic)).collect();
-        let must_wait = |job: &MessageView| !others.iter().any(|other| other.has(groups, job));
+        let merged = if let Successor::Merged(name) = successor { Some(name) } else { None };
+        let must_wait =
+            |job: &MessageView| merged.is_none() && !others.iter().any(|it| it.has(groups, job));
 
         // Jobs can still wait since the group has left before.
         let mut queues = groups.offsets.departure(group, topic).unwrap_or_default().queues;
@@ -162,7 +183,7 @@ impl Engine {
             let mut done = OffsetSet::from_iter(groups.consumed(group, topic, queue_id).done);
             done.insert(0..range.start.get());
             waiting.remove(0..range.start.get());
-            if others.is_empty() {
+            if others.is_empty() && merged.is_none() {
                 *waiting = waiting.union(&OffsetSet::from(0..range.end.get()).difference(&done));
             }
             *finished = done.difference(waiting);
@@ -180,7 +201,8 @@ impl Engine {
         }
         self.return_copies(self.moved_jobs(group, topic)?, &must_wait, &mut queues)?;
         let filters = groups.offsets.filters(group, topic);
-        Ok(Departure { group: group.to_owned(), filters, successor: None, queues })
+        let successor = merged.map(str::to_owned);
+        Ok(Departure { group: group.to_owned(), filters, successor, heir: None, queues })
     }
 
     /// Adds the moved jobs and the retries of a group to its leftovers. Appends those to their

@@ -141,6 +141,7 @@ impl Engine {
         self.writer.jobs()?.end_copying(self.writer.log.last_timestamp_ms());
         let groups = self.all_groups()?;
         groups.fit_offsets();
+        groups.end_copied_originals(log, Role::AsyncMaster, self.writer.options.retention_rule)?;
         groups.follow_pauses();
         groups.persist()?;
         self.writer.partitioner.load(groups.topics());

@@ -7,6 +7,7 @@ mod closing;
 mod consuming;
 mod continuing;
 mod controlling;
+mod dead_letters;
 mod handover;
 #[cfg(test)]
 #[path = "../tests/hooks.rs"]
@@ -15,6 +16,7 @@ mod joining;
 mod leaving;
 mod listing;
 mod maintaining;
+mod merging;
 mod purging;
 mod relaying;
 mod scheduling;

@@ -179,13 +179,7 @@ impl Engine {
         self.writer.log.check_open()?;
         self.cleaner.make_room();
         let _paused = self.cleaner.pause_moves();
-        let letters = self.dead_letters(group)?.before(began);
-        let which = id.map_or(Which::All, Which::Id);
-        let count = match change {
-            Change::Retry => letters.retry(self.all_groups()?, &self.writer, which)?,
-            Change::Delete => letters.delete(self.all_groups()?, which)?,
-        };
-        self.save_change().map(|()| count)
+        self.change_letters(group, id.map_or(Which::All, Which::Id), change, began)
     }
 
     /// Retries or deletes jobs, and returns their number. With `only_counts`, changes nothing.
@@ -224,11 +218,13 @@ impl Engine {
         if !only_counts && matches!(set, JobSet::Retrying | JobSet::Scheduled) {
             self.check_room_for_rows(selection, change)?;
         }
-        let letters = self.dead_letters(group)?.before(selection.before);
         let mut count = match (set, change) {
-            (JobSet::Dead, _) if only_counts => letters.count(groups, Which::Of(topic)),
-            (JobSet::Dead, Change::Retry) => letters.retry(groups, writer, Which::Of(topic)),
-            (JobSet::Dead, Change::Delete) => letters.delete(groups, Which::Of(topic)),
+            (JobSet::Dead, _) if only_counts => {
+                self.dead_letters(group)?.before(selection.before).count(groups, Which::Of(topic))
+            }
+            (JobSet::Dead, _) => {
+                self.change_letters(group, Which::Of(topic), change, selection.before)
+            }
             (JobSet::Ready, _) => Ok(0),
             _ if only_counts => self.change_rows(selection, |_, _, _| Ok(())),
             (_, Change::Delete) => self.delete_rows(selection),
@@ -245,7 +241,6 @@ impl Engine {
                 count += selection.count_queued(self.job_source()?, groups, !only_counts, false)?;
                 self.save_change()?;
             }
-            (JobSet::Dead, _) if !only_counts => self.save_change()?,
             (JobSet::Retrying | JobSet::Scheduled, Change::Retry) => {
                 let is_meant = |own: &str, queue_id, offset| {
                     let failed = || groups.message_at(writer.log.queue(), own, queue_id, offset);
@@ -310,9 +305,18 @@ impl Engine {
 
     /// Ends the wait of scheduled jobs. A retry ends only for its group.
     pub(super) fn delete_rows(&self, selection: Selection<'_>) -> Result<u64> {
+        self.delete_rows_if(selection, &|_| true)
+    }
+
+    /// Like [`Self::delete_rows`], for some of the selected jobs. It counts all of them.
+    pub(super) fn delete_rows_if(
+        &self,
+        selection: Selection<'_>,
+        is_meant: &dyn Fn(&MessageView) -> bool,
+    ) -> Result<u64> {
         self.change_rows(selection, |table, rows, now_ms| {
             let mut retries = Revocation::new(selection.topic);
-            for (row, _) in rows {
+            for (row, _) in rows.iter().filter(|(_, job)| is_meant(job)) {
                 if is_retry_topic(table.summary.topics.name(row.topic)) {
                     retries.ids.push(row.offset)
                 } else {

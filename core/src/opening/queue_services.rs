@@ -42,7 +42,8 @@ impl QueueServices {
             offsets.note_untracked(recovered.log.published());
         }
         let mut groups = Groups::new(offsets, settings, Arc::clone(queues), sync);
-        groups.end_copied_originals(&recovered.log);
+        let options = &recovered.options;
+        groups.end_copied_originals(&recovered.log, options.role, options.retention_rule)?;
         // `Groups::new` lowers offsets that are after the end of their queue. Save that at once,
         // because new messages will get these queue offsets again.
         groups.offsets.persist()?;

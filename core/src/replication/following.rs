@@ -5,6 +5,8 @@
 //! slave takes over these positions only when it has the log as far as the master had it then.
 //! Otherwise such messages would be lost with the master.
 
+use std::ops::Range;
+
 use serde_json::Value;
 
 use super::own_log::ask_log;
@@ -26,8 +28,9 @@ type Answers = Vec<(Request, Vec<u8>)>;
 pub(super) struct Following {
     /// The last answer that was taken over, by the code of its request.
     taken: Mutex<OrderedMap<i64, Vec<u8>>>,
-    /// The positions that wait for the log, and the end that it must have.
-    positions: Mutex<Option<(Answers, u64)>>,
+    /// The positions that wait for the log. The master has read them at a time when its log ended
+    /// within this range.
+    positions: Mutex<Option<(Answers, Range<u64>)>>,
 }
 
 impl Following {
@@ -48,12 +51,13 @@ impl Following {
         }
         self.take_positions(parts)?;
         let groups = parts.groups()?;
+        let own_end = parts.writer.log.queue().published();
         let offsets = ask(Request::GroupOffsets)?;
         // Newer positions would replace these for ever in a slave that always lags.
         if self.positions.lock().is_none() {
             let answers = ask_positions(offsets.clone(), ask)?;
             let log_end = ask_log_end()?;
-            *self.positions.lock() = Some((answers, log_end));
+            *self.positions.lock() = Some((answers, own_end..log_end));
             self.take_positions(parts)?;
         }
         if self.positions.lock().is_some() && parts.writer.log.is_copy() {
@@ -68,9 +72,16 @@ impl Following {
     pub(super) fn take_positions(&self, parts: &ReplicationParts) -> Result<()> {
         let mut positions = self.positions.lock();
         let end = parts.writer.log.queue().published();
-        let reached = positions.take_if(|(_, needed)| *needed <= end);
-        let mut answers = reached.into_iter().flat_map(|(answers, _)| answers);
-        answers.try_for_each(|(request, answer)| self.take(parts, request, answer))
+        let Some((answers, read_within)) = positions.take_if(|(_, it)| it.end <= end) else {
+            return Ok(());
+        };
+        answers.into_iter().try_for_each(|(request, answer)| self.take(parts, request, answer))?;
+        let groups = parts.groups()?;
+        if parts.writer.log.is_copy() {
+            groups.offsets.set_replay_from(Some(read_within.start));
+            groups.changed();
+        }
+        Ok(())
     }
 
     fn take(&self, parts: &ReplicationParts, request: Request, answer: Vec<u8>) -> Result<()> {

@@ -459,3 +459,123 @@ fn a_group_gets_each_job_that_the_continued_one_is_retrying() {
     found.dedup();
     assert_eq!(found, ids);
 }
+
+fn sorted(mut ids: Vec<String>) -> Vec<String> {
+    ids.sort();
+    ids
+}
+
+#[test]
+fn a_rename_survives_a_rollback_and_is_deployed_again() {
+    for bits in 0..8 {
+        let [moves_before, moves_between, is_killed] = [1, 2, 4].map(|it| bits & it > 0);
+        let scene = scene();
+        let store = scene.open().unwrap();
+        live_a_while(&store);
+        let new = store.consumer("new", replacing("old")).unwrap();
+        assert_eq!(finish(&store, &new).len(), 3);
+        let left = append(&store, "t", 3, 10);
+        assert!(take(&store, &new)[0].retry_after(Duration::from_hours(1)).unwrap());
+        drop(new);
+        if moves_before {
+            move_all(&store);
+        }
+
+        let (old, warnings) = warnings_of(|| store.consumer("old", defaults()).unwrap());
+        assert!(warnings.iter().any(|it| it.contains("has returned")), "{warnings:?}");
+        assert_eq!(sorted_ids(&store, &old), left, "{bits}");
+        let (_, warnings) = warnings_of(|| store.consumer("new", replacing("old")).unwrap());
+        assert!(warnings.iter().any(|it| it.contains("has no effect yet")), "{warnings:?}");
+        let later = append(&store, "t", 3, 10);
+        let jobs = take(&store, &old);
+        assert!(old.acknowledge(&jobs[0]) && jobs[1].retry_after(Duration::from_hours(1)).unwrap());
+        drop((jobs, old));
+        if moves_between {
+            move_all(&store);
+        }
+
+        drop(store.consumer("new", replacing("old")).unwrap());
+        settle(&store);
+        let killed = scene.copy();
+        let reopened = is_killed.then(|| killed.open().unwrap());
+        let store = reopened.as_ref().unwrap_or(&store);
+        assert_eq!(counts(store, "new"), [2, 0, 0, 0], "{bits}");
+        assert_eq!(sorted(run(store, "new", replacing("old"))), later[1..], "{bits}");
+        assert!(store.group_progress("old").unwrap().iter().all(|it| it.topic != "t"));
+        assert!(store.backlogs().unwrap().iter().all(|row| row.counts.unfinished() == 0), "{bits}");
+    }
+}
+
+#[test]
+fn a_returning_group_that_names_its_start_gets_finished_jobs() {
+    let scene = scene();
+    let store = scene.open().unwrap();
+    drop(join(&store, "old", "t"));
+    let ids = append(&store, "t", 2, 10);
+    assert_eq!(run(&store, "new", replacing("old")), ids);
+    assert_eq!(work(&store, "old", "t"), ids);
+}
+
+#[test]
+fn a_group_that_has_joined_before_gets_the_jobs_that_it_had_skipped() {
+    for (keeps_jobs, skips, moves) in
+        [(true, false, false), (true, true, false), (true, true, true), (false, true, false)]
+    {
+        let mut scene = scene();
+        if !keeps_jobs {
+            scene.options.retention_rule = crate::RetentionRule::Age;
+        }
+        let store = scene.open().unwrap();
+        let unfinished = live_a_while(&store);
+        let start = if skips { ConsumerOptions::of_topic("t") } else { defaults() };
+        drop(store.consumer("new", start).unwrap());
+        if moves {
+            move_all(&store);
+        }
+        store.pause("old", None).unwrap();
+        let (new, warnings) = warnings_of(|| store.consumer("new", replacing("old")).unwrap());
+        assert!(matches!(&warnings[..], [it] if it.contains("pause")), "{warnings:?}");
+        assert_eq!(sorted_ids(&store, &new), unfinished, "{keeps_jobs} {skips} {moves}");
+    }
+}
+
+#[test]
+fn a_dead_letter_of_a_deleted_group_reaches_the_next_one() {
+    for bits in 0..16 {
+        let [joins_first, has_other, moves_before, moves_after] =
+            [1, 2, 4, 8].map(|it| bits & it > 0);
+        let scene = scene();
+        let store = scene.open().unwrap();
+        let old = join(&store, "old", "t");
+        let other = has_other.then(|| join(&store, "other", "t"));
+        let dead = append(&store, "t", 2, 10);
+        assert!(take(&store, &old).iter().all(|job| job.give_up().unwrap()));
+        assert!(other.as_ref().is_none_or(|it| finish(&store, it) == dead));
+        drop(old);
+        store.delete_group("old").unwrap();
+        let has_heir = joins_first && !has_other;
+        if has_heir {
+            assert!(run(&store, "new", defaults()).is_empty());
+        }
+        if moves_before {
+            move_all(&store);
+        }
+        let dead_rows = |store: &Store| {
+            let rows = store.backlogs().unwrap().into_iter().filter(|row| row.counts.dead > 0);
+            rows.map(|row| (row.group.unwrap(), row.counts.dead)).collect::<Vec<_>>()
+        };
+        assert_eq!(dead_rows(&store), [("old".to_owned(), 2)], "{bits}");
+        assert!(store.retry_dead_letter("old", &dead[1]).unwrap());
+        if moves_after {
+            move_all(&store);
+        }
+        assert!(other.is_none_or(|it| finish(&store, &it).is_empty()), "{bits}");
+        settle(&store);
+        let killed = scene.copy();
+        for store in [&store, &killed.open().unwrap()] {
+            assert!(!store.groups().unwrap().contains(&"old".to_owned()), "{bits}");
+            assert_eq!(dead_rows(store), [("old".to_owned(), 1)], "{bits}");
+            assert_eq!(run(store, "new", defaults()), dead[1..], "{bits}");
+        }
+    }
+}

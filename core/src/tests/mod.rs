@@ -29,6 +29,7 @@ mod index;
 mod job_backlog;
 mod job_batches;
 mod job_control;
+mod job_copies;
 mod job_counts;
 mod job_filters;
 mod job_ids;

@@ -19,6 +19,7 @@ in_each_role!(
     waiting_jobs_survive_every_limit,
     old_messages_move_while_a_worker_finishes_jobs,
     a_backup_during_moves_has_the_old_message,
+    a_backup_during_moves_has_each_job_once,
     the_store_remembers_its_preset_and_its_settings,
     an_existing_store_gets_the_preset_and_loses_it,
 );
@@ -164,6 +165,32 @@ fn a_backup_during_moves_has_the_old_message() {
             assert_eq!(reader.poll(1, LONG).unwrap()[0].id(), id);
             restored.close().unwrap();
             std::fs::remove_dir_all(&copy).unwrap();
+        }
+    });
+}
+
+fn a_backup_during_moves_has_each_job_once() {
+    let directory = tempfile::tempdir().unwrap();
+    let data = directory.path().join("data");
+    let store = TestStore::open(&data, &small()).unwrap();
+    drop(store.consumer("waiting", ConsumerOptions::of_topic("orders")).unwrap());
+    for topic in ["orders", "results"].repeat(50) {
+        store.append(&Message::new(topic, b"old")).unwrap();
+    }
+    std::thread::scope(|scope| {
+        let load = scope.spawn(|| {
+            for _ in 0..40 {
+                append(&store, 100);
+                work(&store, 100);
+            }
+        });
+        while !load.is_finished() {
+            let copy = tempfile::tempdir().unwrap();
+            backup(&data, copy.path(), &StoreOptions::default()).unwrap();
+            let restored = Store::open_reader(copy.path(), &with(&[])).unwrap();
+            assert_eq!(restored.backlog("waiting", "orders").unwrap().ready, 50);
+            let restored = Store::open(copy.path(), &with(&[])).unwrap();
+            assert_eq!(restored.backlog("late", "results").unwrap().ready, 50);
         }
     });
 }

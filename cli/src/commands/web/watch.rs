@@ -13,15 +13,14 @@ use serde_json::json;
 
 use super::ranges::Ranges;
 use super::site::{Group, GroupQueue, Site, Survey, piece, text_of};
-use crate::commands::group_jobs::Counts;
+use crate::commands::group_jobs::{self, Counts};
 use crate::commands::group_row::GroupRow;
 use crate::commands::groups;
 use crate::commands::stats::SecondRow;
 use crate::failure::Outcome;
-use crate::open;
 use crate::queues::Queues;
 use crate::rocketmq::DEAD_LETTER_TOPIC_PREFIX;
-use crate::threads;
+use crate::{open, threads};
 
 /// How far back the lines go.
 const HISTORY_SECONDS: usize = 300;
@@ -118,7 +117,7 @@ fn all_groups(site: &Site, read: &mut Instant, ranges: &mut Ranges) -> Outcome {
     let now = Timestamp::now().as_millisecond();
     let mut consumed = 0;
     let mut all = BTreeMap::new();
-    for name in offsets.groups() {
+    for name in group_jobs::names(&offsets, &queues)? {
         let known = before.get(&name);
         let earlier = known.into_iter().flat_map(|group| &group.queues);
         let earlier: HashMap<_, _> =

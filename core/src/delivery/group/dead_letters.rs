@@ -14,6 +14,7 @@ use crate::files::state::consumer_offsets::check_group;
 use crate::log::commit_log::{MessageView, read_at};
 use crate::log::jobs::{Identity, JobProperties};
 use crate::log::writer::Writer;
+use crate::options::RetentionRule;
 use crate::runtime::error::{Error, Result};
 use crate::types::names::DEAD_LETTER_TOPIC_PREFIX;
 use crate::types::row_id::RowId;
@@ -31,6 +32,10 @@ pub(crate) enum Which<'a> {
     /// Those of the job that has a record with this id.
     Id(&'a str),
 }
+
+/// The group that gets a retried letter, and the further ones. Those have continued the group after
+/// the job had died, so they have never had it.
+type Recipients = (String, Vec<String>);
 
 /// The dead letters of one group.
 pub(crate) struct DeadLetters<'a> {
@@ -113,17 +118,35 @@ impl<'a> DeadLetters<'a> {
     }
 
     /// Retries dead letters, and returns their number. One whose unique key an unfinished job has
-    /// stays.
-    pub(crate) fn retry(&self, groups: &Groups, writer: &Writer, which: Which<'_>) -> Result<u64> {
+    /// stays. If no group has the place of this one, `leave` must let the job wait for the next
+    /// group. It gets each such letter with the topic of its job.
+    pub(crate) fn retry(
+        &self,
+        groups: &Groups,
+        writer: &Writer,
+        which: Which<'_>,
+        leave: impl FnOnce(&[(String, MessageView)]) -> Result<()>,
+    ) -> Result<u64> {
         let jobs = self.source.jobs;
         let mut staying = OrderedSet::new();
+        let mut without_group = Vec::new();
+        let mut retry = |letter: &MessageView| {
+            let topic = first_topic(self.group, &self.topic, letter);
+            match self.recipients(groups, writer, &topic, letter) {
+                Some(recipients) => self.end(groups, letter, Some((writer, &recipients))),
+                None => {
+                    without_group.push((topic, letter.clone()));
+                    Ok(false)
+                }
+            }
+        };
         if !matches!(which, Which::Id(_)) {
             self.check_room(groups, writer, which)?;
         }
-        let count = self.remove(groups, which, |letter| {
+        let mut count = self.remove(groups, which, |letter| {
             let record = letter.record();
             if !JobProperties::of(&record).is_exclusive() {
-                return self.end(groups, letter, Some(writer));
+                return retry(letter);
             }
             // The table stays locked, so that no append takes the key in between.
             jobs.with(|table| {
@@ -131,9 +154,16 @@ impl<'a> DeadLetters<'a> {
                     staying.insert(first_id(&self.topic, letter));
                     return Ok(false);
                 }
-                self.end(groups, letter, Some(writer))
+                retry(letter)
             })
         })?;
+        if !without_group.is_empty() {
+            // After a crash in between, the letters are still dead.
+            leave(&without_group)?;
+            for (_, letter) in &without_group {
+                count += u64::from(self.end(groups, letter, None)?);
+            }
+        }
         if !staying.is_empty() && matches!(which, Which::Id(_)) && count == 0 {
             let what = "an unfinished job has the unique key of this dead letter";
             return Err(Error::new(Status::InvalidArgument, what)
@@ -190,22 +220,26 @@ impl<'a> DeadLetters<'a> {
         Ok(count)
     }
 
-    /// Marks a dead letter as done. With a writer, appends its retry. Returns false if it is done
-    /// already, or a consumer of the group has it.
-    fn end(&self, groups: &Groups, letter: &MessageView, writer: Option<&Writer>) -> Result<bool> {
+    /// Marks a dead letter as done. With recipients, appends its retries. Returns false if it is
+    /// done already, or a consumer of the group has it.
+    fn end(
+        &self,
+        groups: &Groups,
+        letter: &MessageView,
+        retries: Option<(&Writer, &Recipients)>,
+    ) -> Result<bool> {
         let queue_id = letter.queue_id();
         let offset = letter.queue_offset().get();
         let files = self.source.queues.find(&self.topic, queue_id);
         let first = files.map_or(0, |files| files.range().start);
         groups.with_queue(self.group, &self.topic, queue_id, |queue| {
-            match (queue.state(offset), writer) {
+            match (queue.state(offset), retries) {
                 (MessageState::Done | MessageState::Running, _) => return Ok(false),
                 (MessageState::Ready, None) => queue.finish(offset..offset + 1),
-                (MessageState::Ready, Some(writer)) => {
+                (MessageState::Ready, Some((writer, (group, others)))) => {
                     // This checks the CRC. Otherwise the copy of a damaged body would get a CRC
                     // that fits.
                     let letter = read_at(self.source.log, letter.physical_offset())?;
-                    let (group, others) = &self.recipients(groups, &letter);
                     // After a crash in between, the letter is still dead.
                     others.iter().try_for_each(|group| Retry { group }.revive(writer, &letter))?;
                     queue.replace(writer, offset, |_| Retry { group }.revive(writer, &letter))?;
@@ -219,21 +253,27 @@ impl<'a> DeadLetters<'a> {
         })
     }
 
-    /// The group that gets a retried letter, and the further ones. Those have continued the group
-    /// after the job had died, so they have never had it.
-    fn recipients(&self, groups: &Groups, letter: &MessageView) -> (String, Vec<String>) {
+    /// `None` if the job must wait for the next group of its topic.
+    fn recipients(
+        &self,
+        groups: &Groups,
+        writer: &Writer,
+        topic: &str,
+        letter: &MessageView,
+    ) -> Option<Recipients> {
         let offsets = &groups.offsets;
-        let topic = first_topic(self.group, &self.topic, letter);
-        let owner = offsets.present_name(self.group, &topic);
-        let mut continuers = offsets.continuers(self.group, &topic);
-        if !offsets.consumes(&owner, &topic) {
-            return (continuers.pop().unwrap_or(owner), continuers);
-        }
+        let mut continuers = offsets.continuers(self.group, topic);
+        let Some(owner) = offsets.present_name(self.group, topic) else {
+            let waits = writer.options.retention_rule == RetentionRule::Jobs
+                && offsets.has_left(self.group, topic);
+            let owner = continuers.pop().or_else(|| (!waits).then(|| self.group.to_owned()))?;
+            return Some((owner, continuers));
+        };
         let began_later = |group: &str| {
-            offsets.start(group, &topic).is_some_and(|start| was_there(letter, start.log_end))
+            offsets.start(group, topic).is_some_and(|start| was_there(letter, start.log_end))
         };
         continuers.retain(|group| *group != owner && began_later(group));
-        (owner, continuers)
+        Some((owner, continuers))
     }
 
     fn matcher(&self, which: Which<'_>) -> Result<impl Fn(&MessageView) -> bool> {

@@ -18,7 +18,7 @@ use crate::delivery::filter::Filter;
 use crate::delivery::read::{Reading, TimeBoundary};
 use crate::files::codec::pop::pop_retry_topics;
 use crate::files::mapped::MappedFileQueue;
-use crate::files::state::consumer_offsets::LiveOffsets;
+use crate::files::state::consumer_offsets::{LiveOffsets, Start};
 use crate::files::state::{ConsumerOffsets, Topics};
 use crate::indexes::consume_queue::{ConsumeQueue, ConsumeQueues};
 use crate::log::flush::FlushService;
@@ -437,6 +437,16 @@ impl Groups {
                 // Copy the offsets first, because another thread may write the file between the two
                 // calls.
                 self.take_offsets(group, state);
+                // In a job queue, the engine has noted the start where that is needed.
+                if writer.options.retention_rule != RetentionRule::Jobs
+                    && !is_retry_topic(topic)
+                    && self.offsets.start(&group.name, topic).is_none()
+                {
+                    let log_end = writer.log.queue().published();
+                    let skips = options.start_from != StartFrom::First;
+                    let start = Start { log_end, skipped_before: if skips { log_end } else { 0 } };
+                    self.offsets.set_start(&group.name, topic, Some(start));
+                }
                 self.offsets.begin(&group.name, topic);
                 new.push((topic.clone(), skipped));
             }
@@ -614,6 +624,17 @@ impl Groups {
             live.forget(group);
         }
         Ok(was_known)
+    }
+
+    /// Forgets a group that has no members, and has had no other topic than this one.
+    pub(crate) fn forget_if_only_in(&self, group: &str, topic: &str) {
+        let active = self.active.lock();
+        let has_others = !self.offsets.begun(group).is_empty()
+            || self.offsets.queues_of(group).iter().any(|(known, ..)| known != topic);
+        if !active.contains_key(group) && !has_others {
+            self.offsets.remove_topic(group, topic);
+            self.live.iter().for_each(|live| live.forget(group));
+        }
     }
 
     /// The queue offset at which a group resumes.

@@ -38,6 +38,8 @@ const BEGUN: &str = "begun";
 const CONTINUED: &str = "continued";
 /// In cairnlog's own field: see [`ConsumerOffsets::untracked_before`].
 const UNTRACKED: &str = "untrackedBefore";
+/// In cairnlog's own field: see [`ConsumerOffsets::replay_from`].
+const REPLAY_FROM: &str = "replayFrom";
 /// In cairnlog's own field: the groups whose consumers had different filters for a topic.
 const MIXED: &str = "mixed";
 /// In cairnlog's own field: the paused topics of each group.
@@ -81,6 +83,8 @@ pub(super) struct OffsetTable {
     /// Whether the file has a separate table for groups of light queues.
     has_light_table: bool,
     log_end: Option<u64>,
+    /// See [`ConsumerOffsets::replay_from`].
+    replay_from: Option<u64>,
     /// The topics that each group has begun to consume.
     begun: OrderedMap<String, OrderedSet<String>>,
     /// The groups whose consumers had different filters for a topic.
@@ -175,6 +179,7 @@ impl Content for OffsetTable {
             offsets,
             has_light_table,
             log_end,
+            replay_from: notes.get(REPLAY_FROM).and_then(Value::as_u64),
             subscriptions: Subscriptions::decode(&notes, &begun),
             starts: starts::decode(&notes),
             continued: serde_json::from_value(note(CONTINUED)).unwrap_or_default(),
@@ -215,6 +220,7 @@ impl Content for OffsetTable {
         }
         let mut notes = Map::new();
         notes.extend(self.log_end.map(|log_end| (LOG_END.to_owned(), log_end.into())));
+        notes.extend(self.replay_from.map(|from| (REPLAY_FROM.to_owned(), from.into())));
         if !self.begun.is_empty() {
             notes.insert(BEGUN.to_owned(), serde_json::json!(self.begun));
         }
@@ -544,6 +550,16 @@ impl ConsumerOffsets {
     /// Sets the end of the log for which the offsets are stored.
     pub(crate) fn set_log_end(&self, log_end: u64) {
         self.0.change(|table| table.log_end.replace(log_end) != Some(log_end));
+    }
+
+    /// In a backup or a slave, the offsets are older than the log. They know nothing of the jobs
+    /// that have moved from this physical offset on.
+    pub(crate) fn replay_from(&self) -> Option<u64> {
+        self.0.read(|table| table.replay_from)
+    }
+
+    pub(crate) fn set_replay_from(&self, from: Option<u64>) {
+        self.0.change(|table| std::mem::replace(&mut table.replay_from, from) != from);
     }
 
     /// The groups that have begun with a topic, or have an offset in it. Sorted.

@@ -11,7 +11,7 @@ use crate::files::codec::RecordView;
 use crate::files::state::ConsumerOffsets;
 use crate::log::jobs::GroupStates;
 use crate::types::jobs::JobState;
-use crate::types::names::{SYSTEM_GROUP_PREFIX, topics_of_failed};
+use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, SYSTEM_GROUP_PREFIX, topics_of_failed};
 
 /// The position of a group in one queue. The lists have queue offsets, and are sorted.
 #[derive(Debug)]
@@ -148,7 +148,11 @@ pub(super) fn read(
     if let Some(name) = group {
         return OrderedMap::from([of_group(name)]);
     }
-    let names = offsets.groups().into_iter().filter(|name| !name.starts_with(SYSTEM_GROUP_PREFIX));
+    // A deleted group still has its dead letters.
+    let with_letters = contents.topics().filter_map(|it| it.strip_prefix(DEAD_LETTER_TOPIC_PREFIX));
+    let mut names: OrderedSet<_> = with_letters.map(str::to_owned).collect();
+    names.extend(offsets.groups());
+    let names = names.into_iter().filter(|name| !name.starts_with(SYSTEM_GROUP_PREFIX));
     names.map(|name| of_group(&name)).collect()
 }
 

@@ -58,6 +58,15 @@ impl<'a> Snapshot<'a> {
     ) -> Result<()> {
         self.ready.for_each_copy(source, self, visit)
     }
+
+    /// Like [`Self::for_each_copy`], for the jobs in the queues of the topic itself.
+    pub(crate) fn for_each_original(
+        &self,
+        source: JobSource<'_>,
+        visit: &mut dyn FnMut(&MessageView) -> Result<()>,
+    ) -> Result<()> {
+        self.ready.for_each_original(source, self, visit)
+    }
 }
 
 impl Positions for Snapshot<'_> {

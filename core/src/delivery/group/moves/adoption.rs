@@ -117,13 +117,15 @@ impl MovedJobs<'_> {
         Ok(())
     }
 
-    /// Gives the group a moved job or a retry of a group that it continues.
+    /// Gives the group a job of a group that it continues or replaces.
     pub(crate) fn take_over(&self, job: &MessageView) -> Result<()> {
         let Self { writer, group, topic, .. } = *self;
         // The job table stays locked, so that no job is cancelled before its copy.
         writer.jobs()?.with(|table| {
             if table.is_revoked(&job.record())? {
                 Ok(())
+            } else if job.topic() == topic {
+                Retry { group }.adopt(writer, job, job.queue_id())
             } else {
                 Retry { group }.take_over(writer, job, topic, self.queue_id_of(job))
             }

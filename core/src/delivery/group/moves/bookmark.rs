@@ -1,5 +1,7 @@
 //! `config/retention.json`: where the copies of the last move begin.
 
+use std::path::Path;
+
 use serde_json::{Value, json};
 
 use crate::files::state;
@@ -11,7 +13,7 @@ const MOVED_BEFORE: &str = "movedBefore";
 const COPIES_FROM: &str = "copiesFrom";
 
 /// The move of the messages of one log file. Both fields are physical offsets.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Bookmark {
     /// Where that file ends.
     pub(crate) moved_before: u64,
@@ -31,14 +33,28 @@ impl Bookmark {
         Some(Self { moved_before: offset(MOVED_BEFORE)?, copies_from: offset(COPIES_FROM)? })
     }
 
-    /// Saves it durably, unless an earlier move of the same file covers it.
+    /// Whether a store has ever moved a message.
+    pub(crate) fn exists(store_path: &Path) -> bool {
+        store_path.join(state::CONFIG_DIRECTORY).join(FILE).exists()
+    }
+
+    /// The bookmark that covers this move and another one.
+    pub(crate) fn and(self, other: Option<Self>) -> Self {
+        other.map_or(self, |other| Self {
+            moved_before: self.moved_before.max(other.moved_before),
+            copies_from: self.copies_from.min(other.copies_from),
+        })
+    }
+
+    /// Saves it durably, together with an earlier move of this file or of later ones.
     pub(crate) fn save(self, queues: &ConsumeQueues) -> Result<()> {
-        let earlier = Self::read(queues).filter(|it| it.moved_before == self.moved_before);
-        if earlier.is_some_and(|earlier| earlier.copies_from <= self.copies_from) {
+        let earlier = Self::read(queues).filter(|it| it.moved_before >= self.moved_before);
+        let both = self.and(earlier);
+        if earlier == Some(both) {
             return Ok(());
         }
         let (disk, path) = queues.disk_and_path();
-        let fields = json!({ MOVED_BEFORE: self.moved_before, COPIES_FROM: self.copies_from });
+        let fields = json!({ MOVED_BEFORE: both.moved_before, COPIES_FROM: both.copies_from });
         state::replace_file(disk, path, FILE, fields.to_string().as_bytes())
     }
 }

@@ -15,7 +15,7 @@
 //! 2. **A running job keeps its worker.** The group forwards its calls to the copy.
 //! 3. **No consumer gets both copy and original.** Both change under the locks of the groups. If
 //!    the process dies in between, the next opening ends the original (`recovery.rs`).
-//!    `bookmark.rs` tells it where to look.
+//!    So do a backup and a promotion, whose offsets are older than their log.
 //! 4. **A move is no new message.** The other consumers of a queue pass a copy at its end
 //!    (`repeats.rs`).
 //! 5. **An orderly group keeps its order.** A queue and its moved jobs deliver as one queue. If the

@@ -48,6 +48,8 @@ pub(crate) struct Departure {
     pub(crate) filters: OrderedSet<String>,
     /// The group that has first replaced it.
     pub(crate) successor: Option<String>,
+    /// The group that has taken over the topic after it, without replacing it by name.
+    pub(crate) heir: Option<String>,
     pub(crate) queues: OrderedMap<i32, Leftovers>,
 }
 
@@ -66,6 +68,7 @@ impl Departure {
             group: fields.get("group")?.as_str()?.to_owned(),
             filters: serde_json::from_value(fields.get("filters")?.clone()).ok()?,
             successor: fields.get("successor").and_then(Value::as_str).map(str::to_owned),
+            heir: fields.get("heir").and_then(Value::as_str).map(str::to_owned),
             queues: fields.get("queues")?.as_object()?.iter().filter_map(queue).collect(),
         })
     }
@@ -79,6 +82,7 @@ impl Departure {
             "group": self.group,
             "filters": self.filters,
             "successor": self.successor,
+            "heir": self.heir,
             "queues": json_object(self.queues.iter().map(queue)),
         })
     }
@@ -155,6 +159,10 @@ impl ConsumerOffsets {
         self.0.read(|table| !table.leftovers.of(topic).is_empty())
     }
 
+    pub(crate) fn has_left(&self, group: &str, topic: &str) -> bool {
+        self.0.read(|table| table.leftovers.of(topic).iter().any(|it| it.group == group))
+    }
+
     /// How a group has last left a topic.
     pub(crate) fn departure(&self, group: &str, topic: &str) -> Option<Departure> {
         self.0.read(|table| table.leftovers.of(topic).iter().find(|it| it.group == group).cloned())
@@ -200,17 +208,61 @@ impl ConsumerOffsets {
         });
     }
 
+    /// Notes that a new group takes over from one that has left a topic, or from all. Leaves out
+    /// those whose place another group has.
+    pub(crate) fn set_heir(&self, group: Option<&str>, topic: &str, heir: &str) {
+        let mut left: Vec<_> = self
+            .0
+            .read(|table| table.leftovers.of(topic).iter().map(|it| it.group.clone()).collect());
+        left.retain(|name| {
+            group.is_none_or(|it| it == name) && self.present_name(name, topic).is_none()
+        });
+        self.0.change(|table| {
+            let meant = table.leftovers.of_mut(topic).filter(|it| left.contains(&it.group));
+            meant.for_each(|departure| departure.heir = Some(heir.to_owned()));
+            !left.is_empty()
+        });
+    }
+
     /// The group that now has the place of this one in a topic. Most groups have their own place.
-    pub(crate) fn present_name(&self, group: &str, topic: &str) -> String {
-        let successor_of = |name: &String| {
+    pub(crate) fn present_name(&self, group: &str, topic: &str) -> Option<String> {
+        self.first_present(group, topic, |it| it.successor.as_ref().or(it.heir.as_ref()))
+    }
+
+    /// The group that has a topic because it has replaced this one, also by way of further groups.
+    pub(crate) fn replaced_by(&self, group: &str, topic: &str) -> Option<String> {
+        self.first_present(group, topic, |it| it.successor.as_ref()).filter(|name| name != group)
+    }
+
+    fn first_present(
+        &self,
+        group: &str,
+        topic: &str,
+        next: fn(&Departure) -> Option<&String>,
+    ) -> Option<String> {
+        let next_name = |name: &String| {
             self.0.read(|table| {
-                table.leftovers.of(topic).iter().find(|it| it.group == *name)?.successor.clone()
+                next(table.leftovers.of(topic).iter().find(|it| it.group == *name)?).cloned()
             })
         };
         // Groups can have replaced each other in a circle.
         let mut names =
-            std::iter::successors(Some(group.to_owned()), successor_of).take(MAX_DEPARTURES);
-        names.find(|name| self.consumes(name, topic)).unwrap_or_else(|| group.to_owned())
+            std::iter::successors(Some(group.to_owned()), next_name).take(MAX_DEPARTURES);
+        names.find(|name| self.consumes(name, topic))
+    }
+
+    /// Changes what a group has left in a queue, and keeps its place among the departures.
+    pub(crate) fn change_leftovers(
+        &self,
+        group: &str,
+        topic: &str,
+        queue_id: i32,
+        change: impl FnOnce(&mut Leftovers),
+    ) {
+        self.0.change(|table| {
+            let departure = table.leftovers.of_mut(topic).find(|it| it.group == group);
+            departure.map(|it| change(it.queues.entry(queue_id).or_default())).is_some()
+        });
     }
 
     /// Whether a group has left jobs of a topic that still wait.
@@ -219,8 +271,8 @@ impl ConsumerOffsets {
     }
 
     /// The departure after which a group with the default start would continue. That is the last
-    /// one if the topic has no group. Otherwise it is the group's own, or the last whose jobs wait.
-    /// `None` for an additional group.
+    /// one if the topic has no group. Otherwise it is the group's own or that of its successor, or
+    /// the last whose jobs wait. `None` for an additional group.
     pub(crate) fn predecessor(&self, group: &str, topic: &str) -> Option<Departure> {
         if !self.has_departures(topic) || self.consumes(group, topic) {
             return None;
@@ -231,7 +283,11 @@ impl ConsumerOffsets {
         let has_groups = !self.consumers_of(topic).is_empty();
         self.0.read(|table| {
             let all = table.leftovers.of(topic);
-            let own = all.iter().find(|it| has_groups && it.group == group);
+            let mut own = None;
+            for later in all.iter().filter(|_| has_groups) {
+                let name = own.map_or(Some(group), |it: &Departure| it.successor.as_deref());
+                own = if name == Some(&later.group) { Some(later) } else { own };
+            }
             let mut found =
                 own.or_else(|| all.iter().rfind(|it| !has_groups || it.has_waiting()))?.clone();
             for (queue_id, queue) in &mut found.queues {

@@ -149,8 +149,10 @@ impl ClientConsumer {
         let mut options = self.options.clone();
         options.skips_finished &= self.leader_speaks(WITH_LEFTOVERS);
         if self.has_joined.load(Ordering::Acquire) {
-            // The option has done its work, and the next leader may not know it.
+            // These options have done their work. The next leader may not know the first one, and
+            // the consumers of a replaced group that has returned may not have joined it yet.
             options.continues.clear();
+            options.replaces.clear();
         }
         let now = self.election().now();
         // Another consumer can have such a message by now, and must win the claim.
