@@ -6,8 +6,8 @@
 use super::Engine;
 use super::leaving::is_single;
 use super::steering::Change;
-use crate::delivery::group::dead_letters::Which;
 use crate::delivery::group::moves::{queue_offsets, return_to_topic};
+use crate::delivery::group::retries::dead_letters::Which;
 use crate::log::commit_log::{MessageView, read_at};
 use crate::runtime::error::Result;
 use crate::types::names::DEAD_LETTER_TOPIC_PREFIX;

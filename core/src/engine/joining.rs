@@ -88,7 +88,7 @@ impl Engine {
         let successor = if is_named { None } else { offsets.replaced_by(group, topic) };
         if let Some(successor) = &successor {
             let what = "a replaced group has returned, so it and its successor now both get each \
-                        job; to end that, delete one of them, or let one name the other in replaces";
+                        job; to end that, delete one of them, or name it in the option replaces";
             tracing::warn!(group, topic, successor, "{what}");
         }
         let continued = if offsets.consumes(&options.continues, topic) {

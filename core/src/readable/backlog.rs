@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::StoreReader;
 use crate::delivery::group::backlog::{JobSource, MAX_COUNTS, SavedPositions};
-use crate::delivery::group::dead_letters::DeadLetters;
+use crate::delivery::group::retries::dead_letters::DeadLetters;
 use crate::files::lock::is_locked;
 use crate::files::state::{ConsumerOffsets, Topics};
 use crate::log::commit_log::{LogReader, MessageView};

@@ -88,13 +88,12 @@ fn a_reader_goes_on_behind_indexes_that_the_log_skips() {
     let there = |index| reader.wait_message("t", 0, QueueOffset::new(index), Duration::ZERO);
     assert!([0, 25, 33, 61, 75].into_iter().all(|index| there(index).unwrap()));
     assert!(!there(76).unwrap());
-    // Messages that are in the log but not in the queue are missing, so the reader waits for them.
+    // Messages that are in the log but not in the queue are missing, and no writer is there.
     std::fs::remove_file(file(6)).unwrap();
     let reader = Store::open_reader(scene.path(), &scene.options).unwrap();
     for index in [30, 59, 61] {
-        let batch = reader.read(&ReadRequest::new("t", 0, index)).unwrap();
-        let found = (batch.outcome(), batch.next_offset());
-        assert_eq!(found, (ReadOutcome::OffsetFoundNull, index));
+        let error = reader.read(&ReadRequest::new("t", 0, index)).unwrap_err();
+        assert_eq!(error.status(), Status::Corruption, "{error}");
     }
 }
 

@@ -44,6 +44,7 @@ fn a_promoted_slave_ends_the_originals_of_moved_jobs() {
         let master = with_waiting_jobs(&scene);
         let mut of_slave = super::job_retention::scene();
         of_slave.options.role = Role::Slave;
+        of_slave.options.set("segment_size_bytes", "64K").unwrap();
         of_slave.options.ha_master_address = "test:none".to_owned();
         of_slave.options.master_address = "test:none".to_owned();
         let slave = ManualSlave::new(of_slave.open().unwrap(), &master).unwrap();

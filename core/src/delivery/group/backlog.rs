@@ -32,7 +32,9 @@ pub(crate) use selection::Selection;
 pub(crate) use snapshot::Snapshot;
 
 use super::moves::record::queued_ms;
-use super::retry::{first_topic, has_failed_jobs_of, is_of_failed_messages, topics_with_jobs};
+use super::retries::retry::{
+    first_topic, has_failed_jobs_of, is_of_failed_messages, topics_with_jobs,
+};
 use crate::collections::{OffsetSet, OrderedMap, OrderedSet};
 use crate::files::codec::properties::{PROPERTY_REAL_TOPIC, PROPERTY_RESULT};
 use crate::files::mapped::MappedFileQueue;

@@ -7,74 +7,56 @@
 //! of its own and calls a listener.
 //!
 //! A group lives in the engine. In a shared store, each consumer has a member there, and both speak
-//! of messages by receipts. Delivery is at least once. `state.rs` and `position.rs` decide which
-//! member gets a message. The other files read messages, end failed attempts, count crashes and
-//! jobs, save offsets and wake members.
+//! of messages by receipts. Delivery is at least once.
+//!
+//! | Folder | Duty |
+//! |---|---|
+//! | `consumers/` | what a program holds; `options.rs` has its options |
+//! | `members/` | one member in the engine: reads its messages, and ends its deliveries |
+//! | `rules/` | which member gets which message, without I/O |
+//! | `retries/` | the retries and dead letters of failed jobs |
+//! | `moves/` | jobs that retention has appended again |
+//! | `registry/` | all groups of a store, and their saved offsets |
+//! | `backlog/` | counts and lists jobs, also in a reader |
 
-mod access;
-mod allocate;
 pub(crate) mod backlog;
-mod backoff;
-mod by_offset;
-mod causes;
-mod consumer;
-mod copies;
-pub(crate) mod dead_letters;
-mod delivery;
-mod errors;
-mod failures;
-mod filters;
-mod groups;
-mod history;
-mod interrupts;
-mod isolation;
-mod limits;
-mod listener;
-mod local_consumer;
-mod membership;
-#[cfg(test)]
-mod model;
+mod consumers;
+mod members;
 pub(crate) mod moves;
 mod options;
-mod pauses;
-mod popped;
-mod position;
-mod prefetch;
-mod progress;
-mod push;
-mod rate;
-mod readiness;
-mod recovery;
-mod retry;
-mod state;
-mod steering;
-mod wake;
+mod registry;
+pub(crate) mod retries;
+mod rules;
 
 pub use backlog::{JobInfo, JobPage};
-pub(crate) use backoff::{Backoff, Failure, Outcome};
-pub use consumer::Consumer;
-pub(crate) use consumer::Member;
-pub(crate) use copies::RetryInDoubt;
-pub use delivery::Delivery;
-pub(crate) use delivery::{DeliveryOwner, Receipt, Receiver};
-pub(crate) use errors::Reason;
-pub use groups::GroupProgress;
-pub(crate) use groups::{ConfigService, Groups, LogSync};
-pub(crate) use history::TIMED_OUT;
-pub(crate) use interrupts::Interrupts;
-pub use listener::{ConsumeStatus, ListenerLoop, ListenerState, OverdueCall, PushOptions};
+pub use consumers::consumer::Consumer;
+pub(crate) use consumers::consumer::Member;
+pub use consumers::delivery::Delivery;
+pub(crate) use consumers::delivery::{DeliveryOwner, Receipt, Receiver};
+pub(crate) use consumers::interrupts::Interrupts;
+pub use consumers::listener::{
+    ConsumeStatus, ListenerLoop, ListenerState, OverdueCall, PushOptions,
+};
+pub use consumers::push::{MessageListener, PushConsumer};
+pub use consumers::wake::{ConsumerWait, Polled};
 #[cfg(test)]
-pub(crate) use local_consumer::BUSY_QUEUE_WAIT;
-pub(crate) use local_consumer::{LocalConsumer, Origin, QueueResumePoint};
+pub(crate) use members::local_consumer::BUSY_QUEUE_WAIT;
+pub(crate) use members::local_consumer::{LocalConsumer, Origin, QueueResumePoint};
+pub(crate) use members::prefetch::Used;
+pub(crate) use moves::copies::RetryInDoubt;
 pub(crate) use options::MAX_PREFETCH;
 pub use options::{ConsumeMode, ConsumeOrder, ConsumerOptions, StartFrom};
-pub(crate) use popped::{Popped, PoppedSource};
-pub(crate) use position::MessageState;
-pub(crate) use prefetch::Used;
-pub use push::{MessageListener, PushConsumer};
-pub use rate::Rate;
-pub(crate) use rate::Window;
+pub use registry::groups::GroupProgress;
+pub(crate) use registry::groups::{ConfigService, Groups, LogSync};
+pub(crate) use retries::backoff::{Backoff, Failure, Outcome};
+pub(crate) use retries::errors::Reason;
+pub(crate) use retries::popped::{Popped, PoppedSource};
 #[cfg(test)]
-pub(crate) use retry::Deliveries;
-pub(crate) use retry::{CopyLog, Retry, SentBack, first_id, first_topic, has_failed_jobs_of};
-pub use wake::{ConsumerWait, Polled};
+pub(crate) use retries::retry::Deliveries;
+pub(crate) use retries::retry::{
+    CopyLog, Retry, SentBack, first_id, first_topic, has_failed_jobs_of,
+};
+pub(crate) use rules::history::TIMED_OUT;
+pub(crate) use rules::position::MessageState;
+pub use rules::rate::Rate;
+pub(crate) use rules::rate::Window;

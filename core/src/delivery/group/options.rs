@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::time::Duration;
 
-use super::rate::Rate;
+use super::rules::rate::Rate;
 use crate::collections::OrderedSet;
 use crate::delivery::filter::Filter;
 use crate::files::state::consumer_offsets::check_group;

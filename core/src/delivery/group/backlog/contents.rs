@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use super::JobSource;
 use crate::collections::OrderedMap;
-use crate::delivery::group::retry::is_of_failed_messages;
+use crate::delivery::group::retries::retry::is_of_failed_messages;
 use crate::files::codec::RecordView;
 use crate::files::codec::record::CrcCheck;
 use crate::indexes::consume_queue::ConsumeQueue;

@@ -2,7 +2,7 @@
 //!
 //! A leader finds jobs, and its client reads their records from its own view of the files.
 
-use crate::delivery::group::errors::{self, errors_of};
+use crate::delivery::group::retries::errors::{self, errors_of};
 use crate::files::codec::properties::{PROPERTY_ERROR, PROPERTY_EVERY};
 use crate::log::commit_log::MessageView;
 use crate::log::jobs::Identity;

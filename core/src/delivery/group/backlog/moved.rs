@@ -7,7 +7,7 @@ use super::positions::Consumed;
 use super::{Contents, JobSource, Positions, Selection, without};
 use crate::collections::Sort;
 use crate::delivery::group::moves::record::{first_queue_offset, is_moved_unfailed};
-use crate::delivery::group::position::Attempts;
+use crate::delivery::group::rules::position::Attempts;
 use crate::files::codec::properties::PROPERTY_STORED;
 use crate::files::state::consumer_offsets::Departure;
 use crate::files::state::{ConsumerOffsets, RetryQueue};

@@ -4,8 +4,8 @@ use std::ops::Range;
 
 use super::Contents;
 use crate::collections::{OffsetSet, OrderedMap, OrderedSet};
-use crate::delivery::group::history::saved_count;
-use crate::delivery::group::position::Attempts;
+use crate::delivery::group::rules::history::saved_count;
+use crate::delivery::group::rules::position::Attempts;
 use crate::delivery::group::{Groups, has_failed_jobs_of};
 use crate::files::codec::RecordView;
 use crate::files::state::ConsumerOffsets;

@@ -8,7 +8,7 @@ use super::{Contents, JobSource, Positions, without};
 use crate::collections::OffsetSet;
 use crate::delivery::group::Groups;
 use crate::delivery::group::moves::record::was_there;
-use crate::delivery::group::retry::{first_topic, has_failed_jobs_of, topics_with_jobs};
+use crate::delivery::group::retries::retry::{first_topic, has_failed_jobs_of, topics_with_jobs};
 use crate::files::state::RetryQueue;
 use crate::files::state::consumer_offsets::check_group;
 use crate::log::commit_log::{MessageView, check_topic, find_at};

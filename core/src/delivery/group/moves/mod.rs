@@ -25,8 +25,10 @@
 
 mod adoption;
 mod bookmark;
+pub(super) mod copies;
 mod own_queue;
 pub(crate) mod record;
+mod recovery;
 mod repeats;
 
 pub(crate) use adoption::{MovedJobs, read_to_move};

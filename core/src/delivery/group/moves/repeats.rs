@@ -5,7 +5,7 @@ use std::ops::Range;
 
 use super::record::{first_queue_offset, is_copy_in_own_queue};
 use crate::collections::OffsetSet;
-use crate::delivery::group::groups::Groups;
+use crate::delivery::group::registry::groups::Groups;
 use crate::files::state::consumer_offsets::Start;
 use crate::log::commit_log::MessageView;
 use crate::runtime::error::Result;

@@ -50,7 +50,7 @@ class DiagnosticsTest extends StoreTestCase {
   @Test
   void theNamesOfLoggersHaveNoLayers() {
     Map.of(
-            "cairnlog::delivery::group::push", "group",
+            "cairnlog::delivery::group::consumers::push", "group",
             "cairnlog::files::lock", "lock",
             "cairnlog::indexes::consume_queue", "consume_queue",
             "cairnlog::log::commit_log::recover", "commit_log",

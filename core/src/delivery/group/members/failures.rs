@@ -1,0 +1,252 @@
+//! Ends the deliveries of a member that are not acknowledged: they fail, time out, or are given
+//! back.
+
+use std::time::Duration;
+
+use super::membership::{Membership, PAUSE_AFTER_ERROR, offset_in};
+use crate::delivery::filter::Filter;
+use crate::delivery::group::consumers::delivery::{Delivery, DeliveryOwner, Receipt};
+use crate::delivery::group::options::{ConsumeMode, ConsumeOrder};
+use crate::delivery::group::retries::backoff::{Failure, Outcome};
+use crate::delivery::group::retries::errors::Reason;
+use crate::delivery::group::retries::retry::Retry;
+use crate::delivery::group::rules::history::TIMED_OUT;
+use crate::delivery::group::rules::state::Address;
+use crate::log::commit_log::MessageView;
+use crate::runtime::error::Result;
+use crate::types::jobs::JobError;
+
+/// How long a message is postponed if its backoff has no delay of its own.
+const POSTPONEMENT: Duration = Duration::from_secs(10);
+
+impl Membership {
+    /// Ends failed attempts of messages of one queue. Returns whether the member had the first.
+    pub(super) fn fail_all(&self, deliveries: &[Delivery], failure: Failure) -> Result<bool> {
+        if self.options.mode == ConsumeMode::Broadcasting {
+            let drop = |one: &Delivery| self.finish(one.address());
+            return Ok(deliveries.iter().map(drop).reduce(|first, _| first) == Some(true));
+        }
+        drop(self.lock_as_active());
+        if self.options.order == ConsumeOrder::Orderly {
+            return self.fail_in_order(deliveries, failure);
+        }
+        let send = |one| self.send_back(one, self.backoff.outcome(failure, one.reconsume_times()));
+        let sent: Vec<_> = deliveries.iter().map(send).collect();
+        self.wake_others();
+        sent.into_iter().collect::<Result<Vec<_>>>().map(|sent| sent.first() == Some(&true))
+    }
+
+    fn fail_in_order(&self, deliveries: &[Delivery], failure: Failure) -> Result<bool> {
+        let group = &self.group;
+        let id = self.id;
+        // The listener may have acknowledged some of these messages itself.
+        let is_held = |one: &&Delivery| group.state.lock().holds(id, one.address());
+        let held: Vec<_> = deliveries.iter().filter(is_held).collect();
+        let Some(first) = held.first() else { return Ok(false) };
+        let mut failed = Vec::new();
+        let mut errors = Vec::new();
+        let mut pause = None;
+        for delivery in &held {
+            // A revoked job leaves its queue, and no dead letter is appended for it.
+            let is_revoked = self.writer.jobs()?.is_revoked(&delivery.message.record())?;
+            let failure = if is_revoked { Failure::GiveUp } else { failure };
+            match self.backoff.outcome(failure, delivery.reconsume_times()) {
+                Outcome::DeadLetter => drop(self.send_back(delivery, Outcome::DeadLetter)?),
+                Outcome::Retry(delay) => {
+                    let offset = group.state.lock().present_offset(delivery.address());
+                    errors.push((offset, self.error_of(delivery)));
+                    delivery.forget_error();
+                    failed.push((offset, delivery.failed_attempts));
+                    pause = pause.or(delay);
+                }
+            }
+        }
+        // The messages after the first failed one must wait, too.
+        let until = pause.map(|pause| self.now() + pause);
+        let mut state = group.state.lock();
+        state.change_at(first.address(), |position, (_, offset, _)| {
+            position.fail(id, offset, &failed);
+            position.note_errors(errors);
+        });
+        if let Some(until) = until {
+            state.pause_at(first.address(), until);
+        }
+        self.unlock(state);
+        self.wake_others();
+        Ok(true)
+    }
+
+    /// Appends a message to the retry topic or to the dead-letter topic. Returns false if the
+    /// member does not have it.
+    pub(in crate::delivery::group) fn send_back(
+        &self,
+        delivery: &Delivery,
+        outcome: Outcome,
+    ) -> Result<bool> {
+        let _retrying = self.group.retries.read();
+        let mut state = self.group.state.lock();
+        let begun =
+            state.change_at(delivery.address(), |position, address @ (_, offset, epoch)| {
+                position.begin_retry(self.id, offset, epoch).then_some(address)
+            });
+        drop(state);
+        let Some((queue_index, offset, epoch)) = begun.flatten() else { return Ok(false) };
+        let error = self.error_of(delivery);
+        let sent = self.append_failed(queue_index, offset, &delivery.message, outcome, error);
+        self.end_retry(queue_index, offset, epoch, sent.is_ok());
+        sent.inspect(|()| delivery.forget_error()).map(|()| true)
+    }
+
+    fn error_of(&self, delivery: &Delivery) -> JobError {
+        delivery.reason().into_error(delivery.reconsume_times(), self.reading.clock.wall_ms())
+    }
+
+    /// Appends nothing for a job that was cancelled or purged while it ran.
+    fn append_failed(
+        &self,
+        queue_index: usize,
+        offset: u64,
+        job: &MessageView,
+        outcome: Outcome,
+        error: JobError,
+    ) -> Result<()> {
+        let mut wanted = vec![job.clone()];
+        self.writer.drop_revoked(&self.group.name, &mut wanted, |_| true)?;
+        let log_end = Some(self.writer.log.queue().published());
+        let earlier = self.group.state.lock().change(queue_index, |position| {
+            position.note_pending_retry(offset, log_end);
+            position.errors_of(offset).to_vec()
+        });
+        let errors: Vec<_> = earlier.into_iter().flatten().chain([error]).collect();
+        let retry = Retry { group: &self.group.name };
+        wanted.iter().try_for_each(|job| retry.send_back(&*self.writer, job, outcome, &errors))
+    }
+
+    fn end_retry(&self, queue_index: usize, offset: u64, epoch: u32, arrived: bool) {
+        let mut state = self.group.state.lock();
+        state.change(queue_index, |position| position.end_retry(offset, epoch, arrived));
+        self.unlock(state);
+    }
+
+    /// Redelivers messages after their backoff, because the store could not end them. This is no
+    /// attempt. Other messages pass them, except in an orderly queue.
+    pub(in crate::delivery::group) fn postpone(&self, deliveries: &[Delivery]) {
+        let mut state = self.group.state.lock();
+        let now = self.now();
+        for one in deliveries {
+            if self.options.order == ConsumeOrder::Orderly {
+                state.change_at(one.address(), |at, (_, offset, epoch)| {
+                    at.give_back(self.id, offset, epoch);
+                });
+                state.pause_at(one.address(), now + PAUSE_AFTER_ERROR);
+                continue;
+            }
+            let delay = match self.backoff.outcome(Failure::Retry, one.reconsume_times()) {
+                Outcome::Retry(Some(delay)) => delay.max(PAUSE_AFTER_ERROR),
+                Outcome::Retry(None) | Outcome::DeadLetter => POSTPONEMENT,
+            };
+            state.change_at(one.address(), |at, (_, offset, epoch)| {
+                at.postpone(self.id, offset, epoch, now + delay);
+            });
+        }
+        self.unlock(state);
+        self.wake_others();
+    }
+
+    /// Gives a message back for redelivery. Returns whether the member held it.
+    pub(super) fn release_at(&self, address: Address) -> bool {
+        let mut state = self.lock_as_active();
+        let was_held = state.change_at(address, |position, (_, offset, epoch)| {
+            let is_held = position.holds(self.id, offset, epoch);
+            match self.options.order {
+                ConsumeOrder::Orderly if is_held => position.fail(self.id, offset, &[]),
+                _ => position.give_back(self.id, offset, epoch),
+            }
+            is_held
+        });
+        self.unlock(state);
+        self.wake_others();
+        was_held == Some(true)
+    }
+
+    /// Sends back messages that listeners have held for too long. Returns how long to wait
+    /// for the next ones.
+    pub(in crate::delivery::group) fn send_back_overdue(&self) -> Result<Option<Duration>> {
+        self.writer.check_readable()?;
+        let _retrying = self.group.retries.read();
+        let looked = self.now();
+        let mut state = self.group.state.lock();
+        state.extend_after_pause(|| self.groups.pauses.has_recent().then_some(looked));
+        let overdue = state.begin_overdue_retries(looked);
+        drop(state);
+        let mut failure = None;
+        for message in overdue {
+            let batch = self.read_batch(&message.key, message.offset, 1, &Filter::all());
+            let sent = batch.and_then(|batch| match batch.messages().first() {
+                Some(view) if offset_in(&message.key, view) == message.offset => {
+                    let outcome = self.backoff.outcome(Failure::Retry, view.reconsume_times());
+                    let error = Reason::new(TIMED_OUT, "")
+                        .into_error(view.reconsume_times(), self.reading.clock.wall_ms());
+                    self.append_failed(message.queue_index, message.offset, view, outcome, error)
+                }
+                // Retention removed it.
+                _ => Ok(()),
+            });
+            self.end_retry(message.queue_index, message.offset, message.epoch, sent.is_ok());
+            failure = failure.or(sent.err());
+        }
+        self.wake_others();
+        // Other messages may have become overdue meanwhile.
+        let next = self.group.state.lock().next_due(looked);
+        failure.map_or(Ok(next.map(|next| next.saturating_duration_since(self.now()))), Err)
+    }
+}
+
+impl DeliveryOwner for Membership {
+    fn extend(&self, message: &Receipt, time: Duration) -> bool {
+        if self.writer.check_readable().is_err() {
+            return false;
+        }
+        let due = self.now().checked_add(time);
+        let mut state = self.lock_as_active();
+        let was_held = state.change_at(message.address(), |position, (_, offset, epoch)| {
+            position.extend(self.id, offset, epoch, due)
+        });
+        self.unlock(state);
+        // The new time can be earlier than the one for which these threads wait.
+        self.wake_others();
+        self.timeouts.wakeup();
+        was_held == Some(true)
+    }
+
+    fn set_started(&self, message: &Receipt, is_started: bool) -> bool {
+        if self.writer.check_readable().is_err() {
+            return false;
+        }
+        let mut state = self.lock_as_active();
+        let was_held = state.change_at(message.address(), |position, (_, offset, epoch)| {
+            position.set_started(self.id, offset, epoch, is_started)
+        });
+        self.unlock(state);
+        was_held == Some(true)
+    }
+
+    fn fail(&self, delivery: &Delivery, failure: Failure) -> Result<bool> {
+        self.writer.check_readable()?;
+        self.fail_all(std::slice::from_ref(delivery), failure)
+    }
+
+    fn release(&self, delivery: &Delivery) -> bool {
+        self.writer.check_readable().is_ok() && self.release_at(delivery.address())
+    }
+
+    fn is_revoked(&self, delivery: &Delivery) -> bool {
+        let jobs = self.writer.check_readable().and_then(|()| self.writer.jobs());
+        jobs.and_then(|jobs| jobs.is_revoked(&delivery.message.record())).unwrap_or(false)
+    }
+
+    fn must_stop(&self, delivery: &Delivery) -> bool {
+        let jobs = self.writer.check_readable().and_then(|()| self.writer.jobs());
+        jobs.and_then(|jobs| jobs.must_stop(&delivery.message.record())).unwrap_or(false)
+    }
+}

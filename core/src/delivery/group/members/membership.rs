@@ -1,0 +1,497 @@
+//! Reads the messages of one member of a group.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use crate::collections::OrderedMap;
+use crate::delivery::dispatch::Dispatcher;
+use crate::delivery::filter::Filter;
+use crate::delivery::group::consumers::delivery::{Delivery, DeliveryRoute, Receiver};
+use crate::delivery::group::moves::Missed;
+use crate::delivery::group::moves::record::{is_copy_in_own_queue, is_moved_unfailed};
+use crate::delivery::group::options::{ConsumeMode, ConsumeOrder, ConsumerOptions, StartFrom};
+use crate::delivery::group::registry::groups::{Group, Groups};
+use crate::delivery::group::retries::backoff::{Backoff, Outcome};
+use crate::delivery::group::retries::retry::{first_topic, is_of_failed_messages};
+use crate::delivery::group::rules::history::{Crashes, existed_before};
+use crate::delivery::group::rules::position::{MemberId, PriorAttempts, Read};
+use crate::delivery::group::rules::rate::instant_and_wall_ms;
+use crate::delivery::group::rules::state::{Address, GroupState, Next, QueueKey, Step, Turn};
+use crate::delivery::read::{QueueBatch, ReadRequest, Reading};
+use crate::files::codec::RecordView;
+use crate::files::codec::properties::PROPERTY_EXPIRES;
+use crate::log::commit_log::MessageView;
+use crate::log::writer::Writer;
+use crate::runtime::error::Result;
+use crate::runtime::metrics::Measured;
+use crate::runtime::service::Signal;
+use crate::sys::sync::{Mutex, MutexGuard};
+use crate::types::names::is_retry_topic;
+use crate::types::offset::QueueOffset;
+use crate::types::status::ReadOutcome;
+
+/// The backoff after a queue could not be read, or a message could not be appended to the retry
+/// topic.
+pub(super) const PAUSE_AFTER_ERROR: Duration = Duration::from_secs(1);
+
+/// Reads messages for one member of a group. *Sends back* those that fail: appends a copy to the
+/// retry topic or to the dead-letter topic.
+#[derive(Debug)]
+pub(in crate::delivery::group) struct Membership {
+    pub(in crate::delivery::group) writer: Arc<Writer>,
+    pub(in crate::delivery::group) reading: Reading,
+    pub(in crate::delivery::group) dispatcher: Arc<Dispatcher>,
+    pub(in crate::delivery::group) groups: Arc<Groups>,
+    pub(in crate::delivery::group) group: Arc<Group>,
+    pub(in crate::delivery::group) id: MemberId,
+    pub(in crate::delivery::group) receiver: Arc<Receiver>,
+    /// Wakes the thread that sends back overdue messages.
+    pub(in crate::delivery::group) timeouts: Arc<Signal>,
+    pub(in crate::delivery::group) options: ConsumerOptions,
+    pub(in crate::delivery::group) backoff: Backoff,
+    /// The group may have delivered each message before this physical offset.
+    pub(in crate::delivery::group) untracked_before: u64,
+    /// With broadcasting, what the member has missed, by the index of the queue.
+    pub(super) missed: Mutex<OrderedMap<usize, Missed>>,
+}
+
+/// A poll of a member, which cannot stall until this is dropped.
+#[derive(Debug)]
+pub(in crate::delivery::group) struct Polling<'m>(&'m Membership);
+
+impl Drop for Polling<'_> {
+    fn drop(&mut self) {
+        let now = self.0.now();
+        self.0.group.state.lock().end_poll(self.0.id, now);
+    }
+}
+
+impl Membership {
+    pub(in crate::delivery::group) fn now(&self) -> Instant {
+        self.reading.clock.now()
+    }
+
+    /// Wakes the polls and tasks that wait in the group.
+    pub(super) fn wake_others(&self) {
+        self.group.wake_tasks();
+        self.dispatcher.interrupt();
+    }
+
+    /// Unlocks the state. If offsets have changed, wakes the service that saves them.
+    pub(super) fn unlock(&self, mut state: MutexGuard<'_, GroupState>) {
+        let must_wake_saver = state.take_saver_wakeup();
+        drop(state);
+        if must_wake_saver {
+            self.groups.changed();
+        }
+    }
+
+    /// Locks the state for a call that shows that the member is active.
+    pub(super) fn lock_as_active(&self) -> MutexGuard<'_, GroupState> {
+        let mut state = self.group.state.lock();
+        // A sole member saves the time that it takes to read the clock.
+        if state.has_several() {
+            state.note_active(self.id, self.now());
+        }
+        state
+    }
+
+    /// Begins a poll. A stalled member gets its share of the queues back.
+    pub(in crate::delivery::group) fn begin_poll(&self) -> Polling<'_> {
+        let mut state = self.group.state.lock();
+        let was_stalled = state.begin_poll(self.id);
+        self.unlock(state);
+        if was_stalled {
+            self.wake_others();
+        }
+        Polling(self)
+    }
+
+    /// One round through the member's queues. These include its share of the queues of members
+    /// that have stalled by now.
+    pub(in crate::delivery::group) fn round(&self, now: Instant) -> Vec<Step> {
+        let mut state = self.group.state.lock();
+        state.extend_after_pause(|| self.groups.pauses.has_recent().then(|| self.now()));
+        // `now` can be from before a long wait.
+        let stalled = if state.has_several() { state.review(self.now()) } else { Vec::new() };
+        let round = state.round(self.id, now);
+        self.unlock(state);
+        for process in &stalled {
+            let what = "a consumer has done nothing for consume_timeout_ms; others with the same \
+                        filter get its queues until it polls again";
+            tracing::warn!(group = &*self.group.name, process, "{what}");
+        }
+        if !stalled.is_empty() {
+            self.wake_others();
+        }
+        round
+    }
+
+    /// Reads a queue until it finds a message for this member, or until there is nothing more to
+    /// read.
+    pub(in crate::delivery::group) fn read(
+        &self,
+        mut turn: Turn,
+        max_messages: usize,
+    ) -> Result<Vec<Delivery>> {
+        loop {
+            let wanted = max_messages.min(turn.room);
+            let all = (!turn.kept_for.is_empty()).then(Filter::all);
+            let filter = all.as_ref().unwrap_or(&turn.filter);
+            let batch = self.read_batch(&turn.key, turn.free.start, wanted, filter);
+            let found = batch.and_then(|batch| self.candidates(&turn, batch));
+            let now = self.now();
+            let (mut messages, mut end) = match found {
+                Ok(found) => found,
+                Err(error) => {
+                    let until = now + PAUSE_AFTER_ERROR;
+                    self.group.state.lock().fail_turn(self.id, &turn, error.clone(), until);
+                    self.group.read_ended.notify_all();
+                    return Err(error);
+                }
+            };
+            let start = turn.free.start;
+            let mut state = self.group.state.lock();
+            // Retention can have moved earlier jobs of this queue during the read.
+            if self.options.order == ConsumeOrder::Orderly
+                && state.must_wait_for_linked(self.id, turn.queue_index, &|it| self.end_of(it), now)
+            {
+                messages.clear();
+                end = start;
+            }
+            let found = messages.iter().map(|message| {
+                let offset = offset_in(&turn.key, message);
+                let count = message.record().message_count_in(&turn.key.0);
+                (offset..offset + u64::from(count), self.is_for_me(&state, &turn, message))
+            });
+            let found = found.collect();
+            let read = Read { epoch: turn.epoch, range: start..end, found };
+            let passed = messages.iter().zip(&read.found).find(|(_, (_, is_mine))| !is_mine);
+            let absent = passed.and_then(|(job, _)| {
+                let topic = first_topic(&self.group.name, &turn.key.0, job);
+                state.absent_filter(&topic, job).map(|filter| (topic, filter.to_string()))
+            });
+            let taken = state.end_turn(self.id, &turn, &read, now);
+            if passed.is_some() {
+                self.expire_kept(&mut state, &turn, &messages, &read);
+            }
+            turn.admission = None;
+            let has_rate = state.has_rate();
+            let again = (end > start && taken.iter().all(Option::is_none))
+                .then(|| state.turn_at(self.id, turn.queue_index, turn.purpose, now));
+            self.unlock(state);
+            self.group.read_ended.notify_all();
+            if let Some((topic, filter)) = absent {
+                let what = "jobs wait for a filter that no consumer of the group has any more; \
+                            start such a consumer, or drop the filter with the option \
+                            forget_filter or with `cairnlog jobs --forget-filter`";
+                tracing::warn!(group = &*self.group.name, topic, filter, "{what}");
+            }
+            match again {
+                Some(Next::Turn(next)) => turn = next,
+                Some(_) => return Ok(Vec::new()),
+                None => {
+                    let before = taken.iter().flatten().count();
+                    let found = self.deliver(&turn, messages, &read, &taken);
+                    if has_rate && before > 0 {
+                        let skipped = before - found.len();
+                        let (now, wall_ms) = instant_and_wall_ms(&*self.reading.clock);
+                        self.group.state.lock().save_window(
+                            turn.queue_index,
+                            skipped,
+                            now,
+                            wall_ms,
+                        );
+                    }
+                    if found.len() < before {
+                        self.wake_others();
+                    }
+                    if before == 0 || !found.is_empty() {
+                        return Ok(found);
+                    }
+                    match self.group.state.lock().turn_at(
+                        self.id,
+                        turn.queue_index,
+                        turn.purpose,
+                        now,
+                    ) {
+                        Next::Turn(next) => turn = next,
+                        _ => return Ok(found),
+                    }
+                }
+            }
+        }
+    }
+
+    /// Applies the TTL to the messages that this member leaves for members with other filters,
+    /// because such a member may never join.
+    fn expire_kept(
+        &self,
+        state: &mut GroupState,
+        turn: &Turn,
+        messages: &[MessageView],
+        read: &Read,
+    ) {
+        for (message, (offsets, is_mine)) in messages.iter().zip(&read.found) {
+            if !is_mine && let Some(left) = self.time_to_live(&turn.key.0, message) {
+                let now = self.now();
+                if let Some(ttl_end) = now.checked_add(left)
+                    && state.expire_kept(turn.queue_index, offsets, ttl_end, now)
+                {
+                    self.writer.counters.expired.fetch_add(1, Ordering::Relaxed);
+                }
+            }
+        }
+    }
+
+    /// The rest of the TTL of a message that was read from a topic. `None` if it cannot expire.
+    #[inline]
+    fn time_to_live(&self, topic: &str, message: &MessageView) -> Option<Duration> {
+        let left_ms = expires_ms(&message.record())?.saturating_sub(self.reading.clock.wall_ms());
+        // A message that has failed was first delivered within its TTL.
+        let can_expire = !is_of_failed_messages(topic) || is_moved_unfailed(message);
+        can_expire.then(|| Duration::from_millis(left_ms.try_into().unwrap_or(0)))
+    }
+
+    /// The messages of a read that the member may take, and the queue offset up to which it has
+    /// examined the queue.
+    ///
+    /// Cancelled jobs are left out before they count as running. So a cancellation that finds a
+    /// job running knows that it does run.
+    fn candidates(&self, turn: &Turn, batch: QueueBatch) -> Result<(Vec<MessageView>, u64)> {
+        let end = end_of(&batch, turn.free.start).min(turn.free.end);
+        debug_assert!(
+            end == turn.free.start
+                || !self.reading.end(&turn.key.0, turn.key.1).is_ok_and(|last| last < end),
+            "a group reads only messages that are there"
+        );
+        self.note_missed(turn, &batch);
+        let mut messages = batch.into_messages();
+        if messages.iter().any(is_copy_in_own_queue) {
+            messages.retain(|message| !self.is_repeat(turn, message));
+        }
+        if turn.admission.is_some() {
+            messages.retain(|message| offset_in(&turn.key, message) < turn.free.end);
+        }
+        if !turn.kept_for.is_empty() {
+            messages.retain(|message| turn.kept_for.iter().any(|filter| filter.matches(message)));
+        }
+        // A read can also span jobs that are running or finished.
+        let is_ready = |message: &MessageView| {
+            self.group.state.lock().is_ready(turn.queue_index, offset_in(&turn.key, message))
+        };
+        self.writer.drop_revoked(&self.group.name, &mut messages, is_ready)?;
+        Ok((messages, end))
+    }
+
+    /// Ends a message that must not run, and returns false then. `crashes` is `None` for its first
+    /// delivery.
+    fn screen(&self, one: &Delivery, crashes: Option<Crashes>) -> bool {
+        let max = self.options.max_crashes;
+        if let Some(crashes) = crashes.filter(|it| max > 0 && usize::from(it.count) >= max) {
+            self.dead_letter_after_crashes(one, crashes);
+        } else if crashes.is_none() && self.is_expired(one) || self.is_refused(one) {
+            self.finish(one.address());
+        } else {
+            return true;
+        }
+        false
+    }
+
+    /// Makes a message that has reached `max_crashes` a dead letter.
+    #[cold]
+    fn dead_letter_after_crashes(&self, one: &Delivery, crashes: Crashes) {
+        let group = &*self.group.name;
+        let id = one.id();
+        let reason = crashes.reason();
+        one.note_error(&reason);
+        match self.send_back(one, Outcome::DeadLetter) {
+            Ok(_) => tracing::warn!(group, id, "a job becomes a dead letter: {reason}"),
+            Err(error) => {
+                tracing::error!(%error, group, id, "a job cannot become a dead letter yet");
+                self.postpone(std::slice::from_ref(one));
+            }
+        }
+    }
+
+    /// Whether the TTL of a message has ended before its first attempt. If so, counts it.
+    fn is_expired(&self, one: &Delivery) -> bool {
+        let left = self.time_to_live(&one.route.queue.0, &one.message);
+        let is_over = left == Some(Duration::ZERO) && one.failed_attempts == 0;
+        if is_over {
+            self.writer.counters.expired.fetch_add(1, Ordering::Relaxed);
+        }
+        is_over
+    }
+
+    /// Whether retention has moved a message to the retry topic that no filter of the group wants.
+    fn is_refused(&self, one: &Delivery) -> bool {
+        is_retry_topic(&one.route.queue.0)
+            && is_moved_unfailed(&one.message)
+            && self.group.state.lock().refuses(self.id, &one.topic(), &one.message)
+    }
+
+    /// Marks a message as done. Returns false if the member does not have it.
+    pub(in crate::delivery::group) fn finish(&self, address: Address) -> bool {
+        self.finish_all([address])
+    }
+
+    /// Marks messages as done, under one lock. Returns whether the member held the first one.
+    #[inline]
+    pub(super) fn finish_all(&self, addresses: impl IntoIterator<Item = Address>) -> bool {
+        if self.writer.check_readable().is_err() {
+            return false;
+        }
+        let mut state = self.lock_as_active();
+        let mut first = None;
+        let mut wakes = false;
+        for address in addresses {
+            let (queue_index, offset, epoch) = state.resolve(address);
+            let (is_done, frees) = state
+                .finish(self.id, queue_index, |position| position.finish(self.id, offset, epoch));
+            first.get_or_insert(is_done);
+            wakes |= frees;
+        }
+        self.unlock(state);
+        if wakes {
+            self.wake_others();
+        }
+        first == Some(true)
+    }
+
+    pub(super) fn read_batch(
+        &self,
+        queue: &QueueKey,
+        offset: u64,
+        max_messages: usize,
+        filter: &Filter,
+    ) -> Result<QueueBatch> {
+        let from = QueueOffset::new(offset).to_i64();
+        let request = ReadRequest::new(&queue.0, queue.1, from)
+            .max_messages(max_messages)
+            .filter(filter.clone());
+        self.reading.read(&request)
+    }
+
+    /// The messages that the member has taken, and that may run.
+    fn deliver(
+        &self,
+        turn: &Turn,
+        messages: Vec<MessageView>,
+        read: &Read,
+        taken: &[Option<PriorAttempts>],
+    ) -> Vec<Delivery> {
+        let route = DeliveryRoute::new(Arc::clone(&turn.key), &self.receiver);
+        let mut deliveries = Vec::with_capacity(taken.len());
+        for ((message, (offsets, _)), taken) in messages.into_iter().zip(&read.found).zip(taken) {
+            let Some(PriorAttempts { failed_attempts, crashes, epoch }) = *taken else { continue };
+            let was_delivered =
+                crashes.is_some() || existed_before(&message, self.untracked_before);
+            let delivery = Delivery {
+                message,
+                route: Arc::clone(&route),
+                queue_index: turn.queue_index,
+                offset: offsets.start,
+                epoch,
+                failed_attempts,
+                was_delivered,
+            };
+            if self.screen(&delivery, crashes) {
+                deliveries.push(delivery);
+            }
+        }
+        if let Some(first) = deliveries.first() {
+            let lag_ms = self.reading.clock.age_ms(first.message.store_timestamp_ms());
+            let lag_ns = lag_ms.saturating_mul(1_000_000);
+            let count = deliveries.len() as u64;
+            self.dispatcher.metrics().measured(Measured::ConsumerLag, lag_ns, count);
+        }
+        deliveries
+    }
+
+    /// Whether this member may get a message. A message of the retry topic goes to members that
+    /// subscribe to the topic from which it came. If the group never consumed that topic, any
+    /// member may get the message. It can be a dead letter of another group, for example.
+    fn is_for_me(&self, state: &GroupState, turn: &Turn, message: &MessageView) -> bool {
+        let topic = &*turn.key.0;
+        if !is_retry_topic(topic) {
+            let is_wanted = turn.kept_for.is_empty() || turn.filter.matches(message);
+            return is_wanted && !state.paused().has(topic);
+        }
+        let first = first_topic(&self.group.name, topic, message);
+        if state.paused().has(&first) {
+            return false;
+        }
+        first == topic
+            || state.is_for(self.id, &first, message)
+            || !state.has_begun(&first) && !self.groups.offsets.has_begun(&self.group.name, &first)
+    }
+
+    /// Notes the messages that retention removed before the group got them.
+    fn note_missed(&self, turn: &Turn, batch: &QueueBatch) {
+        if batch.outcome() != ReadOutcome::OffsetTooSmall {
+            return;
+        }
+        let offsets = turn.free.start..batch.min_offset().get();
+        if self.options.mode == ConsumeMode::Broadcasting {
+            self.missed.lock().entry(turn.queue_index).or_default().add(offsets.clone());
+            // A consumer that wants all messages begins at 0.
+            if offsets.start == 0 && self.options.start_from != StartFrom::Last {
+                return;
+            }
+        }
+        let missed = offsets.end.saturating_sub(offsets.start);
+        let (topic, queue_id) = &*turn.key;
+        let group = &*self.group.name;
+        tracing::warn!(group, topic, queue_id, missed, "messages were removed unread");
+    }
+
+    /// Whether a message is the copy of one that is not new to this member.
+    #[cold]
+    fn is_repeat(&self, turn: &Turn, message: &MessageView) -> bool {
+        match self.options.mode {
+            ConsumeMode::Clustering => self.groups.is_repeat(&self.group.name, message),
+            ConsumeMode::Broadcasting => {
+                !self.missed.lock().entry(turn.queue_index).or_default().accepts(message)
+            }
+        }
+    }
+
+    /// The end of a queue, with the messages that are not dispatched yet.
+    fn end_of(&self, queue: &QueueKey) -> u64 {
+        let (topic, queue_id) = queue;
+        self.writer.topics.end_of(topic, *queue_id)
+    }
+}
+
+/// When the TTL of a message ends, in milliseconds since 1970.
+fn expires_ms(record: &RecordView<'_>) -> Option<i64> {
+    // Few other properties have this letter of the name. Splitting the properties of each message
+    // makes a consumer 7 per cent slower.
+    memchr::memchr(b'X', record.properties_raw())?;
+    std::str::from_utf8(record.properties().find(PROPERTY_EXPIRES)?).ok()?.parse().ok()
+}
+
+/// The queue offset of a message in the queue from which it was read.
+pub(super) fn offset_in(queue: &QueueKey, message: &MessageView) -> u64 {
+    message.offset_as_read_from(&queue.0, queue.1).get()
+}
+
+/// The queue offset up to which a read from `start` has examined the queue.
+fn end_of(batch: &QueueBatch, start: u64) -> u64 {
+    match batch.outcome() {
+        ReadOutcome::NoMatchedLogicQueue
+        | ReadOutcome::NoMessageInQueue
+        | ReadOutcome::OffsetOverflowOne
+        | ReadOutcome::OffsetOverflowBadly => start,
+        _ => u64::try_from(batch.next_offset()).map_or(start, |next| next.max(start)),
+    }
+}
+
+#[cfg(test)]
+impl crate::delivery::group::registry::groups::TimesOut for Membership {
+    fn time_out(&self) -> Result<()> {
+        self.send_back_overdue().map(drop)
+    }
+}

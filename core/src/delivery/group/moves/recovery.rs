@@ -1,0 +1,141 @@
+//! Ends the originals of copies that the log has and the offsets do not know. Otherwise a group
+//! would get both.
+//!
+//! | After | The copies | Where they begin |
+//! |---|---|---|
+//! | a kill | retries and dead letters | a note in the live file |
+//! | any opening | the last move, if its log file is still there | the [`Bookmark`] |
+//! | a backup, a promotion | all moves since the offsets were read | a note in the offsets |
+
+use std::cell::Cell;
+
+use super::copies::{RetryInDoubt, find_originals};
+use super::record::is_copy_in_own_queue;
+use super::{Bookmark, queue_offsets};
+use crate::delivery::group::registry::groups::Groups;
+use crate::delivery::group::rules::position::MessageState;
+use crate::files::codec::properties::PROPERTY_REPLACES;
+use crate::files::mapped::MappedFileQueue;
+use crate::log::commit_log::MessageView;
+use crate::options::{RetentionRule, Role};
+use crate::runtime::error::Result;
+use crate::types::names::group_of_failed;
+
+impl Groups {
+    /// Call this at an opening and at a promotion, before the offsets are saved.
+    pub(crate) fn end_copied_originals(
+        &self,
+        log: &MappedFileQueue,
+        role: Role,
+        rule: RetentionRule,
+    ) -> Result<()> {
+        let mut noted = Vec::new();
+        for (group, topic, queue_id, note) in self.offsets.interrupted_retries() {
+            if let Some(message) = self.message_at(log, &topic, queue_id, note.offset) {
+                noted.push(InterruptedRetry {
+                    group,
+                    topic,
+                    queue_id,
+                    offset: note.offset,
+                    log_end: note.log_end,
+                    message,
+                });
+            }
+        }
+        let last_move =
+            Bookmark::read(&self.queues).filter(|it| it.moved_before > log.min_offset());
+        let replayed = if role == Role::Slave { None } else { self.offsets.replay_from() };
+        let starts = noted.iter().map(|it| it.log_end).chain(last_move.map(|it| it.copies_from));
+        let Some(unknown_from) = starts.chain(replayed).min() else { return Ok(()) };
+        // A slave has no bookmark, and keeps a file for a while after its messages have moved.
+        let reads_all = replayed.is_some() && rule == RetentionRule::Jobs;
+        let from = if reads_all { log.min_offset() } else { unknown_from };
+
+        let mut retries: Vec<_> = noted
+            .iter()
+            .map(|it| RetryInDoubt::new(&it.group, &it.topic, &it.message, it.log_end))
+            .collect();
+        let hidden = Cell::new(None);
+        find_originals(log, from, &mut retries, &|original, copy| {
+            if copy.physical_offset().get() >= unknown_from {
+                self.end_moved(original, copy);
+            }
+            if self.begin_queue_after(original, copy) {
+                let copies_from = copy.physical_offset().get();
+                let own = Bookmark { moved_before: original.file().end(), copies_from };
+                hidden.set(Some(own.and(hidden.get())));
+            }
+        });
+        for (it, _) in noted.iter().zip(&retries).filter(|(_, retry)| retry.is_stored()) {
+            let end = it.offset + u64::from(it.message.record().message_count_in(&it.topic));
+            self.with_queue(&it.group, &it.topic, it.queue_id, |queue| {
+                queue.finish(it.offset..end)
+            });
+        }
+        if replayed.is_some() {
+            // No file has the start of a queue, so the next opening must find these copies, too.
+            hidden.get().map_or(Ok(()), |bookmark| bookmark.save(&self.queues))?;
+            self.offsets.set_replay_from(None);
+        }
+        Ok(())
+    }
+
+    fn end_moved(&self, original: &MessageView, copy: &MessageView) {
+        let topic = original.topic();
+        let queue_id = original.queue_id();
+        let offsets = queue_offsets(&original.record().append_result());
+        let appended = copy.record().append_result();
+        let is_in_own_queue = is_copy_in_own_queue(copy);
+        let topic_of_group = if is_in_own_queue { original.topic() } else { copy.topic() };
+        let group = group_of_failed(&topic_of_group).filter(|it| self.still_has(it, &topic, copy));
+        // By offsets from before a group has left, it would pass the job that it has returned.
+        let group = group.filter(|it| !self.is_repeat(it, copy));
+        if let Some(group) = group {
+            self.with_queue(group, &topic, queue_id, |queue| {
+                if copy.property(PROPERTY_REPLACES).is_none() {
+                    queue.finish(offsets.clone());
+                } else if queue.state(offsets.start) != MessageState::Done {
+                    // Later jobs of this orderly queue may have no copy.
+                    queue.finish(queue_offsets(&appended));
+                }
+            });
+        }
+        if !is_in_own_queue {
+            return;
+        }
+        self.pass_repeats(&copy.topic(), &[appended]);
+        if copy.topic() == topic {
+            self.offsets.move_leftover(&topic, queue_id, offsets, queue_offsets(&appended));
+        }
+    }
+
+    /// Lets a queue begin after a message whose copy is at its end. Returns false for other copies.
+    fn begin_queue_after(&self, original: &MessageView, copy: &MessageView) -> bool {
+        if !is_copy_in_own_queue(copy) || copy.topic() != original.topic() {
+            return false;
+        }
+        let end = queue_offsets(&original.record().append_result()).end;
+        let queue = self.queues.find(&original.topic(), original.queue_id());
+        queue.inspect(|queue| queue.begin_at(end)).is_some()
+    }
+
+    /// Whether a group has had a topic ever since a copy was appended.
+    fn still_has(&self, group: &str, topic: &str, copy: &MessageView) -> bool {
+        if group_of_failed(topic) == Some(group) {
+            return self.names().iter().any(|known| known == group);
+        }
+        let start = self.offsets.start(group, topic).unwrap_or_default();
+        self.offsets.consumes(group, topic) && start.log_end <= copy.physical_offset().get()
+    }
+}
+
+/// A message of which the live file says that its copy was being appended.
+struct InterruptedRetry {
+    group: String,
+    topic: String,
+    queue_id: i32,
+    offset: u64,
+    /// The end of the log before the append.
+    log_end: u64,
+    message: MessageView,
+}

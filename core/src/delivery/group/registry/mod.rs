@@ -1,0 +1,12 @@
+//! All groups of an open store, with or without members.
+//!
+//! `groups.rs` adds and removes members, and saves the offsets. Retention and the calls of an
+//! operator use a group through `access.rs` (one queue), `steering.rs` (the whole group),
+//! `filters.rs` and `progress.rs`. `pauses.rs` notices that the process did not run for a while.
+
+pub(super) mod access;
+pub(super) mod filters;
+pub(super) mod groups;
+pub(super) mod pauses;
+pub(super) mod progress;
+pub(super) mod steering;

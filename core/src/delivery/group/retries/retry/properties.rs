@@ -1,0 +1,209 @@
+//! The properties that the copy of a message gets in each transition. This does no I/O.
+
+use std::borrow::Cow;
+
+use super::transition::{Deliveries, Transition, Wait};
+use super::{Original, first_id};
+use crate::delivery::group::moves::record::{
+    first_queue_offset, is_copy_of_delivered, is_moved_unfailed, ttl_end,
+};
+use crate::delivery::group::retries::errors::{self, errors_of};
+use crate::files::codec::properties::table::properties_that_are;
+use crate::files::codec::properties::{
+    PROPERTY_CALLER_KEY, PROPERTY_DELAY, PROPERTY_DELIVERED, PROPERTY_ERROR, PROPERTY_ERRORS,
+    PROPERTY_EXPIRES, PROPERTY_FIRST_OFFSET, PROPERTY_JOB, PROPERTY_MOVED,
+    PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_PRIORITY, PROPERTY_REPLACES, PROPERTY_RETRY_TOPIC,
+    PROPERTY_STORED, PROPERTY_TTL_END, PROPERTY_UNIQUE, PROPERTY_UNIQUE_KEY, PropertyIter,
+};
+use crate::log::commit_log::MessageView;
+use crate::log::jobs::Identity;
+use crate::types::message::Due;
+
+/// If a copy is too long, it loses these properties, in this order. [`PROPERTY_DELAY`] stands for
+/// any delay. Only if the copy still does not fit, it loses properties of the program.
+const DISPENSABLE: [&str; 13] = [
+    PROPERTY_ERRORS,
+    PROPERTY_ERROR,
+    PROPERTY_TTL_END,
+    PROPERTY_FIRST_OFFSET,
+    PROPERTY_STORED,
+    PROPERTY_JOB,
+    PROPERTY_ORIGIN_MESSAGE_ID,
+    PROPERTY_DELAY,
+    PROPERTY_DELIVERED,
+    PROPERTY_REPLACES,
+    PROPERTY_MOVED,
+    PROPERTY_RETRY_TOPIC,
+    PROPERTY_PRIORITY,
+];
+
+/// The properties of a copy, and its delay, which the writer turns into further ones.
+pub(super) struct CopyProperties<'m> {
+    pairs: Vec<(Cow<'m, str>, Cow<'m, str>)>,
+    pub(super) due: Due,
+}
+
+impl<'m> CopyProperties<'m> {
+    /// `of_item` are the encoded properties of one message of an inner batch.
+    pub(super) fn new(
+        original: &Original<'m>,
+        of_item: &'m [u8],
+        transition: Transition<'_>,
+    ) -> Self {
+        let message = original.message;
+        let pairs = PropertyIter::new(of_item)
+            .chain(message.properties())
+            .map(|(name, value)| (String::from_utf8_lossy(name), String::from_utf8_lossy(value)))
+            .filter(|(name, _)| is_kept(name, original, transition))
+            .collect();
+        let mut copy = Self { pairs, due: Due::Now };
+        if original.priority != original.named_priority {
+            copy.set(PROPERTY_PRIORITY, original.priority.to_string());
+        }
+        copy.set_if_missing(PROPERTY_RETRY_TOPIC, original.first_topic.clone());
+        match transition.wait() {
+            Some(Wait::Level(level)) => copy.set(PROPERTY_DELAY, level.to_string()),
+            Some(Wait::Time(time)) => copy.due = Due::After(time),
+            None => {}
+        }
+        copy.set_if_missing(PROPERTY_ORIGIN_MESSAGE_ID, message.offset_message_id());
+        let has = |name| message.property(name).is_some();
+        if copy.due != Due::Now || has(PROPERTY_JOB) || has(PROPERTY_UNIQUE) {
+            copy.set(PROPERTY_JOB, first_id(&message.topic(), message));
+        }
+        if transition.is_move() {
+            copy.add_move(original, transition);
+        }
+        if let Transition::Continuation { .. } = transition {
+            copy.leave_timer(message);
+        }
+        if let Some(end) = ttl_end(message) {
+            let name =
+                if can_expire(original, transition) { PROPERTY_EXPIRES } else { PROPERTY_TTL_END };
+            copy.set(name, end);
+        }
+        copy.add_errors(original, transition);
+        copy
+    }
+
+    /// Undoes what a record has got only for its wait in the timer.
+    fn leave_timer(&mut self, message: &'m MessageView) {
+        for name in properties_that_are!(NotDelivered) {
+            self.remove(name);
+        }
+        if let Some(key) = message.property(PROPERTY_CALLER_KEY) {
+            self.set(PROPERTY_UNIQUE_KEY, key);
+        }
+    }
+
+    fn add_move(&mut self, original: &Original<'_>, transition: Transition<'_>) {
+        let message = original.message;
+        // After a crash, the record that a copy names counts as done. Only a plain move may cause
+        // that.
+        let named = match transition {
+            Transition::Move { .. } => message.physical_offset().get(),
+            _ => Identity::of(&message.record()).id,
+        };
+        self.set(PROPERTY_MOVED, named.to_string());
+        if let Transition::OrderlyMove { .. } = transition {
+            self.set(PROPERTY_REPLACES, message.physical_offset().to_string());
+        }
+        let was_delivered = match transition {
+            Transition::Move { deliveries } | Transition::OrderlyMove { deliveries } => {
+                deliveries != Deliveries::None || is_copy_of_delivered(&message.topic(), message)
+            }
+            Transition::Adoption { deliveries, .. } => deliveries != Deliveries::None,
+            _ => false,
+        };
+        if was_delivered {
+            self.set(PROPERTY_DELIVERED, "true");
+        }
+        // A copy of version 0.1.0 has lost this time.
+        if original.is_in_first_topic || !is_moved_unfailed(message) {
+            self.set_if_missing(PROPERTY_STORED, message.store_timestamp_ms().to_string());
+        }
+        if let Some(offset) = first_queue_offset(message) {
+            self.set(PROPERTY_FIRST_OFFSET, offset.to_string());
+        }
+    }
+
+    fn add_errors(&mut self, original: &Original<'_>, transition: Transition<'_>) {
+        let mut history =
+            if original.is_in_first_topic { Vec::new() } else { errors_of(original.message) };
+        for error in transition.errors() {
+            errors::add(&mut history, error.clone());
+        }
+        if let Some(newest) = transition.errors().last().filter(|error| !error.text.is_empty()) {
+            self.set(PROPERTY_ERROR, newest.text.clone());
+        }
+        if let Some(history) = errors::encode(&history) {
+            self.set(PROPERTY_ERRORS, history);
+        }
+    }
+
+    pub(super) fn pairs(&self) -> Vec<(&str, &str)> {
+        self.pairs.iter().map(|(name, value)| (&**name, &**value)).collect()
+    }
+
+    /// Drops the least important property. Returns false if none is left.
+    pub(super) fn shorten(&mut self) -> bool {
+        for name in DISPENSABLE {
+            if name == PROPERTY_DELAY && self.due != Due::Now {
+                self.due = Due::Now;
+                return true;
+            }
+            if self.has(name) {
+                self.remove(name);
+                return true;
+            }
+        }
+        self.pairs.pop().is_some()
+    }
+
+    fn has(&self, name: &str) -> bool {
+        self.pairs.iter().any(|(known, _)| known == name)
+    }
+
+    fn remove(&mut self, name: &str) {
+        self.pairs.retain(|(known, _)| known != name);
+    }
+
+    fn set(&mut self, name: &'static str, value: impl Into<Cow<'m, str>>) {
+        self.remove(name);
+        self.pairs.push((name.into(), value.into()));
+    }
+
+    fn set_if_missing(&mut self, name: &'static str, value: String) {
+        if !self.has(name) {
+            self.set(name, value);
+        }
+    }
+}
+
+/// Whether the copy takes a property from its original.
+fn is_kept(name: &str, original: &Original<'_>, transition: Transition<'_>) -> bool {
+    match name {
+        // If a program has forwarded a retry, the new message still has its properties.
+        PROPERTY_RETRY_TOPIC | PROPERTY_ORIGIN_MESSAGE_ID => !original.is_in_first_topic,
+        PROPERTY_ERROR | PROPERTY_STORED => transition.is_move() && !original.is_in_first_topic,
+        PROPERTY_TTL_END => false,
+        _ => {
+            !properties_that_are!(NotRetried).contains(&name)
+                && !properties_that_are!(OfTheTimer).contains(&name)
+        }
+    }
+}
+
+/// Whether the TTL of a job counts for the copy. It does until the group has taken the job.
+fn can_expire(original: &Original<'_>, transition: Transition<'_>) -> bool {
+    match transition {
+        Transition::Adoption { deliveries, .. } => deliveries == Deliveries::None,
+        // The expiry that a broker has left in a retry does not count.
+        Transition::Move { deliveries } | Transition::OrderlyMove { deliveries } => {
+            deliveries != Deliveries::Some
+                && original.message.property(PROPERTY_EXPIRES).is_some()
+                && (original.is_in_first_topic || is_moved_unfailed(original.message))
+        }
+        _ => false,
+    }
+}

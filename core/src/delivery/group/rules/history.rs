@@ -1,0 +1,207 @@
+//! What a group remembers of the earlier deliveries from one queue.
+//!
+//! A *crash* of a message is the death of the process that has it, or the end of its visibility
+//! timeout. After the death of the store's writer, it is unknown whose consumer has survived. So a
+//! message that was running is an *orphan*: the crash counts when the message is delivered again,
+//! and not if its consumer claims it.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use crate::collections::{OffsetSet, b_tree_of};
+use crate::files::codec::properties::{PROPERTY_DELAY, PROPERTY_REAL_TOPIC};
+use crate::files::codec::record::sys_flag::TRANSACTION_TYPE;
+use crate::files::state::consumer_offsets::DeliveryState;
+use crate::log::commit_log::MessageView;
+use crate::log::jobs::Identity;
+
+/// The bits of an item of [`DeliveryState::crashes`].
+const IS_RUNNING: i32 = 1;
+const IS_TIMEOUT: i32 = 2;
+const COUNT_SHIFT: u32 = 2;
+
+/// The error of a message that has timed out.
+pub(crate) const TIMED_OUT: &str = "the job outlasted its visibility timeout";
+
+/// Whether a message was in the log before a physical offset. A delayed one may have waited there,
+/// and a power failure may have removed its first delivery.
+#[inline]
+pub(in crate::delivery::group) fn existed_before(message: &MessageView, offset: u64) -> bool {
+    offset > 0 && {
+        let record = message.record();
+        let waited = record.prepared_transaction_offset();
+        // A program can copy `REAL_TOPIC` to a new message, which has 0 there and never waited.
+        let has_waited = waited != 0
+            || record.property(PROPERTY_DELAY).is_some()
+            || record.sys_flag() & TRANSACTION_TYPE != 0;
+        Identity::of(&record).id.min(record.physical_offset().get()) < offset
+            || has_waited
+                && record.property(PROPERTY_REAL_TOPIC).is_some()
+                && waited.max(!waited).cast_unsigned() < offset
+    }
+}
+
+/// The number of crashes in an item that [`History::to_save`] returns.
+pub(in crate::delivery::group) fn saved_count(word: i32) -> u16 {
+    u16::try_from(word >> COUNT_SHIFT).unwrap_or(0)
+}
+
+/// Why a message is delivered again.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::delivery::group) enum Cause {
+    /// Its consumer gave it back, failed in order, closed, or does not count crashes.
+    Release,
+    Timeout,
+    Death,
+}
+
+/// The crashes of one message.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(in crate::delivery::group) struct Crashes {
+    pub(in crate::delivery::group) count: u16,
+    /// Whether the last one was a timeout.
+    pub(super) is_timeout: bool,
+}
+
+impl Crashes {
+    fn plus_one(self, is_timeout: bool) -> Self {
+        Self { count: self.count.saturating_add(1), is_timeout }
+    }
+
+    /// The error of the dead letter.
+    pub(in crate::delivery::group) fn reason(self) -> String {
+        let last = if self.is_timeout { TIMED_OUT } else { "the worker died while it ran the job" };
+        format!("{last}; max_crashes was reached after {} crashes and timeouts", self.count)
+    }
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+struct Mark {
+    crashes: Crashes,
+    is_orphan: bool,
+}
+
+impl Mark {
+    /// The crashes, if the message is delivered again.
+    fn settled(self) -> Crashes {
+        if self.is_orphan { self.crashes.plus_one(false) } else { self.crashes }
+    }
+}
+
+#[derive(Debug, Default)]
+pub(in crate::delivery::group) struct History {
+    /// The crashes of messages that are not done, by their first queue offset.
+    marks: BTreeMap<u64, Mark>,
+    /// The messages that were taken back from a member, or that earlier members got, until they are
+    /// done.
+    taken: OffsetSet,
+    /// The queue offset after the last message that was delivered.
+    pub(in crate::delivery::group) delivered: u64,
+}
+
+impl History {
+    /// `saved` has the messages that are not done, as [`Self::to_save`] returns them.
+    pub(in crate::delivery::group) fn resume(
+        delivery_state: &DeliveryState,
+        saved: impl Iterator<Item = (u64, i32)>,
+    ) -> Self {
+        let mark = |(offset, word): (u64, i32)| {
+            let crashes = Crashes { count: saved_count(word), is_timeout: word & IS_TIMEOUT != 0 };
+            (offset, Mark { crashes, is_orphan: word & IS_RUNNING != 0 })
+        };
+        Self {
+            marks: b_tree_of(saved.map(mark)),
+            taken: delivery_state.taken.difference(&delivery_state.done),
+            delivered: delivery_state.delivered,
+        }
+    }
+
+    /// The messages with crashes, and those that are `running` in consumers which count crashes.
+    pub(super) fn to_save(&self, running: impl Iterator<Item = u64>) -> Vec<(u64, i32)> {
+        let word = |Mark { crashes, is_orphan }| {
+            i32::from(crashes.count) << COUNT_SHIFT
+                | (i32::from(crashes.is_timeout) * IS_TIMEOUT)
+                | (i32::from(is_orphan) * IS_RUNNING)
+        };
+        let marks = self.marks.iter().map(|(offset, mark)| (*offset, word(*mark)));
+        let mut saved: Vec<_> = marks.filter(|(_, word)| *word != 0).collect();
+        let known = saved.len();
+        for offset in running {
+            match saved[..known].binary_search_by_key(&offset, |(offset, _)| *offset) {
+                Ok(index) => saved[index].1 |= IS_RUNNING,
+                Err(_) => saved.push((offset, IS_RUNNING)),
+            }
+        }
+        saved
+    }
+
+    pub(in crate::delivery::group) fn taken(&self) -> &OffsetSet {
+        &self.taken
+    }
+
+    pub(super) fn has_marks(&self) -> bool {
+        !self.marks.is_empty()
+    }
+
+    pub(in crate::delivery::group) fn was_delivered(&self, offset: u64) -> bool {
+        self.taken.contains(offset) || self.marks.contains_key(&offset)
+    }
+
+    /// Whether no message from a queue offset on was delivered before.
+    pub(super) fn is_new_from(&self, offset: u64) -> bool {
+        offset >= self.taken.end() && self.crashes_from(offset).next().is_none()
+    }
+
+    /// Notes that a message is delivered. Returns its crashes, or `None` for a first delivery.
+    #[inline]
+    pub(in crate::delivery::group) fn deliver(&mut self, offsets: &Range<u64>) -> Option<Crashes> {
+        let Some(mark) = self.marks.get_mut(&offsets.start) else {
+            // A group can begin inside an inner batch.
+            return self.taken.contains(offsets.end.saturating_sub(1)).then(Crashes::default);
+        };
+        *mark = Mark { crashes: mark.settled(), is_orphan: false };
+        Some(mark.crashes)
+    }
+
+    /// Notes that the consumer of a message is alive. Returns the crashes of the message.
+    pub(in crate::delivery::group) fn claim(&mut self, offset: u64) -> Crashes {
+        let mark = self.marks.entry(offset).or_default();
+        mark.is_orphan = false;
+        mark.crashes
+    }
+
+    /// The crashes of a ready message, if it has any.
+    pub(in crate::delivery::group) fn crashes_of(&self, offset: u64) -> Option<Crashes> {
+        self.marks.get(&offset).map(|mark| mark.settled()).filter(|crashes| crashes.count > 0)
+    }
+
+    /// Gives the copy of a message the crashes of its original.
+    pub(in crate::delivery::group) fn inherit(&mut self, offset: u64, crashes: Crashes) {
+        self.marks.insert(offset, Mark { crashes, is_orphan: false });
+    }
+
+    /// Notes that a message will be delivered again.
+    pub(in crate::delivery::group) fn take_back(&mut self, offsets: Range<u64>, cause: Cause) {
+        let mark = self.marks.entry(offsets.start).or_default();
+        self.taken.insert(offsets);
+        match cause {
+            Cause::Release => {}
+            Cause::Timeout => mark.crashes = mark.crashes.plus_one(true),
+            Cause::Death => mark.is_orphan = true,
+        }
+    }
+
+    /// The messages from a queue offset on that were delivered before, with their crashes.
+    pub(super) fn crashes_from(&self, offset: u64) -> impl Iterator<Item = (u64, Crashes)> {
+        self.marks.range(offset..).map(|(offset, mark)| (*offset, mark.settled()))
+    }
+
+    /// Forgets messages that are done.
+    #[inline]
+    pub(in crate::delivery::group) fn forget(&mut self, offsets: Range<u64>) {
+        self.taken.remove(offsets.clone());
+        if self.has_marks() {
+            self.marks.extract_if(offsets, |_, _| true).for_each(drop);
+        }
+    }
+}
