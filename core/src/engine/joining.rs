@@ -83,21 +83,28 @@ impl Engine {
     fn begin_topic(&self, group: &str, topic: &str, options: &ConsumerOptions) -> Result<()> {
         let groups = self.all_groups()?;
         let offsets = &groups.offsets;
-        let replaced = offsets.departure(&options.replaces, topic);
-        let is_named = replaced.is_some() || offsets.consumes(&options.continues, topic);
-        let successor = if is_named { None } else { offsets.replaced_by(group, topic) };
+        let mut replaced = offsets.departure(&options.replaces, topic);
+        let is_continuing = offsets.consumes(&options.continues, topic);
+        let skips_finished = options.skips_finished || replaced.is_some() || is_continuing;
+        let has_new_jobs = replaced.as_ref().is_some_and(Departure::has_waiting);
+        let successor = if has_new_jobs { None } else { offsets.replaced_by(group, topic) };
+        // The option is left over from the time before this group was replaced itself.
+        let is_left_over = !has_new_jobs && offsets.has_left_after(group, &options.replaces, topic);
+        if successor.is_some() || is_left_over && options.skips_finished {
+            replaced = None;
+        }
         if let Some(successor) = &successor {
             let what = "a replaced group has returned, so it and its successor now both get each \
                         job; to end that, delete one of them, or name it in the option replaces";
             tracing::warn!(group, topic, successor, "{what}");
         }
-        let continued = if offsets.consumes(&options.continues, topic) {
-            Some(self.continue_group(group, &options.continues, topic)?)
-        } else if let Some(successor) = successor.filter(|_| options.skips_finished) {
-            let left = self.continue_group(group, &successor, topic)?;
-            Some(Departure { filters: Default::default(), ..left })
-        } else {
-            None
+        let continued = match successor {
+            Some(successor) if skips_finished => {
+                let left = self.continue_group(group, &successor, topic)?;
+                Some(Departure { filters: Default::default(), ..left })
+            }
+            _ if is_continuing => Some(self.continue_group(group, &options.continues, topic)?),
+            _ => None,
         };
         let named = replaced.as_ref().or(continued.as_ref());
         let start_from = if named.is_some() { StartFrom::First } else { options.start_from };

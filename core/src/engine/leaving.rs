@@ -75,11 +75,10 @@ impl RemainingGroup {
         matches && !groups.is_repeat(&self.name, job)
     }
 
-    /// Like [`Self::has`], also for a dead letter that the other group has retried. `is_in_turn`
-    /// tells that the job is in its topic, or has only moved.
+    /// Like [`Self::has`], but false in doubt. `is_in_turn` tells that the job is in its topic, or
+    /// has only moved. Any other job without failed attempts can be a retried dead letter.
     pub(super) fn surely_has(&self, groups: &Groups, job: &MessageView, is_in_turn: bool) -> bool {
-        let is_newer = Identity::of(&job.record()).id >= self.start.log_end;
-        self.has(groups, job) && (is_in_turn || is_newer || self.has_continued)
+        self.has(groups, job) && (is_in_turn || job.reconsume_times() > 0)
     }
 }
 
@@ -135,6 +134,10 @@ impl Engine {
         }
         for topic in topics {
             self.writer.after_change(self.delete_copies(group, topic))?;
+        }
+        let has_topics = groups.offsets.begun(group).iter().any(|it| group_of_failed(it).is_none());
+        if successor != Successor::Unknown && !has_topics {
+            groups.offsets.resume(group, None);
         }
         self.save_change()
     }

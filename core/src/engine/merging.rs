@@ -26,6 +26,13 @@ fn id_of(job: &MessageView) -> u64 {
     Identity::of(&job.record()).id
 }
 
+fn unknown() -> Error {
+    let what =
+        "the store cannot tell the jobs that this group has finished from those it has skipped";
+    Error::new(Status::Unsupported, what)
+        .advise("let the other group finish its jobs, and delete it")
+}
+
 impl Engine {
     /// A failure is only logged, because the option may be left over from an earlier rename. The
     /// caller keeps retention from moving jobs.
@@ -42,10 +49,9 @@ impl Engine {
         let topics = [topic.to_owned()];
         self.check_steering()?;
         groups.check_unsubscribed(other, &topics)?;
-        if offsets.start(group, topic).or(offsets.start(other, topic)).is_none() {
-            let what = "an earlier version has not recorded which messages the groups have skipped";
-            return Err(Error::new(Status::Unsupported, what).advise("delete one of the groups"));
-        }
+        // Only a job queue records the filters of its groups, and where they have begun.
+        let start =
+            offsets.start(group, topic).filter(|_| self.keeps_jobs()).ok_or_else(unknown)?;
         let staying = RemainingGroup::new(groups, group.to_owned(), other, topic);
         let leaving = RemainingGroup::new(groups, other.to_owned(), group, topic);
         let source = self.job_source()?;
@@ -69,6 +75,9 @@ impl Engine {
                 missing.push(CopiedJob::of(job));
             }
         })?;
+        if !missing.is_empty() && start.skipped_before > start.log_end {
+            return Err(unknown());
+        }
         self.finish_jobs(group, topic, &|job| {
             own.contains(&id_of(job))
                 && !unfinished.contains(&id_of(job))

@@ -215,6 +215,13 @@ impl Engine {
         if change == Change::Delete && matches!(set, JobSet::Ready | JobSet::Retrying) {
             self.dispatch_appended()?;
         }
+        if !only_counts
+            && (set, change) == (JobSet::Ready, Change::Delete)
+            && self.keeps_jobs()
+            && groups.offsets.consumes(group, topic)
+        {
+            groups.offsets.note_skipped(group, topic, end);
+        }
         if !only_counts && matches!(set, JobSet::Retrying | JobSet::Scheduled) {
             self.check_room_for_rows(selection, change)?;
         }

@@ -518,13 +518,8 @@ fn a_returning_group_that_names_its_start_gets_finished_jobs() {
 
 #[test]
 fn a_group_that_has_joined_before_gets_the_jobs_that_it_had_skipped() {
-    for (keeps_jobs, skips, moves) in
-        [(true, false, false), (true, true, false), (true, true, true), (false, true, false)]
-    {
-        let mut scene = scene();
-        if !keeps_jobs {
-            scene.options.retention_rule = crate::RetentionRule::Age;
-        }
+    for (skips, moves) in [(false, false), (true, false), (true, true)] {
+        let scene = scene();
         let store = scene.open().unwrap();
         let unfinished = live_a_while(&store);
         let start = if skips { ConsumerOptions::of_topic("t") } else { defaults() };
@@ -535,7 +530,8 @@ fn a_group_that_has_joined_before_gets_the_jobs_that_it_had_skipped() {
         store.pause("old", None).unwrap();
         let (new, warnings) = warnings_of(|| store.consumer("new", replacing("old")).unwrap());
         assert!(matches!(&warnings[..], [it] if it.contains("pause")), "{warnings:?}");
-        assert_eq!(sorted_ids(&store, &new), unfinished, "{keeps_jobs} {skips} {moves}");
+        assert_eq!(sorted_ids(&store, &new), unfinished, "{skips} {moves}");
+        assert!(!store.backlog("old", "t").unwrap().paused);
     }
 }
 
@@ -577,5 +573,51 @@ fn a_dead_letter_of_a_deleted_group_reaches_the_next_one() {
             assert_eq!(dead_rows(store), [("old".to_owned(), 1)], "{bits}");
             assert_eq!(run(store, "new", defaults()), dead[1..], "{bits}");
         }
+    }
+}
+
+#[test]
+fn a_leftover_option_does_not_defeat_a_rollback() {
+    for second in [replacing("v1"), continuing("v1")] {
+        let scene = scene();
+        let store = scene.open().unwrap();
+        drop(join(&store, "v1", "t"));
+        for (group, options) in [("v2", second.clone()), ("v3", replacing("v2"))] {
+            let ids = append(&store, "t", 2, 10);
+            assert_eq!(run(&store, group, options), ids);
+        }
+        let left = append(&store, "t", 2, 10);
+        assert_eq!(run(&store, "v2", second), left);
+    }
+}
+
+#[test]
+fn a_group_that_may_have_skipped_jobs_replaces_none_beside_it() {
+    for keeps_jobs in [true, false] {
+        let mut scene = scene();
+        if !keeps_jobs {
+            scene.options.retention_rule = crate::RetentionRule::Age;
+        }
+        let store = scene.open().unwrap();
+        drop(join(&store, "old", "t"));
+        drop(join(&store, "new", "t"));
+        let ids = append(&store, "t", 2, 10);
+        assert_eq!(store.delete_jobs("new", "t", JobSet::Ready).unwrap(), 2);
+        let (_, warnings) = warnings_of(|| store.consumer("new", replacing("old")).unwrap());
+        assert!(warnings.iter().any(|it| it.contains("cannot tell")), "{warnings:?}");
+        assert_eq!(work(&store, "old", "t"), ids);
+    }
+}
+
+#[test]
+fn a_retried_dead_letter_outlives_the_end_of_a_rollback() {
+    for retried in ["old", "new"] {
+        let scene = scene();
+        let store = scene.open().unwrap();
+        let consumers = ["old", "new"].map(|group| join(&store, group, "t"));
+        let ids = append(&store, "t", 1, 10);
+        assert!(consumers.into_iter().all(|it| take(&store, &it)[0].give_up().unwrap()));
+        assert_eq!(store.retry_dead_letters(retried).unwrap(), 1);
+        assert_eq!(run(&store, "new", replacing("old")), ids);
     }
 }

@@ -183,8 +183,9 @@ consumer_options! {
     /// that you retry. This group also inherits its filters. If it has never had the topic,
     /// `start_from` decides, so the option can stay in your program.
     ///
-    /// If both groups have the topic, the other one leaves it, too. No job that one of them has
-    /// finished runs again. While the other group has a consumer, joining only logs a warning.
+    /// In a job queue, the other group also leaves a topic that both have. The jobs that one of
+    /// them has finished then end for both. Joining only logs a warning while the other group has a
+    /// consumer, or if the store cannot tell which jobs this one has skipped.
     ///
     /// A cluster refuses the option. So do broadcasting consumers, and those of retry and
     /// dead-letter topics.

@@ -7,11 +7,12 @@
 //! | any opening | the last move, if its log file is still there | the [`Bookmark`] |
 //! | a backup, a promotion | all moves since the offsets were read | a note in the offsets |
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 
 use super::copies::{RetryInDoubt, find_originals};
 use super::record::is_copy_in_own_queue;
 use super::{Bookmark, queue_offsets};
+use crate::collections::OrderedSet;
 use crate::delivery::group::registry::groups::Groups;
 use crate::delivery::group::rules::position::MessageState;
 use crate::files::codec::properties::PROPERTY_REPLACES;
@@ -20,6 +21,7 @@ use crate::log::commit_log::MessageView;
 use crate::options::{RetentionRule, Role};
 use crate::runtime::error::Result;
 use crate::types::names::group_of_failed;
+use crate::types::offset::PhysicalOffset;
 
 impl Groups {
     /// Call this at an opening and at a promotion, before the offsets are saved.
@@ -56,9 +58,10 @@ impl Groups {
             .map(|it| RetryInDoubt::new(&it.group, &it.topic, &it.message, it.log_end))
             .collect();
         let hidden = Cell::new(None);
+        let undone = RefCell::default();
         find_originals(log, from, &mut retries, &|original, copy| {
             if copy.physical_offset().get() >= unknown_from {
-                self.end_moved(original, copy);
+                self.end_moved(original, copy, &mut undone.borrow_mut());
             }
             if self.begin_queue_after(original, copy) {
                 let copies_from = copy.physical_offset().get();
@@ -80,7 +83,13 @@ impl Groups {
         Ok(())
     }
 
-    fn end_moved(&self, original: &MessageView, copy: &MessageView) {
+    /// `undone` has the copies that were ended in place of their originals. So are their copies.
+    fn end_moved(
+        &self,
+        original: &MessageView,
+        copy: &MessageView,
+        undone: &mut OrderedSet<PhysicalOffset>,
+    ) {
         let topic = original.topic();
         let queue_id = original.queue_id();
         let offsets = queue_offsets(&original.record().append_result());
@@ -94,9 +103,12 @@ impl Groups {
             self.with_queue(group, &topic, queue_id, |queue| {
                 if copy.property(PROPERTY_REPLACES).is_none() {
                     queue.finish(offsets.clone());
-                } else if queue.state(offsets.start) != MessageState::Done {
+                } else if queue.state(offsets.start) != MessageState::Done
+                    || undone.contains(&original.physical_offset())
+                {
                     // Later jobs of this orderly queue may have no copy.
                     queue.finish(queue_offsets(&appended));
+                    undone.insert(copy.physical_offset());
                 }
             });
         }

@@ -18,7 +18,7 @@ use crate::delivery::group::rules::state::{ChangedPosition, GroupState, Joining,
 use crate::delivery::read::{Reading, TimeBoundary};
 use crate::files::codec::pop::pop_retry_topics;
 use crate::files::mapped::MappedFileQueue;
-use crate::files::state::consumer_offsets::{LiveOffsets, Start};
+use crate::files::state::consumer_offsets::LiveOffsets;
 use crate::files::state::{ConsumerOffsets, Topics};
 use crate::indexes::consume_queue::{ConsumeQueue, ConsumeQueues};
 use crate::log::flush::FlushService;
@@ -440,16 +440,6 @@ impl Groups {
                 // Copy the offsets first, because another thread may write the file between the two
                 // calls.
                 self.take_offsets(group, state);
-                // In a job queue, the engine has noted the start where that is needed.
-                if writer.options.retention_rule != RetentionRule::Jobs
-                    && !is_retry_topic(topic)
-                    && self.offsets.start(&group.name, topic).is_none()
-                {
-                    let log_end = writer.log.queue().published();
-                    let skips = options.start_from != StartFrom::First;
-                    let start = Start { log_end, skipped_before: if skips { log_end } else { 0 } };
-                    self.offsets.set_start(&group.name, topic, Some(start));
-                }
                 self.offsets.begin(&group.name, topic);
                 new.push((topic.clone(), skipped));
             }

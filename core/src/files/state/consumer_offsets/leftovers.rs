@@ -54,7 +54,7 @@ pub(crate) struct Departure {
 }
 
 impl Departure {
-    fn has_waiting(&self) -> bool {
+    pub(crate) fn has_waiting(&self) -> bool {
         self.queues.values().any(|queue| !queue.waiting.is_empty())
     }
 
@@ -161,6 +161,14 @@ impl ConsumerOffsets {
 
     pub(crate) fn has_left(&self, group: &str, topic: &str) -> bool {
         self.0.read(|table| table.leftovers.of(topic).iter().any(|it| it.group == group))
+    }
+
+    /// Whether two groups have left a topic, and this one after the other.
+    pub(crate) fn has_left_after(&self, group: &str, other: &str, topic: &str) -> bool {
+        self.0.read(|table| {
+            let later = table.leftovers.of(topic).iter().skip_while(|it| it.group != other);
+            later.skip(1).any(|it| it.group == group)
+        })
     }
 
     /// How a group has last left a topic.
