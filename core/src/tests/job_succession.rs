@@ -521,7 +521,13 @@ fn a_group_that_has_joined_before_gets_the_jobs_that_it_had_skipped() {
     for (skips, moves) in [(false, false), (true, false), (true, true)] {
         let scene = scene();
         let store = scene.open().unwrap();
-        let unfinished = live_a_while(&store);
+        let old = join(&store, "old", "t");
+        let ids = append(&store, "t", 5, 10);
+        let jobs = take(&store, &old);
+        assert!(old.acknowledge(&jobs[0]) && jobs[1].give_up().unwrap());
+        assert!(jobs[2].retry_after(Duration::from_hours(1)).unwrap());
+        drop((jobs, old));
+        let unfinished = &ids[2..];
         let start = if skips { ConsumerOptions::of_topic("t") } else { defaults() };
         drop(store.consumer("new", start).unwrap());
         if moves {
