@@ -147,7 +147,8 @@ lint:
 	$(CARGO) fmt --manifest-path tests/loom/Cargo.toml --check
 	$(CARGO) fmt --manifest-path core/examples/outbox/Cargo.toml --check
 	$(CARGO) fmt --manifest-path tests/fuzz/Cargo.toml --all --check
-	$(CARGO) clippy $(all) --all-targets --test cluster -- -D warnings
+	$(CARGO) clippy $(all) --all-targets -- -D warnings
+	$(CARGO) clippy $(all) --test cluster -- -D warnings
 
 # Compares the number of instructions of an append and other calls, and the sizes of the libraries,
 # with bench/counts.json. Needs valgrind.

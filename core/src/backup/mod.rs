@@ -200,6 +200,15 @@ impl Backup<'_> {
         }
     }
 
+    /// Offsets that are read after this call know all moves before the physical offset that it
+    /// returns. Retention saves them before it deletes the file of a move.
+    fn first_unsaved_move(&self) -> Result<u64> {
+        let end = self.reader.max_offset().get();
+        let last = Bookmark::read_in(&(Arc::new(OsDisk) as _), self.store);
+        let min = self.log()?.min_offset();
+        Ok(last.filter(|it| it.moved_before > min).map_or(end, |it| it.copies_from.min(end)))
+    }
+
     /// Copies the store, and adds the damage that it finds. An older copy gets no damaged record,
     /// because it could not be opened any more. The call fails then.
     fn copy(
@@ -210,7 +219,7 @@ impl Backup<'_> {
     ) -> Result<BackupReport> {
         let Self { store, options, environment, .. } = *self;
         let known = checkpoint::read(&OsDisk, store)?.unwrap_or_default();
-        let end_before_state = self.reader.max_offset().get();
+        let moves_from = self.first_unsaved_move()?;
         let state = copy::read_state(store, environment.boot_id)?;
         let mut bytes_copied = 0;
         let has_notes = known.notes.is_some();
@@ -249,10 +258,10 @@ impl Backup<'_> {
                 }
             })?;
         copy::write_state(copy.path, &state)?;
-        if end > end_before_state && Bookmark::exists(store) {
+        if end > moves_from && Bookmark::exists(store) {
             let offsets = ConsumerOffsets::load(Arc::new(OsDisk), copy.path)?;
             let earlier = offsets.replay_from().unwrap_or(u64::MAX);
-            offsets.set_replay_from(Some(earlier.min(end_before_state)));
+            offsets.set_replay_from(Some(earlier.min(moves_from)));
             offsets.persist()?;
         }
         self.destination.install_timer(&target)?;

@@ -43,7 +43,7 @@ fn reopen(store: &Store, name: &str, value: &str) -> Result<()> {
 type Call = fn(&Store) -> Result<()>;
 
 /// Each has a word that its error must have. `docs/reference/cluster.md` lists these calls.
-const REFUSED: [(&str, Call); 45] = [
+const REFUSED: [(&str, Call); 46] = [
     ("append_if", |store| store.append_if(&job(), QueueOffset::new(0)).map(drop)),
     ("unique_key", |store| store.append(&job().unique_key("k")).map(drop)),
     ("debounce", |store| store.append(&job().delay(HOUR).debounce("k")).map(drop)),

@@ -1,12 +1,14 @@
 //! `config/retention.json`: where the copies of the last move begin.
 
 use std::path::Path;
+use std::sync::Arc;
 
 use serde_json::{Value, json};
 
 use crate::files::state;
 use crate::indexes::consume_queue::ConsumeQueues;
 use crate::runtime::error::Result;
+use crate::sys::disk::Disk;
 
 const FILE: &str = "retention.json";
 const MOVED_BEFORE: &str = "movedBefore";
@@ -25,6 +27,11 @@ impl Bookmark {
     /// The last move in the store that has these queues.
     pub(crate) fn read(queues: &ConsumeQueues) -> Option<Self> {
         let (disk, path) = queues.disk_and_path();
+        Self::read_in(disk, path)
+    }
+
+    /// The last move in the store at a path.
+    pub(crate) fn read_in(disk: &Arc<dyn Disk>, path: &Path) -> Option<Self> {
         let fields = state::read_file(disk, path, FILE).inspect_err(|error| {
             tracing::warn!(%error, "messages that retention was moving may be delivered twice");
         });
