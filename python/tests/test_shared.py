@@ -54,6 +54,9 @@ def test_each_process_has_its_own_flush_mode(open_store: OpenStore, start: Start
         assert all(is_durable_after(sync, call) for _ in range(5)), call
         # The leader can sync by itself at any moment.
         wait_until(lambda call=call: not is_durable_after(other, call))
+    # After the end of the leader, closing would have to wait for a failover.
+    sync.close()
+    other.close()
 
 
 def test_a_client_gets_the_counters_of_the_store(open_store: OpenStore, start: Start) -> None:
