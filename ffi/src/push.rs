@@ -104,7 +104,10 @@ pub struct cairn_push_consumer {
 
 impl cairn_push_consumer {
     fn consumer(&self) -> Result<&PushConsumer> {
-        self.push.as_ref().filter(|_| self.process == std::process::id()).ok_or_else(forked)
+        if self.process != std::process::id() {
+            return Err(forked());
+        }
+        self.push.as_ref().ok_or_else(forked)
     }
 
     fn to_close(&self) -> Result<&PushConsumer> {

@@ -190,7 +190,7 @@ impl Consumer {
     fn check_member(&self, py: Python<'_>) -> PyResult<()> {
         self.check_process(py)?;
         // A consumer that was only stopped is still a member of the group.
-        let ended = self.ended().filter(|_| self.closed());
+        let ended = if self.closed() { self.ended() } else { None };
         ended.map_or(Ok(()), |error| Err(exception(py, &error)))
     }
 

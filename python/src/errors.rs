@@ -58,11 +58,14 @@ pub(crate) fn causes(exception: Bound<'_, PyAny>) -> Vec<String> {
         let attribute = |name| one.getattr(name).ok().filter(|it| !it.is_none());
         let hides_context =
             attribute("__suppress_context__").is_some_and(|it| it.is_truthy().unwrap_or(true));
-        let members =
-            attribute("exceptions").filter(|_| one.is_instance_of::<PyBaseExceptionGroup>());
+        let members = if one.is_instance_of::<PyBaseExceptionGroup>() {
+            attribute("exceptions")
+        } else {
+            None
+        };
         next = members.and_then(|members| members.get_item(0).ok());
         next = next.or_else(|| attribute("__cause__"));
-        next = next.or_else(|| attribute("__context__").filter(|_| !hides_context));
+        next = next.or_else(|| if hides_context { None } else { attribute("__context__") });
         chain.push(one);
     }
     chain.into_iter().map(|one| PyErr::from_value(one).to_string()).collect()

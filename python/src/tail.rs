@@ -122,7 +122,7 @@ impl Tail {
     fn follow(&self, py: Python<'_>, timeout: Option<Duration>) -> PyResult<Option<MessageView>> {
         let opened = self.store.get().opened();
         // A message that was read ahead needs no release of the interpreter.
-        let cursors = try_lock(&self.cursors).filter(|_| !opened.is_closed());
+        let cursors = if opened.is_closed() { None } else { try_lock(&self.cursors) };
         if let Some(message) = cursors.and_then(|mut cursors| cursors.as_mut()?.take()) {
             return Ok(Some(message.into()));
         }

@@ -5,6 +5,7 @@
 //! often it was done.
 #![deny(unsafe_code)]
 
+use std::collections::VecDeque;
 use std::error::Error;
 use std::hint::black_box;
 use std::io::{self, Write};
@@ -15,8 +16,8 @@ use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use cairnlog::{
-    Completion, CompletionSink, ConsumerOptions, DelayQuery, FlushMode, Following, LogReader,
-    Message, PhysicalOffset, Preset, ReadRequest, Store, StoreOptions,
+    Completion, CompletionSink, Consumer, ConsumerOptions, DelayQuery, Delivery, FlushMode,
+    Following, LogReader, Message, PhysicalOffset, Preset, ReadRequest, Store, StoreOptions,
 };
 use clap::Parser;
 
@@ -232,19 +233,33 @@ fn reads(path: &Path, body: &[u8], size: &str) -> Result<()> {
     Ok(store.close()?)
 }
 
-/// A worker in the leader of a shared store.
+/// Workers in the leader of a shared store.
 fn jobs(path: &Path, body: &[u8]) -> Result<()> {
     let mut options = StoreOptions::default();
     options.preset = Preset::Jobs;
     let store = Store::open(path, &options)?;
-    for _ in 0..=REPETITIONS {
+    for _ in 0..2 * (REPETITIONS + 4) {
         store.append(&Message::new("topic", body))?;
     }
     settle(&store)?;
-    let worker = store.consumer("group", ConsumerOptions::of_topic("topic"))?;
-    measure("poll and acknowledge a job", || {
-        let job = worker.poll(1, LONG)?.pop().ok_or("jobs are missing")?;
-        if worker.acknowledge(&job) { Ok(()) } else { Err("the job was lost".into()) }
+    let join = || store.consumer("group", ConsumerOptions::of_topic("topic"));
+    let take = |worker: &Consumer| -> Result<Delivery> {
+        Ok(worker.poll(1, LONG)?.pop().ok_or("jobs are missing")?)
+    };
+    let finish = |worker: &Consumer, job: &Delivery| -> Result<()> {
+        if worker.acknowledge(job) { Ok(()) } else { Err("the job was lost".into()) }
+    };
+    let worker = join()?;
+    measure("poll and acknowledge a job", || finish(&worker, &take(&worker)?))?;
+    let mut workers = VecDeque::new();
+    for worker in [worker, join()?, join()?, join()?] {
+        workers.push_back((take(&worker)?, worker));
+    }
+    measure("poll and acknowledge a job, four workers in turn", || {
+        let (job, worker) = workers.pop_front().ok_or("no worker")?;
+        finish(&worker, &job)?;
+        workers.push_back((take(&worker)?, worker));
+        Ok(())
     })?;
     Ok(store.close()?)
 }

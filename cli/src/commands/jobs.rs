@@ -292,7 +292,7 @@ fn described(job: &JobInfo, row: &Value) -> String {
         ("keys", some(job.message.record().keys().join(" "))),
         ("body", row["body"].as_str().map(str::to_owned)),
         ("body in base64", row["body_base64"].as_str().map(str::to_owned)),
-        ("error", job.error.clone().filter(|_| job.errors.is_empty())),
+        ("error", if job.errors.is_empty() { job.error.clone() } else { None }),
     ];
     let line = |(name, value): (_, Option<String>)| Some(format!("{name}: {}", value?));
     let mut lines: Vec<_> = fields.into_iter().filter_map(line).collect();

@@ -125,11 +125,15 @@ impl Change<'_> {
                 format!("group {group} no longer has the filter \"{filter}\" for topic {topic}"),
                 format!("group {group} has no filter \"{filter}\" for topic {topic}"),
             ),
-            Self::Unsubscribe(group, topic) => one(
-                store.unsubscribe(group, topic)?,
-                format!("group {group} no longer has topic {topic}"),
-                format!("group {group} has no topic {topic}"),
-            ),
+            Self::Unsubscribe(group, topic) => {
+                // A group that was deleted or replaced can still have dead letters of the topic.
+                let has_letters = store.backlog(group, topic).is_ok_and(|it| it.dead > 0);
+                one(
+                    store.unsubscribe(group, topic)? || has_letters,
+                    format!("group {group} no longer has topic {topic}"),
+                    format!("group {group} has no topic {topic}"),
+                )
+            }
             Self::Retry(group, topic, set) => {
                 many(store.retry_jobs(group, topic, set)?, "that were made ready", set, topic)
             }

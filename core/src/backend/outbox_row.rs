@@ -123,7 +123,8 @@ impl<'a> OutboxRow<'a> {
         let text =
             |name, bytes| str::from_utf8(bytes).map_err(|_| wrong(name, "UTF-8", shown(bytes)));
         // The store gives an id back in lower case, and the database must find it so.
-        let id = RowId::parse(self.id).filter(|_| !self.id.iter().any(u8::is_ascii_uppercase));
+        let id =
+            if self.id.iter().any(u8::is_ascii_uppercase) { None } else { RowId::parse(self.id) };
         let id =
             id.ok_or_else(|| wrong("id", "a UUID in lower case, with dashes", shown(self.id)))?;
         let options = serde_json::from_slice(self.options)

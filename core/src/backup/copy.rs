@@ -278,10 +278,10 @@ pub(super) type StateFiles = OrderedMap<OsString, (Vec<u8>, SystemTime)>;
 
 /// Reads the state files, with the present positions of groups. With older ones, the copy would
 /// have a job that has just failed both as ready and as a retry.
-pub(super) fn read_state(store: &Path, boot_id: Option<u64>) -> Result<StateFiles> {
+pub(super) fn read_state(store: &Path, boot_id: Option<u64>, log_end: u64) -> Result<StateFiles> {
     let mut files = read_settled(&store.join(CONFIG_DIRECTORY))?;
     // A damaged file is copied as it is.
-    let live = ConsumerOffsets::with_live_positions(Arc::new(OsDisk), store, boot_id);
+    let live = ConsumerOffsets::with_live_positions(Arc::new(OsDisk), store, boot_id, log_end);
     if let Ok(Some((name, content))) = live
         && let Some((bytes, _)) = files.get_mut(OsStr::new(name))
     {

@@ -47,6 +47,12 @@ use crate::types::status::Status;
 /// The directories that a new copy gets first. Everything in them follows from the log.
 const DERIVED: [&str; 3] = ["consumequeue", "batchconsumequeue", "index"];
 
+#[cfg(test)]
+thread_local! {
+    /// What a test does when the next backup has read the offsets, and has not read the log.
+    pub(crate) static AFTER_STATE: std::cell::Cell<Option<Box<dyn FnOnce()>>> = const { std::cell::Cell::new(None) };
+}
+
 /// The result of [`backup`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
@@ -201,9 +207,8 @@ impl Backup<'_> {
     }
 
     /// Offsets that are read after this call know all moves before the physical offset that it
-    /// returns. Retention saves them before it deletes the file of a move.
-    fn first_unsaved_move(&self) -> Result<u64> {
-        let end = self.reader.max_offset().get();
+    /// returns. Retention saves them before it deletes the file of a move. The log had this `end`.
+    fn first_unsaved_move(&self, end: u64) -> Result<u64> {
         let last = Bookmark::read_in(&(Arc::new(OsDisk) as _), self.store);
         let min = self.log()?.min_offset();
         Ok(last.filter(|it| it.moved_before > min).map_or(end, |it| it.copies_from.min(end)))
@@ -219,8 +224,11 @@ impl Backup<'_> {
     ) -> Result<BackupReport> {
         let Self { store, options, environment, .. } = *self;
         let known = checkpoint::read(&OsDisk, store)?.unwrap_or_default();
-        let moves_from = self.first_unsaved_move()?;
-        let state = copy::read_state(store, environment.boot_id)?;
+        let first_end = self.reader.max_offset().get();
+        let moves_from = self.first_unsaved_move(first_end)?;
+        let state = copy::read_state(store, environment.boot_id, first_end)?;
+        #[cfg(test)]
+        AFTER_STATE.take().into_iter().for_each(|step| step());
         let mut bytes_copied = 0;
         let has_notes = known.notes.is_some();
         if !target.is_older_copy && has_notes {
@@ -246,7 +254,7 @@ impl Backup<'_> {
         let copy = Copy::begin(&target.directory, checkpoint, log.file_size_bytes())?;
         let mut check = |part| {
             damage.find(&log, part)?;
-            damage.first.clone().filter(|_| target.is_older_copy).map_or(Ok(()), Err)
+            if target.is_older_copy { damage.first.clone().map_or(Ok(()), Err) } else { Ok(()) }
         };
         let mut progress = |done| progress(done, end - from);
         bytes_copied += copy::log(&log, from..end, copy.path, &mut check, &mut progress)

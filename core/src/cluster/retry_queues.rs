@@ -73,7 +73,8 @@ impl Assignment {
     pub(super) fn claim_of(&self, broker: &str, queue_id: i32) -> Option<&Claim> {
         let mut all =
             self.claims.iter().filter(|it| it.queue_id == queue_id && it.broker == broker);
-        all.next().filter(|_| queue_id >= self.shared && all.next().is_none())
+        let first = all.next()?;
+        (queue_id >= self.shared && all.next().is_none()).then_some(first)
     }
 
     /// The number of queues that the claims on a broker need.

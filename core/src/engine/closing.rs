@@ -114,7 +114,10 @@ impl Engine {
 
     /// Ends the polls of consumers. Returns the groups if the store has any and is open.
     pub(super) fn stop_listeners(&self) -> Option<&Groups> {
-        let queues = self.queues.as_ref().filter(|_| !self.writer.is_closed())?;
+        if self.writer.is_closed() {
+            return None;
+        }
+        let queues = self.queues.as_ref()?;
         let groups = queues.config.groups();
         groups.stop(|| queues.dispatching.dispatcher.interrupt());
         Some(groups)

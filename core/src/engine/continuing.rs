@@ -6,8 +6,10 @@
 //! After a failure or a crash in between, the next call adds the copies that are missing.
 
 use super::Engine;
-use super::leaving::{add_unfinished, is_single};
+use super::leaving::add_unfinished;
+use super::peer::is_single;
 use crate::collections::{OrderedMap, OrderedSet};
+use crate::delivery::filter::Filter;
 use crate::delivery::group::backlog::{Selection, Snapshot};
 use crate::delivery::group::moves::record::was_there;
 use crate::delivery::group::moves::{MovedJobs, read_to_move};
@@ -73,6 +75,36 @@ impl Engine {
 
         let filters = groups.offsets.filters(other, topic);
         Ok(Departure { group: other.to_owned(), filters, queues, ..Departure::default() })
+    }
+
+    /// Like [`Self::continue_group`], for a replaced group that returns. It keeps its own filters,
+    /// so it also gets the messages that those of its successor have skipped.
+    pub(super) fn continue_successor(
+        &self,
+        group: &str,
+        successor: &str,
+        topic: &str,
+    ) -> Result<Departure> {
+        let groups = &**self.all_groups()?;
+        let mut left = self.continue_group(group, successor, topic)?;
+        left.filters.clear();
+        let filters = groups.known_filters(successor, topic);
+        if filters.is_empty() || filters.iter().any(Filter::is_all) {
+            return Ok(left);
+        }
+        let mut own = groups.offsets.departure(group, topic).unwrap_or_default();
+        for (queue_id, range) in groups.ranges_of(&self.writer, topic) {
+            let Some(queue) = left.queues.get_mut(&queue_id) else { continue };
+            let finished_before = own.queues.remove(&queue_id).unwrap_or_default().finished;
+            let passed = queue.finished.difference(&finished_before);
+            for offset in passed.runs_in(range.start.get()..range.end.get()).flatten() {
+                let job = groups.message_at(self.writer.log.queue(), topic, queue_id, offset);
+                if job.is_some_and(|job| !filters.iter().any(|filter| filter.matches(&job))) {
+                    queue.finished.remove(offset..offset + 1);
+                }
+            }
+        }
+        Ok(left)
     }
 
     /// Calls `visit` with each retry and each moved job that a group had at its snapshot.

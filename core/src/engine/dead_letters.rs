@@ -4,7 +4,7 @@
 //! returns to its topic, and waits there for the next group like the other leftovers.
 
 use super::Engine;
-use super::leaving::is_single;
+use super::peer::is_single;
 use super::steering::Change;
 use crate::delivery::group::moves::{queue_offsets, return_to_topic};
 use crate::delivery::group::retries::dead_letters::Which;
@@ -24,7 +24,7 @@ impl Engine {
     ) -> Result<u64> {
         let groups = self.all_groups()?;
         let letters = self.dead_letters(group)?.before(before);
-        let was_deleted = self.keeps_jobs() && !groups.names().iter().any(|name| name == group);
+        let was_deleted = !groups.names().iter().any(|name| name == group);
         let count = match change {
             Change::Retry => letters
                 .retry(groups, &self.writer, which, |jobs| self.leave_letters(group, jobs))?,

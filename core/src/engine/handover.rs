@@ -6,9 +6,7 @@
 use super::Engine;
 use crate::collections::OrderedSet;
 use crate::delivery::delay::{Framework, framework_of};
-use crate::delivery::group::backlog::Selection;
 use crate::delivery::group::moves::read_to_move;
-use crate::delivery::group::moves::record::is_moved_unfailed;
 use crate::files::codec::RecordView;
 use crate::files::codec::handover::{
     MOVED_ATTRIBUTE, MovedNote, TimerNote, key_of_all_series, key_of_job, key_of_series,
@@ -17,7 +15,6 @@ use crate::files::codec::properties::PROPERTY_JOB;
 use crate::log::jobs::{Job, JobProperties, Rule};
 use crate::runtime::error::Result;
 use crate::types::handover::Difference;
-use crate::types::jobs::JobSet;
 use crate::types::names::{TIMER_TOPIC, group_of_failed, is_retry_topic};
 use crate::types::offset::PhysicalOffset;
 
@@ -46,7 +43,9 @@ impl Engine {
             }
             for group in groups.consumers_of(&topic) {
                 let name = format!("{group} in {topic}");
-                if groups.offsets.is_orderly(&group, &topic) && self.has_moved(&group, &topic)? {
+                if groups.offsets.is_orderly(&group, &topic)
+                    && self.moved_jobs(&group, &topic)?.has_any()?
+                {
                     report(Difference::MovedOrderlyJobs, name);
                 }
             }
@@ -104,18 +103,6 @@ impl Engine {
             }
         }
         Ok(())
-    }
-
-    /// Whether retention has moved an unfinished job of a group.
-    fn has_moved(&self, group: &str, topic: &str) -> Result<bool> {
-        let groups = &**self.all_groups()?;
-        let ready = Selection::new(group, topic, JobSet::Ready)?;
-        let mut has_one = false;
-        ready.for_each_copy(self.job_source()?, &groups, &mut |copy| {
-            has_one |= is_moved_unfailed(copy);
-            Ok(())
-        })?;
-        Ok(has_one)
     }
 
     /// Appends a note if a job is the run of a series, or has names that a broker does not index.

@@ -15,9 +15,10 @@ use crate::collections::OffsetSet;
 use crate::delivery::filter::Filter;
 use crate::delivery::group::backlog::Positions;
 use crate::delivery::group::{ConsumeMode, ConsumeOrder, ConsumerOptions, StartFrom};
-use crate::files::state::consumer_offsets::{Departure, Start};
+use crate::files::state::consumer_offsets::Departure;
+use crate::options::Preset;
 use crate::runtime::error::Result;
-use crate::types::names::group_of_failed;
+use crate::types::names::{RETRY_TOPIC_PREFIX, group_of_failed};
 use crate::types::offset::QueueOffset;
 
 impl Engine {
@@ -40,9 +41,12 @@ impl Engine {
                 && !is_new(topic)
                 && offsets.consumes(&options.replaces, topic)
         };
+        let has_predecessor = !options.replaces.is_empty()
+            || !options.continues.is_empty()
+            || topics().any(|topic| offsets.has_left(group, topic));
         if options.mode == ConsumeMode::Broadcasting
             || self.writer.log.is_copy()
-            || !self.keeps_jobs() && options.replaces.is_empty() && options.continues.is_empty()
+            || !self.keeps_jobs() && !has_predecessor
             || !topics().any(|topic| is_new(topic) || becomes_orderly(topic) || is_merged(topic))
         {
             return Ok(None);
@@ -56,6 +60,7 @@ impl Engine {
         if options.start_from == StartFrom::First
             && !topics().any(becomes_orderly)
             && topics().all(is_untouched)
+            && !self.has_retry_queues(group)
         {
             return Ok(None);
         }
@@ -80,14 +85,21 @@ impl Engine {
         Ok(Some(paused))
     }
 
+    fn has_retry_queues(&self, group: &str) -> bool {
+        !self.writer.topics.next_offsets(&format!("{RETRY_TOPIC_PREFIX}{group}")).is_empty()
+    }
+
     fn begin_topic(&self, group: &str, topic: &str, options: &ConsumerOptions) -> Result<()> {
         let groups = self.all_groups()?;
         let offsets = &groups.offsets;
         let mut replaced = offsets.departure(&options.replaces, topic);
         let is_continuing = offsets.consumes(&options.continues, topic);
-        let skips_finished = options.skips_finished || replaced.is_some() || is_continuing;
+        // With the preset, a client of 0.3.0 sends `last` without saying that it was named.
+        let has_default_start = options.skips_finished
+            || self.writer.options.preset != Preset::Jobs && !options.names_start();
+        let skips_finished = has_default_start || replaced.is_some() || is_continuing;
         let has_new_jobs = replaced.as_ref().is_some_and(Departure::has_waiting);
-        let successor = if has_new_jobs { None } else { offsets.replaced_by(group, topic) };
+        let successor = if has_new_jobs { None } else { offsets.successor(group, topic) };
         // The option is left over from the time before this group was replaced itself.
         let is_left_over = !has_new_jobs && offsets.has_left_after(group, &options.replaces, topic);
         if successor.is_some() || is_left_over && options.skips_finished {
@@ -100,8 +112,7 @@ impl Engine {
         }
         let continued = match successor {
             Some(successor) if skips_finished => {
-                let left = self.continue_group(group, &successor, topic)?;
-                Some(Departure { filters: Default::default(), ..left })
+                Some(self.continue_successor(group, &successor, topic)?)
             }
             _ if is_continuing => Some(self.continue_group(group, &options.continues, topic)?),
             _ => None,
@@ -124,8 +135,7 @@ impl Engine {
             self.moved_jobs(group, topic)?.adopt(since_ms, None, predecessor.as_ref())?;
         }
         let log_end = self.writer.log.queue().published();
-        let skipped_before = if start_from == StartFrom::First { 0 } else { log_end };
-        offsets.set_start(group, topic, Some(Start { log_end, skipped_before }));
+        offsets.note_start(group, topic, log_end, start_from != StartFrom::First);
         if let Some(replaced) = &replaced {
             offsets.set_successor(&replaced.group, topic, group);
         }
@@ -162,18 +172,26 @@ impl Engine {
         mut predecessor: Departure,
     ) -> Result<()> {
         let groups = self.all_groups()?;
+        let own = groups.offsets.departure(group, topic).unwrap_or_default();
         let mut positions = Vec::new();
         for (queue_id, range) in groups.ranges_of(&self.writer, topic) {
-            let leftovers = predecessor.queues.remove(&queue_id).unwrap_or_default();
+            let mut leftovers = predecessor.queues.remove(&queue_id).unwrap_or_default();
+            // The predecessor can have skipped jobs that this group has left before.
+            if let Some(own) = own.queues.get(&queue_id) {
+                leftovers.finished = leftovers.finished.difference(&own.waiting);
+            }
             let (next, ahead) = leftovers.into_position(range.start.get()..range.end.get());
             positions.push((queue_id, QueueOffset::new(next), ahead));
         }
         groups.offsets.keep_all(group, topic, positions);
+        if group_of_failed(topic).is_none() && self.has_retry_queues(group) {
+            self.moved_jobs(group, topic)?.end_originals()?;
+        }
         Ok(())
     }
 
     /// Ends the wait of the left jobs that a group will get with these options. A group that
-    /// replaces another takes only the jobs of that one.
+    /// replaces another takes only the jobs of that one, and its own.
     pub(super) fn take_leftovers(&self, group: &str, options: &ConsumerOptions) -> Result<()> {
         let groups = &**self.all_groups()?;
         let offsets = &groups.offsets;
@@ -201,7 +219,8 @@ impl Engine {
                     };
                     taken = taken.runs().flatten().filter(is_wanted).map(|it| it..it + 1).collect();
                 }
-                has_changed |= offsets.end_wait(left_by.as_deref(), topic, queue_id, &taken);
+                has_changed |= offsets.end_wait(left_by.as_deref(), topic, queue_id, &taken)
+                    | offsets.end_wait(Some(group), topic, queue_id, &taken);
             }
         }
         if has_changed { self.save_change() } else { Ok(()) }

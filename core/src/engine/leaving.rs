@@ -9,19 +9,18 @@
 //! So after a failure or a crash, no job is lost, and the call can be repeated.
 
 use super::Engine;
+use super::peer::{Peer, is_single};
 use super::steering::Change;
 use crate::backend::Steering;
 use crate::collections::{OffsetSet, OrderedMap};
 use crate::delivery::delay::deliver_now;
-use crate::delivery::filter::Filter;
+use crate::delivery::group::MessageState;
 use crate::delivery::group::backlog::{Positions, Selection};
-use crate::delivery::group::moves::record::{is_copy_in_own_queue, is_copy_of_delivered};
+use crate::delivery::group::moves::record::is_copy_of_delivered;
 use crate::delivery::group::moves::{MovedJobs, queue_offsets, read_to_move, return_to_topic};
-use crate::delivery::group::{Groups, MessageState};
-use crate::files::codec::QueueKind;
-use crate::files::state::consumer_offsets::{Departure, Leftovers, Start, check_group};
+use crate::files::state::consumer_offsets::{Departure, Leftovers, check_group};
 use crate::log::commit_log::{MessageView, check_topic};
-use crate::log::jobs::{Identity, Table};
+use crate::log::jobs::Table;
 use crate::options::RetentionRule;
 use crate::runtime::error::Result;
 use crate::types::jobs::JobSet;
@@ -37,49 +36,6 @@ pub(super) enum Successor<'a> {
     Unknown,
     /// This group replaces it, and has all of them already.
     Merged(&'a str),
-}
-
-/// A group of a topic, beside another one that leaves it.
-pub(super) struct RemainingGroup {
-    name: String,
-    start: Start,
-    filters: Vec<Filter>,
-    /// Whether it has begun with the unfinished jobs of the group that leaves.
-    has_continued: bool,
-}
-
-impl RemainingGroup {
-    pub(super) fn new(groups: &Groups, name: String, leaving: &str, topic: &str) -> Self {
-        let start = groups.offsets.start(&name, topic).unwrap_or_default();
-        let filters = groups.known_filters(&name, topic);
-        let has_continued = groups.offsets.has_continued(&name, topic, leaving);
-        Self { name, start, filters, has_continued }
-    }
-
-    /// Whether the group has got a job of the one that leaves, or will get it.
-    fn has(&self, groups: &Groups, job: &MessageView) -> bool {
-        let identity = Identity::of(&job.record());
-        // A delayed job comes to its topic after it has got its id.
-        let is_original = identity.group.is_none() && !is_copy_in_own_queue(job);
-        let came = if is_original { job.physical_offset().get() } else { identity.id };
-        let was_skipped = came < self.start.skipped_before;
-        // A group gets the retries of the groups before it only if it continues them.
-        let has_failed_before =
-            job.reconsume_times() > 0 && identity.id < self.start.log_end && !self.has_continued;
-        self.wants(groups, job) && !was_skipped && !has_failed_before
-    }
-
-    /// Whether the group would run a job that is ready for it.
-    pub(super) fn wants(&self, groups: &Groups, job: &MessageView) -> bool {
-        let matches = self.filters.is_empty() || self.filters.iter().any(|it| it.matches(job));
-        matches && !groups.is_repeat(&self.name, job)
-    }
-
-    /// Like [`Self::has`], but false in doubt. `is_in_turn` tells that the job is in its topic, or
-    /// has only moved. Any other job without failed attempts can be a retried dead letter.
-    pub(super) fn surely_has(&self, groups: &Groups, job: &MessageView, is_in_turn: bool) -> bool {
-        self.has(groups, job) && (is_in_turn || job.reconsume_times() > 0)
-    }
 }
 
 impl Engine {
@@ -174,10 +130,17 @@ impl Engine {
         let mut others = groups.consumers_of(topic);
         others.retain(|other| other != group && successor == Successor::Unknown);
         let others: Vec<_> =
-            others.into_iter().map(|it| RemainingGroup::new(groups, it, group, topic)).collect();
+            others.into_iter().map(|it| Peer::new(groups, it, group, topic)).collect();
         let merged = if let Successor::Merged(name) = successor { Some(name) } else { None };
-        let must_wait =
-            |job: &MessageView| merged.is_none() && !others.iter().any(|it| it.has(groups, job));
+        let source = self.job_source()?;
+        let must_wait = |table: &Table, copy: &MessageView| -> Result<bool> {
+            for other in &others {
+                if other.has_copy(source, table, copy)? {
+                    return Ok(false);
+                }
+            }
+            Ok(merged.is_none())
+        };
 
         // Jobs can still wait since the group has left before.
         let mut queues = groups.offsets.departure(group, topic).unwrap_or_default().queues;
@@ -194,8 +157,8 @@ impl Engine {
         }
         if !others.is_empty() {
             let ready = Selection::new(group, topic, JobSet::Ready)?;
-            ready.for_each_original(self.job_source()?, &groups, &mut |job| {
-                if must_wait(job) {
+            ready.for_each_original(source, &groups, &mut |job| {
+                if !others.iter().any(|other| other.has(job)) {
                     let offsets = queue_offsets(&job.record().append_result());
                     queues.entry(job.queue_id()).or_default().waiting.insert(offsets);
                 }
@@ -213,17 +176,17 @@ impl Engine {
     fn return_copies(
         &self,
         moved: MovedJobs<'_>,
-        must_wait: &dyn Fn(&MessageView) -> bool,
+        must_wait: &dyn Fn(&Table, &MessageView) -> Result<bool>,
         queues: &mut OrderedMap<i32, Leftovers>,
     ) -> Result<()> {
         let MovedJobs { writer, groups, group, topic, .. } = moved;
         let source = self.job_source()?;
         // Adds a job to the leftovers, or else returns that it needs a new record.
         let mut needs_record = |table: &Table, copy: &MessageView| -> Result<bool> {
+            let waits = must_wait(table, copy)?;
             if let Some(record) = source.record_in_topic(table, topic, copy)?.filter(is_single) {
-                let waits = must_wait(&record);
                 add_unfinished(queues, copy, &record.record().append_result(), waits);
-            } else if must_wait(copy) {
+            } else if waits {
                 return Ok(true);
             } else if let Some((queue_id, offset)) = source.first_place(copy) {
                 queues
@@ -277,11 +240,6 @@ impl Engine {
         }
         Ok(())
     }
-}
-
-/// Whether a record can stand for one job. The other messages of an inner batch can be finished.
-pub(super) fn is_single(record: &MessageView) -> bool {
-    record.record().queue_kind() == QueueKind::Simple
 }
 
 /// Notes that a record in the topic stands for a moved job or a retry, and whether it `waits`.

@@ -4,17 +4,20 @@
 //!
 //! 1. The group finishes its jobs that the other one has finished.
 //! 2. It gets a copy of each unfinished job of the other one that it has never had.
-//! 3. The other one leaves the topic (`leaving.rs`).
+//! 3. A job that is dead in both stays dead only in the group.
+//! 4. The other one leaves the topic (`leaving.rs`).
 //!
 //! No step loses a job, so after a failure or a crash the next consumer repeats them.
 
 use super::Engine;
 use super::continuing::CopiedJob;
-use super::leaving::{RemainingGroup, Successor};
+use super::leaving::Successor;
+use super::peer::Peer;
 use super::steering::Change;
 use crate::collections::{OffsetSet, OrderedMap, OrderedSet};
 use crate::delivery::group::backlog::{Selection, Snapshot};
 use crate::delivery::group::moves::queue_offsets;
+use crate::files::state::consumer_offsets::Start;
 use crate::log::commit_log::MessageView;
 use crate::log::jobs::Identity;
 use crate::runtime::error::{Error, Result};
@@ -26,11 +29,11 @@ fn id_of(job: &MessageView) -> u64 {
     Identity::of(&job.record()).id
 }
 
+const DELETE_OTHER: &str = "let the other group finish its jobs, and delete it";
+
 fn unknown() -> Error {
-    let what =
-        "the store cannot tell the jobs that this group has finished from those it has skipped";
-    Error::new(Status::Unsupported, what)
-        .advise("let the other group finish its jobs, and delete it")
+    let what = "the store cannot tell the jobs that a group has finished from those it has skipped";
+    Error::new(Status::Unsupported, what).advise(DELETE_OTHER)
 }
 
 impl Engine {
@@ -49,61 +52,82 @@ impl Engine {
         let topics = [topic.to_owned()];
         self.check_steering()?;
         groups.check_unsubscribed(other, &topics)?;
-        // Only a job queue records the filters of its groups, and where they have begun.
-        let start =
-            offsets.start(group, topic).filter(|_| self.keeps_jobs()).ok_or_else(unknown)?;
-        let staying = RemainingGroup::new(groups, group.to_owned(), other, topic);
-        let leaving = RemainingGroup::new(groups, other.to_owned(), group, topic);
-        let source = self.job_source()?;
-        let is_in_turn =
-            |job: &MessageView| job.topic() == topic || source.first_place(job).is_some();
+        // Only a job queue records the filters of its groups.
+        let is_known = |name| self.keeps_jobs() || offsets.skips(name, topic).is_some();
+        if !is_known(group) || !is_known(other) {
+            return Err(unknown());
+        }
+        let staying = Peer::new(groups, group.to_owned(), other, topic);
+        let leaving = Peer::new(groups, other.to_owned(), group, topic);
 
         let mut own = OrderedSet::new();
-        self.for_each_unfinished(group, topic, &mut |job| {
+        let mut only_own = OrderedSet::new();
+        self.for_each_unfinished(group, topic, &leaving, &mut |job, other_has_it| {
             if !groups.is_repeat(group, job) {
                 own.insert(id_of(job));
+                only_own.extend((!other_has_it).then(|| id_of(job)));
             }
         })?;
         let mut unfinished = OrderedSet::new();
         let mut missing = Vec::new();
-        self.for_each_unfinished(other, topic, &mut |job| {
-            if !leaving.wants(groups, job) {
-                return;
-            }
-            unfinished.insert(id_of(job));
-            if !own.contains(&id_of(job)) && !staying.surely_has(groups, job, is_in_turn(job)) {
-                missing.push(CopiedJob::of(job));
+        self.for_each_unfinished(other, topic, &staying, &mut |job, group_has_it| {
+            if leaving.wants(job) {
+                unfinished.insert(id_of(job));
+                if !own.contains(&id_of(job)) && !group_has_it {
+                    missing.push(CopiedJob::of(job));
+                }
             }
         })?;
-        if !missing.is_empty() && start.skipped_before > start.log_end {
-            return Err(unknown());
+        if !missing.is_empty() {
+            self.check_can_add(group, topic)?;
         }
         self.finish_jobs(group, topic, &|job| {
-            own.contains(&id_of(job))
-                && !unfinished.contains(&id_of(job))
-                && leaving.surely_has(groups, job, is_in_turn(job))
+            let id = id_of(job);
+            own.contains(&id) && !only_own.contains(&id) && !unfinished.contains(&id)
         })?;
         for filter in offsets.filters(other, topic) {
             offsets.add_filter(group, topic, filter);
         }
         self.append_missing(self.moved_jobs(group, topic)?, missing)?;
+        self.dead_letters(other)?.delete_shared(groups, &self.dead_letters(group)?, topic)?;
         self.leave_topics(other, &topics, Successor::Merged(group))
     }
 
+    /// Fails unless a group can get the jobs that it seems to have skipped.
+    fn check_can_add(&self, group: &str, topic: &str) -> Result<()> {
+        let offsets = &self.all_groups()?.offsets;
+        let has_only_start = |start: Start| start.skipped_before <= start.log_end;
+        if offsets.skips(group, topic).is_none()
+            && !offsets.start(group, topic).is_some_and(has_only_start)
+        {
+            return Err(unknown());
+        }
+        if !self.keeps_jobs() && offsets.is_orderly(group, topic) {
+            let what = "only a job queue can give earlier jobs their turn in an orderly group";
+            return Err(Error::new(Status::Unsupported, what).advise(DELETE_OTHER));
+        }
+        Ok(())
+    }
+
+    /// Calls `visit` with each unfinished job of a group, and with whether its peer has got it.
     fn for_each_unfinished(
         &self,
         group: &str,
         topic: &str,
-        visit: &mut dyn FnMut(&MessageView),
+        peer: &Peer<'_>,
+        visit: &mut dyn FnMut(&MessageView, bool),
     ) -> Result<()> {
         self.dispatch_appended()?;
         let snapshot = Snapshot::take(&self.writer, self.all_groups()?, group, topic)?;
-        let mut visit = |job: &MessageView| {
-            visit(job);
+        let source = self.job_source()?;
+        snapshot.for_each_original(source, &mut |job| {
+            visit(job, peer.has(job));
             Ok(())
-        };
-        snapshot.for_each_original(self.job_source()?, &mut visit)?;
-        self.for_each_unfinished_copy(&snapshot, group, topic, &mut |_, job| visit(job))
+        })?;
+        self.for_each_unfinished_copy(&snapshot, group, topic, &mut |table, job| {
+            visit(job, peer.has_copy(source, table, job)?);
+            Ok(())
+        })
     }
 
     /// Finishes some of the jobs that wait for a group.

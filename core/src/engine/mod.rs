@@ -17,6 +17,7 @@ mod leaving;
 mod listing;
 mod maintaining;
 mod merging;
+mod peer;
 mod purging;
 mod relaying;
 mod scheduling;

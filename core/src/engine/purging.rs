@@ -166,11 +166,14 @@ impl Engine {
         let groups = self.all_groups()?;
         let _paused = self.cleaner.pause_moves();
         let mut topics = Vec::new();
-        if self.keeps_jobs() && !groups.has_members(group) && !self.writer.log.is_copy() {
+        let can_leave = !groups.has_members(group) && !self.writer.log.is_copy();
+        if can_leave && self.keeps_jobs() {
             let committed = groups.offsets.queues_of(group).into_iter().map(|(topic, ..)| topic);
             topics.extend(committed.chain(groups.offsets.begun(group)).collect::<OrderedSet<_>>());
             topics.retain(|topic| group_of_failed(topic).is_none() && !is_store_topic(topic));
             self.leave_topics(group, &topics, Successor::Unknown)?;
+        }
+        if can_leave {
             self.keep_dead_letters(group)?;
         }
         let forgotten = self.forget_with_retries(groups, group);

@@ -139,8 +139,8 @@ impl Engine {
 
     /// Fails if the outbox belongs to another store.
     fn outbox_number(&self, name: &str) -> Result<u64> {
-        let is_own = self.has_outbox(name)?;
-        name.parse().ok().filter(|_| is_own).ok_or_else(Relayed::of_another_store)
+        let number = if self.has_outbox(name)? { name.parse().ok() } else { None };
+        number.ok_or_else(Relayed::of_another_store)
     }
 
     /// Appends the jobs that are not `done`, and adds them there.

@@ -184,6 +184,7 @@ fn start_with_queues(
     {
         delays.take_over(&offsets)?;
     }
+    groups.end_failed_originals(jobs, queues.unknown_retries);
     if recovered.environment.is_manual {
         // A thread that was shut down never starts.
         delays.shutdown();

@@ -6,7 +6,7 @@ use crate::delivery::delay::{deliver_now, skip_run};
 use crate::delivery::group::backlog::Selection;
 use crate::delivery::group::moves::record::was_there;
 use crate::delivery::group::retries::dead_letters::Which;
-use crate::files::state::consumer_offsets::check_group;
+use crate::files::state::consumer_offsets::{Skip, check_group};
 use crate::log::commit_log::{MessageView, check_topic, find_at};
 use crate::log::jobs::{Identity, Job, JobProperties, Revocation, Table, check_id};
 use crate::runtime::error::{Error, Result};
@@ -217,10 +217,10 @@ impl Engine {
         }
         if !only_counts
             && (set, change) == (JobSet::Ready, Change::Delete)
-            && self.keeps_jobs()
+            && (self.keeps_jobs() || groups.offsets.start(group, topic).is_some())
             && groups.offsets.consumes(group, topic)
         {
-            groups.offsets.note_skipped(group, topic, end);
+            self.note_deletion(selection)?;
         }
         if !only_counts && matches!(set, JobSet::Retrying | JobSet::Scheduled) {
             self.check_room_for_rows(selection, change)?;
@@ -259,6 +259,27 @@ impl Engine {
             _ => {}
         }
         self.publish_changes(end).map(|()| count)
+    }
+
+    /// Notes that the ready jobs of a group will not count as finished.
+    fn note_deletion(&self, ready: Selection<'_>) -> Result<()> {
+        let Selection { group, topic, .. } = ready;
+        let groups = &**self.all_groups()?;
+        let end = self.commit_log();
+        // Reading the jobs takes time, and matters only to another group that has them.
+        if groups.consumers_of(topic).len() < 2 {
+            groups.offsets.note_skipped(group, topic, end);
+            return Ok(());
+        }
+        let mut oldest = end;
+        let mut visit = |job: &MessageView| {
+            oldest = oldest.min(Identity::of(&job.record()).id);
+            Ok(())
+        };
+        ready.for_each_original(self.job_source()?, &groups, &mut visit)?;
+        ready.for_each_copy(self.job_source()?, &groups, &mut visit)?;
+        groups.offsets.note_skip(group, topic, Skip { offsets: oldest..end, ..Skip::default() });
+        Ok(())
     }
 
     fn check_change(&self, selection: Selection<'_>, change: Change) -> Result<()> {

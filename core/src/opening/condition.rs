@@ -55,7 +55,7 @@ impl Condition {
             is_open,
             has_crashed: !is_open && AbortMarker::exists(&OsDisk, store)?,
             metrics: if is_open { metrics::read_file(&OsDisk, store)? } else { None },
-            clock_set_by_ms: set_by_ms.filter(|_| boot_id() == Some(clock.boot_id)),
+            clock_set_by_ms: if boot_id() == Some(clock.boot_id) { set_by_ms } else { None },
             used_per_cent: usage.used_percent(),
             available_bytes: usage.available_bytes,
         })

@@ -16,6 +16,8 @@ use crate::runtime::progress::Reporter;
 pub(crate) struct QueueServices {
     pub(crate) dispatching: Dispatching,
     pub(crate) config: ConfigService,
+    /// See [`Groups::unknown_retries`].
+    pub(crate) unknown_retries: Option<u64>,
 }
 
 impl QueueServices {
@@ -43,7 +45,11 @@ impl QueueServices {
         }
         let mut groups = Groups::new(offsets, settings, Arc::clone(queues), sync);
         let options = &recovered.options;
+        let unknown_retries = groups.unknown_retries(options.role, recovered.before.clean_stop);
         groups.end_copied_originals(&recovered.log, options.role, options.retention_rule)?;
+        if unknown_retries.is_none() {
+            groups.offsets.set_retries_from(recovered.log.published());
+        }
         // `Groups::new` lowers offsets that are after the end of their queue. Save that at once,
         // because new messages will get these queue offsets again.
         groups.offsets.persist()?;
@@ -55,7 +61,7 @@ impl QueueServices {
         let groups = Arc::new(groups);
         let interval = Duration::from_millis(recovered.options.flush_consumer_offset_interval_ms);
         let config = ConfigService::start(groups, interval, &recovered.starter)?;
-        Ok(Self { dispatching, config })
+        Ok(Self { dispatching, config, unknown_retries })
     }
 
     /// Stops the threads, also if some messages are not dispatched yet.

@@ -773,7 +773,7 @@ impl StoreOptions {
             ["FlushMode", "AppendLockKind", "DamagePolicy", "Preset", "RetentionRule", "Role"]
                 .contains(&kind);
         let refused = Self::default().assign(name, "").and_then(Parsed::err);
-        refused.filter(|_| mode).unwrap_or_default()
+        if mode { refused.unwrap_or_default() } else { String::new() }
     }
 
     /// Whether [`StoreOptions::set`] accepts a name.

@@ -214,8 +214,11 @@ fn unescape(text: &str, line: usize) -> Result<String> {
             '\\' => match rest.next() {
                 Some('u') => {
                     let (digits, after) = rest.as_str().split_at_checked(4).unwrap_or_default();
-                    let unit =
-                        u16::from_str_radix(digits, 16).ok().filter(|_| !digits.contains('+'));
+                    let unit = if digits.contains('+') {
+                        None
+                    } else {
+                        u16::from_str_radix(digits, 16).ok()
+                    };
                     units.push(unit.ok_or_else(|| {
                         let what = format!("line {line}: \\u needs four hexadecimal digits");
                         Error::new(Status::InvalidArgument, what)

@@ -100,7 +100,8 @@ pub(crate) fn hours(text: &str) -> Parsed<u64> {
 fn time(text: &str, unit_ms: u64) -> Option<u64> {
     let Some(ms) = duration_ms(text) else {
         // `5M` is five minutes, so it must never be read as a size.
-        return size(text).ok().filter(|_| milliseconds_of(&number_and_unit(text).1).is_none());
+        let is_time = milliseconds_of(&number_and_unit(text).1).is_some();
+        return if is_time { None } else { size(text).ok() };
     };
     ms.is_multiple_of(unit_ms).then_some(ms / unit_ms)
 }
@@ -112,7 +113,10 @@ fn duration_ms(text: &str) -> Option<u64> {
         return number.checked_mul(ms);
     }
     // `1:30` could be hours or minutes.
-    let span: Span = text.to_ascii_lowercase().parse().ok().filter(|_| !text.contains(':'))?;
+    if text.contains(':') {
+        return None;
+    }
+    let span: Span = text.to_ascii_lowercase().parse().ok()?;
     let ms = span.total(SpanTotal::from(Unit::Millisecond).days_are_24_hours()).ok()?;
     // The conversion is exact, because a span has far fewer than 2^53 milliseconds.
     (ms >= 0.0 && ms.fract() == 0.0).then_some(ms as u64)

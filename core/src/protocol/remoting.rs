@@ -160,7 +160,10 @@ pub(crate) fn receive(link: &dyn Link) -> Result<Option<Command>> {
     let length = |at| read_i32(&lengths, at).and_then(|length| usize::try_from(length).ok());
     let (all, header) = length(0).zip(length(4)).ok_or_else(nonsense)?;
     let body = all.checked_sub(4).and_then(|rest| rest.checked_sub(header));
-    let body = body.filter(|_| all <= MAX_BYTES).ok_or_else(nonsense)?;
+    if all > MAX_BYTES {
+        return Err(nonsense());
+    }
+    let body = body.ok_or_else(nonsense)?;
     let mut bytes = vec![0; header + body];
     if !receive_all(link, &mut bytes).map_err(broken)? && !bytes.is_empty() {
         return Err(nonsense());

@@ -78,6 +78,6 @@ impl StoreReader {
             topics: Vec::from_iter(topics),
             running: Vec::new(),
         };
-        Ok(found.into_iter().filter(|_| positions.is_open).map(worker).collect())
+        Ok(if positions.is_open { found.into_iter().map(worker).collect() } else { Vec::new() })
     }
 }

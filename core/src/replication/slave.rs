@@ -164,7 +164,8 @@ impl Copier {
 
     fn master(&self, log_end: u64) -> (Option<ReplicationPeer>, Option<Error>) {
         let mut state = self.state.lock();
-        let master = state.master_end.filter(|_| state.is_compared).map(|master_end| {
+        let master_end = if state.is_compared { state.master_end } else { None };
+        let master = master_end.map(|master_end| {
             let master_end = log_end.max(master_end);
             ReplicationPeer {
                 address: None,

@@ -250,7 +250,7 @@ fn take_back(parts: &ReplicationParts, asked: &Command) -> Result<Command> {
     // This request has one letter for the name of each field.
     let text = |letter| asked.fields()[letter].as_str().unwrap_or_default();
     let number = |letter| text(letter).parse().ok();
-    let group = text("b").strip_prefix(RETRY_TOPIC_PREFIX).filter(|_| text("m") != "true");
+    let group = if text("m") == "true" { None } else { text("b").strip_prefix(RETRY_TOPIC_PREFIX) };
     let group = group.ok_or_else(|| {
         let what = "this store takes only single messages that consumers send back";
         Error::new(Status::TopicIllegal, what).expected("a retry topic", text("b"))

@@ -521,7 +521,7 @@ impl Cleaner {
         let queues_percent = queues.map(|(usage, _)| percent_of(usage)).max();
         let pressure = Pressure { log_percent, queues_percent };
         let full = pressure.is_above(parts.rules.warning_percent);
-        let percent = log_percent.max(queues_percent).filter(|_| full).unwrap_or(0);
+        let percent = if full { log_percent.max(queues_percent).unwrap_or(0) } else { 0 };
         let before = parts.writer.disk_limit.refusing_percent.swap(percent, Ordering::Relaxed);
         let path = parts.writer.disk_limit.store_path.display();
         match (before, percent) {

@@ -286,7 +286,8 @@ impl<'a> Move<'a> {
                     return Ok(Removal::Blocked(is_running(group, topic)));
                 }
                 let is_needed = is_running_job || has(MessageState::Ready);
-                match (message.as_ref().filter(|_| is_needed), &claim.claimant) {
+                let needed = if is_needed { message.as_ref() } else { None };
+                match (needed, &claim.claimant) {
                     (None, _) => {}
                     (Some(copy), _) if groups.is_repeat(group, copy) => {}
                     (Some(job), Claimant::Group(_)) => {

@@ -194,7 +194,7 @@ impl Error {
     /// After [`Status::Conflict`], the queue offset that the next message of the queue gets.
     #[must_use]
     pub fn next_queue_offset(&self) -> Option<QueueOffset> {
-        self.0.offset.filter(|_| self.status() == Status::Conflict).map(QueueOffset::new)
+        if self.status() == Status::Conflict { self.0.offset.map(QueueOffset::new) } else { None }
     }
 
     /// The position of the message if it is in the log although the call failed, as after

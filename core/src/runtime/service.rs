@@ -323,7 +323,7 @@ mod tests {
     /// `ServiceThread` loses a wakeup that comes between its failed flag test and its latch reset.
     /// Then it sleeps its full interval (F12).
     #[test]
-    fn f12_no_wakeup_is_lost() {
+    fn no_wakeup_is_lost() {
         let signal = Arc::new(Signal::default());
         let (ran, runs) = mpsc::channel();
         let thread = ServiceThread::start(

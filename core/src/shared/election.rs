@@ -98,7 +98,7 @@ impl Election {
     /// The term of this process, if it has the lock.
     #[inline]
     pub(super) fn leader(&self) -> Option<&Leader> {
-        let leader = self.last_leader().filter(|_| !self.session.is_of_parent());
+        let leader = if self.session.is_of_parent() { None } else { self.last_leader() };
         leader.filter(|leader| !leader.service.has_resigned())
     }
 
@@ -173,8 +173,8 @@ impl Election {
 
     /// Only the first opening can be given up by the program. Later ones belong to other calls.
     pub(super) fn opening_goes_on(&self) -> bool {
-        let goes_on = self.options().lock_wait.0.as_deref().filter(|_| !self.directory().is_held());
-        goes_on.is_none_or(|goes_on| catch_panic(goes_on) == Ok(true))
+        let goes_on = self.options().lock_wait.0.as_deref();
+        goes_on.is_none_or(|goes_on| self.directory().is_held() || catch_panic(goes_on) == Ok(true))
     }
 
     /// Connects or leads. If neither works yet, returns why, and the minimum time to keep retrying.

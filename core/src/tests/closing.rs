@@ -9,7 +9,7 @@ use crate::{FlushMode, Message, QueueOffset, Status, Store, StoreOptions};
 
 /// F13. RocketMQ's shutdown flushes at most ten files, or only one, and then counts as clean.
 #[test]
-fn f13_closing_flushes_every_file_however_many() {
+fn closing_flushes_every_file_however_many() {
     for scene in [
         Scene::new(FlushMode::Async),
         Scene::new(FlushMode::Sync),
@@ -48,7 +48,7 @@ fn f13_closing_flushes_every_file_however_many() {
 /// Closing removes the file that was created ahead and not used, and syncs its directory. If this
 /// fails, closing returns the error.
 #[test]
-fn r6_an_unused_file_is_removed_durably_at_the_end() {
+fn an_unused_file_is_removed_durably_at_the_end() {
     for fails in [None, Some(Call::Remove), Some(Call::SyncDirectory)] {
         let scene = Scene::new(FlushMode::Async);
         let store = scene.open().unwrap();
@@ -88,7 +88,7 @@ fn physic_timestamp(scene: &Scene) -> i64 {
 /// F15. RocketMQ's checkpoint has times of records that are dispatched but not synced. So recovery
 /// after a power failure could begin too late.
 #[test]
-fn f15_the_checkpoint_is_never_newer_than_what_was_forced() {
+fn the_checkpoint_is_never_newer_than_what_was_forced() {
     let scene = Scene::new(FlushMode::Async);
     let store = scene.open().unwrap();
     let first = store.append(&Message::new("t", b"1")).unwrap();
@@ -114,7 +114,7 @@ fn f15_the_checkpoint_is_never_newer_than_what_was_forced() {
 /// F15. Closing syncs the log first. Then it writes the checkpoint, and last it removes the `abort`
 /// file.
 #[test]
-fn f15_the_log_is_forced_before_the_checkpoint_and_that_before_the_abort_file_goes() {
+fn the_log_is_forced_before_the_checkpoint_and_that_before_the_abort_file_goes() {
     for (call, path) in [
         (Call::SyncData, "commitlog/"),
         (Call::WriteAt, "checkpoint"),
@@ -145,7 +145,7 @@ fn f15_the_log_is_forced_before_the_checkpoint_and_that_before_the_abort_file_go
 /// checkpoint that is torn or has only zeros must not keep a store from opening, and its values
 /// must not be used.
 #[test]
-fn f16_a_torn_checkpoint_is_not_believed() {
+fn a_torn_checkpoint_is_not_believed() {
     let scene = Scene::new(FlushMode::Async);
     let store = scene.open().unwrap();
     fill(&store, 3, 1000);

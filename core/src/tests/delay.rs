@@ -226,7 +226,7 @@ fn what_is_appended_again_comes_once_after_a_kill() {
 /// Q1. RocketMQ continues after a unit whose delivery throws an exception, so the message is lost.
 /// cairnlog retries the same unit with a growing backoff, and later units wait.
 #[test]
-fn q1_a_put_that_fails_is_tried_again() {
+fn a_put_that_fails_is_tried_again() {
     let scene = Scene::new(FlushMode::Async);
     let store = scene.open().unwrap();
     // The log file gets full, and the next one cannot be created.

@@ -10,7 +10,7 @@ use crate::{FlushMode, Message, Status};
 /// full disk causes a memory fault. cairnlog reserves space first, and returns an error if there is
 /// none.
 #[test]
-fn f14_without_space_nothing_is_stored_and_later_appends_work() {
+fn without_space_nothing_is_stored_and_later_appends_work() {
     let scene = Scene::new(FlushMode::Async);
     let store = scene.open().unwrap();
     let before = snapshot(scene.path());
@@ -33,7 +33,7 @@ fn f14_without_space_nothing_is_stored_and_later_appends_work() {
 
 /// F14 inside a file: appends use the reserved space to its end and write nothing after it.
 #[test]
-fn f14_no_append_goes_beyond_reserved_space() {
+fn no_append_goes_beyond_reserved_space() {
     for pool in [false, true] {
         let mut scene = Scene::new(FlushMode::Async);
         scene.options.segment_size_bytes = 4 << 20;
@@ -149,7 +149,7 @@ fn the_reserve_grows_before_the_next_file_is_created() {
 /// On a nearly full disk there may be space for one record, although there is none to reserve
 /// ahead.
 #[test]
-fn f14_the_last_space_is_used_record_by_record() {
+fn the_last_space_is_used_record_by_record() {
     let mut scene = Scene::new(FlushMode::Async);
     scene.options.segment_size_bytes = 4 << 20;
     scene.options.reserve_ahead_bytes = 1 << 20;
@@ -205,7 +205,7 @@ fn a_new_store_can_have_smaller_files() {
 /// F14, F9. If the next file cannot be created, the append changes nothing and writes no blank into
 /// the current file. Each of the calls on the way fails once.
 #[test]
-fn f14_a_next_file_that_cannot_be_made_changes_nothing() {
+fn a_next_file_that_cannot_be_made_changes_nothing() {
     for call in [Call::Create, Call::SyncAll, Call::SyncDirectory, Call::Map, Call::Allocate] {
         let scene = Scene::new(FlushMode::Async);
         let store = scene.open().unwrap();

@@ -12,7 +12,7 @@ use crate::{Condition, FlushMode, Message, Role, Status};
 /// succeeds proves nothing, because the kernel may have dropped the dirty pages after the first one
 /// failed.
 #[test]
-fn f1_a_failed_force_fails_every_waiter_and_fences_the_store() {
+fn a_failed_force_fails_every_waiter_and_fences_the_store() {
     for scene in [Scene::new(FlushMode::Sync), Scene::with_pool(FlushMode::Sync, 2)] {
         let store = scene.open().unwrap();
         // While the first sync is held, three more appends form the next group.
@@ -74,7 +74,7 @@ fn f1_a_failed_force_fails_every_waiter_and_fences_the_store() {
 
 /// A message that is durable here still waits for a slave when the sync of the next one fails.
 #[test]
-fn f1_who_waits_for_a_slave_gets_the_cause() {
+fn who_waits_for_a_slave_gets_the_cause() {
     let mut scene = Scene::new(FlushMode::Sync);
     scene.options.role = Role::SyncMaster;
     let store = scene.open().unwrap();
@@ -91,7 +91,7 @@ fn f1_who_waits_for_a_slave_gets_the_cause() {
 
 /// F1 in an asynchronous store. No append waits for the sync, but all later ones get the error.
 #[test]
-fn f1_a_failed_background_force_fences_the_store_too() {
+fn a_failed_background_force_fences_the_store_too() {
     let mut scene = Scene::new(FlushMode::Async);
     scene.options.flush_interval_ms = 1;
     scene.options.flush_least_pages = 0;
@@ -119,7 +119,7 @@ fn f1_a_failed_background_force_fences_the_store_too() {
 /// and then sync it. Otherwise the store would acknowledge records that a power failure can still
 /// lose.
 #[test]
-fn f1_reopening_writes_again_what_a_failed_sync_may_have_dropped() {
+fn reopening_writes_again_what_a_failed_sync_may_have_dropped() {
     let scene = Scene::new(FlushMode::Async);
     let store = scene.open().unwrap();
     fill(&store, 1, 1000);
@@ -197,7 +197,7 @@ fn what_was_durable_is_not_written_again_after_a_kill() {
 /// in the log with good records after it, even without a restart of the machine. Recovery then ends
 /// the log at the hole, as after a power failure, if the hole is after the durable part.
 #[test]
-fn f1_a_hole_that_a_failed_sync_left_is_cut() {
+fn a_hole_that_a_failed_sync_left_is_cut() {
     let scene = Scene::new(FlushMode::Async);
     let store = scene.open().unwrap();
     fill(&store, 2, 1000);
@@ -221,7 +221,7 @@ fn f1_a_hole_that_a_failed_sync_left_is_cut() {
 /// the zeros, but the disk still has the tail. So the next open must write the zeros again.
 /// Otherwise a power failure could bring back old records after the new ones.
 #[test]
-fn f1_reopening_zeroes_again_what_a_failed_sync_may_have_left() {
+fn reopening_zeroes_again_what_a_failed_sync_may_have_left() {
     let scene = Scene::new(FlushMode::Async);
     let store = scene.open().unwrap();
     let starts = fill(&store, 4, 1000);
@@ -255,7 +255,7 @@ fn f1_reopening_zeroes_again_what_a_failed_sync_may_have_left() {
 
 /// Opening syncs only the log files that may have data that is not durable.
 #[test]
-fn f1_opening_syncs_only_files_that_hold_what_was_not_durable() {
+fn opening_syncs_only_files_that_hold_what_was_not_durable() {
     let scene = Scene::new(FlushMode::Async);
     let store = scene.open().unwrap();
     fill(&store, 7, 20_000);
@@ -312,7 +312,7 @@ fn an_asynchronous_append_is_not_acknowledged_before_it_is_written() {
 /// F2. RocketMQ counts a file as flushed if it cannot get a reference to it. Here the second of
 /// three files cannot be synced, so only the first one counts as durable.
 #[test]
-fn f2_positions_move_only_over_files_that_were_synced() {
+fn positions_move_only_over_files_that_were_synced() {
     let scene = Scene::new(FlushMode::Async);
     let store = scene.open().unwrap();
     fill(&store, 8, 20_000);
@@ -331,7 +331,7 @@ fn f2_positions_move_only_over_files_that_were_synced() {
 /// F5. RocketMQ's `flushedWhere` and `committedWhere` are plain fields, and two callers can move
 /// them back.
 #[test]
-fn f5_positions_never_move_back_nor_overtake_each_other() {
+fn positions_never_move_back_nor_overtake_each_other() {
     let mut scene = Scene::with_pool(FlushMode::Async, 3);
     scene.options.commit_interval_ms = 1;
     scene.options.flush_interval_ms = 1;
@@ -379,7 +379,7 @@ fn f5_positions_never_move_back_nor_overtake_each_other() {
 
 /// F6. RocketMQ's `flush` returns true if it did nothing. Shutdown loops take this for "done".
 #[test]
-fn f6_a_flush_says_whether_everything_is_durable() {
+fn a_flush_says_whether_everything_is_durable() {
     let scene = Scene::new(FlushMode::Async);
     let store = scene.open().unwrap();
     store.flush().unwrap();

@@ -11,7 +11,7 @@ use crate::{AppendResult, FlushMode, Message, Result, Status, Store};
 /// times to flush one file, and then sleeps. Requests that cross into a new file always wait for
 /// the sleep.
 #[test]
-fn f8_one_group_over_several_files_costs_one_sync_per_file() {
+fn one_group_over_several_files_costs_one_sync_per_file() {
     for scene in [Scene::new(FlushMode::Sync), Scene::with_pool(FlushMode::Sync, 5)] {
         let store = scene.open().unwrap();
         let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::First);
@@ -40,7 +40,7 @@ fn f8_one_group_over_several_files_costs_one_sync_per_file() {
 /// append that waits too long gets an error with the position of its record. The others return when
 /// the sync is done.
 #[test]
-fn f8_a_wait_that_takes_too_long_ends_alone() {
+fn a_wait_that_takes_too_long_ends_alone() {
     let mut scene = Scene::new(FlushMode::Sync);
     scene.options.sync_flush_timeout_ms = 50;
     let store = scene.open().unwrap();

@@ -1,11 +1,15 @@
-//! A slave has the copies of a move, and offsets from before it.
+//! A slave has the copies of a move or of a failure, and offsets from before it.
+
+use std::time::Duration;
 
 use super::fault_disk::{Call, Hits};
+use super::job_moves::finish;
 use super::job_retention::{append, finish_files, join, scene, take, work};
+use super::job_succession::replacing;
 use super::retention::settle;
 use super::scene::Scene;
 use crate::replication::ManualSlave;
-use crate::{Role, Store};
+use crate::{QueueOffset, Role, Store};
 
 /// Jobs that wait for a group, dead letters, and messages without a group.
 fn with_waiting_jobs(scene: &Scene) -> Store {
@@ -29,6 +33,26 @@ fn move_jobs(scene: &Scene, store: &Store) {
     settle(store);
 }
 
+/// A slave with all that its master has now.
+fn follow(master: &Store) -> (Scene, ManualSlave) {
+    let mut scene = scene();
+    scene.options.role = Role::Slave;
+    scene.options.set("segment_size_bytes", "64K").unwrap();
+    scene.options.ha_master_address = "test:none".to_owned();
+    scene.options.master_address = "test:none".to_owned();
+    let slave = ManualSlave::new(scene.open().unwrap(), master).unwrap();
+    slave.copy(master, master.max_offset().get()).unwrap();
+    slave.follow(master).unwrap();
+    (scene, slave)
+}
+
+/// Promotes a slave that has the whole log, and its last offsets.
+fn promote<'s>(slave: &'s ManualSlave, master: &Store) -> &'s Store {
+    slave.copy(master, master.max_offset().get()).unwrap();
+    slave.store.promote_to(Role::AsyncMaster).unwrap();
+    &slave.store
+}
+
 #[track_caller]
 fn assert_each_once(store: &Store) {
     assert_eq!(store.min_offset().get(), 0);
@@ -42,14 +66,7 @@ fn a_promoted_slave_ends_the_originals_of_moved_jobs() {
     for (follows_again, promotes) in [(false, true), (true, true), (false, false)] {
         let scene = scene();
         let master = with_waiting_jobs(&scene);
-        let mut of_slave = super::job_retention::scene();
-        of_slave.options.role = Role::Slave;
-        of_slave.options.set("segment_size_bytes", "64K").unwrap();
-        of_slave.options.ha_master_address = "test:none".to_owned();
-        of_slave.options.master_address = "test:none".to_owned();
-        let slave = ManualSlave::new(of_slave.open().unwrap(), &master).unwrap();
-        slave.copy(&master, master.max_offset().get()).unwrap();
-        slave.follow(&master).unwrap();
+        let (mut of_slave, slave) = follow(&master);
         move_jobs(&scene, &master);
         slave.copy(&master, master.max_offset().get()).unwrap();
         if follows_again {
@@ -65,5 +82,42 @@ fn a_promoted_slave_ends_the_originals_of_moved_jobs() {
             assert_each_once(&of_slave.open().unwrap());
         }
         assert_eq!(work(&of_slave.open().unwrap(), "g", "ready").len(), 4);
+    }
+}
+
+#[test]
+fn a_group_that_the_offsets_of_a_slave_do_not_know_gets_each_moved_job_once() {
+    let scene = scene();
+    let master = with_waiting_jobs(&scene);
+    let (_scene, slave) = follow(&master);
+    let mut options = replacing("g");
+    options.subscriptions = crate::ConsumerOptions::of_topic("ready").subscriptions;
+    drop(master.consumer("new", options.clone()).unwrap());
+    move_jobs(&scene, &master);
+    let store = promote(&slave, &master);
+    assert_eq!(finish(store, &store.consumer("new", options).unwrap()).len(), 4);
+}
+
+#[test]
+fn a_promoted_slave_ends_the_originals_of_failed_jobs_unless_their_group_went_back() {
+    for goes_back in [false, true] {
+        let scene = scene();
+        let master = scene.open().unwrap();
+        let worker = join(&master, "g", "t");
+        drop(join(&master, "other", "t"));
+        append(&master, "t", 3, 10);
+        let (_scene, slave) = follow(&master);
+        let jobs = take(&master, &worker);
+        assert!(jobs[0].retry_after(Duration::from_hours(1)).unwrap());
+        assert!(worker.retry_later(&jobs[1]).unwrap() && jobs[2].give_up().unwrap());
+        if goes_back {
+            master.commit_offset("g", "t", 0, QueueOffset::new(0)).unwrap();
+            slave.follow(&master).unwrap();
+        }
+        let store = promote(&slave, &master);
+        let counts = store.backlog("g", "t").unwrap();
+        let ready = if goes_back { 3 } else { 0 };
+        assert_eq!([counts.ready, counts.scheduled, counts.dead], [ready, 2, 1]);
+        assert_eq!(store.backlog("other", "t").unwrap().ready, 3);
     }
 }

@@ -13,18 +13,18 @@ use crate::{
 };
 
 /// The options that the preset gives to a consumer of the topic `t`.
-fn defaults() -> ConsumerOptions {
+pub(super) fn defaults() -> ConsumerOptions {
     ConsumerOptions::of_topic("t").with_job_defaults(false)
 }
 
-fn sorted_ids(store: &Store, consumer: &Consumer) -> Vec<String> {
+pub(super) fn sorted_ids(store: &Store, consumer: &Consumer) -> Vec<String> {
     let mut ids = finish(store, consumer);
     ids.sort();
     ids
 }
 
 /// Gives the group `old` a job in each state. Returns the ids of the unfinished ones.
-fn live_a_while(store: &Store) -> Vec<String> {
+pub(super) fn live_a_while(store: &Store) -> Vec<String> {
     let consumer = join(store, "old", "t");
     let ids = append(store, "t", 4, 10);
     let jobs = take(store, &consumer);
@@ -157,20 +157,20 @@ fn left_jobs_stop_waiting_when_a_group_goes_back_to_them() {
     }
 }
 
-fn replacing(group: &str) -> ConsumerOptions {
+pub(super) fn replacing(group: &str) -> ConsumerOptions {
     ConsumerOptions { replaces: group.to_owned(), ..defaults() }
 }
 
-fn with_tag(options: ConsumerOptions, tag: &str) -> ConsumerOptions {
+pub(super) fn with_tag(options: ConsumerOptions, tag: &str) -> ConsumerOptions {
     options.subscribe("t", Filter::tags(tag).unwrap())
 }
 
-fn append_tagged(store: &Store, tag: &str) -> Vec<String> {
+pub(super) fn append_tagged(store: &Store, tag: &str) -> Vec<String> {
     vec![store.append(&Message::new("t", b"job").tag(tag)).unwrap().offset_message_id()]
 }
 
 /// Lets a new consumer finish its jobs, and returns their ids.
-fn run(store: &Store, group: &str, options: ConsumerOptions) -> Vec<String> {
+pub(super) fn run(store: &Store, group: &str, options: ConsumerOptions) -> Vec<String> {
     finish(store, &store.consumer(group, options).unwrap())
 }
 
@@ -251,12 +251,12 @@ fn an_orderly_group_gets_left_and_adopted_jobs_in_their_order() {
     assert_eq!(run(&store, "new", ConsumerOptions { order, ..defaults() }), ids);
 }
 
-fn continuing(group: &str) -> ConsumerOptions {
+pub(super) fn continuing(group: &str) -> ConsumerOptions {
     ConsumerOptions { continues: group.to_owned(), ..defaults() }
 }
 
 /// The ready, running, scheduled and dead jobs of a group.
-fn counts(store: &Store, group: &str) -> [u64; 4] {
+pub(super) fn counts(store: &Store, group: &str) -> [u64; 4] {
     let counts = store.backlog(group, "t").unwrap();
     [counts.ready, counts.running, counts.scheduled, counts.dead]
 }
@@ -458,172 +458,4 @@ fn a_group_gets_each_job_that_the_continued_one_is_retrying() {
     found.sort();
     found.dedup();
     assert_eq!(found, ids);
-}
-
-fn sorted(mut ids: Vec<String>) -> Vec<String> {
-    ids.sort();
-    ids
-}
-
-#[test]
-fn a_rename_survives_a_rollback_and_is_deployed_again() {
-    for bits in 0..8 {
-        let [moves_before, moves_between, is_killed] = [1, 2, 4].map(|it| bits & it > 0);
-        let scene = scene();
-        let store = scene.open().unwrap();
-        live_a_while(&store);
-        let new = store.consumer("new", replacing("old")).unwrap();
-        assert_eq!(finish(&store, &new).len(), 3);
-        let left = append(&store, "t", 3, 10);
-        assert!(take(&store, &new)[0].retry_after(Duration::from_hours(1)).unwrap());
-        drop(new);
-        if moves_before {
-            move_all(&store);
-        }
-
-        let (old, warnings) = warnings_of(|| store.consumer("old", defaults()).unwrap());
-        assert!(warnings.iter().any(|it| it.contains("has returned")), "{warnings:?}");
-        assert_eq!(sorted_ids(&store, &old), left, "{bits}");
-        let (_, warnings) = warnings_of(|| store.consumer("new", replacing("old")).unwrap());
-        assert!(warnings.iter().any(|it| it.contains("has no effect yet")), "{warnings:?}");
-        let later = append(&store, "t", 3, 10);
-        let jobs = take(&store, &old);
-        assert!(old.acknowledge(&jobs[0]) && jobs[1].retry_after(Duration::from_hours(1)).unwrap());
-        drop((jobs, old));
-        if moves_between {
-            move_all(&store);
-        }
-
-        drop(store.consumer("new", replacing("old")).unwrap());
-        settle(&store);
-        let killed = scene.copy();
-        let reopened = is_killed.then(|| killed.open().unwrap());
-        let store = reopened.as_ref().unwrap_or(&store);
-        assert_eq!(counts(store, "new"), [2, 0, 0, 0], "{bits}");
-        assert_eq!(sorted(run(store, "new", replacing("old"))), later[1..], "{bits}");
-        assert!(store.group_progress("old").unwrap().iter().all(|it| it.topic != "t"));
-        assert!(store.backlogs().unwrap().iter().all(|row| row.counts.unfinished() == 0), "{bits}");
-    }
-}
-
-#[test]
-fn a_returning_group_that_names_its_start_gets_finished_jobs() {
-    let scene = scene();
-    let store = scene.open().unwrap();
-    drop(join(&store, "old", "t"));
-    let ids = append(&store, "t", 2, 10);
-    assert_eq!(run(&store, "new", replacing("old")), ids);
-    assert_eq!(work(&store, "old", "t"), ids);
-}
-
-#[test]
-fn a_group_that_has_joined_before_gets_the_jobs_that_it_had_skipped() {
-    for (skips, moves) in [(false, false), (true, false), (true, true)] {
-        let scene = scene();
-        let store = scene.open().unwrap();
-        let old = join(&store, "old", "t");
-        let ids = append(&store, "t", 5, 10);
-        let jobs = take(&store, &old);
-        assert!(old.acknowledge(&jobs[0]) && jobs[1].give_up().unwrap());
-        assert!(jobs[2].retry_after(Duration::from_hours(1)).unwrap());
-        drop((jobs, old));
-        let unfinished = &ids[2..];
-        let start = if skips { ConsumerOptions::of_topic("t") } else { defaults() };
-        drop(store.consumer("new", start).unwrap());
-        if moves {
-            move_all(&store);
-        }
-        store.pause("old", None).unwrap();
-        let (new, warnings) = warnings_of(|| store.consumer("new", replacing("old")).unwrap());
-        assert!(matches!(&warnings[..], [it] if it.contains("pause")), "{warnings:?}");
-        assert_eq!(sorted_ids(&store, &new), unfinished, "{skips} {moves}");
-        assert!(!store.backlog("old", "t").unwrap().paused);
-    }
-}
-
-#[test]
-fn a_dead_letter_of_a_deleted_group_reaches_the_next_one() {
-    for bits in 0..16 {
-        let [joins_first, has_other, moves_before, moves_after] =
-            [1, 2, 4, 8].map(|it| bits & it > 0);
-        let scene = scene();
-        let store = scene.open().unwrap();
-        let old = join(&store, "old", "t");
-        let other = has_other.then(|| join(&store, "other", "t"));
-        let dead = append(&store, "t", 2, 10);
-        assert!(take(&store, &old).iter().all(|job| job.give_up().unwrap()));
-        assert!(other.as_ref().is_none_or(|it| finish(&store, it) == dead));
-        drop(old);
-        store.delete_group("old").unwrap();
-        let has_heir = joins_first && !has_other;
-        if has_heir {
-            assert!(run(&store, "new", defaults()).is_empty());
-        }
-        if moves_before {
-            move_all(&store);
-        }
-        let dead_rows = |store: &Store| {
-            let rows = store.backlogs().unwrap().into_iter().filter(|row| row.counts.dead > 0);
-            rows.map(|row| (row.group.unwrap(), row.counts.dead)).collect::<Vec<_>>()
-        };
-        assert_eq!(dead_rows(&store), [("old".to_owned(), 2)], "{bits}");
-        assert!(store.retry_dead_letter("old", &dead[1]).unwrap());
-        if moves_after {
-            move_all(&store);
-        }
-        assert!(other.is_none_or(|it| finish(&store, &it).is_empty()), "{bits}");
-        settle(&store);
-        let killed = scene.copy();
-        for store in [&store, &killed.open().unwrap()] {
-            assert!(!store.groups().unwrap().contains(&"old".to_owned()), "{bits}");
-            assert_eq!(dead_rows(store), [("old".to_owned(), 1)], "{bits}");
-            assert_eq!(run(store, "new", defaults()), dead[1..], "{bits}");
-        }
-    }
-}
-
-#[test]
-fn a_leftover_option_does_not_defeat_a_rollback() {
-    for second in [replacing("v1"), continuing("v1")] {
-        let scene = scene();
-        let store = scene.open().unwrap();
-        drop(join(&store, "v1", "t"));
-        for (group, options) in [("v2", second.clone()), ("v3", replacing("v2"))] {
-            let ids = append(&store, "t", 2, 10);
-            assert_eq!(run(&store, group, options), ids);
-        }
-        let left = append(&store, "t", 2, 10);
-        assert_eq!(run(&store, "v2", second), left);
-    }
-}
-
-#[test]
-fn a_group_that_may_have_skipped_jobs_replaces_none_beside_it() {
-    for keeps_jobs in [true, false] {
-        let mut scene = scene();
-        if !keeps_jobs {
-            scene.options.retention_rule = crate::RetentionRule::Age;
-        }
-        let store = scene.open().unwrap();
-        drop(join(&store, "old", "t"));
-        drop(join(&store, "new", "t"));
-        let ids = append(&store, "t", 2, 10);
-        assert_eq!(store.delete_jobs("new", "t", JobSet::Ready).unwrap(), 2);
-        let (_, warnings) = warnings_of(|| store.consumer("new", replacing("old")).unwrap());
-        assert!(warnings.iter().any(|it| it.contains("cannot tell")), "{warnings:?}");
-        assert_eq!(work(&store, "old", "t"), ids);
-    }
-}
-
-#[test]
-fn a_retried_dead_letter_outlives_the_end_of_a_rollback() {
-    for retried in ["old", "new"] {
-        let scene = scene();
-        let store = scene.open().unwrap();
-        let consumers = ["old", "new"].map(|group| join(&store, group, "t"));
-        let ids = append(&store, "t", 1, 10);
-        assert!(consumers.into_iter().all(|it| take(&store, &it)[0].give_up().unwrap()));
-        assert_eq!(store.retry_dead_letters(retried).unwrap(), 1);
-        assert_eq!(run(&store, "new", replacing("old")), ids);
-    }
 }

@@ -7,7 +7,7 @@ use crate::{EncodedBatch, FlushMode, Message, Status, encode_batch_item};
 /// F9. RocketMQ answers PUT_OK for a record that is larger than a file. Before this, it fills the
 /// rest of one file and a whole second one with blanks.
 #[test]
-fn f9_a_record_larger_than_a_file_is_refused_and_nothing_is_written() {
+fn a_record_larger_than_a_file_is_refused_and_nothing_is_written() {
     let scene = Scene::new(FlushMode::Sync);
     let store = scene.open().unwrap();
     let before = snapshot(scene.path());
@@ -45,7 +45,7 @@ fn items(count: usize, body: &[u8], properties: &[u8]) -> Vec<u8> {
 /// F11. In RocketMQ, a batch that is too large throws an exception. The properties of an item
 /// together with those of the batch can be longer than 16 bits allow.
 #[test]
-fn f11_batches_that_do_not_fit_are_refused_whole() {
+fn batches_that_do_not_fit_are_refused_whole() {
     let mut scene = Scene::new(FlushMode::Async);
     scene.options.max_message_size_bytes = 100_000;
     let store = scene.open().unwrap();
@@ -90,7 +90,7 @@ fn f11_batches_that_do_not_fit_are_refused_whole() {
 /// F11. In RocketMQ, the last property can lack its separator. If the batch has no properties, the
 /// appended CRC then becomes a part of the last property, and both are unreadable.
 #[test]
-fn f11_a_missing_separator_does_not_corrupt_the_last_property() {
+fn a_missing_separator_does_not_corrupt_the_last_property() {
     for record_crc in [false, true] {
         for shared_properties in [&[][..], &[("shared", "value")]] {
             let mut scene = Scene::new(FlushMode::Async);

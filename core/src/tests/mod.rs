@@ -35,6 +35,7 @@ mod job_filters;
 mod job_ids;
 mod job_moves;
 mod job_retention;
+mod job_rollback;
 mod job_succession;
 mod job_table;
 mod lag;

@@ -6,7 +6,7 @@ use crate::{FlushMode, Message, PhysicalOffset};
 /// R5. RocketMQ can unmap a file while it is read, which crashes the process. In cairnlog, a view
 /// keeps its file mapped, even after the store was closed and the file was deleted.
 #[test]
-fn r5_a_pin_survives_closing_and_removal() {
+fn a_pin_survives_closing_and_removal() {
     let scene = Scene::with_pool(FlushMode::Async, 1);
     let store = scene.open().unwrap();
     fill(&store, 10, 20_000);

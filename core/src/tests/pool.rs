@@ -8,7 +8,7 @@ use crate::{FlushMode, Message, Status};
 /// committed. This leaves a hole in the file. When the buffer returns to the pool, the log has this
 /// hole, too.
 #[test]
-fn f3_short_writes_are_continued_until_all_is_committed() {
+fn short_writes_are_continued_until_all_is_committed() {
     let scene = Scene::with_pool(FlushMode::Async, 5);
     scene.disk.write_short("commitlog", 4093);
     let store = scene.open().unwrap();
@@ -27,7 +27,7 @@ fn f3_short_writes_are_continued_until_all_is_committed() {
 
 /// F3. An error in the middle of a commit stops it. No later byte counts as committed.
 #[test]
-fn f3_an_error_stops_the_commit() {
+fn an_error_stops_the_commit() {
     for (errno, short) in [(Some(libc::EIO), 4096), (None, 0)] {
         let scene = Scene::with_pool(FlushMode::Async, 2);
         let store = scene.open().unwrap();
@@ -54,7 +54,7 @@ fn f3_an_error_stops_the_commit() {
 
 /// F4. In RocketMQ, an append whose write fails returns true, and the position advances.
 #[test]
-fn f4_a_write_that_fails_is_told_to_the_caller() {
+fn a_write_that_fails_is_told_to_the_caller() {
     let scene = Scene::with_pool(FlushMode::Sync, 2);
     let store = scene.open().unwrap();
     scene.disk.fail(Call::WriteAt, "commitlog", Hits::From(1), libc::EIO);
@@ -71,7 +71,7 @@ fn f4_a_write_that_fails_is_told_to_the_caller() {
 /// with a buffer. Its read position stays 0. So its messages are acknowledged, but never flushed,
 /// replicated or visible.
 #[test]
-fn f7_files_made_while_the_pool_is_empty_are_readable_and_flushed() {
+fn files_made_while_the_pool_is_empty_are_readable_and_flushed() {
     let scene = Scene::with_pool(FlushMode::Async, 1);
     let store = scene.open().unwrap();
     // A file has room for three records. The first file has the only buffer, and the second has
@@ -147,7 +147,7 @@ fn a_mapping_does_not_take_over_from_a_buffer_that_cannot_be_committed() {
 /// With `fast_fail_if_no_buffer`, an append is refused if the pool is empty, and stores nothing.
 /// Appends work again when a whole file was committed.
 #[test]
-fn f7_an_empty_pool_refuses_when_told_to() {
+fn an_empty_pool_refuses_when_told_to() {
     let mut scene = Scene::with_pool(FlushMode::Async, 2);
     scene.options.fast_fail_if_no_buffer = true;
     let store = scene.open().unwrap();

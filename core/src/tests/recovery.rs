@@ -15,7 +15,7 @@ const ZERO_END: u64 = 2;
 /// new record can end exactly where an old one begins. The next recovery then continues with the
 /// old records, because even their physical offsets match.
 #[test]
-fn r1_stale_records_behind_a_cut_never_come_back() {
+fn stale_records_behind_a_cut_never_come_back() {
     let mut scene = Scene::new(FlushMode::Async);
     scene.options.damage_policy = DamagePolicy::Truncate;
     let store = scene.open().unwrap();
@@ -48,7 +48,7 @@ fn r1_stale_records_behind_a_cut_never_come_back() {
 
 /// R1 with a torn record. The zeros over its rest must be durable before the store opens.
 #[test]
-fn r1_zeroing_is_durable_before_the_store_opens() {
+fn zeroing_is_durable_before_the_store_opens() {
     let scene = Scene::new(FlushMode::Async);
     let store = scene.open().unwrap();
     fill(&store, 3, 1000);
@@ -70,7 +70,7 @@ fn r1_zeroing_is_durable_before_the_store_opens() {
 /// R6. RocketMQ drops files after the end of the log from memory even if it could not delete them.
 /// They come back at the next start.
 #[test]
-fn r6_a_file_behind_the_end_is_removed_durably_or_opening_fails() {
+fn a_file_behind_the_end_is_removed_durably_or_opening_fails() {
     let scene = Scene::new(FlushMode::Async);
     let store = scene.open().unwrap();
     fill(&store, 1, 1000);
@@ -101,7 +101,7 @@ fn r6_a_file_behind_the_end_is_removed_durably_or_opening_fails() {
 /// R7. RocketMQ takes its lock only after recovery has changed files. So a second process could cut
 /// the log of an open store. Here recovery would have much to do, but it must change nothing.
 #[test]
-fn r7_the_lock_is_taken_before_anything_is_touched() {
+fn the_lock_is_taken_before_anything_is_touched() {
     let scene = Scene::new(FlushMode::Async);
     let store = scene.open().unwrap();
     fill(&store, 1, 1000);
@@ -123,7 +123,7 @@ fn r7_the_lock_is_taken_before_anything_is_touched() {
 
 /// R9. The store keeps a copy of a torn record before it writes zeros over it.
 #[test]
-fn r9_a_torn_tail_is_set_aside() {
+fn a_torn_tail_is_set_aside() {
     let scene = Scene::new(FlushMode::Async);
     let store = scene.open().unwrap();
     let starts = fill(&store, 4, 1000);
@@ -171,7 +171,7 @@ fn r9_a_torn_tail_is_set_aside() {
 /// R9. A damaged record with good ones after it is no torn tail. RocketMQ drops the good records,
 /// too, and keeps no copy. cairnlog refuses to open the store and names the position.
 #[test]
-fn r9_corruption_in_the_middle_refuses_and_changes_nothing() {
+fn corruption_in_the_middle_refuses_and_changes_nothing() {
     let scene = Scene::new(FlushMode::Async);
     let store = scene.open().unwrap();
     let starts = fill(&store, 8, 20_000);
@@ -205,7 +205,7 @@ fn r9_corruption_in_the_middle_refuses_and_changes_nothing() {
 /// R9. With `DamagePolicy::Truncate`, opening cuts the log at the damage and keeps a copy of the
 /// removed bytes.
 #[test]
-fn r9_truncating_copies_everything_behind_the_damage() {
+fn truncating_copies_everything_behind_the_damage() {
     let mut scene = Scene::new(FlushMode::Async);
     let store = scene.open().unwrap();
     let starts = fill(&store, 8, 20_000);
@@ -487,7 +487,7 @@ fn the_last_keys_of_a_record_are_put_in_again_when_their_file_is_gone() {
 
 /// R9. If the copy cannot be written, the log is not cut.
 #[test]
-fn r9_what_cannot_be_set_aside_is_not_zeroed() {
+fn what_cannot_be_set_aside_is_not_zeroed() {
     let mut scene = Scene::new(FlushMode::Async);
     scene.options.damage_policy = DamagePolicy::Truncate;
     let store = scene.open().unwrap();
@@ -600,7 +600,7 @@ fn what_survived_a_kill_is_forced_at_opening() {
 /// R12. When RocketMQ empties a log, it resets the flushed position but not the committed one. Here
 /// all positions return to the start of the log.
 #[test]
-fn r12_a_log_cut_to_nothing_has_all_positions_at_its_start() {
+fn a_log_cut_to_nothing_has_all_positions_at_its_start() {
     for pool in [false, true] {
         let mut scene = Scene::new(FlushMode::Async);
         scene.options.damage_policy = DamagePolicy::Truncate;

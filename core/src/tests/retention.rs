@@ -371,7 +371,7 @@ fn the_next_index_of_a_queue_survives_a_power_cut() {
 /// R6. RocketMQ drops a file from memory even if it could not delete it, and at the next start the
 /// file is back. Here the file stays in the log, and no later file is removed.
 #[test]
-fn r6_a_file_that_cannot_be_removed_stays() {
+fn a_file_that_cannot_be_removed_stays() {
     for (call, errno) in [(Call::Remove, libc::EACCES), (Call::SyncDirectory, libc::EIO)] {
         let scene = scene();
         let store = scene.open().unwrap();
@@ -434,7 +434,7 @@ fn a_kill_at_any_step_leaves_a_whole_store() {
 /// R5. RocketMQ finally unmaps a file even if it is still read. In cairnlog, a view keeps its
 /// bytes. A scan reads its file to the end before it reports the removal.
 #[test]
-fn r5_views_outlive_the_removal_of_their_file() {
+fn views_outlive_the_removal_of_their_file() {
     let scene = scene();
     let store = scene.open().unwrap();
     let places = fill(&store, 7, THIRD);

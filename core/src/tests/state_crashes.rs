@@ -99,7 +99,7 @@ fn undisturbed(before: Before, call: Call) -> u64 {
 /// its `.bak` may lack the newest content. Here each call of a write fails once, and the later
 /// calls do not happen.
 #[test]
-fn r11_a_crash_at_any_call_leaves_the_old_or_the_new_content() {
+fn a_crash_at_any_call_leaves_the_old_or_the_new_content() {
     let mut crashes = 0;
     for before in ALL_BEFORE {
         for call in CALLS {

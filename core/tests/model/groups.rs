@@ -54,6 +54,27 @@ impl Pair {
         for group in &mut self.groups {
             group.persisted = group.finished(&self.model.records);
             group.persisted_failed = group.failed();
+            group.sent_back.clear();
+        }
+    }
+
+    /// After a crash, a group can be past the messages whose copies have survived.
+    pub(crate) fn note_ended_originals(&mut self) {
+        let log_end = self.store.recovery_report().end_offset.get();
+        for group in &mut self.groups {
+            for (queue, last, _) in group.sent_back.drain(..).filter(|it| it.2 < log_end) {
+                group.persisted.entry(queue).or_default().insert(last);
+            }
+        }
+        for ((name, queue), offset) in self.collect_offsets() {
+            let Some(group) = self.groups.iter().find(|group| group.name == name) else { continue };
+            let Some(finished) = group.persisted.get(&queue) else { continue };
+            let known = self.persisted.entry((name, queue.clone())).or_default();
+            let mut passed =
+                self.model.records.iter().filter(|it| it.queue == queue).map(Record::last);
+            if passed.all(|last| !(*known..offset).contains(&last) || finished.contains(&last)) {
+                *known = offset.max(*known);
+            }
         }
     }
 
@@ -297,6 +318,8 @@ impl Pair {
             }
         }
         progress.finish(record);
+        let log_end = self.model.records.last().map_or(0, |last| last.end);
+        group.sent_back.push((record.queue.clone(), record.last(), log_end));
         let topic = format!("{}{}", if is_last { "%DLQ%" } else { "%RETRY%" }, group.name);
         let send = |content| {
             let mut sent = Record::new(&topic, 0, content);

@@ -102,6 +102,7 @@ impl Pair {
             assert!(*offset <= end || lost.queues, "{queue:?}: the messages of {offset} are lost");
             *offset = end.min(*offset);
         }
+        self.note_ended_originals();
         self.persisted.retain(|_, offset| *offset > 0);
         assert_eq!(self.collect_offsets(), self.persisted, "offsets of groups");
         self.go_on_from_offsets();

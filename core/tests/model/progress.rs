@@ -45,6 +45,9 @@ pub(crate) struct GroupModel {
     pub(crate) persisted: BTreeMap<QueueName, BTreeSet<u64>>,
     /// What [`GroupModel::failed`] returned at that time.
     pub(crate) persisted_failed: Failed,
+    /// The messages that have got a retry or a dead letter since then: the queue, the last queue
+    /// offset, and the end of the log before the copy.
+    pub(crate) sent_back: Vec<(QueueName, u64, u64)>,
 }
 
 /// The messages of each orderly queue that have failed and are not done.
@@ -96,6 +99,7 @@ impl GroupModel {
             queues: BTreeMap::new(),
             persisted: BTreeMap::new(),
             persisted_failed: Failed::default(),
+            sent_back: Vec::new(),
         }
     }
 

@@ -18,7 +18,7 @@ use crate::roles::TestStore;
 in_each_role!(
     recovery_ends_where_rocketmq_does,
     appending_goes_on_where_rocketmq_left_off,
-    r11_state_files_of_rocketmq_are_kept,
+    state_files_of_rocketmq_are_kept,
 );
 
 struct Fixture {
@@ -315,7 +315,7 @@ fn appending_goes_on_where_rocketmq_left_off() {
 
 /// RocketMQ rewrites its JSON state files in place and keeps a `.bak` of each, so a crash can
 /// destroy both (R11). cairnlog keeps every byte of the files that it does not change.
-fn r11_state_files_of_rocketmq_are_kept() {
+fn state_files_of_rocketmq_are_kept() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/fixtures/state");
     for release in ["v498", "v533"] {
         let directory = tempfile::tempdir().unwrap();

@@ -160,7 +160,7 @@ impl Given {
         let mut last = None;
         for delivery in batch.deliveries() {
             let topic = Some(delivery.topic());
-            writer.optional_text(topic.as_deref().filter(|_| topic != last));
+            writer.optional_text(if topic == last { None } else { topic.as_deref() });
             writer.i32(delivery.reconsume_times()).flag(delivery.is_redelivery());
             last = topic;
         }

@@ -80,7 +80,8 @@ fn ports(plan: &mut Plan, options: &StoreOptions, port: i32, earlier_port: Optio
     // With port 0, a broker takes any free port.
     let next = if port > 0 { port.saturating_add(1) } else { own };
     let is_chosen = options.ha_listen_port != StoreOptions::default().ha_listen_port;
-    let earlier = plan.number("haListenPort").filter(|_| earlier_port.is_none_or(|it| it == port));
+    let earlier =
+        if earlier_port.is_none_or(|it| it == port) { plan.number("haListenPort") } else { None };
     let for_slaves = match is_chosen.then_some(own).or(earlier).filter(|port| *port > 0) {
         Some(taken) if taken == port || taken == second => {
             plan.warn(format!("slaves must use port {next}, because clients use port {taken}"));

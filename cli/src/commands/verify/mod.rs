@@ -180,7 +180,7 @@ impl Check<'_> {
     fn index_files(&self, findings: &mut Findings) -> Outcome {
         let directory = self.command.dir.join("index");
         // Who deletes the directory asks for a new index. The summary counts what that will add.
-        let lost = self.reader.first_lost_key()?.filter(|_| directory.exists());
+        let lost = if directory.exists() { self.reader.first_lost_key()? } else { None };
         let Some(offset) = lost else { return Ok(()) };
         let what = "an index file is missing or empty, and the next opening builds it again; \
                     the first record without its keys is";

@@ -205,7 +205,7 @@ fn is_delivery_of(waited: &MessageView, message: &MessageView) -> bool {
 /// The physical offset of the message of which this one is a retry or a dead letter.
 fn first_try(message: &MessageView) -> Option<u64> {
     let (_, offset) = decode_offset_message_id(&message.property("ORIGIN_MESSAGE_ID")?)?;
-    let waits_for = message.property(PROPERTY_REAL_TOPIC).filter(|_| waits(message));
+    let waits_for = if waits(message) { message.property(PROPERTY_REAL_TOPIC) } else { None };
     let topic = waits_for.unwrap_or_else(|| message.topic());
     let prefixes = [RETRY_TOPIC_PREFIX, DEAD_LETTER_TOPIC_PREFIX];
     prefixes.iter().any(|prefix| topic.starts_with(prefix)).then_some(offset.get())

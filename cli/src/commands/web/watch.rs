@@ -132,9 +132,9 @@ fn all_groups(site: &Site, read: &mut Instant, ranges: &mut Ranges) -> Outcome {
                 let still = earlier.filter(|was| from == row.next_consumed && was.oldest.is_some());
                 let processes = offsets.processes(&name, &row.topic, row.queue_id);
                 let still_since = still.map_or(now, |was| was.still_since);
-                let (oldest, damage) = match still.filter(|_| ranges.is_kept(&row.topic)) {
-                    Some(was) => (was.oldest, None),
-                    None => oldest(&queues, &row),
+                let (oldest, damage) = match still {
+                    Some(was) if ranges.is_kept(&row.topic) => (was.oldest, None),
+                    _ => oldest(&queues, &row),
                 };
                 own.push(GroupQueue { row, processes, oldest, damage, still_since });
             }

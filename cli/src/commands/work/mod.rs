@@ -104,7 +104,9 @@ fn listen(
         }
     }
     consumer.close();
-    if let Some(damage) = consumer.damage().filter(|_| !interrupt::interrupted()) {
+    if let Some(damage) = consumer.damage()
+        && !interrupt::interrupted()
+    {
         return Err(damage.into());
     }
     worker.failure.get().map_or(Ok(()), |why| Err(Failure::Failed(why.clone())))

@@ -203,8 +203,9 @@ impl Client {
                 Some(Ok(answer)) if !answer.is_busy() => listed.or(known).cloned(),
                 Some(Err(error)) if !is_unanswered(&error) => return Err(error),
                 _ => {
-                    silent
-                        .extend(listed.filter(|_| known.is_none()).map(|it| (broker, it.clone())));
+                    if known.is_none() {
+                        silent.extend(listed.map(|it| (broker, it.clone())));
+                    }
                     continue;
                 }
             };

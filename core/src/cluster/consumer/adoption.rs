@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use super::Copies;
 use crate::cluster::client::{BrokerLock, Peer, Queue, Route, is_unanswered, unless_denied};
 use crate::cluster::offsets::Offsets;
-use crate::delivery::group::moves::record::{is_moved_unfailed, queued_ms};
+use crate::delivery::group::moves::record::{is_retry, queued_ms};
 use crate::delivery::group::{StartFrom, first_id, first_topic};
 use crate::files::codec::handover::{MOVED_ATTRIBUTE, MovedNote};
 use crate::files::codec::properties::{PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_UNIQUE_KEY};
@@ -151,7 +151,7 @@ impl Adoption<'_> {
 
     fn is_wanted(&self, job: &MessageView) -> bool {
         let is_too_old = matches!(self.start_from, StartFrom::Timestamp(ms) if queued_ms(job) < ms);
-        is_moved_unfailed(job)
+        !is_retry(job)
             && first_topic(&self.copies.group, &job.topic(), job) == self.topic
             && !is_too_old
     }

@@ -13,7 +13,7 @@ use crate::cluster::producer::{Producer, Target};
 use crate::cluster::queues::Queues;
 use crate::cluster::retry_queues::RetryQueues;
 use crate::cluster::warnings::WarningLimit;
-use crate::delivery::group::moves::record::{is_copy_of_delivered, is_moved_unfailed};
+use crate::delivery::group::moves::record::{is_copy_of_delivered, is_retry};
 use crate::delivery::group::{CopyLog, Outcome, Retry, first_topic};
 use crate::files::codec::properties::{
     PROPERTY_ATTEMPTS, PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_REAL_TOPIC, PROPERTY_RETRY_TOPIC,
@@ -146,7 +146,7 @@ impl OnBroker<'_> {
 
 /// Whether retention has moved a job in a directory, and no member has got it so far.
 fn is_undelivered(Job { message, crashes, .. }: &Job) -> bool {
-    *crashes == 0 && is_moved_unfailed(message) && !is_copy_of_delivered(&message.topic(), message)
+    *crashes == 0 && !is_retry(message) && !is_copy_of_delivered(&message.topic(), message)
 }
 
 /// The longest delay of a broker, if it has refused a longer one.

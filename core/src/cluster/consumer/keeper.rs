@@ -219,10 +219,8 @@ impl Session {
             match &lease.owed {
                 Some((_, at)) if !lease.handle.broker.is_down() => *at,
                 Some(_) => now + pause,
-                None => renewal
-                    .filter(|_| !lease.has_failed_to_end)
-                    .unwrap_or(lease.ends)
-                    .max(now + pause),
+                None if lease.has_failed_to_end => lease.ends.max(now + pause),
+                None => renewal.unwrap_or(lease.ends).max(now + pause),
             }
         };
         if let Some(next) = leases.all.values().filter(|it| it.is_running()).map(time_of).min() {

@@ -262,7 +262,10 @@ impl Member for ClusterConsumer {
             let count = client.known_route(topic).map_or(0, |route| route.queues.len());
             (0..).take(count).map(|number| (topic.clone(), number)).collect::<Vec<_>>()
         };
-        options.subscriptions.keys().filter(|_| !self.is_at_end()).flat_map(of_topic).collect()
+        if self.is_at_end() {
+            return Vec::new();
+        }
+        options.subscriptions.keys().flat_map(of_topic).collect()
     }
 
     fn poll(&self, max_messages: usize, timeout: Duration) -> Result<Vec<Delivery>> {

@@ -55,13 +55,14 @@ impl Session {
                 copy,
             )?);
         }
-        for (number, queue) in queues().filter(|_| found.is_empty()).collect::<Vec<_>>() {
+        let searched: Vec<_> = if found.is_empty() { queues().collect() } else { Vec::new() };
+        for (number, queue) in searched {
             let end = self.offsets.get(&self.copies.group, topic, queue)?.unwrap_or(0);
             let delivered = end.saturating_sub(MAX_DELIVERED)..end;
             found.extend(self.alike(topic, number, delivered, i64::MAX, copy)?);
         }
         // A new id does less harm than that of another job.
-        Ok(found.pop().filter(|_| found.is_empty()))
+        Ok(if found.len() == 1 { found.pop() } else { None })
     }
 
     /// The messages in a part of a queue that can be the original.

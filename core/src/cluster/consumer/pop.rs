@@ -9,13 +9,14 @@ use super::leases::{Ending, Handle, Job, Lease, Leases, State};
 use super::sources::{Content, LOOK_EVERY, Source};
 use super::turns::Popped;
 use crate::cluster::client::{Answer, Call, Records, code, is_unanswered, now_ms};
+use crate::delivery::group::moves::record::is_retry;
 use crate::delivery::group::{
     Delivery, DeliveryOwner, Failure, Outcome, Rate, Reason, Receipt, Receiver,
 };
 use crate::files::codec::RecordView;
 use crate::files::codec::pop::{pop_origin, pop_retry_topics};
 use crate::files::codec::properties::{
-    PROPERTY_ATTEMPTS, PROPERTY_DELIVERED, PROPERTY_EXPIRES, PROPERTY_MOVED, PROPERTY_ORIGIN_GROUP,
+    PROPERTY_ATTEMPTS, PROPERTY_DELIVERED, PROPERTY_EXPIRES, PROPERTY_ORIGIN_GROUP,
     PROPERTY_POP_HANDLE,
 };
 use crate::log::commit_log::MessageView;
@@ -302,7 +303,7 @@ impl Session {
             has_failed_to_end: false,
         };
         let id = self.leases.lock().add(lease, begin + self.lease() / 2);
-        let is_new = attempts == 0 && (!is_copy || message.property(PROPERTY_MOVED).is_some());
+        let is_new = attempts == 0 && (!is_copy || !is_retry(&message));
         let was_taken = crashes > 0 || message.property(PROPERTY_DELIVERED).is_some();
         let expires_ms = message.property(PROPERTY_EXPIRES).and_then(|it| it.parse::<i64>().ok());
         if is_new && !is_foreign {

@@ -70,7 +70,7 @@ impl Tracked {
 
     /// When another POP may join those in flight.
     fn overlap_at(&self) -> Option<Instant> {
-        self.popped_at.filter(|_| self.rest > 0).map(|at| at + OVERLAP_AFTER)
+        if self.rest > 0 { self.popped_at.map(|at| at + OVERLAP_AFTER) } else { None }
     }
 
     fn watch_at(&self) -> Option<Instant> {

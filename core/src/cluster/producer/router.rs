@@ -86,7 +86,8 @@ impl Producer {
         let mut topics = self.router.topics.lock();
         let mut failed = VecDeque::new();
         for entry in take().into_iter().rev() {
-            let Some(selector) = entry.target.selector.filter(|_| can_route) else {
+            let selector = if can_route { entry.target.selector } else { None };
+            let Some(selector) = selector else {
                 failed.push_front(entry);
                 continue;
             };

@@ -178,8 +178,8 @@ impl Run {
     /// Reads a record in a topic. `None` unless a broker has delivered it after a handover.
     pub(super) fn delivered_by_broker(run: &RecordView<'_>) -> Option<Self> {
         // A directory marks its own deliveries with this offset.
-        run.property(PROPERTY_DEQUEUED).filter(|_| run.prepared_transaction_offset() == 0)?;
-        Self::of(run)
+        run.property(PROPERTY_DEQUEUED)?;
+        if run.prepared_transaction_offset() == 0 { Self::of(run) } else { None }
     }
 }
 

@@ -264,7 +264,9 @@ impl Series {
             let what = format!("the master of {SERIES_TOPIC} is down");
             return Err(Error::new(Status::BrokerUnavailable, what));
         }
-        let due = || table.progress(group).map(|it| it.1.filter(|_| it.0 == Some(job.fingerprint)));
+        let due = || {
+            table.progress(group).map(|it| if it.0 == Some(job.fingerprint) { it.1 } else { None })
+        };
         if let Some(due_ms) = due()?.filter(|due_ms| is_ahead(job, *due_ms)) {
             return Ok(Some(due_ms));
         }

@@ -68,7 +68,7 @@ impl<'o> Table<'o> {
         let (Some(fingerprint), due_ms) = self.progress(group)? else { return Ok(None) };
         let is_same = fingerprint == job.fingerprint
             || self.job(group)?.is_some_and(|it| it.fingerprint == fingerprint && it.is_like(job));
-        Ok(due_ms.filter(|_| is_same))
+        Ok(if is_same { due_ms } else { None })
     }
 
     /// Whether no program has begun or cancelled a series, or has given it another job.

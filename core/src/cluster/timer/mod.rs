@@ -203,8 +203,8 @@ pub(super) fn is_run_of(message: &MessageView, topic: &str, key: &str) -> bool {
 
 fn series_of(message: &MessageView, topic: &str) -> Option<String> {
     let properties = JobProperties::of(&message.record());
-    let key = properties.series().filter(|_| properties.topic() == topic)?;
-    Some(String::from_utf8_lossy(key).into_owned())
+    let key = properties.series()?;
+    (properties.topic() == topic).then(|| String::from_utf8_lossy(key).into_owned())
 }
 
 pub(super) fn unique_key_of(message: &MessageView) -> String {

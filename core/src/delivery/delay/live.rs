@@ -61,10 +61,10 @@ impl LiveBytes {
         file.and_then(|file| self.files.get_mut(file)).map(add);
     }
 
-    pub(super) fn add_delayed(&mut self, offset: u64, bytes: u32) {
+    pub(super) fn add_delayed(&mut self, offset: u64, records: u64, bytes: u64) {
         self.add(offset, |live| {
-            live.delayed += u64::from(bytes);
-            live.records += 1;
+            live.delayed += bytes;
+            live.records += records;
         });
     }
 

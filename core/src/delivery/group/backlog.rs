@@ -13,7 +13,6 @@ mod contents;
 mod filters;
 mod lists;
 mod located;
-mod moved;
 mod positions;
 mod selection;
 mod snapshot;
@@ -25,8 +24,7 @@ pub(super) use contents::Contents;
 pub use filters::{FilterBacklog, GroupFilter};
 pub use located::{JobInfo, JobPage};
 pub(crate) use located::{Located, LocatedPage, until_read};
-pub(crate) use moved::MovedJob;
-pub(super) use positions::without;
+pub(super) use positions::{Consumed, without};
 pub(crate) use positions::{Positions, SavedPositions};
 pub(crate) use selection::Selection;
 pub(crate) use snapshot::Snapshot;
@@ -38,8 +36,8 @@ use super::retries::retry::{
 use crate::collections::{OffsetSet, OrderedMap, OrderedSet};
 use crate::files::codec::properties::{PROPERTY_REAL_TOPIC, PROPERTY_RESULT};
 use crate::files::mapped::MappedFileQueue;
+use crate::files::state::Topics;
 use crate::files::state::consumer_offsets::check_group;
-use crate::files::state::{RetryQueue, Topics};
 use crate::indexes::consume_queue::ConsumeQueues;
 use crate::log::commit_log::{MessageView, check_topic, find_at};
 use crate::log::jobs::{Job, Jobs};
@@ -49,7 +47,7 @@ use crate::types::names::{
     CHECK_MAX_TIME_TOPIC, DEAD_LETTER_TOPIC_PREFIX, LIGHT_QUEUE_PREFIX, SCHEDULE_TOPIC,
     SYSTEM_TOPIC_PREFIX, group_of_retries,
 };
-use positions::{Consumed, GroupPositions};
+use positions::GroupPositions;
 
 /// How often a count begins at most. It begins again if the log files change meanwhile.
 pub(crate) const MAX_COUNTS: usize = 16;
@@ -206,9 +204,7 @@ impl JobSource<'_> {
             let is_dead = topic.starts_with(DEAD_LETTER_TOPIC_PREFIX);
             for (queue_id, range) in contents.ranges(topic) {
                 let consumed = queues.get(&queue_id).unwrap_or(Consumed::NOTHING);
-                if let Some(RetryQueue::Moved { topic: first, .. }) =
-                    self.settings.retry_queue(topic, queue_id)
-                {
+                if let Some(first) = self.topic_in_turn(topic, queue_id) {
                     // The group can have left that topic.
                     let mut sum = counts.get(&first).copied().unwrap_or_default();
                     let queue = Counted { topic, queue_id, range, consumed };

@@ -183,9 +183,9 @@ consumer_options! {
     /// that you retry. This group also inherits its filters. If it has never had the topic,
     /// `start_from` decides, so the option can stay in your program.
     ///
-    /// In a job queue, the other group also leaves a topic that both have. The jobs that one of
-    /// them has finished then end for both. Joining only logs a warning while the other group has a
-    /// consumer, or if the store cannot tell which jobs this one has skipped.
+    /// The other group also leaves a topic that both have. The jobs that one of them has finished
+    /// then end for both. Joining only logs a warning while the other group has a consumer, or if
+    /// the store cannot tell which jobs the groups have skipped.
     ///
     /// A cluster refuses the option. So do broadcasting consumers, and those of retry and
     /// dead-letter topics.
@@ -382,10 +382,14 @@ impl ConsumerOptions {
         })
     }
 
+    /// Whether `start_from` is not the default of a store without the preset.
+    pub(crate) fn names_start(&self) -> bool {
+        self.start_from != StartFrom::Last || self.named.contains("start_from")
+    }
+
     /// Lets a new group begin with the unfinished jobs, unless the program has chosen its start.
     pub(crate) fn with_job_start(mut self) -> Self {
-        let is_chosen = self.start_from != StartFrom::Last || self.named.contains("start_from");
-        if self.mode != ConsumeMode::Broadcasting && !is_chosen {
+        if self.mode != ConsumeMode::Broadcasting && !self.names_start() {
             self.start_from = StartFrom::First;
             self.skips_finished = true;
         }
@@ -490,7 +494,7 @@ fn describe(
     // The limits of a mode are its values. Its parser names them when it refuses a text.
     let is_mode = limits.is_empty() && kind.starts_with(char::is_uppercase);
     let refused = ConsumerOptions::default().assign(name, "").and_then(Parsed::err);
-    let limits = refused.filter(|_| is_mode).unwrap_or_else(|| limits.to_owned());
+    let limits = if is_mode { refused.unwrap_or_default() } else { limits.to_owned() };
     let default = value::show(name, &format_args!("{default}"));
     OptionInfo { name, rocketmq: "", kind, text, default, limits }
 }

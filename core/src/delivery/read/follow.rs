@@ -257,6 +257,9 @@ impl Follower {
             let Some(file) = self.log.find(end) else {
                 return Stop { position: end, has_size: false };
             };
+            if file.size_stored_at(end) == 0 {
+                return Stop { position: end, has_size: false };
+            }
             let before = end;
             let mut position = end;
             while let Some((next, is_continued)) = self.behind(&file, position) {

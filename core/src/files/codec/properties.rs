@@ -531,7 +531,7 @@ pub(crate) fn zeroed_record_crc(properties: &[u8]) -> Option<&[u8]> {
         found == 0 || found == known || known == b'0' && found.is_ascii_digit()
     };
     let is_zeroed = last.contains(&0) && last.iter().rev().zip(whole).all(fits);
-    last.split_last().map(|(_, rest)| rest).filter(|_| is_zeroed)
+    if is_zeroed { last.split_last().map(|(_, rest)| rest) } else { None }
 }
 
 /// The properties without the record CRC.
@@ -644,7 +644,7 @@ mod tests {
     fn ten_digits_are_read_as_by_a_loop() {
         let by_loop = |digits: &[u8]| {
             let text: String = digits.iter().rev().map(|byte| char::from(*byte)).collect();
-            text.parse::<u32>().ok().filter(|_| digits.iter().all(u8::is_ascii_digit))
+            if digits.iter().all(u8::is_ascii_digit) { text.parse::<u32>().ok() } else { None }
         };
         for start in [*b"0000000000", *b"9999999993", *b"5927694924", *b"1234567890"] {
             for (index, byte) in (0..10).flat_map(|index| (0..=255).map(move |it| (index, it))) {

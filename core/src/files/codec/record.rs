@@ -548,7 +548,10 @@ fn usual_layout(bytes: &[u8], physical_offset: u64) -> Option<RecordLayout> {
     if !usual || long(at::PHYSICAL_OFFSET) != physical_offset {
         return None;
     }
-    let record = bytes.get(..size as usize).filter(|_| size <= i32::MAX.cast_unsigned())?;
+    let record = bytes.get(..size as usize)?;
+    if size > i32::MAX.cast_unsigned() {
+        return None;
+    }
     let body_bytes = word(HEAD_BYTES - 4);
     let topic_at = (body_bytes as usize).checked_add(HEAD_BYTES)?;
     let topic_bytes = *record.get(topic_at)?;

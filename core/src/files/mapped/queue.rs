@@ -136,7 +136,7 @@ pub(crate) fn is_left_by_system(name: &OsStr) -> bool {
 /// name.
 pub(crate) fn start_of(name: &OsStr) -> Option<u64> {
     let is_number = name.len() == 20 && name.as_encoded_bytes().iter().all(u8::is_ascii_digit);
-    name.to_str()?.parse().ok().filter(|_| is_number)
+    if is_number { name.to_str()?.parse().ok() } else { None }
 }
 
 fn check_each(files: &[FoundFile]) -> Result<()> {

@@ -3,6 +3,7 @@
 mod delivery_state;
 mod leftovers;
 mod paused;
+mod skips;
 mod starts;
 mod subscriptions;
 
@@ -17,6 +18,8 @@ use self::delivery_state::DeliveryStateTable;
 use self::leftovers::LeftoverTable;
 pub(crate) use self::leftovers::{Departure, LeftTopic, Leftovers};
 pub(crate) use self::paused::Paused;
+pub(crate) use self::skips::Skip;
+use self::skips::Skips;
 pub(crate) use self::starts::Start;
 use self::starts::Starts;
 use self::subscriptions::Subscriptions;
@@ -40,6 +43,8 @@ const CONTINUED: &str = "continued";
 const UNTRACKED: &str = "untrackedBefore";
 /// In cairnlog's own field: see [`ConsumerOffsets::replay_from`].
 const REPLAY_FROM: &str = "replayFrom";
+/// In cairnlog's own field: see [`ConsumerOffsets::retries_from`].
+const RETRIES_FROM: &str = "retriesFrom";
 /// In cairnlog's own field: the groups whose consumers had different filters for a topic.
 const MIXED: &str = "mixed";
 /// In cairnlog's own field: the paused topics of each group.
@@ -85,12 +90,15 @@ pub(super) struct OffsetTable {
     log_end: Option<u64>,
     /// See [`ConsumerOffsets::replay_from`].
     replay_from: Option<u64>,
+    /// See [`ConsumerOffsets::retries_from`].
+    retries_from: Option<u64>,
     /// The topics that each group has begun to consume.
     begun: OrderedMap<String, OrderedSet<String>>,
     /// The groups whose consumers had different filters for a topic.
     mixed: OrderedSet<String>,
     subscriptions: Subscriptions,
     starts: Starts,
+    skips: Skips,
     /// See [`ConsumerOffsets::has_continued`]. The keys are `topic@group`.
     continued: OrderedMap<String, OrderedSet<String>>,
     leftovers: LeftoverTable,
@@ -136,6 +144,7 @@ impl OffsetTable {
         self.delivery_state.retain(is_kept);
         self.subscriptions.retain(is_kept);
         self.starts.retain(|key, _| is_kept(key));
+        self.skips.retain(|key, _| is_kept(key));
         self.continued.retain(|key, _| is_kept(key));
         self.offsets.len() < before
     }
@@ -180,8 +189,10 @@ impl Content for OffsetTable {
             has_light_table,
             log_end,
             replay_from: notes.get(REPLAY_FROM).and_then(Value::as_u64),
+            retries_from: notes.get(RETRIES_FROM).and_then(Value::as_u64),
             subscriptions: Subscriptions::decode(&notes, &begun),
             starts: starts::decode(&notes),
+            skips: skips::decode(&notes),
             continued: serde_json::from_value(note(CONTINUED)).unwrap_or_default(),
             leftovers: LeftoverTable::decode(&notes),
             begun,
@@ -221,6 +232,7 @@ impl Content for OffsetTable {
         let mut notes = Map::new();
         notes.extend(self.log_end.map(|log_end| (LOG_END.to_owned(), log_end.into())));
         notes.extend(self.replay_from.map(|from| (REPLAY_FROM.to_owned(), from.into())));
+        notes.extend(self.retries_from.map(|from| (RETRIES_FROM.to_owned(), from.into())));
         if !self.begun.is_empty() {
             notes.insert(BEGUN.to_owned(), serde_json::json!(self.begun));
         }
@@ -229,6 +241,7 @@ impl Content for OffsetTable {
         }
         self.subscriptions.encode(&mut notes);
         starts::encode(&self.starts, &mut notes);
+        skips::encode(&self.skips, &mut notes);
         if !self.continued.is_empty() {
             notes.insert(CONTINUED.to_owned(), serde_json::json!(self.continued));
         }
@@ -246,6 +259,8 @@ impl Content for OffsetTable {
     }
 
     fn merge_recovered(&mut self, recovered: RecoveredPosition) {
+        // Live positions know each retry, or name it as pending.
+        self.retries_from = None;
         // The file also has skipped messages, and what earlier processes have left.
         let key = recovered.key.clone();
         let queue_id = recovered.queue_id;
@@ -274,8 +289,12 @@ impl Content for OffsetTable {
                 let key = key_of(&group, &topic);
                 if begun.insert(topic) {
                     self.starts.extend(addition.starts.remove(&key).map(|it| (key.clone(), it)));
+                    self.skips.extend(addition.skips.remove(&key).map(|it| (key.clone(), it)));
                     let queues = addition.offsets.remove(&key).unwrap_or_default();
                     self.offsets.entry(key).or_default().extend(queues);
+                } else if addition.skips.get(&key) != self.skips.get(&key) {
+                    // A consumer has joined with another filter.
+                    self.skips.remove(&key);
                 }
             }
         }
@@ -318,15 +337,21 @@ impl ConsumerOffsets {
     }
 
     /// The name of a store's file, and its content with what groups have done since the last write.
-    /// `None` if they have done nothing.
+    /// `None` if they have done nothing. The log had this end before the call.
     pub(crate) fn with_live_positions(
         disk: Arc<dyn Disk>,
         store: &Path,
         boot_id: Option<u64>,
+        log_end: u64,
     ) -> Result<Option<(&'static str, Vec<u8>)>> {
         let name = OffsetTable::file(&*disk, &store.join(super::CONFIG_DIRECTORY));
         let offsets = Self::load(disk, store)?;
         offsets.take_left(boot_id)?;
+        offsets.0.change(|table| {
+            let pending = table.pending_retries.iter().map(|(_, _, it)| it.log_end);
+            table.retries_from.get_or_insert(pending.fold(log_end, u64::min));
+            false
+        });
         offsets.0.is_dirty().then(|| Ok((name, offsets.to_json()?))).transpose()
     }
 
@@ -532,8 +557,11 @@ impl ConsumerOffsets {
                 .filter_map(|key| Some((key.clone(), table.offsets.get(&key)?.clone())));
             let starts =
                 keys.clone().filter_map(|key| Some((key.clone(), *table.starts.get(&key)?)));
+            let skips =
+                keys.clone().filter_map(|key| Some((key.clone(), table.skips.get(&key)?.clone())));
             OffsetTable {
                 offsets: offsets.collect(),
+                skips: skips.collect(),
                 starts: starts.collect(),
                 subscriptions: table.subscriptions.part(keys),
                 begun: OrderedMap::from([(group.to_owned(), begun)]),
@@ -560,6 +588,24 @@ impl ConsumerOffsets {
 
     pub(crate) fn set_replay_from(&self, from: Option<u64>) {
         self.0.change(|table| std::mem::replace(&mut table.replay_from, from) != from);
+    }
+
+    /// The offsets may not know the retries and dead letters from this physical offset on. They know
+    /// no seek that is later than these. `None` if that is unknown.
+    pub(crate) fn retries_from(&self) -> Option<u64> {
+        self.0.read(|table| table.retries_from)
+    }
+
+    /// This alone is no reason to write the file. A slave keeps what its master has noted.
+    pub(crate) fn set_retries_from(&self, from: u64) {
+        if self.0.is_dirty() {
+            self.0.change(|table| {
+                if table.replay_from.is_none() {
+                    table.retries_from = Some(from);
+                }
+                false
+            });
+        }
     }
 
     /// The groups that have begun with a topic, or have an offset in it. Sorted.
@@ -634,6 +680,11 @@ impl ConsumerOffsets {
     /// Forgets that a group has consumed a topic.
     pub(crate) fn remove_topic(&self, group: &str, topic: &str) {
         self.0.change(|table| table.remove_topic(group, topic));
+    }
+
+    /// Call this before the last write. The file of an open store has a shorter form.
+    pub(crate) fn close(&self) {
+        self.0.change(|table| table.delivery_state.close());
     }
 
     /// Like [`Self::persist_after`], also if nothing has changed.

@@ -252,8 +252,9 @@ impl LivePositions {
         let Some(words) = table.words.clone() else { return };
         table.block_indexes.retain(|key, queues| {
             let is_gone = is_gone(key);
-            let gone = queues.values().filter(|_| is_gone);
-            gone.for_each(|block_index| words.store(block_index + OFFSET_AT, 0));
+            if is_gone {
+                queues.values().for_each(|block_index| words.store(block_index + OFFSET_AT, 0));
+            }
             !is_gone
         });
     }

@@ -560,8 +560,7 @@ fn look_at(
     directory: QueueDirectory,
 ) -> Result<Option<std::result::Result<FoundQueue, ()>>> {
     // A file whose name is not that of a queue file belongs to another program and is left alone.
-    let named =
-        |entry: Entry| Some((start_of(&entry.name).filter(|_| entry.is_file)?, entry.size_bytes));
+    let named = |entry: Entry| start_of(&entry.name).zip(entry.is_file.then_some(entry.size_bytes));
     let found: Vec<_> = list(disk, &directory.path)?.into_iter().filter_map(named).collect();
     let Some(file_bytes) = found.first().map(|(_, size_bytes)| *size_bytes) else {
         return Ok(None);

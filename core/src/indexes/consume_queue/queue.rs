@@ -287,6 +287,21 @@ impl ConsumeQueue {
         })
     }
 
+    /// The index of the first message at or after a physical offset, or the end of the queue.
+    pub(crate) fn first_from(&self, physical_offset: u64) -> Result<u64> {
+        let Range { mut start, mut end } = self.range();
+        while start < end {
+            let middle = start.midpoint(end);
+            let unit = self.units(middle..middle + 1).next().transpose()?;
+            if unit.is_none_or(|unit| unit.physical_offset < physical_offset) {
+                start = middle + 1;
+            } else {
+                end = middle;
+            }
+        }
+        Ok(end)
+    }
+
     /// Reads units from the index `next` on, and sets it to the index after them.
     fn read_block(&self, next: &mut u64, end: u64) -> Result<Vec<Unit>> {
         let units = self.read(*next, UNITS_AT_ONCE.min(end - *next))?;

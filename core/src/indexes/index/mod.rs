@@ -376,7 +376,7 @@ impl Index {
         loop {
             let oldest = {
                 let files = self.files.read();
-                let oldest = files.first().filter(|_| files.len() > 1).cloned();
+                let oldest = if files.len() > 1 { files.first().cloned() } else { None };
                 oldest.filter(|file| file.header().end_offset < min_offset)
             };
             let Some(oldest) = oldest else {

@@ -98,7 +98,7 @@ impl Run {
             Some((first, u32::from_be_bytes(crc.try_into().ok()?)))
         };
         let index: Option<_> = bytes.chunks_exact(INDEX_ITEM_BYTES).map(item).collect();
-        let index = index.filter(|_| crc::sum(&bytes) == id.index_crc);
+        let index = if crc::sum(&bytes) == id.index_crc { index } else { None };
         let index = index.ok_or_else(|| damaged(&path))?;
         Ok(Self { id, path, file, index, cache: Mutex::default() })
     }

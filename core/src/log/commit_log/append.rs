@@ -320,14 +320,21 @@ impl FindQueue for &QueueState {
 }
 
 /// A topic and a queue id, which the caller has checked.
-impl FindQueue for (&TopicTable, (&str, i32)) {
+#[derive(Clone, Copy)]
+pub(crate) struct QueueByName<'a> {
+    pub(crate) topics: &'a TopicTable,
+    pub(crate) topic: &'a str,
+    pub(crate) queue_id: i32,
+}
+
+impl FindQueue for QueueByName<'_> {
     #[inline(always)]
     fn with<'l, T>(
         self,
         locked: &mut LockedLog<'l>,
         write: impl FnOnce(&mut LockedLog<'l>, &QueueState) -> T,
     ) -> T {
-        let (topics, (topic, queue_id)) = self;
+        let Self { topics, topic, queue_id } = self;
         let queue = locked.state.recent.take(topics, topic, queue_id);
         let appended = write(locked, &queue);
         locked.state.recent.give_back(queue);

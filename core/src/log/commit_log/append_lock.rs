@@ -220,7 +220,7 @@ mod tests {
     /// In RocketMQ, an exception inside the lock does not reset the time at which the lock was
     /// taken. All later puts are then refused as busy (F10).
     #[test]
-    fn f10_a_panic_inside_the_lock_does_not_leave_it_busy() {
+    fn a_panic_inside_the_lock_does_not_leave_it_busy() {
         let lock = AppendLock::new(AppendLockKind::Mutex, ());
         let panicked = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
             let _held = lock.lock();

@@ -30,9 +30,17 @@ const RECORD_OVERHEAD_BYTES: u64 = 65_536;
 /// System flag bits that only the store sets.
 const STORE_BITS: i32 = sys_flag::NEED_UNWRAP | sys_flag::INNER_BATCH;
 
-/// Stands for the delay level of a message with a due time, a TTL, a priority or a unique key, or
-/// of one that concerns the job table in another way.
-pub(crate) const HAS_JOB_OPTIONS: u32 = u32::MAX;
+/// What the writer does with a message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum MessageKind {
+    /// It goes to its queue as it is.
+    Plain,
+    /// It waits in the queue of this delay level, which is at least 1.
+    DelayLevel(u32),
+    /// It has a due time, a TTL, a priority or a unique key, or concerns the job table in another
+    /// way.
+    Job,
+}
 
 /// Turns messages into records.
 #[derive(Debug, Clone)]
@@ -125,14 +133,16 @@ impl RecordBuilder {
         self.are_new
     }
 
-    /// The delay level of a message, 0 for none, or [`HAS_JOB_OPTIONS`].
     #[inline(always)]
-    pub(crate) fn delay_level(&self, message: &Message<'_>, topic: &str) -> Result<u32> {
+    pub(crate) fn classify(&self, message: &Message<'_>, topic: &str) -> Result<MessageKind> {
         let is_waiting = || !message.properties.is_empty() && topic == SCHEDULE_TOPIC;
         if message.has_job_options() || may_inherit(message) || is_waiting() {
-            return Ok(HAS_JOB_OPTIONS);
+            return Ok(MessageKind::Job);
         }
-        self.level(message, topic)
+        Ok(match self.level(message, topic)? {
+            0 => MessageKind::Plain,
+            level => MessageKind::DelayLevel(level),
+        })
     }
 
     /// The delay level of a message, 0 for none. Messages of prepared or rolled back transactions

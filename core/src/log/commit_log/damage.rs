@@ -31,7 +31,10 @@ pub(crate) fn record_before(queue: &MappedFileQueue, offset: u64) -> Option<Mess
 pub(crate) fn check_undamaged_at(queue: &MappedFileQueue, offset: u64) -> Result<()> {
     let Some(start) = queue.pin(offset).map(|pin| pin.file().start()) else { return Ok(()) };
     let good_end = record_before(queue, offset).map_or(0, |it| it.end_offset().get()).max(start);
-    let Some(pin) = queue.pin(good_end).filter(|_| good_end <= offset) else { return Ok(()) };
+    if good_end > offset {
+        return Ok(());
+    }
+    let Some(pin) = queue.pin(good_end) else { return Ok(()) };
     let parsed = parse(pin.bytes(), good_end, CrcCheck::Verify);
     check_pages(&pin, &parsed)?;
     parsed.map(drop).map_err(|defect| defect_at(&pin, good_end, defect))

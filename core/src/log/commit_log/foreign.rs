@@ -99,7 +99,7 @@ pub(crate) fn check_owner(
         }
     };
     let foreign = files.iter().find(is_foreign).map(|(file, _)| store_path.join(file.name));
-    match foreign.or_else(|| foreign_index_file(disk, store_path).filter(|_| !is_store)) {
+    match foreign.or_else(|| if is_store { None } else { foreign_index_file(disk, store_path) }) {
         Some(path) => {
             let what = "the file belongs to another program, and a store would replace it";
             let error = Error::new(Status::ForeignFile, what).at_path(path);

@@ -17,9 +17,9 @@ mod topics;
 mod walk;
 pub(crate) mod walk_files;
 
-pub(crate) use append::{CommitLog, CommitLogParts, LockedLog, Publish};
+pub(crate) use append::{CommitLog, CommitLogParts, FindQueue, LockedLog, Publish, QueueByName};
 pub(crate) use build_record::{
-    Delayed, HAS_JOB_OPTIONS, RecordBuilder, check_queue_id, check_topic, properties_of, waits,
+    Delayed, MessageKind, RecordBuilder, check_queue_id, check_topic, properties_of, waits,
 };
 pub(crate) use damage::{check_undamaged_at, record_before};
 pub use message_view::MessageView;

@@ -217,7 +217,8 @@ pub(crate) fn plan_with(
     };
     let batch_start = open_batch.first().map(|first| first.physical_offset().get());
     let batch_start = batch_start.filter(|start| before.may_be_torn_at(*start) || damage.is_some());
-    for message in open_batch.iter().filter(|_| batch_start.is_none()) {
+    let kept = if batch_start.is_none() { &open_batch[..] } else { &[] };
+    for message in kept {
         records += 1;
         last_timestamp_ms = last_timestamp_ms.max(message.store_timestamp_ms());
         count_in_queue(&message.record(), topics);
@@ -225,7 +226,7 @@ pub(crate) fn plan_with(
     let (end, tail, damage) = match batch_start.or(is_pending.then_some(end)) {
         Some(start) => {
             let torn = || damage_in_log(queue, start, "a batch was written in part");
-            let error = damage.filter(|_| !before.may_be_torn_at(start) && !is_pending);
+            let error = if before.may_be_torn_at(start) || is_pending { None } else { damage };
             (
                 start,
                 Some(start..tail.map_or(end, |tail| tail.end)),
@@ -234,9 +235,9 @@ pub(crate) fn plan_with(
         }
         None => (end, tail, damage),
     };
-    let damage = damage.map(|error| match missing.filter(|_| before.is_copy_of_open()) {
-        Some(durable) => copy_lacks_end(end, durable),
-        None => error.to_string(),
+    let damage = damage.map(|error| match missing {
+        Some(durable) if before.is_copy_of_open() => copy_lacks_end(end, durable),
+        _ => error.to_string(),
     });
     let files = queue.files();
     for file in &files {

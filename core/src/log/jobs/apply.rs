@@ -133,12 +133,17 @@ impl Table {
 
     /// Removes a row because of a record. Returns the physical offset in the id of its job.
     pub(super) fn end(&mut self, job: Job, record: &RecordView<'_>) -> Result<u64> {
-        if job.is_level {
-            self.summary.level_change = record.end_offset().get();
-        } else {
-            self.summary.last_change = record.physical_offset().get();
-        }
+        self.note_end(job, &(record.physical_offset().get()..record.end_offset().get()));
         self.remove(job)
+    }
+
+    /// Notes that the record in this part of the log ends a row.
+    pub(super) fn note_end(&mut self, job: Job, record: &Range<u64>) {
+        if job.is_level {
+            self.summary.level_change = record.end;
+        } else {
+            self.summary.last_change = record.start;
+        }
     }
 
     /// Removes the row that a record cancels or replaces.

@@ -21,9 +21,11 @@ mod level_queues;
 mod levels;
 mod manifest;
 mod outboxes;
+mod own_deliveries;
 mod record;
 mod replay;
 mod revoked;
+mod row_sizes;
 mod states;
 mod table;
 mod tracking;
@@ -36,6 +38,7 @@ use std::sync::{Arc, OnceLock, Weak};
 
 pub(crate) use level_queues::{Levels, level_of};
 pub(crate) use outboxes::{OutboxNote, RelayedRow};
+pub(crate) use own_deliveries::OwnDelivery;
 pub(crate) use record::{
     CLOCK_NOTE, FILE_NOTE, Identity, JobProperties, KEYS_NOTE, OUTBOX_NOTE, REVOCATION_NOTE, Rule,
     SECOND_MARKER,

@@ -279,6 +279,6 @@ impl<'a> JobProperties<'a> {
         let named = self.cancels?;
         let topic = self.real_topic.unwrap_or_default();
         let key = named.strip_prefix(topic).and_then(|rest| rest.strip_prefix(b"+"));
-        Some(key.filter(|_| self.broker_key != Some(named)).unwrap_or(named))
+        Some(if self.broker_key == Some(named) { named } else { key.unwrap_or(named) })
     }
 }

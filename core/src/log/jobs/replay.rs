@@ -55,7 +55,10 @@ impl JobsParts {
     /// Whether a table has passed records of delay levels without making rows, as version 0.1.0
     /// does.
     pub(super) fn lacks_levels(&self, summary: &Summary) -> Result<bool> {
-        let queues = self.levels.used().into_iter().filter(|_| summary.level_change == 0);
+        if summary.level_change > 0 {
+            return Ok(false);
+        }
+        let queues = self.levels.used().into_iter();
         let first: Vec<u64> = queues.map(|it| offset_of(&it, 0)).collect::<Result<_>>()?;
         Ok(first.iter().any(|offset| *offset < summary.position))
     }

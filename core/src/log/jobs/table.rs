@@ -11,12 +11,13 @@ use std::sync::Arc;
 use super::JobsParts;
 use super::level_queues::{Levels, UnitsAhead};
 use super::record::{JobProperties, Rule};
+use super::row_sizes::{FileRows, RowSizes};
 use crate::collections::OrderedMap;
 use crate::files::clock::ClockStep;
 use crate::files::codec::{RecordView, fnv_1a};
 use crate::files::mapped::MappedFileQueue;
 use crate::indexes::sorted_set::{Entry, Snapshot, SortedSet};
-use crate::log::commit_log::find_at;
+use crate::log::commit_log::{MessageView, find_at};
 use crate::runtime::error::Result;
 use crate::sys::disk::Access;
 use crate::types::names::SCHEDULE_TOPIC;
@@ -304,6 +305,7 @@ pub(crate) struct Table {
     flush_above: usize,
     /// Rows that are being delivered, in their order. The next delivery looks up the first one.
     delivering: VecDeque<Job>,
+    sizes: RowSizes,
 }
 
 impl Table {
@@ -320,6 +322,7 @@ impl Table {
             limited_with: None,
             flush_above: 0,
             delivering: VecDeque::new(),
+            sizes: RowSizes::new(parts.log.file_size_bytes()),
         }
     }
 
@@ -365,6 +368,20 @@ impl Table {
 
     pub(crate) fn by_offset(&self, offsets: Range<u64>) -> impl Iterator<Item = Result<Job>> {
         rows(self.set.content(), offsets)
+    }
+
+    /// The rows in each log file before a physical offset. The table counts each row once, and only
+    /// some in each call. `None` until it has counted all of these.
+    pub(crate) fn rows_by_file(&mut self, end: u64) -> Result<Option<Vec<FileRows>>> {
+        let from = self.sizes.counted_before;
+        if from < end {
+            let mut jobs: Vec<Job> =
+                self.by_offset(from..end).take(ROWS_AT_ONCE + 1).collect::<Result<_>>()?;
+            let next = jobs.drain(ROWS_AT_ONCE.min(jobs.len())..).next();
+            self.sizes.counted_before = next.map_or(end, |next| next.offset);
+            jobs.iter().for_each(|job| self.sizes.add(job.offset, job.size_bytes));
+        }
+        Ok((end <= self.sizes.counted_before).then(|| self.sizes.before(end)))
     }
 
     /// All jobs, in the order in which they are due.
@@ -480,21 +497,34 @@ impl Table {
         let entries = job.entries().into_iter().chain(id_entries(job, first));
         entries.chain(name_entries(job, record, properties)).for_each(|it| self.set.insert(it));
         self.earliest = self.earliest.min((due_ms, offset));
+        self.sizes.add(offset, job.size_bytes);
     }
 
     /// Removes a row, and returns the physical offset in the id of its job. If the record is gone,
     /// the entries of its names stay until they are [garbage](is_garbage).
     pub(super) fn remove(&mut self, job: Job) -> Result<u64> {
         let first = self.first_offset(&job)?;
+        let message = find_at(&self.log, job.offset);
+        let record = message.as_ref().map(MessageView::record);
+        let properties = record.as_ref().map(JobProperties::of);
+        self.remove_with(job, first, record.as_ref().zip(properties.as_ref()));
+        Ok(first)
+    }
+
+    /// Like [`Self::remove`], for a caller that has the id of the job and its record.
+    pub(super) fn remove_with(
+        &mut self,
+        job: Job,
+        first: u64,
+        record: Option<(&RecordView<'_>, &JobProperties<'_>)>,
+    ) {
         self.stop_delivering(job);
         job.entries().into_iter().chain(id_entries(job, first)).for_each(|it| self.set.remove(it));
-        if let Some(message) = find_at(&self.log, job.offset) {
-            let record = message.record();
-            let names = name_entries(job, &record, &JobProperties::of(&record));
-            names.into_iter().for_each(|entry| self.set.remove(entry));
+        if let Some((record, properties)) = record {
+            name_entries(job, record, properties).into_iter().for_each(|it| self.set.remove(it));
         }
         self.summary.topics.remove(job.topic);
-        Ok(first)
+        self.sizes.remove(job.offset, job.size_bytes);
     }
 
     fn stop_delivering(&mut self, job: Job) {

@@ -224,14 +224,27 @@ impl Table {
         self.for_each_key(offsets, |table, held| table.release(held.hash).map(|_| ()))
     }
 
-    /// The keys in a range of the log that still count: the physical offsets of their records, and
-    /// their sizes in a note.
-    pub(crate) fn live_keys(
+    /// Looks at the first keys in a range of the log. Calls `visit` for those that still count, with
+    /// the physical offset of their record and their size in a note. Returns where to continue.
+    pub(crate) fn visit_live_keys(
         &self,
         offsets: Range<u64>,
         now_ms: i64,
-    ) -> impl Iterator<Item = Result<(u64, u64)>> {
-        self.live(offsets, now_ms).map(|held| held.map(|held| (held.offset, held.size_bytes)))
+        mut visit: impl FnMut(u64, u64),
+    ) -> Result<Option<u64>> {
+        let mut last = offsets.start;
+        for (seen, held) in self.held(offsets).enumerate() {
+            let held = held?;
+            // A note has many keys.
+            if seen >= ROWS_AT_ONCE && held.offset > last {
+                return Ok(Some(held.offset));
+            }
+            last = held.offset;
+            if held.until_ms >= now_ms {
+                visit(held.offset, held.size_bytes);
+            }
+        }
+        Ok(None)
     }
 
     fn live(&self, offsets: Range<u64>, now_ms: i64) -> impl Iterator<Item = Result<Held>> {

@@ -50,7 +50,7 @@ impl Writer {
                 );
                 return Err(Error::new(Status::Conflict, what).at_offset(next));
             }
-            let queue = (&*self.topics, (topic, queue_id));
+            let queue = self.by_name(topic, queue_id);
             locked.find_queue_and_write(new_records, queue, count, Publish::AtOnce)
         })
     }

@@ -66,10 +66,10 @@ impl Writer {
             let body = self.builder.plain(message, queue.topic_name())?;
             return self.log.try_write_plain(body, queue, calls);
         }
-        let queue = (message.topic, self.partitioner.known(message)?);
+        let queue = self.by_name(message.topic, self.partitioner.known(message)?);
         let body = self.builder.plain(message, message.topic)?;
         check_topic(message.topic).ok()?;
-        self.log.try_write_plain(body, (&*self.topics, queue), calls)
+        self.log.try_write_plain(body, queue, calls)
     }
 }
 

@@ -78,10 +78,7 @@ impl Writer {
                 0 => self.noting(builder, topic, concerns_table, || {
                     self.write_now(builder, &message, topic, queue_id)
                 }),
-                level => {
-                    let clock = self.clock_steps.hold();
-                    self.write_level(builder, &message, topic, queue_id, level, clock.now_ms)
-                }
+                level => self.write_level_from_now(builder, &message, topic, queue_id, level),
             };
         }
         let message = self.checked_special(builder, &message)?;
@@ -168,7 +165,8 @@ impl Writer {
         // The end is counted from the time at which consumers can get the message.
         let ready_ms = due_ms.max(now_ms).saturating_add(builder.wait_ms(level));
         let end = expires.map(|after| ready_ms.saturating_add(milliseconds(after)));
-        let window_ms = unique_key.filter(|_| rule.is_none()).map(|_| self.deduplicator.window_ms);
+        let window_ms =
+            (unique_key.is_some() && rule.is_none()).then_some(self.deduplicator.window_ms);
         let added = [
             (PROPERTY_EXPIRES, end.map(|end| end.to_string())),
             (PROPERTY_PRIORITY, (priority > 0).then(|| priority.to_string())),
@@ -227,7 +225,8 @@ impl Writer {
         let Message { topic, queue_id, .. } = *message;
         let message = Message { properties: &properties, ..message.without_special() };
         let new_record = builder.timed(&message, topic, queue_id, &own_delay)?;
-        self.for_jobs(|| self.write_waiting(&new_record, (TIMER_TOPIC, 0), topic, queue_id))
+        let queue = self.by_name(TIMER_TOPIC, 0);
+        self.for_jobs(|| self.write_waiting(&new_record, queue, topic, queue_id))
     }
 }
 

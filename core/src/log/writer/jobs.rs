@@ -1,6 +1,7 @@
 //! The job table for those who append: with the right time, and with the records that only the
 //! store itself writes to the timer's topic.
 
+use std::ops::Range;
 use std::slice;
 
 use super::Writer;
@@ -84,27 +85,24 @@ impl Writer {
     }
 
     /// Writes the deliveries of jobs, each to its topic, which the caller has checked. Takes the
-    /// append lock once, and publishes them together. Stops at the first failure, and adds the
-    /// number of those that are in the log to `written`. The caller then calls
+    /// append lock once, and publishes them together. Stops at the first failure, and adds
+    /// where each is in the log to `written`. The caller then calls
     /// [`Self::after_async_append`].
     pub(crate) fn write_deliveries(
         &self,
         deliveries: &[(&str, NewRecord<'_>)],
-        written: &mut usize,
+        written: &mut Vec<Range<u64>>,
     ) -> Result<()> {
         self.check()?;
         self.check_reserve(deliveries.iter().map(|(_, it)| u64::from(it.size_bytes())).sum())?;
         self.jobs()?.note_each(|note| {
             let mut locked = self.log.lock()?;
             let outcome = deliveries.iter().try_for_each(|(topic, record)| {
-                let queue = (&*self.topics, (*topic, record.fields().queue_id));
-                note(&locked.find_queue_and_write(
-                    slice::from_ref(record),
-                    queue,
-                    1,
-                    Publish::Later,
-                )?);
-                *written += 1;
+                let queue = self.by_name(topic, record.fields().queue_id);
+                let records = slice::from_ref(record);
+                let appended = locked.find_queue_and_write(records, queue, 1, Publish::Later)?;
+                note(&appended);
+                written.push(appended.physical_offset.get()..appended.end_offset().get());
                 Ok(())
             });
             locked.publish();

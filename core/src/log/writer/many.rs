@@ -3,7 +3,7 @@
 use std::slice;
 
 use super::{Caller, Pending, Writer};
-use crate::log::commit_log::{LockedLog, Publish, check_topic};
+use crate::log::commit_log::{LockedLog, MessageKind, Publish, check_topic};
 use crate::runtime::error::Result;
 use crate::sys::Moment;
 use crate::types::message::Message;
@@ -102,21 +102,16 @@ impl Writer {
             if message.body.len() > TURN_BYTES {
                 break;
             }
-            let queue = (topic, queue_id);
+            let queue = self.by_name(topic, queue_id);
             let appended = if let Some(body) = self.builder.plain(message, topic) {
-                locked.write_plain(body, (&*self.topics, queue), Publish::Later)?
-            } else if self.builder.delay_level(message, topic)? > 0 {
+                locked.write_plain(body, queue, Publish::Later)?
+            } else if self.builder.classify(message, topic)? != MessageKind::Plain {
                 break;
             } else {
                 let mut new_record = self.builder.message(message, topic, queue_id);
                 self.builder.check(message, &mut new_record)?;
                 let new_records = slice::from_ref(&new_record);
-                locked.find_queue_and_write(
-                    new_records,
-                    (&*self.topics, queue),
-                    1,
-                    Publish::Later,
-                )?
+                locked.find_queue_and_write(new_records, queue, 1, Publish::Later)?
             };
             results.push(appended);
             bytes += appended.size_bytes as usize;

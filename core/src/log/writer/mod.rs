@@ -3,7 +3,8 @@
 //!
 //! 1. *Refuse* it if the store is closed or fenced, if it is a new job and the disk is too full, or
 //!    if it must wait for slaves and there are too few.
-//! 2. *Choose its queue*. A delayed message goes to the queue of its delay level.
+//! 2. *Choose its queue*, and classify it ([`MessageKind`]). A delayed message goes to the queue of
+//!    its delay level. A job takes the further steps in `job_options.rs`.
 //! 3. *Check it*, and compute its size and its CRC, while other threads can append. For a message
 //!    with only a body, most of this is known already.
 //! 4. *Lock the log*, take the next queue offset, and encode the record where the log keeps it: in
@@ -54,8 +55,8 @@ use crate::files::codec::properties::InnerBatch;
 use crate::files::codec::record::NewRecord;
 use crate::files::state::Topics;
 use crate::log::commit_log::{
-    CommitLog, Delayed, HAS_JOB_OPTIONS, Publish, QueueState, RecordBuilder, TopicTable,
-    check_topic, waits,
+    CommitLog, Delayed, FindQueue, MessageKind, Publish, QueueByName, QueueState, RecordBuilder,
+    TopicTable, check_topic, waits,
 };
 use crate::log::flush::{Acknowledged, CompletionSink, FlushServices, PendingCompletion};
 use crate::log::jobs::Jobs;
@@ -286,23 +287,40 @@ impl Writer {
         message: &Message<'_>,
     ) -> Result<AppendResult> {
         let (topic, queue_id) = self.queue_of(message)?;
+        self.write_by_kind(builder, message, topic, queue_id, self.by_name(topic, queue_id))
+    }
+
+    #[inline(always)]
+    fn by_name<'a>(&'a self, topic: &'a str, queue_id: i32) -> QueueByName<'a> {
+        QueueByName { topics: &self.topics, topic, queue_id }
+    }
+
+    /// Classifies a message, and writes it. `queue` finds the one with this topic and queue id,
+    /// which the caller has checked.
+    #[inline(always)]
+    fn write_by_kind(
+        &self,
+        builder: &RecordBuilder,
+        message: &Message<'_>,
+        topic: &str,
+        queue_id: i32,
+        queue: impl FindQueue,
+    ) -> Result<AppendResult> {
         if let Some(body) = builder.plain(message, topic) {
-            let queue = (topic, queue_id);
-            return self.log.lock()?.write_plain(body, (&*self.topics, queue), Publish::AtOnce);
+            return self.log.lock()?.write_plain(body, queue, Publish::AtOnce);
         }
-        let level = builder.delay_level(message, topic)?;
-        if level > 0 {
-            return self.write_delayed(builder, message, topic, queue_id, level);
+        match builder.classify(message, topic)? {
+            MessageKind::Plain => {
+                let mut new_record = builder.message(message, topic, queue_id);
+                builder.check(message, &mut new_record)?;
+                let new_records = slice::from_ref(&new_record);
+                self.log.lock()?.find_queue_and_write(new_records, queue, 1, Publish::AtOnce)
+            }
+            MessageKind::DelayLevel(level) => {
+                self.write_level_from_now(builder, message, topic, queue_id, level)
+            }
+            MessageKind::Job => self.write_with_job_options(builder, message, topic, queue_id),
         }
-        let mut new_record = builder.message(message, topic, queue_id);
-        builder.check(message, &mut new_record)?;
-        let queue = (&*self.topics, (topic, queue_id));
-        self.log.lock()?.find_queue_and_write(
-            slice::from_ref(&new_record),
-            queue,
-            1,
-            Publish::AtOnce,
-        )
     }
 
     /// Writes a message as it is to a queue, which the caller has checked.
@@ -330,23 +348,11 @@ impl Writer {
         queue: &QueueState,
     ) -> Result<AppendResult> {
         self.check_appendable(message)?;
-        let topic = queue.topic_name();
-        let queue_id = queue.queue_id;
-        if let Some(body) = self.builder.plain(message, topic) {
-            return self.log.lock()?.write_plain(body, queue, Publish::AtOnce);
-        }
-        let level = self.builder.delay_level(message, topic)?;
-        if level > 0 {
-            return self.write_delayed(&self.builder, message, topic, queue_id, level);
-        }
-        let mut new_record = self.builder.message(message, topic, queue_id);
-        self.builder.check(message, &mut new_record)?;
-        self.log.lock()?.write(slice::from_ref(&new_record), queue, 1, Publish::AtOnce)
+        self.write_by_kind(&self.builder, message, queue.topic_name(), queue.queue_id, queue)
     }
 
-    /// Writes a message with a delay level, or one with a due time, a TTL, a priority or a unique
-    /// key. For the latter, `level` is [`HAS_JOB_OPTIONS`].
-    fn write_delayed(
+    /// Writes a message with a delay level, whose delay begins now.
+    fn write_level_from_now(
         &self,
         builder: &RecordBuilder,
         message: &Message<'_>,
@@ -354,17 +360,8 @@ impl Writer {
         real_queue_id: i32,
         level: u32,
     ) -> Result<AppendResult> {
-        if level == HAS_JOB_OPTIONS {
-            return self.write_with_job_options(builder, message, topic, real_queue_id);
-        }
-        self.write_level(
-            builder,
-            message,
-            topic,
-            real_queue_id,
-            level,
-            self.clock_steps.hold().now_ms,
-        )
+        let clock = self.clock_steps.hold();
+        self.write_level(builder, message, topic, real_queue_id, level, clock.now_ms)
     }
 
     /// Writes a message with a delay level. `now_ms` is from [`ClockSteps::hold`], whose guard the
@@ -381,7 +378,7 @@ impl Writer {
         let own_delay = with_begin(builder.own_delay(level), self.begin_of_delay(now_ms));
         let Delayed { record: new_record, queue_id } =
             builder.delayed(message, topic, real_queue_id, level, &own_delay)?;
-        let queue = (SCHEDULE_TOPIC, queue_id);
+        let queue = self.by_name(SCHEDULE_TOPIC, queue_id);
         self.for_jobs(|| self.write_waiting(&new_record, queue, topic, real_queue_id))
     }
 
@@ -397,7 +394,7 @@ impl Writer {
     fn write_waiting(
         &self,
         new_record: &NewRecord<'_>,
-        queue: (&str, i32),
+        queue: QueueByName<'_>,
         topic: &str,
         real_queue_id: i32,
     ) -> Result<AppendResult> {
@@ -406,8 +403,7 @@ impl Writer {
         let mut locked = self.log.lock()?;
         real.topic.check_kind(QueueKind::Simple)?;
         let new_records = slice::from_ref(new_record);
-        let appended =
-            locked.find_queue_and_write(new_records, (&*self.topics, queue), 1, Publish::AtOnce)?;
+        let appended = locked.find_queue_and_write(new_records, queue, 1, Publish::AtOnce)?;
         real.topic.set_kind(QueueKind::Simple);
         drop(locked);
         self.register_queue(topic, real_queue_id);
@@ -497,7 +493,7 @@ impl Writer {
         queue_id: i32,
         count: u32,
     ) -> Result<AppendResult> {
-        let queue = (&*self.topics, (topic, queue_id));
+        let queue = self.by_name(topic, queue_id);
         self.noting_waiting(topic, || {
             self.log.lock()?.find_queue_and_write(new_records, queue, count, Publish::AtOnce)
         })

@@ -255,7 +255,11 @@ impl Shared {
     /// The engine of this process, if it leads, or if it led when the store was closed.
     fn own_engine(&self) -> Option<&crate::engine::Engine> {
         let last = || {
-            self.election().last_leader().filter(|_| self.closed_as_leader.load(Ordering::Acquire))
+            if self.closed_as_leader.load(Ordering::Acquire) {
+                self.election().last_leader()
+            } else {
+                None
+            }
         };
         self.election().service().or_else(|| last().map(|it| &*it.service)).map(|it| it.engine())
     }

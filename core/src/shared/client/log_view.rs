@@ -130,9 +130,10 @@ impl LogView {
         let unsynced = self.unsynced();
         self.note(self.election.ask_within(limit).flush()?);
         self.unsynced.lock().take_if(|last| Some(*last) == unsynced);
-        let mut suspects =
-            appended.iter().chain(&unsynced).filter(|_| self.election.has_seen_failover());
-        suspects.find(|one| !self.has(one)).map_or(Ok(()), |lost| {
+        if !self.election.has_seen_failover() {
+            return Ok(());
+        }
+        appended.iter().chain(&unsynced).find(|one| !self.has(one)).map_or(Ok(()), |lost| {
             let what = "the disk has lost the message before it was durable";
             Err(Error::new(Status::Io, what).with_appended(*lost))
         })

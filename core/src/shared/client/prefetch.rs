@@ -39,7 +39,10 @@ impl Prefetch {
         self.score = if is_quick { BEST_SCORE.min(self.score + 1) } else { self.score / 2 };
         // A leader that is stopped or dead does not settle the offer.
         let (mut rest, ticket, since) = self.rest.take().filter(|rest| now - rest.2 < LIFETIME)?;
-        let receipt = rest.next().filter(|_| self.word().is_some_and(|word| word.start(ticket)))?;
+        let receipt = rest.next()?;
+        if !self.word()?.start(ticket) {
+            return None;
+        }
         self.rest = Some((rest, Ticket { index: ticket.index + 1, ..ticket }, since));
         self.received_at = Some(now);
         Some((receipt, ticket))

@@ -228,7 +228,7 @@ impl Service {
         offset: u64,
     ) -> Result<Option<Error>> {
         let is_in_log = offset < self.engine.next_queue_offset(topic, queue_id).get();
-        Ok(self.engine.dispatch_error().filter(|_| is_in_log))
+        Ok(if is_in_log { self.engine.dispatch_error() } else { None })
     }
 
     pub(crate) fn wait_dispatched(&self, end: PhysicalOffset, wait_ms: u64) -> Result<bool> {

@@ -120,7 +120,9 @@ impl Wire<'_> for ConsumerOptions {
         // A leader of an earlier version refuses only the new options that are used.
         let mut texts = self.texts();
         let defaults = Self::default().texts();
-        texts.retain(|text| !defaults.contains(text));
+        texts.retain(|text| {
+            !defaults.contains(text) || text.0 == "start_from" && self.names_start()
+        });
         if self.skips_finished {
             texts.push((SKIPS_FINISHED, String::new()));
         }

@@ -1,8 +1,9 @@
 //! Makes the plan of a seed.
 
+use super::lag::PHASES;
 use super::plan::Span::{Days, Hours, Secs};
 use super::plan::{
-    Answer, How, JOB, Job, Kind, Leaving, Op, Repeat, Rule, STOP, Series, Set, Stop, When,
+    Answer, How, JOB, Job, Kind, Lagging, Leaving, Op, Repeat, Rule, STOP, Series, Set, Stop, When,
 };
 use super::seeds::Plan;
 use super::swarm::Generator;
@@ -75,6 +76,7 @@ const OPS: &[(usize, u64, Make)] = &[
     (2, 15, copy),
     (1, 15, |_| Op::Follow),
     (1, 15, |_| Op::Promote),
+    (1, 15, lag),
 ];
 
 /// Small sets of operations for what needs many steps in the right order. Some seeds have one of
@@ -228,6 +230,7 @@ const THEMES: &[&[Make]] = &[
         |_| Op::WaitForNext,
         |it| it.pick(&[Op::Fill(4), Op::Tidy]),
         |it| it.pick(&[Op::Backup, Op::RestoreBackup]),
+        lag,
         any,
     ],
     // Slaves that lag.
@@ -240,8 +243,11 @@ const THEMES: &[&[Make]] = &[
         copy,
         |_| Op::Follow,
         |_| Op::Promote,
+        lag,
         any,
     ],
+    // Jobs that fail and move after the offsets were read.
+    &[|it| Op::Burst(3, it.job()), work, |it| it.pick(&[Op::Fill(4), Op::Tidy]), lag, any],
     // An operator who steers jobs that fail and move.
     &[
         |it| Op::Burst(2, it.job()),
@@ -320,8 +326,15 @@ fn succeed(it: &mut Generator) -> Op {
         Leaving::BesideSkipping,
         Leaving::Replaced,
         Leaving::Continued,
+        Leaving::RolledBack,
     ];
     Op::Succeed(it.below(2), it.pick(&ways), it.percent(50))
+}
+
+fn lag(it: &mut Generator) -> Op {
+    let lagging = it.pick(&[Lagging::Slave, Lagging::Backup, Lagging::Rebooted]);
+    let most = it.pick(&[6, 20, 100]);
+    Op::Lag(lagging, it.below(PHASES.len()), it.below(most) as u32)
 }
 
 fn pause(it: &mut Generator) -> Op {

@@ -8,7 +8,7 @@ use super::disk::{Crash, CrashDisk};
 use super::image::Image;
 use super::plan::{How, LEVELS, Stop};
 use super::retention::remove;
-use crate::backup::copy_store;
+use crate::backup::{AFTER_STATE, copy_store};
 use crate::opening::Environment;
 use crate::tests::scene::SEGMENT;
 use crate::{LogReader, Result, Role, Store, StoreOptions, StoreReader};
@@ -152,6 +152,33 @@ impl Machine {
         let options = self.unshared_options()?;
         let disk = CrashDisk::new(&copy, false);
         Ok((Store::open_in(&copy, &options, &self.environment(disk.clone()))?, disk))
+    }
+
+    /// Opens the last copy as after a reboot that has lost no byte.
+    pub(super) fn reboot_copy(&self) -> Result<Store> {
+        let disk = CrashDisk::new(&self.copy_path(), false);
+        let environment =
+            Environment { boot_id: Some(u64::from(u32::MAX)), ..self.environment(disk) };
+        Store::open_in(&self.copy_path(), &self.unshared_options()?, &environment)
+    }
+
+    pub(super) fn image_of_copy(&self) -> Image {
+        Image::read(&self.copy_path())
+    }
+
+    /// Makes a backup of the last copy, and opens it. The backup reads the offsets while the copy
+    /// still has its `earlier` files.
+    pub(super) fn open_backup_of_copy(&self, earlier: &Image) -> Result<Store> {
+        let copy = self.copy_path();
+        let later = self.image_of_copy();
+        earlier.write(&copy);
+        AFTER_STATE.set(Some(Box::new(move || later.write(&copy))));
+        let path = self.directory.path().join("backup-of-copy");
+        self.disk.delete(&path);
+        let options = self.unshared_options()?;
+        let environment = self.environment(CrashDisk::new(&path, false));
+        copy_store(&self.copy_path(), &path, &options, &environment, &mut |_, _| {})?;
+        Store::open_in(&path, &options, &environment)
     }
 
     pub(super) fn back_up(&self) -> Result<()> {

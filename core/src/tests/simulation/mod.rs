@@ -38,6 +38,7 @@ mod generate;
 mod ids;
 mod image;
 mod invisible;
+mod lag;
 mod listeners;
 mod lists;
 mod machine;

@@ -285,6 +285,17 @@ pub(super) enum Leaving {
     Replaced,
     /// It stays, and the next group continues it.
     Continued,
+    /// It is replaced, returns, and is replaced again. Each time, a worker finishes some jobs.
+    RolledBack,
+}
+
+/// What has a log that is newer than its offsets.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Lagging {
+    Slave,
+    Backup,
+    /// A store whose whole log has survived a power failure.
+    Rebooted,
 }
 
 /// A kind of retention.
@@ -418,6 +429,9 @@ pub(super) enum Op {
     Follow,
     /// Promotes the slave, and compares its jobs with the model. The master continues.
     Promote,
+    /// In a copy of the store, jobs fail and move after the offsets were read. That ends in the nth
+    /// phase, after so many steps.
+    Lag(Lagging, usize, u32),
 }
 
 impl Setup {

@@ -244,6 +244,7 @@ impl Run {
             Op::Copy(percent) => self.copy_to_slave(percent)?,
             Op::Follow => self.follow_master()?,
             Op::Promote => self.promote()?,
+            Op::Lag(lagging, phase, steps) => self.lag(lagging, phase, steps)?,
         }
         self.end_failover()?;
         self.time_out_listeners()?;

@@ -25,6 +25,12 @@ fn options_for(topic: &str) -> Checked<ConsumerOptions> {
 
 /// Lets retention move what it can.
 fn move_jobs(store: &Store) -> Checked {
+    finish_files(store)?;
+    Ok(store.remove_expired().map(drop)?)
+}
+
+/// Fills three log files with finished jobs.
+pub(super) fn finish_files(store: &Store) -> Checked {
     let consumer = reader_of_fillers(store)?;
     for _ in 0..10 {
         store.append(&Message::new(FILLER_TOPIC, &vec![b' '; SEGMENT as usize / 3 - 1000]))?;
@@ -33,14 +39,15 @@ fn move_jobs(store: &Store) -> Checked {
     while let Some(filler) = consumer.poll(1, Duration::ZERO)?.pop() {
         consumer.acknowledge(&filler);
     }
-    Ok(store.remove_expired().map(drop)?)
+    Ok(())
 }
 
 impl Run {
     /// Checks this in a copy of the store. With `moves`, retention runs in between.
     pub(super) fn succeed(&self, group: usize, leaving: Leaving, moves: bool) -> Checked {
         // The first topic also has the other group.
-        let is_named = matches!(leaving, Leaving::Replaced | Leaving::Continued);
+        let is_named =
+            matches!(leaving, Leaving::Replaced | Leaving::Continued | Leaving::RolledBack);
         let topic = SUBSCRIPTIONS[group][usize::from(!is_named)];
         if !self.setup.keeps_jobs() || !self.model.begun.contains(&(group, topic)) {
             return Ok(());
@@ -57,6 +64,9 @@ impl Run {
         let mut options = options_for(topic_name)?;
         let mut skipping = ConsumerOptions::of_topic(topic_name);
         skipping.set("start_from", "last")?;
+        let kept_for = Span::Hours(self.setup.keep_unconsumed_hours.cast_signed());
+        let moves = moves && self.model.time.age_ms < kept_for.ms();
+        let mut found = Vec::new();
         match leaving {
             Leaving::Unsubscribed => drop(copy.unsubscribe(name, topic_name)?),
             Leaving::Deleted => drop(copy.delete_group(name)?),
@@ -73,9 +83,17 @@ impl Run {
                 options.continues = name.to_owned();
                 drop(copy.consumer(NEXT, options.clone())?);
             }
+            Leaving::RolledBack => {
+                copy.resume(name, None)?;
+                options.replaces = name.to_owned();
+                found.extend(self.work_on(&copy, NEXT, options.clone(), 1)?);
+                if moves {
+                    move_jobs(&copy)?;
+                }
+                found.extend(self.work_on(&copy, name, options_for(topic_name)?, 2)?);
+            }
         }
-        let kept_for = Span::Hours(self.setup.keep_unconsumed_hours.cast_signed());
-        if moves && self.model.time.age_ms < kept_for.ms() {
+        if moves {
             move_jobs(&copy)?;
         }
         copy.close()?;
@@ -84,7 +102,7 @@ impl Run {
             let found = self.work_off(&copy, "skipping", skipping)?;
             ensure!(found.is_empty(), "a group gets jobs that it has skipped", "{found:?}");
         }
-        let found = self.work_off(&copy, NEXT, options)?;
+        found.extend(self.work_off(&copy, NEXT, options)?);
         self.check_successor(group, &expected, &found)?;
         if leaving == Leaving::Continued {
             copy.resume(name, None)?;
@@ -105,11 +123,24 @@ impl Run {
         group: &str,
         options: ConsumerOptions,
     ) -> Checked<Vec<usize>> {
+        self.work_on(store, group, options, usize::MAX)
+    }
+
+    /// Like [`Self::work_off`], for at most so many jobs.
+    fn work_on(
+        &self,
+        store: &Store,
+        group: &str,
+        options: ConsumerOptions,
+        max: usize,
+    ) -> Checked<Vec<usize>> {
         let model = &self.model;
         let consumer = store.consumer(group, options)?;
         let mut jobs = Vec::new();
         store.dispatch_all()?;
-        while let Some(delivery) = consumer.poll(1, Duration::ZERO)?.pop() {
+        while jobs.len() < max
+            && let Some(delivery) = consumer.poll(1, Duration::ZERO)?.pop()
+        {
             let job = model.find_job(&label_of(delivery.message()), &delivery.id());
             ensure!(job.is_some(), "the next group gets an unknown job", "{}", delivery.id());
             jobs.extend(job);

@@ -68,7 +68,7 @@ impl EncodedHost {
     /// The stored bytes of an IPv4 host. `None` for IPv6.
     #[inline]
     pub(crate) fn as_ipv4(&self) -> Option<[u8; IPV4_HOST_BYTES]> {
-        self.bytes.first_chunk().copied().filter(|_| !self.is_ipv6())
+        if self.is_ipv6() { None } else { self.bytes.first_chunk().copied() }
     }
 
     pub(crate) fn is_ipv6(&self) -> bool {

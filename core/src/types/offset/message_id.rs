@@ -6,16 +6,21 @@ use super::host::{EncodedHost, decode_host};
 use crate::types::offset::PhysicalOffset;
 
 const DIGITS: &[u8; 16] = b"0123456789ABCDEF";
+const MAX_ID_DIGITS: usize = 56;
 
 /// Encodes the id: 32 characters for an IPv4 host, 56 for IPv6.
 pub(crate) fn offset_message_id(store_host: SocketAddr, offset: PhysicalOffset) -> String {
     let host = EncodedHost::new(store_host);
-    let mut id = String::with_capacity(56);
-    for byte in host.as_bytes().iter().chain(&offset.get().to_be_bytes()) {
-        id.push(char::from(DIGITS[usize::from(byte >> 4)]));
-        id.push(char::from(DIGITS[usize::from(byte & 15)]));
+    let mut id = [0; MAX_ID_DIGITS];
+    let offset = offset.get().to_be_bytes();
+    let (of_host, rest) = id.split_at_mut(2 * host.as_bytes().len());
+    for (digits, bytes) in [(of_host, host.as_bytes()), (rest, &offset)] {
+        for (pair, byte) in digits.as_chunks_mut().0.iter_mut().zip(bytes) {
+            *pair = [byte >> 4, byte & 15].map(|half| DIGITS[usize::from(half)]);
+        }
     }
-    id
+    let id = &id[..2 * (host.as_bytes().len() + offset.len())];
+    str::from_utf8(id).unwrap_or_default().to_owned()
 }
 
 /// Reads the address of the store and the physical offset from RocketMQ's `offsetMsgId`. `None` if
@@ -30,14 +35,15 @@ pub(crate) fn offset_message_id(store_host: SocketAddr, offset: PhysicalOffset) 
 /// ```
 #[must_use]
 pub fn decode_offset_message_id(id: &str) -> Option<(SocketAddr, PhysicalOffset)> {
-    if !id.is_ascii() || !(id.len() == 32 || id.len() == 56) {
+    if id.len() != 32 && id.len() != MAX_ID_DIGITS {
         return None;
     }
-    let bytes: Vec<u8> = (0..id.len())
-        .step_by(2)
-        .map(|at| u8::from_str_radix(id.get(at..at + 2)?, 16).ok())
-        .collect::<Option<_>>()?;
-    let (host, offset) = bytes.split_at_checked(bytes.len().checked_sub(8)?)?;
+    let mut bytes = [0; MAX_ID_DIGITS / 2];
+    let half = |digit: u8| char::from(digit).to_digit(16).map(|value| value as u8);
+    for (byte, [high, low]) in bytes.iter_mut().zip(id.as_bytes().as_chunks().0) {
+        *byte = half(*high)? << 4 | half(*low)?;
+    }
+    let (host, offset) = bytes[..id.len() / 2].split_at(id.len() / 2 - 8);
     let offset = i64::from_be_bytes(offset.try_into().ok()?);
     Some((decode_host(host)?, PhysicalOffset::from_i64(offset)?))
 }

@@ -13,7 +13,7 @@ use crate::files::codec::RecordView;
 use crate::files::codec::properties::with_values;
 use crate::files::codec::record::NewRecord;
 use crate::log::commit_log::{MessageView, read_at};
-use crate::log::jobs::{Job, JobProperties, Table};
+use crate::log::jobs::{Job, JobProperties, OwnDelivery, Table};
 use crate::log::writer::Writer;
 use crate::runtime::error::Result;
 use crate::types::offset::PhysicalOffset;
@@ -36,7 +36,7 @@ pub(super) fn split(mut jobs: &[Job]) -> impl Iterator<Item = &[Job]> {
 
 /// Delivers the first jobs of a batch, and returns their number. Stops before the run of a series,
 /// and before a job whose delivery fails.
-pub(super) fn deliver(writer: &Writer, table: &Table, jobs: &[Job]) -> Result<usize> {
+pub(super) fn deliver(writer: &Writer, table: &mut Table, jobs: &[Job]) -> Result<usize> {
     let read = |job: &Job| read_at(writer.log.queue(), PhysicalOffset::new(job.offset)).ok();
     let messages = collect_while(jobs.iter().map(read));
     let prepare = |(job, message)| Delivery::new(writer, table, job, message);
@@ -45,11 +45,20 @@ pub(super) fn deliver(writer: &Writer, table: &Table, jobs: &[Job]) -> Result<us
     if records.is_empty() {
         return Ok(0);
     }
-    let mut written = 0;
+    let mut written = Vec::with_capacity(records.len());
     if let Err(error) = writer.write_deliveries(&records, &mut written) {
+        let written = written.len();
         tracing::debug!(%error, written, "the other jobs of a batch are delivered one by one");
     }
-    writer.after_async_append().map(|()| written)
+    writer.after_async_append()?;
+    let own = deliveries.iter().zip(&written).map(|(it, written)| OwnDelivery {
+        job: it.job,
+        waited: &it.waited,
+        stored: &it.stored,
+        written,
+    });
+    writer.jobs()?.apply_own_deliveries(table, &own.collect::<Vec<_>>())?;
+    Ok(written.len())
 }
 
 /// The items before the first `None`.
@@ -61,7 +70,9 @@ fn collect_while<T>(items: impl ExactSizeIterator<Item = Option<T>>) -> Vec<T> {
 
 /// The parts of the record that delivers a job.
 struct Delivery<'m> {
+    job: Job,
     waited: RecordView<'m>,
+    stored: JobProperties<'m>,
     topic: Cow<'m, str>,
     queue_id: i32,
     properties: Vec<u8>,
@@ -80,12 +91,12 @@ impl<'m> Delivery<'m> {
             with_delivery_changes(writer, table, job, &waited, &stored, None, |changes| {
                 with_values(waited.own_properties_raw(), changes)
             });
-        Some(Self { waited, topic, queue_id, properties: properties.ok()? })
+        Some(Self { job, waited, stored, topic, queue_id, properties: properties.ok()? })
     }
 
     /// The topic and the record. `None` if the record is too long.
     fn record(&self, writer: &Writer) -> Option<(&str, NewRecord<'_>)> {
-        let Self { waited, topic, queue_id, properties } = self;
+        let Self { waited, topic, queue_id, properties, .. } = self;
         Some((topic, writer.builder.due(waited, properties, topic, *queue_id).ok()?))
     }
 }

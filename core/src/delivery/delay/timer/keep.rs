@@ -22,26 +22,37 @@ use crate::types::status::Status;
 /// What an outbox or one of its rows takes in a note, about.
 const OUTBOX_BYTES: u64 = 64;
 
-/// Adds the jobs that wait, the keys that count, and the unconfirmed rows.
+/// Adds the jobs that wait, the keys that count, and the unconfirmed rows. Others get the lock of
+/// the table in between.
 pub(in crate::delivery::delay) fn add_live(writer: &Writer, live: &mut LiveBytes) -> Result<()> {
-    let before = live.clone();
-    if !writer.jobs()?.may_have_before(live.end()) {
+    let end = live.end();
+    if !writer.jobs()?.may_have_before(end) {
         return Ok(());
     }
-    writer.with_jobs(|table, now_ms| {
-        *live = before.clone();
-        for job in table.by_offset(0..live.end()) {
-            job.map(|job| live.add_delayed(job.offset, job.size_bytes))?;
+    let files = loop {
+        if let Some(files) = writer.with_jobs(|table, _| table.rows_by_file(end))? {
+            break files;
         }
-        for key in table.live_keys(0..live.end(), now_ms) {
-            key.map(|(offset, bytes)| live.add_key(offset, bytes))?;
-        }
+    };
+    files.iter().for_each(|rows| live.add_delayed(rows.start, rows.count, rows.bytes));
+    let mut keys = Vec::new();
+    let mut next = Some(0);
+    while let Some(from) = next {
+        next = writer.with_jobs(|table, now_ms| {
+            keys.clear();
+            table.visit_live_keys(from..end, now_ms, |offset, bytes| keys.push((offset, bytes)))
+        })?;
+        keys.iter().for_each(|(offset, bytes)| live.add_key(*offset, *bytes));
+    }
+    let of_outboxes = writer.with_jobs(|table, _| {
+        let mut records = Vec::new();
         for (outbox, note) in table.outboxes()? {
-            let records = table.unconfirmed_records(outbox)?.into_iter().chain([note]);
-            records.for_each(|offset| live.add_key(offset, OUTBOX_BYTES));
+            records.extend(table.unconfirmed_records(outbox)?.into_iter().chain([note]));
         }
-        Ok(())
-    })
+        Ok(records)
+    })?;
+    of_outboxes.into_iter().for_each(|offset| live.add_key(offset, OUTBOX_BYTES));
+    Ok(())
 }
 
 /// Appends again what is live in the records before a physical offset. The copies may not be

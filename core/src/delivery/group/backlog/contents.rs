@@ -150,7 +150,7 @@ impl<'a> Contents<'a> {
 
     /// The queue offset of the first record in a range that does not begin before a physical
     /// offset.
-    pub(super) fn first_from(
+    pub(in crate::delivery::group) fn first_from(
         &self,
         topic: &str,
         queue_id: i32,

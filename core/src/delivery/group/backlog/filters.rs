@@ -4,7 +4,7 @@ use super::{JobSource, Positions, Selection};
 use crate::collections::OffsetSet;
 use crate::delivery::filter::Filter;
 use crate::delivery::group::Groups;
-use crate::delivery::group::moves::record::is_moved_unfailed;
+use crate::delivery::group::moves::record::is_retry;
 use crate::log::commit_log::MessageView;
 use crate::runtime::error::Result;
 use crate::types::names::is_retry_topic;
@@ -75,8 +75,8 @@ impl Selection<'_> {
             let mut unwanted = OffsetSet::default();
             self.for_each_in(source, &contents, part, &mut |message| {
                 let record = message.record();
-                let is_retry = is_retry_topic(&part.topic) && !is_moved_unfailed(message);
-                if !is_retry
+                let stays = is_retry_topic(&part.topic) && is_retry(message);
+                if !stays
                     && !is_wanted(message)
                     && let Some(start) = record.queue_offset_in(&part.topic, part.queue_id)
                 {

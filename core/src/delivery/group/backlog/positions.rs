@@ -17,9 +17,9 @@ use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, SYSTEM_GROUP_PREFIX, topics_
 #[derive(Debug)]
 pub(crate) struct Consumed {
     pub(crate) done: Vec<Range<u64>>,
-    pub(super) running: Vec<Range<u64>>,
+    pub(in crate::delivery::group) running: Vec<Range<u64>>,
     /// The messages that have failed in an orderly queue.
-    pub(super) failed: Vec<u64>,
+    pub(in crate::delivery::group) failed: Vec<u64>,
 }
 
 impl Consumed {

@@ -9,7 +9,6 @@ use crate::collections::OffsetSet;
 use crate::delivery::group::Groups;
 use crate::delivery::group::moves::record::was_there;
 use crate::delivery::group::retries::retry::{first_topic, has_failed_jobs_of, topics_with_jobs};
-use crate::files::state::RetryQueue;
 use crate::files::state::consumer_offsets::check_group;
 use crate::log::commit_log::{MessageView, check_topic, find_at};
 use crate::log::jobs::{Job, Table};
@@ -63,14 +62,14 @@ impl<'a> Selection<'a> {
         })
     }
 
-    /// Whether a queue can have selected jobs. Its content is that in the settings of its topic.
-    fn can_be_in(&self, topic: &str, content: Option<&RetryQueue>) -> bool {
+    /// Whether a queue can have selected jobs. See [`JobSource::topic_in_turn`].
+    fn can_be_in(&self, topic: &str, in_turn: Option<&str>) -> bool {
         let is_dead =
             topic.starts_with(DEAD_LETTER_TOPIC_PREFIX) && has_failed_jobs_of(self.group, topic);
-        match (self.set, content) {
+        match (self.set, in_turn) {
             (JobSet::Scheduled, _) => false,
             (JobSet::Dead, _) => is_dead,
-            (_, Some(RetryQueue::Moved { topic, .. })) => topic == self.topic,
+            (_, Some(topic)) => topic == self.topic,
             _ => !is_dead,
         }
     }
@@ -86,15 +85,14 @@ impl<'a> Selection<'a> {
         for topic in topics {
             let is_mixed = has_failed_jobs_of(self.group, &topic);
             for (queue_id, range) in contents.ranges(&topic) {
-                let content =
-                    if is_mixed { source.settings.retry_queue(&topic, queue_id) } else { None };
-                if !self.can_be_in(&topic, content.as_ref()) {
+                let in_turn = if is_mixed { source.topic_in_turn(&topic, queue_id) } else { None };
+                if !self.can_be_in(&topic, in_turn.as_deref()) {
                     continue;
                 }
                 let consumed = positions.consumed(self.group, &topic, queue_id);
                 let running = consumed.running;
                 let failed = consumed.failed;
-                let has_retries = is_mixed && !matches!(content, Some(RetryQueue::Moved { .. }));
+                let has_retries = is_mixed && in_turn.is_none();
                 let waiting = if self.set == JobSet::Retrying && !has_retries {
                     failed.iter().map(|at| *at..at + 1).collect()
                 } else {
@@ -212,16 +210,7 @@ impl<'a> Selection<'a> {
         let Some(queue) = source.queues.find(&part.topic, part.queue_id) else {
             return Ok(Vec::new());
         };
-        let Range { mut start, mut end } = queue.range();
-        while start < end {
-            let middle = start.midpoint(end);
-            let unit = queue.units(middle..middle + 1).next().transpose()?;
-            if unit.is_none_or(|unit| unit.physical_offset < self.before) {
-                start = middle + 1;
-            } else {
-                end = middle;
-            }
-        }
+        let end = queue.first_from(self.before)?;
         Ok(without(part.ranges.clone(), std::slice::from_ref(&(end..u64::MAX))))
     }
 

@@ -96,9 +96,10 @@ impl Consumer {
     /// - [`Status::Interrupted`]: the program has called [`Consumer::interrupt`].
     pub fn poll(&self, max_messages: usize, timeout: Duration) -> Result<Vec<Delivery>> {
         let found = self.member.poll(max_messages, timeout);
-        let Some(readiness) = self.readiness.get().filter(|_| !self.is_in_child()) else {
+        let Some(readiness) = self.readiness.get() else { return found };
+        if self.is_in_child() {
             return found;
-        };
+        }
         let (found, wait) = match found {
             Ok(found) if found.is_empty() => match self.poll_async(max_messages) {
                 Ok(Polled::Messages(found)) => (Ok(found), None),

@@ -262,7 +262,9 @@ impl ListenerLoop {
             parked.push(one.clone());
             false
         });
-        deliveries.iter().filter(|_| self.has_timeout()).for_each(|one| one.watch(&self.watcher));
+        if self.has_timeout() {
+            deliveries.iter().for_each(|one| one.watch(&self.watcher));
+        }
         let deliveries: Option<Arc<[_]>> = (!deliveries.is_empty()).then(|| deliveries.into());
         if let Some(thread) = state.threads.get_mut(thread) {
             thread.call = deliveries.clone().map(|deliveries| Call {

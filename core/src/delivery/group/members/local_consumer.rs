@@ -12,22 +12,19 @@ use crate::delivery::group::consumers::consumer::Member;
 use crate::delivery::group::consumers::delivery::{Delivery, DeliveryOwner, Receipt, Receiver};
 use crate::delivery::group::consumers::interrupts::Interrupts;
 use crate::delivery::group::consumers::wake::{ConsumerWait, Polled};
-use crate::delivery::group::moves::MovedJobs;
+use crate::delivery::group::moves::{MovedJobs, newest_copy};
 use crate::delivery::group::options::{ConsumeMode, ConsumerOptions};
 use crate::delivery::group::registry::groups::Groups;
 use crate::delivery::group::retries::backoff::{Backoff, Failure};
 use crate::delivery::group::rules::history::Cause;
 use crate::delivery::group::rules::state::{Awaited, Joining, Next, Purpose};
 use crate::delivery::read::{Reading, WaitFuture};
-use crate::files::codec::properties::PROPERTY_MOVED;
 use crate::log::commit_log::{MessageView, read_at};
 use crate::log::writer::Writer;
-use crate::options::RetentionRule;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{ServiceThread, Signal, Wake};
 use crate::runtime::watermark::Watermark;
 use crate::sys::sync::Mutex;
-use crate::types::names::RETRY_TOPIC_PREFIX;
 use crate::types::offset::{PhysicalOffset, QueueOffset};
 use crate::types::status::Status;
 
@@ -148,7 +145,8 @@ impl LocalConsumer {
         let claim = |one: Receipt| {
             let original = read_at(&self.member.reading.log, one.physical_offset).ok();
             let claimed = original.and_then(|message| self.claim_record(&one, &message, false));
-            claimed.or_else(|| self.claim_record(&one, &self.moved_copy(one.job)?, true))
+            let copy = || newest_copy(&self.member.writer, &self.member.group.name, one.job);
+            claimed.or_else(|| self.claim_record(&one, &copy()?, true))
         };
         held.into_iter().filter_map(claim).collect()
     }
@@ -174,19 +172,6 @@ impl LocalConsumer {
         }
         member.unlock(state);
         Some(Receipt { queue_index: known_index as u64, epoch: known_epoch, ..one.clone() })
-    }
-
-    /// The newest copy of a job that retention has moved to the retry topic of the group.
-    fn moved_copy(&self, job: u64) -> Option<MessageView> {
-        let writer = &self.member.writer;
-        if writer.options.retention_rule != RetentionRule::Jobs {
-            return None;
-        }
-        let jobs = writer.jobs().ok()?;
-        jobs.with(|table| table.records_of(job)).ok()?.into_iter().rfind(|copy| {
-            copy.topic().strip_prefix(RETRY_TOPIC_PREFIX) == Some(&self.member.group.name)
-                && copy.property(PROPERTY_MOVED).is_some()
-        })
     }
 
     /// Continues as the consumer has left its queues with an earlier leader of the store. Call this

@@ -8,8 +8,8 @@ use crate::collections::OrderedMap;
 use crate::delivery::dispatch::Dispatcher;
 use crate::delivery::filter::Filter;
 use crate::delivery::group::consumers::delivery::{Delivery, DeliveryRoute, Receiver};
-use crate::delivery::group::moves::Missed;
-use crate::delivery::group::moves::record::{is_copy_in_own_queue, is_moved_unfailed};
+use crate::delivery::group::moves::record::is_retry;
+use crate::delivery::group::moves::{Missed, drop_repeats};
 use crate::delivery::group::options::{ConsumeMode, ConsumeOrder, ConsumerOptions, StartFrom};
 use crate::delivery::group::registry::groups::{Group, Groups};
 use crate::delivery::group::retries::backoff::{Backoff, Outcome};
@@ -250,7 +250,7 @@ impl Membership {
     fn time_to_live(&self, topic: &str, message: &MessageView) -> Option<Duration> {
         let left_ms = expires_ms(&message.record())?.saturating_sub(self.reading.clock.wall_ms());
         // A message that has failed was first delivered within its TTL.
-        let can_expire = !is_of_failed_messages(topic) || is_moved_unfailed(message);
+        let can_expire = !is_of_failed_messages(topic) || !is_retry(message);
         can_expire.then(|| Duration::from_millis(left_ms.try_into().unwrap_or(0)))
     }
 
@@ -268,9 +268,7 @@ impl Membership {
         );
         self.note_missed(turn, &batch);
         let mut messages = batch.into_messages();
-        if messages.iter().any(is_copy_in_own_queue) {
-            messages.retain(|message| !self.is_repeat(turn, message));
-        }
+        drop_repeats(&mut messages, |copy| !self.is_repeat(turn, copy));
         if turn.admission.is_some() {
             messages.retain(|message| offset_in(&turn.key, message) < turn.free.end);
         }
@@ -325,10 +323,11 @@ impl Membership {
         is_over
     }
 
-    /// Whether retention has moved a message to the retry topic that no filter of the group wants.
+    /// Whether a message is in the retry topic without having failed, and no filter of the group
+    /// wants it.
     fn is_refused(&self, one: &Delivery) -> bool {
         is_retry_topic(&one.route.queue.0)
-            && is_moved_unfailed(&one.message)
+            && !is_retry(&one.message)
             && self.group.state.lock().refuses(self.id, &one.topic(), &one.message)
     }
 

@@ -1,11 +1,12 @@
 //! The jobs that retention has moved out of a queue count as its beginning. A group gets them if it
 //! begins there or goes back there, and skips them if it goes past it.
 
+use super::lookup::MovedJob;
 use super::record::{first_queue_offset, is_copy_in_own_queue, is_moved_unfailed};
 use super::repeats::queue_offsets;
 use crate::collections::Sort;
 use crate::delivery::dispatch::Dispatcher;
-use crate::delivery::group::backlog::{JobSource, MovedJob, Selection};
+use crate::delivery::group::backlog::{JobSource, Selection};
 use crate::delivery::group::registry::groups::Groups;
 use crate::delivery::group::retries::retry::Retry;
 use crate::delivery::group::rules::position::MessageState;
@@ -86,6 +87,17 @@ impl MovedJobs<'_> {
         }
     }
 
+    /// Whether retention has moved an unfinished job of the group.
+    pub(crate) fn has_any(&self) -> Result<bool> {
+        let ready = Selection::new(self.group, self.topic, JobSet::Ready)?;
+        let mut has_one = false;
+        ready.for_each_copy(self.source()?, &self.groups, &mut |copy| {
+            has_one |= is_moved_unfailed(copy);
+            Ok(())
+        })?;
+        Ok(has_one)
+    }
+
     /// Gives the group the jobs that only others have, from a time on, of one queue or of all.
     /// Leaves out those that its predecessor has finished.
     /// After a failure or a crash, the next call adds what is missing.
@@ -129,6 +141,21 @@ impl MovedJobs<'_> {
             } else {
                 Retry { group }.take_over(writer, job, topic, self.queue_id_of(job))
             }
+        })
+    }
+
+    /// Ends the jobs in the topic of which a new group has copies already. A backup or a slave can
+    /// have these copies, and offsets from before the group began.
+    pub(crate) fn end_originals(&self) -> Result<()> {
+        let Self { groups, group, topic, .. } = *self;
+        let source = self.source()?;
+        Selection::new(group, topic, JobSet::Ready)?.for_each_copy(source, &groups, &mut |copy| {
+            let original = source.jobs.with(|table| source.record_in_topic(table, topic, copy))?;
+            if let Some(original) = original.filter(|it| it.record().message_count() == 1) {
+                let offsets = queue_offsets(&original.record().append_result());
+                groups.with_queue(group, topic, original.queue_id(), |queue| queue.finish(offsets));
+            }
+            Ok(())
         })
     }
 
@@ -189,16 +216,23 @@ impl MovedJobs<'_> {
     pub(crate) fn go_to(&self, queue_id: i32, offset: QueueOffset) -> Result<()> {
         let Self { writer, groups, group, topic, .. } = *self;
         let first = groups.queues.find(topic, queue_id).map_or(0, |queue| queue.range().start);
-        if writer.options.retention_rule != RetentionRule::Jobs || writer.log.is_copy() {
+        let start = groups.offsets.start(group, topic);
+        let keeps_jobs = writer.options.retention_rule == RetentionRule::Jobs;
+        if !keeps_jobs && start.is_none() || writer.log.is_copy() {
             return Ok(());
         }
         let offset = offset.get();
         let next = groups.offset(group, topic, queue_id);
         let next = next.map(QueueOffset::get);
+        let log_end = writer.log.queue().published();
+        if !keeps_jobs {
+            if offset > next.unwrap_or(first) {
+                groups.offsets.note_skipped(group, topic, log_end);
+            }
+            return Ok(());
+        }
         let goes_back = offset < first || offset == first && next.is_none_or(|next| offset < next);
         let has_moved_jobs = group_of_failed(topic).is_none();
-        let log_end = writer.log.queue().published();
-        let start = groups.offsets.start(group, topic);
         if goes_back && (first > 0 || groups.offsets.has_waiting_leftovers(topic)) {
             if let Some(start) = start {
                 groups.offsets.set_start(group, topic, Some(Start { log_end, ..start }));

@@ -4,12 +4,11 @@
 //! dies in between, only the log tells that the copy is there. The next opening asks this module
 //! (`recovery.rs`), and so does a client whose leader has died during a retry.
 
-use super::record::is_copy_in_own_queue;
+use super::record::{is_copy_in_own_queue, named_original};
 use crate::delivery::group::retries::retry::first_id;
 use crate::files::codec::RecordView;
 use crate::files::codec::properties::{
     PROPERTY_JOB, PROPERTY_MOVED, PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_REAL_TOPIC,
-    PROPERTY_REPLACES,
 };
 use crate::files::codec::record::CrcCheck;
 use crate::files::mapped::MappedFileQueue;
@@ -92,10 +91,8 @@ pub(super) fn find_originals(
 
 /// The record that a moved message names, if the log still has it.
 fn moved_original(log: &MappedFileQueue, copy: &MessageView) -> Option<MessageView> {
-    let named: u64 =
-        copy.property(PROPERTY_REPLACES).or_else(|| copy.property(PROPERTY_MOVED))?.parse().ok()?;
-    let original =
-        find_at(log, named).filter(|it| it.physical_offset() < copy.physical_offset())?;
+    let original = find_at(log, named_original(copy)?)
+        .filter(|it| it.physical_offset() < copy.physical_offset())?;
     // A program can pass on the property with a message of its own.
     let is_same_job = || first_id(&copy.topic(), copy) == first_id(&original.topic(), &original);
     let is_copy = is_copy_in_own_queue(copy) || is_retry_topic(&copy.topic()) && is_same_job();

@@ -21,17 +21,22 @@
 //! 5. **An orderly group keeps its order.** A queue and its moved jobs deliver as one queue. If the
 //!    moved jobs must move again, all of them do, or none.
 //!
-//! Counts, lists, seeks and deletions find jobs through `backlog/selection.rs`, moved or not.
+//! Only this folder, `GroupState` and retention ask whether a job has moved. The rest asks about the
+//! job itself (`record.rs`), and finds it through `backlog/selection.rs` and `lookup.rs`.
 
 mod adoption;
 mod bookmark;
 pub(super) mod copies;
+mod failures;
+mod lookup;
 mod own_queue;
+pub(super) mod properties;
 pub(crate) mod record;
 mod recovery;
 mod repeats;
 
 pub(crate) use adoption::{MovedJobs, read_to_move};
 pub(crate) use bookmark::Bookmark;
+pub(super) use lookup::newest_copy;
 pub(crate) use own_queue::{append_to_own_queue, return_to_topic};
-pub(crate) use repeats::{Missed, queue_offsets};
+pub(crate) use repeats::{Missed, drop_repeats, queue_offsets};

@@ -6,6 +6,9 @@
 //! | a kill | retries and dead letters | a note in the live file |
 //! | any opening | the last move, if its log file is still there | the [`Bookmark`] |
 //! | a backup, a promotion | all moves since the offsets were read | a note in the offsets |
+//! | these, a power failure | all retries and dead letters since then | another such note |
+//!
+//! The last row needs the job table, so an opening does it later than the others.
 
 use std::cell::{Cell, RefCell};
 
@@ -18,6 +21,7 @@ use crate::delivery::group::rules::position::MessageState;
 use crate::files::codec::properties::PROPERTY_REPLACES;
 use crate::files::mapped::MappedFileQueue;
 use crate::log::commit_log::MessageView;
+use crate::log::jobs::Jobs;
 use crate::options::{RetentionRule, Role};
 use crate::runtime::error::Result;
 use crate::types::names::group_of_failed;
@@ -83,6 +87,23 @@ impl Groups {
         Ok(())
     }
 
+    /// Where the retries and dead letters begin that the offsets may not know. Call this before
+    /// [`Self::end_copied_originals`].
+    pub(crate) fn unknown_retries(&self, role: Role, was_closed: bool) -> Option<u64> {
+        let lags = !was_closed || self.offsets.replay_from().is_some();
+        if lags && role != Role::Slave { self.offsets.retries_from() } else { None }
+    }
+
+    /// Ends the originals of [`Self::unknown_retries`]. A failure is only logged, because it loses
+    /// no job.
+    pub(crate) fn end_failed_originals(&self, jobs: &Jobs, from: Option<u64>) {
+        if let Some(from) = from
+            && let Err(error) = self.end_failed_from(jobs, from).and_then(|()| self.persist())
+        {
+            tracing::warn!(%error, "jobs that have failed may also run from their first record");
+        }
+    }
+
     /// `undone` has the copies that were ended in place of their originals. So are their copies.
     fn end_moved(
         &self,
@@ -132,7 +153,7 @@ impl Groups {
     }
 
     /// Whether a group has had a topic ever since a copy was appended.
-    fn still_has(&self, group: &str, topic: &str, copy: &MessageView) -> bool {
+    pub(super) fn still_has(&self, group: &str, topic: &str, copy: &MessageView) -> bool {
         if group_of_failed(topic) == Some(group) {
             return self.names().iter().any(|known| known == group);
         }

@@ -60,6 +60,14 @@ impl Groups {
     }
 }
 
+/// Removes the copies at the end of their own queue that are not new to a reader.
+#[inline]
+pub(crate) fn drop_repeats(messages: &mut Vec<MessageView>, is_new: impl Fn(&MessageView) -> bool) {
+    if messages.iter().any(is_copy_in_own_queue) {
+        messages.retain(|message| !is_copy_in_own_queue(message) || is_new(message));
+    }
+}
+
 /// The queue offsets of the messages in a record.
 pub(crate) fn queue_offsets(appended: &AppendResult) -> Range<u64> {
     let start = appended.queue_offset.get();

@@ -267,7 +267,9 @@ impl Groups {
             self.offsets.keep(group, topic, queue_id, next, saved.delivery_state());
         }
         drop(state);
-        all.get(group).filter(|_| has_freed).inspect(|group| group.wake_tasks());
+        if has_freed && let Some(group) = all.get(group) {
+            group.wake_tasks();
+        }
         drop(all);
         if has_changed {
             self.changed();

@@ -18,7 +18,7 @@ use crate::delivery::group::rules::state::{ChangedPosition, GroupState, Joining,
 use crate::delivery::read::{Reading, TimeBoundary};
 use crate::files::codec::pop::pop_retry_topics;
 use crate::files::mapped::MappedFileQueue;
-use crate::files::state::consumer_offsets::LiveOffsets;
+use crate::files::state::consumer_offsets::{LiveOffsets, Skip};
 use crate::files::state::{ConsumerOffsets, Topics};
 use crate::indexes::consume_queue::{ConsumeQueue, ConsumeQueues};
 use crate::log::flush::FlushService;
@@ -29,7 +29,9 @@ use crate::runtime::periodic::{Period, PeriodicService, Starter};
 use crate::runtime::service::Signal;
 use crate::runtime::watermark::Watermark;
 use crate::sys::sync::{Condvar, Mutex, RwLock};
-use crate::types::names::{LIGHT_QUEUE_PREFIX, RETRY_TOPIC_PREFIX, is_retry_topic, retry_topics};
+use crate::types::names::{
+    LIGHT_QUEUE_PREFIX, RETRY_TOPIC_PREFIX, group_of_failed, is_retry_topic, retry_topics,
+};
 use crate::types::offset::QueueOffset;
 use crate::types::status::Status;
 
@@ -314,7 +316,7 @@ impl Groups {
         };
         let mut active = self.active.lock();
         // With broadcasting, each member is a group of its own.
-        let known = active.get(name).filter(|_| keeps_offsets).cloned();
+        let known = if keeps_offsets { active.get(name).cloned() } else { None };
         let group = known.unwrap_or_else(made);
         let mut state = group.state.lock();
         let begun = self.begin(&group, &mut state, options, writer, reading)?;
@@ -363,7 +365,9 @@ impl Groups {
         let mut has_changed = false;
         for (topic, filter) in &options.subscriptions {
             has_changed |= self.offsets.set_orderly(group, topic, state.is_orderly(topic));
-            if writer.options.retention_rule == RetentionRule::Jobs && !is_retry_topic(topic) {
+            if writer.options.retention_rule != RetentionRule::Jobs {
+                has_changed |= !filter.is_all() && self.offsets.forget_skips(group, topic);
+            } else if !is_retry_topic(topic) {
                 let earlier = self.offsets.filters(group, topic);
                 let is_named = |known: &String| {
                     let text = Filter::with_identity(known).map(|it| it.to_string());
@@ -378,7 +382,8 @@ impl Groups {
                 if self.offsets.add_filter(group, topic, filter.identity()) {
                     has_changed = true;
                     if !earlier.is_empty() && !earlier.contains(&Filter::all().identity()) {
-                        self.offsets.note_skipped(group, topic, writer.log.queue().published());
+                        let offsets = 0..writer.log.queue().published();
+                        self.offsets.note_skip(group, topic, Skip { offsets, except: earlier });
                     }
                 }
                 let known = self.offsets.filters(group, topic).into_iter();
@@ -429,6 +434,9 @@ impl Groups {
             }
             let (starts, skipped) =
                 self.starts(group, topic, options.start_from, writer, reading)?;
+            if group.keeps_offsets {
+                self.note_start(&group.name, topic, options.start_from);
+            }
             for (queue_id, next) in starts {
                 self.resume(group, state, (topic.clone(), queue_id), next);
             }
@@ -445,6 +453,17 @@ impl Groups {
             }
         }
         Ok(new)
+    }
+
+    /// Notes how a group begins with a topic, unless it has had the topic or that is noted already.
+    fn note_start(&self, group: &str, topic: &str, start_from: StartFrom) {
+        if group_of_failed(topic).is_none()
+            && !self.offsets.consumes(group, topic)
+            && self.offsets.start(group, topic).is_none()
+        {
+            let log_end = self.log.log.published();
+            self.offsets.note_start(group, topic, log_end, start_from != StartFrom::First);
+        }
     }
 
     /// Where a group begins with each queue of a topic, and how many messages it skips.
@@ -526,7 +545,7 @@ impl Groups {
         let is_new = !state.knows(&queue);
         if is_new {
             let kept = self.offsets.get(&group.name, &queue.0, queue.1);
-            let kept = kept.filter(|_| group.keeps_offsets).map_or(0, QueueOffset::get);
+            let kept = if group.keeps_offsets { kept.map_or(0, QueueOffset::get) } else { 0 };
             self.resume(group, state, queue, kept);
         }
         is_new
@@ -589,9 +608,13 @@ impl Groups {
     }
 
     fn collect_from(&self, active: &Active) {
+        let mut retries_from = self.log.log.published();
         for group in active.values() {
-            self.take_offsets(group, &mut group.state.lock());
+            let mut state = group.state.lock();
+            self.take_offsets(group, &mut state);
+            retries_from = state.pending_retries_from().fold(retries_from, u64::min);
         }
+        self.offsets.set_retries_from(retries_from);
     }
 
     /// The groups that have offsets.
@@ -787,7 +810,9 @@ impl ConfigService {
             let _no_retry = group.retries.write();
             group.state.lock().release_all();
         }
-        self.groups.persist()?;
+        self.groups.collect();
+        self.groups.offsets.close();
+        self.groups.write()?;
         if let Some(live) = &self.groups.live {
             live.remove();
         }

@@ -21,7 +21,7 @@ pub(crate) struct Pauses {
 impl Pauses {
     /// Notes that the process runs. Tests of the engine have no beats, because they set the time.
     pub(crate) fn beat(&self) {
-        let now_ms = steady_ms().filter(|_| !cfg!(test)).unwrap_or(0);
+        let now_ms = if cfg!(test) { 0 } else { steady_ms().unwrap_or(0) };
         if self.is_in_pause(now_ms) {
             self.recent_until_ms.store(now_ms + RECENT_MS, Ordering::SeqCst);
         }

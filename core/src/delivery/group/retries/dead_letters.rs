@@ -33,8 +33,8 @@ pub(crate) enum Which<'a> {
     Id(&'a str),
 }
 
-/// The group that gets a retried letter, and the further ones. Those have continued the group after
-/// the job had died, so they have never had it.
+/// The group that gets a retried letter, and the further ones. Those have continued or replaced the
+/// group after the job had died, so they have never had it.
 type Recipients = (String, Vec<String>);
 
 /// The dead letters of one group.
@@ -198,6 +198,21 @@ impl<'a> DeadLetters<'a> {
         self.remove(groups, which, |letter| self.end(groups, letter, None))
     }
 
+    /// Deletes the dead letters of a topic whose jobs are also dead in another group.
+    pub(crate) fn delete_shared(&self, groups: &Groups, other: &Self, topic: &str) -> Result<()> {
+        // The messages of an inner batch share their id.
+        let name_of = |letter: &MessageView| (Identity::of(&letter.record()).id, letter.body_crc());
+        let mut names = OrderedSet::new();
+        other.for_each(&groups, |letter, is_purged| {
+            names.extend((!is_purged).then(|| name_of(letter)));
+            Ok(())
+        })?;
+        let end = |letter: &MessageView| {
+            Ok(names.remove(&name_of(letter)) && self.end(groups, letter, None)?)
+        };
+        self.remove(groups, Which::Of(topic), end).map(drop)
+    }
+
     /// Calls `end` with each dead letter that is meant. Returns how many it has ended.
     fn remove(
         &self,
@@ -272,6 +287,9 @@ impl<'a> DeadLetters<'a> {
         let began_later = |group: &str| {
             offsets.start(group, topic).is_some_and(|start| was_there(letter, start.log_end))
         };
+        // After a rollback, the group and its successor both get each job.
+        let successor = offsets.successor(self.group, topic);
+        continuers.extend(successor.filter(|it| !continuers.contains(it)));
         continuers.retain(|group| *group != owner && began_later(group));
         Some((owner, continuers))
     }

@@ -149,7 +149,7 @@ impl Popped {
                 let left = (0..count.min(64)).filter(is_left).filter_map(step);
                 let left = left.map(|step| name.3.saturating_add(step)).collect();
                 let real = record.property(PROPERTY_REAL_QUEUE_ID).and_then(|id| id.parse().ok());
-                let queue_id = real.filter(|_| due_ms.is_some()).unwrap_or(record.queue_id());
+                let queue_id = due_ms.and(real).unwrap_or(record.queue_id());
                 let revive = (topic.to_owned(), queue_id);
                 let checkpoint = Checkpoint { left, next: u64::MAX, note, revive, due_ms };
                 self.checkpoints.insert(name, checkpoint);

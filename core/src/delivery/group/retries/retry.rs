@@ -7,7 +7,7 @@
 //! because the topic would be too long, and one that fills a log file up to a few hundred bytes.
 
 mod properties;
-mod transition;
+pub(in crate::delivery::group) mod transition;
 
 use std::borrow::Cow;
 
@@ -15,7 +15,7 @@ use self::properties::CopyProperties;
 pub(crate) use self::transition::Deliveries;
 use self::transition::{Transition, Wait};
 use super::backoff::{DEFAULT_MAX_RETRIES, FIRST_LEVEL, Outcome};
-use crate::delivery::group::moves::record::{is_copy_of_delivered, is_moved_unfailed};
+use crate::delivery::group::moves::record::{is_copy_of_delivered, is_retry};
 use crate::files::codec::QueueKind;
 use crate::files::codec::batch::{BatchItem, BatchItems};
 use crate::files::codec::pop::{pop_origin, pop_retry_topics};
@@ -46,7 +46,8 @@ const OF_THE_RECORD: i32 =
 /// The topic to which a message was first appended. `topic` is the topic from which the group read
 /// it. Only messages in retry and dead-letter topics name another one.
 pub(crate) fn first_topic(group: &str, topic: &str, message: &MessageView) -> String {
-    let named = message.property(PROPERTY_RETRY_TOPIC).filter(|_| is_of_failed_messages(topic));
+    let named =
+        if is_of_failed_messages(topic) { message.property(PROPERTY_RETRY_TOPIC) } else { None };
     let topic = named.as_deref().unwrap_or(topic);
     pop_origin(group, topic).unwrap_or(topic).to_owned()
 }
@@ -56,7 +57,7 @@ pub(crate) fn first_topic(group: &str, topic: &str, message: &MessageView) -> St
 pub(crate) fn first_id(topic: &str, message: &MessageView) -> String {
     let origin = || message.property(PROPERTY_ORIGIN_MESSAGE_ID);
     let noted = message.property(PROPERTY_JOB);
-    let noted = noted.or_else(|| origin().filter(|_| is_of_failed_messages(topic)));
+    let noted = noted.or_else(|| if is_of_failed_messages(topic) { origin() } else { None });
     noted.map_or_else(|| message.offset_message_id(), Cow::into_owned)
 }
 
@@ -184,10 +185,10 @@ impl Retry<'_> {
     ) -> Result<()> {
         let was_delivered = is_copy_of_delivered(&job.topic(), job);
         let deliveries = if was_delivered { Deliveries::Some } else { Deliveries::None };
-        let transition = if is_moved_unfailed(job) {
-            Transition::Adoption { queue_id, deliveries }
-        } else {
+        let transition = if is_retry(job) {
             Transition::Continuation { topic }
+        } else {
+            Transition::Adoption { queue_id, deliveries }
         };
         self.append(writer, job, transition).map(drop)
     }

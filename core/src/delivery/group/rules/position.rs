@@ -726,7 +726,7 @@ impl Position {
     /// their listener has not sent them back yet.
     pub(in crate::delivery::group) fn next_due(&self, now: Instant) -> Option<Instant> {
         if self.overdue_from.is_none_or(|first| first > now) {
-            return self.overdue_from.filter(|_| self.has_unacknowledged());
+            return if self.has_unacknowledged() { self.overdue_from } else { None };
         }
         let due = self.unacknowledged.values().filter_map(|message| message.lease.due);
         due.filter(|due| *due > now).min()

@@ -74,7 +74,8 @@ impl Window {
 
     /// When the next messages leave the window, if it is full.
     pub(crate) fn allowed_at(&self, rate: Rate) -> Option<Instant> {
-        self.entries.front().filter(|_| self.count >= rate.count).map(|(at, _)| rate.end_of(*at))
+        let (at, _) = self.entries.front()?;
+        (self.count >= rate.count).then(|| rate.end_of(*at))
     }
 
     pub(crate) fn add(&mut self, rate: Rate, count: usize, now: Instant) {

@@ -436,7 +436,8 @@ impl GroupState {
                     for queue_index in own {
                         processes.entry(*queue_index).or_default().insert(member.wants.process);
                         let Some(queue) = self.queues.get(*queue_index) else { continue };
-                        let source = queue.source().filter(|_| linked.contains(queue_index));
+                        let source =
+                            if linked.contains(queue_index) { queue.source() } else { None };
                         if !source.is_some_and(|(topic, _)| member.interests.contains_key(topic)) {
                             let priority = if is_ranked { queue.priority(&self.ranked) } else { 0 };
                             member
@@ -582,8 +583,8 @@ impl GroupState {
         let allowed = [allowed, self.limits.allowed_at(), asks_again];
         let allowed = allowed.into_iter().flatten();
         let is_full = member.is_some_and(Member::is_full) || self.limits.max_in_flight.is_some();
-        let queues = self.queues.iter().filter(|_| is_full);
-        let freed = queues.filter_map(|queue| queue.position.next_due(now));
+        let queues = if is_full { &self.queues[..] } else { &[] };
+        let freed = queues.iter().filter_map(|queue| queue.position.next_due(now));
         let times = times.chain(former).chain(complaint).chain(allowed).chain(freed);
         times.filter(|time| *time > now).min()
     }
@@ -723,6 +724,11 @@ impl GroupState {
             ChangedPosition { key: Arc::clone(&queue.key), next, delivery_state }
         };
         changed.map(position).collect()
+    }
+
+    /// The end of the log before each retry or dead letter that is being appended.
+    pub(in crate::delivery::group) fn pending_retries_from(&self) -> impl Iterator<Item = u64> {
+        self.queues.iter().flat_map(|queue| queue.position.pending_retries_from())
     }
 
     /// Whether a listener has unacknowledged messages, on other threads than these.

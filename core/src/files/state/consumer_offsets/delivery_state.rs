@@ -17,7 +17,9 @@ const ALL_DONE: &str = "allDone";
 const TAKEN: &str = "taken";
 /// The most runs in [`DONE`], for all groups together. If there are more, the file also has
 /// [`ALL_DONE`], which takes much less space.
-const MAX_LISTED_RUNS: usize = if cfg!(test) { 2 } else { 200_000 };
+const MAX_LISTED_RUNS: usize = if cfg!(test) { 2 } else { 1000 };
+/// The same in the file of a closed store. Versions up to 0.2.0 read only the list.
+const MAX_LISTED_RUNS_AT_CLOSE: usize = if cfg!(test) { 20 } else { 200_000 };
 /// The most items of each other list in the file, for all groups together.
 const MAX_SAVED_COUNTS: usize = 100_000;
 
@@ -80,6 +82,7 @@ pub(super) struct DeliveryStateTable {
     counts: [ByQueue<Vec<(u64, i32)>>; 3],
     /// At most one range: from the offset of the group to [`DeliveryState::delivered`].
     delivered: ByQueue<Runs>,
+    is_closing: bool,
 }
 
 impl DeliveryStateTable {
@@ -135,13 +138,21 @@ impl DeliveryStateTable {
             taken: decode_sets(notes.get(TAKEN)).unwrap_or_else(|| sets_of(&delivered)),
             counts: COUNTS.map(|name| serde_json::from_value(note(name)).unwrap_or_default()),
             delivered,
+            is_closing: false,
         }
+    }
+
+    /// Lets the file have the long lists. Returns whether this changes it.
+    pub(super) fn close(&mut self) -> bool {
+        self.is_closing = true;
+        values(&self.done).flat_map(OffsetSet::runs).nth(MAX_LISTED_RUNS).is_some()
     }
 
     pub(super) fn encode(&self, notes: &mut Map<String, Value>) {
         if !self.done.is_empty() {
-            let count = |done: &OffsetSet| done.runs().take(MAX_LISTED_RUNS + 1).count();
-            let longest = longest_list(values(&self.done).map(count).collect(), MAX_LISTED_RUNS);
+            let room = if self.is_closing { MAX_LISTED_RUNS_AT_CLOSE } else { MAX_LISTED_RUNS };
+            let count = |done: &OffsetSet| done.runs().take(room + 1).count();
+            let longest = longest_list(values(&self.done).map(count).collect(), room);
             let list = |done: &OffsetSet| {
                 done.runs().take(longest).map(|run| pair(&(run.start, run.end))).collect()
             };
@@ -271,5 +282,10 @@ mod tests {
         let read = DeliveryStateTable::decode(&notes.into()).get("t@g", 0);
         assert!(read.done.runs().eq([1..2, 3..4]));
         assert_eq!(read.taken, OffsetSet::from(0..1000));
+
+        assert!(table.close());
+        let mut notes = Map::new();
+        table.encode(&mut notes);
+        assert_eq!(notes[DONE]["t@g"]["0"].as_array().unwrap().len(), MAX_LISTED_RUNS_AT_CLOSE);
     }
 }

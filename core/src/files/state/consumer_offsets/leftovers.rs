@@ -238,8 +238,11 @@ impl ConsumerOffsets {
     }
 
     /// The group that has a topic because it has replaced this one, also by way of further groups.
-    pub(crate) fn replaced_by(&self, group: &str, topic: &str) -> Option<String> {
-        self.first_present(group, topic, |it| it.successor.as_ref()).filter(|name| name != group)
+    pub(crate) fn successor(&self, group: &str, topic: &str) -> Option<String> {
+        let first = self.0.read(|table| {
+            table.leftovers.of(topic).iter().find(|it| it.group == group)?.successor.clone()
+        })?;
+        self.first_present(&first, topic, |it| it.successor.as_ref()).filter(|name| name != group)
     }
 
     fn first_present(
@@ -292,7 +295,7 @@ impl ConsumerOffsets {
         self.0.read(|table| {
             let all = table.leftovers.of(topic);
             let mut own = None;
-            for later in all.iter().filter(|_| has_groups) {
+            for later in if has_groups { all } else { &[] } {
                 let name = own.map_or(Some(group), |it: &Departure| it.successor.as_deref());
                 own = if name == Some(&later.group) { Some(later) } else { own };
             }

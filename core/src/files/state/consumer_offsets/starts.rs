@@ -13,7 +13,8 @@ pub(crate) struct Start {
     /// The end of the log when the group began, or last went back to the beginning. A later copy in
     /// the queues of the topic repeats a message, and is not for this group.
     pub(crate) log_end: u64,
-    /// The group may have skipped the jobs that came to the topic before this offset.
+    /// The group may have skipped the jobs that came to the topic before this offset. `skips.rs`
+    /// can tell which ones.
     pub(crate) skipped_before: u64,
 }
 
@@ -41,12 +42,6 @@ impl ConsumerOffsets {
     /// `None` if the store has not noted it. Versions up to 0.2.0 do not.
     pub(crate) fn start(&self, group: &str, topic: &str) -> Option<Start> {
         self.0.read(|table| table.starts.get(&key_of(group, topic)).copied())
-    }
-
-    /// Notes that a group may have skipped any job of a topic, in a log with this end.
-    pub(crate) fn note_skipped(&self, group: &str, topic: &str, log_end: u64) {
-        let began = self.start(group, topic).map_or(log_end, |start| start.log_end);
-        self.set_start(group, topic, Some(Start { log_end: began, skipped_before: log_end }));
     }
 
     /// Whether a group has begun with the unfinished jobs of another one that has kept the topic,

@@ -2,11 +2,10 @@
 
 use std::borrow::Cow;
 
-use super::transition::{Deliveries, Transition, Wait};
+use super::transition::{Transition, Wait};
 use super::{Original, first_id};
-use crate::delivery::group::moves::record::{
-    first_queue_offset, is_copy_of_delivered, is_moved_unfailed, ttl_end,
-};
+use crate::delivery::group::moves::properties::{can_expire, properties_of_move};
+use crate::delivery::group::moves::record::ttl_end;
 use crate::delivery::group::retries::errors::{self, errors_of};
 use crate::files::codec::properties::table::properties_that_are;
 use crate::files::codec::properties::{
@@ -16,7 +15,6 @@ use crate::files::codec::properties::{
     PROPERTY_STORED, PROPERTY_TTL_END, PROPERTY_UNIQUE, PROPERTY_UNIQUE_KEY, PropertyIter,
 };
 use crate::log::commit_log::MessageView;
-use crate::log::jobs::Identity;
 use crate::types::message::Due;
 
 /// If a copy is too long, it loses these properties, in this order. [`PROPERTY_DELAY`] stands for
@@ -72,15 +70,20 @@ impl<'m> CopyProperties<'m> {
             copy.set(PROPERTY_JOB, first_id(&message.topic(), message));
         }
         if transition.is_move() {
-            copy.add_move(original, transition);
+            for (name, value) in properties_of_move(message, original.is_in_first_topic, transition)
+            {
+                // An earlier move has noted when the job was first stored.
+                if name != PROPERTY_STORED || !copy.has(name) {
+                    copy.set(name, value);
+                }
+            }
         }
         if let Transition::Continuation { .. } = transition {
             copy.leave_timer(message);
         }
         if let Some(end) = ttl_end(message) {
-            let name =
-                if can_expire(original, transition) { PROPERTY_EXPIRES } else { PROPERTY_TTL_END };
-            copy.set(name, end);
+            let counts = can_expire(message, original.is_in_first_topic, transition);
+            copy.set(if counts { PROPERTY_EXPIRES } else { PROPERTY_TTL_END }, end);
         }
         copy.add_errors(original, transition);
         copy
@@ -93,37 +96,6 @@ impl<'m> CopyProperties<'m> {
         }
         if let Some(key) = message.property(PROPERTY_CALLER_KEY) {
             self.set(PROPERTY_UNIQUE_KEY, key);
-        }
-    }
-
-    fn add_move(&mut self, original: &Original<'_>, transition: Transition<'_>) {
-        let message = original.message;
-        // After a crash, the record that a copy names counts as done. Only a plain move may cause
-        // that.
-        let named = match transition {
-            Transition::Move { .. } => message.physical_offset().get(),
-            _ => Identity::of(&message.record()).id,
-        };
-        self.set(PROPERTY_MOVED, named.to_string());
-        if let Transition::OrderlyMove { .. } = transition {
-            self.set(PROPERTY_REPLACES, message.physical_offset().to_string());
-        }
-        let was_delivered = match transition {
-            Transition::Move { deliveries } | Transition::OrderlyMove { deliveries } => {
-                deliveries != Deliveries::None || is_copy_of_delivered(&message.topic(), message)
-            }
-            Transition::Adoption { deliveries, .. } => deliveries != Deliveries::None,
-            _ => false,
-        };
-        if was_delivered {
-            self.set(PROPERTY_DELIVERED, "true");
-        }
-        // A copy of version 0.1.0 has lost this time.
-        if original.is_in_first_topic || !is_moved_unfailed(message) {
-            self.set_if_missing(PROPERTY_STORED, message.store_timestamp_ms().to_string());
-        }
-        if let Some(offset) = first_queue_offset(message) {
-            self.set(PROPERTY_FIRST_OFFSET, offset.to_string());
         }
     }
 
@@ -191,19 +163,5 @@ fn is_kept(name: &str, original: &Original<'_>, transition: Transition<'_>) -> b
             !properties_that_are!(NotRetried).contains(&name)
                 && !properties_that_are!(OfTheTimer).contains(&name)
         }
-    }
-}
-
-/// Whether the TTL of a job counts for the copy. It does until the group has taken the job.
-fn can_expire(original: &Original<'_>, transition: Transition<'_>) -> bool {
-    match transition {
-        Transition::Adoption { deliveries, .. } => deliveries == Deliveries::None,
-        // The expiry that a broker has left in a retry does not count.
-        Transition::Move { deliveries } | Transition::OrderlyMove { deliveries } => {
-            deliveries != Deliveries::Some
-                && original.message.property(PROPERTY_EXPIRES).is_some()
-                && (original.is_in_first_topic || is_moved_unfailed(original.message))
-        }
-        _ => false,
     }
 }

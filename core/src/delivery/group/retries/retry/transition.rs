@@ -8,7 +8,7 @@ use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, RETRY_TOPIC_PREFIX};
 /// Why a group appends a copy of a message. `errors` are those of the attempts that have failed
 /// since the record of the message was stored.
 #[derive(Clone, Copy)]
-pub(super) enum Transition<'a> {
+pub(in crate::delivery::group) enum Transition<'a> {
     /// An attempt has failed, and another one follows.
     Retry { wait: Wait, errors: &'a [JobError] },
     /// The last attempt has failed.
@@ -32,7 +32,7 @@ pub(super) enum Transition<'a> {
 
 /// How long a copy waits before the group gets it.
 #[derive(Clone, Copy)]
-pub(super) enum Wait {
+pub(in crate::delivery::group) enum Wait {
     Level(i32),
     Time(Duration),
 }

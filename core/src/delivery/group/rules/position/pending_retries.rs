@@ -51,6 +51,10 @@ impl Position {
         }
     }
 
+    pub(in crate::delivery::group) fn pending_retries_from(&self) -> impl Iterator<Item = u64> {
+        self.pending_retries.iter().map(|it| it.log_end)
+    }
+
     /// Call this after the append to the retry topic. If it failed, the message is unacknowledged
     /// as before.
     pub(in crate::delivery::group) fn end_retry(&mut self, offset: u64, epoch: u32, arrived: bool) {

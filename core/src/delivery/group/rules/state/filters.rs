@@ -63,7 +63,10 @@ impl GroupState {
         topic: &str,
         message: &MessageView,
     ) -> Option<Filter> {
-        let kept_for = self.filters.get(topic).filter(|_| !self.unattended.contains(topic))?;
+        let kept_for = self.filters.get(topic)?;
+        if self.unattended.contains(topic) {
+            return None;
+        }
         let is_present = |kept: &Filter| self.filters_of(topic).any(|it| it.is_same(kept));
         let filter = kept_for.iter().find(|it| !is_present(it) && it.matches(message))?.clone();
         let is_wanted = self.filters_of(topic).any(|it| it.matches(message));

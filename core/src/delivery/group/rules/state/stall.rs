@@ -124,7 +124,7 @@ impl GroupState {
     /// When [`GroupState::review`] has work to do. It can be before `now`.
     pub(super) fn next_review(&self, now: Instant) -> Option<Instant> {
         let next = if self.reviews.is_due { Some(now) } else { self.reviews.next };
-        next.filter(|_| self.has_several())
+        if self.has_several() { next } else { None }
     }
 
     /// Gives the queues of members that have stalled to the others. Returns the processes of these

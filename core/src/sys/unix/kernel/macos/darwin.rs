@@ -47,7 +47,10 @@ pub(super) fn boot_uuid() -> Option<String> {
     let failed = unsafe {
         libc::sysctlbyname(name.as_ptr(), value.cast(), &raw mut length, std::ptr::null_mut(), 0)
     };
-    let text = CStr::from_bytes_until_nul(&text).ok().filter(|_| failed == 0)?;
+    if failed != 0 {
+        return None;
+    }
+    let text = CStr::from_bytes_until_nul(&text).ok()?;
     Some(text.to_string_lossy().into_owned())
 }
 

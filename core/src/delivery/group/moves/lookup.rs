@@ -3,18 +3,22 @@
 use std::collections::HashMap;
 use std::ops::Range;
 
-use super::positions::Consumed;
-use super::{Contents, JobSource, Positions, Selection, without};
+use super::record::{first_queue_offset, is_moved_unfailed};
 use crate::collections::Sort;
-use crate::delivery::group::moves::record::{first_queue_offset, is_moved_unfailed};
+use crate::delivery::group::backlog::{
+    Consumed, Contents, JobSource, Positions, Selection, without,
+};
 use crate::delivery::group::rules::position::Attempts;
-use crate::files::codec::properties::PROPERTY_STORED;
+use crate::files::codec::properties::{PROPERTY_MOVED, PROPERTY_STORED};
 use crate::files::state::consumer_offsets::Departure;
 use crate::files::state::{ConsumerOffsets, RetryQueue};
 use crate::log::commit_log::MessageView;
 use crate::log::jobs::{Identity, Table};
+use crate::log::writer::Writer;
+use crate::options::RetentionRule;
 use crate::runtime::error::Result;
 use crate::types::jobs::JobSet;
+use crate::types::names::RETRY_TOPIC_PREFIX;
 use crate::types::offset::PhysicalOffset;
 
 /// The copy of a job in the retry topic of one group.
@@ -82,15 +86,14 @@ impl JobSource<'_> {
 
     /// The queue offsets of the revoked jobs in a queue of a topic, or in a queue of moved jobs.
     /// Sorted.
-    pub(super) fn revoked_in(
+    pub(in crate::delivery::group) fn revoked_in(
         &self,
         contents: &Contents<'_>,
         topic: &str,
         queue_id: i32,
     ) -> Result<Vec<Range<u64>>> {
         let revoked = self.jobs.revoked_in(topic, queue_id)?;
-        let content = self.settings.retry_queue(topic, queue_id);
-        let Some(RetryQueue::Moved { topic: first, .. }) = content else { return Ok(revoked) };
+        let Some(first) = self.topic_in_turn(topic, queue_id) else { return Ok(revoked) };
         let Some(purge) = self.jobs.last_purge(&first)? else { return Ok(revoked) };
         // A purged job does not move, so all its copies are before the purge.
         let range = contents.ranges(topic).find(|(id, _)| *id == queue_id).unwrap_or_default().1;
@@ -143,7 +146,7 @@ impl JobSource<'_> {
     }
 
     /// The moved jobs that a group would get when it begins with a topic. None after that.
-    pub(super) fn moved_for_new_group(
+    pub(in crate::delivery::group) fn moved_for_new_group(
         &self,
         positions: &impl Positions,
         group: &str,
@@ -154,6 +157,14 @@ impl JobSource<'_> {
             return Ok(Vec::new());
         }
         self.moved_for_others(positions, group, topic, offsets.predecessor(group, topic).as_ref())
+    }
+
+    /// If the jobs in a queue of a retry topic keep their turn in another topic, that topic.
+    pub(crate) fn topic_in_turn(&self, retry_topic: &str, queue_id: i32) -> Option<String> {
+        match self.settings.retry_queue(retry_topic, queue_id)? {
+            RetryQueue::Moved { topic, .. } => Some(topic),
+            RetryQueue::Retries { .. } => None,
+        }
     }
 
     /// The queue id and the queue offset that a moved job had in its topic, if they are known.
@@ -181,4 +192,20 @@ impl JobSource<'_> {
         };
         Ok(table.records_of(Identity::of(&copy.record()).id)?.into_iter().rfind(is_there))
     }
+}
+
+/// The newest copy of a job that retention has moved to the retry topic of a group.
+pub(in crate::delivery::group) fn newest_copy(
+    writer: &Writer,
+    group: &str,
+    job: u64,
+) -> Option<MessageView> {
+    if writer.options.retention_rule != RetentionRule::Jobs {
+        return None;
+    }
+    let records = writer.jobs().ok()?.with(|table| table.records_of(job)).ok()?;
+    records.into_iter().rfind(|copy| {
+        copy.topic().strip_prefix(RETRY_TOPIC_PREFIX) == Some(group)
+            && copy.property(PROPERTY_MOVED).is_some()
+    })
 }

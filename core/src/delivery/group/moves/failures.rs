@@ -1,0 +1,90 @@
+//! Finds the originals of retries and dead letters, and the dead letters of retried jobs.
+//!
+//! Such a copy has RocketMQ's form. It names its job and counts its attempts, but does not name its
+//! original. So the records of the job decide. If two of them can be the original, neither ends.
+
+use super::record::named_original;
+use super::repeats::queue_offsets;
+use crate::collections::OrderedMap;
+use crate::delivery::group::registry::groups::Groups;
+use crate::files::codec::QueueKind;
+use crate::log::commit_log::{MessageView, find_at};
+use crate::log::jobs::{Identity, JobProperties, Jobs};
+use crate::runtime::error::Result;
+use crate::types::names::{SCHEDULE_TOPIC, TIMER_TOPIC, group_of_failed};
+
+fn is_waiting(topic: &str) -> bool {
+    [TIMER_TOPIC, SCHEDULE_TOPIC].contains(&topic)
+}
+
+impl Groups {
+    /// Ends the originals of the copies from a physical offset on.
+    pub(super) fn end_failed_from(&self, jobs: &Jobs, from: u64) -> Result<()> {
+        // An inner batch needs a copy for each of its messages.
+        let mut copied = OrderedMap::<_, u32>::new();
+        let mut queues = self.queues.all();
+        queues.retain(|it| group_of_failed(it.topic()).is_some() || is_waiting(it.topic()));
+        for queue in queues {
+            for unit in queue.units(queue.first_from(from)?..queue.range().end) {
+                let Some(copy) = find_at(&self.log.log, unit?.physical_offset) else { continue };
+                let record = copy.record();
+                let properties = JobProperties::of(&record);
+                // A delivery, a move and a marker only continue an earlier record.
+                if record.prepared_transaction_offset() != 0
+                    || properties.is_moved
+                    || properties.cancels.is_some()
+                {
+                    continue;
+                }
+                let Identity { id, group: Some(group), .. } = Identity::of(&record) else {
+                    continue;
+                };
+                let records = jobs.with(|table| table.records_of(id))?;
+                for original in self.originals(group, &copy, records) {
+                    let topic = original.topic();
+                    let name = (group.to_owned(), original.physical_offset());
+                    let count = copied.entry(name).or_default();
+                    *count += 1;
+                    if *count >= original.record().message_count()
+                        && self.still_has(group, &topic, &copy)
+                    {
+                        let offsets = queue_offsets(&original.record().append_result());
+                        self.with_queue(group, &topic, original.queue_id(), |it| {
+                            it.finish(offsets)
+                        });
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The original of a copy among the records of its job, and those out of which it has moved.
+    fn originals(
+        &self,
+        group: &str,
+        copy: &MessageView,
+        mut records: Vec<MessageView>,
+    ) -> Vec<MessageView> {
+        records.retain(|it| {
+            let is_batch = it.record().queue_kind() == QueueKind::Batch;
+            it.physical_offset() < copy.physical_offset()
+                && (is_batch || it.body_crc() == copy.body_crc())
+                && !is_waiting(&it.topic())
+                && Identity::of(&it.record()).group.is_none_or(|owner| owner == group)
+                && !self.is_repeat(group, it)
+        });
+        let precedes = |record: &MessageView| {
+            let is_dead = Identity::of(&record.record()).is_dead_letter;
+            match copy.reconsume_times() {
+                0 => is_dead,
+                attempts => !is_dead && record.reconsume_times() == attempts.saturating_sub(1),
+            }
+        };
+        let newest_first: Vec<_> = records.into_iter().rev().take_while(precedes).collect();
+        let is_one_job = newest_first.is_sorted_by(|later, earlier| {
+            named_original(later) == Some(earlier.physical_offset().get())
+        });
+        if is_one_job { newest_first } else { Vec::new() }
+    }
+}

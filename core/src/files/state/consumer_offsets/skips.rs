@@ -1,0 +1,93 @@
+//! The jobs that each group has skipped. A position alone does not tell them from finished ones.
+//!
+//! The list of a group is complete, or missing. Version 0.3.0 drops all lists when it writes the
+//! file. Without a list, only [`Start::skipped_before`] is known.
+
+use std::ops::Range;
+
+use serde_json::{Map, Value, json};
+
+use super::{ConsumerOffsets, Start, key_of};
+use crate::collections::{OrderedMap, OrderedSet, json_object};
+
+const SKIPS: &str = "skips";
+/// A group loses its list when that would get longer.
+const MAX_SKIPS: usize = 16;
+
+/// Jobs that a group may have skipped.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Skip {
+    /// They came to the topic within these physical offsets.
+    pub(crate) offsets: Range<u64>,
+    /// The group has not skipped the jobs that one of these filters wants.
+    pub(crate) except: OrderedSet<String>,
+}
+
+/// The keys are `topic@group`.
+pub(super) type Skips = OrderedMap<String, Vec<Skip>>;
+
+pub(super) fn decode(notes: &Value) -> Skips {
+    let list = |(key, list): (&String, &Value)| {
+        let list: Vec<(u64, u64, _)> = serde_json::from_value(list.clone()).ok()?;
+        let skips =
+            list.into_iter().map(|(start, end, except)| Skip { offsets: start..end, except });
+        Some((key.clone(), skips.collect()))
+    };
+    notes.get(SKIPS).and_then(Value::as_object).into_iter().flatten().filter_map(list).collect()
+}
+
+pub(super) fn encode(skips: &Skips, notes: &mut Map<String, Value>) {
+    if !skips.is_empty() {
+        let skip = |it: &Skip| json!([it.offsets.start, it.offsets.end, it.except]);
+        let list = |(key, list): (&String, &Vec<Skip>)| {
+            (key.clone(), list.iter().map(skip).collect::<Value>())
+        };
+        notes.insert(SKIPS.to_owned(), json_object(skips.iter().map(list)));
+    }
+}
+
+impl ConsumerOffsets {
+    /// `None` if the store does not know them all.
+    pub(crate) fn skips(&self, group: &str, topic: &str) -> Option<Vec<Skip>> {
+        self.0.read(|table| table.skips.get(&key_of(group, topic)).cloned())
+    }
+
+    /// Notes that a group begins with a topic in a log with this end, and whether it `skips` jobs.
+    pub(crate) fn note_start(&self, group: &str, topic: &str, log_end: u64, skips: bool) {
+        let key = key_of(group, topic);
+        let skipped_before = if skips { log_end } else { 0 };
+        let skip = (skipped_before > 0).then(|| Skip { offsets: 0..log_end, ..Skip::default() });
+        self.0.change(|table| {
+            table.starts.insert(key.clone(), Start { log_end, skipped_before });
+            table.skips.insert(key, Vec::from_iter(skip));
+            true
+        });
+    }
+
+    /// Notes that a group skips jobs. Their offsets end with the log.
+    pub(crate) fn note_skip(&self, group: &str, topic: &str, skip: Skip) {
+        let key = key_of(group, topic);
+        let log_end = skip.offsets.end;
+        self.0.change(|table| {
+            let began = table.starts.get(&key).map_or(log_end, |start| start.log_end);
+            table.starts.insert(key.clone(), Start { log_end: began, skipped_before: log_end });
+            match table.skips.get_mut(&key) {
+                Some(list) if list.len() < MAX_SKIPS => list.push(skip),
+                _ => drop(table.skips.remove(&key)),
+            }
+            true
+        });
+    }
+
+    /// Notes that a group may have skipped any job of a topic, in a log with this end.
+    pub(crate) fn note_skipped(&self, group: &str, topic: &str, log_end: u64) {
+        self.forget_skips(group, topic);
+        self.note_skip(group, topic, Skip { offsets: 0..log_end, ..Skip::default() });
+    }
+
+    /// Call this if a group skips jobs that its list cannot name. Returns whether it had a list.
+    pub(crate) fn forget_skips(&self, group: &str, topic: &str) -> bool {
+        let key = key_of(group, topic);
+        self.0.change(|table| table.skips.remove(&key).is_some())
+    }
+}
