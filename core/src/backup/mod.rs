@@ -197,6 +197,8 @@ impl Backup<'_> {
         // after the end was read, the backup would have neither of them.
         let mut min = self.log()?.min_offset();
         loop {
+            // Retention can have removed each file that the reader knows.
+            self.reader.follower.list_now();
             let end = self.reader.max_offset().get();
             let log = self.log()?;
             if std::mem::replace(&mut min, log.min_offset()) == min {

@@ -143,7 +143,7 @@ impl Engine {
         groups.fit_offsets();
         let unknown_retries = groups.unknown_retries(Role::AsyncMaster, false);
         groups.end_copied_originals(log, Role::AsyncMaster, self.writer.options.retention_rule)?;
-        groups.end_failed_originals(self.writer.jobs()?, unknown_retries);
+        groups.end_failed_originals(self.writer.jobs()?, &unknown_retries);
         groups.follow_pauses();
         groups.persist()?;
         self.writer.partitioner.load(groups.topics());

@@ -161,7 +161,7 @@ fn start_without_queues(recovered: &Recovered, writer: Writer) -> Result<Service
 fn start_with_queues(
     recovered: &Recovered,
     mut writer: Writer,
-    queues: QueueServices,
+    mut queues: QueueServices,
     delay_offsets: Option<DelayOffsets>,
 ) -> Result<Services> {
     let dispatching = &queues.dispatching;
@@ -184,7 +184,7 @@ fn start_with_queues(
     {
         delays.take_over(&offsets)?;
     }
-    groups.end_failed_originals(jobs, queues.unknown_retries);
+    groups.end_failed_originals(jobs, &std::mem::take(&mut queues.unknown_retries));
     if recovered.environment.is_manual {
         // A thread that was shut down never starts.
         delays.shutdown();

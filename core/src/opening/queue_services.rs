@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::dispatching::Dispatching;
 use super::queues::{FoundQueues, raise_next_offsets};
 use super::recovered::Recovered;
+use crate::delivery::group::moves::UnknownRetries;
 use crate::delivery::group::{ConfigService, Groups, LogSync};
 use crate::files::state::{ConsumerOffsets, Topics};
 use crate::log::flush::FlushService;
@@ -16,8 +17,8 @@ use crate::runtime::progress::Reporter;
 pub(crate) struct QueueServices {
     pub(crate) dispatching: Dispatching,
     pub(crate) config: ConfigService,
-    /// See [`Groups::unknown_retries`].
-    pub(crate) unknown_retries: Option<u64>,
+    /// The engine ends their originals when it has the job table.
+    pub(crate) unknown_retries: UnknownRetries,
 }
 
 impl QueueServices {
@@ -47,7 +48,7 @@ impl QueueServices {
         let options = &recovered.options;
         let unknown_retries = groups.unknown_retries(options.role, recovered.before.clean_stop);
         groups.end_copied_originals(&recovered.log, options.role, options.retention_rule)?;
-        if unknown_retries.is_none() {
+        if unknown_retries.is_empty() {
             groups.offsets.set_retries_from(recovered.log.published());
         }
         // `Groups::new` lowers offsets that are after the end of their queue. Save that at once,

@@ -3,29 +3,72 @@
 //! Such a copy has RocketMQ's form. It names its job and counts its attempts, but does not name its
 //! original. So the records of the job decide. If two of them can be the original, neither ends.
 
+use std::ops::Range;
+use std::sync::Arc;
+
 use super::record::named_original;
 use super::repeats::queue_offsets;
 use crate::collections::OrderedMap;
 use crate::delivery::group::registry::groups::Groups;
 use crate::files::codec::QueueKind;
+use crate::indexes::consume_queue::ConsumeQueue;
 use crate::log::commit_log::{MessageView, find_at};
 use crate::log::jobs::{Identity, JobProperties, Jobs};
-use crate::runtime::error::Result;
+use crate::options::Role;
+use crate::runtime::error::{Error, Result};
 use crate::types::names::{SCHEDULE_TOPIC, TIMER_TOPIC, group_of_failed};
 
 fn is_waiting(topic: &str) -> bool {
     [TIMER_TOPIC, SCHEDULE_TOPIC].contains(&topic)
 }
 
+/// The parts of queues that can have retries and dead letters which the offsets do not know.
+#[derive(Debug, Default)]
+pub(crate) struct UnknownRetries(Vec<(Arc<ConsumeQueue>, Range<u64>)>);
+
+impl UnknownRetries {
+    pub(crate) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+}
+
+fn warn(error: &Error) {
+    tracing::warn!(%error, "jobs that have failed may also run from their earlier record");
+}
+
 impl Groups {
-    /// Ends the originals of the copies from a physical offset on.
-    pub(super) fn end_failed_from(&self, jobs: &Jobs, from: u64) -> Result<()> {
-        // An inner batch needs a copy for each of its messages.
-        let mut copied = OrderedMap::<_, u32>::new();
+    /// Call this before [`Self::end_copied_originals`], which hides dead letters that have moved.
+    pub(crate) fn unknown_retries(&self, role: Role, was_closed: bool) -> UnknownRetries {
+        let lags = role != Role::Slave && (!was_closed || self.offsets.replay_from().is_some());
+        let from = if lags { self.offsets.retries_from() } else { None };
+        let Some(from) = from else { return UnknownRetries::default() };
+        let mut parts = Vec::new();
         let mut queues = self.queues.all();
         queues.retain(|it| group_of_failed(it.topic()).is_some() || is_waiting(it.topic()));
         for queue in queues {
-            for unit in queue.units(queue.first_from(from)?..queue.range().end) {
+            let end = queue.range().end;
+            match queue.first_from(from) {
+                Ok(first) => parts.extend((first < end).then_some((queue, first..end))),
+                Err(error) => warn(&error),
+            }
+        }
+        UnknownRetries(parts)
+    }
+
+    /// A failure is only logged, because it loses no job.
+    pub(crate) fn end_failed_originals(&self, jobs: &Jobs, unknown: &UnknownRetries) {
+        if !unknown.is_empty()
+            && let Err(error) = self.end_originals_of(jobs, unknown).and_then(|()| self.persist())
+        {
+            warn(&error);
+        }
+    }
+
+    fn end_originals_of(&self, jobs: &Jobs, unknown: &UnknownRetries) -> Result<()> {
+        // An inner batch needs a copy for each of its messages.
+        let mut copied = OrderedMap::<_, u32>::new();
+        for (queue, offsets) in &unknown.0 {
+            for unit in queue.units(offsets.clone()) {
                 let Some(copy) = find_at(&self.log.log, unit?.physical_offset) else { continue };
                 let record = copy.record();
                 let properties = JobProperties::of(&record);

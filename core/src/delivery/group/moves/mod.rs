@@ -37,6 +37,7 @@ mod repeats;
 
 pub(crate) use adoption::{MovedJobs, read_to_move};
 pub(crate) use bookmark::Bookmark;
+pub(crate) use failures::UnknownRetries;
 pub(super) use lookup::newest_copy;
 pub(crate) use own_queue::{append_to_own_queue, return_to_topic};
 pub(crate) use repeats::{Missed, drop_repeats, queue_offsets};

@@ -8,7 +8,7 @@
 //! | a backup, a promotion | all moves since the offsets were read | a note in the offsets |
 //! | these, a power failure | all retries and dead letters since then | another such note |
 //!
-//! The last row needs the job table, so an opening does it later than the others.
+//! The last row is in `failures.rs`. It needs the job table, so it comes after the others.
 
 use std::cell::{Cell, RefCell};
 
@@ -21,7 +21,6 @@ use crate::delivery::group::rules::position::MessageState;
 use crate::files::codec::properties::PROPERTY_REPLACES;
 use crate::files::mapped::MappedFileQueue;
 use crate::log::commit_log::MessageView;
-use crate::log::jobs::Jobs;
 use crate::options::{RetentionRule, Role};
 use crate::runtime::error::Result;
 use crate::types::names::group_of_failed;
@@ -85,23 +84,6 @@ impl Groups {
             self.offsets.set_replay_from(None);
         }
         Ok(())
-    }
-
-    /// Where the retries and dead letters begin that the offsets may not know. Call this before
-    /// [`Self::end_copied_originals`].
-    pub(crate) fn unknown_retries(&self, role: Role, was_closed: bool) -> Option<u64> {
-        let lags = !was_closed || self.offsets.replay_from().is_some();
-        if lags && role != Role::Slave { self.offsets.retries_from() } else { None }
-    }
-
-    /// Ends the originals of [`Self::unknown_retries`]. A failure is only logged, because it loses
-    /// no job.
-    pub(crate) fn end_failed_originals(&self, jobs: &Jobs, from: Option<u64>) {
-        if let Some(from) = from
-            && let Err(error) = self.end_failed_from(jobs, from).and_then(|()| self.persist())
-        {
-            tracing::warn!(%error, "jobs that have failed may also run from their first record");
-        }
     }
 
     /// `undone` has the copies that were ended in place of their originals. So are their copies.

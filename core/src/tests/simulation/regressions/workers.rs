@@ -1,7 +1,7 @@
 //! Plans about workers, and the retention of a job queue.
 
 use crate::tests::simulation::plan::{
-    Answer::*, How::*, Kind::*, Op::*, Repeat::*, Rule::*, Span::*, When::*,
+    Answer::*, How::*, Kind::*, Lagging, Op::*, Repeat::*, Rule::*, Span::*, When::*,
 };
 use crate::tests::simulation::plan::{JOB, Job, Profile, SERIES, SETUP, STOP, Series, Setup, Stop};
 use crate::tests::simulation::seeds::check;
@@ -459,4 +459,11 @@ fn a_job_that_finished_despite_its_revocation_stays_finished_when_a_read_spans_i
             Compare,
         ],
     );
+}
+
+#[test]
+fn a_dead_letter_that_has_moved_ends_its_original_in_a_slave() {
+    for percent in [50, 99] {
+        check(SETUP, &[Burst(2, JOB), Lag(Lagging::Slave, 4, percent)]);
+    }
 }
