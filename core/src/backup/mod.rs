@@ -50,7 +50,8 @@ const DERIVED: [&str; 3] = ["consumequeue", "batchconsumequeue", "index"];
 #[cfg(test)]
 thread_local! {
     /// What a test does when the next backup has read the offsets, and has not read the log.
-    pub(crate) static AFTER_STATE: std::cell::Cell<Option<Box<dyn FnOnce()>>> = const { std::cell::Cell::new(None) };
+    pub(crate) static AFTER_STATE: std::cell::Cell<Option<Box<dyn FnOnce()>>> =
+        const { std::cell::Cell::new(None) };
 }
 
 /// The result of [`backup`].

@@ -49,6 +49,7 @@ impl Engine {
         group: &str,
         other: &str,
         topic: &str,
+        is_wanted: &dyn Fn(&MessageView) -> bool,
     ) -> Result<Departure> {
         let groups = &**self.all_groups()?;
         self.cleaner.make_room();
@@ -66,7 +67,7 @@ impl Engine {
         let mut add = |table: &Table, job: &MessageView| -> Result<()> {
             match source.record_in_topic(table, topic, job)?.filter(is_single) {
                 Some(it) => add_unfinished(&mut queues, job, &it.record().append_result(), false),
-                None => copies.push(CopiedJob::of(job)),
+                None => copies.extend(is_wanted(job).then(|| CopiedJob::of(job))),
             }
             Ok(())
         };
@@ -77,22 +78,27 @@ impl Engine {
         Ok(Departure { group: other.to_owned(), filters, queues, ..Departure::default() })
     }
 
-    /// Like [`Self::continue_group`], for a replaced group that returns. It keeps its own filters,
-    /// so it also gets the messages that those of its successor have skipped.
+    /// Like [`Self::continue_group`], for a replaced group that returns. It has its earlier filters
+    /// and the `filter` of its first consumer. So it also gets what its successor has skipped.
     pub(super) fn continue_successor(
         &self,
         group: &str,
         successor: &str,
         topic: &str,
+        filter: &Filter,
     ) -> Result<Departure> {
         let groups = &**self.all_groups()?;
-        let mut left = self.continue_group(group, successor, topic)?;
-        left.filters.clear();
+        let mut own = groups.offsets.departure(group, topic).unwrap_or_default();
+        let earlier: Vec<_> =
+            own.filters.iter().filter_map(|it| Filter::with_identity(it).ok()).collect();
+        let is_wanted =
+            |job: &MessageView| earlier.iter().chain([filter]).any(|it| it.matches(job));
+        let mut left = self.continue_group(group, successor, topic, &is_wanted)?;
+        left.filters = own.filters;
         let filters = groups.known_filters(successor, topic);
         if filters.is_empty() || filters.iter().any(Filter::is_all) {
             return Ok(left);
         }
-        let mut own = groups.offsets.departure(group, topic).unwrap_or_default();
         for (queue_id, range) in groups.ranges_of(&self.writer, topic) {
             let Some(queue) = left.queues.get_mut(&queue_id) else { continue };
             let finished_before = own.queues.remove(&queue_id).unwrap_or_default().finished;

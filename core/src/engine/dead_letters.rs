@@ -24,7 +24,10 @@ impl Engine {
     ) -> Result<u64> {
         let groups = self.all_groups()?;
         let letters = self.dead_letters(group)?.before(before);
-        let was_deleted = !groups.names().iter().any(|name| name == group);
+        let topic = format!("{DEAD_LETTER_TOPIC_PREFIX}{group}");
+        // A broker leaves dead letters of groups without offsets, and needs the offset among them.
+        let was_deleted = (self.keeps_jobs() || groups.offsets.has_left(group, &topic))
+            && !groups.names().iter().any(|name| name == group);
         let count = match change {
             Change::Retry => letters
                 .retry(groups, &self.writer, which, |jobs| self.leave_letters(group, jobs))?,
@@ -32,7 +35,6 @@ impl Engine {
         };
         self.save_change()?;
         // Its offset among the dead letters must not bring the group back.
-        let topic = format!("{DEAD_LETTER_TOPIC_PREFIX}{group}");
         if was_deleted && groups.offsets.has(group, &topic) {
             self.keep_dead_letters(group)?;
             groups.forget_if_only_in(group, &topic);

@@ -111,10 +111,15 @@ impl Engine {
             tracing::warn!(group, topic, successor, "{what}");
         }
         let continued = match successor {
-            Some(successor) if skips_finished => {
-                Some(self.continue_successor(group, &successor, topic)?)
+            Some(successor) if skips_finished => Some(self.continue_successor(
+                group,
+                &successor,
+                topic,
+                &options.subscriptions[topic],
+            )?),
+            _ if is_continuing => {
+                Some(self.continue_group(group, &options.continues, topic, &|_| true)?)
             }
-            _ if is_continuing => Some(self.continue_group(group, &options.continues, topic)?),
             _ => None,
         };
         let named = replaced.as_ref().or(continued.as_ref());

@@ -113,9 +113,10 @@ impl Engine {
     pub(super) fn keep_dead_letters(&self, group: &str) -> Result<()> {
         let groups = &**self.all_groups()?;
         let topic = format!("{DEAD_LETTER_TOPIC_PREFIX}{group}");
-        if groups.offsets.has(group, &topic) {
+        let queues = groups.ranges_of(&self.writer, &topic);
+        if groups.offsets.has(group, &topic) || !queues.is_empty() {
             let mut departure = Departure { group: group.to_owned(), ..Departure::default() };
-            for (queue_id, _) in groups.ranges_of(&self.writer, &topic) {
+            for (queue_id, _) in queues {
                 let finished = groups.consumed(group, &topic, queue_id).done.into_iter().collect();
                 departure.queues.insert(queue_id, Leftovers { finished, ..Leftovers::default() });
             }

@@ -17,6 +17,7 @@ use super::steering::Change;
 use crate::collections::{OffsetSet, OrderedMap, OrderedSet};
 use crate::delivery::group::backlog::{Selection, Snapshot};
 use crate::delivery::group::moves::queue_offsets;
+use crate::delivery::group::moves::record::is_retry;
 use crate::files::state::consumer_offsets::Start;
 use crate::log::commit_log::MessageView;
 use crate::log::jobs::Identity;
@@ -71,7 +72,8 @@ impl Engine {
         let mut unfinished = OrderedSet::new();
         let mut missing = Vec::new();
         self.for_each_unfinished(other, topic, &staying, &mut |job, group_has_it| {
-            if leaving.wants(job) {
+            // A retry runs also if no filter wants it any more.
+            if leaving.wants(job) || job.topic() != topic && is_retry(job) {
                 unfinished.insert(id_of(job));
                 if !own.contains(&id_of(job)) && !group_has_it {
                     missing.push(CopiedJob::of(job));

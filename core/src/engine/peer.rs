@@ -9,7 +9,7 @@ use std::ops::Range;
 use crate::delivery::filter::Filter;
 use crate::delivery::group::Groups;
 use crate::delivery::group::backlog::JobSource;
-use crate::delivery::group::moves::record::came_at;
+use crate::delivery::group::moves::record::{came_at, was_there};
 use crate::files::codec::QueueKind;
 use crate::files::state::consumer_offsets::{Skip, Start};
 use crate::log::commit_log::MessageView;
@@ -79,17 +79,31 @@ impl<'a> Peer<'a> {
         let records = table.records_of(id)?;
         let death = records.iter().rfind(|it| self.may_have_retried(copy, it));
         let death = death.map(MessageView::physical_offset);
-        let own = records.iter().rfind(|it| Identity::of(&it.record()).group == Some(&self.name));
-        if let Some(own) =
-            own.filter(|it| !is_dead_letter(it) && Some(it.physical_offset()) > death)
+        let since_death = |group: &str| -> Vec<_> {
+            let is_of_group = |it: &MessageView| Identity::of(&it.record()).group == Some(group);
+            records
+                .iter()
+                .filter(|it| Some(it.physical_offset()) > death && is_of_group(it))
+                .collect()
+        };
+        let is_in_turn =
+            |it: &MessageView| source.topic_in_turn(&it.topic(), it.queue_id()).is_some();
+        // A retried dead letter is a new job for the groups that get it. Retention can have deleted
+        // the letter.
+        let may_be_new = |it: &MessageView| it.reconsume_times() == 0 && !is_in_turn(it);
+
+        let own = since_death(&self.name);
+        if let Some(last) = own.last()
+            && (!is_dead_letter(last) || own.iter().any(|it| may_be_new(it)))
         {
-            let is_after_skips = own.physical_offset().get() >= self.start.skipped_before;
+            let is_after_skips = last.physical_offset().get() >= self.start.skipped_before;
             return Ok(self.has(copy) || self.wants(copy) && is_after_skips);
         }
-        // A retried dead letter is a new job for one group. Retention can have deleted the letter.
-        let is_in_turn = source.topic_in_turn(&copy.topic(), copy.queue_id()).is_some();
-        if !is_in_turn && (death.is_some() || copy.reconsume_times() == 0) {
-            return Ok(false);
+        if may_be_new(copy) || death.is_some() && !is_in_turn(copy) {
+            let first = since_death(self.other).first().copied().unwrap_or(copy);
+            return Ok(self.has_continued
+                && was_there(first, self.start.log_end)
+                && self.has(copy));
         }
         if let Some(record) = source.record_in_topic(table, self.topic, copy)?.filter(is_single) {
             return Ok(self.has(&record));

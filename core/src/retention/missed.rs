@@ -54,8 +54,8 @@ fn warn_of_dead_letters<T>(
     for topic in &topics {
         let Some(group) = topic.strip_prefix(DEAD_LETTER_TOPIC_PREFIX) else { continue };
         for (queue_id, range) in queues.ranges_of(topic) {
-            let tried = groups.offsets.get(group, topic, queue_id).unwrap_or_default();
-            before.push((group, topic, queue_id, tried.max(range.start).get()));
+            let tried = groups.with_queue(group, topic, queue_id, |queue| queue.next());
+            before.push((group, topic, queue_id, tried.max(range.start.get())));
         }
     }
     let removed = remove();

@@ -153,7 +153,7 @@ fn an_offset_that_the_program_has_set_survives_a_kill() {
 
 /// In a pool, messages are lost with the process, also those in a retry topic.
 #[test]
-fn a_pool_loses_positions_with_the_messages() {
+fn a_pool_keeps_a_failed_message_or_its_retry() {
     let scene = Scene::with_pool(FlushMode::Async, 2);
     let store = scene.open().unwrap();
     store.append(&Message::new("t", b"1")).unwrap();
@@ -161,7 +161,9 @@ fn a_pool_loses_positions_with_the_messages() {
     let consumer = join(&store);
     let delivery = consumer.poll(1, PATIENCE).unwrap().remove(0);
     assert!(consumer.retry_later(&delivery).unwrap());
-    assert_eq!(rest(&scene.copy().open().unwrap()), [0]);
+    // The retry can be in the pool or in the file.
+    let killed = scene.copy();
+    assert_eq!(killed.open().unwrap().backlog("g", "t").unwrap().unfinished(), 1);
 }
 
 /// The leader of a shared store closes the consumer of a killed client like this.

@@ -121,3 +121,32 @@ fn a_promoted_slave_ends_the_originals_of_failed_jobs_unless_their_group_went_ba
         assert_eq!(store.backlog("other", "t").unwrap().ready, 3);
     }
 }
+
+#[test]
+fn a_promoted_slave_ends_a_first_record_that_has_failed_a_second_time() {
+    let scene = scene();
+    let master = scene.open().unwrap();
+    let worker = join(&master, "g", "t");
+    append(&master, "t", 1, 10);
+    assert!(take(&master, &worker)[0].retry_after(Duration::ZERO).unwrap());
+    assert_eq!(finish(&master, &worker).len(), 1);
+    master.commit_offset("g", "t", 0, QueueOffset::new(0)).unwrap();
+    let (_scene, slave) = follow(&master);
+    assert!(take(&master, &worker)[0].retry_after(Duration::from_hours(1)).unwrap());
+    let counts = promote(&slave, &master).backlog("g", "t").unwrap();
+    assert_eq!([counts.ready, counts.scheduled], [0, 1]);
+}
+
+#[test]
+fn a_promoted_slave_ends_a_dead_letter_only_for_the_group_that_has_read_it_and_failed() {
+    let scene = scene();
+    let master = scene.open().unwrap();
+    append(&master, "t", 1, 10);
+    assert!(take(&master, &join(&master, "g", "t"))[0].give_up().unwrap());
+    let alerts = join(&master, "alerts", "%DLQ%g");
+    let (_scene, slave) = follow(&master);
+    assert!(take(&master, &alerts)[0].retry_after(Duration::from_hours(1)).unwrap());
+    let store = promote(&slave, &master);
+    assert!(take(store, &join(store, "alerts", "%DLQ%g")).is_empty());
+    assert_eq!(store.backlog("g", "t").unwrap().dead, 1);
+}

@@ -333,3 +333,81 @@ fn a_job_that_is_dead_in_both_groups_stays_dead_in_one() {
     assert!(run(&store, "new", replacing("old")).is_empty());
     assert_eq!(["old", "new"].map(|group| counts(&store, group)[3]), [0, 1]);
 }
+
+/// Lets the next job of a group die.
+fn give_up(store: &Store, group: &str, options: ConsumerOptions) {
+    assert!(take(store, &store.consumer(group, options).unwrap())[0].give_up().unwrap());
+}
+
+#[test]
+fn a_dead_letter_that_was_retried_before_a_rollback_runs_once() {
+    for (deletes, moves) in [(false, false), (true, false), (false, true), (true, true)] {
+        let scene = scene();
+        let store = scene.open().unwrap();
+        drop(join(&store, "old", "t"));
+        let ids = append(&store, "t", 1, 10);
+        give_up(&store, "new", replacing("old"));
+        assert_eq!(store.retry_dead_letters("new").unwrap(), 1);
+        if moves {
+            move_all(&store);
+        }
+        assert_eq!(run(&store, "old", defaults()), ids);
+        if deletes {
+            store.delete_group("new").unwrap();
+        }
+        assert!(run(&store, "new", replacing("old")).is_empty(), "{deletes} {moves}");
+    }
+}
+
+#[test]
+fn a_retried_dead_letter_that_dies_again_during_a_rollback_is_only_dead() {
+    let scene = scene();
+    let store = scene.open().unwrap();
+    append(&store, "t", 1, 10);
+    give_up(&store, "old", defaults());
+    assert!(run(&store, "new", replacing("old")).is_empty());
+    assert!(run(&store, "old", defaults()).is_empty());
+    assert_eq!(store.retry_dead_letters("old").unwrap(), 1);
+    give_up(&store, "old", defaults());
+    assert!(run(&store, "new", replacing("old")).is_empty());
+    assert_eq!(counts(&store, "old")[3], 1);
+}
+
+#[test]
+fn a_dead_letter_of_an_earlier_group_reaches_the_group_that_has_returned() {
+    for deletes in [false, true] {
+        let scene = scene();
+        let store = scene.open().unwrap();
+        let ids = append(&store, "t", 1, 10);
+        give_up(&store, "v1", defaults());
+        if deletes {
+            store.delete_group("v1").unwrap();
+        }
+        let second = if deletes { defaults() } else { replacing("v1") };
+        for (group, options) in [("v2", second), ("v3", replacing("v2")), ("v2", defaults())] {
+            assert!(run(&store, group, options).is_empty());
+        }
+        assert_eq!(store.retry_dead_letters("v1").unwrap(), 1);
+        assert_eq!(run(&store, "v2", defaults()), ids);
+        assert!(run(&store, "v3", replacing("v2")).is_empty());
+    }
+}
+
+#[test]
+fn a_returning_group_has_its_earlier_filters() {
+    let scene = scene();
+    let store = scene.open().unwrap();
+    let [red, green] = ["red", "green"].map(|tag| with_tag(defaults(), tag));
+    drop([&red, &green].map(|options| store.consumer("old", options.clone()).unwrap()));
+    let new = store.consumer("new", replacing("old")).unwrap();
+    let blue = append_tagged(&store, "blue");
+    assert!(take(&store, &new)[0].retry_after(Duration::from_hours(1)).unwrap());
+    drop(new);
+    move_all(&store);
+    let waiting = append_tagged(&store, "green");
+    assert!(run(&store, "old", red).is_empty());
+    assert_eq!(run(&store, "old", green), waiting);
+    assert!(run(&store, "new", replacing("old")).is_empty());
+    assert_eq!(store.retry_jobs("new", "t", JobSet::Retrying).unwrap(), 1);
+    assert_eq!(run(&store, "new", defaults()), blue);
+}

@@ -590,8 +590,8 @@ impl ConsumerOffsets {
         self.0.change(|table| std::mem::replace(&mut table.replay_from, from) != from);
     }
 
-    /// The offsets may not know the retries and dead letters from this physical offset on. They know
-    /// no seek that is later than these. `None` if that is unknown.
+    /// The offsets may not know the retries and dead letters from this physical offset on. No seek
+    /// in them is later than such a record. `None` if that is unknown.
     pub(crate) fn retries_from(&self) -> Option<u64> {
         self.0.read(|table| table.retries_from)
     }

@@ -224,8 +224,8 @@ impl Table {
         self.for_each_key(offsets, |table, held| table.release(held.hash).map(|_| ()))
     }
 
-    /// Looks at the first keys in a range of the log. Calls `visit` for those that still count, with
-    /// the physical offset of their record and their size in a note. Returns where to continue.
+    /// Looks at the first keys in a range of the log. Calls `visit` for those that still count,
+    /// with the physical offset of their record and their size in a note. Returns where to go on.
     pub(crate) fn visit_live_keys(
         &self,
         offsets: Range<u64>,

@@ -1,5 +1,5 @@
-//! A slave, a backup and a store after a power failure have each job once, although it has failed or
-//! moved since their offsets were read.
+//! A slave, a backup and a store after a power failure have each job once, although it has failed
+//! or moved since their offsets were read.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

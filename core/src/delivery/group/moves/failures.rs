@@ -6,10 +6,11 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::record::named_original;
+use super::record::{is_copy_in_own_queue, named_original};
 use super::repeats::queue_offsets;
 use crate::collections::OrderedMap;
 use crate::delivery::group::registry::groups::Groups;
+use crate::delivery::group::rules::position::MessageState;
 use crate::files::codec::QueueKind;
 use crate::indexes::consume_queue::ConsumeQueue;
 use crate::log::commit_log::{MessageView, find_at};
@@ -65,37 +66,31 @@ impl Groups {
     }
 
     fn end_originals_of(&self, jobs: &Jobs, unknown: &UnknownRetries) -> Result<()> {
-        // An inner batch needs a copy for each of its messages.
-        let mut copied = OrderedMap::<_, u32>::new();
+        let mut copies = Vec::new();
         for (queue, offsets) in &unknown.0 {
             for unit in queue.units(offsets.clone()) {
-                let Some(copy) = find_at(&self.log.log, unit?.physical_offset) else { continue };
-                let record = copy.record();
-                let properties = JobProperties::of(&record);
-                // A delivery, a move and a marker only continue an earlier record.
-                if record.prepared_transaction_offset() != 0
-                    || properties.is_moved
-                    || properties.cancels.is_some()
-                {
-                    continue;
-                }
-                let Identity { id, group: Some(group), .. } = Identity::of(&record) else {
-                    continue;
-                };
-                let records = jobs.with(|table| table.records_of(id))?;
-                for original in self.originals(group, &copy, records) {
-                    let topic = original.topic();
-                    let name = (group.to_owned(), original.physical_offset());
-                    let count = copied.entry(name).or_default();
-                    *count += 1;
-                    if *count >= original.record().message_count()
-                        && self.still_has(group, &topic, &copy)
-                    {
-                        let offsets = queue_offsets(&original.record().append_result());
-                        self.with_queue(group, &topic, original.queue_id(), |it| {
-                            it.finish(offsets)
-                        });
-                    }
+                let found = find_at(&self.log.log, unit?.physical_offset);
+                copies.extend(found.filter(is_first_copy).map(|copy| copy.physical_offset().get()));
+            }
+        }
+        // In the order of the log, the earlier attempts of a job have ended before a later one.
+        copies.sort_unstable();
+        // An inner batch needs a copy for each of its messages.
+        let mut copied = OrderedMap::<_, u32>::new();
+        for copy in copies.into_iter().filter_map(|offset| find_at(&self.log.log, offset)) {
+            let Identity { id, group: Some(group), .. } = Identity::of(&copy.record()) else {
+                continue;
+            };
+            let records = jobs.with(|table| table.records_of(id))?;
+            for original in self.originals(group, &copy, records) {
+                let count =
+                    copied.entry((group.to_owned(), original.physical_offset())).or_default();
+                *count += 1;
+                if *count >= original.record().message_count() {
+                    let offsets = queue_offsets(&original.record().append_result());
+                    self.with_queue(group, &original.topic(), original.queue_id(), |queue| {
+                        queue.finish(offsets)
+                    });
                 }
             }
         }
@@ -109,25 +104,50 @@ impl Groups {
         copy: &MessageView,
         mut records: Vec<MessageView>,
     ) -> Vec<MessageView> {
+        let is_batch = |record: &MessageView| record.record().queue_kind() == QueueKind::Batch;
+        let is_one_message = records.iter().any(|it| {
+            Identity::of(&it.record()).group.is_none() && !is_batch(it) && !is_copy_in_own_queue(it)
+        });
         records.retain(|it| {
-            let is_batch = it.record().queue_kind() == QueueKind::Batch;
             it.physical_offset() < copy.physical_offset()
-                && (is_batch || it.body_crc() == copy.body_crc())
-                && !is_waiting(&it.topic())
-                && Identity::of(&it.record()).group.is_none_or(|owner| owner == group)
+                && (is_batch(it) || it.body_crc() == copy.body_crc())
+                && self.still_has(group, &it.topic(), copy)
                 && !self.is_repeat(group, it)
         });
         let precedes = |record: &MessageView| {
-            let is_dead = Identity::of(&record.record()).is_dead_letter;
+            let identity = Identity::of(&record.record());
+            let is_dead = identity.is_dead_letter && identity.group == Some(group);
             match copy.reconsume_times() {
                 0 => is_dead,
                 attempts => !is_dead && record.reconsume_times() == attempts.saturating_sub(1),
             }
         };
-        let newest_first: Vec<_> = records.into_iter().rev().take_while(precedes).collect();
-        let is_one_job = newest_first.is_sorted_by(|later, earlier| {
+        let is_unfinished = |record: &MessageView| {
+            let offset = record.queue_offset().get();
+            self.with_queue(group, &record.topic(), record.queue_id(), |it| it.state(offset))
+                != MessageState::Done
+        };
+        let newest_first = records.into_iter().rev();
+        let found: Vec<_> = if is_one_message {
+            newest_first.filter(precedes).filter(is_unfinished).collect()
+        } else {
+            // The messages of an inner batch share their id. An unfinished one can be another.
+            newest_first.take_while(precedes).collect()
+        };
+        let is_one_job = found.is_sorted_by(|later, earlier| {
             named_original(later) == Some(earlier.physical_offset().get())
         });
-        if is_one_job { newest_first } else { Vec::new() }
+        if is_one_job { found } else { Vec::new() }
     }
+}
+
+/// Whether a record is a retry or a dead letter. A delivery, a move and a marker only continue an
+/// earlier record.
+fn is_first_copy(message: &MessageView) -> bool {
+    let record = message.record();
+    let properties = JobProperties::of(&record);
+    record.prepared_transaction_offset() == 0
+        && !properties.is_moved
+        && properties.cancels.is_none()
+        && Identity::of(&record).group.is_some()
 }

@@ -21,8 +21,8 @@
 //! 5. **An orderly group keeps its order.** A queue and its moved jobs deliver as one queue. If the
 //!    moved jobs must move again, all of them do, or none.
 //!
-//! Only this folder, `GroupState` and retention ask whether a job has moved. The rest asks about the
-//! job itself (`record.rs`), and finds it through `backlog/selection.rs` and `lookup.rs`.
+//! Only this folder, `GroupState` and retention ask whether a job has moved. The rest asks about
+//! the job itself (`record.rs`), and finds it through `backlog/selection.rs` and `lookup.rs`.
 
 mod adoption;
 mod bookmark;

@@ -455,12 +455,9 @@ impl Groups {
         Ok(new)
     }
 
-    /// Notes how a group begins with a topic, unless it has had the topic or that is noted already.
+    /// Notes how a group begins with a topic, unless it has had the topic.
     fn note_start(&self, group: &str, topic: &str, start_from: StartFrom) {
-        if group_of_failed(topic).is_none()
-            && !self.offsets.consumes(group, topic)
-            && self.offsets.start(group, topic).is_none()
-        {
+        if group_of_failed(topic).is_none() && !self.offsets.consumes(group, topic) {
             let log_end = self.log.log.published();
             self.offsets.note_start(group, topic, log_end, start_from != StartFrom::First);
         }

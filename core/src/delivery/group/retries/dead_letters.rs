@@ -284,14 +284,17 @@ impl<'a> DeadLetters<'a> {
             let owner = continuers.pop().or_else(|| (!waits).then(|| self.group.to_owned()))?;
             return Some((owner, continuers));
         };
+        let has_left = owner != self.group;
         let began_later = |group: &str| {
-            offsets.start(group, topic).is_some_and(|start| was_there(letter, start.log_end))
+            has_left && !offsets.has_continued(group, topic, self.group)
+                || offsets.start(group, topic).is_some_and(|start| was_there(letter, start.log_end))
         };
-        // After a rollback, the group and its successor both get each job.
-        let successor = offsets.successor(self.group, topic);
-        continuers.extend(successor.filter(|it| !continuers.contains(it)));
-        continuers.retain(|group| *group != owner && began_later(group));
-        Some((owner, continuers))
+        // After a rollback, a group and its successor both get each job.
+        let mut others = OrderedSet::from_iter(continuers);
+        others.extend(offsets.continuers(&owner, topic));
+        others.extend(offsets.successor(&owner, topic));
+        others.retain(|group| *group != owner && began_later(group));
+        Some((owner, others.into_iter().collect()))
     }
 
     fn matcher(&self, which: Which<'_>) -> Result<impl Fn(&MessageView) -> bool> {
