@@ -39,7 +39,8 @@ impl Engine {
         let is_merged = |topic: &String| {
             options.replaces != group
                 && !is_new(topic)
-                && offsets.consumes(&options.replaces, topic)
+                && (offsets.consumes(&options.replaces, topic)
+                    || self.keeps_jobs() && offsets.lacks_successor(&options.replaces, topic))
         };
         let has_predecessor = !options.replaces.is_empty()
             || !options.continues.is_empty()

@@ -7,6 +7,8 @@
 //! 3. A job that is dead in both stays dead only in the group.
 //! 4. The other one leaves the topic (`leaving.rs`).
 //!
+//! If the other one has left already, the group gets the jobs that it has left waiting.
+//!
 //! No step loses a job, so after a failure or a crash the next consumer repeats them.
 
 use super::Engine;
@@ -15,7 +17,7 @@ use super::leaving::Successor;
 use super::peer::Peer;
 use super::steering::Change;
 use crate::collections::{OffsetSet, OrderedMap, OrderedSet};
-use crate::delivery::group::backlog::{Selection, Snapshot};
+use crate::delivery::group::backlog::{Positions, Selection, Snapshot};
 use crate::delivery::group::moves::queue_offsets;
 use crate::delivery::group::moves::record::is_retry;
 use crate::files::state::consumer_offsets::Start;
@@ -52,6 +54,9 @@ impl Engine {
         let offsets = &groups.offsets;
         let topics = [topic.to_owned()];
         self.check_steering()?;
+        if !offsets.consumes(other, topic) {
+            return self.merge_leftovers(group, other, topic);
+        }
         groups.check_unsubscribed(other, &topics)?;
         // Only a job queue records the filters of its groups.
         let is_known = |name| self.keeps_jobs() || offsets.skips(name, topic).is_some();
@@ -93,6 +98,36 @@ impl Engine {
         self.append_missing(self.moved_jobs(group, topic)?, missing)?;
         self.dead_letters(other)?.delete_shared(groups, &self.dead_letters(group)?, topic)?;
         self.leave_topics(other, &topics, Successor::Merged(group))
+    }
+
+    /// Gives a group the waiting jobs that it has passed. It takes the others when it has joined.
+    fn merge_leftovers(&self, group: &str, other: &str, topic: &str) -> Result<()> {
+        let groups = &**self.all_groups()?;
+        let offsets = &groups.offsets;
+        self.dispatch_appended()?;
+        let filters = groups.known_filters(group, topic);
+        let is_wanted =
+            |job: &MessageView| filters.is_empty() || filters.iter().any(|it| it.matches(job));
+        let mut missing = Vec::new();
+        let mut copied = Vec::new();
+        for (queue_id, left) in offsets.departure(other, topic).unwrap_or_default().queues {
+            let done = OffsetSet::from_iter(groups.consumed(group, topic, queue_id).done);
+            let mut taken = OffsetSet::default();
+            for offset in left.waiting.runs().flatten().filter(|offset| done.contains(*offset)) {
+                let job = groups.message_at(self.writer.log.queue(), topic, queue_id, offset);
+                if let Some(job) = job.filter(|job| !taken.contains(offset) && is_wanted(job)) {
+                    taken.insert(queue_offsets(&job.record().append_result()));
+                    missing.push(CopiedJob::of(&job));
+                }
+            }
+            copied.push((queue_id, taken));
+        }
+        self.append_missing(self.moved_jobs(group, topic)?, missing)?;
+        for (queue_id, taken) in &copied {
+            offsets.end_wait(Some(other), topic, *queue_id, taken);
+        }
+        offsets.set_successor(other, topic, group);
+        self.save_change()
     }
 
     /// Fails unless a group can get the jobs that it seems to have skipped.

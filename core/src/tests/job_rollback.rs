@@ -411,3 +411,26 @@ fn a_returning_group_has_its_earlier_filters() {
     assert_eq!(store.retry_jobs("new", "t", JobSet::Retrying).unwrap(), 1);
     assert_eq!(run(&store, "new", defaults()), blue);
 }
+
+#[test]
+fn a_group_that_was_there_before_gets_what_a_deleted_group_has_left_if_it_names_that() {
+    for moves in [false, true] {
+        let scene = scene();
+        let store = scene.open().unwrap();
+        let ids = append(&store, "t", 3, 10);
+        let old = join(&store, "old", "t");
+        assert!(take(&store, &old)[..2].iter().all(|job| job.give_up().unwrap()));
+        drop(old);
+        assert!(run(&store, "new", plain("")).is_empty());
+        store.delete_group("old").unwrap();
+        assert!(store.retry_dead_letter("old", &ids[1]).unwrap());
+        if moves {
+            move_all(&store);
+        }
+        assert!(run(&store, "new", defaults()).is_empty());
+        assert_eq!(sorted(run(&store, "new", replacing("old"))), ids[1..], "{moves}");
+        assert!(store.retry_dead_letter("old", &ids[0]).unwrap());
+        assert_eq!(run(&store, "new", replacing("old")), ids[..1], "{moves}");
+        assert!(store.backlogs().unwrap().iter().all(|row| row.counts.unfinished() == 0));
+    }
+}

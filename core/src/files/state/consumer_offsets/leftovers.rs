@@ -163,6 +163,13 @@ impl ConsumerOffsets {
         self.0.read(|table| table.leftovers.of(topic).iter().any(|it| it.group == group))
     }
 
+    /// Whether a group has left a topic, and no group has replaced it.
+    pub(crate) fn lacks_successor(&self, group: &str, topic: &str) -> bool {
+        self.0.read(|table| {
+            table.leftovers.of(topic).iter().any(|it| it.group == group && it.successor.is_none())
+        })
+    }
+
     /// Whether two groups have left a topic, and this one after the other.
     pub(crate) fn has_left_after(&self, group: &str, other: &str, topic: &str) -> bool {
         self.0.read(|table| {

@@ -37,12 +37,13 @@ impl ClientConsumer {
                 let since = view.end_before(Limit::NONE)?;
                 match ask.retry(member, failed, failure)? {
                     Outcome::Answered(answer) => {
-                        if answer == Some(true)
-                            && let Some((key, until)) = pause
-                        {
+                        if answer == Some(true) && self.options.mode == ConsumeMode::Clustering {
                             let mut messages = self.messages.lock();
-                            messages.pauses.insert((key.0.clone(), key.1), until);
-                            messages.forget_doubted_from(key);
+                            messages
+                                .pauses
+                                .extend(pause.map(|(key, until)| ((key.0.clone(), key.1), until)));
+                            // An orderly queue also goes back after a dead letter.
+                            all.iter().for_each(|(key, _)| messages.forget_doubted_from(key));
                         }
                         return Ok(answer);
                     }

@@ -467,3 +467,9 @@ fn a_dead_letter_that_has_moved_ends_its_original_in_a_slave() {
         check(SETUP, &[Burst(2, JOB), Lag(Lagging::Slave, 4, percent)]);
     }
 }
+
+#[test]
+fn a_client_claims_no_job_that_an_orderly_queue_took_back_after_a_dead_letter() {
+    let setup = Setup { is_shared: true, has_orderly: true, max_per_poll: 0, ..SETUP };
+    check(setup, &[Burst(2, JOB), Poll(0, 32), Reply(0, GiveUp), Failover, Compare]);
+}
