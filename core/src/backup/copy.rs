@@ -277,7 +277,7 @@ impl Copier<'_> {
 pub(super) type StateFiles = OrderedMap<OsString, (Vec<u8>, SystemTime)>;
 
 /// Reads the state files, with the present positions of groups. With older ones, the copy would
-/// have a job that has just failed both as ready and as a retry.
+/// repeat jobs that are finished.
 pub(super) fn read_state(store: &Path, boot_id: Option<u64>, log_end: u64) -> Result<StateFiles> {
     let mut files = read_settled(&store.join(CONFIG_DIRECTORY))?;
     // A damaged file is copied as it is.

@@ -225,7 +225,8 @@ impl Table {
     }
 
     /// Looks at the first keys in a range of the log. Calls `visit` for those that still count,
-    /// with the physical offset of their record and their size in a note. Returns where to go on.
+    /// with the physical offset of their record and their size in a note. Returns the offset at
+    /// which the next call continues, or `None` at the end of the range.
     pub(crate) fn visit_live_keys(
         &self,
         offsets: Range<u64>,
