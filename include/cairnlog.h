@@ -291,6 +291,15 @@ enum cairn_status
     // A conditional append would have got another queue offset than it names. Nothing was stored.
     // The offset of the error is the next queue offset of the queue.
     CAIRN_STATUS_CONFLICT = 119,
+    // The job has no result, because it is a dead letter. The text has its last error.
+    CAIRN_STATUS_JOB_DEAD = 120,
+    // The job has no result, because it was cancelled, replaced or purged.
+    CAIRN_STATUS_JOB_CANCELLED = 121,
+    // The job has no result, because its TTL ended before a worker took it.
+    CAIRN_STATUS_JOB_EXPIRED = 122,
+    // The store has neither the job nor a result of it. It never had the job, retention has
+    // deleted it, or the time to keep its result is over.
+    CAIRN_STATUS_JOB_UNKNOWN = 123,
     // A system call failed. The error has the operating system's error number.
     CAIRN_STATUS_IO = 200,
     // The disk or the quota is full. Nothing was stored. Appends work again when there is room.
@@ -1169,8 +1178,8 @@ typedef struct cairn_assigned_queue {
 
 // Processes messages of one queue, in their order. Returns one `cairn_consume_status` for all of
 // them. Any other number means `CAIRN_CONSUME_STATUS_RETRY_LATER`. The status does not count for
-// a message after `cairn_delivery_retry_after`, `cairn_delivery_give_up` or
-// `cairn_delivery_give_back`.
+// a message after `cairn_delivery_acknowledge_with_result`, `cairn_delivery_retry_after`,
+// `cairn_delivery_snooze`, `cairn_delivery_give_up` or `cairn_delivery_give_back`.
 //
 // It runs on threads of the push consumer, on several at once if there are several. A message can
 // be redelivered. Do not free `batch`.
@@ -2081,7 +2090,8 @@ cairn_status cairn_message_view_content(const struct cairn_message_view *view,
                                         struct cairn_bytes *out_content,
                                         struct cairn_error **out_error);
 
-// Frees the bytes that `cairn_message_view_content` or `cairn_store_backlogs_text` gave.
+// Frees the bytes that `cairn_message_view_content`, `cairn_store_result` or
+// `cairn_store_backlogs_text` gave.
 void cairn_bytes_free(struct cairn_bytes bytes);
 
 // Writes the message id to `out_text`, with a terminator. This is RocketMQ's `offsetMsgId`: 32 or
@@ -2676,6 +2686,32 @@ cairn_status cairn_delivery_retry_after(const struct cairn_batch *batch,
                                         uint64_t delay_ms,
                                         bool *out_done,
                                         struct cairn_error **out_error);
+
+// Schedules a job again, for `delay_ms` milliseconds from now. This does not count as a failed
+// attempt, and the job keeps its id, priority, unique key and errors. An orderly queue waits for
+// it. Otherwise like `cairn_delivery_retry_after`.
+//
+// Gives `CAIRN_STATUS_INVALID_ARGUMENT` for a broadcasting consumer.
+CAIRN_MUST_CHECK
+cairn_status cairn_delivery_snooze(const struct cairn_batch *batch,
+                                   size_t index,
+                                   uint64_t delay_ms,
+                                   bool *out_done,
+                                   struct cairn_error **out_error);
+
+// Stores the result of a job for `cairn_store_result`, and acknowledges its message. If the job
+// has a result from an earlier run, that one stays. The other arguments are those of
+// `cairn_delivery_extend`.
+//
+// The result can be empty. The store keeps it for the consumer's `result_ttl_ms`. The call waits
+// and fails like an append, but can use the space that a full disk keeps for finishing jobs. A
+// cluster gives `CAIRN_STATUS_UNSUPPORTED`.
+CAIRN_MUST_CHECK
+cairn_status cairn_delivery_acknowledge_with_result(const struct cairn_batch *batch,
+                                                    size_t index,
+                                                    struct cairn_bytes result,
+                                                    bool *out_done,
+                                                    struct cairn_error **out_error);
 
 // Makes a message a dead letter at once, with the text of `cairn_delivery_note_error`. The
 // arguments are those of `cairn_delivery_extend`. If this call fails, the message stays
@@ -3305,6 +3341,24 @@ cairn_status cairn_store_failure(const struct cairn_store *store,
 // Returns the name of a `cairn_job_state`, for example `"READY"`, or `"UNKNOWN"`. The text is
 // never freed.
 const char *cairn_job_state_name(int32_t state);
+
+// Waits until a group has finished a job, and sets `out_result` to what its worker has given to
+// `cairn_delivery_acknowledge_with_result`. Free the bytes with `cairn_bytes_free`. Their `data`
+// is NULL if the job has finished without a result.
+//
+// `id` is that of the append, of a delivery, or of a row of an outbox. All callers get the same
+// result, also if the job runs twice.
+//
+// Gives `CAIRN_STATUS_WAIT_TIMEOUT` when the time runs out. Gives `CAIRN_STATUS_JOB_DEAD`,
+// `CAIRN_STATUS_JOB_CANCELLED` or `CAIRN_STATUS_JOB_EXPIRED` as soon as the job has ended in this
+// way, and `CAIRN_STATUS_JOB_UNKNOWN` if the store has neither the job nor its result.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_result(const struct cairn_store *store,
+                                struct cairn_str group,
+                                struct cairn_str id,
+                                uint64_t timeout_ms,
+                                struct cairn_bytes *out_result,
+                                struct cairn_error **out_error);
 
 // Returns the number of elements in the list.
 size_t cairn_job_list_len(const struct cairn_job_list *list);

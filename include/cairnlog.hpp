@@ -422,12 +422,17 @@ inline void complete(cairn_status status, const cairn_append_result *result,
     }
 }
 
-inline std::string content(const cairn_message_view &message) {
-    cairn_bytes bytes = {nullptr, 0};
-    run(cairn_message_view_content, &message, &bytes);
+// Copies bytes that the library has given, and frees them.
+inline std::string take(cairn_bytes bytes) {
     std::string copied(view(bytes));
     cairn_bytes_free(bytes);
     return copied;
+}
+
+inline std::string content(const cairn_message_view &message) {
+    cairn_bytes bytes = {nullptr, 0};
+    run(cairn_message_view_content, &message, &bytes);
+    return take(bytes);
 }
 
 inline std::optional<std::string_view> property(const cairn_message_view &message,
@@ -539,6 +544,14 @@ public:
         return detail::ask<bool>(cairn_delivery_acknowledge, consumer_.get(), batch_.get(), index_);
     }
 
+    // Stores the result of the job for Store::result, and acknowledges it. The first result stays.
+    bool acknowledge_with_result(std::string_view result) const {
+        const cairn_bytes bytes = {reinterpret_cast<const std::uint8_t *>(result.data()),
+                                   result.size()};
+        return detail::ask<bool>(cairn_delivery_acknowledge_with_result, batch_.get(), index_,
+                                 bytes);
+    }
+
     // The visibility timeout ends after this time from now on.
     bool extend(std::chrono::milliseconds time) const {
         return detail::ask<bool>(cairn_delivery_extend, batch_.get(), index_,
@@ -569,6 +582,12 @@ public:
     // The attempt failed. The group redelivers the message after this delay.
     bool retry_after(std::chrono::milliseconds delay) const {
         return detail::ask<bool>(cairn_delivery_retry_after, batch_.get(), index_,
+                                 detail::milliseconds(delay));
+    }
+
+    // The group redelivers the message after this delay. This does not count as a failed attempt.
+    bool snooze(std::chrono::milliseconds delay) const {
+        return detail::ask<bool>(cairn_delivery_snooze, batch_.get(), index_,
                                  detail::milliseconds(delay));
     }
 
@@ -1303,6 +1322,16 @@ public:
                                     MessageView(found, view)});
         }
         return listed;
+    }
+
+    // Waits until a group has finished a job, and returns its result if it has one. The errors are
+    // those of cairn_store_result.
+    std::optional<std::string> result(std::string_view group, std::string_view id,
+                                      std::chrono::milliseconds timeout) const {
+        cairn_bytes bytes = {nullptr, 0};
+        detail::run(cairn_store_result, get(), detail::text(group), detail::text(id),
+                    detail::milliseconds(timeout), &bytes);
+        return detail::unless(bytes.data == nullptr, detail::take(bytes));
     }
 
     // `make generated` writes from here on, from tools/bindings/table.py.

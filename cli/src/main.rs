@@ -54,6 +54,7 @@ fn run(arguments: &Arguments) -> Outcome {
         Command::Append(_)
         | Command::Consume(_)
         | Command::Work(_)
+        | Command::Result(_)
         | Command::Pause(_)
         | Command::Resume(_)
         | Command::Cancel(_)
@@ -107,6 +108,9 @@ fn run(arguments: &Arguments) -> Outcome {
         Command::Work(command) => {
             let options = command.preset.add_to(anywhere(&command.member.dir, command.lock)?)?;
             commands::work::run(command, &options)
+        }
+        Command::Result(command) => {
+            commands::result::run(command, &anywhere(&command.dir, command.lock)?)
         }
         Command::Jobs(command) => {
             commands::jobs::run(command, &anywhere(&command.dir, command.lock)?)
@@ -183,6 +187,7 @@ fn is_only_for_output(command: &Command) -> bool {
         | Command::Man { .. } => true,
         Command::Append(_)
         | Command::Work(_)
+        | Command::Result(_)
         | Command::Pause(_)
         | Command::Resume(_)
         | Command::Cancel(_)

@@ -102,8 +102,12 @@ impl Output {
 
     /// Writes whole lines.
     pub(crate) fn text(&mut self, lines: &str) -> Outcome {
-        let lines = self.shown(lines.as_bytes());
-        self.writer.write_all(&lines).map_err(|error| cannot_write(&error))
+        self.bytes(lines.as_bytes())
+    }
+
+    pub(crate) fn bytes(&mut self, bytes: &[u8]) -> Outcome {
+        let bytes = self.shown(bytes);
+        self.writer.write_all(&bytes).map_err(|error| cannot_write(&error))
     }
 
     /// Writes a message as the user wants it.

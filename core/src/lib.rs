@@ -68,7 +68,8 @@
 //! [`AppendFuture`], you do not learn whether its sync failed. A thread can wait for both, too.
 //!
 //! [`Consumer::poll_async`] returns messages, or a future that ends when there may be some. Poll
-//! again then, and also at the time that [`ConsumerWait::due`] returns.
+//! again then, and also at the time that [`ConsumerWait::due`] returns. [`Store::poll_result`]
+//! waits for the result of a job in the same way.
 //!
 //! # Later versions
 //!
@@ -174,7 +175,7 @@ pub use runtime::metrics::{Histogram, Metrics, OutboxMetrics};
 pub use runtime::progress::RecoveryProgress;
 #[doc(hidden)]
 pub use store::{Following, MessageCheck, StoreHandle, StoreHandle as Opened};
-pub use store::{QueueAppender, Store};
+pub use store::{PolledResult, QueueAppender, ResultWait, Store};
 #[doc(hidden)]
 pub use sys::{Event, Origin, path_from_bytes};
 #[doc(hidden)]

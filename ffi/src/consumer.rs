@@ -15,7 +15,7 @@ use crate::open_struct::OpenStruct;
 use crate::read::{Recipient, cairn_batch};
 use crate::status::cairn_status;
 use crate::store::cairn_store;
-use crate::text::cairn_str;
+use crate::text::{cairn_bytes, cairn_str};
 
 /// A member of a consumer group that polls for messages.
 pub struct cairn_consumer {
@@ -387,6 +387,14 @@ pub unsafe extern "C" fn cairn_delivery_note_error(
     })
 }
 
+/// C converts a negative time to a large one, with which the job would never come.
+fn delay_of(delay_ms: u64) -> engine::Result<Duration> {
+    match delay_ms.cast_signed() {
+        found @ ..0 => Err(invalid("delay_ms is negative").expected("at least 0", found)),
+        _ => Ok(Duration::from_millis(delay_ms)),
+    }
+}
+
 /// Tells the group that a message failed, and that its retry is due in `delay_ms` milliseconds.
 /// Otherwise like `cairn_delivery_retry_later`. The other arguments are those of
 /// `cairn_delivery_extend`.
@@ -405,14 +413,65 @@ pub unsafe extern "C" fn cairn_delivery_retry_after(
     boundary!(out_error, {
         let out_done = optional!(out out_done);
         let batch = require!(batch);
-        // C converts a negative time to a large one, with which the retry would never come.
-        if delay_ms.cast_signed() < 0 {
-            let found = delay_ms.cast_signed();
-            return Err(invalid("delay_ms is negative").expected("at least 0", found));
-        }
+        let delay = delay_of(delay_ms)?;
         let (delivery, fence) = delivery_of(batch, index)?;
         let _inside = fence.enter_write()?;
-        let done = delivery.retry_after(Duration::from_millis(delay_ms))?;
+        let done = delivery.retry_after(delay)?;
+        out_done.inspect(|out_done| out_done.set(done));
+        Ok(())
+    })
+}
+
+/// Schedules a job again, for `delay_ms` milliseconds from now. This does not count as a failed
+/// attempt, and the job keeps its id, priority, unique key and errors. An orderly queue waits for
+/// it. Otherwise like `cairn_delivery_retry_after`.
+///
+/// Gives `CAIRN_STATUS_INVALID_ARGUMENT` for a broadcasting consumer.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_delivery_snooze(
+    batch: *const cairn_batch,
+    index: usize,
+    delay_ms: u64,
+    out_done: *mut bool,
+    out_error: *mut *mut cairn_error,
+) -> cairn_status {
+    boundary!(out_error, {
+        let out_done = optional!(out out_done);
+        let batch = require!(batch);
+        let delay = delay_of(delay_ms)?;
+        let (delivery, fence) = delivery_of(batch, index)?;
+        let _inside = fence.enter_write()?;
+        let done = delivery.snooze(delay)?;
+        out_done.inspect(|out_done| out_done.set(done));
+        Ok(())
+    })
+}
+
+/// Stores the result of a job for `cairn_store_result`, and acknowledges its message. If the job
+/// has a result from an earlier run, that one stays. The other arguments are those of
+/// `cairn_delivery_extend`.
+///
+/// The result can be empty. The store keeps it for the consumer's `result_ttl_ms`. The call waits
+/// and fails like an append, but can use the space that a full disk keeps for finishing jobs. A
+/// cluster gives `CAIRN_STATUS_UNSUPPORTED`.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_delivery_acknowledge_with_result(
+    batch: *const cairn_batch,
+    index: usize,
+    result: cairn_bytes,
+    out_done: *mut bool,
+    out_error: *mut *mut cairn_error,
+) -> cairn_status {
+    boundary!(out_error, {
+        let out_done = optional!(out out_done);
+        let batch = require!(batch);
+        // SAFETY: the caller guarantees that the bytes are readable during the call.
+        let result = unsafe { result.bytes("result") }?;
+        let (delivery, fence) = delivery_of(batch, index)?;
+        let _inside = fence.enter_write()?;
+        let done = delivery.acknowledge_with_result(result)?;
         out_done.inspect(|out_done| out_done.set(done));
         Ok(())
     })

@@ -38,8 +38,8 @@ pub enum cairn_consume_status {
 
 /// Processes messages of one queue, in their order. Returns one `cairn_consume_status` for all of
 /// them. Any other number means `CAIRN_CONSUME_STATUS_RETRY_LATER`. The status does not count for
-/// a message after `cairn_delivery_retry_after`, `cairn_delivery_give_up` or
-/// `cairn_delivery_give_back`.
+/// a message after `cairn_delivery_acknowledge_with_result`, `cairn_delivery_retry_after`,
+/// `cairn_delivery_snooze`, `cairn_delivery_give_up` or `cairn_delivery_give_back`.
 ///
 /// It runs on threads of the push consumer, on several at once if there are several. A message can
 /// be redelivered. Do not free `batch`.

@@ -537,7 +537,8 @@ pub unsafe extern "C" fn cairn_message_view_content(
     })
 }
 
-/// Frees the bytes that `cairn_message_view_content` or `cairn_store_backlogs_text` gave.
+/// Frees the bytes that `cairn_message_view_content`, `cairn_store_result` or
+/// `cairn_store_backlogs_text` gave.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_bytes_free(bytes: cairn_bytes) {
     if !bytes.data.is_null() {

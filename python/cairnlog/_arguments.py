@@ -11,7 +11,7 @@ from ._native import Filter, RecoveryProgress, TransactionCheck
 from .transaction import TransactionAnswer
 
 Size: TypeAlias = int | str
-Seconds: TypeAlias = float | timedelta
+Seconds: TypeAlias = float | str | timedelta
 Moment: TypeAlias = int | datetime
 StorePath: TypeAlias = str | os.PathLike[str]
 StorePaths: TypeAlias = StorePath | Sequence[StorePath]
@@ -67,11 +67,14 @@ class ConsumerOptions(TypedDict, total=False):
     max_in_flight: int
     max_per_second: int
     group_max_in_flight: int
+    key_max_in_flight: int
+    topic_key_max_in_flight: str
     group_rate: str | None
-    consume_timeout_ms: int | timedelta
+    consume_timeout_ms: int | str | timedelta
     auto_extend: bool
     max_crashes: int
     max_reconsume_times: int
     retry_delays: Sequence[str | Seconds]
     retry_jitter_per_cent: int
-    suspend_queue_ms: int | timedelta
+    suspend_queue_ms: int | str | timedelta
+    result_ttl_ms: int | str | timedelta

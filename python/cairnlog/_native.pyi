@@ -47,7 +47,7 @@ __all__ = [
     "RecoveryReport", "RemovedFiles", "ReplicationPeer", "ReplicationStatus", "Scan", "Store",
     "StoreReader", "StoreStats", "Tail", "TopicStats", "Transaction", "TransactionCheck",
     "Wait", "Wakeups", "backup", "begin_child", "close_all", "encode_batch", "hold_locks",
-    "next_diagnostics", "print_diagnostics", "release_locks", "set_diagnostics_level",
+    "next_diagnostics", "print_diagnostics", "release_locks", "seconds", "set_diagnostics_level",
     "stop_diagnostics", "suspend_all", "watch_forks", "guard_forks",
 ]  # fmt: skip
 
@@ -95,6 +95,11 @@ class AppendResult:
     @property
     def store_host(self) -> tuple[str, int]:
         """The store's own address in the record: (IP address, port)."""
+    @property
+    def id(self) -> str:
+        """The id of the job, which `Store.result` and `Store.job_state` take, and which each
+        delivery has. It equals `offset_message_id`.
+        """
     @property
     def offset_message_id(self) -> str:
         """RocketMQ's `offsetMsgId` of the first record. `Store.find_by_message_id` takes it."""
@@ -332,8 +337,8 @@ class Scan:
     def next_message(self, timeout: _Seconds | None = None) -> MessageView | None:
         """Returns the next message, and waits if there is none yet.
 
-          timeout: how long to wait, in seconds, or a timedelta; 0 or more; default None: no
-              limit
+          timeout: how long to wait, as seconds, a timedelta or text such as "30s"; default
+              None: no limit
 
         Returns None if the time runs out.
         """
@@ -432,8 +437,8 @@ class Tail:
     def next_message(self, timeout: _Seconds | None = None) -> MessageView | None:
         """Returns the next message, and waits if there is none yet.
 
-          timeout: how long to wait, in seconds, or a timedelta; 0 or more; default None: no
-              limit
+          timeout: how long to wait, as seconds, a timedelta or text such as "30s"; default
+              None: no limit
 
         Returns None if the time runs out.
         """
@@ -462,7 +467,7 @@ class Delivery:
     is redelivered at once, and this does not count as a failed attempt. The exception
     propagates.
 
-    If the block or a listener has called `acknowledge`, `retry_later`, `give_up` or
+    If the block or a listener has called `acknowledge`, `retry_later`, `snooze`, `give_up` or
     `give_back`, that call decides.
 
     The block records the type and the text of its exception, with those of the causes. The
@@ -495,8 +500,8 @@ class Delivery:
         """Extends or shortens the message's visibility timeout (`consume_timeout_ms`). Call it
         again as often as you like.
 
-          timeout: the new visibility timeout, from now on, in seconds, or a timedelta; 0 or
-              more
+          timeout: the new visibility timeout, from now on, as seconds, a timedelta or text
+              such as "30s"
 
         Returns False if the attempt has already ended. A message without a visibility timeout
         still has none.
@@ -527,13 +532,29 @@ class Delivery:
         In a client of a shared store, this asks the leader each time. On a cluster it is
         False.
         """
-    def acknowledge(self) -> bool:
-        """Calls `Consumer.acknowledge` with this delivery."""
+    def acknowledge(self, *, result: _Body | None = None) -> bool:
+        """Calls `Consumer.acknowledge` with this delivery, and can store the result of its job.
+
+          result: what `Store.result` returns: bytes, text, or a dict or list as JSON; default
+              None: no result
+
+        If the job has a result from an earlier run, that one stays. The store keeps it for
+        `result_ttl_ms`. Storing it waits and fails like an append, but can use the space that
+        a full disk keeps for finishing jobs. A cluster refuses it.
+        """
+    def snooze(self, delay: _Seconds) -> bool:
+        """Schedules the job again. This does not count as a failed attempt, and the job keeps
+        its id, priority, unique key and errors. An orderly queue waits for it.
+
+          delay: the time from now, as seconds, a timedelta or text such as "30s"
+
+        Returns False if the attempt has already ended. A broadcasting consumer cannot snooze.
+        """
     def retry_later(self, *, delay: _Seconds | None = None) -> bool:
         """Calls `Consumer.retry_later` with this delivery.
 
-          delay: the delay of this retry, in seconds, or a timedelta; default None: the
-              backoff
+          delay: the delay of this retry, as seconds, a timedelta or text such as "30s";
+              default None: the backoff
 
         A delay of your own is at most 100 years, gets no jitter, and counts for
         `max_reconsume_times`.
@@ -585,8 +606,8 @@ class Consumer:
         """Returns the next messages of one queue, and waits if there are none yet.
 
           max_messages: how many messages to return at most; at least 1; default 32
-          timeout: how long to wait, in seconds, or a timedelta; 0 or more; default None: no
-              limit
+          timeout: how long to wait, as seconds, a timedelta or text such as "30s"; default
+              None: no limit
 
         Returns an empty list if the time runs out, or after `interrupt`. Raises ClosedError
         if the consumer or its store is closed.
@@ -632,7 +653,8 @@ class Consumer:
         dead-letter topic, "%DLQ%" + group. With `mode="broadcasting"` there is no retry: the
         message is dropped.
 
-          delay: the delay of this retry, in seconds, or a timedelta; default None: as above
+          delay: the delay of this retry, as seconds, a timedelta or text such as "30s";
+              default None: as above
 
         A delay of your own is at most 100 years, gets no jitter, and counts for
         `max_reconsume_times`.
@@ -1520,8 +1542,8 @@ class ReadableStore:
           topic: only messages of this topic, from all its queues; default None: all topics
           filter: a Filter, or text with tags, such as "new || urgent"; default None: all
               messages
-          timeout: stop after this time without a message, in seconds, or a timedelta; default
-              None: never
+          timeout: stop after this time without a message, as seconds, a timedelta or text
+              such as "30s"; default None:   never
 
         Like `tail`, it returns only durable messages if the writer has `flush_mode="sync"`,
         unless `read_uncommitted` is set. If retention has removed the next messages, it
@@ -1578,8 +1600,8 @@ class ReadableStore:
               several queues, an offset needs a queue_id
           filter: a Filter, or text with tags, such as "new || urgent"; default None: all
               messages
-          timeout: stop after this time without a message, in seconds, or a timedelta; default
-              None: never
+          timeout: stop after this time without a message, as seconds, a timedelta or text
+              such as "30s"; default None:   never
 
         It ends with ClosedError if the store is closed.
         """
@@ -1712,8 +1734,8 @@ class ReadableStore:
         """Waits until a queue has a message to read. The queue need not exist yet.
 
           offset: queue offset of the message; 0 or more
-          timeout: how long to wait, in seconds, or a timedelta; 0 or more; default None: no
-              limit
+          timeout: how long to wait, as seconds, a timedelta or text such as "30s"; default
+              None: no limit
 
         Returns False if the time runs out.
         """
@@ -2136,7 +2158,8 @@ class Store(ReadableStore):
           keys: list of texts without spaces, for query_key; default None
           properties: dict of texts; with tag and keys at most 32767 bytes; default None
           wait_store_ok: with flush_mode="sync", wait for the sync; default True
-          delay: deliver after this number of seconds or timedelta; default None: at once
+          delay: deliver after these seconds, a timedelta or text such as "30s"; default None:
+              at once
           deliver_at: deliver at this time: a datetime, or milliseconds since the Unix epoch;
               default None: at once
           delay_level: deliver after this level of message_delay_level; default 0: at once
@@ -2368,6 +2391,25 @@ class Store(ReadableStore):
         For `overlap`, a run is unfinished while it is scheduled, ready or running. In a topic
         without a group it is ready. A dead letter counts as finished.
         """
+    def result(self, group: str, id: str, timeout: _Seconds | None = None) -> bytes | None:
+        """Waits until a group has finished a job, and returns the `result` that its worker has
+        given to `Delivery.acknowledge`. Returns None if the job has finished without one.
+
+          id: the id of the job, from its append, from a delivery, or from `Outbox.append`
+          timeout: how long to wait, as seconds, a timedelta or text such as "30s"; default
+              None: no limit
+
+        All callers get the same result, also if the job runs twice. A result outlasts its job
+        in the log, for the `result_ttl_ms` of its consumer.
+
+        Raises WaitTimeoutError if the time runs out. Raises JobDeadError, JobCancelledError
+        or JobExpiredError as soon as the job has ended in this way, and JobUnknownError if
+        the store has neither the job nor its result. A cluster raises UnsupportedError.
+        """
+    def _poll_result(self, group: str, id: str) -> tuple[bytes | None, Wait | None, float]:
+        """Returns the result of a finished job. For another one, returns a wait for its end, and
+        the seconds after which to look again without it.
+        """
     def cancel(self, topic: str, key: str, *, ready: bool = False) -> int:
         """Cancels the delayed messages of a topic that have this key and are not delivered yet.
         Consumers never get them. Returns how many there were.
@@ -2422,8 +2464,8 @@ class Store(ReadableStore):
         `sync_master`, also waits until enough slaves have it.
 
           offset: a physical offset, for example the `end_offset` of an append
-          timeout: how long to wait, in seconds, or a timedelta; 0 or more; default None: no
-              limit
+          timeout: how long to wait, as seconds, a timedelta or text such as "30s"; default
+              None: no limit
 
         Raises WaitTimeoutError if the time runs out.
         """
@@ -2432,8 +2474,8 @@ class Store(ReadableStore):
         `query_key` find it.
 
           offset: a physical offset, for example the `end_offset` of an append
-          timeout: how long to wait, in seconds, or a timedelta; 0 or more; default None: no
-              limit
+          timeout: how long to wait, as seconds, a timedelta or text such as "30s"; default
+              None: no limit
 
         Returns False if the time runs out.
         """
@@ -2726,9 +2768,9 @@ class Store(ReadableStore):
           timeout: iteration stops after so many seconds, or a timedelta, without a message;
               default None: never
 
-        All other arguments are options. Names with _ms are milliseconds, or a timedelta.
-        `start_from` can be a datetime. `retry_delays` is a list of texts such as "30s" or
-        "1h", seconds, or timedeltas. In a store with `preset="jobs"`, the preset chooses the
+        All other arguments are options. Names with _ms are milliseconds, a timedelta or text
+        such as "30s". `start_from` can be a datetime. `retry_delays` is a list of such texts,
+        seconds, or timedeltas. In a store with `preset="jobs"`, the preset chooses the
         defaults.
 
           mode: Which consumers of the group get a message: one of them (`clustering`), or all
@@ -2769,6 +2811,12 @@ class Store(ReadableStore):
           group_max_in_flight: How many unacknowledged messages all consumers of the group can
               have together, in all processes. The lowest limit of the present consumers
               counts. 0 means no limit; default 0
+          key_max_in_flight: How many jobs with the same first key the group runs at once, in
+              all processes together. Jobs without a key have no limit. The lowest limit of
+              the present consumers counts. 0 means no limit; default 0
+          topic_key_max_in_flight: Like `key_max_in_flight`, for single topics, as in
+              `mails=2,texts=1`. The jobs of such a topic have only this limit, and count only
+              among themselves; topics with limits of at least 1; default none
           group_rate: The rate limit of the whole group, in messages per sliding window, as in
               `10/m` or `5/30s`. The lowest rate of the present consumers counts. Empty means
               no limit; at least 1 in 1 ms to 100 years; default none
@@ -2793,6 +2841,8 @@ class Store(ReadableStore):
               most by this percentage; at most 100; default 0
           suspend_queue_ms: The backoff of an `orderly` queue before a retry, if there are no
               `retry_delays`; at most 100 years; default 1000 ms
+          result_ttl_ms: For how long the store keeps the results that this consumer stores; 1
+              ms to 100 years; default 86400000 ms
 
         The first consumer of a topic decides where its group begins. Without the preset, pass
         `start_from="first"`. Otherwise a new group skips the messages that are already there.
@@ -2932,6 +2982,9 @@ class Store(ReadableStore):
         store: it raises WaitTimeoutError if something could not be made durable.
         """
     def __exit__(self, exception_type: _Type, exception: _Raised, traceback: _Trace, /) -> None: ...
+
+def seconds(given: _Seconds) -> float:
+    """Returns the seconds of a number, a timedelta, or a text such as "30s"."""
 
 def close_all() -> None:
     """Closes every open store of this process. The package calls it at exit, while Python still

@@ -8,11 +8,12 @@ from __future__ import annotations
 
 import asyncio
 import itertools
-from datetime import timedelta
 from typing import TYPE_CHECKING
 from weakref import WeakKeyDictionary
 
-from ._native import Wait, Wakeups
+from ._native import Store, Wait, Wakeups, seconds
+from .errors import WaitTimeoutError
+from .status import Status
 
 if TYPE_CHECKING:
     from ._arguments import Seconds
@@ -68,7 +69,7 @@ def end_of(timeout: Seconds | None) -> float | None:
 
 
 def seconds_of(timeout: Seconds) -> float:
-    return max(0.0, timeout.total_seconds() if isinstance(timeout, timedelta) else timeout)
+    return max(0.0, seconds(timeout))
 
 
 async def woken(wait: Wait, end: float | None) -> bool:
@@ -94,3 +95,19 @@ async def woken(wait: Wait, end: float | None) -> bool:
     finally:
         del known.waiting[number]
         wait.close()
+
+
+async def result_in_loop(
+    store: Store, group: str, id: str, timeout: Seconds | None
+) -> bytes | None:
+    """Like :meth:`cairnlog.Store.result`. Only the look-ups use a thread."""
+    loop = asyncio.get_running_loop()
+    end = end_of(timeout)
+    while True:
+        result, wait, due = await asyncio.to_thread(store._poll_result, group, id)
+        if wait is None:
+            return result
+        if end is not None and loop.time() >= end:
+            text = f"the time ran out before job {id} was finished"
+            raise WaitTimeoutError(text, status=Status.WAIT_TIMEOUT)
+        await woken(wait, loop.time() + due if end is None else min(end, loop.time() + due))

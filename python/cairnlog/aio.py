@@ -45,7 +45,7 @@ from ._native import (
     Wait,
 )
 from ._pages import all_jobs_in_loop
-from ._waits import end_of, running_loop, woken
+from ._waits import end_of, result_in_loop, running_loop, woken
 from .errors import InvalidArgumentError
 
 if TYPE_CHECKING:
@@ -444,6 +444,10 @@ class AsyncStore(AsyncReadableStore):
         options |= {"threads": concurrency, "max_batch": max_batch, "filter": filter}
         subscribe: Any = partial(self._store.subscribe, **options)
         return AsyncPushConsumer(await asyncio.to_thread(subscribe, group, topics, call))
+
+    async def result(self, group: str, id: str, timeout: Seconds | None = None) -> bytes | None:
+        """Waits for the result of a job without a thread, as :meth:`cairnlog.Store.result` does."""
+        return await result_in_loop(self._store, group, id, timeout)
 
     begin_transaction = in_thread(Store.begin_transaction)
     commit_transaction = in_thread(Store.commit_transaction)

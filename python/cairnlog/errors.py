@@ -27,7 +27,12 @@ __all__ = [
     "InternalError",
     "InvalidArgumentError",
     "InvalidMessageError",
+    "JobCancelledError",
+    "JobDeadError",
+    "JobExpiredError",
+    "JobUnknownError",
     "LockedError",
+    "NoResultError",
     "OffsetError",
     "OutcomeUnknownError",
     "StateError",
@@ -205,6 +210,27 @@ class ConflictError(StateError):
         return self.offset or 0
 
 
+class NoResultError(StateError):
+    """A job has no result, and will get none by itself. The subclass says why."""
+
+
+class JobDeadError(NoResultError):
+    """The job is a dead letter. The text has its last error."""
+
+
+class JobCancelledError(NoResultError):
+    """The job was cancelled, replaced or purged."""
+
+
+class JobExpiredError(NoResultError):
+    """The TTL of the job ended before a worker took it."""
+
+
+class JobUnknownError(NoResultError):
+    """The store has neither the job nor a result of it. It never had the job, retention has deleted
+    it, or the time to keep its result is over."""
+
+
 class StorageError(Error, OSError):
     """The operating system refused a call. ``errno`` has its number.
 
@@ -278,6 +304,10 @@ _CLASSES: dict[int, type[Error]] = {
     Status.OUTCOME_UNKNOWN: OutcomeUnknownError,
     Status.BROKER_UNAVAILABLE: BusyError,
     Status.CONFLICT: ConflictError,
+    Status.JOB_DEAD: JobDeadError,
+    Status.JOB_CANCELLED: JobCancelledError,
+    Status.JOB_EXPIRED: JobExpiredError,
+    Status.JOB_UNKNOWN: JobUnknownError,
     Status.DISK_FULL: DiskFullError,
 }
 _CLASSES.update(

@@ -101,6 +101,15 @@ class Status(IntEnum):
     CONFLICT = 119
     """A conditional append would have got another queue offset than it names. Nothing was stored.
     The offset of the error is the next queue offset of the queue."""
+    JOB_DEAD = 120
+    """The job has no result, because it is a dead letter. The text has its last error."""
+    JOB_CANCELLED = 121
+    """The job has no result, because it was cancelled, replaced or purged."""
+    JOB_EXPIRED = 122
+    """The job has no result, because its TTL ended before a worker took it."""
+    JOB_UNKNOWN = 123
+    """The store has neither the job nor a result of it. It never had the job, retention has deleted
+    it, or the time to keep its result is over."""
     IO = 200
     """A system call failed. The error has the operating system's error number."""
     DISK_FULL = 201

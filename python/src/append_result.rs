@@ -134,6 +134,13 @@ impl AppendResult {
         host(self.0.store_host)
     }
 
+    /// The id of the job, which `Store.result` and `Store.job_state` take, and which each delivery
+    /// has. It equals `offset_message_id`.
+    #[getter]
+    fn id(&self) -> String {
+        self.0.offset_message_id()
+    }
+
     /// RocketMQ's `offsetMsgId` of the first record. `Store.find_by_message_id` takes it.
     #[getter]
     fn offset_message_id(&self) -> String {

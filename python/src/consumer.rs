@@ -16,6 +16,7 @@ use pyo3::types::{PyDict, PyMapping, PyString, PyTuple};
 use crate::argument::keyword;
 use crate::blocking::{self, Limit};
 use crate::errors::{OrRaise, causes, exception, invalid_argument, is_failure, is_stop, traceback};
+use crate::message::Body;
 use crate::read::{self, FilterArgument};
 use crate::shutdown;
 use crate::store::Store;
@@ -256,7 +257,8 @@ impl Consumer {
     /// Returns the next messages of one queue, and waits if there are none yet.
     ///
     ///   max_messages: how many messages to return at most; at least 1; default 32
-    ///   timeout: how long to wait, in seconds, or a timedelta; 0 or more; default None: no limit
+    ///   timeout: how long to wait, as seconds, a timedelta or text such as "30s"; default None:
+    ///     no limit
     ///
     /// Returns an empty list if the time runs out, or after `interrupt`. Raises ClosedError if the
     /// consumer or its store is closed.
@@ -340,7 +342,8 @@ impl Consumer {
     /// topic, "%DLQ%" + group. With `mode="broadcasting"` there is no retry: the message is
     /// dropped.
     ///
-    ///   delay: the delay of this retry, in seconds, or a timedelta; default None: as above
+    ///   delay: the delay of this retry, as seconds, a timedelta or text such as "30s"; default
+    ///     None: as above
     ///
     /// A delay of your own is at most 100 years, gets no jitter, and counts for
     /// `max_reconsume_times`.
@@ -479,8 +482,8 @@ impl Consumer {
 /// stopped inside the block (KeyboardInterrupt, SystemExit, a cancelled task), the message is
 /// redelivered at once, and this does not count as a failed attempt. The exception propagates.
 ///
-/// If the block or a listener has called `acknowledge`, `retry_later`, `give_up` or `give_back`,
-/// that call decides.
+/// If the block or a listener has called `acknowledge`, `retry_later`, `snooze`, `give_up` or
+/// `give_back`, that call decides.
 ///
 /// The block records the type and the text of its exception, with those of the causes. The retry or
 /// the dead letter has them in the property `CAIRN_ERROR`.
@@ -557,7 +560,8 @@ impl Delivery {
     /// Extends or shortens the message's visibility timeout (`consume_timeout_ms`). Call it again
     /// as often as you like.
     ///
-    ///   timeout: the new visibility timeout, from now on, in seconds, or a timedelta; 0 or more
+    ///   timeout: the new visibility timeout, from now on, as seconds, a timedelta or text such as
+    ///     "30s"
     ///
     /// Returns False if the attempt has already ended. A message without a visibility timeout still
     /// has none.
@@ -601,14 +605,38 @@ impl Delivery {
         blocking::run(py, || self.delivery.is_cancelled())
     }
 
-    /// Calls `Consumer.acknowledge` with this delivery.
-    fn acknowledge(&self, py: Python<'_>) -> PyResult<bool> {
-        self.consumer.get().complete(py, &self.delivery)
+    /// Calls `Consumer.acknowledge` with this delivery, and can store the result of its job.
+    ///
+    ///   result: what `Store.result` returns: bytes, text, or a dict or list as JSON; default None:
+    ///     no result
+    ///
+    /// If the job has a result from an earlier run, that one stays. The store keeps it for
+    /// `result_ttl_ms`. Storing it waits and fails like an append, but can use the space that a
+    /// full disk keeps for finishing jobs. A cluster refuses it.
+    #[pyo3(signature = (*, result=None))]
+    fn acknowledge(&self, py: Python<'_>, result: Option<Body<'_>>) -> PyResult<bool> {
+        let Some(result) = result.as_ref().map(Body::as_bytes) else {
+            return self.consumer.get().complete(py, &self.delivery);
+        };
+        self.consumer.get().check_member(py)?;
+        blocking::run(py, || self.delivery.acknowledge_with_result(result)).or_raise(py)
+    }
+
+    /// Schedules the job again. This does not count as a failed attempt, and the job keeps its id,
+    /// priority, unique key and errors. An orderly queue waits for it.
+    ///
+    ///   delay: the time from now, as seconds, a timedelta or text such as "30s"
+    ///
+    /// Returns False if the attempt has already ended. A broadcasting consumer cannot snooze.
+    fn snooze(&self, py: Python<'_>, delay: Delay) -> PyResult<bool> {
+        self.consumer.get().check_member(py)?;
+        blocking::run(py, || self.delivery.snooze(delay.0)).or_raise(py)
     }
 
     /// Calls `Consumer.retry_later` with this delivery.
     ///
-    ///   delay: the delay of this retry, in seconds, or a timedelta; default None: the backoff
+    ///   delay: the delay of this retry, as seconds, a timedelta or text such as "30s"; default
+    ///     None: the backoff
     ///
     /// A delay of your own is at most 100 years, gets no jitter, and counts for
     /// `max_reconsume_times`.
@@ -654,7 +682,7 @@ impl Delivery {
             return Ok(());
         }
         if kind.is_none() {
-            return self.acknowledge(py).map(drop);
+            return self.acknowledge(py, None).map(drop);
         }
         if let Some(raised) = exception.iter().nth(1).filter(|raised| !raised.is_none()) {
             self.note_exception(raised);

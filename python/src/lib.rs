@@ -106,6 +106,8 @@ mod _native {
     #[pymodule_export]
     use super::tail::Tail;
     #[pymodule_export]
+    use super::time::seconds;
+    #[pymodule_export]
     use super::transaction::Transaction;
     #[pymodule_export]
     use super::view::{MappedBytes, MessageView};

@@ -240,7 +240,8 @@ impl Scan {
 
     /// Returns the next message, and waits if there is none yet.
     ///
-    ///   timeout: how long to wait, in seconds, or a timedelta; 0 or more; default None: no limit
+    ///   timeout: how long to wait, as seconds, a timedelta or text such as "30s"; default None:
+    ///     no limit
     ///
     /// Returns None if the time runs out.
     #[pyo3(signature = (timeout=None))]

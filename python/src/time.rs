@@ -7,8 +7,8 @@ use pyo3::exceptions::{PyTypeError, PyValueError};
 use pyo3::prelude::*;
 use pyo3::types::{PyDateTime, PyDelta, PyString};
 
-/// How long to wait: a number of seconds, or a `timedelta`. `None` inside if it is too long for a
-/// [`Duration`], so that there is no limit.
+/// How long to wait, as [`seconds`] reads it. `None` inside if it is too long for a [`Duration`],
+/// so that there is no limit.
 pub(crate) struct Timeout(Option<Duration>);
 
 impl FromPyObject<'_, '_> for Timeout {
@@ -53,11 +53,24 @@ impl FromPyObject<'_, '_> for Every {
     }
 }
 
-fn seconds(given: &Bound<'_, PyAny>) -> PyResult<f64> {
+/// Returns the seconds of a number, a timedelta, or a text such as "30s".
+#[pyfunction]
+pub(crate) fn seconds(given: &Bound<'_, PyAny>) -> PyResult<f64> {
+    if let Ok(text) = given.cast::<PyString>() {
+        return parse(text).map(|duration| duration.as_secs_f64());
+    }
     match given.cast::<PyDelta>() {
         Ok(duration) => duration.call_method0("total_seconds")?.extract(),
         Err(_) => given.extract().map_err(|_| wrong(given, "a number of seconds or a timedelta")),
     }
+}
+
+/// Other text counts as a wrong type, as it does for a number.
+fn parse(text: &Bound<'_, PyString>) -> PyResult<Duration> {
+    cairnlog::parse_duration(&text.to_string_lossy()).map_err(|_| {
+        let expected = "a number, a timedelta, or a time with its unit such as \"30s\"";
+        PyTypeError::new_err(format!("must be {expected}, not {text:?}"))
+    })
 }
 
 /// The time limit of a call. `None` means no limit.
@@ -101,8 +114,11 @@ pub(crate) fn moment_ms(given: &Bound<'_, PyAny>) -> PyResult<i64> {
     given.extract::<Moment>().map(|moment| moment.0)
 }
 
-/// Reads a duration in milliseconds: a number, or a `timedelta`.
+/// Reads a duration in milliseconds: a number, a `timedelta`, or a text such as "30s".
 pub(crate) fn duration_ms(given: &Bound<'_, PyAny>) -> PyResult<u64> {
+    if let Ok(text) = given.cast::<PyString>() {
+        return Ok(parse(text)?.as_millis().try_into().unwrap_or(u64::MAX));
+    }
     match given.cast::<PyDelta>() {
         Ok(duration) => whole_ms(duration),
         Err(_) => number(given, "an int of milliseconds or a timedelta"),

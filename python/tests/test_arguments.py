@@ -17,6 +17,7 @@ RIGHT: dict[str, Any] = {
     "checker": print,
     "destination": "copy",
     "expression": "a",
+    "delay": 0,
     "from_offset": 0,
     "group": "billing",
     "half_offset": 0,

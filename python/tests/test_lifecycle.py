@@ -64,6 +64,7 @@ USES: dict[str, Callable[[Store], Any]] = {
     "delete_dead_letter": lambda store: store.delete_dead_letter("billing", "0" * 32),
     "backlog": lambda store: store.backlog("billing", "orders"),
     "job_state": lambda store: store.job_state("billing", "0" * 32),
+    "result": lambda store: store.result("billing", "0" * 32),
     "job": lambda store: store.job("billing", "0" * 32),
     "jobs": lambda store: store.jobs("billing", "orders"),
     "job_page": lambda store: store.job_page("billing", "orders", "ready"),

@@ -104,7 +104,8 @@ def test_waiting_messages_are_listed_and_cancelled(store: Store) -> None:
 
 def test_a_wrong_delay_is_refused(store: Store) -> None:
     for wrong, text in {
-        "90s": "delay must be a number of seconds or a timedelta, not str",
+        b"90s": "delay must be a number of seconds or a timedelta, not bytes",
+        "90": "delay must be a number, a timedelta, or a time with its unit such as .*, not '90'",
         -1: "delay must be 0 to 1e19 seconds: found -1",
         timedelta(seconds=-1): "delay must be 0 to 1e19 seconds: found -1",
         float("nan"): "delay must be 0 to 1e19 seconds: found NaN",

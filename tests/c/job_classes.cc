@@ -82,6 +82,17 @@ static void attempts(cairnlog::Store store) {
     CHECK(store.delete_dead_letter("senders", id) && !store.delete_dead_letter("senders", id));
 }
 
+static void results(cairnlog::Store store) {
+    const std::string empty = cairnlog::id_of(store.append("mails", "mail"));
+    auto worker = store.consumer("senders", "mails", {{"key_max_in_flight", "1"}});
+    CHECK(worker.poll(1, LONG).at(0).snooze(1ms));
+    const auto again = worker.poll(1, LONG).at(0);
+    CHECK(again.reconsume_times() == 0 && again.acknowledge_with_result(""));
+    CHECK(store.result("senders", empty, LONG) == "");
+    const std::string none = cairnlog::id_of(store.append("mails", "mail"));
+    CHECK(worker.poll(1, LONG).at(0).acknowledge() && !store.result("senders", none, LONG));
+}
+
 static void control(cairnlog::Store store) {
     cairnlog::Message digest{"mails", "digest"};
     digest.keys = {"ada"};
@@ -159,6 +170,7 @@ int main(int argc, char **argv) {
     consumers(open_jobs(directory + "/consumers"));
     two_topics(open_jobs(directory + "/two"));
     attempts(open_jobs(directory + "/attempts"));
+    results(open_jobs(directory + "/results"));
     control(open_jobs(directory + "/control"));
     steering(open_jobs(directory + "/steering"));
     return 0;

@@ -165,6 +165,40 @@ static void attempts_and_dead_letters(const char *directory) {
     cairn_batch_free(batch);
 }
 
+static void snoozes_and_results(const char *directory) {
+    cairn_store *store = open_jobs(directory, "results");
+    const job_id id = append_mail(store, "mail");
+    const cairn_str text = cairn_str_from(id.text);
+    cairn_consumer *worker = join(store, GROUP, of_mails());
+    cairn_bytes result = {NULL, 0};
+    bool done = false;
+    CHECK(cairn_store_result(store, GROUP, text, 1, &result, NULL) == CAIRN_STATUS_WAIT_TIMEOUT);
+
+    cairn_batch *batch = take(worker, "mail");
+    INVALID(cairn_delivery_snooze(batch, 0, (uint64_t)-1, &done, &error));
+    CHECK_OK(cairn_delivery_snooze(batch, 0, 1, &done, &error));
+    CHECK(done);
+    cairn_batch_free(batch);
+
+    batch = take(worker, "mail");
+    CHECK(view_at(batch, 0).reconsume_times == 0);
+    const cairn_bytes missing = {NULL, 1};
+    INVALID(cairn_delivery_acknowledge_with_result(batch, 0, missing, NULL, &error));
+    CHECK_OK(cairn_delivery_acknowledge_with_result(batch, 0, CAIRN_BYTES("sent"), &done, &error));
+    CHECK(done);
+    cairn_batch_free(batch);
+    CHECK_OK(cairn_store_result(store, GROUP, text, LONG_MS, &result, &error));
+    CHECK(result.length == 4 && memcmp(result.data, "sent", 4) == 0);
+    cairn_bytes_free(result);
+
+    const job_id plain = append_mail(store, "plain");
+    finish(worker, "plain");
+    CHECK_OK(cairn_store_result(store, GROUP, cairn_str_from(plain.text), 0, &result, &error));
+    CHECK(result.data == NULL);
+    cairn_consumer_free(worker);
+    close_store(store);
+}
+
 // Gives a job back, retries it, and then gives up. The status that it returns must not count.
 static int32_t end_attempt(const cairn_batch *batch, void *user_data) {
     bool done = false;
@@ -350,6 +384,7 @@ int main(int argc, char **argv) {
     const char *directory = directory_argument(argc, argv);
     the_preset_sets_only_what_is_not_named(directory);
     attempts_and_dead_letters(directory);
+    snoozes_and_results(directory);
     a_callback_ends_attempts(directory);
     keys(directory);
     a_reader_counts(directory);

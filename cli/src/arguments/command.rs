@@ -4,8 +4,8 @@ use clap::Subcommand;
 
 use super::{
     Append, Backup, Bench, Cancel, Cat, Consume, Delays, Doctor, FollowBroker, Groups, Handover,
-    Inspect, Jobs, List, Pause, Query, Recover, Retain, Serve, Stats, StockSlave, TopicList,
-    Verify, Web, Work, help,
+    Inspect, JobResult, Jobs, List, Pause, Query, Recover, Retain, Serve, Stats, StockSlave,
+    TopicList, Verify, Web, Work, help,
 };
 
 #[derive(Debug, Subcommand)]
@@ -93,6 +93,12 @@ pub(crate) enum Command {
     /// worker. With --preset, the worker creates the store if that does not exist.
     #[command(after_long_help = help::WORK)]
     Work(Work),
+    /// Wait until a group has finished a job, and print its result
+    ///
+    /// Prints the bytes that the worker has stored, and nothing for a job without a result. The
+    /// exit status is 1 if the job is dead, cancelled, expired or unknown, or if the time runs out.
+    #[command(after_long_help = help::RESULT)]
+    Result(JobResult),
     /// Count, list, retry, delete and cancel jobs
     ///
     /// Prints one line per group and topic: the number of jobs in each state, the age of the oldest

@@ -87,6 +87,13 @@ pub(super) const WORK: &str = r#"Examples:
   plums
   melon"#;
 
+pub(super) const RESULT: &str = r#"Examples:
+  $ printf pears | cairnlog append data -t words --ids > id
+  cairnlog: 1 message, ...
+  $ cairnlog work data -g shouters -t words --idle 0 --result -- sh -c 'tr a-z A-Z; echo'
+  $ cairnlog result data -g shouters "$(cat id)" --timeout 5s
+  PEARS"#;
+
 pub(super) const JOBS: &str = "Examples:
   $ cairnlog work data -g billing -t orders --idle 0 -- grep -qv plums
   cairnlog: attempt 1 of job ... has failed: exit status 1

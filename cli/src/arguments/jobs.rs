@@ -135,6 +135,14 @@ pub(crate) struct Work {
     /// Without this option, the worker waits for jobs until Ctrl-C.
     #[arg(long, value_name = "TIME", value_parser = parse_expires)]
     pub(crate) idle: Option<Duration>,
+    /// Store the standard output of each command as the result of its job
+    ///
+    /// `cairnlog result` prints it. The output of a command that fails is dropped.
+    #[arg(long)]
+    pub(crate) result: bool,
+    /// Snooze the job for this time if its command exits with 75; that is no failed attempt
+    #[arg(long, value_name = "TIME", value_parser = parse_expires)]
+    pub(crate) snooze: Option<Duration>,
     #[command(flatten)]
     pub(crate) preset: PresetArgument,
     #[command(flatten)]
@@ -142,6 +150,22 @@ pub(crate) struct Work {
     /// The program and its arguments
     #[arg(last = true, required = true, value_name = "COMMAND")]
     pub(crate) command: Vec<OsString>,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct JobResult {
+    /// Directory of the store
+    pub(crate) dir: PathBuf,
+    /// Id of the job
+    pub(crate) id: String,
+    /// Consumer group
+    #[arg(short, long)]
+    pub(crate) group: String,
+    /// Fail if the job is unfinished after this time, for example 0 or 30s
+    #[arg(long, value_name = "TIME", value_parser = parse_expires)]
+    pub(crate) timeout: Option<Duration>,
+    #[command(flatten)]
+    pub(crate) lock: LockTimeout,
 }
 
 fn parse_limit(text: &str) -> Result<Duration, String> {

@@ -22,6 +22,7 @@ pub(crate) mod options;
 pub(crate) mod query;
 pub(crate) mod recover;
 pub(crate) mod replication;
+pub(crate) mod result;
 pub(crate) mod retain;
 pub(crate) mod serve;
 pub(crate) mod stats;

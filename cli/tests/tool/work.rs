@@ -256,3 +256,24 @@ fn the_time_limit_costs_no_attempt_while_the_output_is_closed() {
     let job = job(&path, &ids[0]);
     assert!(job["state"] == "ready" && job["attempts"] == 0, "{job}");
 }
+
+#[test]
+fn a_command_snoozes_its_job_and_its_output_is_the_result() {
+    let (directory, store) = new_store();
+    let ids = append(&store, "ada\nbob\n");
+    let result = |id, timeout| run(&["result", &store, "-g", "g", id, "--timeout", timeout]);
+    let early = result(&ids[0], "0");
+    assert!(String::from_utf8_lossy(&early.stderr).contains("the time ran out"), "{early:?}");
+    let script = format!(
+        r#"[ "$(cat)" = ada ] || {{ echo dropped; echo no address >&2; exit 1; }}
+        mkdir '{}/snoozed' 2>/dev/null && exit 75
+        printf '\377%s' "$CAIRNLOG_ATTEMPT""#,
+        directory.path().display()
+    );
+    let flags = ["--result", "--snooze", "0", "--set", "max_reconsume_times=0", "--idle", "0"];
+    assert_eq!(run(&work(&store, &flags, &script)).stdout, b"");
+    assert_eq!(result(&ids[0], "0").stdout, b"\xff1");
+    let dead = result(&ids[1], "1h");
+    assert_eq!(dead.status.code(), Some(1));
+    assert!(String::from_utf8_lossy(&dead.stderr).contains("no address"), "{dead:?}");
+}

@@ -27,6 +27,7 @@ use crate::replication::{BrokerSettings, ReplicationStatus};
 use crate::retention::RemovedFiles;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::metrics::Metrics;
+use crate::runtime::watermark::Watermark;
 use crate::types::jobs::{GroupBacklog, JobSet, JobState, SeriesInfo, WorkerInfo};
 use crate::types::message::Message;
 use crate::types::offset::{AppendResult, PhysicalOffset, QueueOffset};
@@ -41,6 +42,7 @@ pub(crate) trait Backend:
     + Scheduling
     + Controlling
     + Listing
+    + Results
     + Steering
     + Transacting
     + Relaying
@@ -155,6 +157,26 @@ pub(crate) trait Listing {
     fn job(&self, group: &str, id: &str) -> Result<Option<JobInfo>>;
     fn series(&self, topic: Option<&str>) -> Result<Vec<SeriesInfo>>;
     fn workers(&self, group: &str) -> Result<Vec<WorkerInfo>>;
+}
+
+/// Finds the results of jobs.
+pub(crate) trait Results {
+    /// Fails if the job will have no result. `timeout` limits the wait for a stalled leader.
+    fn look_up_result(&self, group: &str, id: &str, timeout: Duration) -> Result<ResultLookup>;
+    /// Returns a mark that passes 0 when an [unfinished job](ResultLookup) may have ended.
+    fn watch_job(&self, job: u64) -> Result<Arc<Watermark>>;
+}
+
+#[derive(Debug)]
+pub(crate) enum ResultLookup {
+    /// The job is finished, with this result or without any.
+    Finished(Option<Vec<u8>>),
+    Unfinished {
+        /// The physical offset in its id.
+        job: u64,
+        /// The rest of its TTL.
+        expires_in: Option<Duration>,
+    },
 }
 
 /// Changes when a group gets jobs, and whether it does.

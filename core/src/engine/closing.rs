@@ -9,6 +9,7 @@ use crate::files::lock::{AbortMarker, StoreLock};
 use crate::log::checkpoint::UNTRUSTED_CACHE;
 use crate::log::commit_log::next_offsets;
 use crate::log::flush::store_closed;
+use crate::log::jobs::ANY_JOB;
 use crate::opening::QueueServices;
 use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
@@ -56,6 +57,7 @@ impl Engine {
             return outcome.clone();
         }
         self.writer.closed.store(true, Ordering::Release);
+        self.writer.endings.note(|| ANY_JOB);
         if let Some(delays) = &self.delays {
             delays.shutdown();
         }

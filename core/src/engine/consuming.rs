@@ -12,6 +12,7 @@ use crate::delivery::group::{
 };
 use crate::files::state::consumer_offsets::check_group;
 use crate::log::commit_log::{check_queue_id, check_topic};
+use crate::log::jobs::ANY_JOB;
 use crate::runtime::error::{Error, Result};
 use crate::types::jobs::GroupBacklog;
 use crate::types::offset::QueueOffset;
@@ -137,6 +138,7 @@ impl Consuming for Engine {
         }
         self.moved_jobs(group, topic)?.go_to(queue_id, offset)?;
         groups.set_offset(group, topic, queue_id, offset);
+        self.writer.endings.note(|| ANY_JOB);
         self.dispatching()?.dispatcher.interrupt();
         Ok(())
     }

@@ -17,7 +17,6 @@ use crate::files::state::consumer_offsets::{Departure, Leftovers};
 use crate::log::commit_log::MessageView;
 use crate::log::jobs::{Identity, Table};
 use crate::runtime::error::Result;
-use crate::types::jobs::JobSet;
 use crate::types::offset::PhysicalOffset;
 
 /// A moved job or a retry that its topic no longer has.
@@ -125,7 +124,7 @@ impl Engine {
         // A later record continues one that is found, too.
         let log_end = self.commit_log();
         let mut waiting = OrderedSet::new();
-        let mut retrying = Selection::new(group, topic, JobSet::Retrying)?;
+        let mut retrying = Selection::own_rows(group, topic)?;
         retrying.before = log_end;
         self.change_rows(retrying, |table, rows, _| {
             waiting.extend(rows.iter().map(|(row, _)| row.offset));

@@ -188,7 +188,7 @@ impl Engine {
         self.writer.check_readable()?;
         let jobs = self.writer.jobs()?;
         match find_at(self.writer.log.queue(), record.get()) {
-            None => Ok(jobs.with(|table| table.records_of(job))?.pop()),
+            None => jobs.with(|table| table.delivered(record, job)),
             found => Ok(found),
         }
     }

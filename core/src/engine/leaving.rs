@@ -69,7 +69,7 @@ impl Engine {
         groups.check_unsubscribed(group, topics)?;
         self.dispatch_appended()?;
         for topic in topics {
-            let retries = Selection::new(group, topic, JobSet::Retrying)?;
+            let retries = Selection::own_rows(group, topic)?;
             self.check_room_for_rows(retries, Change::Delete)?;
         }
         // If the offsets cannot be written, the call fails before it has changed a job.
@@ -101,7 +101,7 @@ impl Engine {
     /// Deletes the retries and moved jobs of a topic that a group has left, and ends its pause.
     fn delete_copies(&self, group: &str, topic: &str) -> Result<()> {
         let groups = self.all_groups()?;
-        self.delete_rows(Selection::new(group, topic, JobSet::Retrying)?)?;
+        self.delete_rows(Selection::own_rows(group, topic)?)?;
         self.dispatch_appended()?;
         let ready = Selection::new(group, topic, JobSet::Ready)?;
         ready.count_queued(self.job_source()?, groups, true, true)?;
@@ -198,18 +198,15 @@ impl Engine {
             }
             Ok(false)
         };
-        self.change_rows(
-            Selection::new(group, topic, JobSet::Retrying)?,
-            |table, rows, now_ms| {
-                for (row, retry) in rows {
-                    if needs_record(table, retry)? {
-                        moved.check_room(1, row.size_bytes.into())?;
-                        deliver_now(writer, table, *row, &retry.record(), now_ms, None)?;
-                    }
+        self.change_rows(Selection::own_rows(group, topic)?, |table, rows, now_ms| {
+            for (row, retry) in rows {
+                if needs_record(table, retry)? {
+                    moved.check_room(1, row.size_bytes.into())?;
+                    deliver_now(writer, table, *row, &retry.record(), now_ms, None)?;
                 }
-                Ok(())
-            },
-        )?;
+            }
+            Ok(())
+        })?;
         self.dispatch_appended()?;
 
         let mut returning = Vec::new();

@@ -175,7 +175,7 @@ impl Engine {
         is_meant: &dyn Fn(&MessageView) -> bool,
     ) -> Result<()> {
         let groups = &**self.all_groups()?;
-        let retrying = Selection::new(group, topic, JobSet::Retrying)?;
+        let retrying = Selection::own_rows(group, topic)?;
         self.check_room_for_rows(retrying, Change::Delete)?;
         self.delete_rows_if(retrying, is_meant)?;
         self.dispatch_appended()?;

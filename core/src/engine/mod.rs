@@ -20,6 +20,7 @@ mod merging;
 mod peer;
 mod purging;
 mod relaying;
+mod results;
 mod scheduling;
 mod start;
 mod steering;

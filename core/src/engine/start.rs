@@ -13,6 +13,7 @@ use crate::files::mapped::allocate::AllocateMappedFileService;
 use crate::files::state::DelayOffsets;
 use crate::log::commit_log::{CommitLog, CommitLogParts, RecordBuilder};
 use crate::log::flush::{Acknowledged, FlushServices, start_checkpoint_service};
+use crate::log::jobs::Endings;
 use crate::log::jobs::{Jobs, JobsParts, Levels};
 use crate::log::writer::{
     Deduplicator, DiskLimit, KeyGenerator, Partitioner, Writer, has_fast_path,
@@ -129,6 +130,7 @@ fn new_writer(
         partitioner: Partitioner::default(),
         keys: KeyGenerator::new(options.store_host, clock.wall_ms()),
         jobs: None,
+        endings: Endings::new(),
         schedule: OnceLock::new(),
         deduplicator: Deduplicator { index: None, window_ms },
         registry: None,

@@ -8,7 +8,7 @@ use crate::delivery::group::moves::record::was_there;
 use crate::delivery::group::retries::dead_letters::Which;
 use crate::files::state::consumer_offsets::{Skip, check_group};
 use crate::log::commit_log::{MessageView, check_topic, find_at};
-use crate::log::jobs::{Identity, Job, JobProperties, Revocation, Table, check_id};
+use crate::log::jobs::{ANY_JOB, Identity, Job, JobProperties, Revocation, Table, check_id};
 use crate::runtime::error::{Error, Result};
 use crate::types::jobs::{JobSet, JobState};
 use crate::types::names::is_retry_topic;
@@ -108,6 +108,7 @@ impl Engine {
             self.flush()?;
         }
         self.writer.after_change(self.dispatch_appended())?;
+        self.writer.endings.note(|| ANY_JOB);
         self.dispatching().map(|dispatching| dispatching.dispatcher.interrupt())
     }
 

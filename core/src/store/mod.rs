@@ -14,6 +14,7 @@ mod message_check;
 mod own_methods;
 mod queue_appender;
 mod replication;
+mod results;
 mod retention;
 mod steering;
 mod transactions;
@@ -29,6 +30,7 @@ pub use handle::{Following, StoreHandle};
 use kind::Kind;
 pub use message_check::MessageCheck;
 pub use queue_appender::QueueAppender;
+pub use results::{PolledResult, ResultWait};
 
 use crate::backend::Backend;
 use crate::cluster::ClusterHandle;

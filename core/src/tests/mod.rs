@@ -38,6 +38,7 @@ mod job_retention;
 mod job_rollback;
 mod job_succession;
 mod job_table;
+mod key_limits;
 mod lag;
 mod letter_case;
 mod limits;

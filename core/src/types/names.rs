@@ -4,6 +4,8 @@
 pub(crate) const SCHEDULE_TOPIC: &str = "SCHEDULE_TOPIC_XXXX";
 /// The topic in which messages of RocketMQ's timer wait.
 pub(crate) const TIMER_TOPIC: &str = "rmq_sys_wheel_timer";
+/// The topic with the results of jobs. It is cairnlog's own.
+pub(crate) const RESULT_TOPIC: &str = "rmq_sys_cairn_results";
 /// The file in which the timer keeps what waits, by second. It belongs to the directory of its log.
 pub(crate) const TIMER_WHEEL_FILE: &str = "timerwheel";
 pub(crate) const TIMER_LOG_DIRECTORY: &str = "timerlog";

@@ -170,6 +170,15 @@ numbers! {
         /// A conditional append would have got another queue offset than it names. Nothing was
         /// stored. The offset of the error is the next queue offset of the queue.
         Conflict = 119, "CONFLICT";
+        /// The job has no result, because it is a dead letter. The text has its last error.
+        JobDead = 120, "JOB_DEAD";
+        /// The job has no result, because it was cancelled, replaced or purged.
+        JobCancelled = 121, "JOB_CANCELLED";
+        /// The job has no result, because its TTL ended before a worker took it.
+        JobExpired = 122, "JOB_EXPIRED";
+        /// The store has neither the job nor a result of it. It never had the job, retention has
+        /// deleted it, or the time to keep its result is over.
+        JobUnknown = 123, "JOB_UNKNOWN";
 
         /// A system call failed. The error has the operating system's error number.
         Io = 200, "IO";

@@ -37,7 +37,7 @@ in_each_role!(
 
 const HOUR: Duration = Duration::from_secs(3600);
 
-fn fill(store: &Store, bodies: &[&str]) {
+pub(crate) fn fill(store: &Store, bodies: &[&str]) {
     for body in bodies {
         store.append(&Message::new("t", body.as_bytes())).unwrap();
     }
@@ -52,19 +52,19 @@ fn options(named: &[(&str, &str)]) -> ConsumerOptions {
     options
 }
 
-fn join(store: &Store, named: &[(&str, &str)]) -> Consumer {
+pub(crate) fn join(store: &Store, named: &[(&str, &str)]) -> Consumer {
     store.consumer("g", options(named)).unwrap()
 }
 
-fn next(consumer: &Consumer) -> Delivery {
+pub(crate) fn next(consumer: &Consumer) -> Delivery {
     consumer.poll(1, LONG).unwrap().pop().expect("a message is delivered")
 }
 
-fn body(message: &MessageView) -> String {
+pub(crate) fn body(message: &MessageView) -> String {
     message.text().unwrap().into_owned()
 }
 
-fn ready(consumer: &Consumer) -> Vec<Delivery> {
+pub(crate) fn ready(consumer: &Consumer) -> Vec<Delivery> {
     consumer.poll(100, Duration::ZERO).unwrap()
 }
 

@@ -30,5 +30,6 @@ mod groups;
 mod limits_of_consumers;
 mod priorities;
 mod queues;
+mod snooze;
 mod topics;
 mod waits;

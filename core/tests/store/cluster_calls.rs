@@ -43,7 +43,7 @@ fn reopen(store: &Store, name: &str, value: &str) -> Result<()> {
 type Call = fn(&Store) -> Result<()>;
 
 /// Each has a word that its error must have. `docs/reference/cluster.md` lists these calls.
-const REFUSED: [(&str, Call); 46] = [
+const REFUSED: [(&str, Call); 49] = [
     ("append_if", |store| store.append_if(&job(), QueueOffset::new(0)).map(drop)),
     ("unique_key", |store| store.append(&job().unique_key("k")).map(drop)),
     ("debounce", |store| store.append(&job().delay(HOUR).debounce("k")).map(drop)),
@@ -60,6 +60,7 @@ const REFUSED: [(&str, Call); 46] = [
     ("persist_offsets", Store::persist_offsets),
     ("delays", |store| store.delays(&DelayQuery::default()).map(drop)),
     ("job_state", |store| store.job_state("g", &"0".repeat(32)).map(drop)),
+    ("result", |store| store.result("g", &"0".repeat(32), LONG).map(drop)),
     ("cancel_ready", |store| store.cancel_ready("t", "k").map(drop)),
     ("jobs", |store| store.job_page("g", "t", JobSet::Ready, None, 1).map(drop)),
     ("job", |store| store.job("g", &"0".repeat(32)).map(drop)),
@@ -89,6 +90,8 @@ const REFUSED: [(&str, Call); 46] = [
     ("broadcasting", |store| join(store, "mode", "broadcasting")),
     ("continues", |store| join(store, "continues", "old")),
     ("group_max_in_flight", |store| join(store, "group_max_in_flight", "1")),
+    ("key_max_in_flight", |store| join(store, "key_max_in_flight", "1")),
+    ("topic_key_max_in_flight", |store| join(store, "topic_key_max_in_flight", "t=1")),
     ("group_rate", |store| join(store, "group_rate", "1/s")),
     ("retry topic", |store| store.consumer("g", ConsumerOptions::of_topic("%RETRY%g")).map(drop)),
     ("role", |store| reopen(store, "role", "async_master")),

@@ -138,7 +138,7 @@ fn the_arguments_of_consumers_in_python() {
     let mut fields = String::new();
     for option in ConsumerOptions::table() {
         let kind = match option.kind {
-            "u64" if option.name.ends_with("_ms") => "int | timedelta",
+            "u64" if option.name.ends_with("_ms") => "int | str | timedelta",
             "i32" | "u64" | "usize" => "int",
             "StartFrom" => "Literal[\"last\", \"first\"] | Moment",
             "Option<Rate>" => "str | None",

@@ -18,6 +18,7 @@ mod exit;
 mod groups;
 mod handle;
 mod interrupts;
+mod job_results;
 mod listener;
 mod message_frame;
 mod natives;

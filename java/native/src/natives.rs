@@ -31,6 +31,7 @@ use crate::handle::{
     ConsumerHandle, Handle, PinHandle, QueueHandle, ScratchAddress, StoreHandle, live_objects,
 };
 use crate::interrupts::answered;
+use crate::job_results::*;
 use crate::listener::*;
 use crate::message_frame::encode_batch_items;
 use crate::outbox::*;
@@ -108,6 +109,7 @@ macro_rules! native {
                     unsafe ConsumerHandle => long,
                     unsafe ListenerHandle => long,
                     unsafe CheckerHandle => long,
+                    unsafe ResultWaitHandle => long,
                     unsafe BatchHandle => long,
                     unsafe PinHandle => long,
                     unsafe OutboxHandle => long,
@@ -300,6 +302,22 @@ const NATIVES: &[Entry] = &[
             batch.get()?.delivery(index)?.retry_after(Duration::from_millis(delay_ms))?
         }
     },
+    native! {
+        batch_snooze(batch: BatchHandle, index: jint, delay_ms: jlong) -> jboolean {
+            let delay_ms = not_negative(delay_ms, "the delay of a snooze is negative")?;
+            batch.get()?.delivery(index)?.snooze(Duration::from_millis(delay_ms))?
+        }
+    },
+    native! {
+        batch_acknowledge_with_result(batch: BatchHandle, index: jint, result: jbyte[]) -> jboolean
+    },
+    native! { store_poll_result(store: StoreHandle, group: jbyte[], id: jbyte[]) -> jbyte[] },
+    native! {
+        result_wait_for(wait: ResultWaitHandle, limit_ms: jlong) -> jboolean {
+            wait.get()?.wait_for(milliseconds(limit_ms))
+        }
+    },
+    native! { result_wait_release(wait: ResultWaitHandle) { wait.release() } },
     native! {
         batch_give_up(batch: BatchHandle, index: jint) -> jboolean {
             batch.get()?.delivery(index)?.give_up()?

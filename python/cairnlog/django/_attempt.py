@@ -16,10 +16,10 @@ from typing import Any
 from django.db import close_old_connections
 from django.utils import timezone
 
+from .._native import seconds
 from ._backend import TaskBackend
 from ._interface import base, normalize_json, signals
 from ._record import Record, TimeLimitError
-from ._settings import seconds
 from ._waiting import Stopped, Waiter
 
 _log = logging.getLogger("cairnlog.django")
@@ -40,7 +40,7 @@ class Job:
 @dataclass(frozen=True)
 class Failure:
     error: BaseException | str
-    retry_delay: float | timedelta | None
+    retry_delay: float | str | timedelta | None
     """None after the last attempt."""
 
 
@@ -156,7 +156,7 @@ class Attempt:
             _log.warning("Task id=%s path=%s failed", record.id, record.task, exc_info=error)
         return Failure(error, retry_delay)
 
-    def _retry_delay(self) -> float | timedelta | None:
+    def _retry_delay(self) -> float | str | timedelta | None:
         delays = self._backend._option_of(self._task, "retry_delays")
         return delays[self._job.failures] if self._job.failures < len(delays) else None
 

@@ -48,9 +48,9 @@ class Task(base.Task):
     backends refuse them, so use :class:`ImmediateBackend` or :class:`DummyBackend` in tests.
     """
 
-    retry_delays: Sequence[float | timedelta] | None = None
+    retry_delays: Sequence[float | str | timedelta] | None = None
     """One delay for each retry, in seconds or as a timedelta. None means those of the backend."""
-    time_limit: float | timedelta | None = None
+    time_limit: float | str | timedelta | None = None
     """The longest time of an attempt, in seconds or as a timedelta. None means that of the
     backend, and ``math.inf`` no limit."""
 

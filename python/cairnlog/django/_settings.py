@@ -12,7 +12,7 @@ from django.conf import settings
 from django.db import connections
 from django.utils.module_loading import import_string
 
-from .._native import Store
+from .._native import Store, seconds
 from .._tasks import is_cluster
 from ..errors import Error, InvalidArgumentError, StoreNotFoundError
 from ._interface import base
@@ -33,17 +33,16 @@ _MAX_DELAY_SECONDS = 100 * 365 * 86400
 """The store refuses a longer delay of a retry."""
 
 
-def seconds(duration: float | timedelta) -> float:
-    return duration.total_seconds() if isinstance(duration, timedelta) else duration
-
-
 def result_ttl(options: Mapping[str, Any]) -> timedelta:
     """A longer one, such as `math.inf`, means the same."""
     return timedelta(seconds=min(seconds(options["result_ttl"]), _MAX_DELAY_SECONDS))
 
 
-def _is_duration(value: object) -> bool:
-    return isinstance(value, int | float | timedelta) and seconds(value) >= 0
+def _is_duration(value: Any) -> bool:
+    try:
+        return seconds(value) >= 0
+    except TypeError:
+        return False
 
 
 def problems_of_a_task(retry_delays: Any, time_limit: Any) -> Iterator[str]:
@@ -52,7 +51,7 @@ def problems_of_a_task(retry_delays: Any, time_limit: Any) -> Iterator[str]:
         _is_duration(delay) and seconds(delay) <= _MAX_DELAY_SECONDS for delay in retry_delays
     ):
         yield "'retry_delays' must be a list of seconds or timedeltas, each at most 100 years."
-    if time_limit is not None and not (_is_duration(time_limit) and time_limit):
+    if time_limit is not None and not (_is_duration(time_limit) and seconds(time_limit)):
         yield "'time_limit' must be a positive number of seconds, or a timedelta."
 
 

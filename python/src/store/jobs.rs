@@ -1,11 +1,20 @@
 //! The methods for jobs that `tools/bindings/table.py` does not have.
 
+use std::time::Instant;
+
+use cairnlog::PolledResult;
 use pyo3::prelude::*;
 use pyo3::sync::PyOnceLock;
 
 use super::{ReadableStore, Store};
-use crate::blocking;
-use crate::errors::OrRaise;
+use crate::blocking::{self, Limit};
+use crate::errors::{OrRaise, exception};
+use crate::time::{self, Timeout};
+use crate::wait::Wait;
+
+/// The result of a finished job. For another one: a wait for its end, and the seconds after which
+/// to look again in any case.
+type Polled = (Option<Vec<u8>>, Option<Wait>, f64);
 
 static ALL_JOBS: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
 
@@ -27,6 +36,55 @@ impl ReadableStore {
 
 #[pymethods(crate = "crate::argument")]
 impl Store {
+    /// Waits until a group has finished a job, and returns the `result` that its worker has given
+    /// to `Delivery.acknowledge`. Returns None if the job has finished without one.
+    ///
+    ///   id: the id of the job, from its append, from a delivery, or from `Outbox.append`
+    ///   timeout: how long to wait, as seconds, a timedelta or text such as "30s"; default None: no
+    ///     limit
+    ///
+    /// All callers get the same result, also if the job runs twice. A result outlasts its job in
+    /// the log, for the `result_ttl_ms` of its consumer.
+    ///
+    /// Raises WaitTimeoutError if the time runs out. Raises JobDeadError, JobCancelledError or
+    /// JobExpiredError as soon as the job has ended in this way, and JobUnknownError if the store
+    /// has neither the job nor its result. A cluster raises UnsupportedError.
+    #[pyo3(signature = (group, id, timeout=None))]
+    fn result(
+        &self,
+        py: Python<'_>,
+        group: &str,
+        id: &str,
+        timeout: Option<Timeout>,
+    ) -> PyResult<Option<Vec<u8>>> {
+        let limit = Limit::after(time::limit(timeout));
+        loop {
+            let wait =
+                match blocking::run(py, || self.engine.poll_result(group, id)).or_raise(py)? {
+                    PolledResult::Finished(result) => return Ok(result),
+                    PolledResult::Unfinished(wait) => wait,
+                };
+            if limit.slice().is_zero()
+                || !blocking::wait_for(py, limit, |it| Ok(wait.wait_for(it)))?
+            {
+                return Err(exception(py, &cairnlog::Store::unfinished_in_time(id)));
+            }
+            py.check_signals()?;
+        }
+    }
+
+    /// Returns the result of a finished job. For another one, returns a wait for its end, and the
+    /// seconds after which to look again without it.
+    fn _poll_result(&self, py: Python<'_>, group: &str, id: &str) -> PyResult<Polled> {
+        Ok(match blocking::run(py, || self.engine.poll_result(group, id)).or_raise(py)? {
+            PolledResult::Finished(result) => (result, None, 0.0),
+            PolledResult::Unfinished(wait) => {
+                let due = wait.due().saturating_duration_since(Instant::now());
+                (None, Some(Wait::to_look(wait)), due.as_secs_f64())
+            }
+        })
+    }
+
     /// Cancels the delayed messages of a topic that have this key and are not delivered yet.
     /// Consumers never get them. Returns how many there were.
     ///

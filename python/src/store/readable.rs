@@ -80,8 +80,8 @@ impl ReadableStore {
     ///       messages
     ///   topic: only messages of this topic, from all its queues; default None: all topics
     ///   filter: a Filter, or text with tags, such as "new || urgent"; default None: all messages
-    ///   timeout: stop after this time without a message, in seconds, or a timedelta; default None:
-    ///       never
+    ///   timeout: stop after this time without a message, as seconds, a timedelta or text such as
+    ///     "30s"; default None:   never
     ///
     /// Like `tail`, it returns only durable messages if the writer has `flush_mode="sync"`, unless
     /// `read_uncommitted` is set. If retention has removed the next messages, it continues with the
@@ -146,8 +146,8 @@ impl ReadableStore {
     ///   offset: queue offset of the first message; 0 or more; default 0. If the topic has several
     ///       queues, an offset needs a queue_id
     ///   filter: a Filter, or text with tags, such as "new || urgent"; default None: all messages
-    ///   timeout: stop after this time without a message, in seconds, or a timedelta; default None:
-    ///       never
+    ///   timeout: stop after this time without a message, as seconds, a timedelta or text such as
+    ///     "30s"; default None:   never
     ///
     /// It ends with ClosedError if the store is closed.
     #[pyo3(signature = (topic, queue_id=None, offset=0, *, filter=None, timeout=None))]
@@ -264,7 +264,8 @@ impl ReadableStore {
     /// Waits until a queue has a message to read. The queue need not exist yet.
     ///
     ///   offset: queue offset of the message; 0 or more
-    ///   timeout: how long to wait, in seconds, or a timedelta; 0 or more; default None: no limit
+    ///   timeout: how long to wait, as seconds, a timedelta or text such as "30s"; default None:
+    ///     no limit
     ///
     /// Returns False if the time runs out.
     #[pyo3(signature = (topic, queue_id, offset, timeout=None))]

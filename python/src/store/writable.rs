@@ -361,7 +361,8 @@ impl Store {
     /// also waits until enough slaves have it.
     ///
     ///   offset: a physical offset, for example the `end_offset` of an append
-    ///   timeout: how long to wait, in seconds, or a timedelta; 0 or more; default None: no limit
+    ///   timeout: how long to wait, as seconds, a timedelta or text such as "30s"; default None:
+    ///     no limit
     ///
     /// Raises WaitTimeoutError if the time runs out.
     #[pyo3(signature = (offset, timeout=None))]
@@ -386,7 +387,8 @@ impl Store {
     /// `query_key` find it.
     ///
     ///   offset: a physical offset, for example the `end_offset` of an append
-    ///   timeout: how long to wait, in seconds, or a timedelta; 0 or more; default None: no limit
+    ///   timeout: how long to wait, as seconds, a timedelta or text such as "30s"; default None:
+    ///     no limit
     ///
     /// Returns False if the time runs out.
     #[pyo3(signature = (offset, timeout=None))]

@@ -62,7 +62,8 @@ impl Feature {
             }
             Self::Groups => {
                 "the jobs of a dead worker wait for the end of their lease; group_rate, \
-                 group_max_in_flight, broadcasting and job_state are refused"
+                 group_max_in_flight, key_max_in_flight, results, broadcasting and job_state are \
+                 refused"
             }
             Self::Delays => "delays and backoffs have whole seconds; delays needs topic and key",
             Self::Recurring => {

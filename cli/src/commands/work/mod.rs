@@ -4,7 +4,8 @@ mod error_output;
 mod forwarder;
 
 use std::ffi::OsString;
-use std::io;
+use std::fs::File;
+use std::io::{self, Read, Seek};
 use std::process::{Command, ExitStatus};
 use std::sync::{Arc, OnceLock};
 use std::thread;
@@ -35,11 +36,16 @@ const KILL_AFTER: Duration = Duration::from_secs(5);
 /// `--idle` waits at least so long while the group has ready or running jobs. They can be on their
 /// way to a thread of this worker, or be for other workers.
 const PATIENCE: Duration = Duration::from_secs(3);
+/// With `--snooze`, a command asks for that with this exit status. It is `EX_TEMPFAIL`.
+const SNOOZE_STATUS: i32 = 75;
 
 pub(crate) fn run(command: &Work, options: &StoreOptions) -> Outcome {
     let mut defaults = ConsumerOptions::default();
     defaults.set("auto_extend", "true")?;
     let consumer_options = command.member.options(defaults)?;
+    if command.result && Store::is_cluster(&command.member.dir) {
+        return Err(Failure::Usage("wrong usage: a cluster stores no results".to_owned()));
+    }
     let open = if command.preset.is_given() { open::joined } else { open::existing };
     let store = open(&command.member.dir, options)?;
     let worked = work(command, &store, consumer_options);
@@ -57,7 +63,12 @@ fn work(command: &Work, store: &Store, options: ConsumerOptions) -> Outcome {
         group: member.group.clone(),
         time_limit: command.time_limit,
         grace: command.grace,
-        is_limited: options.max_per_second + options.group_max_in_flight > 0
+        stores_results: command.result,
+        snooze: command.snooze,
+        is_limited: options.max_per_second > 0
+            || options.group_max_in_flight > 0
+            || options.key_max_in_flight > 0
+            || !options.topic_key_max_in_flight.is_empty()
             || options.group_rate.is_some(),
         output: Forwarder::start()?,
         guards: Mutex::default(),
@@ -137,6 +148,8 @@ struct Worker {
     group: String,
     time_limit: Option<Duration>,
     grace: Option<Duration>,
+    stores_results: bool,
+    snooze: Option<Duration>,
     /// Whether a limit can keep ready jobs from the worker for a time.
     is_limited: bool,
     output: Forwarder,
@@ -182,7 +195,8 @@ impl Worker {
         }
         let record = job.message().record();
         let mut errors = ErrorOutput::new(&self.output);
-        let ended = record.content().map(|body| self.execute(job, &body, &mut errors));
+        let mut result = None;
+        let ended = record.content().map(|body| self.execute(job, &body, &mut errors, &mut result));
         *self.last_job.lock() = Instant::now();
         let why = match ended {
             Err(error) => error.to_string(),
@@ -199,11 +213,22 @@ impl Worker {
                 self.output.report(&format!("job {id} was cancelled, so its command was ended"));
                 return ConsumeStatus::Success;
             }
-            Ok(Ok((status, None))) if status.success() => return ConsumeStatus::Success,
+            Ok(Ok((status, None))) if status.success() => match store_result(job, result) {
+                Ok(()) => return ConsumeStatus::Success,
+                Err(error) => format!("its result cannot be stored: {error}"),
+            },
+            Ok(Ok((status, None)))
+                if status.code() == Some(SNOOZE_STATUS) && self.snooze.is_some() =>
+            {
+                match job.snooze(self.snooze.unwrap_or_default()) {
+                    Ok(_) => return ConsumeStatus::Success,
+                    Err(error) => format!("it cannot be snoozed: {error}"),
+                }
+            }
             Ok(Ok((status, None))) if process::was_stopped(status) && self.stops_soon() => {
                 return ConsumeStatus::GiveBack;
             }
-            Ok(Ok(_)) if pipe::is_stdout_closed() => {
+            Ok(Ok(_)) if !self.stores_results && pipe::is_stdout_closed() => {
                 self.stop_for_closed_output();
                 return ConsumeStatus::GiveBack;
             }
@@ -229,11 +254,13 @@ impl Worker {
         self.is_stopping()
     }
 
+    /// With `--result`, sets `result` to the file that has the standard output.
     fn execute(
         &self,
         job: &Delivery,
         body: &[u8],
         errors: &mut ErrorOutput<'_>,
+        result: &mut Option<File>,
     ) -> io::Result<(ExitStatus, Option<Ending>)> {
         let (program, arguments) = self.command.split_first().ok_or(io::ErrorKind::NotFound)?;
         let mut command = Command::new(program);
@@ -243,6 +270,9 @@ impl Worker {
             ("CAIRNLOG_GROUP", self.group.clone()),
             ("CAIRNLOG_ATTEMPT", attempt(job).to_string()),
         ]);
+        if self.stores_results {
+            command.stdout(result.insert(process::unnamed_file()?).try_clone()?);
+        }
         let kept = self.guards.lock().pop().and_then(|mut guard| guard.is_alive().then_some(guard));
         let mut guard = kept.map_or_else(Guard::start, Ok)?;
         let mut running = guard.run(command, body)?;
@@ -296,6 +326,13 @@ impl Worker {
         *asked = Instant::now();
         job.must_stop().then_some(Ending::Cancelled)
     }
+}
+
+fn store_result(job: &Delivery, output: Option<File>) -> io::Result<()> {
+    let Some(mut output) = output else { return Ok(()) };
+    let mut result = Vec::new();
+    output.rewind().and_then(|()| output.read_to_end(&mut result))?;
+    job.acknowledge_with_result(&result).map(drop).map_err(io::Error::other)
 }
 
 /// From 1 on.

@@ -1,12 +1,16 @@
 //! The calls about files and about single jobs, which a cluster does not have.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use super::Cluster;
-use crate::backend::{Controlling, Listing, Maintaining, Steering};
+use crate::backend::{Controlling, Listing, Maintaining, ResultLookup, Results, Steering};
 use crate::delivery::group::{JobInfo, JobPage};
 use crate::options::{Preset, Role};
 use crate::replication::{BrokerSettings, ReplicationStatus};
 use crate::retention::RemovedFiles;
 use crate::runtime::error::{Result, unsupported};
+use crate::runtime::watermark::Watermark;
 use crate::types::jobs::{JobSet, JobState, SeriesInfo, WorkerInfo};
 use crate::types::offset::PhysicalOffset;
 
@@ -54,6 +58,16 @@ impl Listing for Cluster {
 
     fn workers(&self, _: &str) -> Result<Vec<WorkerInfo>> {
         self.refuse("workers")
+    }
+}
+
+impl Results for Cluster {
+    fn look_up_result(&self, _: &str, _: &str, _: Duration) -> Result<ResultLookup> {
+        self.refuse("result")
+    }
+
+    fn watch_job(&self, _: u64) -> Result<Arc<Watermark>> {
+        self.refuse("result")
     }
 }
 

@@ -322,6 +322,12 @@ impl Session {
                     retry.send_back(&log(0), &job.message, outcome, &errors)
                 }
             },
+            Ending::Snoozed(delay) if handle.is_orderly() => {
+                return Ok(State::Snoozed(Instant::now() + *delay));
+            }
+            Ending::Snoozed(delay) => {
+                retry.send_back(&log(0), &job.message, Outcome::Snooze(*delay), &[])
+            }
             Ending::GivenBack { .. } if handle.is_orderly() => {
                 return Ok(State::Hidden(Duration::ZERO));
             }

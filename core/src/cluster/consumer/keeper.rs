@@ -173,10 +173,7 @@ impl Session {
         if leases.next_look.take_if(|next| *next <= now).is_none() {
             return;
         }
-        let is_lapsed = |lease: &Lease| lease.is_running() && lease.ends <= now;
-        leases.has_lost_one |=
-            leases.all.values().any(|it| is_lapsed(it) && it.state == State::Deferred);
-        leases.all.retain(|_, lease| !is_lapsed(lease));
+        leases.remove_lapsed(now);
         let mut renewed = Vec::new();
         let mut overdue = Vec::new();
         for (id, lease) in

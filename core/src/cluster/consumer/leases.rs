@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use crate::cluster::client::Peer;
-use crate::collections::OrderedMap;
+use crate::collections::{OrderedMap, OrderedSet};
 use crate::delivery::group::{Failure, Reason, Window};
 use crate::log::commit_log::MessageView;
 use crate::runtime::error::Error;
@@ -59,12 +59,15 @@ pub(super) enum State {
     Acknowledged,
     /// The broker is to deliver it again after this time.
     Hidden(Duration),
+    /// It is in an orderly queue, and the consumer delivers it again at this time.
+    Snoozed(Instant),
 }
 
 /// The end of an attempt that does not finish its job.
 #[derive(Debug, Clone)]
 pub(super) enum Ending {
     Failed(Failure, Reason),
+    Snoozed(Duration),
     GivenBack {
         is_crash: bool,
     },
@@ -90,7 +93,7 @@ pub(super) struct Lease {
 impl Lease {
     /// Whether the broker is to keep hiding the message.
     pub(super) fn is_running(&self) -> bool {
-        matches!(self.state, State::Held | State::Deferred | State::Copying)
+        matches!(self.state, State::Held | State::Deferred | State::Copying | State::Snoozed(_))
     }
 }
 
@@ -100,6 +103,8 @@ pub(super) struct Leases {
     /// The leases whose end is not sent yet, in the order in which they ended.
     pub(super) ended: OrderedMap<u64, u64>,
     ends: u64,
+    /// The snoozed leases, in the order in which they are due.
+    snoozed: OrderedSet<(Instant, u64)>,
     /// When a lease must next be renewed, or times out.
     pub(super) next_look: Option<Instant>,
     /// How many messages the POPs in flight may bring.
@@ -127,7 +132,7 @@ impl Leases {
 
     /// How many messages the program has.
     pub(super) fn held(&self) -> usize {
-        self.all.len() - self.ended.len()
+        self.all.len() - self.ended.len() - self.snoozed.len()
     }
 
     /// In the order of their delivery.
@@ -154,12 +159,43 @@ impl Leases {
         true
     }
 
-    /// Leaves it to the thread to tell the broker.
+    /// Ends the attempt of the program. Leaves it to the thread to tell the broker.
     pub(super) fn end(&mut self, id: u64, state: State) {
-        if let Some(lease) = self.all.get_mut(&id) {
-            lease.state = state;
+        let Some(lease) = self.all.get_mut(&id) else { return };
+        lease.state = state;
+        if let State::Snoozed(until) = state {
+            lease.due = None;
+            self.snoozed.insert((until, id));
+        } else {
             self.ends += 1;
             self.ended.insert(self.ends, id);
+        }
+    }
+
+    /// Removes the leases that have run out before they were renewed.
+    pub(super) fn remove_lapsed(&mut self, now: Instant) {
+        let is_lapsed = |lease: &Lease| lease.is_running() && lease.ends <= now;
+        self.has_lost_one |=
+            self.all.values().any(|it| is_lapsed(it) && it.state == State::Deferred);
+        self.all.retain(|_, lease| !is_lapsed(lease));
+        self.snoozed.retain(|(_, id)| self.all.contains_key(id));
+    }
+
+    /// When the first snooze ends.
+    pub(super) fn snoozed_until(&self) -> Option<Instant> {
+        self.snoozed.first().map(|(until, _)| *until)
+    }
+
+    /// Removes a lease whose snooze has ended, so that it can get a new id.
+    pub(super) fn take_snoozed(&mut self, now: Instant) -> Option<Lease> {
+        self.snoozed_until().filter(|until| *until <= now)?;
+        self.all.remove(&self.snoozed.pop_first()?.1).filter(|lease| lease.ends > now)
+    }
+
+    /// Leaves the rest of each snooze to the broker.
+    pub(super) fn hide_snoozed(&mut self, now: Instant) {
+        for (until, id) in std::mem::take(&mut self.snoozed) {
+            self.end(id, State::Hidden(until.saturating_duration_since(now)));
         }
     }
 

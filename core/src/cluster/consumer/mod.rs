@@ -8,7 +8,8 @@
 //! idle consumer waits with NOTIFICATION, which takes nothing.
 //!
 //! A job that fails or is given back is copied to the topic `%CAIRN_RETRY%group`, and then
-//! acknowledged. Only an orderly queue keeps its message, and is hidden for the backoff.
+//! acknowledged. Only an orderly queue keeps its message, and is hidden for the backoff. A broker
+//! would count a snooze there as an attempt, so the consumer keeps the lease and delivers it again.
 //!
 //! No lease may name `%RETRY%group`. A broker cannot parse that name when the lease ends, and from
 //! then on redelivers nothing to any group. So the retries from before a handover are taken with an
@@ -167,6 +168,8 @@ impl ClusterConsumer {
             let owed = session.leases.lock().get_held(id).and_then(|lease| lease.owed.take());
             session.end_or_forget(id, owed.map_or(Ending::GivenBack { is_crash }, |it| it.0));
         }
+        session.leases.lock().hide_snoozed(Instant::now());
+        session.keeper.wakeup();
         let flushed = session.flush();
         self.keeper.stop_and_join();
         flushed
@@ -186,6 +189,8 @@ fn check_options(options: &ConsumerOptions) -> Result<()> {
         (!options.continues.is_empty(), "a consumer with continues"),
         (options.group_max_in_flight > 0, "a consumer with group_max_in_flight"),
         (options.group_rate.is_some(), "a consumer with group_rate"),
+        (options.key_max_in_flight > 0, "a consumer with key_max_in_flight"),
+        (!options.topic_key_max_in_flight.is_empty(), "a consumer with topic_key_max_in_flight"),
     ];
     refused.iter().find(|(is_set, _)| *is_set).map_or(Ok(()), |(_, what)| Err(unsupported(what)))
 }
@@ -391,6 +396,17 @@ impl DeliveryOwner for Session {
         self.client.check()?;
         let ending = Ending::Failed(failure, delivery.reason());
         self.end_for_program(delivery.delivery_id(), ending).inspect(|_| delivery.forget_error())
+    }
+
+    fn snooze(&self, delivery: &Delivery, delay: Duration) -> Result<bool> {
+        self.client.check()?;
+        let ending = Ending::Snoozed(delay);
+        self.end_for_program(delivery.delivery_id(), ending).inspect(|_| delivery.forget_error())
+    }
+
+    fn acknowledge_with_result(&self, _: &Delivery, _: &[u8]) -> Result<bool> {
+        self.client.check()?;
+        Err(unsupported("a result"))
     }
 
     fn release(&self, delivery: &Delivery) -> bool {

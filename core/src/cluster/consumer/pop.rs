@@ -10,9 +10,7 @@ use super::sources::{Content, LOOK_EVERY, Source};
 use super::turns::Popped;
 use crate::cluster::client::{Answer, Call, Records, code, is_unanswered, now_ms};
 use crate::delivery::group::moves::record::is_retry;
-use crate::delivery::group::{
-    Delivery, DeliveryOwner, Failure, Outcome, Rate, Reason, Receipt, Receiver,
-};
+use crate::delivery::group::{Delivery, Failure, Outcome, Rate, Reason, Receipt, Receiver};
 use crate::files::codec::RecordView;
 use crate::files::codec::pop::{pop_origin, pop_retry_topics};
 use crate::files::codec::properties::{
@@ -56,6 +54,9 @@ impl Session {
         if let Err(again_at) = self.room(&mut self.leases.lock(), max_messages, Instant::now()) {
             return Ok((Vec::new(), again_at));
         }
+        if let Some(delivery) = self.end_snooze() {
+            return Ok((vec![delivery], Instant::now()));
+        }
         self.probe()?;
         for _ in 0..MAX_POPS + sources {
             let now = Instant::now();
@@ -68,6 +69,7 @@ impl Session {
             let Some(turn) = begun else {
                 self.unreserve(count, 0);
                 let again_at = self.turns.lock().next_at(now);
+                let again_at = self.leases.lock().snoozed_until().unwrap_or(again_at).min(again_at);
                 return failure.map_or(Ok((Vec::new(), again_at)), Err);
             };
             let mut outcome = self.pop(&turn.source, count);
@@ -93,6 +95,25 @@ impl Session {
             }
         }
         failure.map_or(Ok((Vec::new(), Instant::now())), Err)
+    }
+
+    /// Delivers a message of an orderly queue again whose snooze has ended.
+    fn end_snooze(&self) -> Option<Delivery> {
+        let now = Instant::now();
+        let mut leases = self.leases.lock();
+        self.room(&mut leases, 1, now).ok()?;
+        let lease = leases.take_snoozed(now)?;
+        let message = lease.job.message.clone();
+        let due = self.limits().timeout.and_then(|it| now.checked_add(it));
+        let id = leases.add(Lease { state: State::Held, due, ..lease }, now);
+        self.rate().into_iter().for_each(|rate| leases.window.add(rate, 1, now));
+        drop(leases);
+        self.keeper.wakeup();
+        Some(delivery_of(id, message, true, &self.receiver()))
+    }
+
+    fn receiver(&self) -> Arc<Receiver> {
+        Receiver::new(Arc::clone(&self.copies.group), self.own.clone())
     }
 
     /// The consumer waits while a broker is away, or an operator has paused its group or topic.
@@ -200,8 +221,7 @@ impl Session {
             self.restore(&mut records, index, &taken);
             all.push(taken);
         }
-        let consumer: std::sync::Weak<dyn DeliveryOwner> = self.own.clone();
-        let receiver = Receiver::new(Arc::clone(&self.copies.group), consumer);
+        let receiver = self.receiver();
         let restored = |(taken, message): (Taken, _)| {
             if taken.is_revived && !taken.is_foreign {
                 self.original(&source.broker, message).map(|message| (taken, message))
@@ -282,10 +302,7 @@ impl Session {
         receiver: &Arc<Receiver>,
     ) -> Option<Delivery> {
         let ConsumerLimits { timeout, max_crashes } = self.limits();
-        let topic = message.topic().into_owned();
         let is_orderly = handle.is_orderly();
-        let queue_id = message.queue_id();
-        let offset = message.queue_offset().get();
         let is_copy = source.content != Content::Messages;
         let subscribed =
             if is_copy { self.copies.topic_of(&message).into() } else { Arc::clone(&source.topic) };
@@ -329,19 +346,7 @@ impl Session {
             }
             _ => {
                 let was_delivered = is_revived || attempts > 0 || crashes > 0;
-                let physical_offset = message.physical_offset();
-                let receipt = Receipt {
-                    topic,
-                    queue_id,
-                    offset,
-                    queue_index: id,
-                    epoch: 0,
-                    failed_attempts: 0,
-                    was_delivered,
-                    physical_offset,
-                    job: physical_offset.get(),
-                };
-                return Some(Delivery::new(message, receiver, &receipt));
+                return Some(delivery_of(id, message, was_delivered, receiver));
             }
         };
         match ending {
@@ -367,6 +372,28 @@ impl Session {
         attempts >= max_crashes
             && self.backoff.outcome(Failure::Retry, attempts - max_crashes) == Outcome::DeadLetter
     }
+}
+
+/// The delivery of the message that has the lease with this id.
+fn delivery_of(
+    id: u64,
+    message: MessageView,
+    was_delivered: bool,
+    receiver: &Arc<Receiver>,
+) -> Delivery {
+    let physical_offset = message.physical_offset();
+    let receipt = Receipt {
+        topic: message.topic().into_owned(),
+        queue_id: message.queue_id(),
+        offset: message.queue_offset().get(),
+        queue_index: id,
+        epoch: 0,
+        failed_attempts: 0,
+        was_delivered,
+        physical_offset,
+        job: physical_offset.get(),
+    };
+    Delivery::new(message, receiver, &receipt)
 }
 
 struct ConsumerLimits {

@@ -27,7 +27,7 @@ impl fmt::Display for Live {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let kinds = [
             (self.delayed, "delayed messages that wait"),
-            (self.keys, "unique keys that still count, or notes of outboxes"),
+            (self.keys, "unique keys that still count, results of jobs, or notes of outboxes"),
             (self.transactions, "open transactions"),
             (self.queued, "unfinished messages"),
         ];

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::time::Duration;
 
+use super::rules::keys::KeyLimits;
 use super::rules::rate::Rate;
 use crate::collections::OrderedSet;
 use crate::delivery::filter::Filter;
@@ -243,7 +244,7 @@ consumer_options! {
     /// Asking the leader takes longer than a very short job. So a consumer prefetches while its
     /// jobs take less than 0.25 ms. This works on Linux, also without the preset. Nothing is
     /// prefetched from a topic with several priorities, in an orderly group, with a limit for jobs
-    /// in flight or a rate, or while a job waits for its redelivery.
+    /// in flight, for keys or for the rate, or while a job waits for its redelivery.
     ///
     /// Until the consumer starts a prefetched job, the job can be cancelled, its visibility timeout
     /// has not begun, and `max_crashes` does not count for it. Other consumers get it when they
@@ -266,6 +267,25 @@ consumer_options! {
     /// How many unacknowledged messages all consumers of the group can have together, in all
     /// processes. The lowest limit of the present consumers counts. 0 means no limit.
     group_max_in_flight: usize = 0, value::count;
+    /// How many jobs with the same first key the group runs at once, in all processes together.
+    /// Jobs without a key have no limit. The lowest limit of the present consumers counts. 0 means
+    /// no limit.
+    ///
+    /// Other jobs pass those that wait for their key, except in an orderly queue. Within one queue,
+    /// the undelayed jobs of a key start in the order of their appends. A waiting job counts as
+    /// ready, and takes 8 to 16 bytes of memory. A new job waits until the group has read the jobs
+    /// before it. It reads each one once, and again after a failover, a pause, or a change of its
+    /// filters or limits.
+    ///
+    /// A job frees its place when its attempt ends. This includes the death of its worker and the
+    /// end of its visibility timeout, also if the call of a listener still hangs.
+    ///
+    /// A cluster refuses the option, and so does a leader of version 0.3.0 or earlier.
+    key_max_in_flight: usize = 0, value::count;
+    /// Like `key_max_in_flight`, for single topics, as in `mails=2,texts=1`. The jobs of such a
+    /// topic have only this limit, and count only among themselves.
+    topic_key_max_in_flight: String = String::new(), value::text,
+        "topics with limits of at least 1" if |text| limits_by_topic(text).is_some();
     /// The rate limit of the whole group, in messages per sliding window, as in `10/m` or `5/30s`.
     /// The lowest rate of the present consumers counts. Empty means no limit.
     ///
@@ -335,6 +355,12 @@ consumer_options! {
     retry_jitter_per_cent: usize = 0, jitter, "at most 100" if |&part| part <= 100;
     /// The backoff of an `orderly` queue before a retry, if there are no `retry_delays`.
     suspend_queue_ms: u64 = 1000, value::ms, "at most 100 years" if |&ms| ms <= MAX_PAUSE_MS;
+    /// For how long the store keeps the results that this consumer stores.
+    ///
+    /// A result stays for this time also if retention deletes its log file. Only a process of
+    /// version 0.3.0 or earlier, or a broker, deletes it with the file.
+    result_ttl_ms: u64 = 86_400_000, value::ms,
+        "1 ms to 100 years" if |ms| (1..=MAX_PAUSE_MS).contains(ms);
 }
 
 impl ConsumerOptions {
@@ -380,6 +406,17 @@ impl ConsumerOptions {
             Error::new(Status::InvalidArgument, format!("option {name} cannot have this value"))
                 .expected(expected, format!("{value:?}"))
         })
+    }
+
+    /// Whether the option with this name has its default value.
+    pub(crate) fn has_default(&self, name: &str) -> bool {
+        let text = |options: &Self| options.texts().into_iter().find(|(own, _)| *own == name);
+        text(self) == text(&Self::default())
+    }
+
+    pub(super) fn key_limits(&self) -> KeyLimits {
+        let by_topic = limits_by_topic(&self.topic_key_max_in_flight).unwrap_or_default();
+        KeyLimits::new(self.key_max_in_flight, by_topic)
     }
 
     /// Whether `start_from` is not the default of a store without the preset.
@@ -472,6 +509,16 @@ impl ConsumerOptions {
 fn is_rate(rate: &Option<Rate>) -> bool {
     let periods = Duration::from_millis(1)..=Duration::from_millis(MAX_PAUSE_MS);
     rate.is_none_or(|rate| rate.count >= 1 && periods.contains(&rate.period))
+}
+
+/// Reads a list such as `mails=2,texts=1`.
+fn limits_by_topic(text: &str) -> Option<Vec<(String, usize)>> {
+    let limit = |item: &str| {
+        let (topic, max) = item.split_once('=')?;
+        check_topic(topic.trim()).ok()?;
+        Some((topic.trim().to_owned(), value::count(max.trim()).ok().filter(|max| *max > 0)?))
+    };
+    text.split(',').filter(|item| !item.trim().is_empty()).map(limit).collect()
 }
 
 fn jitter(text: &str) -> Parsed<usize> {

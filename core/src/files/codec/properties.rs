@@ -127,6 +127,8 @@ pub(crate) const PROPERTY_LIGHT_QUEUE_OFFSETS: &str = "INNER_MULTI_QUEUE_OFFSET"
 pub const PROPERTY_ERROR: &str = "CAIRN_ERROR";
 /// The property of a retry or a dead letter with the errors of its last attempts, as JSON.
 pub(crate) const PROPERTY_ERRORS: &str = "CAIRN_ERRORS";
+/// The property of a snoozed job that counts its snoozes since its last failed attempt.
+pub(crate) const PROPERTY_SNOOZES: &str = "CAIRN_SNOOZES";
 /// The property that marks an append as a part of finishing a job, such as its result. Such a
 /// message is not refused with [`Status::DiskUsageHigh`]. The value can be any text, and the store
 /// does not keep the property.

@@ -1,5 +1,5 @@
 //! The job table: which jobs wait for their time, which unique keys are taken, where the records of
-//! a job are, which jobs are revoked, and which rows of outboxes are relayed.
+//! a job are, which jobs are revoked or have a result, and which rows of outboxes are relayed.
 //!
 //! 1. *The table follows from the log.* It changes by applying records in their order (`apply.rs`),
 //!    in a writer, a slave, a reader and after a crash alike. The exceptions are a job whose
@@ -17,6 +17,7 @@
 //! does not have to read the plain messages between jobs.
 
 mod apply;
+mod endings;
 mod level_queues;
 mod levels;
 mod manifest;
@@ -24,6 +25,7 @@ mod outboxes;
 mod own_deliveries;
 mod record;
 mod replay;
+mod results;
 mod revoked;
 mod row_sizes;
 mod states;
@@ -36,6 +38,7 @@ use std::path::PathBuf;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock, Weak};
 
+pub(crate) use endings::{ANY_JOB, Endings};
 pub(crate) use level_queues::{Levels, level_of};
 pub(crate) use outboxes::{OutboxNote, RelayedRow};
 pub(crate) use own_deliveries::OwnDelivery;
@@ -43,6 +46,7 @@ pub(crate) use record::{
     CLOCK_NOTE, FILE_NOTE, Identity, JobProperties, KEYS_NOTE, OUTBOX_NOTE, REVOCATION_NOTE, Rule,
     SECOND_MARKER,
 };
+pub(crate) use results::result_key;
 pub(crate) use revoked::Revocation;
 pub(crate) use states::{GroupStates, RecordState, check_id};
 use table::Summary;
@@ -57,7 +61,7 @@ use crate::runtime::error::{Error, OrFail, Result};
 use crate::runtime::watermark::Watermark;
 use crate::sys::disk::Access;
 use crate::sys::sync::Mutex;
-use crate::types::names::{JOB_TABLE_DIRECTORY, TIMER_TOPIC};
+use crate::types::names::{JOB_TABLE_DIRECTORY, RESULT_TOPIC, TIMER_TOPIC};
 use crate::types::offset::AppendResult;
 use crate::types::status::Status;
 
@@ -91,6 +95,10 @@ pub(crate) struct JobsParts {
 impl JobsParts {
     fn timer_queue(&self) -> Option<Arc<ConsumeQueue>> {
         self.queues.find(TIMER_TOPIC, 0).filter(|queue| queue.exists())
+    }
+
+    fn result_queue(&self) -> Option<Arc<ConsumeQueue>> {
+        self.queues.find(RESULT_TOPIC, 0).filter(|queue| queue.exists())
     }
 }
 
@@ -241,9 +249,11 @@ impl Jobs {
         (!levels.used().is_empty()).then(|| levels.offsets(log, newest_ms)).transpose()
     }
 
-    /// Whether a job or a unique key may be in the log before a physical offset.
+    /// Whether a job, a result or a unique key may be in the log before a physical offset.
     pub(crate) fn may_have_before(&self, offset: u64) -> bool {
-        self.may_have_jobs() || self.parts.window_start() < offset
+        self.may_have_jobs()
+            || self.parts.result_queue().is_some()
+            || self.parts.window_start() < offset
     }
 
     /// Whether the store has had a table of jobs or keys, or has got one since it was opened.

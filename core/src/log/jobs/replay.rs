@@ -65,9 +65,9 @@ impl JobsParts {
 
     /// Fills an empty table from the log before `end`.
     ///
-    /// The log is read from the first file with a record of the timer on, and as far as unique keys
-    /// count. If a broker says what it has delivered, only the timer's queue is read up to that
-    /// time. The same holds for delay levels and their `offsets`.
+    /// The log is read from the first result or file with a record of the timer on, and as far as
+    /// unique keys count. If a broker says what it has delivered, only the timer's queue is read up
+    /// to that time. The same holds for delay levels and their `offsets`.
     pub(super) fn build(
         &self,
         table: &mut Table,
@@ -76,6 +76,9 @@ impl JobsParts {
         offsets: Option<&DelayOffsets>,
     ) -> Result<()> {
         let mut start = self.window_start().min(self.dispatched.get()).min(end);
+        if let Some(results) = self.result_queue() {
+            start = start.min(offset_of(&results, 0)?);
+        }
         // If retention has deleted a record of the timer, its delivery can be in any file.
         let has_lost_records = self.timer_queue().is_some_and(|queue| queue.range().start > 0);
         if self.rebuilds_retry_links && delivered.is_none() && (has_lost_records || self.keeps_jobs)

@@ -98,6 +98,18 @@ impl Table {
         Ok(records)
     }
 
+    /// The record of a delivery, or the newest one of its job if retention has moved it.
+    pub(crate) fn delivered(
+        &self,
+        record: PhysicalOffset,
+        job: u64,
+    ) -> Result<Option<MessageView>> {
+        match find_at(&self.log, record.get()) {
+            None => Ok(self.records_of(job)?.pop()),
+            found => Ok(found),
+        }
+    }
+
     /// The store host and the physical offset that a message id has, or that the id of a row leads
     /// to.
     pub(crate) fn decode_id(&self, id: &str) -> Result<Option<(SocketAddr, PhysicalOffset)>> {

@@ -12,6 +12,7 @@ use crate::files::codec::{RecordView, fnv_1a};
 use crate::indexes::sorted_set::Entry;
 use crate::log::commit_log::find_at;
 use crate::runtime::error::Result;
+use crate::types::names::RESULT_TOPIC;
 use crate::types::offset::{AppendResult, PhysicalOffset, QueueOffset};
 
 /// A keys note ends after this many bytes, so that it fits into the smallest log file.
@@ -20,6 +21,8 @@ const NOTE_BYTES: usize = 2048;
 const ITEM_BYTES: usize = 96;
 /// The last number of a [`kind::KEY_AT`] entry has the size in this many bits, after the time.
 const SIZE_BITS: u32 = 20;
+/// This size also stands for all larger ones.
+const MAX_SIZE_BYTES: u64 = (1 << SIZE_BITS) - 1;
 
 /// A key in a note: topic, key, when it was first used, for how long it counts, and the result of
 /// that append.
@@ -56,9 +59,9 @@ impl UsedKey {
 
 /// What a [`kind::KEY_AT`] entry says.
 #[derive(Debug, Clone, Copy)]
-struct Held {
-    offset: u64,
-    hash: u64,
+pub(super) struct Held {
+    pub(super) offset: u64,
+    pub(super) hash: u64,
     until_ms: i64,
     size_bytes: u64,
 }
@@ -72,7 +75,7 @@ impl Held {
 
     fn entry(self) -> Entry {
         let until = self.until_ms.clamp(0, i64::MAX >> (SIZE_BITS - 1)).cast_unsigned();
-        let rest = until << SIZE_BITS | self.size_bytes.min((1 << SIZE_BITS) - 1);
+        let rest = until << SIZE_BITS | self.size_bytes.min(MAX_SIZE_BYTES);
         Entry(kind::KEY_AT, [self.offset, self.hash, rest])
     }
 }
@@ -132,21 +135,26 @@ impl Table {
         let Some((key, times)) = properties.unique_key().zip(properties.unique) else {
             return Ok(());
         };
-        self.hold(record.physical_offset().get(), topic, key, times)
+        let size_bytes = if topic == RESULT_TOPIC.as_bytes() {
+            record.size_bytes().into()
+        } else {
+            item_bytes(topic, key)
+        };
+        self.hold(record.physical_offset().get(), hash_in(topic, key), times, size_bytes)
     }
 
     pub(super) fn apply_keys_note(&mut self, record: &RecordView<'_>) -> Result<()> {
         let offset = record.physical_offset().get();
         items_of(record).into_iter().try_for_each(|(topic, key, since_ms, window_ms, _)| {
-            self.hold(offset, topic.as_bytes(), key.as_bytes(), (since_ms, window_ms))
+            let [topic, key] = [&topic, &key].map(String::as_bytes);
+            self.hold(offset, hash_in(topic, key), (since_ms, window_ms), item_bytes(topic, key))
         })
     }
 
-    fn hold(&mut self, offset: u64, topic: &[u8], key: &[u8], times: (i64, i64)) -> Result<()> {
+    /// `size_bytes` is what retention must append to keep the key.
+    fn hold(&mut self, offset: u64, hash: u64, times: (i64, i64), size_bytes: u64) -> Result<()> {
         let (since_ms, window_ms) = times;
-        let hash = hash_in(topic, key);
         self.release(hash)?;
-        let size_bytes = (topic.len() + key.len() + ITEM_BYTES) as u64;
         let held = Held { offset, hash, until_ms: since_ms.saturating_add(window_ms), size_bytes };
         self.insert_key(held, since_ms);
         Ok(())
@@ -225,7 +233,7 @@ impl Table {
     }
 
     /// Looks at the first keys in a range of the log. Calls `visit` for those that still count,
-    /// with the physical offset of their record and their size in a note. Returns the offset at
+    /// with the physical offset of their record and the bytes that keep them. Returns the offset at
     /// which the next call continues, or `None` at the end of the range.
     pub(crate) fn visit_live_keys(
         &self,
@@ -242,13 +250,18 @@ impl Table {
             }
             last = held.offset;
             if held.until_ms >= now_ms {
-                visit(held.offset, held.size_bytes);
+                let large = (held.size_bytes == MAX_SIZE_BYTES).then(|| find_at(&self.log, last));
+                visit(last, large.flatten().map_or(held.size_bytes, |it| it.size_bytes().into()));
             }
         }
         Ok(None)
     }
 
-    fn live(&self, offsets: Range<u64>, now_ms: i64) -> impl Iterator<Item = Result<Held>> {
+    pub(super) fn live_keys(
+        &self,
+        offsets: Range<u64>,
+        now_ms: i64,
+    ) -> impl Iterator<Item = Result<Held>> {
         self.held(offsets).filter(move |held| !held.as_ref().is_ok_and(|it| it.until_ms < now_ms))
     }
 
@@ -262,7 +275,7 @@ impl Table {
         let mut items = Vec::new();
         let mut bytes = 0;
         let mut next = offsets.end;
-        for held in self.live(offsets, now_ms) {
+        for held in self.live_keys(offsets, now_ms) {
             let held = held?;
             bytes += held.size_bytes as usize;
             if bytes > NOTE_BYTES && !items.is_empty() {
@@ -274,6 +287,10 @@ impl Table {
         let body = if items.is_empty() { None } else { serde_json::to_vec(&items).ok() };
         Ok(body.map(|body| (body, next)))
     }
+}
+
+fn item_bytes(topic: &[u8], key: &[u8]) -> u64 {
+    (topic.len() + key.len() + ITEM_BYTES) as u64
 }
 
 fn items_of(note: &RecordView<'_>) -> Vec<Item> {

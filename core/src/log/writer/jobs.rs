@@ -16,8 +16,8 @@ use crate::files::codec::record::{LogRecord, NewRecord};
 use crate::indexes::consume_queue::without_queues;
 use crate::log::commit_log::{MessageView, Publish, find_at};
 use crate::log::jobs::{
-    CLOCK_NOTE, FILE_NOTE, Job, JobProperties, Jobs, OUTBOX_NOTE, OutboxNote, REVOCATION_NOTE,
-    Revocation, SECOND_MARKER, Table,
+    ANY_JOB, CLOCK_NOTE, FILE_NOTE, Identity, Job, JobProperties, Jobs, OUTBOX_NOTE, OutboxNote,
+    REVOCATION_NOTE, Revocation, SECOND_MARKER, Table,
 };
 use crate::options::delay_levels::timer_interval;
 use crate::runtime::error::Result;
@@ -168,7 +168,12 @@ impl Writer {
         properties.extend(sender.map(|sender| (PROPERTY_SENDER, sender)));
         let body = revocation.encode(file_bytes);
         let note = Message::new(TIMER_TOPIC, &body).properties(&properties);
-        self.write_note_with(note, REVOCATION_NOTE, now_ms).map(drop)
+        self.write_note_with(note, REVOCATION_NOTE, now_ms)?;
+        match revocation.ids[..] {
+            [job] => self.endings.note(|| job),
+            _ => self.endings.note(|| ANY_JOB),
+        }
+        Ok(())
     }
 
     /// Removes the revoked jobs from those that a group is about to deliver or to retry. The caller
@@ -247,6 +252,7 @@ impl Writer {
                 return self.after_change(written);
             }
             written?;
+            self.endings.note(|| Identity::of(&record).id);
         }
         Ok(())
     }

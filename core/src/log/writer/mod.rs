@@ -28,6 +28,7 @@ mod jobs;
 mod many;
 mod partitioner;
 mod pending;
+mod results;
 mod rules;
 mod steering;
 mod unique_key;
@@ -59,7 +60,7 @@ use crate::log::commit_log::{
     TopicTable, check_topic, waits,
 };
 use crate::log::flush::{Acknowledged, CompletionSink, FlushServices, PendingCompletion};
-use crate::log::jobs::Jobs;
+use crate::log::jobs::{Endings, Jobs};
 use crate::options::StoreOptions;
 use crate::options::delay_levels::with_begin;
 use crate::runtime::error::{Error, Result};
@@ -95,6 +96,7 @@ pub(crate) struct Writer {
     pub(crate) keys: KeyGenerator,
     /// The job table. `None` in a store without queues.
     pub(crate) jobs: Option<Arc<Jobs>>,
+    pub(crate) endings: Endings,
     /// Set if the store delivers delayed messages.
     pub(crate) schedule: OnceLock<Weak<dyn Schedule>>,
     /// `None` in a store without queues.

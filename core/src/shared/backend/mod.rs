@@ -6,6 +6,7 @@ mod controlling;
 mod listing;
 mod maintaining;
 mod relaying;
+mod results;
 mod scheduling;
 mod steering;
 mod transacting;
@@ -19,6 +20,7 @@ use std::time::Duration;
 use super::client::attachment::Attachment;
 use super::client::checker::ClientChecker;
 use super::client::consumers::ClientConsumers;
+use super::client::ending_follower::EndingFollower;
 use super::client::keepalive::Keepalive;
 use super::client::log_view::LogView;
 use super::client::sync_forwarder::SyncForwarder;
@@ -65,6 +67,7 @@ pub(crate) struct Shared {
     attachment: Arc<Attachment>,
     consumers: Arc<ClientConsumers>,
     syncs: SyncForwarder,
+    endings: EndingFollower,
     checker: Arc<ClientChecker>,
     keepalive: ServiceThread,
     /// What opening found, if this process has recovered the store.
@@ -183,6 +186,7 @@ impl Shared {
             attachment: Arc::clone(attachment),
             consumers,
             syncs: SyncForwarder::new(&view),
+            endings: EndingFollower::new(election),
             checker: ClientChecker::new(&view),
             view,
             keepalive,
@@ -341,6 +345,7 @@ impl Backend for Shared {
         self.closed.store(true, Ordering::Release);
         drop(self.appending.try_write_for(APPENDS_TIMEOUT));
         self.syncs.stop();
+        self.endings.stop();
         self.consumers.close();
         election.service().inspect(|service| service.engine.clean_before_closing());
         let saved = if election.leader().is_some() { Ok(()) } else { self.save() };

@@ -159,6 +159,16 @@ impl DeliveryOwner for ClientConsumer {
         self.retry(std::slice::from_ref(delivery), Some(failure))
     }
 
+    fn snooze(&self, delivery: &Delivery, delay: Duration) -> Result<bool> {
+        self.check_store()?;
+        self.snooze_for(delivery, delay)
+    }
+
+    fn acknowledge_with_result(&self, delivery: &Delivery, result: &[u8]) -> Result<bool> {
+        self.check_store()?;
+        self.finish_with_result(delivery, result)
+    }
+
     fn release(&self, delivery: &Delivery) -> bool {
         self.is_usable() && self.give_back(delivery)
     }

@@ -5,6 +5,7 @@ pub(super) mod checker;
 pub(super) mod consumer;
 pub(super) mod consumers;
 mod context;
+pub(super) mod ending_follower;
 mod held;
 pub(super) mod keepalive;
 pub(super) mod log_view;

@@ -15,7 +15,7 @@ use super::members::{Found, Joined, Joining, MemberEpoch, Polling};
 use super::service::{DelayedOffsets, Service, WholeBacklog};
 use crate::backend::{
     Appending, Consuming, Controlling, Listing, Maintaining, OutboxRow, Positions, Relayed,
-    Relaying, Steering, Transacting,
+    Relaying, ResultLookup, Steering, Transacting,
 };
 use crate::delivery::group::backlog::{Located, LocatedPage};
 use crate::delivery::group::{Failure, GroupProgress, Reason, Receipt};
@@ -219,4 +219,10 @@ calls! {
     repeated 124 engine.confirm_rows(outbox: &str, relayed: Relayed) -> ();
 
     repeated 130 engine.is_revoked(record: PhysicalOffset, job: u64) -> bool;
+    looked_up 132 members.snooze(member: MemberEpoch, receipt: Receipt, delay_ms: u64)
+        -> Option<bool>;
+    repeated 133 members.acknowledge_with_result(member: MemberEpoch, receipt: Receipt,
+        ids: Vec<String>, result: &[u8]) -> Option<bool>;
+    repeated 134 engine.result_of(group: &str, id: &str) -> ResultLookup;
+    repeated 135 service.endings(count: u64, wait_ms: u64) -> (u64, Vec<u64>);
 }

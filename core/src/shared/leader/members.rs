@@ -305,6 +305,18 @@ impl ClientMembers {
         Ok(self.find(member).map(|known| known.member.acknowledge_all(&receipts)))
     }
 
+    /// Stores a result under each id of a job, and acknowledges it.
+    pub(crate) fn acknowledge_with_result(
+        &self,
+        member: MemberEpoch,
+        receipt: Receipt,
+        ids: Vec<String>,
+        result: &[u8],
+    ) -> Result<Option<bool>> {
+        let Some(known) = self.find(member) else { return Ok(None) };
+        known.member.acknowledge_with_result(&receipt, &ids, result).map(Some)
+    }
+
     /// Like [`ClientMembers::acknowledge`], but the group gets the messages again at once.
     pub(crate) fn release(
         &self,
@@ -324,6 +336,31 @@ impl ClientMembers {
         failed: Vec<(Receipt, Reason)>,
         failure: Option<Failure>,
     ) -> Result<Option<bool>> {
+        self.send_back(member, failed, &|member, deliveries| match (deliveries, failure) {
+            ([one], Some(failure)) => member.fail(one, failure),
+            (all, _) => member.retry_all_later(all).map(|()| true),
+        })
+    }
+
+    /// Like [`ClientMembers::acknowledge`], for a message that is snoozed.
+    pub(crate) fn snooze(
+        &self,
+        member: MemberEpoch,
+        receipt: Receipt,
+        delay_ms: u64,
+    ) -> Result<Option<bool>> {
+        let delay = Duration::from_millis(delay_ms);
+        let snoozed = vec![(receipt, Reason::default())];
+        self.send_back(member, snoozed, &|member, one| member.snooze(&one[0], delay))
+    }
+
+    /// Reads the messages of receipts, and calls `send` with them if there are any.
+    fn send_back(
+        &self,
+        member: MemberEpoch,
+        failed: Vec<(Receipt, Reason)>,
+        send: &dyn Fn(&LocalConsumer, &[Delivery]) -> Result<bool>,
+    ) -> Result<Option<bool>> {
         let Some(member) = self.find_settled(member) else { return Ok(None) };
         let mut deliveries = Vec::new();
         let mut deleted = Vec::new();
@@ -342,11 +379,7 @@ impl ClientMembers {
             delivery.note_reason(reason.clone());
             deliveries.push(delivery);
         }
-        let retried = match (&*deliveries, failure) {
-            ([one], Some(failure)) => member.fail(one, failure),
-            ([], _) => Ok(false),
-            (all, _) => member.retry_all_later(all).map(|()| true),
-        };
+        let retried = if deliveries.is_empty() { Ok(false) } else { send(&member, &deliveries) };
         // The group skips a deleted message when it reads it again, and logs that.
         let released = deleted.into_iter().filter(|receipt| member.release_at(receipt)).count();
         self.engine.commit_log();

@@ -3,7 +3,7 @@
 use std::ops::Deref;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::members::ClientMembers;
 use super::offers::Pause;
@@ -112,6 +112,12 @@ impl Service {
 
     pub(crate) fn service(&self) -> &Self {
         self
+    }
+
+    /// See [`Endings::since`](crate::log::jobs::Endings::since).
+    pub(crate) fn endings(&self, count: u64, wait_ms: u64) -> Result<(u64, Vec<u64>)> {
+        let deadline = Instant::now() + Duration::from_millis(wait_ms.min(u32::MAX.into()));
+        Ok(self.engine.writer.endings.since(count, deadline))
     }
 
     pub(crate) fn has_resigned(&self) -> bool {

@@ -16,8 +16,13 @@ pub(crate) const WITH_TEMPORARY_SETTINGS: u32 = 7;
 pub(crate) const WITH_TRACEBACKS: u32 = 7;
 /// From this protocol on, a leader knows which jobs were finished by groups that have left.
 pub(crate) const WITH_LEFTOVERS: u32 = 8;
-/// From this protocol on, a leader knows the option `continues` of a consumer.
-pub(crate) const WITH_CONTINUES: u32 = 9;
+/// The options of a consumer that a leader knows only from a protocol on.
+pub(crate) const LATER_OPTIONS: [(&str, u32); 4] = [
+    ("continues", 9),
+    ("key_max_in_flight", 9),
+    ("topic_key_max_in_flight", 9),
+    ("result_ttl_ms", 9),
+];
 
 /// From this protocol on, a leader knows the setting `when_full`.
 pub(crate) const WITH_WHEN_FULL: u32 = 9;

@@ -36,7 +36,7 @@ pub(super) use appends::{
 pub(super) use connection::Line;
 pub(super) use gather::{Gather, GathererWaker};
 pub(super) use greeting::{
-    WITH_CONTINUES, WITH_LEFTOVERS, WITH_TEMPORARY_SETTINGS, WITH_TRACEBACKS, WITH_WHEN_FULL,
+    LATER_OPTIONS, WITH_LEFTOVERS, WITH_TEMPORARY_SETTINGS, WITH_TRACEBACKS, WITH_WHEN_FULL,
     leader_lacks,
 };
 pub(super) use leader_wait::{Limit, milliseconds};

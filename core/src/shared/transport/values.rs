@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::milliseconds;
 use super::wire::{Fields, Frame, Wire, choices, structs};
-use crate::backend::{OutboxRow, Positions, Relayed};
+use crate::backend::{OutboxRow, Positions, Relayed, ResultLookup};
 use crate::delivery::filter::Filter;
 use crate::delivery::group::backlog::{Located, LocatedPage};
 use crate::delivery::group::{ConsumerOptions, Failure, GroupProgress, Reason, Receipt};
@@ -104,6 +104,27 @@ impl Wire<'_> for Failure {
             (true, _) => Self::GiveUp,
             (false, Some(ms)) => Self::RetryAfter(Duration::from_millis(ms)),
             (false, None) => Self::Retry,
+        })
+    }
+}
+
+impl Wire<'_> for ResultLookup {
+    fn put(&self, frame: &mut Frame) {
+        let (result, unfinished) = match self {
+            Self::Finished(result) => (result.as_deref(), None),
+            Self::Unfinished { job, expires_in } => {
+                (None, Some((*job, expires_in.map(milliseconds))))
+            }
+        };
+        frame.put(&(result, unfinished));
+    }
+
+    fn take(fields: &mut Fields<'_>) -> Result<Self> {
+        Ok(match fields.take::<(Option<&[u8]>, Option<(u64, Option<u64>)>)>()? {
+            (result, None) => Self::Finished(result.map(<[u8]>::to_vec)),
+            (_, Some((job, ms))) => {
+                Self::Unfinished { job, expires_in: ms.map(Duration::from_millis) }
+            }
         })
     }
 }

@@ -46,6 +46,7 @@ impl Run {
         let index = held.attempt;
         let elapsed_ms = self.model.time.elapsed_ms;
         self.check_cancelled(&held)?;
+        let begin = self.end();
         let is_taken = self.call(&held, answer)?;
         self.confirm()?;
         let attempt = &self.model.attempts[index];
@@ -64,6 +65,11 @@ impl Run {
         }
         match answer {
             Answer::Acknowledge => self.model.attempts[index].finish(),
+            Answer::WithResult(padding_bytes) => {
+                let result = self.result_of(&held, padding_bytes);
+                self.note_result(result, begin, true)?;
+                self.model.attempts[index].finish();
+            }
             Answer::GiveBack => {
                 self.model.attempts[index].release();
                 self.release_later(&held);
@@ -105,10 +111,14 @@ impl Run {
         };
         let held: Vec<_> = self.held.iter().filter(has_job).collect();
         let Some(held) = held.get(nth % held.len().max(1)) else { return Ok(()) };
+        let begin = self.end();
         let is_taken = self.machine.kill_during(readings, || self.call(held, answer))?;
         ensure!(is_taken, "a worker loses its job", "{answer:?}");
         let index = held.attempt;
         let end = self.end();
+        if let Answer::WithResult(padding_bytes) = answer {
+            return self.kill_with_result(self.result_of(held, padding_bytes), begin);
+        }
         let stays = self.stays_in_queue(held, answer);
         let is_orderly = self.setup.is_orderly(group_of(held.worker));
         self.end_process(Stop { how: How::Kill, ..STOP })?;
@@ -119,7 +129,9 @@ impl Run {
             running.filter(|it| !it.is_revoked).for_each(|attempt| attempt.crash(false));
         }
         if stays {
-            self.model.attempts[index].failed_attempts.add(false);
+            if !matches!(answer, Answer::Snooze(_)) {
+                self.model.attempts[index].failed_attempts.add(false);
+            }
         } else if self.store().recovery_report().end_offset.get() >= end {
             self.fail(index, if is_orderly { Answer::GiveUp } else { answer });
             self.observe()?;
@@ -129,13 +141,18 @@ impl Run {
     }
 
     /// Returns whether the worker still had the job.
-    fn call(&self, Held { worker, delivery, .. }: &Held, answer: Answer) -> Checked<bool> {
+    fn call(&self, held: &Held, answer: Answer) -> Checked<bool> {
+        let Held { worker, delivery, .. } = held;
         let consumer = self.workers[*worker].as_ref().expect("it has the delivery");
         if matches!(answer, Answer::RetryLater | Answer::RetryAfter(_) | Answer::GiveUp) {
             delivery.note_error(ERROR);
         }
         Ok(match answer {
             Answer::Acknowledge => consumer.acknowledge(delivery),
+            Answer::WithResult(padding_bytes) => {
+                delivery.acknowledge_with_result(&self.result_of(held, padding_bytes).body)?
+            }
+            Answer::Snooze(delay) => delivery.snooze(delay.duration())?,
             Answer::RetryLater => consumer.retry_later(delivery)?,
             Answer::RetryAfter(delay) => delivery.retry_after(delay.duration())?,
             Answer::GiveUp => delivery.give_up()?,
@@ -145,13 +162,16 @@ impl Run {
         })
     }
 
-    /// Adds the retry or the dead letter of an attempt that has failed.
+    /// Adds the retry or the dead letter of an attempt that has failed or is snoozed.
     pub(super) fn fail(&mut self, index: usize, answer: Answer) {
         let attempt = &mut self.model.attempts[index];
         let retries = self.setup.retries;
         let failures = attempt.failures;
         if attempt.is_revoked {
             attempt.release();
+        } else if let Answer::Snooze(delay) = answer {
+            let wait = Wait::Delay(delay);
+            self.model.retry(index, failures, wait, self.model.due_after(wait));
         } else if answer == Answer::GiveUp || failures >= retries {
             self.model.dead_letter(index);
         } else {

@@ -75,7 +75,9 @@ pub(super) fn find_in(store: &Store) -> Checked<Vec<Found>> {
 impl Run {
     /// All attempts that the store would have after a kill.
     pub(super) fn find_all(&self) -> Checked<Vec<Found>> {
-        find_in(&self.machine.open_copy()?)
+        let copy = self.machine.open_copy()?;
+        self.check_kept_results(&copy)?;
+        find_in(&copy)
     }
 
     pub(super) fn audit(&mut self) -> Checked {

@@ -23,6 +23,7 @@ impl Run {
         self.check_backlogs(|group, topic| self.caller().backlog(group, topic))?;
         self.check_scheduled().and_then(|()| self.check_pages())?;
         self.check_reader_counts()?;
+        self.check_kept_results(self.caller())?;
         let mut look_ups = LookUps::new();
         for (index, job) in self.model.jobs.iter().enumerate() {
             let Some(id) = &job.id else { continue };
@@ -165,6 +166,6 @@ impl Run {
             "in group {group}: {}",
             self.model.describe(job)
         );
-        Ok(())
+        self.check_outcome(group, job, id, state)
     }
 }

@@ -31,6 +31,8 @@ fn request_of(op: Op) -> Option<u8> {
         Op::Append(_) | Op::Burst(..) | Op::Begin(..) => return Some(APPEND),
         Op::Every(_) => Call::every,
         Op::Reply(_, Answer::RetryLater | Answer::RetryAfter(_) | Answer::GiveUp) => Call::retry,
+        Op::Reply(_, Answer::Snooze(_)) => Call::snooze,
+        Op::Reply(_, Answer::WithResult(_)) => Call::acknowledge_with_result,
         Op::Reply(_, Answer::Extend(_)) => Call::extend,
         Op::Reply(_, Answer::SetStarted(_)) => Call::set_started,
         Op::Commit(_) => Call::commit_transaction,

@@ -273,6 +273,44 @@ const THEMES: &[&[Make]] = &[
         |it| Op::Restart(it.stop()),
         any,
     ],
+    // Results in files that are deleted.
+    &[
+        |it| Op::Burst(2, it.job()),
+        poll,
+        |it| Op::Reply(it.below(4), Answer::WithResult(0)),
+        |it| Op::Work(it.worker(), Answer::WithResult(it.pick(&[0, 1000]))),
+        |_| Op::Fill(4),
+        |it| it.pick(&[Op::Tidy, Op::Retain(Rule::Before(100))]),
+        |it| Op::Restart(it.stop()),
+        |_| Op::Compare,
+        any,
+    ],
+    // Jobs that are snoozed again and again.
+    &[
+        |it| Op::Append(it.job()),
+        poll,
+        |it| Op::Reply(it.below(4), Answer::Snooze(it.span())),
+        |it| Op::Work(it.worker(), Answer::Snooze(it.span())),
+        reply,
+        |_| Op::WaitForNext,
+        |it| it.pick(&[Op::Fill(4), Op::Tidy, Op::LoseAnswer]),
+        any,
+        any,
+    ],
+    // Backlogs of a few keys.
+    &[
+        |it| {
+            Op::Burst(it.pick(&[2, 3, 8]), Job { when: When::Now, key: Some(it.key()), ..it.job() })
+        },
+        poll,
+        poll,
+        poll,
+        reply,
+        reply,
+        |it| it.pick(&[Op::Fill(4), Op::Tidy, Op::Failover]),
+        any,
+        any,
+    ],
     // Runs that overlap.
     &[|it| Op::Every(it.series()), |_| Op::WaitForNext, |_| Op::WaitForNext, poll, reply, any],
 ];
@@ -362,7 +400,13 @@ fn reply(it: &mut Generator) -> Op {
 }
 
 fn kill_in_reply(it: &mut Generator) -> Op {
-    let answer = it.pick(&[Answer::RetryLater, Answer::RetryAfter(Secs(1)), Answer::GiveUp]);
+    let answer = it.pick(&[
+        Answer::RetryLater,
+        Answer::RetryAfter(Secs(1)),
+        Answer::GiveUp,
+        Answer::Snooze(Secs(1)),
+        Answer::WithResult(0),
+    ]);
     Op::KillInReply(it.below(4), answer, it.below(8) as u32)
 }
 

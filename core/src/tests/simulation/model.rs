@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::plan::{Kind, Repeat, Setup, Span, groups_of};
+use super::results::KeptResult;
 use super::time::{Deadline, Keeps, Time, Window};
 use crate::AppendResult;
 
@@ -181,7 +182,7 @@ impl Between {
     }
 }
 
-/// A job in one group, until it fails. Its retry or its dead letter is a new attempt.
+/// A job in one group, until it fails or is snoozed. Its copy is a new attempt.
 #[derive(Debug, Clone)]
 pub(super) struct Attempt {
     /// An index of [`Model::jobs`].
@@ -191,6 +192,8 @@ pub(super) struct Attempt {
     pub(super) failures: i32,
     /// How often it has failed in an orderly queue, which appends no retries.
     pub(super) failed_attempts: Between,
+    /// Whether an orderly queue surely knows that it was snoozed.
+    pub(super) is_snoozed: bool,
     pub(super) source: Source,
     pub(super) state: State,
     pub(super) wait: Wait,
@@ -307,6 +310,7 @@ pub(super) struct Model {
     pub(super) ids: Vec<Id>,
     pub(super) transactions: Vec<Transaction>,
     pub(super) starts: Vec<Start>,
+    pub(super) results: Vec<KeptResult>,
     pub(super) time: Time,
 }
 
@@ -335,6 +339,7 @@ impl Model {
             group,
             failures: 0,
             failed_attempts: Between::default(),
+            is_snoozed: false,
             source: Source::Topic,
             state: State::Scheduled,
             wait,

@@ -34,7 +34,7 @@ impl Model {
     }
 
     /// Whether the first attempt comes before the second in one queue of one group.
-    fn is_ahead(&self, one: &Attempt, other: &Attempt) -> bool {
+    pub(super) fn is_ahead(&self, one: &Attempt, other: &Attempt) -> bool {
         (one.group, self.queue_of(one)) == (other.group, self.queue_of(other))
             && other.position.is_some_and(|position| one.is_before(position.offset))
     }
@@ -50,9 +50,11 @@ impl Run {
         let pauses = |it: &Pause| it.queue == queue && model.time.elapsed_ms < until_ms(it);
         // A pause ends with the job that has caused it.
         let waits = |it: &Attempt| it.is_unfinished() && !it.is_revoked && !it.may_be_expired;
-        let has_failed =
-            |it: Attempt| model.queue_of(&it) == queue && it.failed_attempts.min > 0 && waits(&it);
-        let has_cause = || !sure || self.polled(attempt.group).any(|(_, it)| has_failed(it));
+        let is_cause = |it: Attempt| {
+            let is_delayed = it.failed_attempts.min > 0 || it.is_snoozed;
+            model.queue_of(&it) == queue && is_delayed && waits(&it)
+        };
+        let has_cause = || !sure || self.polled(attempt.group).any(|(_, it)| is_cause(it));
         let runs = |it: Attempt| it.is_running() && model.queue_of(&it) == queue;
         self.is_paused(attempt.group, model.jobs[attempt.job].topic)
             || self.setup.is_orderly(attempt.group)
@@ -106,16 +108,17 @@ impl Run {
         }
     }
 
-    /// Whether a failure leaves a job in its orderly queue.
+    /// Whether a failure or a snooze leaves a job in its orderly queue.
     pub(super) fn stays_in_queue(&self, held: &Held, answer: Answer) -> bool {
         self.setup.is_orderly(self.model.attempts[held.attempt].group)
             && answer != Answer::GiveUp
-            && held.delivery.reconsume_times() < self.setup.retries
+            && (matches!(answer, Answer::Snooze(_))
+                || held.delivery.reconsume_times() < self.setup.retries)
     }
 
     pub(super) fn fail_in_order(&mut self, held: &Held, answer: Answer) {
         let (delay, jitter) = match (answer, self.setup.backoff, held.delivery.reconsume_times()) {
-            (Answer::RetryAfter(delay), ..) => (delay, 0),
+            (Answer::RetryAfter(delay) | Answer::Snooze(delay), ..) => (delay, 0),
             (_, None, _) => (SUSPEND, self.setup.jitter_percent),
             (_, Some(first), 0) => (first, self.setup.jitter_percent),
             _ => (LATER_BACKOFF, self.setup.jitter_percent),
@@ -129,7 +132,10 @@ impl Run {
             max_until_ms: least_until_ms + (delay.ms() * jitter as i64 + 99) / 100,
         });
         let attempt = &mut self.model.attempts[held.attempt];
-        attempt.failed_attempts.add(true);
+        match answer {
+            Answer::Snooze(_) => attempt.is_snoozed = true,
+            _ => attempt.failed_attempts.add(true),
+        }
         attempt.release();
     }
 

@@ -134,6 +134,13 @@ with_defaults! {
         rate: Option<(usize, Span)> = None,
         /// `group_max_in_flight` of the first, second and third worker of each group.
         in_flight: [usize; 3] = [0; 3],
+        /// `key_max_in_flight` of the same workers.
+        key_limits: [usize; 3] = [0; 3],
+        /// Whether they have these limits in `topic_key_max_in_flight`, for each of their topics.
+        limits_each_topic: bool = false,
+        result_ttl: Span = Span::Days(1),
+        /// Whether callers wait for the results of the newest jobs.
+        has_callers: bool = false,
         /// Whether the second worker of each group has `auto_extend`.
         auto_extend: bool = false,
         /// Whether records stay undispatched until an operation needs the queues.
@@ -236,6 +243,9 @@ impl Kind {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Answer {
     Acknowledge,
+    /// Acknowledges with a result that has so many bytes of padding.
+    WithResult(usize),
+    Snooze(Span),
     RetryLater,
     RetryAfter(Span),
     GiveUp,

@@ -42,6 +42,8 @@ impl Setup {
         }
         options.auto_extend = self.extends(worker);
         options.group_max_in_flight = self.in_flight[worker / 2];
+        options.result_ttl_ms = self.result_ttl.ms().unsigned_abs();
+        self.set_key_limit(worker, &mut options);
         if let Some((count, period)) = self.rate {
             options.set("group_rate", &format!("{count}/{}s", period.ms() / 1000))?;
         }
@@ -232,7 +234,9 @@ impl Run {
         if !self.reads_all(group) || self.is_at_limit(group, false) || drains {
             return Ok(());
         }
-        let is_open = |it: &Attempt| it.group == group && !self.is_held_up(it, false);
+        let is_open = |it: &Attempt| {
+            it.group == group && !self.is_held_up(it, false) && !self.waits_for_key(it)
+        };
         let ready = self.polled(group).find(|(_, it)| self.is_for(worker, it) && is_open(it));
         let Some((_, ready)) = ready else {
             let is_read = |it: &Attempt, job: &Job| {
@@ -269,6 +273,7 @@ impl Run {
             .min_by_key(|(_, it)| (is_other(it), it.may_be_expired, it.crashes.min))
             .ok_or_else(|| found.unexpected(model, "a poll"))?;
         self.check_delivery(worker, &attempt, &delivery)?;
+        self.check_key_limit(worker, &attempt)?;
         self.check_order(worker, &attempt, &delivery, is_first)?;
         let elapsed_ms = model.time.elapsed_ms;
         let until_ms = self.setup.deadline_ms(worker, elapsed_ms, self.setup.timeout);
@@ -323,7 +328,8 @@ impl Run {
             let overtakes = self.is_for(worker, &other)
                 && model.jobs[other.job].priority > job.priority
                 && !setup.is_suspect(other.crashes.max.max(attempt.crashes.max))
-                && !self.is_held_up(&other, false);
+                && !self.is_held_up(&other, false)
+                && !self.waits_for_key(&other);
             ensure!(!overtakes, "a job overtakes a more urgent one", "{}", both());
         }
         Ok(())

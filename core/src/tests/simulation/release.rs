@@ -161,7 +161,7 @@ impl Run {
         }
         let mut live = self.halves()?;
         live.extend(self.store().delays(&ALL)?.first.into_iter().map(|listed| listed.message));
-        let key_bytes = self.model.claims().count() as u64 * KEY_BYTES;
+        let key_bytes = self.model.claims().count() as u64 * KEY_BYTES + self.model.result_bytes();
         for end in (min + SEGMENT..=released).step_by(SEGMENT as usize) {
             let inside = live.iter().filter(|message| message.physical_offset().get() < end);
             let sizes = inside.map(|message| u64::from(message.size_bytes()) + GROWTH_BYTES);

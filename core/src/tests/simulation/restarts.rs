@@ -108,11 +108,13 @@ impl Run {
         self.model.starts = starts;
         self.model.has_alerts = has_alerts;
         self.model.ids.clone_from(&before.ids);
+        self.model.results.retain(|result| result.end <= end);
         for (attempt, last) in self.model.attempts.iter_mut().zip(&last.attempts) {
             let doubt = |done| if done == Done::Unsaved { Done::Maybe } else { done };
             (attempt.taken, attempt.alerted) = (doubt(last.taken), doubt(last.alerted));
             attempt.deliveries = last.deliveries;
             attempt.failed_attempts.min = 0;
+            attempt.is_snoozed = false;
             attempt.failed_attempts.max = last.failed_attempts.max;
             if attempt.position.take_if(|position| position.end > end).is_some() {
                 attempt.expiry = None;

@@ -9,7 +9,7 @@ use crate::tests::warnings_of;
 use crate::{PhysicalOffset, RemovedFiles, Store};
 
 /// The most bytes that the store keeps for an attempt, besides its body.
-const RECORD_BYTES: u64 = 700;
+pub(super) const RECORD_BYTES: u64 = 700;
 /// The cleaner looks at all files again within this time.
 const PAUSE: Span = Span::Secs(60);
 
@@ -36,12 +36,12 @@ pub(super) fn remove(store: &Store, rule: Rule) -> crate::Result<RemovedFiles> {
     }
 }
 
-/// The log has at most twice the size of these attempts, keys and transactions, plus two files.
+/// The log has at most twice the size of these attempts and all else that is kept, plus two files.
 pub(super) fn max_bytes(model: &Model, is_kept: impl Fn(&Attempt) -> bool) -> u64 {
     let kept = model.attempts.iter().filter(|attempt| is_kept(attempt));
     let jobs = kept.map(|it| model.jobs[it.job].size_bytes + RECORD_BYTES).sum::<u64>();
     let others = (model.claims().count() + model.transactions.len()) as u64 * RECORD_BYTES;
-    2 * (jobs + others) + 2 * SEGMENT
+    2 * (jobs + others + model.result_bytes()) + 2 * SEGMENT
 }
 
 impl Model {

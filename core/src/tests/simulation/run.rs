@@ -156,6 +156,7 @@ impl Run {
     }
 
     fn apply(&mut self, op: Op, loses_answer: bool) -> Checked {
+        let callers = self.wait_for_results(op, loses_answer);
         if loses_answer {
             self.lose_answer_to(op);
         }
@@ -254,6 +255,7 @@ impl Run {
         self.observe()?;
         self.end_step();
         self.check_topics()?;
+        self.check_callers(callers)?;
         if self.setup.always_compares { self.compare() } else { Ok(()) }
     }
 

@@ -42,6 +42,9 @@ impl Run {
             slave.follow(self.store())?;
         }
         slave.store.promote()?;
+        if is_complete {
+            self.check_kept_results(&slave.store)?;
+        }
         let found = find_in(&slave.store)?;
         for attempt in model.attempts.iter().filter(|it| it.audited().is_some() && model.counts(it))
         {

@@ -133,7 +133,7 @@ impl Run {
         self.model.select(|it, job| {
             (it.group, job.topic, it.state) == (group, topic, State::Scheduled)
                 && it.wait.repeat().is_none()
-                && (set == Set::Scheduled || set == Set::Retrying && it.source == Source::Retries)
+                && (set == Set::Scheduled || set == Set::Retrying && it.failures > 0)
         })
     }
 

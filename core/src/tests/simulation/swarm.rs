@@ -72,6 +72,8 @@ enum Variant {
     RarelyOrderly,
     Listener,
     KilledLeader,
+    Snooze,
+    Result,
 }
 
 pub(super) struct Generator {
@@ -93,7 +95,7 @@ impl Generator {
         let rules =
             [Rule::Before(100), Rule::Before(60), Rule::Consumed, Rule::Expired, Rule::Round];
         Self {
-            variants: random.below(1 << 32),
+            variants: random.below(1 << 40),
             spans: some_of(&mut random, &SPANS, 5),
             repeats: some_of(&mut random, &REPEATS, 2),
             rules: some_of(&mut random, &rules, 2),
@@ -160,6 +162,7 @@ impl Generator {
 
     pub(super) fn setup(&mut self) -> Setup {
         let has_limit = self.percent(25);
+        let has_key_limit = self.percent(30);
         let is_shared = self.percent(35);
         Setup {
             profile: self.pick(&[
@@ -190,6 +193,10 @@ impl Generator {
                 .percent(20)
                 .then(|| (self.pick(&[1, 2, 5]), self.pick(&[Secs(1), Secs(60), Hours(1)]))),
             in_flight: [0; 3].map(|_| if has_limit { self.below(4) } else { 0 }),
+            key_limits: [0; 3].map(|_| if has_key_limit { self.pick(&[0, 1, 1, 2]) } else { 0 }),
+            limits_each_topic: has_key_limit && self.percent(30),
+            result_ttl: self.pick(&[Secs(10), Days(1), Days(1), Days(3000)]),
+            has_callers: self.percent(30),
             // A client extends timeouts on a thread that waits in real time.
             auto_extend: !is_shared && self.percent(40),
             dispatches_late: self.percent(30),
@@ -269,6 +276,10 @@ impl Generator {
             Answer::Extend(self.span())
         } else if self.uses(Variant::NotStarted, 40) {
             Answer::SetStarted(self.percent(25))
+        } else if self.uses(Variant::Snooze, 30) {
+            Answer::Snooze(self.span())
+        } else if self.uses(Variant::Result, 35) {
+            Answer::WithResult(self.pick(&[0, 0, 1000, 12_000]))
         } else if self.uses(Variant::RetryAfter, 30) {
             Answer::RetryAfter(self.span())
         } else if self.uses(Variant::Failure, 55) || self.percent(10) {

@@ -1,5 +1,5 @@
-//! Appends waiting jobs, unique keys and the rows of outboxes again before retention deletes their
-//! log files.
+//! Appends waiting jobs, results, unique keys and the rows of outboxes again before retention
+//! deletes their log files.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use crate::files::codec::properties::{
     PROPERTY_BEGIN, PROPERTY_EARLIER_BOOT, PROPERTY_ENDS, PROPERTY_JOB, PROPERTY_OWN_DELAY,
     PROPERTY_ROLLED, with_values,
 };
-use crate::log::commit_log::read_at;
+use crate::log::commit_log::{MessageView, read_at};
 use crate::log::jobs::{FILE_NOTE, Job, JobProperties, KEYS_NOTE, OutboxNote, Table};
 use crate::log::writer::Writer;
 use crate::options::delay_levels::{encode_own_delay, with_begin};
@@ -22,8 +22,8 @@ use crate::types::status::Status;
 /// What an outbox or one of its rows takes in a note, about.
 const OUTBOX_BYTES: u64 = 64;
 
-/// Adds the jobs that wait, the keys that count, and the unconfirmed rows. Others get the lock of
-/// the table in between.
+/// Adds the jobs that wait, the keys and results that count, and the unconfirmed rows. Others get
+/// the lock of the table in between.
 pub(in crate::delivery::delay) fn add_live(writer: &Writer, live: &mut LiveBytes) -> Result<()> {
     let end = live.end();
     if !writer.jobs()?.may_have_before(end) {
@@ -71,6 +71,7 @@ pub(in crate::delivery::delay) fn keep_before(writer: &Writer, end: u64) -> Resu
         })?;
     }
     writer.with_jobs_and_clock(Table::limit_copies)?;
+    keep_results(writer, end)?;
     next = Some(0);
     while let Some(from) = next {
         next = writer.with_jobs(|table, now_ms| {
@@ -91,6 +92,36 @@ pub(in crate::delivery::delay) fn keep_before(writer: &Writer, end: u64) -> Resu
     })
 }
 
+/// The copies take over the keys of the results, so that no keys note gets them.
+fn keep_results(writer: &Writer, end: u64) -> Result<()> {
+    let mut next = Some(0);
+    while let Some(from) = next {
+        next = writer.with_jobs(|table, now_ms| {
+            let (results, next) = table.results_in(from..end, now_ms, JOBS_PER_TURN)?;
+            for result in &results {
+                let Some(record) = result.kept_at(now_ms) else { continue };
+                if let Some(record) = read_unless_damaged(writer, record.physical_offset())? {
+                    let times = (result.since_ms, result.ttl_ms);
+                    writer.write_result(&result.key, record.body(), times)?;
+                }
+            }
+            Ok(next)
+        })?;
+    }
+    Ok(())
+}
+
+/// A damaged record could not be used either, so it must not keep its file.
+fn read_unless_damaged(writer: &Writer, offset: PhysicalOffset) -> Result<Option<MessageView>> {
+    match read_at(writer.log.queue(), offset) {
+        Err(error) if [Status::Corruption, Status::NotARecord].contains(&error.status()) => {
+            tracing::error!(%error, "a damaged delayed message or result is removed with its file");
+            Ok(None)
+        }
+        read => read.map(Some),
+    }
+}
+
 /// Appends a note if the last record of the timer is before `end`, and a delivery is not. Without a
 /// record of the timer, a rebuild would not search a plain log for the ids of such deliveries.
 fn keep_timer_queue(writer: &Writer, table: &Table, end: u64, now_ms: i64) -> Result<()> {
@@ -102,13 +133,8 @@ fn keep_timer_queue(writer: &Writer, table: &Table, end: u64, now_ms: i64) -> Re
 }
 
 fn copy(writer: &Writer, table: &Table, job: Job, clock: &HeldClock<'_>) -> Result<()> {
-    let message = match read_at(writer.log.queue(), PhysicalOffset::new(job.offset)) {
-        Err(error) if [Status::Corruption, Status::NotARecord].contains(&error.status()) => {
-            // It could not be delivered either.
-            tracing::error!(%error, "a damaged delayed message is removed with its file");
-            return Ok(());
-        }
-        read => read?,
+    let Some(message) = read_unless_damaged(writer, PhysicalOffset::new(job.offset))? else {
+        return Ok(());
     };
     let record = message.record();
     let properties = JobProperties::of(&record);

@@ -8,7 +8,9 @@ use super::{Contents, JobSource, Positions, without};
 use crate::collections::OffsetSet;
 use crate::delivery::group::Groups;
 use crate::delivery::group::moves::record::was_there;
-use crate::delivery::group::retries::retry::{first_topic, has_failed_jobs_of, topics_with_jobs};
+use crate::delivery::group::retries::retry::{
+    first_topic, has_failed_jobs_of, snoozes_of, topics_with_jobs,
+};
 use crate::files::state::consumer_offsets::check_group;
 use crate::log::commit_log::{MessageView, check_topic, find_at};
 use crate::log::jobs::{Job, Table};
@@ -37,6 +39,8 @@ pub(crate) struct Selection<'a> {
     pub(crate) set: JobSet,
     /// A change leaves out the jobs that have got their state since the log ended here.
     pub(crate) before: u64,
+    /// Whether the rows of [`JobSet::Retrying`] include snoozed jobs that have never failed.
+    includes_snoozed: bool,
 }
 
 /// The messages of one queue among which such jobs are.
@@ -54,12 +58,20 @@ pub(super) struct Part {
 
 impl<'a> Selection<'a> {
     pub(crate) fn new(group: &'a str, topic: &'a str, set: JobSet) -> Result<Self> {
-        check_group(group).and(check_topic(topic)).map(|()| Self {
-            group,
-            topic,
-            set,
-            before: u64::MAX,
-        })
+        check_group(group).and(check_topic(topic)).map(|()| Self::unchecked(group, topic, set))
+    }
+
+    pub(in crate::delivery::group) fn unchecked(
+        group: &'a str,
+        topic: &'a str,
+        set: JobSet,
+    ) -> Self {
+        Self { group, topic, set, before: u64::MAX, includes_snoozed: false }
+    }
+
+    /// Selects all rows that wait only for this group: retries and snoozed jobs.
+    pub(crate) fn own_rows(group: &'a str, topic: &'a str) -> Result<Self> {
+        Ok(Self { includes_snoozed: true, ..Self::new(group, topic, JobSet::Retrying)? })
     }
 
     /// Whether a queue can have selected jobs. See [`JobSource::topic_in_turn`].
@@ -153,7 +165,13 @@ impl<'a> Selection<'a> {
         let goes_to = table.summary.topics.name(row.topic);
         let found = self.can_wait_for(goes_to).then(|| find_at(source.log, row.offset)).flatten();
         let is_of_topic = |it: &MessageView| first_topic(self.group, goes_to, it) == self.topic;
-        match found.filter(|it| goes_to == self.topic || is_of_topic(it)) {
+        let is_left_out = |it: &MessageView| {
+            self.set == JobSet::Retrying
+                && !self.includes_snoozed
+                && it.reconsume_times() == 0
+                && snoozes_of(&it.record()) > 0
+        };
+        match found.filter(|it| (goes_to == self.topic || is_of_topic(it)) && !is_left_out(it)) {
             Some(message) if !table.is_revoked(&message.record())? => Ok(Some(message)),
             _ => Ok(None),
         }

@@ -11,6 +11,7 @@ use crate::delivery::group::retries::backoff::Failure;
 use crate::delivery::group::retries::errors::{MAX_ERROR_BYTES, Reason};
 use crate::delivery::group::retries::retry::{first_id, first_topic};
 use crate::delivery::group::rules::state::{Address, QueueKey};
+use crate::files::codec::properties::PROPERTY_OUTBOX_ID;
 use crate::log::commit_log::MessageView;
 use crate::log::jobs::Identity;
 use crate::runtime::error::{Error, Result};
@@ -112,11 +113,49 @@ impl Delivery {
     ///
     /// Those of `retry_later`, and [`Status::InvalidArgument`]: the delay is more than 100 years.
     pub fn retry_after(&self, delay: Duration) -> Result<bool> {
-        if delay > Duration::from_millis(MAX_PAUSE_MS) {
-            return Err(Error::new(Status::InvalidArgument, "the delay of a retry is too long")
-                .expected("at most 100 years", format!("{} seconds", delay.as_secs())));
-        }
+        check_delay("retry", delay)?;
         self.end(|consumer| consumer.fail(self, Failure::RetryAfter(delay)))
+    }
+
+    /// Schedules the job again, for this time from now. This does not count as a failed attempt,
+    /// and the job keeps its id, priority, unique key and errors. An orderly queue waits for it, as
+    /// for a retry. Returns false if the consumer no longer holds the message.
+    ///
+    /// A listener can call this. Its result then does not count for this message.
+    ///
+    /// # Errors
+    ///
+    /// - Those of [`Delivery::retry_after`]. The message stays unacknowledged.
+    /// - [`Status::InvalidArgument`]: the consumer is a broadcasting one.
+    pub fn snooze(&self, delay: Duration) -> Result<bool> {
+        check_delay("snooze", delay)?;
+        self.end(|consumer| consumer.snooze(self, delay))
+    }
+
+    /// Stores the result of the job for [`Store::result`](crate::Store::result), and acknowledges
+    /// the message. If the job has a result from an earlier run, that one stays. Returns false if
+    /// the consumer no longer holds the message.
+    ///
+    /// The result can be empty. The store keeps it for
+    /// [`result_ttl_ms`](crate::ConsumerOptions::result_ttl_ms). It is as durable as an append, and
+    /// can use the space that a full disk keeps for finishing jobs.
+    ///
+    /// A listener can call this. Its own return value then does not count for this message.
+    ///
+    /// # Errors
+    ///
+    /// - Those of [`Store::append`](crate::Store::append), except [`Status::DiskUsageHigh`]. The
+    ///   message stays unacknowledged, unless the error has the position of the result.
+    /// - [`Status::Unsupported`]: the store is a cluster.
+    pub fn acknowledge_with_result(&self, result: &[u8]) -> Result<bool> {
+        self.end(|consumer| consumer.acknowledge_with_result(self, result))
+    }
+
+    /// The ids by which a caller can ask for the result: that of the job, and that of its row in an
+    /// outbox.
+    pub(crate) fn ids(&self) -> Vec<String> {
+        let row = self.message.property(PROPERTY_OUTBOX_ID);
+        std::iter::once(self.id()).chain(row.map(Into::into)).collect()
     }
 
     /// Makes the message a dead letter at once, with the error of [`Delivery::note_error`]. Returns
@@ -259,6 +298,14 @@ impl Delivery {
     }
 }
 
+fn check_delay(of: &str, delay: Duration) -> Result<()> {
+    if delay <= Duration::from_millis(MAX_PAUSE_MS) {
+        return Ok(());
+    }
+    Err(Error::new(Status::InvalidArgument, format!("the delay of a {of} is too long"))
+        .expected("at most 100 years", format!("{} seconds", delay.as_secs())))
+}
+
 /// A consumer that gets messages. All its messages share it.
 #[derive(Debug)]
 pub(crate) struct Receiver {
@@ -287,6 +334,10 @@ pub(crate) trait DeliveryOwner: std::fmt::Debug + Send + Sync {
     fn set_started(&self, message: &Receipt, is_started: bool) -> bool;
     /// Ends a failed attempt.
     fn fail(&self, delivery: &Delivery, failure: Failure) -> Result<bool>;
+    /// Like [`Delivery::snooze`].
+    fn snooze(&self, delivery: &Delivery, delay: Duration) -> Result<bool>;
+    /// Like [`Delivery::acknowledge_with_result`].
+    fn acknowledge_with_result(&self, delivery: &Delivery, result: &[u8]) -> Result<bool>;
     /// Like [`Delivery::give_back`].
     fn release(&self, delivery: &Delivery) -> bool;
     /// Like [`Delivery::is_cancelled`], also after the attempt.

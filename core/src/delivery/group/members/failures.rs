@@ -1,5 +1,5 @@
-//! Ends the deliveries of a member that are not acknowledged: they fail, time out, or are given
-//! back.
+//! Ends the deliveries of a member that are not acknowledged: they fail, time out, are snoozed, or
+//! are given back.
 
 use std::time::Duration;
 
@@ -13,8 +13,10 @@ use crate::delivery::group::retries::retry::Retry;
 use crate::delivery::group::rules::history::TIMED_OUT;
 use crate::delivery::group::rules::state::Address;
 use crate::log::commit_log::MessageView;
-use crate::runtime::error::Result;
+use crate::log::jobs::Identity;
+use crate::runtime::error::{Error, Result};
 use crate::types::jobs::JobError;
+use crate::types::status::Status;
 
 /// How long a message is postponed if its backoff has no delay of its own.
 const POSTPONEMENT: Duration = Duration::from_secs(10);
@@ -23,20 +25,32 @@ impl Membership {
     /// Ends failed attempts of messages of one queue. Returns whether the member had the first.
     pub(super) fn fail_all(&self, deliveries: &[Delivery], failure: Failure) -> Result<bool> {
         if self.options.mode == ConsumeMode::Broadcasting {
-            let drop = |one: &Delivery| self.finish(one.address());
+            let drop = |one: &Delivery| self.finish(one);
             return Ok(deliveries.iter().map(drop).reduce(|first, _| first) == Some(true));
         }
+        self.send_all_back(deliveries, &|one| self.backoff.outcome(failure, one.reconsume_times()))
+    }
+
+    fn send_all_back(
+        &self,
+        deliveries: &[Delivery],
+        outcome_of: &dyn Fn(&Delivery) -> Outcome,
+    ) -> Result<bool> {
         drop(self.lock_as_active());
         if self.options.order == ConsumeOrder::Orderly {
-            return self.fail_in_order(deliveries, failure);
+            return self.send_back_in_order(deliveries, outcome_of);
         }
-        let send = |one| self.send_back(one, self.backoff.outcome(failure, one.reconsume_times()));
+        let send = |one| self.send_back(one, outcome_of(one));
         let sent: Vec<_> = deliveries.iter().map(send).collect();
         self.wake_others();
         sent.into_iter().collect::<Result<Vec<_>>>().map(|sent| sent.first() == Some(&true))
     }
 
-    fn fail_in_order(&self, deliveries: &[Delivery], failure: Failure) -> Result<bool> {
+    fn send_back_in_order(
+        &self,
+        deliveries: &[Delivery],
+        outcome_of: &dyn Fn(&Delivery) -> Outcome,
+    ) -> Result<bool> {
         let group = &self.group;
         let id = self.id;
         // The listener may have acknowledged some of these messages itself.
@@ -49,17 +63,22 @@ impl Membership {
         for delivery in &held {
             // A revoked job leaves its queue, and no dead letter is appended for it.
             let is_revoked = self.writer.jobs()?.is_revoked(&delivery.message.record())?;
-            let failure = if is_revoked { Failure::GiveUp } else { failure };
-            match self.backoff.outcome(failure, delivery.reconsume_times()) {
-                Outcome::DeadLetter => drop(self.send_back(delivery, Outcome::DeadLetter)?),
-                Outcome::Retry(delay) => {
+            let outcome = if is_revoked { Outcome::DeadLetter } else { outcome_of(delivery) };
+            match outcome {
+                Outcome::DeadLetter => drop(self.send_back(delivery, outcome)?),
+                Outcome::Retry(_) => {
                     let offset = group.state.lock().present_offset(delivery.address());
                     errors.push((offset, self.error_of(delivery)));
-                    delivery.forget_error();
                     failed.push((offset, delivery.failed_attempts));
-                    pause = pause.or(delay);
+                }
+                Outcome::Snooze(_) => {
+                    group.state.lock().change_at(delivery.address(), |position, (_, offset, _)| {
+                        position.note_snooze(offset);
+                    });
                 }
             }
+            delivery.forget_error();
+            pause = pause.or(outcome.delay());
         }
         // The messages after the first failed one must wait, too.
         let until = pause.map(|pause| self.now() + pause);
@@ -94,6 +113,7 @@ impl Membership {
         let error = self.error_of(delivery);
         let sent = self.append_failed(queue_index, offset, &delivery.message, outcome, error);
         self.end_retry(queue_index, offset, epoch, sent.is_ok());
+        self.writer.endings.note(|| Identity::of(&delivery.message.record()).id);
         sent.inspect(|()| delivery.forget_error()).map(|()| true)
     }
 
@@ -141,10 +161,8 @@ impl Membership {
                 state.pause_at(one.address(), now + PAUSE_AFTER_ERROR);
                 continue;
             }
-            let delay = match self.backoff.outcome(Failure::Retry, one.reconsume_times()) {
-                Outcome::Retry(Some(delay)) => delay.max(PAUSE_AFTER_ERROR),
-                Outcome::Retry(None) | Outcome::DeadLetter => POSTPONEMENT,
-            };
+            let delay = self.backoff.outcome(Failure::Retry, one.reconsume_times()).delay();
+            let delay = delay.map_or(POSTPONEMENT, |delay| delay.max(PAUSE_AFTER_ERROR));
             state.change_at(one.address(), |at, (_, offset, epoch)| {
                 at.postpone(self.id, offset, epoch, now + delay);
             });
@@ -182,8 +200,10 @@ impl Membership {
         let mut failure = None;
         for message in overdue {
             let batch = self.read_batch(&message.key, message.offset, 1, &Filter::all());
+            let mut job = None;
             let sent = batch.and_then(|batch| match batch.messages().first() {
                 Some(view) if offset_in(&message.key, view) == message.offset => {
+                    job = Some(Identity::of(&view.record()).id);
                     let outcome = self.backoff.outcome(Failure::Retry, view.reconsume_times());
                     let error = Reason::new(TIMED_OUT, "")
                         .into_error(view.reconsume_times(), self.reading.clock.wall_ms());
@@ -193,6 +213,7 @@ impl Membership {
                 _ => Ok(()),
             });
             self.end_retry(message.queue_index, message.offset, message.epoch, sent.is_ok());
+            job.into_iter().for_each(|job| self.writer.endings.note(|| job));
             failure = failure.or(sent.err());
         }
         self.wake_others();
@@ -234,6 +255,19 @@ impl DeliveryOwner for Membership {
     fn fail(&self, delivery: &Delivery, failure: Failure) -> Result<bool> {
         self.writer.check_readable()?;
         self.fail_all(std::slice::from_ref(delivery), failure)
+    }
+
+    fn snooze(&self, delivery: &Delivery, delay: Duration) -> Result<bool> {
+        self.writer.check_readable()?;
+        if self.options.mode == ConsumeMode::Broadcasting {
+            let what = "a consumer with mode = broadcasting cannot snooze a message";
+            return Err(Error::new(Status::InvalidArgument, what));
+        }
+        self.send_all_back(std::slice::from_ref(delivery), &|_| Outcome::Snooze(delay))
+    }
+
+    fn acknowledge_with_result(&self, delivery: &Delivery, result: &[u8]) -> Result<bool> {
+        self.finish_with_result(&delivery.receipt(), &delivery.ids(), result)
     }
 
     fn release(&self, delivery: &Delivery) -> bool {

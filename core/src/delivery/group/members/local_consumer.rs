@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use super::isolation::CrashLimit;
-use super::membership::{Membership, PAUSE_AFTER_ERROR};
+use super::membership::{Membership, PAUSE_AFTER_ERROR, limited_key};
 use crate::delivery::dispatch::Dispatcher;
 use crate::delivery::filter::Filter;
 use crate::delivery::group::consumers::consumer::Member;
@@ -94,6 +94,7 @@ impl LocalConsumer {
             max_per_second: options.max_per_second,
             group_max_in_flight: options.group_max_in_flight,
             group_rate: options.group_rate,
+            key_limits: options.key_limits(),
             is_competing: options.competing,
             crash_limit,
             consume_timeout: has_timeout.then_some(timeout),
@@ -166,6 +167,8 @@ impl LocalConsumer {
         let known_epoch = state.position(known_index)?.epoch();
         let (queue_index, epoch) =
             state.claim(member.id, &key, &offsets, one.failed_attempts, member.now())?;
+        let limited = limited_key(state.key_limits(), &member.group.name, &key.0, message);
+        state.count_key(queue_index, offset, limited);
         if is_copy {
             let copy = ((queue_index, offset, epoch), message.physical_offset());
             state.forward((known_index, one.offset, known_epoch), copy);
@@ -198,6 +201,11 @@ impl LocalConsumer {
         self.member.fail_all(std::slice::from_ref(delivery), failure)
     }
 
+    /// Like [`Delivery::snooze`].
+    pub(crate) fn snooze(&self, delivery: &Delivery, delay: Duration) -> Result<bool> {
+        self.member.snooze(delivery, delay)
+    }
+
     /// The consumer, for [`Delivery::new`].
     pub(crate) fn receiver(&self) -> &Arc<Receiver> {
         &self.member.receiver
@@ -216,7 +224,21 @@ impl LocalConsumer {
 
     /// Acknowledges messages. Returns whether the member held the first one.
     pub(crate) fn acknowledge_all(&self, receipts: &[Receipt]) -> bool {
-        !receipts.is_empty() && self.member.finish_all(receipts.iter().map(Receipt::address))
+        let was_held =
+            !receipts.is_empty() && self.member.finish_all(receipts.iter().map(Receipt::address));
+        receipts.iter().for_each(|receipt| self.member.writer.endings.note(|| receipt.job));
+        was_held
+    }
+
+    /// Stores a result under each id of a job, and acknowledges it. Returns whether the member held
+    /// it.
+    pub(crate) fn acknowledge_with_result(
+        &self,
+        receipt: &Receipt,
+        ids: &[String],
+        result: &[u8],
+    ) -> Result<bool> {
+        self.member.finish_with_result(receipt, ids, result)
     }
 
     /// Gives a message back for redelivery. Returns whether the member held it.
@@ -452,7 +474,7 @@ impl Member for LocalConsumer {
     }
 
     fn acknowledge(&self, delivery: &Delivery) -> bool {
-        self.member.finish(delivery.address())
+        self.member.finish(delivery)
     }
 
     fn retry_later(&self, delivery: &Delivery) -> Result<bool> {

@@ -15,13 +15,16 @@ use crate::delivery::group::registry::groups::{Group, Groups};
 use crate::delivery::group::retries::backoff::{Backoff, Outcome};
 use crate::delivery::group::retries::retry::{first_topic, is_of_failed_messages};
 use crate::delivery::group::rules::history::{Crashes, existed_before};
+use crate::delivery::group::rules::keys::{KeyLimits, LimitedKey};
 use crate::delivery::group::rules::position::{MemberId, PriorAttempts, Read};
 use crate::delivery::group::rules::rate::instant_and_wall_ms;
 use crate::delivery::group::rules::state::{Address, GroupState, Next, QueueKey, Step, Turn};
 use crate::delivery::read::{QueueBatch, ReadRequest, Reading};
+use crate::files::clock::Clock;
 use crate::files::codec::RecordView;
-use crate::files::codec::properties::PROPERTY_EXPIRES;
+use crate::files::codec::properties::{PROPERTY_EXPIRES, PROPERTY_KEYS};
 use crate::log::commit_log::MessageView;
+use crate::log::jobs::Identity;
 use crate::log::writer::Writer;
 use crate::runtime::error::Result;
 use crate::runtime::metrics::Measured;
@@ -34,6 +37,8 @@ use crate::types::status::ReadOutcome;
 /// The backoff after a queue could not be read, or a message could not be appended to the retry
 /// topic.
 pub(super) const PAUSE_AFTER_ERROR: Duration = Duration::from_secs(1);
+/// The most messages of one read, while a member passes messages whose keys are full.
+const MAX_PASSED_AT_ONCE: usize = 256;
 
 /// Reads messages for one member of a group. *Sends back* those that fail: appends a copy to the
 /// retry topic or to the dead-letter topic.
@@ -135,11 +140,12 @@ impl Membership {
         mut turn: Turn,
         max_messages: usize,
     ) -> Result<Vec<Delivery>> {
+        let mut to_pass = 0;
         loop {
             let wanted = max_messages.min(turn.room);
             let all = (!turn.kept_for.is_empty()).then(Filter::all);
             let filter = all.as_ref().unwrap_or(&turn.filter);
-            let batch = self.read_batch(&turn.key, turn.free.start, wanted, filter);
+            let batch = self.read_batch(&turn.key, turn.free.start, wanted.max(to_pass), filter);
             let found = batch.and_then(|batch| self.candidates(&turn, batch));
             let now = self.now();
             let (mut messages, mut end) = match found {
@@ -154,8 +160,11 @@ impl Membership {
             let start = turn.free.start;
             let mut state = self.group.state.lock();
             // Retention can have moved earlier jobs of this queue during the read.
+            let has_keys = to_pass > 0 || state.key_limits().are_set();
+            let end_of = |queue: &QueueKey| self.end_of(queue);
             if self.options.order == ConsumeOrder::Orderly
-                && state.must_wait_for_linked(self.id, turn.queue_index, &|it| self.end_of(it), now)
+                && state.must_wait_for_linked(self.id, turn.queue_index, &end_of, now)
+                || has_keys && state.has_moved_job_for(self.id, turn.queue_index, &end_of)
             {
                 messages.clear();
                 end = start;
@@ -166,19 +175,27 @@ impl Membership {
                 (offset..offset + u64::from(count), self.is_for_me(&state, &turn, message))
             });
             let found = found.collect();
-            let read = Read { epoch: turn.epoch, range: start..end, found };
+            let mut read = Read { epoch: turn.epoch, range: start..end, found };
             let passed = messages.iter().zip(&read.found).find(|(_, (_, is_mine))| !is_mine);
             let absent = passed.and_then(|(job, _)| {
                 let topic = first_topic(&self.group.name, &turn.key.0, job);
                 state.absent_filter(&topic, job).map(|filter| (topic, filter.to_string()))
             });
-            let taken = state.end_turn(self.id, &turn, &read, now);
-            if passed.is_some() {
+            let taken = if has_keys {
+                let key_of =
+                    |it| limited_key(state.key_limits(), &self.group.name, &turn.key.0, it);
+                let keys: Vec<_> = messages.iter().map(key_of).collect();
+                to_pass = MAX_PASSED_AT_ONCE.min(2 * keys.len());
+                state.end_turn_with_keys(self.id, &turn, &mut read, &keys, wanted, now)
+            } else {
+                state.end_turn(self.id, &turn, &read, now)
+            };
+            if read.found.iter().any(|(_, is_mine)| !is_mine) {
                 self.expire_kept(&mut state, &turn, &messages, &read);
             }
             turn.admission = None;
             let has_rate = state.has_rate();
-            let again = (end > start && taken.iter().all(Option::is_none))
+            let again = (!read.range.is_empty() && taken.iter().all(Option::is_none))
                 .then(|| state.turn_at(self.id, turn.queue_index, turn.purpose, now));
             self.unlock(state);
             self.group.read_ended.notify_all();
@@ -224,8 +241,8 @@ impl Membership {
         }
     }
 
-    /// Applies the TTL to the messages that this member leaves for members with other filters,
-    /// because such a member may never join.
+    /// Applies the TTL to the messages that this member leaves in the queue, because no member may
+    /// ever read them again.
     fn expire_kept(
         &self,
         state: &mut GroupState,
@@ -234,7 +251,8 @@ impl Membership {
         read: &Read,
     ) {
         for (message, (offsets, is_mine)) in messages.iter().zip(&read.found) {
-            if !is_mine && let Some(left) = self.time_to_live(&turn.key.0, message) {
+            let clock = &*self.reading.clock;
+            if !is_mine && let Some(left) = time_to_live(&turn.key.0, message, clock) {
                 let now = self.now();
                 if let Some(ttl_end) = now.checked_add(left)
                     && state.expire_kept(turn.queue_index, offsets, ttl_end, now)
@@ -243,15 +261,6 @@ impl Membership {
                 }
             }
         }
-    }
-
-    /// The rest of the TTL of a message that was read from a topic. `None` if it cannot expire.
-    #[inline]
-    fn time_to_live(&self, topic: &str, message: &MessageView) -> Option<Duration> {
-        let left_ms = expires_ms(&message.record())?.saturating_sub(self.reading.clock.wall_ms());
-        // A message that has failed was first delivered within its TTL.
-        let can_expire = !is_of_failed_messages(topic) || !is_retry(message);
-        can_expire.then(|| Duration::from_millis(left_ms.try_into().unwrap_or(0)))
     }
 
     /// The messages of a read that the member may take, and the queue offset up to which it has
@@ -289,8 +298,12 @@ impl Membership {
         let max = self.options.max_crashes;
         if let Some(crashes) = crashes.filter(|it| max > 0 && usize::from(it.count) >= max) {
             self.dead_letter_after_crashes(one, crashes);
-        } else if crashes.is_none() && self.is_expired(one) || self.is_refused(one) {
-            self.finish(one.address());
+        } else if crashes.is_none() && self.is_expired(one) {
+            self.writer.counters.expired.fetch_add(1, Ordering::Relaxed);
+            self.group.state.lock().note_expired(one.address());
+            self.finish(one);
+        } else if self.is_refused(one) {
+            self.finish(one);
         } else {
             return true;
         }
@@ -313,14 +326,10 @@ impl Membership {
         }
     }
 
-    /// Whether the TTL of a message has ended before its first attempt. If so, counts it.
+    /// Whether the TTL of a message has ended before its first attempt.
     fn is_expired(&self, one: &Delivery) -> bool {
-        let left = self.time_to_live(&one.route.queue.0, &one.message);
-        let is_over = left == Some(Duration::ZERO) && one.failed_attempts == 0;
-        if is_over {
-            self.writer.counters.expired.fetch_add(1, Ordering::Relaxed);
-        }
-        is_over
+        let left = time_to_live(&one.route.queue.0, &one.message, &*self.reading.clock);
+        left == Some(Duration::ZERO) && one.failed_attempts == 0
     }
 
     /// Whether a message is in the retry topic without having failed, and no filter of the group
@@ -332,8 +341,10 @@ impl Membership {
     }
 
     /// Marks a message as done. Returns false if the member does not have it.
-    pub(in crate::delivery::group) fn finish(&self, address: Address) -> bool {
-        self.finish_all([address])
+    pub(in crate::delivery::group) fn finish(&self, delivery: &Delivery) -> bool {
+        let was_held = self.finish_all([delivery.address()]);
+        self.writer.endings.note(|| Identity::of(&delivery.message.record()).id);
+        was_held
     }
 
     /// Marks messages as done, under one lock. Returns whether the member held the first one.
@@ -462,6 +473,35 @@ impl Membership {
         let (topic, queue_id) = queue;
         self.writer.topics.end_of(topic, *queue_id)
     }
+}
+
+/// The first key of a message that a group has read from a topic, if that key has a limit.
+pub(in crate::delivery::group) fn limited_key(
+    limits: &KeyLimits,
+    group: &str,
+    topic: &str,
+    message: &MessageView,
+) -> Option<LimitedKey> {
+    let keys = message.record().properties().find(PROPERTY_KEYS)?;
+    let key = keys.split(|byte| *byte == b' ').find(|key| !key.is_empty())?;
+    if is_retry_topic(topic) {
+        limits.key(&first_topic(group, topic, message), key)
+    } else {
+        limits.key(topic, key)
+    }
+}
+
+/// The rest of the TTL of a message that was read from a topic. `None` if it cannot expire.
+#[inline]
+pub(crate) fn time_to_live(
+    topic: &str,
+    message: &MessageView,
+    clock: &dyn Clock,
+) -> Option<Duration> {
+    let left_ms = expires_ms(&message.record())?.saturating_sub(clock.wall_ms());
+    // A message that has failed was first delivered within its TTL.
+    let can_expire = !is_of_failed_messages(topic) || !is_retry(message);
+    can_expire.then(|| Duration::from_millis(left_ms.try_into().unwrap_or(0)))
 }
 
 /// When the TTL of a message ends, in milliseconds since 1970.

@@ -11,3 +11,4 @@ pub(super) mod limits;
 pub(super) mod local_consumer;
 pub(super) mod membership;
 pub(super) mod prefetch;
+mod results;

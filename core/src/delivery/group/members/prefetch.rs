@@ -67,6 +67,7 @@ impl LocalConsumer {
             state.change(queue_index, |position| position.revoke(id, offsets, epoch));
         }
         member.unlock(state);
+        started.iter().for_each(|receipt| member.writer.endings.note(|| receipt.job));
         if wakes {
             member.wake_others();
         }

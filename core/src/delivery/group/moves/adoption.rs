@@ -261,7 +261,7 @@ impl MovedJobs<'_> {
         let Some(id) = groups.topics.moved_queue(&retry_topic, topic, queue_id) else {
             return Ok(());
         };
-        let ready = Selection { group, topic, set: JobSet::Ready, before: u64::MAX };
+        let ready = Selection::unchecked(group, topic, JobSet::Ready);
         ready.for_each_copy(self.source()?, &groups, &mut |copy| {
             if copy.topic() == retry_topic && copy.queue_id() == id && is_moved_unfailed(copy) {
                 let index = copy.queue_offset().get();

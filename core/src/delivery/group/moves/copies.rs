@@ -5,7 +5,7 @@
 //! (`recovery.rs`), and so does a client whose leader has died during a retry.
 
 use super::record::{is_copy_in_own_queue, named_original};
-use crate::delivery::group::retries::retry::first_id;
+use crate::delivery::group::retries::retry::{first_id, snoozes_of};
 use crate::files::codec::RecordView;
 use crate::files::codec::properties::{
     PROPERTY_JOB, PROPERTY_MOVED, PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_REAL_TOPIC,
@@ -42,10 +42,11 @@ impl<'a> RetryInDoubt<'a> {
         // The delivery of a retry, and a copy by retention, only continue an earlier record.
         let is_first =
             record.prepared_transaction_offset() == 0 && record.property(PROPERTY_MOVED).is_none();
+        let attempt = |record: &RecordView<'_>| (record.reconsume_times(), snoozes_of(record));
         let is_copy = record.physical_offset().get() >= self.since
             && group_of_failed(&goes_to) == Some(self.group)
             && is_first
-            && record.reconsume_times() != self.message.reconsume_times()
+            && attempt(record) != attempt(&self.message.record())
             && id().is_some_and(|id| id == self.id);
         self.found += u32::from(is_copy);
     }

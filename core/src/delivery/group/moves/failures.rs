@@ -10,6 +10,7 @@ use super::record::{is_copy_in_own_queue, named_original};
 use super::repeats::queue_offsets;
 use crate::collections::OrderedMap;
 use crate::delivery::group::registry::groups::Groups;
+use crate::delivery::group::retries::retry::snoozes_of;
 use crate::delivery::group::rules::position::MessageState;
 use crate::files::codec::QueueKind;
 use crate::indexes::consume_queue::ConsumeQueue;
@@ -117,9 +118,14 @@ impl Groups {
         let precedes = |record: &MessageView| {
             let identity = Identity::of(&record.record());
             let is_dead = identity.is_dead_letter && identity.group == Some(group);
-            match copy.reconsume_times() {
-                0 => is_dead,
-                attempts => !is_dead && record.reconsume_times() == attempts.saturating_sub(1),
+            match (copy.reconsume_times(), snoozes_of(&copy.record())) {
+                (0, 0) => is_dead,
+                _ if is_dead => false,
+                (attempts, 0) => record.reconsume_times() == attempts.saturating_sub(1),
+                (attempts, snoozes) => {
+                    (record.reconsume_times(), snoozes_of(&record.record()))
+                        == (attempts, snoozes - 1)
+                }
             }
         };
         let is_unfinished = |record: &MessageView| {

@@ -64,7 +64,7 @@ impl JobSource<'_> {
         topic: &str,
     ) -> Result<Vec<MovedJob>> {
         let mut jobs = Vec::new();
-        let selection = Selection { group, topic, set: JobSet::Ready, before: u64::MAX };
+        let selection = Selection::unchecked(group, topic, JobSet::Ready);
         selection.for_each_copy(*self, &WithoutConsumers(positions), &mut |copy| {
             if is_moved_unfailed(copy)
                 && self.jobs.with(|table| self.record_in_topic(table, topic, copy))?.is_none()

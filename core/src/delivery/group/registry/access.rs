@@ -51,6 +51,11 @@ impl QueueAccess<'_> {
         self.position().state(offset)
     }
 
+    /// Whether the group has skipped a message whose TTL has ended, or will do so.
+    pub(crate) fn has_expired(&self, offset: u64) -> bool {
+        self.position().has_expired(offset)
+    }
+
     /// The messages after [`Self::next`] that are done, sorted.
     pub(crate) fn done(&self) -> Vec<Range<u64>> {
         self.position().done().into_iter().map(|(start, end)| start..end).collect()
@@ -151,8 +156,8 @@ impl QueueAccess<'_> {
             self.change_other(&queue, |position| position.inherit(copy_offset, crashes));
         }
         let last = offset + u64::from(message.record().message_count()).saturating_sub(1);
-        let attempts = self.attempts(last);
-        if attempts.failed_attempts > 0 {
+        if self.position().delayed().any(|delayed| delayed == last) {
+            let attempts = self.attempts(last);
             self.change_other(&queue, |position| position.inherit_failures(copy_offset, attempts));
             if let (Some(state), Some(queue_index)) = (&mut self.state, self.queue_index)
                 && let Some(until) = state.backoff_end(queue_index)

@@ -11,6 +11,7 @@ use super::pauses::Pauses;
 use crate::collections::OrderedMap;
 use crate::delivery::filter::Filter;
 use crate::delivery::group::members::isolation::Process;
+use crate::delivery::group::members::membership::limited_key;
 use crate::delivery::group::options::{ConsumeMode, ConsumerOptions, StartFrom};
 use crate::delivery::group::rules::position::{MemberId, Position};
 use crate::delivery::group::rules::rate::instant_and_wall_ms;
@@ -328,6 +329,7 @@ impl Groups {
             state.resume_window(now, wall_ms);
         }
         let member = state.join(wants, reading.clock.now());
+        self.choose_key_limits(name, &mut state);
         let has_changed =
             keeps_offsets && self.note_subscriptions(name, &mut state, options, writer);
         let without_queue = state.topics_without_queue(member);
@@ -351,6 +353,14 @@ impl Groups {
             tracing::warn!(group = name, topic, skipped, topics = skips.len(), "{what}");
         }
         Ok((group, member))
+    }
+
+    /// Call this when the members of a group have changed.
+    fn choose_key_limits(&self, group: &str, state: &mut GroupState) {
+        state.choose_key_limits(&|limits, (topic, queue_id), offset| {
+            let message = self.message_at(&self.log.log, topic, *queue_id, offset)?;
+            limited_key(limits, group, topic, &message)
+        });
     }
 
     /// Notes what retention and later members must know of a member that has joined: whether its
@@ -556,6 +566,7 @@ impl Groups {
         let mut state = group.state.lock();
         let topics = if group.keeps_offsets { state.topics() } else { Vec::new() };
         state.leave(member, now);
+        self.choose_key_limits(&group.name, &mut state);
         topics.iter().for_each(|topic| self.save_attendance(&group.name, topic, &state));
         self.take_offsets(group, &mut state);
         if state.is_empty() {

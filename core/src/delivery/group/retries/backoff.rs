@@ -21,12 +21,25 @@ pub(crate) enum Failure {
     GiveUp,
 }
 
-/// What becomes of a message that has failed.
+/// What becomes of a message that its worker has not finished.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Outcome {
     /// A retry after this delay. `None` for the delay of RocketMQ.
     Retry(Option<Duration>),
     DeadLetter,
+    /// Another delivery after this delay. The attempt has not failed.
+    Snooze(Duration),
+}
+
+impl Outcome {
+    /// The time until the next delivery, unless there is none or RocketMQ decides.
+    pub(crate) fn delay(self) -> Option<Duration> {
+        match self {
+            Self::Retry(delay) => delay,
+            Self::Snooze(delay) => Some(delay),
+            Self::DeadLetter => None,
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -68,11 +81,7 @@ impl Backoff {
         failure: Failure,
         before: i32,
     ) -> Option<Duration> {
-        let backoff = Self { jitter_percent: 0, ..Self::without_levels(options) };
-        match backoff.outcome(failure, before) {
-            Outcome::Retry(delay) => delay,
-            Outcome::DeadLetter => None,
-        }
+        Self { jitter_percent: 0, ..Self::without_levels(options) }.outcome(failure, before).delay()
     }
 
     /// The outcome for a message that failed now, and `before` times before.

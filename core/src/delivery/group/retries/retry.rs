@@ -16,15 +16,15 @@ pub(crate) use self::transition::Deliveries;
 use self::transition::{Transition, Wait};
 use super::backoff::{DEFAULT_MAX_RETRIES, FIRST_LEVEL, Outcome};
 use crate::delivery::group::moves::record::{is_copy_of_delivered, is_retry};
-use crate::files::codec::QueueKind;
 use crate::files::codec::batch::{BatchItem, BatchItems};
 use crate::files::codec::pop::{pop_origin, pop_retry_topics};
 use crate::files::codec::properties::table::properties_that_are;
 use crate::files::codec::properties::{
     PROPERTY_DELAY, PROPERTY_JOB, PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_PRIORITY,
-    PROPERTY_RETRY_TOPIC, PropertyIter,
+    PROPERTY_RETRY_TOPIC, PROPERTY_SNOOZES, PropertyIter,
 };
 use crate::files::codec::record::sys_flag;
+use crate::files::codec::{QueueKind, RecordView};
 use crate::files::state::RetryQueue;
 use crate::log::commit_log::MessageView;
 use crate::log::writer::Writer;
@@ -59,6 +59,12 @@ pub(crate) fn first_id(topic: &str, message: &MessageView) -> String {
     let noted = message.property(PROPERTY_JOB);
     let noted = noted.or_else(|| if is_of_failed_messages(topic) { origin() } else { None });
     noted.map_or_else(|| message.offset_message_id(), Cow::into_owned)
+}
+
+/// How often a job was snoozed since its last failed attempt. With `reconsume_times`, this tells
+/// the attempts of a job apart.
+pub(in crate::delivery::group) fn snoozes_of(record: &RecordView<'_>) -> u64 {
+    record.property(PROPERTY_SNOOZES).and_then(|count| count.parse().ok()).unwrap_or(0)
 }
 
 /// Whether a topic has messages that a group could not process.
@@ -121,7 +127,8 @@ pub(crate) struct Retry<'g> {
 }
 
 impl Retry<'_> {
-    /// Appends a message that has failed to the retry topic or to the dead-letter topic.
+    /// Appends a message that has failed or is snoozed to the retry topic or to the dead-letter
+    /// topic.
     pub(crate) fn send_back(
         &self,
         writer: &dyn CopyLog,
@@ -135,6 +142,7 @@ impl Retry<'_> {
                 Transition::Retry { wait: delay.map_or(level, Wait::Time), errors }
             }
             Outcome::DeadLetter => Transition::DeadLetter { errors },
+            Outcome::Snooze(delay) => Transition::Snooze(delay),
         };
         self.append(writer, message, transition).map(drop)
     }

@@ -181,6 +181,7 @@ impl World {
             max_per_second: 0,
             group_max_in_flight: 0,
             group_rate: None,
+            key_limits: super::keys::KeyLimits::default(),
             is_competing: false,
             crash_limit: None,
             consume_timeout: (!is_listener || order == ConsumeOrder::Concurrent).then_some(TIMEOUT),

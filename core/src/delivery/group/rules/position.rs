@@ -4,13 +4,15 @@
 //! 1. No member has read the messages from `next` on. Each message before that is unacknowledged,
 //!    waits for a member, or is done.
 //! 2. Waiting messages are delivered before new ones. A message waits if its visibility timeout has
-//!    ended, if its member left, or if the members that read it do not want it.
+//!    ended, if its member left, if the members that read it do not want it, or if its key is full.
 //! 3. The offset of the group is that of its first message that is not done.
 //! 4. Whatever is done is stored at once where it survives the process ([`LivePosition`]). So are
 //!    the running messages, the failed attempts in an orderly queue, and the [`History`].
-//! 5. Any number of messages can wait. Each takes a few bits.
+//! 5. Any number of messages can wait. Each takes a few bits, or a few bytes if its key is full.
 
 mod attempts;
+mod blocked;
+mod expired;
 mod passed;
 mod pending_retries;
 mod prefetched;
@@ -23,11 +25,13 @@ use std::thread::ThreadId;
 use std::time::Instant;
 
 pub(crate) use self::attempts::Attempts;
+use self::blocked::Blocked;
 use self::passed::Expiries;
 use self::waiting::Waiting;
 use super::by_offset::ByOffset;
 use super::history::{Cause, Crashes, History};
-use crate::collections::{OffsetSet, OrderedSet, b_tree_of};
+use super::keys::KeyPlace;
+use crate::collections::{OffsetSet, OrderedMap, OrderedSet, b_tree_of};
 use crate::delivery::group::members::isolation::Admission;
 use crate::files::state::consumer_offsets::DeliveryState;
 use crate::files::state::{Counts, LivePosition, PendingRetry, Slot};
@@ -44,8 +48,12 @@ pub(in crate::delivery::group) struct Position {
     next: u64,
     unacknowledged: ByOffset<Unacknowledged>,
     waiting: Waiting,
+    blocked: OrderedMap<InterestId, Blocked>,
     expiries: Expiries,
-    /// The failed attempts of messages in an orderly queue, by their last queue offsets.
+    /// The last runs of messages that have expired: the first queue offset, and their number.
+    expired: Vec<(u64, i32)>,
+    /// The failed attempts of messages in an orderly queue, by their last queue offsets. A message
+    /// that was only snoozed has 0.
     attempts: BTreeMap<u64, i32>,
     /// Why they have failed, by their first queue offsets. This is not saved.
     errors: BTreeMap<u64, Vec<JobError>>,
@@ -111,6 +119,8 @@ pub(in crate::delivery::group) struct DeliveryLease {
     pub(in crate::delivery::group) in_flight: Option<Arc<()>>,
     /// `None` if the member does not count crashes.
     pub(in crate::delivery::group) admission: Option<Arc<Admission>>,
+    /// `None` unless the key of the message has a limit.
+    pub(super) place: Option<Arc<KeyPlace>>,
     /// Whether the consumer may not have returned the message from a poll.
     pub(super) is_prefetched: bool,
     /// False while the program says that work on the message has not started.
@@ -164,7 +174,7 @@ impl Position {
         live: Option<LivePosition>,
     ) -> Self {
         let attempts =
-            b_tree_of(delivery_state.attempts.iter().copied().filter(|(_, count)| *count > 0));
+            b_tree_of(delivery_state.attempts.iter().copied().filter(|(_, count)| *count >= 0));
         let mut position = Self { live, attempts, ..Self::new(next) };
         position.next = next.max(delivery_state.done.end());
         position.waiting =
@@ -173,6 +183,7 @@ impl Position {
         let crashes = delivery_state.crashes.iter().copied().filter(is_open);
         position.history = History::resume(delivery_state, crashes);
         position.recent.clone_from(&delivery_state.recent);
+        position.expired.clone_from(&delivery_state.expired);
         position.save();
         position
     }
@@ -187,6 +198,7 @@ impl Position {
             attempts: self.open_attempts(),
             crashes: self.crashes(),
             recent: self.recent.clone(),
+            expired: self.expired.clone(),
             delivered: self.history.delivered,
         }
     }

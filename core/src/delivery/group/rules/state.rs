@@ -11,9 +11,11 @@
 //! 4. A member that has stalled leaves its queues to the members with an equal filter.
 //! 5. The jobs that retention has moved out of a queue count as its beginning.
 //! 6. No member reads the queues of a paused topic. Its retries wait, and others pass them.
+//! 7. A message whose key has reached its limit waits, and others pass it.
 
 mod filters;
 mod group_limits;
+mod key_limits;
 mod moves;
 mod stall;
 mod steering;
@@ -34,6 +36,7 @@ use self::stall::{Activity, Reviews};
 pub(in crate::delivery::group) use self::turn::{Next, Purpose, Turn};
 use super::allocate::share;
 use super::history::Cause;
+use super::keys::{KeyLimits, KeyPlaces};
 use super::position::{DeliveryLease, InterestId, MemberId, Position};
 use super::rate::Rate;
 use crate::collections::{OrderedMap, OrderedSet, Sort};
@@ -70,6 +73,7 @@ pub(in crate::delivery::group) struct Joining {
     pub(in crate::delivery::group) max_per_second: usize,
     pub(in crate::delivery::group) group_max_in_flight: usize,
     pub(in crate::delivery::group) group_rate: Option<Rate>,
+    pub(in crate::delivery::group) key_limits: KeyLimits,
     pub(in crate::delivery::group) is_competing: bool,
     pub(in crate::delivery::group) crash_limit: Option<CrashLimit>,
     /// `None` without a limit.
@@ -125,6 +129,7 @@ impl Member {
             is_listener: self.wants.is_listener,
             in_flight: self.limits.as_ref().map(|limits| Arc::clone(&limits.in_flight)),
             admission,
+            place: None,
             is_prefetched: false,
             is_started: true,
         }
@@ -218,6 +223,8 @@ pub(in crate::delivery::group) struct GroupState {
     must_wake_saver: bool,
     reviews: Reviews,
     limits: GroupLimits,
+    key_limits: KeyLimits,
+    key_places: KeyPlaces,
     forwards: Forwards,
     /// Counts the changes after which a member may get messages that it could not get before.
     generation: u64,
@@ -582,7 +589,9 @@ impl GroupState {
         let allowed = member.and_then(|member| member.limits.as_ref()?.allowed_at());
         let allowed = [allowed, self.limits.allowed_at(), asks_again];
         let allowed = allowed.into_iter().flatten();
-        let is_full = member.is_some_and(Member::is_full) || self.limits.max_in_flight.is_some();
+        let is_full = member.is_some_and(Member::is_full)
+            || self.limits.max_in_flight.is_some()
+            || self.key_limits.are_set();
         let queues = if is_full { &self.queues[..] } else { &[] };
         let freed = queues.iter().filter_map(|queue| queue.position.next_due(now));
         let times = times.chain(former).chain(complaint).chain(allowed).chain(freed);
@@ -663,6 +672,7 @@ impl GroupState {
         let frees = was_full
             || self.limits.max_in_flight.is_some()
             || self.is_orderly && !queue.position.has_unacknowledged();
+        let frees = self.open_freed_keys() || frees;
         if was_full && let Some(member) = self.members.get_mut(&member) {
             member.full_since = None;
         }
@@ -683,12 +693,12 @@ impl GroupState {
         self.reviews.is_due = true;
         let queue = self.queues.get_mut(queue_index)?;
         queue.has_changed = true;
-        let has_failed = |queue: &Queue| queue.position.failed().next().is_some();
-        let is_in_backoff = queue.paused_until.is_some() && has_failed(queue);
+        let has_delayed = |queue: &Queue| queue.position.delayed().next().is_some();
+        let is_in_backoff = queue.paused_until.is_some() && has_delayed(queue);
         let changed = change(&mut queue.position);
         queue.position.save();
         // A backoff ends with the messages that have caused it.
-        if is_in_backoff && !has_failed(queue) {
+        if is_in_backoff && !has_delayed(queue) {
             queue.paused_until = None;
         }
         Some(changed)

@@ -10,7 +10,7 @@ use crate::files::state::live::RecoveredPosition;
 
 /// The names of the lists in the file.
 const DONE: &str = "done";
-const COUNTS: [&str; 3] = ["attempts", "crashes", "recent"];
+const COUNTS: [&str; 4] = ["attempts", "crashes", "recent", "expired"];
 const DELIVERED: &str = "delivered";
 /// The names of the sets in the file, which versions up to 0.2.0 ignore and drop.
 const ALL_DONE: &str = "allDone";
@@ -38,6 +38,9 @@ pub(crate) struct DeliveryState {
     /// For a group with a rate: times in milliseconds since 1970, each with a number of deliveries
     /// from any queue.
     pub(crate) recent: Vec<(u64, i32)>,
+    /// The last runs of messages that have expired, also before the offset of the group. Each has
+    /// its first queue offset and its number of messages.
+    pub(crate) expired: Vec<(u64, i32)>,
     /// The group has delivered no message from this queue offset on. It can be before the offset of
     /// the group.
     pub(crate) delivered: u64,
@@ -48,7 +51,7 @@ impl DeliveryState {
     pub(super) fn merge_recovered(&mut self, recovered: &RecoveredPosition) {
         self.done = self.done.union(&recovered.done);
         self.taken = self.taken.union(&recovered.taken());
-        let lists = [&mut self.attempts, &mut self.crashes, &mut self.recent];
+        let lists = [&mut self.attempts, &mut self.crashes, &mut self.recent, &mut self.expired];
         for (list, stored) in lists.into_iter().zip(&recovered.counts) {
             if let Some(stored) = stored {
                 list.clone_from(stored);
@@ -58,10 +61,11 @@ impl DeliveryState {
         self.keep_within(recovered.offset..u64::MAX);
     }
 
-    /// Forgets all messages outside a range.
+    /// Forgets all messages outside a range, except the expired ones before it.
     pub(super) fn keep_within(&mut self, offsets: Range<u64>) {
         self.attempts.retain(|(message, _)| offsets.contains(message));
         self.crashes.retain(|(message, _)| offsets.contains(message));
+        self.expired.retain(|(first, _)| *first < offsets.end);
         self.delivered = self.delivered.min(offsets.end);
         self.taken.keep_within(offsets.clone());
         self.done.keep_within(offsets);
@@ -79,7 +83,7 @@ pub(super) struct DeliveryStateTable {
     done: ByQueue<OffsetSet>,
     taken: ByQueue<OffsetSet>,
     /// In the order of [`COUNTS`].
-    counts: [ByQueue<Vec<(u64, i32)>>; 3],
+    counts: [ByQueue<Vec<(u64, i32)>>; COUNTS.len()],
     /// At most one range: from the offset of the group to [`DeliveryState::delivered`].
     delivered: ByQueue<Runs>,
     is_closing: bool,
@@ -87,7 +91,7 @@ pub(super) struct DeliveryStateTable {
 
 impl DeliveryStateTable {
     pub(super) fn get(&self, key: &str, queue_id: i32) -> DeliveryState {
-        let [attempts, crashes, recent] =
+        let [attempts, crashes, recent, expired] =
             self.counts.each_ref().map(|lists| copy(lists, key, queue_id));
         DeliveryState {
             done: copy(&self.done, key, queue_id),
@@ -95,6 +99,7 @@ impl DeliveryStateTable {
             attempts,
             crashes,
             recent,
+            expired,
             delivered: copy(&self.delivered, key, queue_id).first().map_or(0, |range| range.1),
         }
     }
@@ -111,12 +116,13 @@ impl DeliveryStateTable {
         offset: u64,
         delivery_state: DeliveryState,
     ) -> bool {
-        let DeliveryState { done, taken, attempts, crashes, recent, delivered } = delivery_state;
+        let DeliveryState { done, taken, attempts, crashes, recent, expired, delivered } =
+            delivery_state;
         let delivered = Vec::from_iter((offset < delivered).then_some((offset, delivered)));
         let mut has_changed = replace(&mut self.done, key, queue_id, done)
             | replace(&mut self.taken, key, queue_id, taken)
             | replace(&mut self.delivered, key, queue_id, delivered);
-        for (lists, new) in self.counts.iter_mut().zip([attempts, crashes, recent]) {
+        for (lists, new) in self.counts.iter_mut().zip([attempts, crashes, recent, expired]) {
             has_changed |= replace(lists, key, queue_id, new);
         }
         has_changed

@@ -26,18 +26,20 @@ pub(crate) enum Counts {
     Recent = 4,
     /// Two pairs for each [`PendingRetry`]: its two numbers, each with the count 1.
     PendingRetries = 6,
+    Expired = 9,
 }
 
 impl Counts {
-    pub(in crate::files::state) const ALL: [Self; 4] =
-        [Self::Attempts, Self::Crashes, Self::Recent, Self::PendingRetries];
+    pub(in crate::files::state) const ALL: [Self; 5] =
+        [Self::Attempts, Self::Crashes, Self::Recent, Self::Expired, Self::PendingRetries];
 
     fn index(self) -> usize {
         match self {
             Self::Attempts => 0,
             Self::Crashes => 1,
             Self::Recent => 2,
-            Self::PendingRetries => 3,
+            Self::Expired => 3,
+            Self::PendingRetries => 4,
         }
     }
 }

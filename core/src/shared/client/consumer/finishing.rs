@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::ClientConsumer;
-use crate::delivery::group::Receipt;
+use crate::delivery::group::{Delivery, Receipt};
 use crate::runtime::error::Result;
 use crate::shared::client::held::{Held, MessageKey};
 use crate::shared::election::Asking;
@@ -44,21 +44,48 @@ impl ClientConsumer {
         call: impl Fn(Asking<'_>, MemberEpoch, Vec<Receipt>) -> Result<Option<bool>>,
         is_done: bool,
     ) -> bool {
-        let mut was_held = false;
-        let finished = self.call(Limit::NONE, |ask, member| {
-            let Some(receipt) = self.receipt(key, number) else {
-                return Ok(Some(was_held && is_done));
-            };
-            was_held |= self.is_in_time(key, number);
-            Ok(call(ask, member, vec![receipt])?
-                .inspect(|_| drop(self.messages.lock().forget(key, number))))
-        });
+        let finished = self.try_to_finish(
+            key,
+            number,
+            &|ask, member, it| call(ask, member, vec![it]),
+            is_done,
+        );
         // A call that has given up on a stalled leader can be repeated.
         let finished = finished.unwrap_or_else(|error| {
             error.status() != Status::WaitTimeout && self.finish_alone(key, number, is_done)
         });
         self.note_finished();
         finished
+    }
+
+    /// Like [`Self::finish`]. Only a leader can store the result, so the message stays
+    /// unacknowledged if none answers.
+    pub(super) fn finish_with_result(&self, delivery: &Delivery, result: &[u8]) -> Result<bool> {
+        let key = delivery.queue_and_offset();
+        let call = |ask: Asking<'_>, member, receipt| {
+            ask.acknowledge_with_result(member, receipt, delivery.ids(), result)
+        };
+        let finished = self.try_to_finish(&key, delivery.delivery_id(), &call, true);
+        self.note_finished();
+        finished.and_then(|was_held| self.context.view.sync_if_wanted().map(|()| was_held))
+    }
+
+    fn try_to_finish(
+        &self,
+        key: &MessageKey,
+        number: u64,
+        call: &dyn Fn(Asking<'_>, MemberEpoch, Receipt) -> Result<Option<bool>>,
+        is_done: bool,
+    ) -> Result<bool> {
+        let mut was_held = false;
+        self.call(Limit::NONE, |ask, member| {
+            let Some(receipt) = self.receipt(key, number) else {
+                return Ok(Some(was_held && is_done));
+            };
+            was_held |= self.is_in_time(key, number);
+            let answer = call(ask, member, receipt)?;
+            Ok(answer.inspect(|_| drop(self.messages.lock().forget(key, number))))
+        })
     }
 
     /// Ends the work on one message while no process can lead. The next one learns it from the

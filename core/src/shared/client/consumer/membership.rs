@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use super::ClientConsumer;
-use crate::delivery::group::{ConsumeMode, Member, Receipt, StartFrom};
+use crate::delivery::group::{ConsumeMode, ConsumerOptions, Member, Receipt, StartFrom};
 use crate::log::flush::store_closed;
 use crate::runtime::error::{Error, Result};
 use crate::shared::client::held::{Held, key_of};
@@ -13,7 +13,7 @@ use crate::shared::client::prefetch::Prefetch;
 use crate::shared::election::Asking;
 use crate::shared::leader::calls::Calls;
 use crate::shared::leader::members::{Joined, Joining, MemberEpoch};
-use crate::shared::transport::{CHECK_EVERY, Limit, WITH_CONTINUES, WITH_LEFTOVERS, milliseconds};
+use crate::shared::transport::{CHECK_EVERY, LATER_OPTIONS, Limit, WITH_LEFTOVERS, milliseconds};
 use crate::types::status::Status;
 
 /// The facts about claimed messages that a new leader does not know yet.
@@ -116,11 +116,7 @@ impl ClientConsumer {
         let ask = self.election().ask_within(limit);
         let member = MemberEpoch { id: self.id, epoch: *epoch };
         let joining = self.joining();
-        if !joining.options.continues.is_empty() && !self.leader_speaks(WITH_CONTINUES) {
-            let what = "the leader of the store has an earlier version of cairnlog, without the \
-                        option continues";
-            return Err(Error::new(Status::Unsupported, what).advise("upgrade all processes"));
-        }
+        self.check_leader_knows(&joining.options)?;
         let Some(joined) = ask.join(member, joining)? else { return Ok(false) };
         self.has_joined.store(true, Ordering::Release);
         let untold = self.take_granted(joined);
@@ -138,6 +134,17 @@ impl ClientConsumer {
             ask.stop_polls(member)?;
         }
         Ok(true)
+    }
+
+    fn check_leader_knows(&self, options: &ConsumerOptions) -> Result<()> {
+        let mut unknown = LATER_OPTIONS.into_iter().filter(|(_, from)| !self.leader_speaks(*from));
+        let Some((name, _)) = unknown.find(|(name, _)| !options.has_default(name)) else {
+            return Ok(());
+        };
+        let what = format!(
+            "the leader of the store has an earlier version of cairnlog, without the option {name}"
+        );
+        Err(Error::new(Status::Unsupported, what).advise("upgrade all processes"))
     }
 
     fn leader_speaks(&self, protocol: u32) -> bool {

@@ -1,24 +1,54 @@
-//! How a consumer sends failed messages back, also if the leader's answer is lost.
+//! How a consumer sends failed and snoozed messages back, also if the leader's answer is lost.
 
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use super::ClientConsumer;
 use crate::delivery::group::{
-    Backoff, ConsumeMode, ConsumeOrder, ConsumerOptions, Delivery, Failure, Member, RetryInDoubt,
+    Backoff, ConsumeMode, ConsumeOrder, ConsumerOptions, Delivery, Failure, Member, Reason,
+    Receipt, RetryInDoubt,
 };
 use crate::runtime::error::Result;
 use crate::shared::client::held::MessageKey;
+use crate::shared::election::Asking;
 use crate::shared::leader::calls::{Calls, Outcome};
-use crate::shared::transport::Limit;
+use crate::shared::leader::members::MemberEpoch;
+use crate::shared::transport::{Limit, milliseconds};
+
+/// The call that sends back one or more messages, each with its error.
+type Request<'r> =
+    &'r dyn Fn(Asking<'_>, MemberEpoch, Vec<(Receipt, Reason)>) -> Result<Outcome<Option<bool>>>;
 
 impl ClientConsumer {
     /// Sends messages back that failed. Returns whether the consumer still had the first.
     /// `failure` is `None` for the result of a listener.
     pub(super) fn retry(&self, deliveries: &[Delivery], failure: Option<Failure>) -> Result<bool> {
+        let pause_of = |one: &Delivery| {
+            let failure = failure.unwrap_or(Failure::Retry);
+            Backoff::least_pause(&self.options, failure, one.reconsume_times())
+        };
+        let request = |ask: Asking<'_>, member, failed| ask.retry(member, failed, failure);
+        self.send_back(deliveries, &pause_of, &request, failure.is_none())
+    }
+
+    pub(super) fn snooze_for(&self, delivery: &Delivery, delay: Duration) -> Result<bool> {
+        let request = |ask: Asking<'_>, member, mut one: Vec<(Receipt, Reason)>| {
+            ask.snooze(member, one.remove(0).0, milliseconds(delay))
+        };
+        self.send_back(std::slice::from_ref(delivery), &|_| Some(delay), &request, false)
+    }
+
+    /// `pause_of` says for how long an orderly queue pauses at least.
+    fn send_back(
+        &self,
+        deliveries: &[Delivery],
+        pause_of: &dyn Fn(&Delivery) -> Option<Duration>,
+        request: Request<'_>,
+        is_of_listener: bool,
+    ) -> Result<bool> {
         let view = &self.context.view;
         let all: Vec<_> = deliveries.iter().map(|one| (one.queue_and_offset(), one)).collect();
         all.iter().for_each(|(key, _)| self.doubt_orderly_from(key));
-        let pause = self.pause_after(&all, failure.unwrap_or(Failure::Retry));
+        let pause = self.pause_after(&all, pause_of);
         let mut was_held = false;
         let mut lost_since = None;
         let retried = self.call(Limit::NONE, |ask, member| {
@@ -35,7 +65,7 @@ impl ClientConsumer {
                 }
                 was_held |= all.iter().any(|(key, one)| self.is_in_time(key, one.delivery_id()));
                 let since = view.end_before(Limit::NONE)?;
-                match ask.retry(member, failed, failure)? {
+                match request(ask, member, failed)? {
                     Outcome::Answered(answer) => {
                         if answer == Some(true) && self.options.mode == ConsumeMode::Clustering {
                             let mut messages = self.messages.lock();
@@ -52,7 +82,7 @@ impl ClientConsumer {
             }
         });
         // After an error, the group gets the messages of a listener again.
-        if retried.is_ok() || failure.is_none() {
+        if retried.is_ok() || is_of_listener {
             let mut messages = self.messages.lock();
             for (key, one) in &all {
                 one.forget_error();
@@ -63,11 +93,11 @@ impl ClientConsumer {
         retried.and_then(|was_held| view.sync_if_wanted().map(|()| was_held))
     }
 
-    /// The message at which an orderly queue pauses if these fail now, and until when.
+    /// The message at which an orderly queue pauses if these are sent back now, and until when.
     fn pause_after<'a>(
         &self,
         failed: &'a [(MessageKey, &Delivery)],
-        failure: Failure,
+        pause_of: &dyn Fn(&Delivery) -> Option<Duration>,
     ) -> Option<(&'a MessageKey, Instant)> {
         let ConsumerOptions { order, mode, .. } = self.options;
         if (order, mode) != (ConsumeOrder::Orderly, ConsumeMode::Clustering) {
@@ -75,8 +105,7 @@ impl ClientConsumer {
         }
         failed.iter().find_map(|(key, one)| {
             self.receipt(key, one.delivery_id())?;
-            let pause = Backoff::least_pause(&self.options, failure, one.reconsume_times())?;
-            Some((key, self.election().now() + pause))
+            Some((key, self.election().now() + pause_of(one)?))
         })
     }
 

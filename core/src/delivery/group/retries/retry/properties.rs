@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 use super::transition::{Transition, Wait};
-use super::{Original, first_id};
+use super::{Original, first_id, snoozes_of};
 use crate::delivery::group::moves::properties::{can_expire, properties_of_move};
 use crate::delivery::group::moves::record::ttl_end;
 use crate::delivery::group::retries::errors::{self, errors_of};
@@ -12,19 +12,21 @@ use crate::files::codec::properties::{
     PROPERTY_CALLER_KEY, PROPERTY_DELAY, PROPERTY_DELIVERED, PROPERTY_ERROR, PROPERTY_ERRORS,
     PROPERTY_EXPIRES, PROPERTY_FIRST_OFFSET, PROPERTY_JOB, PROPERTY_MOVED,
     PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_PRIORITY, PROPERTY_REPLACES, PROPERTY_RETRY_TOPIC,
-    PROPERTY_STORED, PROPERTY_TTL_END, PROPERTY_UNIQUE, PROPERTY_UNIQUE_KEY, PropertyIter,
+    PROPERTY_SNOOZES, PROPERTY_STORED, PROPERTY_TTL_END, PROPERTY_UNIQUE, PROPERTY_UNIQUE_KEY,
+    PropertyIter,
 };
 use crate::log::commit_log::MessageView;
 use crate::types::message::Due;
 
 /// If a copy is too long, it loses these properties, in this order. [`PROPERTY_DELAY`] stands for
 /// any delay. Only if the copy still does not fit, it loses properties of the program.
-const DISPENSABLE: [&str; 13] = [
+const DISPENSABLE: [&str; 14] = [
     PROPERTY_ERRORS,
     PROPERTY_ERROR,
     PROPERTY_TTL_END,
     PROPERTY_FIRST_OFFSET,
     PROPERTY_STORED,
+    PROPERTY_SNOOZES,
     PROPERTY_JOB,
     PROPERTY_ORIGIN_MESSAGE_ID,
     PROPERTY_DELAY,
@@ -77,6 +79,9 @@ impl<'m> CopyProperties<'m> {
                     copy.set(name, value);
                 }
             }
+        }
+        if let Transition::Snooze(_) = transition {
+            copy.set(PROPERTY_SNOOZES, snoozes_of(&message.record()).saturating_add(1).to_string());
         }
         if let Transition::Continuation { .. } = transition {
             copy.leave_timer(message);
@@ -157,7 +162,12 @@ fn is_kept(name: &str, original: &Original<'_>, transition: Transition<'_>) -> b
     match name {
         // If a program has forwarded a retry, the new message still has its properties.
         PROPERTY_RETRY_TOPIC | PROPERTY_ORIGIN_MESSAGE_ID => !original.is_in_first_topic,
-        PROPERTY_ERROR | PROPERTY_STORED => transition.is_move() && !original.is_in_first_topic,
+        PROPERTY_STORED => transition.is_move() && !original.is_in_first_topic,
+        PROPERTY_ERROR => {
+            (transition.is_move() || matches!(transition, Transition::Snooze(_)))
+                && !original.is_in_first_topic
+        }
+        PROPERTY_SNOOZES => transition.is_move() || matches!(transition, Transition::Release),
         PROPERTY_TTL_END => false,
         _ => {
             !properties_that_are!(NotRetried).contains(&name)

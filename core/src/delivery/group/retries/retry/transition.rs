@@ -13,6 +13,8 @@ pub(in crate::delivery::group) enum Transition<'a> {
     Retry { wait: Wait, errors: &'a [JobError] },
     /// The last attempt has failed.
     DeadLetter { errors: &'a [JobError] },
+    /// A worker has put the job off for this time.
+    Snooze(Duration),
     /// A POP consumer of a broker has left the message unacknowledged.
     PopTimeout { retry_topic: &'a str },
     /// A consumer on a cluster has given the message back.
@@ -62,7 +64,9 @@ impl<'a> Transition<'a> {
             Self::Retry { .. } | Self::DeadLetter { .. } | Self::PopTimeout { .. } => {
                 before.saturating_add(1)
             }
-            Self::Release | Self::Move { .. } | Self::OrderlyMove { .. } => before,
+            Self::Snooze(_) | Self::Release | Self::Move { .. } | Self::OrderlyMove { .. } => {
+                before
+            }
             Self::Revival | Self::Adoption { .. } | Self::Continuation { .. } => 0,
         }
     }
@@ -70,6 +74,7 @@ impl<'a> Transition<'a> {
     pub(super) fn wait(self) -> Option<Wait> {
         match self {
             Self::Retry { wait, .. } => Some(wait),
+            Self::Snooze(delay) => Some(Wait::Time(delay)),
             _ => None,
         }
     }

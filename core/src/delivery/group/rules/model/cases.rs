@@ -13,6 +13,7 @@ fn holder() -> DeliveryLease {
         is_listener: false,
         in_flight: None,
         admission: None,
+        place: None,
         is_prefetched: false,
         is_started: true,
     }

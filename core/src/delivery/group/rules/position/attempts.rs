@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use super::{MemberId, Position};
+use super::{MemberId, Position, last_of};
 use crate::delivery::group::retries::errors;
 use crate::types::jobs::JobError;
 
@@ -34,7 +34,21 @@ impl Position {
 
     /// The queue offsets of the messages that have failed in an orderly queue, sorted.
     pub(in crate::delivery::group) fn failed(&self) -> impl Iterator<Item = u64> {
+        let failed = self.attempts.range(self.committed()..).filter(|(_, count)| **count > 0);
+        failed.map(|(offset, _)| *offset)
+    }
+
+    /// Like [`Self::failed`], but also those that were snoozed. The queue pauses for these.
+    pub(in crate::delivery::group) fn delayed(&self) -> impl Iterator<Item = u64> {
         self.attempts.range(self.committed()..).map(|(offset, _)| *offset)
+    }
+
+    /// Notes that an unacknowledged message of an orderly queue is snoozed.
+    pub(in crate::delivery::group) fn note_snooze(&mut self, offset: u64) {
+        if let Some(message) = self.unacknowledged.get(offset) {
+            self.attempts.entry(last_of(message.end)).or_default();
+            self.save_attempts();
+        }
     }
 
     /// The queue offsets of the unacknowledged messages of a member.

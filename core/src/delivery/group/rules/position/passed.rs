@@ -50,23 +50,22 @@ impl Position {
     /// Lets the members read the kept messages again, and skip those that none of them wants.
     pub(in crate::delivery::group) fn forget_kept(&mut self) {
         self.waiting.reconsider_all();
+        self.blocked.clear();
     }
 
     /// Notes when the TTL of a kept message ends. If it has ended, skips the message and returns
-    /// true. A message that was delivered does not expire.
+    /// true.
     pub(in crate::delivery::group) fn expire_kept(
         &mut self,
         offsets: &Range<u64>,
         ttl_end: Instant,
         now: Instant,
     ) -> bool {
-        if !self.waiting.all().contains(offsets.start)
-            || self.history.was_delivered(offsets.start)
-            || self.attempts_of(offsets) > 0
-        {
+        if !self.waiting.all().contains(offsets.start) || !self.can_expire(offsets) {
             return false;
         }
         if ttl_end <= now {
+            self.note_expired(offsets);
             return self.skip(offsets.clone()) > 0;
         }
         self.forget_expiries();

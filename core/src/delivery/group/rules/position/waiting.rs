@@ -27,6 +27,10 @@ impl Waiting {
         &self.all
     }
 
+    pub(super) fn is_kept(&self, offset: u64) -> bool {
+        self.kept.contains(offset)
+    }
+
     pub(super) fn unread_by(&mut self, interest: InterestId) -> &mut OffsetSet {
         self.unread.entry(interest).or_insert_with(|| self.all.difference(&self.postponed))
     }

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Instant;
 
-use super::{GroupState, OTHERS};
+use super::{Address, GroupState, OTHERS};
 use crate::delivery::filter::Filter;
 use crate::delivery::group::rules::position::MemberId;
 use crate::log::commit_log::MessageView;
@@ -54,6 +54,14 @@ impl GroupState {
     ) -> bool {
         let queue = self.queues.get_mut(queue_index);
         queue.is_some_and(|queue| queue.position.expire_kept(offsets, ttl_end, now))
+    }
+
+    /// Notes that an unacknowledged message is about to be skipped, because its TTL has ended.
+    pub(in crate::delivery::group) fn note_expired(&mut self, known: Address) {
+        let (queue_index, offset, _) = self.resolve(known);
+        if let Some(queue) = self.queues.get_mut(queue_index) {
+            queue.position.note_held_as_expired(offset);
+        }
     }
 
     /// The filter for which a message of a topic waits, if no member wants the message. Returns one

@@ -64,7 +64,7 @@ impl GroupState {
         self.queues.get(queue_index)?.paused_until
     }
 
-    /// Continues the backoff of an orderly queue, if it still has a failed job, moved or not.
+    /// Continues the backoff of an orderly queue, if it still has the job that has caused it.
     pub(in crate::delivery::group) fn resume_backoff(
         &mut self,
         queue_index: usize,
@@ -72,7 +72,7 @@ impl GroupState {
     ) {
         let moved = self.queues.get(queue_index).and_then(|queue| queue.moved);
         for index in moved.into_iter().chain([queue_index]) {
-            if self.position(index).is_some_and(|at| at.failed().next().is_some()) {
+            if self.position(index).is_some_and(|at| at.delayed().next().is_some()) {
                 self.pause(index, until);
             }
         }

@@ -49,7 +49,7 @@ impl GroupState {
     ) -> Vec<usize> {
         let waits = |queue: &Queue| {
             queue.paused_until.is_some_and(|until| until > now)
-                && queue.position.failed().any(|at| is_meant(&queue.key.0, queue.key.1, at))
+                && queue.position.delayed().any(|at| is_meant(&queue.key.0, queue.key.1, at))
         };
         self.queues.iter().enumerate().filter(|(_, it)| waits(it)).map(|(at, _)| at).collect()
     }

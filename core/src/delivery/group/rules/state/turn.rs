@@ -35,7 +35,7 @@ pub(in crate::delivery::group) struct Turn {
     /// The index of the queue to read next, if this one has nothing for the member.
     pub(in crate::delivery::group) source: Option<usize>,
     pub(in crate::delivery::group) purpose: Purpose,
-    interest: InterestId,
+    pub(super) interest: InterestId,
     pub(in crate::delivery::group) epoch: u32,
     /// The queue offsets that the member may read. None of them is running.
     pub(in crate::delivery::group) free: Range<u64>,
@@ -95,8 +95,9 @@ impl GroupState {
             refusal.has_passed_queue = false;
             refusal.needs_new_round = false;
         }
-        if self.members.get(&member).is_some_and(Member::is_full) || self.room() == 0 {
-            // Its unacknowledged messages can be from queues of other members.
+        let is_full = self.members.get(&member).is_some_and(Member::is_full) || self.room() == 0;
+        if is_full || self.key_limits.are_set() {
+            // The unacknowledged messages that count can be in queues of other members.
             for queue in &mut self.queues {
                 self.generation += u64::from(queue.position.expire(now));
             }
@@ -150,6 +151,7 @@ impl GroupState {
         let is_plain = |member: &Member| member.limits.is_none() && member.levels.len() <= 1;
         !self.is_orderly
             && !self.limits.are_set()
+            && !self.key_limits.are_set()
             && self.members.get(&member).is_some_and(is_plain)
     }
 
@@ -164,6 +166,7 @@ impl GroupState {
             return Next::Nothing;
         }
         let Some(allowed) = self.allowed(now) else { return Next::Busy };
+        self.open_freed_keys();
         let (Some(state), Some(queue)) =
             (self.members.get_mut(&member), self.queues.get_mut(queue_index))
         else {
@@ -197,6 +200,7 @@ impl GroupState {
         if room == 0 || waits || queue.paused_until.is_some_and(|until| until > now) {
             return Next::Nothing;
         }
+        queue.position.unblock_next(*interest, &self.key_places);
         let mut free = queue.position.free(*interest);
         if queue.source().is_some_and(|(topic, _)| !state.interests.contains_key(topic)) {
             // Among the moved jobs of another topic, only what their consumers have left can be for

@@ -174,7 +174,7 @@ public final class Consumer extends NativeHandle {
    *     unacknowledged
    */
   public boolean retryLater(Delivery delivery) {
-    return fail(delivery, Delivery.Ending.FAILED, Native::consumerRetryLater);
+    return endWithAppend(delivery, Delivery.Ending.FAILED, Native::consumerRetryLater);
   }
 
   /**
@@ -202,7 +202,7 @@ public final class Consumer extends NativeHandle {
   }
 
   /** Ends an attempt with a call that appends, and so can wait for a sync. */
-  boolean fail(Delivery delivery, Delivery.Ending ending, Answer answer) {
+  boolean endWithAppend(Delivery delivery, Delivery.Ending ending, Answer answer) {
     return store.call(opened -> end(delivery, ending, answer));
   }
 

@@ -1,6 +1,9 @@
 package io.cairnlog;
 
+import java.nio.ByteBuffer;
+import java.time.Duration;
 import java.util.List;
+import java.util.Optional;
 import java.util.OptionalLong;
 
 /**
@@ -50,6 +53,49 @@ public final class ConsumerGroups {
   public PushConsumer pushConsumer(
       ConsumerOptions options, PushOptions push, MessageListener listener) {
     return PushConsumer.start(store, options, push, listener);
+  }
+
+  /**
+   * Waits until a group has finished a job, and returns what its worker has given to {@link
+   * Delivery#acknowledgeWithResult}. All callers get the same result, also if the job runs twice.
+   *
+   * @param id the id of the job, from the result of its append, a delivery or an outbox
+   * @param limit the longest time to wait
+   * @return empty if the job has finished without a result
+   * @throws CairnException {@link Status#WAIT_TIMEOUT} if the time runs out; {@link
+   *     Status#INTERRUPTED} if the thread is interrupted; {@link Status#JOB_DEAD}, {@link
+   *     Status#JOB_CANCELLED} or {@link Status#JOB_EXPIRED} as soon as the job has ended in this
+   *     way; {@link Status#JOB_UNKNOWN} if the store has neither the job nor its result
+   */
+  public Optional<byte[]> result(String group, String id, Duration limit) {
+    byte[] groupBytes = Wire.utf8(group);
+    byte[] idBytes = Wire.utf8(id);
+    long start = System.nanoTime();
+    while (true) {
+      ByteBuffer polled =
+          Wire.reader(store.call(handle -> Native.storePollResult(handle, groupBytes, idBytes)));
+      long wait = polled.getLong();
+      if (wait == 0) {
+        return Wire.readFlag(polled) ? Optional.of(Wire.readBytes(polled)) : Optional.empty();
+      }
+      if (!mayHaveEnded(wait, limit.minusNanos(System.nanoTime() - start))) {
+        boolean isInterrupted = Thread.currentThread().isInterrupted();
+        Status status = isInterrupted ? Status.INTERRUPTED : Status.WAIT_TIMEOUT;
+        String why = isInterrupted ? "the thread was interrupted" : "the time ran out";
+        throw new CairnException.Failure(status, why + " before job " + id + " was finished")
+            .toException();
+      }
+    }
+  }
+
+  /** Waits until it is time to look at a job again, and releases the wait. */
+  private static boolean mayHaveEnded(long wait, Duration limit) {
+    try {
+      return Waiting.waits(limit)
+          && Waiting.inSlices(limit, ms -> Native.resultWaitFor(wait, ms) ? true : null) != null;
+    } finally {
+      Native.resultWaitRelease(wait);
+    }
   }
 
   // `make generated` writes from here on, from tools/bindings/table.py.

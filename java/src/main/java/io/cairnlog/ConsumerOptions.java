@@ -323,6 +323,24 @@ public final class ConsumerOptions {
     }
 
     /**
+     * How many jobs with the same first key the group runs at once, in all processes together. Jobs
+     * without a key have no limit. The lowest limit of the present consumers counts. 0 means no
+     * limit. Default 0.
+     */
+    public Builder keyMaxInFlight(int value) {
+      return set("key_max_in_flight", value);
+    }
+
+    /**
+     * Like {@code key_max_in_flight}, for single topics, as in {@code mails=2,texts=1}. The jobs of
+     * such a topic have only this limit, and count only among themselves. Topics with limits of at
+     * least 1; default none.
+     */
+    public Builder topicKeyMaxInFlight(String value) {
+      return set("topic_key_max_in_flight", value);
+    }
+
+    /**
      * The rate limit of the whole group, in messages per sliding window, as in {@code 10/m} or
      * {@code 5/30s}. The lowest rate of the present consumers counts. Empty means no limit. At
      * least 1 in 1 ms to 100 years; default none.
@@ -380,6 +398,14 @@ public final class ConsumerOptions {
      */
     public Builder suspendQueueMs(long value) {
       return set("suspend_queue_ms", value);
+    }
+
+    /**
+     * For how long the store keeps the results that this consumer stores. 1 ms to 100 years;
+     * default 86400000 ms.
+     */
+    public Builder resultTtlMs(long value) {
+      return set("result_ttl_ms", value);
     }
   }
 }

@@ -4,19 +4,20 @@ import static java.nio.charset.StandardCharsets.UTF_8;
 
 import java.nio.ByteBuffer;
 import java.time.Duration;
+import java.util.Objects;
 import java.util.Optional;
 
 /** A message that a consumer got. It stays valid, also after its attempt has ended. */
 public final class Delivery {
   /** How the program has ended an attempt. */
   public enum Ending {
-    /** With {@link Delivery#acknowledge}. */
+    /** With {@link Delivery#acknowledge()}, with or without a result. */
     ACKNOWLEDGED,
     /** With {@link Delivery#retryLater}. After the last attempt, the message is a dead letter. */
     FAILED,
     /** With {@link Delivery#giveUp}. */
     GIVEN_UP,
-    /** With {@link Delivery#giveBack}. */
+    /** With {@link Delivery#giveBack} or {@link Delivery#snooze}. */
     GIVEN_BACK
   }
 
@@ -106,6 +107,39 @@ public final class Delivery {
   }
 
   /**
+   * Stores the result of the job for {@link ConsumerGroups#result}, and acknowledges the message.
+   * If the job has a result from an earlier run, that one stays. It works in a listener, too.
+   *
+   * <p>The store keeps the result for {@link ConsumerOptions.Builder#resultTtl}. The call waits
+   * like an append, but can use the space that a full disk keeps for finishing jobs.
+   *
+   * @return false if the attempt has already ended
+   * @throws CairnException as an append; {@link Status#UNSUPPORTED} on a cluster
+   */
+  public boolean acknowledgeWithResult(byte[] result) {
+    Objects.requireNonNull(result, "result");
+    return consumer.endWithAppend(
+        this,
+        Ending.ACKNOWLEDGED,
+        (member, given, at) -> Native.batchAcknowledgeWithResult(given, at, result));
+  }
+
+  /**
+   * Schedules the job again. This does not count as a failed attempt, and the job keeps its id,
+   * priority, unique key and errors. An orderly queue waits for it. It works in a listener, too.
+   *
+   * @param delay the time from now, in milliseconds; at least zero
+   * @return false if the attempt has already ended
+   * @throws CairnException {@link Status#INVALID_ARGUMENT} for a broadcasting consumer; otherwise
+   *     as {@link #retryLater}
+   */
+  public boolean snooze(Duration delay) {
+    long delayMs = delay.toMillis();
+    return consumer.endWithAppend(
+        this, Ending.GIVEN_BACK, (member, given, at) -> Native.batchSnooze(given, at, delayMs));
+  }
+
+  /**
    * Tells the group that the message failed, and when its retry is due. Otherwise like {@link
    * Consumer#retryLater}. It works in a listener, too.
    *
@@ -119,7 +153,7 @@ public final class Delivery {
    */
   public boolean retryLater(Duration delay) {
     long delayMs = delay.toMillis();
-    return consumer.fail(
+    return consumer.endWithAppend(
         this, Ending.FAILED, (member, given, at) -> Native.batchRetryAfter(given, at, delayMs));
   }
 
@@ -131,7 +165,7 @@ public final class Delivery {
    * @throws CairnException as {@link Consumer#retryLater}
    */
   public boolean giveUp() {
-    return consumer.fail(
+    return consumer.endWithAppend(
         this, Ending.GIVEN_UP, (member, given, at) -> Native.batchGiveUp(given, at));
   }
 

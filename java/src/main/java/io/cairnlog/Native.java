@@ -4,7 +4,7 @@ package io.cairnlog;
 /** The native methods of the engine. */
 final class Native {
   /** A hash of these methods and the version of their formats. The library must have the same. */
-  static final int ABI_VERSION = 260998553;
+  static final int ABI_VERSION = 1547323247;
 
   private Native() {}
 
@@ -126,6 +126,16 @@ final class Native {
   static native boolean consumerGiveBack(long consumer, long batch, int index);
 
   static native boolean batchRetryAfter(long batch, int index, long delayMs);
+
+  static native boolean batchSnooze(long batch, int index, long delayMs);
+
+  static native boolean batchAcknowledgeWithResult(long batch, int index, byte[] result);
+
+  static native byte[] storePollResult(long store, byte[] group, byte[] id);
+
+  static native boolean resultWaitFor(long wait, long limitMs);
+
+  static native void resultWaitRelease(long wait);
 
   static native boolean batchGiveUp(long batch, int index);
 

@@ -124,6 +124,17 @@ public enum Status {
    * offset of the error is the next queue offset of the queue.
    */
   CONFLICT(119),
+  /** The job has no result, because it is a dead letter. The text has its last error. */
+  JOB_DEAD(120),
+  /** The job has no result, because it was cancelled, replaced or purged. */
+  JOB_CANCELLED(121),
+  /** The job has no result, because its TTL ended before a worker took it. */
+  JOB_EXPIRED(122),
+  /**
+   * The store has neither the job nor a result of it. It never had the job, retention has deleted
+   * it, or the time to keep its result is over.
+   */
+  JOB_UNKNOWN(123),
   /** A system call failed. The error has the operating system's error number. */
   IO(200),
   /** The disk or the quota is full. Nothing was stored. Appends work again when there is room. */

@@ -1,5 +1,6 @@
 package io.cairnlog;
 
+import static org.junit.jupiter.api.Assertions.assertArrayEquals;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
@@ -97,6 +98,33 @@ class JobsTest extends StoreTestCase {
       assertFalse(groups.retryDeadLetter(GROUP, id));
       assertEquals(JobState.FINISHED, groups.jobState(GROUP, id));
       refused(Status.INVALID_ARGUMENT, () -> groups.jobState(GROUP, "no id"));
+    }
+  }
+
+  @Test
+  void snoozesAndResults() throws Exception {
+    try (CairnStore store = openJobs(directory);
+        Consumer worker = store.groups().consumer(of(GROUP).keyMaxInFlight(1).build())) {
+      ConsumerGroups groups = store.groups();
+      String id = append(store, message("mail"));
+      refused(Status.WAIT_TIMEOUT, () -> groups.result(GROUP, id, Duration.ofMillis(1)));
+      Thread.currentThread().interrupt();
+      refused(Status.INTERRUPTED, () -> groups.result(GROUP, id, LONG));
+      assertTrue(Thread.interrupted());
+      FutureTask<byte[]> caller =
+          new FutureTask<>(() -> groups.result(GROUP, id, LONG).orElseThrow());
+      new Thread(caller).start();
+      assertTrue(take(worker).snooze(Duration.ofMillis(1)));
+      Delivery again = take(worker);
+      assertEquals(0, again.reconsumeTimes());
+      assertTrue(again.acknowledgeWithResult(new byte[] {4, 2}));
+      assertArrayEquals(new byte[] {4, 2}, caller.get());
+
+      String plain = append(store, message("plain"));
+      assertTrue(take(worker).acknowledge() && groups.result(GROUP, plain, LONG).isEmpty());
+      String dead = append(store, message("dead"));
+      assertTrue(take(worker).giveUp());
+      refused(Status.JOB_DEAD, () -> groups.result(GROUP, dead, LONG));
     }
   }
 
