@@ -201,6 +201,11 @@ site: programs
 frameworks: python-package
 	$(pytest)
 
+# Runs the example with FastAPI for 300 customers, and kills its workers.
+webhooks: in_network = $(loopback)
+webhooks: python-package
+	$(pytest)
+
 # Tests the starter on Spring Boot 3 and 4, and kills and stops its example application. On Boot 4,
 # the example also gets a full disk and a stopped leader. Needs Java 17.
 spring: in_network = $(loopback)

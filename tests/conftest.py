@@ -45,6 +45,7 @@ PARTS_OF_FILES = {
     "cluster/test_two_masters.py": "cluster.two-masters",
     "cluster/*.py": "cluster.frameworks",
     "mixed/*.py": "mixed-versions",
+    "frameworks/test_webhooks.py": "webhooks",
     "frameworks/*.py": "frameworks",
     "spring/*.py": "spring.boot-4",
     "*": "project",

@@ -48,9 +48,14 @@ class Cairnlog(Queue):
     def append(self, job: Job) -> None:
         self.store.append(NAME, json.dumps(job))
 
+    def keys_of(self, job: Job) -> list[str] | None:
+        return None
+
     def append_many(self, jobs: list[Job]) -> None:
         message = importlib.import_module("cairnlog").Message
-        self.store.append_many([message(NAME, json.dumps(job)) for job in jobs])
+        self.store.append_many(
+            [message(NAME, json.dumps(job), keys=self.keys_of(job)) for job in jobs]
+        )
 
     def subscribe(self) -> None:
         self.consumer = self.store.consumer(GROUP, NAME)
@@ -70,6 +75,23 @@ class CairnlogShared(Cairnlog):
 
     def subscribe(self) -> None:
         self.consumer = self.store.consumer(GROUP, NAME, start_from="first", max_per_poll=1)
+
+
+class CairnlogWithKeys(Cairnlog):
+    """The jobs belong to 300 customers in turn."""
+
+    def __init__(self, **consumer_options: int) -> None:
+        super().__init__(preset="jobs")
+        self.consumer_options = consumer_options
+
+    def keys_of(self, job: Job) -> list[str]:
+        return [str(job["number"] % 300)]
+
+    def append(self, job: Job) -> None:
+        self.store.append(NAME, json.dumps(job), keys=self.keys_of(job))
+
+    def subscribe(self) -> None:
+        self.consumer = self.store.consumer(GROUP, NAME, **self.consumer_options)
 
 
 class Huey(Queue):
@@ -157,6 +179,8 @@ QUEUES: dict[str, Callable[[], Queue]] = {
     "preset": partial(Cairnlog, preset="jobs"),
     "preset-sync": partial(Cairnlog, preset="jobs", flush_mode="sync"),
     "shared": CairnlogShared,
+    "keys": CairnlogWithKeys,
+    "keys-limited": partial(CairnlogWithKeys, key_max_in_flight=2),
     "huey": partial(Huey, fsync=False),
     "huey-sync": partial(Huey, fsync=True),
     "honker": Honker,

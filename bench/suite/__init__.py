@@ -5,12 +5,13 @@ A module in `PARTS` has two functions. `cases(context)` lists the cases that are
 name. A module that compares cairnlog with other stores lists them in `PEERS`.
 """
 
-from . import appends, behind, jobs, languages, processes, states, streams, tasks
+from . import appends, behind, celery, jobs, languages, processes, states, streams, tasks
 
 PARTS = {
     "appends": appends,
     "jobs": jobs,
-    "celery": tasks,
+    "tasks": tasks,
+    "celery": celery,
     "processes": processes,
     "behind": behind,
     "languages": languages,

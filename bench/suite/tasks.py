@@ -1,51 +1,51 @@
-"""Measures Celery on cairnlog and on Redis. `bench/programs/celery_tasks.py` describes a round."""
+"""Measures the results of tasks beside huey, and what a limit for each key costs.
+
+`bench/programs/task_results.py` and `bench/programs/jobs.py` describe the rounds.
+"""
 
 from __future__ import annotations
 
 import functools
 
-from . import figures, peers
+from . import figures, jobs, peers
 from .cases import Case, Context, Results, run_program
 from .peers import Peer
 from .syncs import Result
 
-GROUP = "Celery"
-REDIS = Peer("celery", "Celery 5.7.0 on Redis", "Python", server="redis-server")
-PEERS = [REDIS]
-OURS, FLOOR = f"{GROUP}: cairnlog", "Celery's transport in memory"
-# The name of a row, its unit, and its figure in the result of a round.
-FIGURES = [
-    ("a backlog is finished", "tasks/s", "drained_per_second"),
-    ("tasks with results", "tasks/s", "results_per_second"),
-    ("a client enqueues tasks", "tasks/s", "enqueued_per_second"),
-    ("from an enqueue to its result, median", "us", "p50_us"),
-]
-TASKS_PER_SECOND = 1250
+GROUP = "tasks"
+HUEY = Peer("huey", "huey 3.5.5 with its consumer", "Python")
+PEERS = [HUEY]
+OURS = f"{GROUP}: cairnlog"
+LIMITED, FLOOR = f"{GROUP}: a limit for each key", "the same jobs without a limit"
+# The name of a row, and its figure in the result of a round.
+WAITS = [("median", "p50_us"), ("longest", "max_us")]
 
 
-def measure(broker: str, context: Context) -> Result:
-    count = round(TASKS_PER_SECOND * context.seconds)
-    return run_program(context, "celery_tasks.py", [broker, str(count)], is_pinned=False)
+def measure(library: str, context: Context) -> Result:
+    return run_program(context, "task_results.py", [library, str(context.seconds)], is_pinned=False)
 
 
 def cases(context: Context) -> list[Case]:
-    """One case for each broker, or none if Celery is missing."""
-    if not peers.present(context, PEERS):
-        return []
-    return [
-        Case(OURS, functools.partial(measure, "cairnlog"), GROUP),
-        Case(FLOOR, functools.partial(measure, "memory"), GROUP),
-        peers.case(REDIS, GROUP, functools.partial(measure, "redis")),
-    ]
+    """One case for each library, and for the jobs with and without a limit."""
+    made = [Case(OURS, functools.partial(measure, "cairnlog"), GROUP)]
+    for name, word in [(LIMITED, "keys-limited"), (FLOOR, "keys")]:
+        queue = jobs.Queue(word, is_durable=False)
+        made.append(Case(name, functools.partial(jobs.measure, queue), GROUP))
+    if peers.present(context, PEERS):
+        made.append(peers.case(HUEY, GROUP, functools.partial(measure, "huey")))
+    return made
 
 
 def rows(context: Context, results: Results) -> list[figures.Row]:
-    """One row for each figure. The transport in memory has no results across processes."""
+    """One row for each figure."""
     made = []
-    for title, unit, figure in FIGURES if peers.present(context, PEERS) else []:
+    for title, figure in WAITS:
         values = [result[figure] for result in results[OURS]]
-        floors = [result[figure] for result in results[FLOOR] if figure in result]
-        row = figures.row(f"{GROUP}: {title}", unit, values, FLOOR, floors)
-        peers.add(row, REDIS, results[peers.case_name(REDIS, GROUP)], figure)
-        made.append(row)
-    return made
+        made.append(figures.row(f"from the enqueue of a task to its result, {title}", "us", values))
+        if peers.present(context, PEERS):
+            peers.add(made[-1], HUEY, results[peers.case_name(HUEY, GROUP)], figure)
+    rates, floors = (
+        [it["finished_per_second"] for it in results[name]] for name in (LIMITED, FLOOR)
+    )
+    title = "4 worker processes finish empty jobs of 300 keys, with a limit for each"
+    return [*made, figures.row(title, "jobs/s", rates, FLOOR, floors)]

@@ -35,7 +35,7 @@ once. They get a message with a ``delay`` or ``deliver_at`` later, and the messa
 Jobs. With ``preset="jobs"`` the store is a job queue for any number of processes.
 :meth:`Store.backlog` counts its jobs, :meth:`Store.jobs` lists them, and :meth:`Store.pause` holds
 them back. :mod:`cairnlog.testing` works them off in your tests. With an :class:`Outbox`, a job
-commits together with the rows of your database.
+commits together with the rows of your database. :class:`Tasks` runs your functions as jobs.
 
 Other processes. They can read the store at the same time (:meth:`Store.open_reader`).
 :func:`backup` copies it while it is in use.
@@ -110,7 +110,12 @@ from .errors import (
     InternalError,
     InvalidArgumentError,
     InvalidMessageError,
+    JobCancelledError,
+    JobDeadError,
+    JobExpiredError,
+    JobUnknownError,
     LockedError,
+    NoResultError,
     OffsetError,
     OutcomeUnknownError,
     StateError,
@@ -126,6 +131,7 @@ from .outcome import ReadOutcome
 from .progress import RecoveryPhase
 from .push import PushConsumer
 from .status import Status
+from .tasks import Tasks
 from .transaction import TransactionAnswer
 
 __all__ = [
@@ -154,16 +160,21 @@ __all__ = [
     "InternalError",
     "InvalidArgumentError",
     "InvalidMessageError",
+    "JobCancelledError",
+    "JobDeadError",
     "JobError",
+    "JobExpiredError",
     "JobInfo",
     "JobPage",
     "JobState",
+    "JobUnknownError",
     "ListenerState",
     "LockedError",
     "MappedBytes",
     "Message",
     "MessageView",
     "Metrics",
+    "NoResultError",
     "OffsetError",
     "Outbox",
     "OutboxMetrics",
@@ -190,6 +201,7 @@ __all__ = [
     "StoreReader",
     "StoreStats",
     "Tail",
+    "Tasks",
     "TopicStats",
     "Transaction",
     "TransactionAnswer",

@@ -34,7 +34,7 @@ _UNIQUE_KEY = "UNIQ_KEY"
 _SPECIAL = re.compile(r"[^A-Za-z0-9_-]")
 _DELETED = 1
 _MAX_CHANGES = 256
-_TRANSIENT = (
+TRANSIENT = (
     BusyError,
     FencedError,
     FlushTimeoutError,
@@ -71,7 +71,11 @@ def open_store(path: str | os.PathLike[str], options: Mapping[str, Any]) -> Stor
         return _stores[name]
 
 
-def with_retries(call: Callable[[], _Value], gives_up: Callable[[], bool] = bool) -> _Value:
+def with_retries(
+    call: Callable[[], _Value],
+    gives_up: Callable[[], bool] = bool,
+    transient: tuple[type[Error], ...] = TRANSIENT,
+) -> _Value:
     """Repeats a call while the store refuses it for a reason that can pass, such as a full disk.
 
     Raises the last error as soon as `gives_up` returns True.
@@ -80,7 +84,7 @@ def with_retries(call: Callable[[], _Value], gives_up: Callable[[], bool] = bool
     while True:
         try:
             return call()
-        except _TRANSIENT as error:
+        except transient as error:
             if gives_up():
                 raise
             if backoff == first:

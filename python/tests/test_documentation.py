@@ -31,6 +31,7 @@ def doctests() -> list[doctest.DocTest]:
         cairnlog.aio,
         cairnlog._aio_consumers,
         cairnlog.outbox,
+        cairnlog.tasks,
         cairnlog.testing,
         errors,
         job_state,

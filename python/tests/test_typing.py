@@ -1,4 +1,4 @@
-"""Type checkers know the options."""
+"""Type checkers know the options, and the arguments and results of tasks."""
 
 import ast
 import subprocess
@@ -15,16 +15,29 @@ CALLS = [
     ('Store.open("data", flush_mode="synced")', 'expected "Literal['),
     ('Store.open_reader("data", check_crc="yes")', 'argument "check_crc"'),
     ('aio.AsyncStore.open("data", flush_mod="sync")', 'argument "flush_mod"'),
+    ('text: str = add.using(delay="1h").enqueue(1).result()', ""),
+    ('add.enqueue("1")', 'incompatible type "str"; expected "int"'),
+    ("number: int = add.enqueue(1).result()", 'expression has type "str"'),
+    ("data: bytes = fetch.enqueue(url='a').result()", ""),
+    ("fetch.using(priority=1).enqueue(uri='a')", 'argument "uri"'),
+    ("called: bytes = fetch('a')", 'expression has type "Coroutine'),
 ]
+BEGINNING = """from cairnlog import Store, Tasks, aio
+tasks = Tasks("data")
+@tasks.task
+def add(number: int) -> str: return ""
+@tasks.task(max_retries=1)
+async def fetch(url: str) -> bytes: return b""
+""".splitlines()
 
 
 def test_a_wrong_option_is_an_error() -> None:
-    program = "\n".join(["from cairnlog import Store, aio", *(call for call, _ in CALLS)])
+    program = "\n".join([*BEGINNING, *(call for call, _ in CALLS)])
     command = [sys.executable, "-m", "mypy", "--config-file=", "-c", program]
     checked = subprocess.run(command, capture_output=True, text=True, check=False)
     errors = [line for line in checked.stdout.splitlines() if ": error: " in line]
     assert all(error.startswith("<string>:") for error in errors), checked.stdout
-    for number, (call, complaint) in enumerate(CALLS, 2):
+    for number, (call, complaint) in enumerate(CALLS, len(BEGINNING) + 1):
         said = "\n".join(error for error in errors if error.startswith(f"<string>:{number}:"))
         assert complaint in said and bool(complaint) == bool(said), f"{call}: {checked.stdout}"
 

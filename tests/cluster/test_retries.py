@@ -12,6 +12,7 @@ from contextlib import ExitStack
 import pytest
 
 import cairnlog
+from cairnlog.tasks import Snooze, current_job
 from cluster_jobs import crash, take, texts
 from delaying_proxy import far_away
 from harness.build_outputs import built
@@ -215,3 +216,23 @@ def test_a_far_worker_gets_each_priority_in_order_and_its_retries(cluster, store
         assert texts(jobs) == ["9", "4", "0"]
         assert jobs[-1].retry_later()
         assert texts(take(worker, 1)) == ["0"]
+
+
+def test_tasks_run_without_results_and_the_retry_of_an_unknown_one_waits(store):
+    old, new = (cairnlog.Tasks(store, group="functions") for _ in range(2))
+    old.task(lambda: None, name="known")
+    attempts = []
+
+    @new.task(retry_delays=["1s"])
+    def added(number: int) -> int:
+        attempts.append(current_job().reconsume_times)
+        if len(attempts) < 3:
+            raise ConnectionError if len(attempts) == 1 else Snooze("1s")
+        return number
+
+    with old.worker(), new.worker():
+        handle = added.using(priority=9).enqueue(7)
+        with pytest.raises(cairnlog.UnsupportedError, match="result"):
+            handle.result()
+        wait_for(lambda: len(attempts) == 3)
+    assert attempts == [0, 1, 1]

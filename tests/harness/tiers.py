@@ -128,6 +128,7 @@ TIERS: dict[str, tuple[Part, ...]] = {
         Part("site", _PROGRAMS, needs=("java", "chromium", "doxygen")),
         Part("browser", _PACKAGE, needs=("chromium",)),
         Part("frameworks", _PACKAGE),
+        Part("webhooks", _PACKAGE),
         Part("celery-oldest", _PACKAGE),
         Part("loom"),
         Part("without-cluster"),

@@ -19,6 +19,7 @@ nav:
   - Concepts: concepts.md
   - Languages:
       - Python: python.md
+      - tasks.md
       - Django: django.md
       - Celery: celery.md
       - Java: java.md
@@ -51,6 +52,7 @@ nav:
           - cairnlog.outbox: reference/python/cairnlog.outbox.md
           - cairnlog.prometheus: reference/python/cairnlog.prometheus.md
           - cairnlog.pytest_plugin: reference/python/cairnlog.pytest_plugin.md
+          - cairnlog.tasks: reference/python/cairnlog.tasks.md
           - cairnlog.testing: reference/python/cairnlog.testing.md
       - Java: reference/java.md
       - C and C++: reference/c.md

@@ -30,6 +30,7 @@ MODULES = (
     "outbox",
     "prometheus",
     "pytest_plugin",
+    "tasks",
     "testing",
 )
 BUTTONS = {

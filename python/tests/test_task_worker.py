@@ -1,0 +1,108 @@
+"""`python -m cairnlog worker`."""
+
+import contextlib
+import os
+import signal
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from conftest import LONG, wait_until
+
+APP = """
+import os, pathlib, time
+import cairnlog
+
+tasks = cairnlog.Tasks("store")
+
+@tasks.task
+def hold(name: str) -> int:
+    pathlib.Path(f"{name}.part").write_text(str(os.getpid()))
+    os.rename(f"{name}.part", name)
+    while os.path.exists(name):
+        time.sleep(0.005)
+    return os.getpid()
+"""
+COMMAND = [sys.executable, "-m", "cairnlog", "worker"]
+
+
+@pytest.fixture
+def store(open_store, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("app.py").write_text(APP)
+    return open_store(preset="jobs")
+
+
+@contextlib.contextmanager
+def worker(*flags):
+    command = [*COMMAND, "app:tasks", *flags]
+    with subprocess.Popen(command, stderr=subprocess.PIPE, text=True, process_group=0) as process:
+        try:
+            yield process
+        finally:
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(process.pid, signal.SIGKILL)
+
+
+def begun(name):
+    """Returns the process that runs a job."""
+    wait_until(Path(name).exists)
+    return int(Path(name).read_text())
+
+
+def wait_for_line(process, text):
+    assert any(text in line for line in process.stderr)
+
+
+@pytest.mark.parametrize("processes", ["1", "2"])
+def test_a_signal_lets_running_jobs_finish(store, processes):
+    running = store.append("hold", {"name": "running"}).id
+    with worker("--processes", processes) as process:
+        pid = begun("running")
+        os.killpg(process.pid, signal.SIGTERM)
+        wait_for_line(process, "waiting for running jobs: 1")
+        os.remove("running")
+        assert process.wait(LONG) == 0
+    assert store.result("tasks", running, 0) == b"%d" % pid
+
+
+@pytest.mark.parametrize("flags", [["--processes", "2"], ["--grace", "0.1"]])
+def test_a_second_signal_or_the_end_of_the_grace_gives_jobs_back(store, flags):
+    id = store.append("hold", {"name": "endless"}).id
+    with worker(*flags) as process:
+        begun("endless")
+        process.terminate()
+        wait_for_line(process, "waiting for running jobs: 1")
+        if "--grace" not in flags:
+            process.terminate()
+        assert process.wait(LONG) == 0
+    job = store.job("tasks", id)
+    assert (job.state.name, job.attempts) == ("READY", 0)
+
+
+def test_a_process_that_dies_is_replaced_and_all_end_with_their_parent(store):
+    store.append("hold", {"name": "job"})
+    with worker("--processes", "2") as process:
+        killed = begun("job")
+        os.kill(killed, signal.SIGKILL)
+        wait_for_line(process, f"process {killed} has ended with status -9")
+        wait_until(lambda: begun("job") != killed and len(store.workers("tasks")) == 2)
+        process.kill()
+        os.remove("job")
+        wait_until(lambda: not store.workers("tasks"))
+
+
+@pytest.mark.parametrize(
+    ("arguments", "status", "text"),
+    [
+        (["missing:tasks"], 2, "there is no module missing"),
+        (["app.py:hold"], 2, "no cairnlog.Tasks named hold"),
+        (["app", "--only", "x", "--processes", "2"], 1, "there is no task 'x', only hold"),
+        (["app", "--grace", "soon"], 2, "expected a time such as 30s"),
+    ],
+)
+def test_a_mistake_is_named(store, arguments, status, text):
+    run = subprocess.run([*COMMAND, *arguments], capture_output=True, text=True, check=False)
+    assert run.returncode == status and text in run.stderr and "Traceback" not in run.stderr
