@@ -293,7 +293,7 @@ enum cairn_status
     CAIRN_STATUS_CONFLICT = 119,
     // The job has no result, because it is a dead letter. The text has its last error.
     CAIRN_STATUS_JOB_DEAD = 120,
-    // The job has no result, because it was cancelled, replaced or purged.
+    // The job has no result, because it was cancelled, replaced, purged or deleted.
     CAIRN_STATUS_JOB_CANCELLED = 121,
     // The job has no result, because its TTL ended before a worker took it.
     CAIRN_STATUS_JOB_EXPIRED = 122,

@@ -219,7 +219,7 @@ class JobDeadError(NoResultError):
 
 
 class JobCancelledError(NoResultError):
-    """The job was cancelled, replaced or purged."""
+    """The job was cancelled, replaced, purged or deleted."""
 
 
 class JobExpiredError(NoResultError):

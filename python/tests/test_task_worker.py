@@ -12,7 +12,7 @@ import pytest
 from conftest import LONG, wait_until
 
 APP = """
-import os, pathlib, time
+import os, pathlib, signal, time
 import cairnlog
 
 tasks = cairnlog.Tasks("store")
@@ -24,6 +24,13 @@ def hold(name: str) -> int:
     while os.path.exists(name):
         time.sleep(0.005)
     return os.getpid()
+
+@tasks.task
+def end_a_child() -> int:
+    if (pid := os.fork()) == 0:
+        signal.raise_signal(signal.SIGTERM)
+        os._exit(0)
+    return os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
 """
 COMMAND = [sys.executable, "-m", "cairnlog", "worker"]
 
@@ -82,6 +89,12 @@ def test_a_second_signal_or_the_end_of_the_grace_gives_jobs_back(store, flags):
     assert (job.state.name, job.attempts) == ("READY", 0)
 
 
+def test_a_child_of_a_task_does_not_ignore_signals(store):
+    id = store.append("end_a_child", {}).id
+    with worker():
+        assert store.result("tasks", id, LONG) == b"%d" % -signal.SIGTERM
+
+
 def test_a_process_that_dies_is_replaced_and_all_end_with_their_parent(store):
     store.append("hold", {"name": "job"})
     with worker("--processes", "2") as process:
@@ -99,7 +112,7 @@ def test_a_process_that_dies_is_replaced_and_all_end_with_their_parent(store):
     [
         (["missing:tasks"], 2, "there is no module missing"),
         (["app.py:hold"], 2, "no cairnlog.Tasks named hold"),
-        (["app", "--only", "x", "--processes", "2"], 1, "there is no task 'x', only hold"),
+        (["app", "--only", "x", "--processes", "2"], 1, "there is no task 'x', only hold, end"),
         (["app", "--grace", "soon"], 2, "expected a time such as 30s"),
     ],
 )

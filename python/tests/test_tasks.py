@@ -28,6 +28,11 @@ class Event:
     at: datetime
 
 
+@dataclass
+class Reminder(Event):
+    pass
+
+
 class Invoice(pydantic.BaseModel):
     total: Decimal = pydantic.Field(alias="sum")
 
@@ -91,6 +96,8 @@ def test_a_value_is_json_in_the_store_and_arrives_unchanged(tasks, annotation, v
         (Annotated[int, pydantic.Field(gt=0)], 0, "must be .*greater than 0"),
         (pydantic.SecretStr, pydantic.SecretStr("x"), "must stay the same in JSON"),
         (str | date, date(2027, 1, 2), "must stay the same in JSON"),
+        (Event, Reminder(7, EVENT.at), "must stay the same in JSON"),
+        (Event | Reminder, Reminder(7, EVENT.at), "must stay the same in JSON"),
         (threading.Thread, None, "must have a type that JSON can hold"),
     ],
 )
@@ -186,6 +193,14 @@ def test_a_task_is_not_repeated_for_a_result_that_cannot_be_stored(tasks, value,
         handle.result()
 
 
+def test_a_job_that_has_finished_without_its_result_is_an_error(tasks):
+    handle = echo_of(tasks, int).enqueue(7)
+    with tasks.store.consumer("tasks", "echo") as other:
+        assert next(other).acknowledge()
+    with pytest.raises(cairnlog.JobUnknownError, match="without the result of task echo"):
+        handle.result()
+
+
 def test_async_tasks_share_a_loop_and_their_results_are_awaited(tasks):
     both = asyncio.Barrier(2)
 
@@ -216,6 +231,14 @@ def test_using_sets_the_options_of_one_job(tasks):
     assert order == ["urgent", "plain"] and later.cancel()
     with pytest.raises(cairnlog.JobCancelledError):
         later.result()
+
+
+def test_a_task_has_its_priorities_after_its_topic_was_deleted(tasks):
+    urgent = tasks.task(lambda: 1, name="one").using(priority=5)
+    urgent.enqueue()
+    assert tasks.store.delete_topic("one")
+    handle = urgent.enqueue()
+    assert tasks.drain().attempts == handle.result() == 1
 
 
 def test_a_full_key_holds_back_only_its_own_jobs_of_that_task(tasks):

@@ -137,7 +137,8 @@ pub(crate) struct Work {
     pub(crate) idle: Option<Duration>,
     /// Store the standard output of each command as the result of its job
     ///
-    /// `cairnlog result` prints it. The output of a command that fails is dropped.
+    /// `cairnlog result` prints it. The output of a command that fails is dropped. As with $(...)
+    /// in a shell, the command runs until all its processes have closed that output.
     #[arg(long)]
     pub(crate) result: bool,
     /// Snooze the job for this time if its command exits with 75; that is no failed attempt

@@ -80,12 +80,12 @@ fn prepare(guard: RawFd) -> io::Result<()> {
 
 /// It needs no room on a disk.
 #[cfg(all(target_os = "linux", not(cairnlog_portable)))]
-pub(crate) fn unnamed_file() -> io::Result<File> {
+fn unnamed_file() -> io::Result<File> {
     Ok(rustix::fs::memfd_create("job", rustix::fs::MemfdFlags::CLOEXEC)?.into())
 }
 
 #[cfg(not(all(target_os = "linux", not(cairnlog_portable))))]
-pub(crate) fn unnamed_file() -> io::Result<File> {
+fn unnamed_file() -> io::Result<File> {
     use std::os::unix::fs::OpenOptionsExt;
 
     let number = getrandom::u64().map_err(|error| io::Error::other(error.to_string()))?;

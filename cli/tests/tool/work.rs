@@ -267,7 +267,7 @@ fn a_command_snoozes_its_job_and_its_output_is_the_result() {
     let script = format!(
         r#"[ "$(cat)" = ada ] || {{ echo dropped; echo no address >&2; exit 1; }}
         mkdir '{}/snoozed' 2>/dev/null && exit 75
-        printf '\377%s' "$CAIRNLOG_ATTEMPT""#,
+        printf '\377'; {{ sleep 0.1; printf %s "$CAIRNLOG_ATTEMPT" > /dev/stdout; }} &"#,
         directory.path().display()
     );
     let flags = ["--result", "--snooze", "0", "--set", "max_reconsume_times=0", "--idle", "0"];

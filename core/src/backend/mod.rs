@@ -174,8 +174,8 @@ pub(crate) enum ResultLookup {
     Unfinished {
         /// The physical offset in its id.
         job: u64,
-        /// The rest of its TTL.
-        expires_in: Option<Duration>,
+        /// When it may have ended without an event, as by its TTL.
+        look_again_in: Duration,
     },
 }
 

@@ -15,6 +15,12 @@ use crate::runtime::watermark::Watermark;
 use crate::types::jobs::JobState;
 use crate::types::status::Status;
 
+/// No event names a job that a filter skips, or that retention deletes. So a caller also looks
+/// again after this time.
+const LOOK_AGAIN: Duration = Duration::from_secs(10);
+/// A slave has no event for any job.
+const LOOK_AGAIN_IN_SLAVE: Duration = Duration::from_secs(1);
+
 enum Found {
     Result(MessageView),
     Other(ResultLookup),
@@ -60,18 +66,58 @@ impl Engine {
         }
         let job = self.writer.jobs()?.state_in_group(table, id, group)?;
         // The caller can have named the job by the id of another record.
-        if let Some(RecordState { message, .. }) = job.as_ref().filter(|_| stored.is_none()) {
-            stored = table.result(&result_key(group, &first_id(&message.topic(), message)))?;
+        if let Some(job) = job.as_ref().filter(|_| stored.is_none()) {
+            stored = table.result(&result_key(group, &id_of(job)))?;
         }
         match (stored.as_ref().map(|it| it.kept_at(now_ms)), job) {
             (Some(Some(record)), _) => Ok(Found::Result(record.clone())),
             (Some(None), job) if job.as_ref().is_none_or(|it| it.state == JobState::Finished) => {
-                Err(Error::new(Status::JobUnknown, format!("the result of job {id} is too old"))
-                    .advise("a larger result_ttl_ms keeps results for longer"))
+                Err(Error::new(
+                    Status::JobUnknown,
+                    format!("the result of job {id} is no longer kept"),
+                )
+                .advise("a larger result_ttl_ms keeps results for longer"))
             }
-            (_, Some(job)) => self.without_result(group, id, &job).map(Found::Other),
+            (_, Some(job)) => match self.find_in_other_name(table, group, id, &job, now_ms)? {
+                Some(found) => Ok(found),
+                None => self.without_result(group, id, &job).map(Found::Other),
+            },
             (_, None) => Err(Error::new(Status::JobUnknown, format!("job {id} is unknown"))),
         }
+    }
+
+    /// A group that has replaced another one runs its unfinished jobs, and has not run the others.
+    /// So either name gets the answer of the group that has the job.
+    fn find_in_other_name(
+        &self,
+        table: &mut Table,
+        group: &str,
+        id: &str,
+        job: &RecordState,
+        now_ms: i64,
+    ) -> Result<Option<Found>> {
+        let offsets = &self.all_groups()?.offsets;
+        let record = job.message.record();
+        let identity = Identity::of(&record);
+        if !offsets.has_departures(identity.topic) || job.state == JobState::Dead {
+            return Ok(None);
+        }
+        if let Some(present) = offsets.present_name(group, identity.topic).filter(|it| it != group)
+        {
+            return self.find(table, &present, id, now_ms).map(Some);
+        }
+        let is_finished = job.state == JobState::Finished;
+        for former in offsets.former_names(group, identity.topic).iter().filter(|_| is_finished) {
+            let stored = table.result(&result_key(former, &id_of(job)))?;
+            if let Some(record) = stored.as_ref().and_then(|it| it.kept_at(now_ms)) {
+                return Ok(Some(Found::Result(record.clone())));
+            }
+            let there = self.writer.jobs()?.state_in_group(table, id, former)?;
+            if let Some(letter) = there.filter(|it| it.state == JobState::Dead) {
+                return self.without_result(former, id, &letter).map(|it| Some(Found::Other(it)));
+            }
+        }
+        Ok(None)
     }
 
     fn without_result(&self, group: &str, id: &str, job: &RecordState) -> Result<ResultLookup> {
@@ -79,32 +125,40 @@ impl Engine {
         let identity = Identity::of(&message.record());
         let topic = message.topic();
         let expires_in = time_to_live(&topic, message, &*self.writer.clock);
-        let groups = self.all_groups()?;
-        let has_expired = || {
-            let offset = message.queue_offset().get();
-            groups.with_queue(group, &topic, message.queue_id(), |it| it.has_expired(offset))
-        };
-        match state {
-            JobState::Cancelled => {
-                Err(Error::new(Status::JobCancelled, format!("job {id} was cancelled")))
-            }
+        let offset = message.queue_offset().get();
+        let mut has_expired = Some(false);
+        let mut was_deleted = Some(false);
+        let may_expire = expires_in == Some(Duration::ZERO);
+        if *state == JobState::Finished || *state == JobState::Ready && may_expire {
+            self.all_groups()?.with_queue(group, &topic, message.queue_id(), |queue| {
+                has_expired = if may_expire { queue.has_expired(offset) } else { Some(false) };
+                was_deleted = queue.was_deleted(offset);
+            });
+        }
+        let ended = |status, how: &str| Err(Error::new(status, format!("job {id} {how}")));
+        match (state, has_expired, was_deleted) {
+            (JobState::Cancelled, ..) => ended(Status::JobCancelled, "was cancelled"),
             // A dead letter that was deleted counts as finished.
             _ if identity.is_dead_letter && identity.group == Some(group) => {
                 let error = message.property(PROPERTY_ERROR).map(|error| format!(": {error}"));
-                let what = format!("job {id} is a dead letter{}", error.unwrap_or_default());
-                Err(Error::new(Status::JobDead, what))
+                ended(Status::JobDead, &format!("is a dead letter{}", error.unwrap_or_default()))
             }
-            JobState::Ready | JobState::Finished
-                if expires_in == Some(Duration::ZERO) && has_expired() =>
-            {
-                let what = format!("job {id} has expired before a worker took it");
-                Err(Error::new(Status::JobExpired, what))
+            (_, Some(true), _) => ended(Status::JobExpired, "has expired before a worker took it"),
+            (JobState::Finished, _, Some(true)) => ended(Status::JobCancelled, "was deleted"),
+            (JobState::Finished, Some(false), Some(false)) => Ok(ResultLookup::Finished(None)),
+            (JobState::Finished, ..) => {
+                ended(Status::JobUnknown, "has no result, and may have been skipped")
             }
-            JobState::Finished => Ok(ResultLookup::Finished(None)),
             _ => {
-                let expires_in = expires_in.filter(|left| !left.is_zero());
-                Ok(ResultLookup::Unfinished { job: identity.id, expires_in })
+                let most = if self.writer.log.is_copy() { LOOK_AGAIN_IN_SLAVE } else { LOOK_AGAIN };
+                let look_again_in = expires_in.filter(|_| !may_expire).unwrap_or(most).min(most);
+                Ok(ResultLookup::Unfinished { job: identity.id, look_again_in })
             }
         }
     }
+}
+
+/// The id that the deliveries of a job have.
+fn id_of(job: &RecordState) -> String {
+    first_id(&job.message.topic(), &job.message)
 }

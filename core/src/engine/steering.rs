@@ -63,6 +63,7 @@ impl Steering for Engine {
         self.dispatching()?.dispatcher.interrupt();
         // If this fails, consumers skip the jobs.
         self.writer.after_change(ready.skip_unwanted(self.job_source()?, groups))?;
+        self.writer.endings.note(|| ANY_JOB);
         self.save_change().map(|()| true)
     }
 

@@ -243,7 +243,8 @@ impl Cleaner {
             Verdict::Goes => {}
             Verdict::IsPinned(reason) => return Ok(state.keep(file, &reason)),
             Verdict::IsNeeded if parts.rules.is_too_much(log, file.start()) => {
-                let reason = "the log is larger than max_total_bytes, but its jobs are unfinished";
+                let reason = "the log is larger than max_total_bytes, but its jobs are unfinished, \
+                              or their results are still kept";
                 return Ok(state.keep(file, reason));
             }
             Verdict::IsNeeded => return Ok(false),

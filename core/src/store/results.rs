@@ -13,9 +13,8 @@ use crate::runtime::error::{Error, Result};
 use crate::runtime::watermark::Watermark;
 use crate::types::status::Status;
 
-/// No event names a job that a filter skips, that retention deletes, or that a slave's master
-/// finishes. So a caller also looks again after this time.
-const LOOK_AGAIN: Duration = Duration::from_secs(1);
+/// The pause before a stalled leader is asked again.
+const ASK_AGAIN: Duration = Duration::from_secs(1);
 
 /// The answer of [`Store::poll_result`].
 #[derive(Debug)]
@@ -40,8 +39,8 @@ pub struct ResultWait {
 }
 
 impl ResultWait {
-    fn new(mark: Arc<Watermark>, expires_in: Option<Duration>) -> Self {
-        let due = Instant::now() + expires_in.unwrap_or(LOOK_AGAIN).min(LOOK_AGAIN);
+    fn new(mark: Arc<Watermark>, look_again_in: Duration) -> Self {
+        let due = Instant::now() + look_again_in;
         Self { future: WaitFuture::new(Arc::clone(&mark), 1), mark, due }
     }
 
@@ -70,14 +69,16 @@ impl Future for ResultWait {
 impl Store {
     /// Waits until a group has finished a job, and returns the result that its worker has given to
     /// [`Delivery::acknowledge_with_result`](crate::Delivery::acknowledge_with_result). `None` if
-    /// the job has finished without a result, or was deleted or skipped by a filter.
+    /// the job has finished without a result. So has one that a filter or a new offset has skipped.
     ///
     /// `id` is the one that the append has returned, that of a delivery, or that of a row of an
     /// outbox. All callers get the same result, also if the job runs twice. A result outlasts its
     /// job in the log, for [`result_ttl_ms`](crate::ConsumerOptions::result_ttl_ms).
     ///
-    /// For each queue, a group remembers the last 256 runs of neighbouring jobs that have expired.
-    /// Earlier ones count as finished without a result.
+    /// For each queue, a group remembers the last 256 runs of neighbouring jobs that have expired,
+    /// and as many that were deleted. An earlier job that can be one of them is unknown. If a group
+    /// has replaced another one, both names get the same answer while the job is in the log. So
+    /// does the id of a row that was a duplicate.
     ///
     /// ```
     /// use std::time::Duration;
@@ -127,7 +128,7 @@ impl Store {
     pub fn poll_result(&self, group: &str, id: &str) -> Result<PolledResult> {
         match self.poll_result_within(group, id, Duration::ZERO) {
             Err(error) if error.status() == Status::WaitTimeout => {
-                Ok(PolledResult::Unfinished(ResultWait::new(Arc::default(), None)))
+                Ok(PolledResult::Unfinished(ResultWait::new(Arc::default(), ASK_AGAIN)))
             }
             polled => polled,
         }
@@ -144,13 +145,13 @@ impl Store {
         let backend = self.backend();
         let mut watched = None;
         loop {
-            let (job, expires_in) = match backend.look_up_result(group, id, timeout)? {
+            let (job, look_again_in) = match backend.look_up_result(group, id, timeout)? {
                 ResultLookup::Finished(result) => return Ok(PolledResult::Finished(result)),
-                ResultLookup::Unfinished { job, expires_in } => (job, expires_in),
+                ResultLookup::Unfinished { job, look_again_in } => (job, look_again_in),
             };
             match watched {
                 Some((known, mark)) if known == job => {
-                    return Ok(PolledResult::Unfinished(ResultWait::new(mark, expires_in)));
+                    return Ok(PolledResult::Unfinished(ResultWait::new(mark, look_again_in)));
                 }
                 // Look again, because the watch does not notice what happened before it began.
                 _ => watched = Some((job, backend.watch_job(job)?)),

@@ -221,6 +221,38 @@ fn nothing_is_prefetched_where_an_order_or_a_limit_counts() {
 }
 
 #[test]
+fn no_job_starts_before_a_prefetched_one_of_its_key_or_beyond_the_limit() {
+    let limit = [("key_max_in_flight", "2")];
+    let workers = Workers::with_jobs(200);
+    let (busy, running) = workers.busy_consumer(&limit);
+    let prefetched = number(&running) + 1;
+    let key = prefetched.to_string();
+    for body in ["200", "201"] {
+        workers.client.append(&Message::new("jobs", body.as_bytes()).keys(&[&key])).unwrap();
+    }
+    let other = workers.consumer(&[limit[0], ("prefetch", "0")]);
+    // It takes the prefetched jobs when it finds no others.
+    let taken: Vec<_> = std::iter::from_fn(|| take(&other)).collect();
+    let of_key = taken.iter().map(number).filter(|it| *it == prefetched || *it >= 200);
+    assert_eq!(of_key.collect::<Vec<_>>(), [prefetched, 200]);
+    assert!(take(&busy).is_none());
+}
+
+#[test]
+fn a_prefetched_job_that_has_started_takes_one_place() {
+    let limit = [("key_max_in_flight", "2")];
+    let workers = Workers::with_jobs(200);
+    let (_busy, running) = workers.busy_consumer(&limit);
+    let key = number(&running).to_string();
+    for body in ["200", "201"] {
+        workers.client.append(&Message::new("jobs", body.as_bytes()).keys(&[&key])).unwrap();
+    }
+    let other = workers.consumer(&[limit[0], ("prefetch", "0")]);
+    let taken: Vec<_> = std::iter::from_fn(|| take(&other)).collect();
+    assert_eq!(taken.iter().map(number).filter(|it| *it >= 200).collect::<Vec<_>>(), [200]);
+}
+
+#[test]
 fn a_new_limit_of_the_group_ends_the_offers() {
     let workers = Workers::with_jobs(200);
     let (busy, _job) = workers.busy_consumer(&[]);

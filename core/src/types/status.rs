@@ -172,7 +172,7 @@ numbers! {
         Conflict = 119, "CONFLICT";
         /// The job has no result, because it is a dead letter. The text has its last error.
         JobDead = 120, "JOB_DEAD";
-        /// The job has no result, because it was cancelled, replaced or purged.
+        /// The job has no result, because it was cancelled, replaced, purged or deleted.
         JobCancelled = 121, "JOB_CANCELLED";
         /// The job has no result, because its TTL ended before a worker took it.
         JobExpired = 122, "JOB_EXPIRED";

@@ -3,11 +3,11 @@
 use std::thread;
 use std::time::Duration;
 
-use cairnlog::{JobState, Message, PolledResult, Status, Store};
+use cairnlog::{ConsumerOptions, JobSet, JobState, Message, PolledResult, Status, Store};
 
 use crate::attempts::{join, next, ready};
-use crate::common::LONG;
-use crate::roles::open_small;
+use crate::common::{LONG, patient_options};
+use crate::roles::{TestStore, open_small};
 use crate::waits::output;
 
 in_each_role!(
@@ -15,6 +15,8 @@ in_each_role!(
     an_empty_result_differs_from_none,
     the_end_of_a_job_wakes_its_caller,
     a_caller_learns_why_a_job_has_no_result,
+    a_job_that_never_ran_does_not_look_finished,
+    both_names_of_a_replaced_group_get_the_same_answers,
     a_result_outlasts_its_job_and_the_process,
     a_result_that_is_too_large_leaves_the_job_unacknowledged,
     closing_the_store_ends_the_wait,
@@ -110,6 +112,62 @@ fn a_caller_learns_why_a_job_has_no_result() {
         ("no id".to_owned(), Status::InvalidArgument),
     ] {
         assert_eq!(outcome(&store, &id), Err(status));
+    }
+}
+
+fn a_job_that_never_ran_does_not_look_finished() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open_small(directory.path());
+    let mut expired = Vec::new();
+    let mut finished = Vec::new();
+    for _ in 0..300 {
+        expired.push(add(&store, job().expires(Duration::from_millis(1))));
+        finished.push(add(&store, job()));
+    }
+    assert_eq!(store.result("g", &expired[299], LONG).unwrap_err().status(), Status::JobExpired);
+    let consumer = join(&store, &[]);
+    finished.iter().for_each(|_| assert!(consumer.acknowledge(&next(&consumer))));
+    let deleted = add(&store, job());
+    assert_eq!(store.delete_jobs("g", "t", JobSet::Ready).unwrap(), 1);
+
+    drop(consumer);
+    store.close().unwrap();
+    let store = open_small(directory.path());
+    assert_eq!(outcome(&store, &deleted), Err(Status::JobCancelled));
+    assert_eq!(outcome(&store, &expired[299]), Err(Status::JobExpired));
+    assert_eq!(outcome(&store, &expired[0]), Err(Status::JobUnknown));
+    assert_eq!(outcome(&store, &finished[0]), Ok(None));
+}
+
+fn both_names_of_a_replaced_group_get_the_same_answers() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut options = patient_options();
+    options.segment_size_bytes = 1 << 20;
+    options.set("preset", "jobs").unwrap();
+    let store = TestStore::open(directory.path(), &options).unwrap();
+    let ids = [(); 5].map(|()| add(&store, job()));
+    let old = join(&store, &[]);
+    assert!(next(&old).acknowledge_with_result(b"old").unwrap());
+    assert!(next(&old).give_up().unwrap());
+    assert!(next(&old).retry_after(Duration::from_hours(1)).unwrap());
+    drop(old);
+    let mut options = ConsumerOptions::of_topic("t");
+    options.set("replaces", "g").unwrap();
+    let new = store.consumer("new", options).unwrap();
+    for job in [(); 3].map(|()| next(&new)).iter().filter(|job| job.id() != ids[4]) {
+        assert!(job.acknowledge_with_result(b"new").unwrap());
+    }
+    let result = |text: &str| Ok(Some(text.as_bytes().to_vec()));
+    let expected = [
+        result("old"),
+        Err(Status::JobDead),
+        result("new"),
+        result("new"),
+        Err(Status::WaitTimeout),
+    ];
+    for group in ["g", "new"] {
+        let ask = |id| store.result(group, id, Duration::ZERO).map_err(|error| error.status());
+        assert_eq!(ids.each_ref().map(|id| ask(id)), expected, "{group}");
     }
 }
 

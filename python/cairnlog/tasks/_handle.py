@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
 
 from .._waits import result_in_loop, seconds_of
 from ..errors import JobUnknownError
+from ..status import Status
 
 if TYPE_CHECKING:
     from .._arguments import Seconds
@@ -76,6 +77,9 @@ class TaskHandle(Generic[_R_co]):
             await asyncio.sleep(_RELAY_PAUSE_SECONDS)
 
     def _value(self, result: bytes | None) -> _R_co:
+        if result is None and self._task._signature.has_result:
+            text = f"job {self.id} has finished without the result of task {self._task.name}"
+            raise JobUnknownError(text, status=Status.JOB_UNKNOWN)
         return cast("_R_co", self._task._signature.value_in(result))
 
     def state(self) -> JobState:

@@ -91,9 +91,13 @@ class Signature:
         call.apply_defaults()
         return self.bind(call.args, call.kwargs)
 
+    @property
+    def has_result(self) -> bool:
+        """Whether the annotation says so. Otherwise None is not stored."""
+        return self._annotations.get(_RESULT, NoneType) is not NoneType
+
     def result_of(self, value: Any) -> bytes | None:
-        """A function that has no result stores none."""
-        if value is None and self._annotations.get(_RESULT, NoneType) is NoneType:
+        if value is None and not self.has_result:
             return None
         converter = self._converters[_RESULT]
         with self._naming(_RESULT):

@@ -130,7 +130,12 @@ class Enqueuer(Generic[_P, _R_co]):
         store = self._store()
         outbox = self._options.get("outbox")
         if outbox is None:
-            placed = store.append(task.topic, body, **fields)
+            try:
+                placed = store.append(task.topic, body, **fields)
+            except InvalidArgumentError:
+                # An operator can have deleted the topic, and with it its priorities.
+                task.tasks._source.topics.discard(task.topic)
+                placed = self._store().append(task.topic, body, **fields)
             return TaskHandle(task, placed.id, repeated=placed.repeated)
         if not isinstance(outbox, Outbox):
             raise TypeError("an AsyncOutbox needs aenqueue")
@@ -207,6 +212,10 @@ class Task(Enqueuer[_P, _R_co], Generic[_P, _R_co, _Call_co]):
 
     def __call__(self, /, *arguments: _P.args, **named: _P.kwargs) -> _Call_co:
         return self._function(*arguments, **named)
+
+    def __reduce__(self) -> str:
+        """Like a function, a task is pickled by its name."""
+        return self._function.__qualname__
 
     def __repr__(self) -> str:
         return f"Task({self.name!r})"

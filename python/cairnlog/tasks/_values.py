@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import json
 import math
 import reprlib
@@ -99,7 +100,7 @@ class _Pydantic:
             arrived = adapter.validate_json(text)
         except ValueError as error:
             raise self._refusal(value, error) from None
-        if _with_lists(adapter.dump_python(arrived)) != _with_lists(adapter.dump_python(checked)):
+        if not _is_same(checked, arrived):
             change = f"{reprlib.repr(value)} would become {reprlib.repr(arrived)}"
             raise TypeError(f"must stay the same in JSON, but {change}")
         return json.loads(text)
@@ -118,8 +119,19 @@ class _Pydantic:
         return TypeError(f"must be {self._name}: found {reprlib.repr(value)} ({reasons})")
 
 
-def _with_lists(value: Any) -> Any:
-    """A `Sequence` can be given as a tuple, and arrives as a list."""
-    if isinstance(value, dict):
-        return {key: _with_lists(one) for key, one in value.items()}
-    return list(map(_with_lists, value)) if isinstance(value, list | tuple) else value
+def _is_same(given: Any, arrived: Any) -> bool:
+    """Like ``==``, also for dataclasses without it. A `Sequence` can arrive as a list."""
+    if isinstance(given, list | tuple) and isinstance(arrived, list | tuple):
+        return len(given) == len(arrived) and all(map(_is_same, given, arrived))
+    if isinstance(given, dict) and isinstance(arrived, dict):
+        same = (_is_same(value, arrived[key]) for key, value in given.items())
+        return given.keys() == arrived.keys() and all(same)
+    if dataclasses.is_dataclass(given) or hasattr(given, "__pydantic_fields_set__"):
+        return type(given) is type(arrived) and _is_same(_fields_of(given), _fields_of(arrived))
+    return bool(given == arrived)
+
+
+def _fields_of(value: Any) -> dict[str, Any]:
+    if dataclasses.is_dataclass(value):
+        return {field.name: getattr(value, field.name, None) for field in dataclasses.fields(value)}
+    return dict(value)

@@ -11,6 +11,7 @@ import signal
 import time
 from contextlib import suppress
 from dataclasses import dataclass
+from functools import partial
 from multiprocessing.connection import Connection
 
 from ._attempt import logger
@@ -46,7 +47,9 @@ class _Stops:
         self._signals = 0
         self._told = 0
         for number in (signal.SIGINT, signal.SIGTERM):
-            signal.signal(number, self._note)
+            usual = signal.signal(number, self._note)
+            # A process that a task forks must not ignore the signal.
+            os.register_at_fork(after_in_child=partial(signal.signal, number, usual))
 
     def _note(self, *_: object) -> None:
         self._signals += 1

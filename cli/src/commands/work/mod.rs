@@ -2,10 +2,10 @@
 
 mod error_output;
 mod forwarder;
+mod result_output;
 
 use std::ffi::OsString;
-use std::fs::File;
-use std::io::{self, Read, Seek};
+use std::io;
 use std::process::{Command, ExitStatus};
 use std::sync::{Arc, OnceLock};
 use std::thread;
@@ -19,6 +19,7 @@ use parking_lot::Mutex;
 
 use self::error_output::ErrorOutput;
 use self::forwarder::Forwarder;
+use self::result_output::ResultOutput;
 use crate::arguments::Work;
 use crate::failure::{Failure, Outcome};
 use crate::sys::process::{self, Guard, Running};
@@ -213,10 +214,12 @@ impl Worker {
                 self.output.report(&format!("job {id} was cancelled, so its command was ended"));
                 return ConsumeStatus::Success;
             }
-            Ok(Ok((status, None))) if status.success() => match store_result(job, result) {
-                Ok(()) => return ConsumeStatus::Success,
-                Err(error) => format!("its result cannot be stored: {error}"),
-            },
+            Ok(Ok((status, None))) if status.success() => {
+                match result.map_or(Ok(()), |it| it.store(job)) {
+                    Ok(()) => return ConsumeStatus::Success,
+                    Err(error) => format!("its result cannot be stored: {error}"),
+                }
+            }
             Ok(Ok((status, None)))
                 if status.code() == Some(SNOOZE_STATUS) && self.snooze.is_some() =>
             {
@@ -254,13 +257,13 @@ impl Worker {
         self.is_stopping()
     }
 
-    /// With `--result`, sets `result` to the file that has the standard output.
+    /// With `--result`, sets `result`.
     fn execute(
         &self,
         job: &Delivery,
         body: &[u8],
         errors: &mut ErrorOutput<'_>,
-        result: &mut Option<File>,
+        result: &mut Option<ResultOutput>,
     ) -> io::Result<(ExitStatus, Option<Ending>)> {
         let (program, arguments) = self.command.split_first().ok_or(io::ErrorKind::NotFound)?;
         let mut command = Command::new(program);
@@ -271,12 +274,12 @@ impl Worker {
             ("CAIRNLOG_ATTEMPT", attempt(job).to_string()),
         ]);
         if self.stores_results {
-            command.stdout(result.insert(process::unnamed_file()?).try_clone()?);
+            *result = Some(ResultOutput::of(&mut command)?);
         }
         let kept = self.guards.lock().pop().and_then(|mut guard| guard.is_alive().then_some(guard));
         let mut guard = kept.map_or_else(Guard::start, Ok)?;
         let mut running = guard.run(command, body)?;
-        let ending = self.watch(job, &mut running, errors);
+        let ending = self.watch(job, &mut running, errors, result.as_ref());
         let status = running.finish()?;
         errors.take_rest(&mut running);
         drop(running);
@@ -284,21 +287,25 @@ impl Worker {
         Ok((status, ending))
     }
 
-    /// Returns when a command has exited, or must be killed.
+    /// Returns when a command has exited and its result is complete, or when it must be killed.
     fn watch(
         &self,
         job: &Delivery,
         running: &mut Running<'_>,
         errors: &mut ErrorOutput<'_>,
+        result: Option<&ResultOutput>,
     ) -> Option<Ending> {
         let begun = Instant::now();
         let mut pause = FIRST_LOOK;
         let mut asked = begun;
         let mut ending = None::<(Ending, Instant)>;
         // A shell ends at once with SIGTERM, but its children need their time, too.
-        while ending.map_or(!running.has_exited(), |(_, since)| {
-            since.elapsed() < KILL_AFTER && (!running.has_exited() || running.has_errors_open())
-        }) {
+        while ending.map_or(
+            !running.has_exited() || result.is_some_and(ResultOutput::is_open),
+            |(_, since)| {
+                since.elapsed() < KILL_AFTER && (!running.has_exited() || running.has_errors_open())
+            },
+        ) {
             if ending.is_none()
                 && let Some(why) = self.reason_to_end(job, begun, &mut asked)
             {
@@ -326,13 +333,6 @@ impl Worker {
         *asked = Instant::now();
         job.must_stop().then_some(Ending::Cancelled)
     }
-}
-
-fn store_result(job: &Delivery, output: Option<File>) -> io::Result<()> {
-    let Some(mut output) = output else { return Ok(()) };
-    let mut result = Vec::new();
-    output.rewind().and_then(|()| output.read_to_end(&mut result))?;
-    job.acknowledge_with_result(&result).map(drop).map_err(io::Error::other)
 }
 
 /// From 1 on.

@@ -244,7 +244,7 @@ consumer_options! {
     /// Asking the leader takes longer than a very short job. So a consumer prefetches while its
     /// jobs take less than 0.25 ms. This works on Linux, also without the preset. Nothing is
     /// prefetched from a topic with several priorities, in an orderly group, with a limit for jobs
-    /// in flight, for keys or for the rate, or while a job waits for its redelivery.
+    /// in flight or a rate, or while a job waits for its redelivery.
     ///
     /// Until the consumer starts a prefetched job, the job can be cancelled, its visibility timeout
     /// has not begun, and `max_crashes` does not count for it. Other consumers get it when they

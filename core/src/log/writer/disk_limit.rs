@@ -59,8 +59,8 @@ impl Writer {
             cleaner.wakeup();
             let what = format!("the log has reached its limit of {max_log_bytes} bytes");
             return Err(Error::new(Status::DiskUsageHigh, what).at_path(store_path).advise(
-                "finish the oldest jobs, retry or delete dead letters, let slaves catch up, or set \
-                 a larger max_total_bytes",
+                "finish the oldest jobs, retry or delete dead letters, let slaves catch up, keep \
+                 results for less time, or set a larger max_total_bytes",
             ));
         }
         Err(Error::new(Status::DiskUsageHigh, "the file system is too full for appends")

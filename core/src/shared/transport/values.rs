@@ -112,18 +112,18 @@ impl Wire<'_> for ResultLookup {
     fn put(&self, frame: &mut Frame) {
         let (result, unfinished) = match self {
             Self::Finished(result) => (result.as_deref(), None),
-            Self::Unfinished { job, expires_in } => {
-                (None, Some((*job, expires_in.map(milliseconds))))
+            Self::Unfinished { job, look_again_in } => {
+                (None, Some((*job, milliseconds(*look_again_in))))
             }
         };
         frame.put(&(result, unfinished));
     }
 
     fn take(fields: &mut Fields<'_>) -> Result<Self> {
-        Ok(match fields.take::<(Option<&[u8]>, Option<(u64, Option<u64>)>)>()? {
+        Ok(match fields.take::<(Option<&[u8]>, Option<(u64, u64)>)>()? {
             (result, None) => Self::Finished(result.map(<[u8]>::to_vec)),
             (_, Some((job, ms))) => {
-                Self::Unfinished { job, expires_in: ms.map(Duration::from_millis) }
+                Self::Unfinished { job, look_again_in: Duration::from_millis(ms) }
             }
         })
     }

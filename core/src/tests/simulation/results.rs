@@ -154,7 +154,10 @@ impl Run {
             (Ok(ResultLookup::Finished(Some(body))), _) => {
                 model.results_of(group, id).any(|result| result.body == *body)
             }
-            (Ok(ResultLookup::Finished(None)), JobState::Finished) => true,
+            (Ok(ResultLookup::Finished(None)), JobState::Finished) => {
+                attempts().count() > 1 || attempts().all(|it| !it.is_deleted || has_ttl_passed())
+            }
+            (Err(Status::JobCancelled), JobState::Finished) => attempts().any(|it| it.is_deleted),
             (Ok(ResultLookup::Unfinished { .. }), JobState::Ready) => !has_expired(),
             (Ok(ResultLookup::Unfinished { .. }), JobState::Scheduled | JobState::Running)
             | (Err(Status::JobCancelled), JobState::Cancelled)

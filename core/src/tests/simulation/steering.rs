@@ -202,6 +202,7 @@ impl Run {
             expected.add(!self.model.attempts[index].may_be_expired);
             self.model.attempts[index].finish();
             self.model.attempts[index].unsaved = None;
+            self.model.attempts[index].is_deleted = true;
         }
         self.doubt_all_pauses();
         let count = outcome?;

@@ -262,7 +262,7 @@ impl<'a> Selection<'a> {
                 continue;
             }
             groups.with_queue(self.group, &part.topic, part.queue_id, |queue| {
-                count += selected.runs().map(|run| queue.skip(run)).sum::<u64>();
+                count += selected.runs().map(|run| queue.delete(run)).sum::<u64>();
                 if self.set == JobSet::Ready && !part.is_mixed {
                     // The offset of the group must also pass what is deleted or revoked.
                     queue.finish(0..selected.end());

@@ -159,11 +159,13 @@ impl Membership {
             };
             let start = turn.free.start;
             let mut state = self.group.state.lock();
-            // Retention can have moved earlier jobs of this queue during the read.
             let has_keys = to_pass > 0 || state.key_limits().are_set();
+            let must_repeat = has_keys && state.has_job_before(&turn);
             let end_of = |queue: &QueueKey| self.end_of(queue);
-            if self.options.order == ConsumeOrder::Orderly
-                && state.must_wait_for_linked(self.id, turn.queue_index, &end_of, now)
+            // Retention can have moved earlier jobs of this queue during the read.
+            if must_repeat
+                || self.options.order == ConsumeOrder::Orderly
+                    && state.must_wait_for_linked(self.id, turn.queue_index, &end_of, now)
                 || has_keys && state.has_moved_job_for(self.id, turn.queue_index, &end_of)
             {
                 messages.clear();
@@ -195,8 +197,9 @@ impl Membership {
             }
             turn.admission = None;
             let has_rate = state.has_rate();
-            let again = (!read.range.is_empty() && taken.iter().all(Option::is_none))
-                .then(|| state.turn_at(self.id, turn.queue_index, turn.purpose, now));
+            let again = (must_repeat
+                || !read.range.is_empty() && taken.iter().all(Option::is_none))
+            .then(|| state.turn_at(self.id, turn.queue_index, turn.purpose, now));
             self.unlock(state);
             self.group.read_ended.notify_all();
             if let Some((topic, filter)) = absent {

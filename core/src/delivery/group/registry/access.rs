@@ -51,9 +51,14 @@ impl QueueAccess<'_> {
         self.position().state(offset)
     }
 
-    /// Whether the group has skipped a message whose TTL has ended, or will do so.
-    pub(crate) fn has_expired(&self, offset: u64) -> bool {
+    /// Like [`Position::has_expired`].
+    pub(crate) fn has_expired(&self, offset: u64) -> Option<bool> {
         self.position().has_expired(offset)
+    }
+
+    /// Like [`Position::was_deleted`].
+    pub(crate) fn was_deleted(&self, offset: u64) -> Option<bool> {
+        self.position().was_deleted(offset)
     }
 
     /// The messages after [`Self::next`] that are done, sorted.
@@ -197,6 +202,13 @@ impl QueueAccess<'_> {
     pub(crate) fn skip(&mut self, offsets: Range<u64>) -> u64 {
         let mut count = 0;
         self.change(|position| count = position.skip(offsets));
+        count
+    }
+
+    /// Like [`Self::skip`], and remembers the messages as deleted.
+    pub(crate) fn delete(&mut self, offsets: Range<u64>) -> u64 {
+        let mut count = 0;
+        self.change(|position| count = position.delete(offsets));
         count
     }
 

@@ -45,12 +45,12 @@ impl KeyLimits {
 
     /// `None` if the jobs of this topic have no limit.
     pub(in crate::delivery::group) fn key(&self, topic: &str, key: &[u8]) -> Option<LimitedKey> {
-        match self.by_topic.get(topic) {
-            Some(max) => {
-                Some(LimitedKey { hash: fnv_1a(&[topic.as_bytes(), b" ", key]), max: *max })
-            }
-            None => Some(LimitedKey { hash: fnv_1a(&[key]), max: self.of_group? }),
-        }
+        let (hash, max) = match self.by_topic.get(topic) {
+            Some(max) => (fnv_1a(&[topic.as_bytes(), b" ", key]), *max),
+            None => (fnv_1a(&[key]), self.of_group?),
+        };
+        // No group runs so many jobs, and sums of weights cannot overflow then.
+        Some(LimitedKey { hash, max: max.min(u32::MAX as usize) })
     }
 }
 
@@ -69,6 +69,8 @@ struct Taken {
 #[derive(Debug)]
 pub(in crate::delivery::group) struct KeyPlace {
     key: LimitedKey,
+    /// For how many jobs it counts.
+    weight: usize,
     places: KeyPlaces,
 }
 
@@ -79,8 +81,18 @@ impl KeyPlaces {
 
     /// Takes a place, also if the key has no room.
     pub(super) fn take(&self, key: LimitedKey) -> Arc<KeyPlace> {
-        *self.0.lock().counts.entry(key).or_default() += 1;
-        Arc::new(KeyPlace { key, places: self.clone() })
+        self.take_weighted(key, 1)
+    }
+
+    /// Takes a place for a prefetched job. Its key is full until the group knows that the job has
+    /// started, because no later job may start before it.
+    pub(super) fn reserve(&self, key: LimitedKey) -> Arc<KeyPlace> {
+        self.take_weighted(key, key.max)
+    }
+
+    fn take_weighted(&self, key: LimitedKey, weight: usize) -> Arc<KeyPlace> {
+        *self.0.lock().counts.entry(key).or_default() += weight;
+        Arc::new(KeyPlace { key, weight, places: self.clone() })
     }
 
     pub(super) fn take_freed(&self) -> Vec<LimitedKey> {
@@ -88,12 +100,20 @@ impl KeyPlaces {
     }
 }
 
+impl KeyPlace {
+    /// The place that a prefetched job has once it has started.
+    pub(super) fn when_started(&self) -> Arc<Self> {
+        self.places.take(self.key)
+    }
+}
+
 impl Drop for KeyPlace {
     fn drop(&mut self) {
         let Taken { counts, freed } = &mut *self.places.0.lock();
         let Some(count) = counts.get_mut(&self.key) else { return };
-        freed.extend((*count == self.key.max).then_some(self.key));
-        *count -= 1;
+        let was_full = *count >= self.key.max;
+        *count -= self.weight;
+        freed.extend((was_full && *count < self.key.max).then_some(self.key));
         if *count == 0 {
             counts.remove(&self.key);
         }

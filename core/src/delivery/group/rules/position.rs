@@ -12,10 +12,10 @@
 
 mod attempts;
 mod blocked;
-mod expired;
 mod passed;
 mod pending_retries;
 mod prefetched;
+mod skipped;
 mod waiting;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,6 +27,7 @@ use std::time::Instant;
 pub(crate) use self::attempts::Attempts;
 use self::blocked::Blocked;
 use self::passed::Expiries;
+use self::skipped::SkippedRuns;
 use self::waiting::Waiting;
 use super::by_offset::ByOffset;
 use super::history::{Cause, Crashes, History};
@@ -50,8 +51,8 @@ pub(in crate::delivery::group) struct Position {
     waiting: Waiting,
     blocked: OrderedMap<InterestId, Blocked>,
     expiries: Expiries,
-    /// The last runs of messages that have expired: the first queue offset, and their number.
-    expired: Vec<(u64, i32)>,
+    expired: SkippedRuns,
+    deleted: SkippedRuns,
     /// The failed attempts of messages in an orderly queue, by their last queue offsets. A message
     /// that was only snoozed has 0.
     attempts: BTreeMap<u64, i32>,
@@ -183,7 +184,8 @@ impl Position {
         let crashes = delivery_state.crashes.iter().copied().filter(is_open);
         position.history = History::resume(delivery_state, crashes);
         position.recent.clone_from(&delivery_state.recent);
-        position.expired.clone_from(&delivery_state.expired);
+        position.expired = SkippedRuns(delivery_state.expired.clone());
+        position.deleted = SkippedRuns(delivery_state.deleted.clone());
         position.save();
         position
     }
@@ -198,7 +200,8 @@ impl Position {
             attempts: self.open_attempts(),
             crashes: self.crashes(),
             recent: self.recent.clone(),
-            expired: self.expired.clone(),
+            expired: self.expired.0.clone(),
+            deleted: self.deleted.0.clone(),
             delivered: self.history.delivered,
         }
     }

@@ -10,7 +10,7 @@ use crate::files::state::live::RecoveredPosition;
 
 /// The names of the lists in the file.
 const DONE: &str = "done";
-const COUNTS: [&str; 4] = ["attempts", "crashes", "recent", "expired"];
+const COUNTS: [&str; 5] = ["attempts", "crashes", "recent", "expired", "deleted"];
 const DELIVERED: &str = "delivered";
 /// The names of the sets in the file, which versions up to 0.2.0 ignore and drop.
 const ALL_DONE: &str = "allDone";
@@ -41,6 +41,8 @@ pub(crate) struct DeliveryState {
     /// The last runs of messages that have expired, also before the offset of the group. Each has
     /// its first queue offset and its number of messages.
     pub(crate) expired: Vec<(u64, i32)>,
+    /// The same for messages that were deleted.
+    pub(crate) deleted: Vec<(u64, i32)>,
     /// The group has delivered no message from this queue offset on. It can be before the offset of
     /// the group.
     pub(crate) delivered: u64,
@@ -51,7 +53,13 @@ impl DeliveryState {
     pub(super) fn merge_recovered(&mut self, recovered: &RecoveredPosition) {
         self.done = self.done.union(&recovered.done);
         self.taken = self.taken.union(&recovered.taken());
-        let lists = [&mut self.attempts, &mut self.crashes, &mut self.recent, &mut self.expired];
+        let lists = [
+            &mut self.attempts,
+            &mut self.crashes,
+            &mut self.recent,
+            &mut self.expired,
+            &mut self.deleted,
+        ];
         for (list, stored) in lists.into_iter().zip(&recovered.counts) {
             if let Some(stored) = stored {
                 list.clone_from(stored);
@@ -61,11 +69,13 @@ impl DeliveryState {
         self.keep_within(recovered.offset..u64::MAX);
     }
 
-    /// Forgets all messages outside a range, except the expired ones before it.
+    /// Forgets all messages outside a range, except the expired and deleted ones before it.
     pub(super) fn keep_within(&mut self, offsets: Range<u64>) {
         self.attempts.retain(|(message, _)| offsets.contains(message));
         self.crashes.retain(|(message, _)| offsets.contains(message));
-        self.expired.retain(|(first, _)| *first < offsets.end);
+        for runs in [&mut self.expired, &mut self.deleted] {
+            runs.retain(|(first, _)| *first < offsets.end);
+        }
         self.delivered = self.delivered.min(offsets.end);
         self.taken.keep_within(offsets.clone());
         self.done.keep_within(offsets);
@@ -91,7 +101,7 @@ pub(super) struct DeliveryStateTable {
 
 impl DeliveryStateTable {
     pub(super) fn get(&self, key: &str, queue_id: i32) -> DeliveryState {
-        let [attempts, crashes, recent, expired] =
+        let [attempts, crashes, recent, expired, deleted] =
             self.counts.each_ref().map(|lists| copy(lists, key, queue_id));
         DeliveryState {
             done: copy(&self.done, key, queue_id),
@@ -100,6 +110,7 @@ impl DeliveryStateTable {
             crashes,
             recent,
             expired,
+            deleted,
             delivered: copy(&self.delivered, key, queue_id).first().map_or(0, |range| range.1),
         }
     }
@@ -116,13 +127,15 @@ impl DeliveryStateTable {
         offset: u64,
         delivery_state: DeliveryState,
     ) -> bool {
-        let DeliveryState { done, taken, attempts, crashes, recent, expired, delivered } =
+        let DeliveryState { done, taken, attempts, crashes, recent, expired, deleted, delivered } =
             delivery_state;
         let delivered = Vec::from_iter((offset < delivered).then_some((offset, delivered)));
         let mut has_changed = replace(&mut self.done, key, queue_id, done)
             | replace(&mut self.taken, key, queue_id, taken)
             | replace(&mut self.delivered, key, queue_id, delivered);
-        for (lists, new) in self.counts.iter_mut().zip([attempts, crashes, recent, expired]) {
+        for (lists, new) in
+            self.counts.iter_mut().zip([attempts, crashes, recent, expired, deleted])
+        {
             has_changed |= replace(lists, key, queue_id, new);
         }
         has_changed

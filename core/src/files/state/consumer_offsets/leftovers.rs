@@ -226,9 +226,7 @@ impl ConsumerOffsets {
     /// Notes that a new group takes over from one that has left a topic, or from all. Leaves out
     /// those whose place another group has.
     pub(crate) fn set_heir(&self, group: Option<&str>, topic: &str, heir: &str) {
-        let mut left: Vec<_> = self
-            .0
-            .read(|table| table.leftovers.of(topic).iter().map(|it| it.group.clone()).collect());
+        let mut left = self.left(topic);
         left.retain(|name| {
             group.is_none_or(|it| it == name) && self.present_name(name, topic).is_none()
         });
@@ -242,6 +240,19 @@ impl ConsumerOffsets {
     /// The group that now has the place of this one in a topic. Most groups have their own place.
     pub(crate) fn present_name(&self, group: &str, topic: &str) -> Option<String> {
         self.first_present(group, topic, |it| it.successor.as_ref().or(it.heir.as_ref()))
+    }
+
+    /// The groups that have left a topic, and whose place this one has now.
+    pub(crate) fn former_names(&self, group: &str, topic: &str) -> Vec<String> {
+        let mut left = self.left(topic);
+        left.retain(|name| {
+            name != group && self.present_name(name, topic).is_some_and(|it| it == group)
+        });
+        left
+    }
+
+    fn left(&self, topic: &str) -> Vec<String> {
+        self.0.read(|table| table.leftovers.of(topic).iter().map(|it| it.group.clone()).collect())
     }
 
     /// The group that has a topic because it has replaced this one, also by way of further groups.

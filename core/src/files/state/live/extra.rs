@@ -27,11 +27,18 @@ pub(crate) enum Counts {
     /// Two pairs for each [`PendingRetry`]: its two numbers, each with the count 1.
     PendingRetries = 6,
     Expired = 9,
+    Deleted = 10,
 }
 
 impl Counts {
-    pub(in crate::files::state) const ALL: [Self; 5] =
-        [Self::Attempts, Self::Crashes, Self::Recent, Self::Expired, Self::PendingRetries];
+    pub(in crate::files::state) const ALL: [Self; 6] = [
+        Self::Attempts,
+        Self::Crashes,
+        Self::Recent,
+        Self::Expired,
+        Self::Deleted,
+        Self::PendingRetries,
+    ];
 
     fn index(self) -> usize {
         match self {
@@ -39,7 +46,8 @@ impl Counts {
             Self::Crashes => 1,
             Self::Recent => 2,
             Self::Expired => 3,
-            Self::PendingRetries => 4,
+            Self::Deleted => 4,
+            Self::PendingRetries => 5,
         }
     }
 }

@@ -12,6 +12,9 @@ use crate::shared::leader::members::MemberEpoch;
 use crate::shared::transport::Limit;
 use crate::types::status::Status;
 
+/// The call that ends the work on one message.
+type Request<'r> = &'r dyn Fn(Asking<'_>, MemberEpoch, Receipt) -> Result<Option<bool>>;
+
 impl ClientConsumer {
     /// Acknowledges a message without waiting for the leader. Returns false if the leader must
     /// decide, because the message may have timed out, or if it cannot be told at once.
@@ -74,7 +77,7 @@ impl ClientConsumer {
         &self,
         key: &MessageKey,
         number: u64,
-        call: &dyn Fn(Asking<'_>, MemberEpoch, Receipt) -> Result<Option<bool>>,
+        call: Request<'_>,
         is_done: bool,
     ) -> Result<bool> {
         let mut was_held = false;

@@ -3,6 +3,7 @@
 use std::time::Instant;
 
 use super::{MemberId, Position, Unacknowledged};
+use crate::delivery::group::rules::keys::KeyPlace;
 
 impl Unacknowledged {
     fn is_prefetched_by(&self, member: MemberId, epoch: u32) -> bool {
@@ -29,6 +30,7 @@ impl Position {
             live.start(slot);
         }
         lease.is_prefetched = false;
+        lease.place = lease.place.as_deref().map(KeyPlace::when_started);
         lease.since = now;
         lease.due = due;
         lease.admission.iter().for_each(|admission| admission.extend(due));

@@ -5,7 +5,7 @@
 
 use std::time::Instant;
 
-use super::{GroupState, QueueKey, Turn};
+use super::{GroupState, Purpose, QueueKey, Turn};
 use crate::delivery::group::options::ConsumeOrder;
 use crate::delivery::group::rules::keys::{KeyLimits, LimitedKey};
 use crate::delivery::group::rules::position::{MemberId, PriorAttempts, Read};
@@ -88,6 +88,13 @@ impl GroupState {
         })
     }
 
+    /// Whether a job before those of a turn has become ready during its read, as a prefetched one
+    /// does that was not started. A later job of its key must not pass it.
+    pub(in crate::delivery::group) fn has_job_before(&mut self, turn: &Turn) -> bool {
+        let queue = self.queues.get_mut(turn.queue_index);
+        queue.is_some_and(|queue| queue.position.free(turn.interest).start < turn.free.start)
+    }
+
     /// Like [`GroupState::end_turn`], with the key of each message that was found. The member gets
     /// at most `wanted` messages, and the read is cut after them.
     pub(in crate::delivery::group) fn end_turn_with_keys(
@@ -117,7 +124,12 @@ impl GroupState {
                     if self.key_places.has_room(key)
                         && !position.has_blocked_before(turn.interest, key, offset) =>
                 {
-                    places.push((offset, Some(self.key_places.take(key))));
+                    let place = if turn.purpose == Purpose::Prefetch {
+                        self.key_places.reserve(key)
+                    } else {
+                        self.key_places.take(key)
+                    };
+                    places.push((offset, Some(place)));
                 }
                 Some(_) if order == Some(ConsumeOrder::Orderly) => break,
                 Some(key) => {

@@ -151,7 +151,6 @@ impl GroupState {
         let is_plain = |member: &Member| member.limits.is_none() && member.levels.len() <= 1;
         !self.is_orderly
             && !self.limits.are_set()
-            && !self.key_limits.are_set()
             && self.members.get(&member).is_some_and(is_plain)
     }
 

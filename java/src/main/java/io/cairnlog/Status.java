@@ -126,7 +126,7 @@ public enum Status {
   CONFLICT(119),
   /** The job has no result, because it is a dead letter. The text has its last error. */
   JOB_DEAD(120),
-  /** The job has no result, because it was cancelled, replaced or purged. */
+  /** The job has no result, because it was cancelled, replaced, purged or deleted. */
   JOB_CANCELLED(121),
   /** The job has no result, because its TTL ended before a worker took it. */
   JOB_EXPIRED(122),
