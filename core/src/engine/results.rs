@@ -20,6 +20,8 @@ use crate::types::status::Status;
 const LOOK_AGAIN: Duration = Duration::from_secs(10);
 /// A slave has no event for any job.
 const LOOK_AGAIN_IN_SLAVE: Duration = Duration::from_secs(1);
+/// A running job that was cancelled also ends when it times out, is given back or loses its worker.
+const LOOK_AGAIN_IF_CANCELLED: Duration = Duration::from_millis(100);
 
 enum Found {
     Result(MessageView),
@@ -80,7 +82,7 @@ impl Engine {
             }
             (_, Some(job)) => match self.find_in_other_name(table, group, id, &job, now_ms)? {
                 Some(found) => Ok(found),
-                None => self.without_result(group, id, &job).map(Found::Other),
+                None => self.without_result(table, group, id, &job).map(Found::Other),
             },
             (_, None) => Err(Error::new(Status::JobUnknown, format!("job {id} is unknown"))),
         }
@@ -114,13 +116,21 @@ impl Engine {
             }
             let there = self.writer.jobs()?.state_in_group(table, id, former)?;
             if let Some(letter) = there.filter(|it| it.state == JobState::Dead) {
-                return self.without_result(former, id, &letter).map(|it| Some(Found::Other(it)));
+                return self
+                    .without_result(table, former, id, &letter)
+                    .map(|it| Some(Found::Other(it)));
             }
         }
         Ok(None)
     }
 
-    fn without_result(&self, group: &str, id: &str, job: &RecordState) -> Result<ResultLookup> {
+    fn without_result(
+        &self,
+        table: &Table,
+        group: &str,
+        id: &str,
+        job: &RecordState,
+    ) -> Result<ResultLookup> {
         let RecordState { message, state, .. } = job;
         let identity = Identity::of(&message.record());
         let topic = message.topic();
@@ -150,7 +160,13 @@ impl Engine {
                 ended(Status::JobUnknown, "has no result, and may have been skipped")
             }
             _ => {
-                let most = if self.writer.log.is_copy() { LOOK_AGAIN_IN_SLAVE } else { LOOK_AGAIN };
+                let most = if table.is_revoked(&message.record())? {
+                    LOOK_AGAIN_IF_CANCELLED
+                } else if self.writer.log.is_copy() {
+                    LOOK_AGAIN_IN_SLAVE
+                } else {
+                    LOOK_AGAIN
+                };
                 let look_again_in = expires_in.filter(|_| !may_expire).unwrap_or(most).min(most);
                 Ok(ResultLookup::Unfinished { job: identity.id, look_again_in })
             }

@@ -5,6 +5,7 @@
 //! differ, too.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use super::failure::{Checked, Failure};
 use super::model::{Attempt, Source, State};
@@ -39,6 +40,16 @@ pub(super) struct Transcript {
 }
 
 impl Transcript {
+    /// Notes attempts that get to their queue in any order.
+    pub(super) fn doubt_order(&mut self, attempts: Range<usize>) {
+        self.unordered.extend(attempts);
+    }
+
+    /// Whether an attempt can have changed its place in its queue.
+    pub(super) fn is_unordered(&self, attempt: usize) -> bool {
+        self.unordered.contains(&attempt)
+    }
+
     pub(super) fn note(&mut self, seen: Seen) {
         if self.is_open {
             self.entries.push((self.step, seen));

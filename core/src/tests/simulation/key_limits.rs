@@ -68,7 +68,8 @@ impl Run {
                 && model.is_ahead(it, attempt)
                 && self.share_key(it, attempt)
         };
-        let passed = self.polled(attempt.group).find(|(_, it)| is_passed(it));
+        let has_turn = |index: usize| !self.transcript.is_unordered(index);
+        let passed = self.polled(attempt.group).find(|(at, it)| has_turn(*at) && is_passed(it));
         let passed = passed.filter(|_| is_undelayed(attempt) && attempt.deliveries.max == 0);
         let passed = passed.map(|(_, it)| model.describe(it.job)).unwrap_or_default();
         ensure!(passed.is_empty(), "a job overtakes one of its key", "{}\n{passed}", text());

@@ -74,7 +74,12 @@ impl Run {
             self.observe()?;
             self.store().group_states().send_back_overdue()?;
         }
-        overdue.into_iter().for_each(|index| self.fail(index, Answer::RetryLater));
+        let first_retry = self.model.attempts.len();
+        overdue.iter().for_each(|index| self.fail(*index, Answer::RetryLater));
+        if overdue.len() > 1 {
+            // Their timeouts are noticed together.
+            self.transcript.doubt_order(first_retry..self.model.attempts.len());
+        }
         self.observe()
     }
 }

@@ -216,8 +216,8 @@ pub(super) struct Attempt {
     pub(super) is_adoptable: bool,
     /// Whether the job was cancelled or purged while this attempt ran, or before its end was saved.
     pub(super) is_revoked: bool,
-    /// Whether `delete_jobs` has finished it.
-    pub(super) is_deleted: bool,
+    /// Whether `delete_jobs` has finished it. A new offset lets the group forget that.
+    pub(super) deleted: Done,
     /// Whether `cancel_job` has cancelled the job while this attempt ran.
     pub(super) must_stop: bool,
     /// The state to which a power failure can set it back, because its end is not durable.
@@ -356,7 +356,7 @@ impl Model {
             is_started: true,
             is_adoptable: false,
             is_revoked: false,
-            is_deleted: false,
+            deleted: Done::No,
             must_stop: false,
             unsaved: None,
             since_ms: self.time.age_ms,

@@ -13,6 +13,7 @@ use crate::{Message, QueueOffset, Store};
 
 impl Run {
     pub(super) fn commit_offset(&mut self, group: usize, topic: usize, queue: i32) -> Checked {
+        self.model.doubt_deletions(group);
         self.store().dispatch_all()?;
         let range = self.store().queue_range(TOPICS[topic], queue)?;
         let range = range.filter(|it| it.start < it.end && SUBSCRIPTIONS[group].contains(&topic));

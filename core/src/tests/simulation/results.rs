@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::failure::{Checked, ensure};
-use super::model::{Attempt, Model, Source, State};
+use super::model::{Attempt, Done, Model, Source, State};
 use super::plan::{GROUPS, How, Op, STOP, Stop, groups_of};
 use super::retention::RECORD_BYTES;
 use super::run::{Held, Run};
@@ -14,6 +14,8 @@ use crate::{JobState, PhysicalOffset, PolledResult, ResultWait, Status, Store};
 
 /// The number of jobs for which callers wait.
 const AWAITED_JOBS: usize = 6;
+/// A caller that is not woken must look again within this real time.
+const SOON: Duration = Duration::from_millis(100);
 
 #[derive(Debug, Clone)]
 pub(super) struct KeptResult {
@@ -40,6 +42,12 @@ fn look_up(store: &Store, group: usize, id: &str) -> crate::Result<ResultLookup>
 }
 
 impl Model {
+    pub(super) fn doubt_deletions(&mut self, group: usize) {
+        let own =
+            self.attempts.iter_mut().filter(|it| (it.group, it.deleted) == (group, Done::Yes));
+        own.for_each(|attempt| attempt.deleted = Done::Maybe);
+    }
+
     /// The results that the store may still have.
     fn kept_results(&self) -> impl Iterator<Item = &KeptResult> + Clone {
         self.results.iter().filter(|result| !self.time.has_come(result.until))
@@ -146,6 +154,7 @@ impl Run {
         let has_ttl_passed = || attempts().any(|it| model.has_ttl_passed(it));
         let has_expired = || {
             attempts().count() == 1
+                && model.begun.contains(&(group, model.jobs[job].topic))
                 && attempts().all(|it| model.is_expired(it) && it.deliveries.max == 0)
         };
         let had_result = model.results.iter().any(|it| (it.group, &*it.id) == (group, id));
@@ -155,9 +164,12 @@ impl Run {
                 model.results_of(group, id).any(|result| result.body == *body)
             }
             (Ok(ResultLookup::Finished(None)), JobState::Finished) => {
-                attempts().count() > 1 || attempts().all(|it| !it.is_deleted || has_ttl_passed())
+                attempts().count() > 1
+                    || attempts().all(|it| it.deleted != Done::Yes || has_ttl_passed())
             }
-            (Err(Status::JobCancelled), JobState::Finished) => attempts().any(|it| it.is_deleted),
+            (Err(Status::JobCancelled), JobState::Finished) => {
+                attempts().any(|it| it.deleted != Done::No)
+            }
             (Ok(ResultLookup::Unfinished { .. }), JobState::Ready) => !has_expired(),
             (Ok(ResultLookup::Unfinished { .. }), JobState::Scheduled | JobState::Running)
             | (Err(Status::JobCancelled), JobState::Cancelled)
@@ -204,7 +216,7 @@ impl Run {
             ) || self.model.jobs.iter().enumerate().any(|(index, job)| {
                 job.id.as_ref() == Some(&id) && self.model.was_deleted(index, group)
             });
-            let is_right = may_wait || wait.wait_for(Duration::ZERO);
+            let is_right = may_wait || wait.wait_for(SOON);
             ensure!(is_right, "a caller is not woken", "{found:?} for {id} in group {group}");
         }
         Ok(())

@@ -1,7 +1,7 @@
 //! Pauses groups, lists their jobs, runs jobs before their time, and changes those of one topic.
 
 use super::failure::{Checked, ensure};
-use super::model::{Attempt, Between, Source, State};
+use super::model::{Attempt, Between, Done, Source, State};
 use super::plan::{GROUPS, SUBSCRIPTIONS, Set, TOPICS, groups_of};
 use super::run::Run;
 use super::time::{Keeps, Window};
@@ -202,7 +202,7 @@ impl Run {
             expected.add(!self.model.attempts[index].may_be_expired);
             self.model.attempts[index].finish();
             self.model.attempts[index].unsaved = None;
-            self.model.attempts[index].is_deleted = true;
+            self.model.attempts[index].deleted = Done::Yes;
         }
         self.doubt_all_pauses();
         let count = outcome?;

@@ -23,6 +23,17 @@ fn options_for(topic: &str) -> Checked<ConsumerOptions> {
     Ok(options)
 }
 
+/// Makes the retries and the snoozed jobs of a group ready, as they are for the next group.
+fn end_waits(store: &Store, group: &str, topic: &str) -> Checked {
+    store.retry_jobs(group, topic, Set::Retrying)?;
+    for job in store.jobs(group, topic, Set::Scheduled).collect::<crate::Result<Vec<_>>>()? {
+        if job.message.property("REAL_TOPIC").is_some_and(|it| it.starts_with("%RETRY%")) {
+            store.run_now(group, &job.id)?;
+        }
+    }
+    Ok(())
+}
+
 /// Lets retention move what it can.
 fn move_jobs(store: &Store) -> Checked {
     finish_files(store)?;
@@ -56,7 +67,7 @@ impl Run {
         let topic_name = TOPICS[topic];
         let unchanged = self.machine.open_copy()?;
         unchanged.resume(name, None)?;
-        unchanged.retry_jobs(name, topic_name, Set::Retrying)?;
+        end_waits(&unchanged, name, topic_name)?;
         let expected = self.work_off(&unchanged, name, options_for(topic_name)?)?;
         drop(unchanged);
 
@@ -106,7 +117,7 @@ impl Run {
         self.check_successor(group, &expected, &found)?;
         if leaving == Leaving::Continued {
             copy.resume(name, None)?;
-            copy.retry_jobs(name, topic_name, Set::Retrying)?;
+            end_waits(&copy, name, topic_name)?;
             let kept = self.work_off(&copy, name, options_for(topic_name)?)?;
             for job in &expected {
                 let kind = "a continued group loses a job";

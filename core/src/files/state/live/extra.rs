@@ -206,7 +206,8 @@ pub(super) fn counts_at(
     let in_use = word(block_index + IN_USE_AT);
     let start = block_index + LISTS_AT + (in_use & 1) as usize * 2 * pairs;
     let block_indexes = (start..).step_by(2).take((in_use / 2).min(pairs as u64) as usize);
-    let pair = |at| Some((word(at), i32::try_from(word(at + 1)).ok().filter(|count| *count > 0)?));
+    let least = i32::from(!matches!(kind, Counts::Attempts | Counts::Expired | Counts::Deleted));
+    let pair = |at| Some((word(at), i32::try_from(word(at + 1)).ok().filter(|it| *it >= least)?));
     (word(block_index + KIND_AT) == kind as u64).then(|| block_indexes.filter_map(pair).collect())
 }
 

@@ -473,3 +473,19 @@ fn a_client_claims_no_job_that_an_orderly_queue_took_back_after_a_dead_letter() 
     let setup = Setup { is_shared: true, has_orderly: true, max_per_poll: 0, ..SETUP };
     check(setup, &[Burst(2, JOB), Poll(0, 32), Reply(0, GiveUp), Failover, Compare]);
 }
+
+#[test]
+fn the_snooze_of_an_orderly_job_outlasts_a_killed_leader() {
+    check(
+        Setup { is_shared: true, has_orderly: true, kills_leaders: true, ..SETUP },
+        &[Append(JOB), Work(0, Snooze(Secs(1))), Failover, Poll(0, 1)],
+    );
+}
+
+#[test]
+fn a_caller_learns_that_a_cancelled_job_has_lost_its_worker() {
+    check(
+        Setup { has_callers: true, ..SETUP },
+        &[Append(JOB), Poll(0, 1), CancelReadyId(0), Leave(0)],
+    );
+}
