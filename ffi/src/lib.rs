@@ -70,6 +70,8 @@ pub mod calls;
 
 pub mod jobs;
 
+pub mod job_results;
+
 pub mod lists;
 
 pub mod results;

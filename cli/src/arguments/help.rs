@@ -90,9 +90,9 @@ pub(super) const WORK: &str = r#"Examples:
 pub(super) const RESULT: &str = r#"Examples:
   $ printf pears | cairnlog append data -t words --ids > id
   cairnlog: 1 message, ...
-  $ cairnlog work data -g shouters -t words --idle 0 --result -- sh -c 'tr a-z A-Z; echo'
-  $ cairnlog result data -g shouters "$(cat id)" --timeout 5s
-  PEARS"#;
+  $ cairnlog work data -g counters -t words --idle 0 --result -- wc -c
+  $ cairnlog result data -g counters "$(cat id)" --timeout 5s
+  ...5"#;
 
 pub(super) const JOBS: &str = "Examples:
   $ cairnlog work data -g billing -t orders --idle 0 -- grep -qv plums

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::time::Duration;
 
-use super::rules::keys::KeyLimits;
 use super::rules::rate::Rate;
 use crate::collections::OrderedSet;
 use crate::delivery::filter::Filter;
@@ -414,9 +413,8 @@ impl ConsumerOptions {
         text(self) == text(&Self::default())
     }
 
-    pub(super) fn key_limits(&self) -> KeyLimits {
-        let by_topic = limits_by_topic(&self.topic_key_max_in_flight).unwrap_or_default();
-        KeyLimits::new(self.key_max_in_flight, by_topic)
+    pub(super) fn key_limits_by_topic(&self) -> Vec<(String, usize)> {
+        limits_by_topic(&self.topic_key_max_in_flight).unwrap_or_default()
     }
 
     /// Whether `start_from` is not the default of a store without the preset.

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use super::isolation::CrashLimit;
-use super::membership::{Membership, PAUSE_AFTER_ERROR, limited_key};
+use super::membership::{Membership, PAUSE_AFTER_ERROR};
 use crate::delivery::dispatch::Dispatcher;
 use crate::delivery::filter::Filter;
 use crate::delivery::group::consumers::consumer::Member;
@@ -17,6 +17,7 @@ use crate::delivery::group::options::{ConsumeMode, ConsumerOptions};
 use crate::delivery::group::registry::groups::Groups;
 use crate::delivery::group::retries::backoff::{Backoff, Failure};
 use crate::delivery::group::rules::history::Cause;
+use crate::delivery::group::rules::keys::KeyLimits;
 use crate::delivery::group::rules::state::{Awaited, Joining, Next, Purpose};
 use crate::delivery::read::{Reading, WaitFuture};
 use crate::log::commit_log::{MessageView, read_at};
@@ -94,7 +95,7 @@ impl LocalConsumer {
             max_per_second: options.max_per_second,
             group_max_in_flight: options.group_max_in_flight,
             group_rate: options.group_rate,
-            key_limits: options.key_limits(),
+            key_limits: KeyLimits::new(options.key_max_in_flight, options.key_limits_by_topic()),
             is_competing: options.competing,
             crash_limit,
             consume_timeout: has_timeout.then_some(timeout),
@@ -167,7 +168,7 @@ impl LocalConsumer {
         let known_epoch = state.position(known_index)?.epoch();
         let (queue_index, epoch) =
             state.claim(member.id, &key, &offsets, one.failed_attempts, member.now())?;
-        let limited = limited_key(state.key_limits(), &member.group.name, &key.0, message);
+        let limited = state.key_limits().key_of(&member.group.name, &key.0, message);
         state.count_key(queue_index, offset, limited);
         if is_copy {
             let copy = ((queue_index, offset, epoch), message.physical_offset());

@@ -15,14 +15,13 @@ use crate::delivery::group::registry::groups::{Group, Groups};
 use crate::delivery::group::retries::backoff::{Backoff, Outcome};
 use crate::delivery::group::retries::retry::{first_topic, is_of_failed_messages};
 use crate::delivery::group::rules::history::{Crashes, existed_before};
-use crate::delivery::group::rules::keys::{KeyLimits, LimitedKey};
 use crate::delivery::group::rules::position::{MemberId, PriorAttempts, Read};
 use crate::delivery::group::rules::rate::instant_and_wall_ms;
 use crate::delivery::group::rules::state::{Address, GroupState, Next, QueueKey, Step, Turn};
 use crate::delivery::read::{QueueBatch, ReadRequest, Reading};
 use crate::files::clock::Clock;
 use crate::files::codec::RecordView;
-use crate::files::codec::properties::{PROPERTY_EXPIRES, PROPERTY_KEYS};
+use crate::files::codec::properties::PROPERTY_EXPIRES;
 use crate::log::commit_log::MessageView;
 use crate::log::jobs::Identity;
 use crate::log::writer::Writer;
@@ -184,8 +183,7 @@ impl Membership {
                 state.absent_filter(&topic, job).map(|filter| (topic, filter.to_string()))
             });
             let taken = if has_keys {
-                let key_of =
-                    |it| limited_key(state.key_limits(), &self.group.name, &turn.key.0, it);
+                let key_of = |it| state.key_limits().key_of(&self.group.name, &turn.key.0, it);
                 let keys: Vec<_> = messages.iter().map(key_of).collect();
                 to_pass = MAX_PASSED_AT_ONCE.min(2 * keys.len());
                 state.end_turn_with_keys(self.id, &turn, &mut read, &keys, wanted, now)
@@ -475,22 +473,6 @@ impl Membership {
     fn end_of(&self, queue: &QueueKey) -> u64 {
         let (topic, queue_id) = queue;
         self.writer.topics.end_of(topic, *queue_id)
-    }
-}
-
-/// The first key of a message that a group has read from a topic, if that key has a limit.
-pub(in crate::delivery::group) fn limited_key(
-    limits: &KeyLimits,
-    group: &str,
-    topic: &str,
-    message: &MessageView,
-) -> Option<LimitedKey> {
-    let keys = message.record().properties().find(PROPERTY_KEYS)?;
-    let key = keys.split(|byte| *byte == b' ').find(|key| !key.is_empty())?;
-    if is_retry_topic(topic) {
-        limits.key(&first_topic(group, topic, message), key)
-    } else {
-        limits.key(topic, key)
     }
 }
 

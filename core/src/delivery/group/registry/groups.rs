@@ -11,7 +11,6 @@ use super::pauses::Pauses;
 use crate::collections::OrderedMap;
 use crate::delivery::filter::Filter;
 use crate::delivery::group::members::isolation::Process;
-use crate::delivery::group::members::membership::limited_key;
 use crate::delivery::group::options::{ConsumeMode, ConsumerOptions, StartFrom};
 use crate::delivery::group::rules::position::{MemberId, Position};
 use crate::delivery::group::rules::rate::instant_and_wall_ms;
@@ -359,7 +358,7 @@ impl Groups {
     fn choose_key_limits(&self, group: &str, state: &mut GroupState) {
         state.choose_key_limits(&|limits, (topic, queue_id), offset| {
             let message = self.message_at(&self.log.log, topic, *queue_id, offset)?;
-            limited_key(limits, group, topic, &message)
+            limits.key_of(group, topic, &message)
         });
     }
 

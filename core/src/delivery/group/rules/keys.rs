@@ -4,8 +4,12 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use crate::collections::OrderedMap;
+use crate::delivery::group::retries::retry::first_topic;
 use crate::files::codec::fnv_1a;
+use crate::files::codec::properties::PROPERTY_KEYS;
+use crate::log::commit_log::MessageView;
 use crate::sys::sync::Mutex;
+use crate::types::names::is_retry_topic;
 
 /// A key that has a limit. Two keys with the same hash would only share their places.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -43,8 +47,24 @@ impl KeyLimits {
         self.of_group.is_some() || !self.by_topic.is_empty()
     }
 
+    /// The first key of a message that a group has read from a topic, if that key has a limit.
+    pub(in crate::delivery::group) fn key_of(
+        &self,
+        group: &str,
+        topic: &str,
+        message: &MessageView,
+    ) -> Option<LimitedKey> {
+        let keys = message.record().properties().find(PROPERTY_KEYS)?;
+        let key = keys.split(|byte| *byte == b' ').find(|key| !key.is_empty())?;
+        if is_retry_topic(topic) {
+            self.key(&first_topic(group, topic, message), key)
+        } else {
+            self.key(topic, key)
+        }
+    }
+
     /// `None` if the jobs of this topic have no limit.
-    pub(in crate::delivery::group) fn key(&self, topic: &str, key: &[u8]) -> Option<LimitedKey> {
+    fn key(&self, topic: &str, key: &[u8]) -> Option<LimitedKey> {
         let (hash, max) = match self.by_topic.get(topic) {
             Some(max) => (fnv_1a(&[topic.as_bytes(), b" ", key]), *max),
             None => (fnv_1a(&[key]), self.of_group?),

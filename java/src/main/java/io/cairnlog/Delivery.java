@@ -110,7 +110,7 @@ public final class Delivery {
    * Stores the result of the job for {@link ConsumerGroups#result}, and acknowledges the message.
    * If the job has a result from an earlier run, that one stays. It works in a listener, too.
    *
-   * <p>The store keeps the result for {@link ConsumerOptions.Builder#resultTtl}. The call waits
+   * <p>The store keeps the result for {@link ConsumerOptions.Builder#resultTtlMs}. The call waits
    * like an append, but can use the space that a full disk keeps for finishing jobs.
    *
    * @return false if the attempt has already ended
