@@ -86,7 +86,12 @@ impl Tail {
         let opened = store.get().opened();
         let queues = match queue_id {
             Some(queue_id) => vec![queue_id],
-            None => blocking::run(py, || opened.queues_of(topic)).or_raise(py)?,
+            None => {
+                let list = |is_unlisted| {
+                    if is_unlisted { Ok(Vec::new()) } else { opened.queues_of(topic) }
+                };
+                blocking::run(py, || opened.is_unlisted(topic).and_then(list)).or_raise(py)?
+            }
         };
         if queues.len() > 1 && from.get() > 0 {
             let what = format!("an offset of the topic {topic:?} needs a queue_id: it has");
@@ -181,6 +186,10 @@ impl Tail {
     /// Reads the next messages of the queues of which none are left. Without a queue id, looks for
     /// new queues first.
     fn read(&self, opened: &StoreHandle, cursors: &mut Cursors) -> cairnlog::Result<()> {
+        if opened.is_unlisted(&self.topic)? {
+            cursors.0.iter_mut().for_each(|cursor| cursor.at_end = true);
+            return Ok(());
+        }
         if self.queue_id.is_none() {
             for queue_id in opened.queues_of(&self.topic)? {
                 if cursors.0.iter().all(|cursor| cursor.queue_id != queue_id) {

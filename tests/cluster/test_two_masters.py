@@ -249,6 +249,27 @@ def test_a_retry_beyond_the_timer_of_a_broker_is_stored(store):
     assert store.delays("%CAIRN_RETRY%distant", key="k").count == 1
 
 
+def test_a_retry_keeps_its_priority_on_each_master(store):
+    store.create_topic("ranked", priorities=3)
+    with store.consumer("ranked", "ranked", retry_delays=["1s"], max_in_flight=9) as consumer:
+        results = [store.append("ranked", str(it), priority=it) for it in (0, 0, 1, 1, 2, 2)]
+        assert len({result.store_host for result in results}) == 2
+        assert all(job.retry_later() for job in take(consumer, 6))
+        for retry in take(consumer, 6):
+            assert (retry.message.property("CAIRN_PRIORITY") or "0") == retry.message.text()
+
+
+def test_cancelling_a_job_leaves_those_that_have_the_properties_of_the_same_one(store):
+    store.append_batch([cairnlog.Message("parents", "parent")] * 2)
+    with store.consumer("parents", "parents") as consumer:
+        properties = take(consumer, 1)[0].message.properties
+    due = time.time() + 3600
+    for key in "ab":
+        store.append("children", key, keys=[key], deliver_at=due, properties=properties)
+    assert store.cancel("children", "a") == 1
+    assert [store.delays("children", key=key).count for key in "ab"] == [0, 1]
+
+
 def test_a_deleted_topic_gets_its_priorities_again(cluster, store):
     store.create_topic("ranked", priorities=3)
     cluster.delete_topic("ranked", cluster.servers[1:])

@@ -6,13 +6,15 @@
 
 mod appends;
 mod outbox_row;
+mod sent_row;
 
 use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 
 pub(crate) use appends::Appends;
-pub(crate) use outbox_row::{OutboxRow, Relayed, RowJob, SentRows, encode_options};
+pub(crate) use outbox_row::{OutboxRow, Relayed, RowJob, encode_options, is_of_row};
+pub(crate) use sent_row::{Progress, SentRow};
 
 use crate::delivery::delay::{DelayQuery, DelayedMessages, Recurrence};
 use crate::delivery::group::{Consumer, ConsumerOptions, GroupProgress, JobInfo, JobPage};
@@ -212,16 +214,12 @@ pub(crate) trait Relaying {
     fn awaits_priorities(&self, topic: &str) -> Result<bool>;
     /// The *mark* for [`Relaying::append_rows`]. Fails if the outbox belongs to another store.
     fn outbox_mark(&self, outbox: &str) -> Result<u64>;
-    /// Appends the rows that are new. A directory makes them durable, and a cluster adds them to
-    /// `unsynced`. The caller has read them after it got the mark. If that is too old, this appends
-    /// nothing.
-    fn append_rows(
-        &self,
-        outbox: &str,
-        mark: u64,
-        rows: Vec<OutboxRow<'_>>,
-        unsynced: &mut Vec<SentRows>,
-    ) -> Result<Relayed>;
+    /// For a directory: appends the rows that are new, and makes them durable. The caller has read
+    /// them after it got the mark. If that is too old, this appends nothing.
+    fn append_rows(&self, outbox: &str, mark: u64, rows: Vec<OutboxRow<'_>>) -> Result<Relayed>;
+    /// For a cluster: begins to append the rows, and does not wait for a broker. Each row notes its
+    /// progress. None goes to the brokers with the names in `barred`.
+    fn send_rows(&self, rows: &[(OutboxRow<'_>, Arc<SentRow>)], barred: &[String]) -> Result<()>;
     /// Lets the store forget the rows that are done, because the caller has deleted them.
     fn confirm_rows(&self, outbox: &str, relayed: Relayed) -> Result<()>;
 }

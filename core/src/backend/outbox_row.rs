@@ -9,7 +9,7 @@ use crate::files::clock::{Clock, SystemClock};
 use crate::files::codec::inherited::own_properties;
 use crate::files::codec::properties::{PROPERTY_DELAY, PROPERTY_EXPIRES, PROPERTY_OUTBOX_ID};
 use crate::log::jobs::Rule;
-use crate::log::writer::{ANY_QUEUE, Pending};
+use crate::log::writer::ANY_QUEUE;
 use crate::runtime::error::{Error, Result};
 use crate::types::message::{DEBOUNCE, Due, Message, UNTIL_FINISHED, milliseconds};
 use crate::types::row_id::RowId;
@@ -22,13 +22,6 @@ pub(crate) struct OutboxRow<'a> {
     pub(crate) topic: &'a [u8],
     pub(crate) body: &'a [u8],
     pub(crate) options: &'a [u8],
-}
-
-/// Rows whose jobs a broker has stored, and the sync after which they can be deleted.
-#[derive(Debug)]
-pub(crate) struct SentRows {
-    pub(crate) indexes: Vec<usize>,
-    pub(crate) sync: Pending,
 }
 
 /// What a relay must do with the table.
@@ -49,9 +42,7 @@ pub(crate) struct Relayed {
 impl Relayed {
     /// Notes the error of a row. Returns whether it concerns only this row.
     pub(crate) fn note_error(&mut self, index: usize, error: Error) -> bool {
-        let is_of_message = (Status::InvalidArgument..=Status::BatchIllegal)
-            .contains(&error.status())
-            || [Status::Unsupported, Status::BrokerRefused].contains(&error.status());
+        let is_of_message = is_of_row(&error);
         if is_of_message {
             self.refused.push((index as u32, error.to_string()));
         } else {
@@ -67,6 +58,12 @@ impl Relayed {
              ends with _store",
         )
     }
+}
+
+/// Whether an error concerns only one row, so that another try would not help.
+pub(crate) fn is_of_row(error: &Error) -> bool {
+    (Status::InvalidArgument..=Status::BatchIllegal).contains(&error.status())
+        || [Status::Unsupported, Status::BrokerRefused].contains(&error.status())
 }
 
 /// The column `options` for a message that was checked at `now_ms`. Its level waits for `level_ms`.

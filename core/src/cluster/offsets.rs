@@ -134,7 +134,7 @@ impl Offsets {
     /// The topics of each group.
     pub(super) fn groups(&self) -> Result<OrderedMap<String, OrderedSet<String>>> {
         let mut groups = OrderedMap::<_, OrderedSet<_>>::new();
-        for broker in self.client.present_brokers()? {
+        for broker in self.client.await_brokers()? {
             let all = self.client.call(&broker, &Call::new(Request::GroupOffsets))?;
             let all = all.accepted()?.json()?;
             let table = all.get("offsetTable").and_then(Value::as_object).into_iter().flatten();
@@ -157,7 +157,7 @@ impl Offsets {
     }
 
     pub(super) fn progress_in(&self, group: &str, topic: &str) -> Result<Vec<GroupProgress>> {
-        let route = self.client.route(topic)?;
+        let route = self.client.certain_route(topic)?;
         let queues: Vec<_> = route.iter().flat_map(|route| &route.queues).collect();
         let starts = self.bounds(Request::MinOffset, topic, &queues)?;
         let ends = self.bounds(Request::MaxOffset, topic, &queues)?;

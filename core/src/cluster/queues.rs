@@ -97,7 +97,7 @@ impl Queues {
         if check_topic(topic).is_err() || number < 0 {
             return self.client.check().map(|()| None);
         }
-        Ok(self.client.route(topic)?.and_then(|route| route.queue(number).cloned()))
+        Ok(self.client.certain_route(topic)?.and_then(|route| route.queue(number).cloned()))
     }
 
     /// Waits until this client's messages are in the queues and the index of a broker. Returns
@@ -294,7 +294,7 @@ impl Queues {
 
     pub(super) fn brokers_of(&self, topic: &str) -> Result<Vec<Arc<Peer>>> {
         check_topic(topic)?;
-        let route = self.client.route(topic)?;
+        let route = self.client.certain_route(topic)?;
         Ok(route.iter().flat_map(|route| route.brokers()).cloned().collect())
     }
 
@@ -393,6 +393,11 @@ impl RemoteQueues for Queues {
         self.client.is_closed()
     }
 
+    fn is_listed(&self, topic: &str) -> Result<bool> {
+        self.client.check()?;
+        Ok(check_topic(topic).is_ok() && self.client.route(topic)?.is_some())
+    }
+
     fn read(&self, request: &ReadRequest<'_>) -> Result<QueueBatch> {
         let ReadRequest { topic, offset, max_messages, .. } = *request;
         let Some(queue) = self.find(topic, request.queue_id)? else {
@@ -447,6 +452,7 @@ impl RemoteQueues for Queues {
     }
 
     fn topics(&self) -> Result<Vec<String>> {
+        self.client.await_brokers()?;
         let all = |request| self.client.listings(&Call::new(request), code::NOT_FOUND);
         let listed = all(Request::TopicNames)?;
         let brokers = all(Request::Brokers)?;
@@ -473,8 +479,8 @@ impl RemoteQueues for Queues {
     }
 
     fn all_queues_of(&self, topic: &str) -> Result<Vec<i32>> {
-        let route = check_topic(topic).ok().map(|()| self.client.route(topic)).transpose()?;
-        let route = route.flatten();
+        let route = check_topic(topic).ok().map(|()| self.client.certain_route(topic));
+        let route = route.transpose()?.flatten();
         Ok(route.iter().flat_map(|route| route.numbered()).map(|(number, _)| number).collect())
     }
 
@@ -487,7 +493,8 @@ impl RemoteQueues for Queues {
             queue.used_at = Instant::now();
             return Ok(Arc::clone(&queue.end));
         }
-        let known = self.queue_range(topic, queue_id)?.map_or(0, |range| range.end.get());
+        let range = if self.is_listed(topic)? { self.queue_range(topic, queue_id)? } else { None };
+        let known = range.map_or(0, |range| range.end.get());
         self.client.await_route(topic);
         let own = self.own.upgrade().ok_or_else(|| Error::new(Status::StoreClosed, "closed"))?;
         self.client.spawn("cairn-follow", &self.follower, move |signal| {

@@ -284,7 +284,9 @@ impl Half {
         self.producer.note_appended(&self.broker, LogEnd::UNKNOWN);
         match Outcome::of(answer) {
             Outcome::Stored(..) => state.end = Some(end),
-            Outcome::NotStored(error) | Outcome::NoQueue(error) => return Err(error),
+            Outcome::NotStored(error) | Outcome::NoQueue(error) | Outcome::TooLarge(error) => {
+                return Err(error);
+            }
             Outcome::Unknown(error) => {
                 state.end = if commits { Some(End::PerhapsCommitted) } else { state.end };
                 return Err(error);

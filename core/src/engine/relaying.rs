@@ -6,17 +6,19 @@
 //! forgotten none of the rows that the relay has read.
 
 use std::hash::{BuildHasher, RandomState};
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::Engine;
-use crate::backend::{OutboxRow, Relayed, Relaying, RowJob, SentRows, Waiting};
+use crate::backend::{OutboxRow, Relayed, Relaying, RowJob, SentRow, Waiting};
 use crate::collections::OrderedSet;
 use crate::files::codec::properties::PROPERTY_OUTBOX;
 use crate::log::jobs::{OutboxNote, RelayedRow};
-use crate::runtime::error::Result;
+use crate::runtime::error::{Error, Result};
 use crate::types::message::Message;
 use crate::types::offset::PhysicalOffset;
 use crate::types::row_id::RowId;
+use crate::types::status::Status;
 
 impl Relaying for Engine {
     fn check_job(&self, message: &Message<'_>) -> Result<i64> {
@@ -50,14 +52,12 @@ impl Relaying for Engine {
         self.outbox_number(outbox).map(|_| self.writer.log.queue().min_offset())
     }
 
-    fn append_rows(
-        &self,
-        outbox: &str,
-        mark: u64,
-        rows: Vec<OutboxRow<'_>>,
-        _: &mut Vec<SentRows>,
-    ) -> Result<Relayed> {
+    fn append_rows(&self, outbox: &str, mark: u64, rows: Vec<OutboxRow<'_>>) -> Result<Relayed> {
         self.store_rows(outbox, mark, rows)
+    }
+
+    fn send_rows(&self, _: &[(OutboxRow<'_>, Arc<SentRow>)], _: &[String]) -> Result<()> {
+        Err(Error::new(Status::Unsupported, "only a cluster takes rows without a wait"))
     }
 
     fn confirm_rows(&self, outbox: &str, relayed: Relayed) -> Result<()> {

@@ -3,9 +3,9 @@
 //! This module makes the statements and reads their rows. The program or a binding runs them.
 
 mod relay;
+mod sent;
 mod sql;
 mod state;
-mod unsynced;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,7 +32,7 @@ const ADDED_BYTES: usize = 400;
 /// [`Outbox::relay`] appends the committed rows to a store, and deletes them. So a job is appended
 /// if and only if its transaction commits, and once, if the database syncs its commits. That also
 /// holds after any pause of a relay, and after a cancellation or a purge. On a cluster, a relay
-/// that fails can append a job again.
+/// that dies can append a job again.
 ///
 /// `core/examples/outbox/` is a whole program with SQLite.
 #[derive(Debug)]

@@ -1,12 +1,16 @@
 //! One pass of a relay, as a sequence of statements. It does no I/O with the database itself.
 
+mod on_cluster;
+
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use on_cluster::OnCluster;
+
 use super::sql::{LeftOut, Row, SqlValue, Statement, wrong_rows};
 use super::state::State;
-use crate::backend::{OutboxRow, Relayed, SentRows};
+use crate::backend::{OutboxRow, Relayed};
 use crate::log::commit_log::check_topic;
 use crate::runtime::error::Result;
 use crate::store::Store;
@@ -20,6 +24,9 @@ enum Step {
     Read,
     /// The rows of the batch are deleted or refused.
     Deleted(Relayed),
+    /// On a cluster, the rows with these `seq` are deleted or refused. The pass may wait for
+    /// others.
+    Ended { seqs: Vec<i64>, waits: bool },
     /// In a check, the last statement has a row if the name of the outbox may be read.
     PermissionRead,
     /// In a check, the row of the last statement has the name of the outbox.
@@ -41,7 +48,7 @@ pub struct Relay {
     name: String,
     mark: u64,
     left_out: LeftOut,
-    waits_for_sync: bool,
+    on_cluster: OnCluster,
     has_more: bool,
     count: u64,
 }
@@ -49,18 +56,19 @@ pub struct Relay {
 impl Relay {
     pub(super) fn new(outbox: &Arc<State>) -> Self {
         let awaited_topics = outbox.awaited_topics.lock().clone();
-        let left_out = LeftOut { awaited_topics, unsynced: outbox.unsynced.seqs() };
-        Self {
+        let mut relay = Self {
             outbox: Arc::clone(outbox),
-            statements: [outbox.tables.survey(&left_out)].into(),
+            statements: VecDeque::new(),
             step: Step::Surveyed,
             name: String::new(),
             mark: 0,
-            left_out,
-            waits_for_sync: true,
+            left_out: LeftOut { awaited_topics, sent: Vec::new() },
+            on_cluster: OnCluster::default(),
             has_more: false,
             count: 0,
-        }
+        };
+        relay.survey();
+        relay
     }
 
     pub(super) fn for_check(outbox: &Arc<State>) -> Option<Self> {
@@ -78,8 +86,9 @@ impl Relay {
     /// rows need not wait for that. A later pass of the same outbox deletes the rows. Make one
     /// after each [pause](crate::Outbox::pause), and do not defer in the last one.
     #[must_use]
-    pub fn defer_deletes(self, defers: bool) -> Self {
-        Self { waits_for_sync: !defers, ..self }
+    pub fn defer_deletes(mut self, defers: bool) -> Self {
+        self.on_cluster.defers_deletes = defers;
+        self
     }
 
     /// The statement to run next. `None` if the pass has ended.
@@ -111,6 +120,7 @@ impl Relay {
             Step::Surveyed => self.take_survey(store, rows)?,
             Step::Read => self.append(store, rows)?,
             Step::Deleted(relayed) => self.end_batch(store, relayed)?,
+            Step::Ended { seqs, waits } => self.after_ended(store, &seqs, waits)?,
             Step::PermissionRead => {
                 self.statements.extend(rows.first().map(|_| self.outbox.tables.owner()));
                 self.step = Step::OwnerRead;
@@ -134,7 +144,10 @@ impl Relay {
     }
 
     fn survey(&mut self) {
-        self.left_out.unsynced = self.outbox.unsynced.seqs();
+        self.left_out.sent = self.outbox.sent.seqs();
+        if !self.left_out.sent.is_empty() {
+            self.renew_lock();
+        }
         self.statements.push_back(self.outbox.tables.survey(&self.left_out));
     }
 
@@ -166,10 +179,11 @@ impl Relay {
         self.outbox.is_checked.store(true, Ordering::Relaxed);
         if self.end_waits(store)? {
             self.survey();
+        } else if Store::is_cluster(store.path()) {
+            self.after_survey(store, last.integer())?;
         } else if let Some(last) = last.integer() {
-            self.read(store, last);
-        } else if !self.left_out.unsynced.is_empty() {
-            self.delete(store, Relayed::default())?;
+            self.statements.push_back(self.outbox.tables.batch(&self.left_out, last, None));
+            self.step = Step::Read;
         }
         Ok(())
     }
@@ -209,59 +223,32 @@ impl Relay {
         Ok(self.left_out.awaited_topics.len() > before)
     }
 
-    /// A cluster does not know which rows it has, so only one relay at a time may read them.
-    fn lock_name(&self, store: &Store) -> Option<String> {
-        let name = || format!("{}-{:x}", std::process::id(), self.outbox.random);
-        Store::is_cluster(store.path()).then(name)
-    }
-
-    fn read(&mut self, store: &Store, last: i64) {
-        let tables = &self.outbox.tables;
-        let lock = self.lock_name(store);
-        self.statements.extend(lock.as_ref().map(|relay| tables.lock(relay)));
-        self.statements.push_back(tables.batch(&self.left_out, last, lock.as_deref()));
-        self.step = Step::Read;
-    }
-
     fn append(&mut self, store: &Store, rows: &[Row]) -> Result<()> {
-        let (seqs, batch): (Vec<_>, Vec<_>) = rows.iter().map(columns).collect::<Result<_>>()?;
-        let mut unsynced = Vec::new();
-        // If some rows must wait, the batch is read again without them.
-        let relayed = if batch.is_empty() || self.begin_waits(store, &batch)? {
+        let (seqs, mut batch): (Vec<_>, Vec<_>) =
+            rows.iter().map(columns).collect::<Result<_>>()?;
+        // Without rows, another relay is at work.
+        self.has_more &= !rows.is_empty();
+        if self.begin_waits(store, &batch)? {
+            // The batch is read again without the rows that must wait.
+            self.has_more = true;
+            batch.clear();
+        }
+        if Store::is_cluster(store.path()) {
+            return self.send(store, &seqs, batch);
+        }
+        let relayed = if batch.is_empty() {
             Relayed::default()
         } else {
-            store.backend().append_rows(&self.name, self.mark, batch.clone(), &mut unsynced)?
+            store.backend().append_rows(&self.name, self.mark, batch)?
         };
-        for SentRows { indexes, sync } in unsynced {
-            let seqs = indexes.iter().filter_map(|index| seqs.get(*index).copied());
-            let rows = indexes.iter().filter_map(|index| batch.get(*index));
-            let ids = rows.map(|row| String::from_utf8_lossy(row.id).into_owned());
-            self.outbox.unsynced.add(seqs.collect(), ids.collect(), sync);
-        }
-        let tables = &self.outbox.tables;
         for (index, error) in &relayed.refused {
-            let seq = *seqs.get(*index as usize).ok_or_else(wrong_rows)?;
-            tracing::error!(table = tables.name, seq, error, "a row of the outbox is refused");
-            self.statements.push_back(tables.refuse(seq, error));
+            self.refuse(*seqs.get(*index as usize).ok_or_else(wrong_rows)?, error);
         }
-        // Without rows, another relay is at work. Rows can be left because the mark was too old.
-        let are_left = relayed.done.len() + relayed.refused.len() < rows.len();
-        self.has_more = !rows.is_empty() && (self.has_more || are_left);
+        // Rows can be left because the mark was too old.
+        self.has_more |= relayed.done.len() + relayed.refused.len() < rows.len();
         self.count += u64::from(relayed.count);
         self.outbox.note_activity();
-        self.delete(store, relayed)
-    }
-
-    /// Deletes the rows whose jobs are durable. A relay keeps its lock while it has other ones.
-    fn delete(&mut self, store: &Store, mut relayed: Relayed) -> Result<()> {
-        let State { tables, unsynced, .. } = &*self.outbox;
-        let mut unlock = None;
-        if let Some(relay) = self.lock_name(store) {
-            relayed.done = unsynced.synced_ids(self.waits_for_sync, &mut relayed.failure);
-            unlock = (relayed.done.len() == unsynced.seqs().len()).then(|| tables.unlock(&relay));
-        }
-        self.statements.extend(tables.deletes(&relayed.done));
-        self.statements.extend(unlock);
+        self.statements.extend(self.outbox.tables.deletes(&relayed.done));
         if self.statements.is_empty() {
             return self.end_batch(store, relayed);
         }
@@ -269,11 +256,16 @@ impl Relay {
         Ok(())
     }
 
+    fn refuse(&mut self, seq: i64, error: &str) {
+        let tables = &self.outbox.tables;
+        tracing::error!(table = tables.name, seq, error, "a row of the outbox is refused");
+        self.statements.push_back(tables.refuse(seq, error));
+    }
+
     /// Tells the store which rows are deleted, and continues if more may wait.
     fn end_batch(&mut self, store: &Store, mut relayed: Relayed) -> Result<()> {
         let failure = relayed.failure.take();
         if !relayed.done.is_empty() {
-            self.outbox.unsynced.forget(&relayed.done);
             relayed.done.append(&mut self.outbox.unconfirmed.lock());
             let confirmed = store.backend().confirm_rows(&self.name, relayed.clone());
             confirmed.inspect_err(|_| self.outbox.unconfirmed.lock().extend(relayed.done))?;

@@ -97,7 +97,7 @@ pub(super) struct LeftOut {
     /// Those that have a priority and one of these topics.
     pub(super) awaited_topics: Vec<String>,
     /// Those whose `seq` is one of these.
-    pub(super) unsynced: Vec<i64>,
+    pub(super) sent: Vec<i64>,
 }
 
 /// The table of an outbox, and a second one that names its store.
@@ -199,10 +199,10 @@ impl Tables {
     }
 
     /// The condition for the rows that a relay reads.
-    fn relayable(&self, LeftOut { awaited_topics, unsynced }: &LeftOut) -> Statement {
+    fn relayable(&self, LeftOut { awaited_topics, sent }: &LeftOut) -> Statement {
         let mut waits = WAITS.to_owned();
-        if !unsynced.is_empty() {
-            let seqs: Vec<_> = unsynced.iter().map(i64::to_string).collect();
+        if !sent.is_empty() {
+            let seqs: Vec<_> = sent.iter().map(i64::to_string).collect();
             waits = format!("{waits} AND seq NOT IN ({})", seqs.join(", "));
         }
         if awaited_topics.is_empty() {

@@ -4,8 +4,8 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant, SystemTime};
 
+use super::sent::SentRows;
 use super::sql::Tables;
-use super::unsynced::UnsyncedRows;
 use crate::sys::sync::Mutex;
 
 /// The limits of the time between two passes.
@@ -24,7 +24,9 @@ pub(super) struct State {
     pub(super) is_checked: AtomicBool,
     /// The topics whose rows with a priority wait, because the topics have no priorities yet.
     pub(super) awaited_topics: Mutex<Vec<String>>,
-    pub(super) unsynced: UnsyncedRows,
+    pub(super) sent: SentRows,
+    /// When a relay on a cluster has last taken or renewed its lock.
+    pub(super) locked_at: Mutex<Option<Instant>>,
     /// The ids of deleted rows that the store could not confirm, as with a full disk.
     pub(super) unconfirmed: Mutex<Vec<String>>,
     created: Instant,
@@ -41,7 +43,8 @@ impl State {
             has_warned: AtomicBool::new(false),
             is_checked: AtomicBool::new(false),
             awaited_topics: Mutex::default(),
-            unsynced: UnsyncedRows::default(),
+            sent: SentRows::default(),
+            locked_at: Mutex::default(),
             unconfirmed: Mutex::default(),
             created: Instant::now(),
             active_ms: AtomicU64::new(0),

@@ -434,6 +434,20 @@ impl ReadableStore {
         Ok(queues.iter().map(|queue| queue.queue_id()).collect())
     }
 
+    /// Whether this is a cluster that does not list the topic now. A tail then waits for it, while
+    /// a read would fail if no broker is known.
+    ///
+    /// # Errors
+    ///
+    /// - [`Status::BrokerUnavailable`]: no name server answers.
+    #[doc(hidden)]
+    pub fn is_unlisted(&self, topic: &str) -> Result<bool> {
+        match &self.written_by {
+            WrittenBy::Cluster(queues) => Ok(!queues.is_listed(topic)?),
+            _ => Ok(false),
+        }
+    }
+
     /// Waits until a queue can be read at a queue offset. The queue need not exist yet. Returns
     /// false if the time ran out or the store or reader was closed meanwhile.
     ///

@@ -75,7 +75,8 @@ pub struct Message<'a> {
     /// [`create_priority_topic`](crate::Store::create_priority_topic). Consumers get messages with
     /// a higher number first. A number above the highest priority of the topic counts as that one.
     ///
-    /// If it is not 0, it chooses the queue in place of `queue_id` (property `_SYS_MSG_PRIORITY_`).
+    /// If it is not 0, it chooses the queue in place of `queue_id` (property `_SYS_MSG_PRIORITY_`,
+    /// and on a cluster `CAIRN_PRIORITY`).
     ///
     /// Each priority is a queue of the topic. For a message of a batch or a transaction, name that
     /// queue instead.

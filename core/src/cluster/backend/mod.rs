@@ -16,6 +16,7 @@ use super::flush::Flusher;
 use super::offsets::Offsets;
 use super::producer::Producer;
 use super::queues::Queues;
+use super::rows::Rows;
 use super::series::Series;
 use super::timer::{Timers, is_run_of};
 use super::transactions::Transactions;
@@ -41,6 +42,7 @@ pub(crate) struct Cluster {
     pub(super) producer: Arc<Producer>,
     offsets: Offsets,
     flusher: Arc<Flusher>,
+    rows: Arc<Rows>,
     series: Arc<Series>,
     transactions: Arc<Transactions>,
     consumers: Mutex<Vec<Weak<ClusterConsumer>>>,
@@ -67,6 +69,7 @@ impl Cluster {
         let offsets = Offsets { client, queues };
         Ok(Self {
             flusher: Flusher::new(&producer),
+            rows: Rows::new(&offsets.queues),
             series: Series::new(&producer, &offsets),
             transactions: Transactions::new(&producer),
             producer,
@@ -145,6 +148,7 @@ impl Backend for Cluster {
             let left = self.consumers().iter().map(|it| it.leave(false)).fold(Ok(()), Result::and);
             self.producer.close();
             self.client().close();
+            self.rows.close();
             self.offsets.queues.close();
             left
         };

@@ -1,12 +1,10 @@
 //! Appends the rows of outboxes. Brokers do not remember them, so a lock in the database keeps
 //! relays apart.
 
-use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::Arc;
 
 use super::Cluster;
-use crate::backend::{OutboxRow, Relayed, Relaying, SentRows};
-use crate::cluster::client::{now_ms, once_stored};
-use crate::collections::OrderedMap;
+use crate::backend::{OutboxRow, Relayed, Relaying, SentRow};
 use crate::runtime::error::Result;
 use crate::types::message::Message;
 
@@ -45,63 +43,11 @@ impl Relaying for Cluster {
         Ok(())
     }
 
-    fn append_rows(
-        &self,
-        _: &str,
-        _: u64,
-        rows: Vec<OutboxRow<'_>>,
-        unsynced: &mut Vec<SentRows>,
-    ) -> Result<Relayed> {
-        let mut relayed = Relayed::default();
-        let mut sent = Vec::new();
-        let mut messages = Vec::new();
-        for (index, row) in rows.into_iter().enumerate() {
-            // With these two fields, a message keeps the properties that the store has given it.
-            let prepare = |message: &Message<'_>| {
-                let born_host = Some(SocketAddr::from((Ipv4Addr::UNSPECIFIED, 0)));
-                let born_timestamp_ms = Some(now_ms());
-                self.producer.prepare(&Message { born_host, born_timestamp_ms, ..*message })
-            };
-            match row.decode().and_then(|job| Ok((job.id_text, job.with_message(&[], prepare)?))) {
-                Ok((id, message)) => {
-                    sent.push((index, id, String::from_utf8_lossy(row.topic)));
-                    messages.push(message);
-                }
-                Err(error) => {
-                    if !relayed.note_error(index, error) {
-                        break;
-                    }
-                }
-            }
-        }
-        let mut has_failed = false;
-        let mut by_broker = OrderedMap::<Option<String>, Vec<usize>>::new();
-        for ((index, id, topic), outcome) in
-            sent.into_iter().zip(self.producer.append_each(messages))
-        {
-            match once_stored(outcome) {
-                Ok(appended) => {
-                    relayed.done.push(id.to_owned());
-                    let route = self.client().known_route(&topic);
-                    let broker =
-                        route.and_then(|it| Some(it.queue(appended.queue_id)?.broker.name.clone()));
-                    by_broker.entry(broker).or_default().push(index);
-                }
-                // The first failure has cancelled the later appends.
-                Err(_) if has_failed => {}
-                Err(error) => {
-                    relayed.note_error(index, error);
-                    has_failed = true;
-                }
-            }
-        }
-        for (broker, indexes) in by_broker {
-            let sync = match broker {
-                Some(broker) => self.flusher.begin_on(&broker)?,
-                None => self.flusher.begin()?,
-            };
-            unsynced.push(SentRows { indexes, sync });
-        }
-        Ok(Relayed { count: relayed.done.len() as u32, ..relayed })
+    fn append_rows(&self, _: &str, _: u64, _: Vec<OutboxRow<'_>>) -> Result<Relayed> {
+        self.refuse("append_rows")
+    }
+
+    fn send_rows(&self, rows: &[(OutboxRow<'_>, Arc<SentRow>)], barred: &[String]) -> Result<()> {
+        self.client().check().map(|()| self.rows.send(rows, barred))
     }
 }

@@ -1,10 +1,15 @@
 //! How far a broker has written, dispatched and synced its log.
 
+use std::time::Duration;
+
 use serde_json::Value;
 
-use super::{Call, Client, Peer};
+use super::{Call, Client, ConnectionId, Peer};
 use crate::protocol::remoting::Request;
 use crate::runtime::error::Result;
+
+/// By default, a broker with `ASYNC_FLUSH` syncs at least every 10 seconds.
+pub(in crate::cluster) const SYNC_WITHIN: Duration = Duration::from_secs(15);
 
 /// Physical offsets. The broker may be further, but is never behind them.
 #[derive(Debug, Clone, Copy)]
@@ -12,9 +17,13 @@ pub(in crate::cluster) struct BrokerLog {
     pub(in crate::cluster) end: u64,
     pub(in crate::cluster) dispatched: u64,
     pub(in crate::cluster) synced: u64,
+    pub(in crate::cluster) connection: ConnectionId,
 }
 
 impl BrokerLog {
+    /// The pause between two questions of a thread that waits for the broker.
+    pub(in crate::cluster) const ASK_EVERY: Duration = Duration::from_millis(250);
+
     /// This costs the broker tens of milliseconds, because it also counts its whole timer.
     pub(in crate::cluster) fn of(client: &Client, broker: &Peer) -> Result<Self> {
         let answer = client.call(broker, &Call::new(Request::State))?.accepted()?;
@@ -28,6 +37,7 @@ impl BrokerLog {
             end,
             dispatched: end.saturating_sub(bytes("dispatchBehindBytes")?),
             synced: end.saturating_sub(bytes("remainHowManyDataToFlush")?),
+            connection: answer.connection,
         })
     }
 }

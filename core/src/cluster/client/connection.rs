@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::certificates;
-use super::request::{Answer, Call, Keys};
+use super::request::{Answer, Call, ConnectionId, Keys};
 use super::tls::Tls;
 use crate::protocol::remoting::{self, Command, Link, Request};
 use crate::runtime::error::{Error, Result};
@@ -33,6 +33,7 @@ pub(super) struct Connection {
 }
 
 struct Line {
+    id: ConnectionId,
     address: Arc<str>,
     socket: Box<dyn Link>,
     /// Held while a frame is written.
@@ -91,8 +92,13 @@ impl Connection {
             next_opaque: 0,
             checked_at: Instant::now(),
         });
-        let line =
-            Arc::new(Line { address: address.into(), socket, writing: Mutex::new(()), requests });
+        let line = Arc::new(Line {
+            id: ConnectionId::new(),
+            address: address.into(),
+            socket,
+            writing: Mutex::new(()),
+            requests,
+        });
         let read = Arc::clone(&line);
         let panicked = Arc::clone(&line);
         let body = move |_: &Signal| read.end(&read.read(&asked));
@@ -165,17 +171,18 @@ impl Line {
 
     fn deliver(&self, command: Command, asked: &dyn Fn(Answer)) {
         let from = Arc::clone(&self.address);
+        let connection = self.id;
         if command.header["flag"].as_i64().unwrap_or(0) & IS_ANSWER == 0 {
             let request = Request::CheckTransaction;
             if command.code() == Some(request as i64) {
-                asked(Answer { request, command, from });
+                asked(Answer { request, command, from, connection });
             }
             return;
         }
         let opaque = command.header["opaque"].as_i64().and_then(|it| i32::try_from(it).ok());
         if let Some(PendingRequest { request, callback, .. }) = opaque.and_then(|it| self.take(it))
         {
-            callback(Ok(Answer { request, command, from }));
+            callback(Ok(Answer { request, command, from, connection }));
         }
     }
 

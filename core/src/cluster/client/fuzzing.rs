@@ -1,6 +1,6 @@
 //! Reads what a broker sends without a connection, for the fuzz targets.
 
-use super::{Answer, Records};
+use super::{Answer, ConnectionId, Records};
 use crate::log::commit_log::MessageView;
 use crate::protocol::remoting::{Request, receive};
 use crate::replication::Sent;
@@ -12,7 +12,8 @@ pub fn answered(frames: &[u8]) -> Vec<(i64, Vec<MessageView>)> {
     let link = Sent::new(frames);
     let mut answers = Vec::new();
     while let Ok(Some(command)) = receive(&link) {
-        let mut answer = Answer { request: Request::Pop, command, from: "".into() };
+        let connection = ConnectionId::new();
+        let mut answer = Answer { request: Request::Pop, command, from: "".into(), connection };
         drop((answer.refusal(), answer.json(), answer.number::<i64>("popTime")));
         let records = Records::parse(answer.take_body()).map(|mut records| {
             // The fields that a consumer changes must be inside each record.

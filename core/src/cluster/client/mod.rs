@@ -19,6 +19,7 @@ mod request;
 mod routes;
 mod slot;
 mod tls;
+mod topic_changes;
 mod topics;
 
 use std::collections::HashMap;
@@ -26,16 +27,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-pub(super) use broker_log::BrokerLog;
+pub(super) use broker_log::{BrokerLog, SYNC_WITHIN};
 pub(super) use certificates::is_of_certificate;
 pub(super) use key_set::KeySet;
 pub(super) use lock::BrokerLock;
-pub(super) use outcome::{Outcome, once_stored};
+pub(super) use outcome::{Outcome, is_of_missing_queue, missing_queue, once_stored};
 pub(super) use peer::Peer;
 use peer::Settings;
 pub(super) use records::Records;
 use request::Keys;
-pub(super) use request::{Answer, Call, code};
+pub(super) use request::{Answer, Call, ConnectionId, code};
 pub(super) use routes::{Queue, Route};
 pub(super) use slot::Slot;
 use tls::Tls;

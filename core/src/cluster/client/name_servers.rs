@@ -4,13 +4,15 @@
 //! have registered since. So each request goes to all of them.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use serde_json::Value;
 
 use super::{Answer, Call, Client, Peer, is_unanswered, none_answers};
 use crate::collections::OrderedMap;
 use crate::protocol::remoting::Request;
-use crate::runtime::error::Result;
+use crate::runtime::error::{Error, Result};
+use crate::types::status::Status;
 
 impl Client {
     /// The answers of the name servers: at least one. Those that are down are asked only if no
@@ -47,6 +49,27 @@ impl Client {
         let listings = self.listings(&Call::new(Request::Brokers), super::code::NOT_FOUND)?;
         let tables = listings.iter().filter_map(|it| it["brokerAddrTable"].as_object());
         Ok(self.note_brokers(tables.flat_map(|table| table.values())))
+    }
+
+    /// Like [`Client::present_brokers`], but waits until a master is listed. Before that, a name
+    /// server knows no topic and no group, whatever the brokers have.
+    pub(in crate::cluster) fn await_brokers(&self) -> Result<Vec<Arc<Peer>>> {
+        let begin = Instant::now();
+        loop {
+            let brokers = self.present_brokers()?;
+            if brokers.iter().any(|broker| !broker.address().is_empty()) {
+                return Ok(brokers);
+            }
+            self.pause_or_fail(begin, self.no_broker())?;
+        }
+    }
+
+    pub(super) fn no_broker(&self) -> Error {
+        let what = match self.address.option("cluster") {
+            Some(name) => format!("{} knows no broker of {name}", self.address.text()),
+            None => format!("{} knows no broker", self.address.text()),
+        };
+        Error::new(Status::BrokerUnavailable, what)
     }
 
     /// Takes over brokers as name servers list them. One without a master keeps its last address.

@@ -3,7 +3,7 @@
 
 use super::{Answer, code};
 use crate::runtime::error::{Error, Result};
-use crate::types::offset::AppendResult;
+use crate::types::offset::{AppendResult, decode_offset_message_id};
 use crate::types::status::Status;
 
 /// Remarks of a `SYSTEM_ERROR` that come before the write, for a reason that can pass.
@@ -14,6 +14,8 @@ const TRANSIENT: [&str; 4] = [
     "timer message is under flow control",
 ];
 
+const MISSING_QUEUE: &str = "the queue does not exist";
+
 #[derive(Debug)]
 pub(in crate::cluster) enum Outcome {
     /// The master has the message. The error says that its sync or its slave is late.
@@ -22,6 +24,8 @@ pub(in crate::cluster) enum Outcome {
     NotStored(Error),
     /// Not stored, because the broker does not have the topic or the queue.
     NoQueue(Error),
+    /// Not stored, because the messages of a batch are too large together.
+    TooLarge(Error),
     /// The error has [`Status::OutcomeUnknown`], unless the program has ended the wait.
     Unknown(Error),
 }
@@ -45,6 +49,10 @@ impl Outcome {
             code::FLUSH_SLAVE_TIMEOUT => late(Status::ReplicaTimeout, "the broker's slave is late"),
             _ => return Self::of_refusal(&answer),
         };
+        if !has_ascending_positions(&answer) {
+            let what = format!("{}: the batch is larger than a log file", answer.from);
+            return Self::TooLarge(Error::new(Status::BrokerRefused, what));
+        }
         Self::Stored(answer, late)
     }
 
@@ -52,10 +60,11 @@ impl Outcome {
         let error = answer.refusal();
         let remark = answer.remark().to_lowercase();
         match answer.code() {
-            _ if answer.lacks_queue() => Self::NoQueue(error),
+            _ if answer.lacks_queue() => Self::NoQueue(missing_queue(error)),
             code::SYSTEM_ERROR if TRANSIENT.iter().any(|it| remark.starts_with(it)) => {
                 Self::NotStored(error.with_status(Status::BrokerUnavailable))
             }
+            code::SYSTEM_ERROR if remark.contains("size exceeded") => Self::TooLarge(error),
             // This can be an exception after the write.
             code::SYSTEM_ERROR if !remark.contains("timer message") => {
                 Self::Unknown(error.with_status(Status::OutcomeUnknown))
@@ -63,6 +72,22 @@ impl Outcome {
             _ => Self::NotStored(error),
         }
     }
+}
+
+/// The error for a message whose broker does not have its topic or its queue.
+pub(in crate::cluster) fn missing_queue(detail: impl std::fmt::Display) -> Error {
+    Error::new(Status::BrokerRefused, format!("{MISSING_QUEUE}: {detail}"))
+}
+
+pub(in crate::cluster) fn is_of_missing_queue(error: &Error) -> bool {
+    error.to_string().contains(MISSING_QUEUE)
+}
+
+/// A broker reports success for a batch that fits into no log file, although it has stored nothing.
+/// The messages beyond the end of the file then have the position 0.
+fn has_ascending_positions(answer: &Answer) -> bool {
+    let ids = answer.text("msgId").split(',').filter_map(decode_offset_message_id);
+    ids.map(|(_, offset)| offset).is_sorted_by(|one, next| one < next)
 }
 
 /// The result of an append that cairnlog makes for itself. It must not be repeated if the master

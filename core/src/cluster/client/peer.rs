@@ -35,7 +35,7 @@ pub(in crate::cluster) struct Settings {
 pub(in crate::cluster) struct Peer {
     pub(in crate::cluster) name: String,
     /// The `brokerClusterName` of a broker.
-    pub(super) cluster: String,
+    pub(in crate::cluster) cluster: String,
     timeout: Duration,
     settings: Arc<Settings>,
     /// Of a broker, that of its master. Empty if none is known.

@@ -2,6 +2,7 @@
 
 use std::str::FromStr;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use base64::Engine;
@@ -127,6 +128,19 @@ pub(in crate::cluster) struct Answer {
     pub(super) command: Command,
     /// The address of the server.
     pub(super) from: Arc<str>,
+    pub(in crate::cluster) connection: ConnectionId,
+}
+
+/// Tells the connections of a process apart. A server has not restarted between two answers that
+/// have the same one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(in crate::cluster) struct ConnectionId(u64);
+
+impl ConnectionId {
+    pub(super) fn new() -> Self {
+        static IDS: AtomicU64 = AtomicU64::new(0);
+        Self(IDS.fetch_add(1, Ordering::Relaxed))
+    }
 }
 
 impl Answer {

@@ -84,7 +84,16 @@ impl Client {
         routes.iter().filter(|(_, route)| route.is_some()).map(|(name, _)| name.clone()).collect()
     }
 
-    /// `None` if the topic does not exist.
+    /// `None` if the topic does not exist. Waits or fails while no broker is known.
+    pub(in crate::cluster) fn certain_route(&self, topic: &str) -> Result<Option<Arc<Route>>> {
+        self.check()?;
+        if self.known_route(topic).is_none() {
+            self.await_brokers()?;
+        }
+        self.route(topic)
+    }
+
+    /// `None` if the topic does not exist, or no broker is known yet.
     pub(in crate::cluster) fn route(&self, topic: &str) -> Result<Option<Arc<Route>>> {
         self.check()?;
         self.known_route(topic).map_or_else(|| self.fresh_route(topic), |route| Ok(Some(route)))

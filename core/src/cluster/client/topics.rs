@@ -5,8 +5,9 @@ use std::time::Instant;
 
 use serde_json::{Value, json};
 
-use super::layout::{PRIORITIES_FLAG, Share};
+use super::layout::Share;
 use super::routes::{Reports, settings_of};
+use super::topic_changes::Shape;
 use super::{Call, Client, Peer, Route, code, none_answers};
 use crate::collections::OrderedSet;
 use crate::files::codec::java_hash;
@@ -17,10 +18,8 @@ use crate::types::status::Status;
 
 /// A broker takes no longer topics from its clients, except those of groups.
 const MAX_TOPIC_BYTES: usize = 127;
-/// The queues of a topic that an append creates. They do not grow on demand, because of two clients
-/// the slower one could lower their number again.
+/// The queues of a topic that an append creates.
 const NEW_QUEUES: i32 = 8;
-const READ_AND_WRITE: i64 = 6;
 
 impl Client {
     /// The settings of a topic on a broker. `None` if it does not have the topic.
@@ -62,8 +61,9 @@ impl Client {
         let mut in_turn = brokers.iter().cycle().skip(first).take(brokers.len());
         let home = in_turn.find(|broker| !read_only.contains(&broker.name));
         let home = home.ok_or_else(|| no_writable_master(topic))?;
-        let share = self.write_topic(home, topic, None, NEW_QUEUES, 1, false)?;
-        let route = self.update_route(topic, &[(home.name.clone(), Some(share))].into())?;
+        let new = Shape { readable: NEW_QUEUES, writable: 1, has_priorities: false };
+        let (share, _) = self.change_topic(home, topic, &|old| old.is_none().then_some(new))?;
+        let route = self.update_route(topic, &[(home.name.clone(), share)].into())?;
         let what = || format!("the topic {topic} has no queues");
         route.ok_or_else(|| Error::new(Status::BrokerRefused, what()))
     }
@@ -100,16 +100,13 @@ impl Client {
         topic: &str,
         count: i32,
     ) -> Result<bool> {
-        let old = self.topic_settings(broker, topic)?;
-        let share = old.as_ref().map(|old| Share::of(&broker.cluster, old));
-        let priorities = share.as_ref().is_some_and(|it| it.has_priorities);
-        let share = share.filter(|share| share.readable >= count);
-        let were_missing = share.is_none();
-        let share = match share {
-            Some(share) => share,
-            None => self.write_topic(broker, topic, old.as_ref(), count, count, priorities)?,
+        let wanted = |old: Option<&Share>| {
+            let has_priorities = old.is_some_and(|it| it.has_priorities);
+            let shape = Shape { readable: count, writable: count, has_priorities };
+            old.is_none_or(|it| it.readable < count).then_some(shape)
         };
-        self.update_route(topic, &[(broker.name.clone(), Some(share))].into()).map(|_| were_missing)
+        let (share, were_missing) = self.change_topic(broker, topic, &wanted)?;
+        self.update_route(topic, &[(broker.name.clone(), share)].into()).map(|_| were_missing)
     }
 
     /// Gives a topic so many queues on each master of its cluster that is up. One that is
@@ -143,15 +140,13 @@ impl Client {
         let read_only = self.read_only_masters()?;
         let mut reports = Reports::new();
         for broker in brokers {
-            let old = self.topic_settings(&broker, topic)?;
-            let share = match old.as_ref().map(|old| Share::of(&broker.cluster, old)) {
-                None if read_only.contains(&broker.name) => continue,
-                Some(it) if (it.writable, it.has_priorities) == (count, has_priorities) => it,
-                _ => {
-                    self.write_topic(&broker, topic, old.as_ref(), count, count, has_priorities)?
-                }
+            let wanted = |old: Option<&Share>| match old {
+                None if read_only.contains(&broker.name) => None,
+                Some(it) if (it.writable, it.has_priorities) == (count, has_priorities) => None,
+                _ => Some(Shape { readable: count, writable: count, has_priorities }),
             };
-            reports.insert(broker.name.clone(), Some(share));
+            let (share, _) = self.change_topic(&broker, topic, &wanted)?;
+            reports.extend(share.map(|share| (broker.name.clone(), Some(share))));
         }
         self.priorities
             .lock()
@@ -191,48 +186,8 @@ impl Client {
                 self.pause_or_fail(begin, none_answers("broker", &causes))?;
                 continue;
             }
-            let what = match self.address.option("cluster") {
-                Some(name) => format!("{} knows no broker of {name}", self.address.text()),
-                None => format!("{} knows no broker", self.address.text()),
-            };
-            self.pause_or_fail(begin, Error::new(Status::BrokerUnavailable, what))?;
+            self.pause_or_fail(begin, self.no_broker())?;
         }
-    }
-
-    /// Never lowers the number of queues that can be read, because that would hide messages.
-    fn write_topic(
-        &self,
-        broker: &Arc<Peer>,
-        topic: &str,
-        old: Option<&Value>,
-        readable: i32,
-        writable: i32,
-        priorities: bool,
-    ) -> Result<Share> {
-        let old = old.unwrap_or(&Value::Null);
-        let readable = Share::of(&broker.cluster, old).readable.max(readable);
-        let flag = old["topicSysFlag"].as_i64().unwrap_or(0);
-        let call = Call::new(Request::CreateTopic)
-            .with("topic", topic)
-            .with("defaultTopic", "TBW102")
-            .with("readQueueNums", readable)
-            .with("writeQueueNums", writable)
-            .with("perm", old["perm"].as_i64().unwrap_or(READ_AND_WRITE))
-            .with("topicFilterType", old["topicFilterType"].as_str().unwrap_or("SINGLE_TAG"))
-            .with("topicSysFlag", if priorities { flag | PRIORITIES_FLAG } else { flag })
-            .with("order", old["order"].as_bool().unwrap_or(false));
-        let gets_type = priorities && old["attributes"]["message.type"] != "PRIORITY";
-        let typed = gets_type.then(|| call.clone().with("attributes", "+message.type=PRIORITY"));
-        let typed = typed.map(|typed| self.call(broker, &typed)).transpose()?;
-        if typed.is_none_or(|answer| answer.code() != code::SUCCESS) {
-            self.call(broker, &call)?.accepted()?;
-        }
-        Ok(Share {
-            cluster: broker.cluster.clone(),
-            readable,
-            writable,
-            has_priorities: priorities,
-        })
     }
 
     /// Creates a consumer group on a broker, unless it has it.

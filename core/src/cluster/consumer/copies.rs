@@ -8,7 +8,9 @@ use std::time::{Duration, Instant};
 use super::Session;
 use super::leases::{Ending, Handle, Job, State};
 use super::sources::LOOK_EVERY;
-use crate::cluster::client::{Peer, is_unanswered, now_ms, once_stored};
+use crate::cluster::client::{
+    Peer, is_of_missing_queue, is_unanswered, missing_queue, now_ms, once_stored,
+};
 use crate::cluster::producer::{Producer, Target};
 use crate::cluster::queues::Queues;
 use crate::cluster::retry_queues::RetryQueues;
@@ -138,8 +140,7 @@ impl OnBroker<'_> {
         let route = client.known_route(copy.topic);
         let target =
             route.and_then(|it| Target::at(&it, it.number_of(self.broker, copy.queue_id)?));
-        let what = || format!("{} has no queue", copy.topic);
-        let target = target.ok_or_else(|| Error::new(Status::BrokerRefused, what()))?;
+        let target = target.ok_or_else(|| missing_queue(copy.topic))?;
         once_stored(self.copies.producer.append(encoded, target))
     }
 }
@@ -161,6 +162,12 @@ impl CopyLog for OnBroker<'_> {
         let route = self.copies.producer.client.route(topic)?.filter(|route| route.has_priorities);
         let highest = route.iter().flat_map(|route| &route.queues).map(|queue| queue.id).max();
         Ok(i32::try_from(priority).unwrap_or(i32::MAX).min(highest.unwrap_or(0)))
+    }
+
+    /// The program's id of a queue counts through all masters.
+    fn priority_of_queue(&self, topic: &str, queue_id: i32) -> i32 {
+        let route = self.copies.producer.client.known_route(topic).filter(|it| it.has_priorities);
+        route.and_then(|route| Some(route.queue(queue_id)?.id)).unwrap_or(0)
     }
 
     fn retry_queue_id(&self, _: &str, _: RetryQueue, priority: i32) -> Result<i32> {
@@ -200,16 +207,25 @@ impl CopyLog for OnBroker<'_> {
             return Ok(earlier);
         }
         client.ensure_queues(self.broker, copy.topic, copy.queue_id + 1)?;
-        self.append(copy, &attempts).or_else(|error| {
+        let begin = Instant::now();
+        loop {
+            let error = match self.append(copy, &attempts) {
+                Ok(appended) => return Ok(appended),
+                Err(error) => error,
+            };
             if let Some(max) = max_delay(&error) {
                 // An early retry does less harm than none.
                 return self.append(&Message { due: Due::After(max), ..*copy }, &attempts);
             }
-            // An operator may have deleted the topic.
-            let is_restored = error.status() == Status::BrokerRefused
-                && client.restore_queues(self.broker, copy.topic, copy.queue_id + 1)?;
-            if is_restored { self.append(copy, &attempts) } else { Err(error) }
-        })
+            if !is_of_missing_queue(&error) || begin.elapsed() >= client.timeout {
+                return Err(error);
+            }
+            // An operator may have deleted the topic, or a worker of 0.3.0 has lowered the number
+            // of its queues. Another worker can be the first to restore them.
+            if !client.restore_queues(self.broker, copy.topic, copy.queue_id + 1)? {
+                client.pause(begin)?;
+            }
+        }
     }
 }
 

@@ -12,9 +12,10 @@ use serde_json::{Value, json};
 
 use super::Session;
 use super::leases::{Ending, Handle, Lease, State};
+use super::side_by_side::MAX_AT_ONCE;
 use super::sources::LOOK_EVERY;
 use crate::cluster::client::{Answer, Call, Client, RETRY_AFTER, Slot};
-use crate::collections::OrderedMap;
+use crate::collections::{OrderedMap, Sort};
 use crate::delivery::group::{Failure, Reason, TIMED_OUT};
 use crate::protocol::remoting::Request;
 use crate::runtime::service::{Signal, Wake};
@@ -206,7 +207,7 @@ impl Session {
         }
         overdue.sort_unstable();
         overdue.into_iter().for_each(|id| self.time_out(id));
-        self.carry_out_one_owed();
+        self.carry_out_owed();
         let mut leases = self.leases.lock();
         let now = Instant::now();
         let time_of = |lease: &Lease| {
@@ -225,20 +226,28 @@ impl Session {
         }
     }
 
-    /// A copy can take long, so renewals have their turn after each.
-    fn carry_out_one_owed(&self) {
+    /// Carries out the first owed ending. If its copy is delayed, further such endings go with
+    /// it. A copy can take long, so renewals have their turn after each call.
+    fn carry_out_owed(&self) {
         let leases = self.leases.lock();
         let now = Instant::now();
         let up = leases.all.iter().filter(|(_, it)| it.is_running() && !it.handle.broker.is_down());
-        let owed = up.filter_map(|(id, it)| Some((*id, it.state, it.owed.as_ref()?)));
-        let first =
-            owed.filter(|(.., (_, at))| *at <= now).min_by_key(|(id, _, (_, at))| (*at, *id));
-        let Some((id, state, ending)) = first.map(|(id, state, it)| (id, state, it.0.clone()))
-        else {
-            return;
+        let owed = up.filter_map(|(id, it)| Some((*id, it, it.owed.as_ref()?)));
+        let mut due: Vec<_> = owed.filter(|(.., (_, at))| *at <= now).collect();
+        due.order_by(|(id, _, (_, at))| (*at, *id));
+        let is_delayed = |(_, it, (ending, _)): &(u64, &Lease, &(Ending, Instant))| {
+            self.is_delayed(ending, it.job.attempts)
         };
+        if due.first().is_some_and(is_delayed) {
+            due.retain(is_delayed);
+            due.truncate(MAX_AT_ONCE);
+        } else {
+            due.truncate(1);
+        }
+        let endings: Vec<_> =
+            due.into_iter().map(|(id, it, (ending, _))| (id, it.state, ending.clone())).collect();
         drop(leases);
-        if let Err(error) = self.end_attempt(id, state, ending) {
+        for error in self.end_attempts(&endings).into_iter().filter_map(Result::err) {
             self.warn(&error, "the retry or the dead letter of a job is not stored yet");
         }
     }

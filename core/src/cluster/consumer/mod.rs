@@ -22,6 +22,7 @@ mod leases;
 mod notifications;
 mod originals;
 mod pop;
+mod side_by_side;
 mod sources;
 mod turns;
 
@@ -31,7 +32,7 @@ use std::time::{Duration, Instant};
 
 use adoption::Adoption;
 pub(super) use copies::Copies;
-use leases::{Ending, Leases, State};
+use leases::{Ending, Lease, Leases, State};
 use sources::Discovery;
 use turns::Turns;
 
@@ -360,11 +361,35 @@ impl Member for ClusterConsumer {
     }
 
     fn retry_all_later(&self, deliveries: &[Delivery]) -> Result<()> {
-        deliveries.iter().map(|one| self.retry_later(one).map(drop)).fold(Ok(()), Result::and)
+        let session = &self.session;
+        session.client.check()?;
+        let ending = |one: &Delivery| Ending::Failed(Failure::Retry, one.reason());
+        let defers = session.defers_endings.load(Ordering::Relaxed);
+        let (delayed, others): (Vec<_>, Vec<_>) = deliveries.iter().partition(|one| {
+            !defers && session.is_delayed(&ending(one), one.message().reconsume_times())
+        });
+        let endings: Vec<_> =
+            delayed.iter().map(|one| (one.delivery_id(), State::Held, ending(one))).collect();
+        let ended = session.end_attempts(&endings).into_iter().zip(delayed);
+        let ended = ended.map(|(result, one)| result.inspect(|_| one.forget_error()));
+        let all = ended.chain(others.into_iter().map(|one| self.retry_later(one)));
+        all.map(|result| result.map(drop)).fold(Ok(()), Result::and)
     }
 
     fn give_back(&self, delivery: &Delivery) -> bool {
         self.session.release(delivery)
+    }
+
+    /// In an orderly queue, each POP counts as an attempt. A snooze needs none.
+    fn unpark(&self, delivery: &Delivery) -> bool {
+        let session = &self.session;
+        let is_orderly = |lease: &mut Lease| lease.handle.is_orderly();
+        if session.is_usable()
+            && session.leases.lock().get_held(delivery.delivery_id()).is_some_and(is_orderly)
+        {
+            return session.snooze(delivery, Duration::ZERO).unwrap_or(false);
+        }
+        session.release(delivery)
     }
 
     fn defer_endings(&self) {

@@ -23,12 +23,12 @@ impl End {
     pub(in crate::cluster) const UNKNOWN: Self = Self { in_log: None, in_queue: None, version: 0 };
 
     /// `queue` is `None` for a message that waits in a topic of the broker.
-    pub(super) fn of(appended: &AppendResult, queue: Option<&(String, i32)>) -> Self {
+    pub(super) fn of(appended: &AppendResult, queue: Option<(String, i32)>) -> Self {
         let after = appended.queue_offset.get().saturating_add(appended.message_count.into());
         Self {
             // The result of a batch has only its first position.
             in_log: (appended.message_count == 1).then(|| appended.physical_offset.get()),
-            in_queue: queue.map(|(topic, id)| (topic.clone(), *id, after)),
+            in_queue: queue.map(|(topic, id)| (topic, id, after)),
             version: 0,
         }
     }

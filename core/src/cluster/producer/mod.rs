@@ -1,21 +1,26 @@
 //! Appends messages to the brokers of a cluster.
 //!
 //! A broker may store the requests of one connection in any order. So each queue has only one in
-//! flight, and the messages that wait behind it go as one batch. A request is sent again only if
-//! the broker has certainly not stored it.
+//! flight, and the messages that wait behind it go as one batch. Messages whose order does not
+//! matter pass these, many at a time. A request is sent again only if the broker has certainly not
+//! stored it.
 
+mod cancellation;
 mod completions;
 mod ends;
+mod lane;
 mod outgoing;
 mod router;
 mod sender;
 mod target;
 
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Instant;
 
+pub(super) use cancellation::Cancellation;
+use cancellation::Turn;
 use completions::Completions;
 pub(super) use ends::End;
 use ends::Ends;
@@ -25,7 +30,7 @@ use sender::Sender;
 use target::Selector;
 pub(super) use target::Target;
 
-use super::client::{Client, Peer, Slot};
+use super::client::{Client, ConnectionId, Peer, Slot};
 use crate::collections::OrderedMap;
 use crate::files::codec::batch::key_of_batch;
 use crate::log::flush::CompletionSink;
@@ -69,22 +74,58 @@ struct Unsent {
 struct Entry<To = Target> {
     message: Outgoing,
     target: To,
-    /// Set when an earlier message of the same call has failed.
-    is_cancelled: Option<Arc<AtomicBool>>,
+    /// `None` if its call has no other message.
+    turn: Option<Turn>,
     done: Done,
     epoch: u64,
 }
 
 impl<From> Entry<From> {
     fn to<To>(self, target: To) -> Entry<To> {
-        let Self { message, is_cancelled, done, epoch, .. } = self;
-        Entry { message, target, is_cancelled, done, epoch }
+        let Self { message, turn, done, epoch, .. } = self;
+        Entry { message, target, turn, done, epoch }
     }
 }
 
 enum Done {
     Slot(Arc<Slot<AppendResult>>),
     Sink(Arc<dyn CompletionSink>, u64),
+    Report(Box<dyn FnOnce(Report<'_>) + Send>),
+}
+
+/// What has become of a message.
+pub(super) enum Report<'r> {
+    /// The master has it. The error says that its sync or its slave is late.
+    Stored {
+        appended: AppendResult,
+        late: Option<Error>,
+        by: &'r Arc<Peer>,
+        on: ConnectionId,
+    },
+    NotStored(Error),
+    /// The broker may have the message, with this `UNIQ_KEY`.
+    Unknown {
+        error: Error,
+        broker: &'r Arc<Peer>,
+        key: String,
+    },
+    /// It was not sent, because an earlier message of its call has failed.
+    Cancelled,
+}
+
+impl Report<'_> {
+    fn into_result(self) -> Result<AppendResult> {
+        match self {
+            Self::Stored { appended, late, .. } => {
+                late.map_or(Ok(appended), |late| Err(late.with_appended(appended)))
+            }
+            Self::NotStored(error) | Self::Unknown { error, .. } => Err(error),
+            Self::Cancelled => {
+                let what = "an earlier message of the call has failed, so this one was not sent";
+                Err(Error::new(Status::BrokerUnavailable, what))
+            }
+        }
+    }
 }
 
 impl Producer {
@@ -114,14 +155,13 @@ impl Producer {
         messages: &[Message<'_>],
         results: &mut Vec<AppendResult>,
     ) -> Result<()> {
-        let is_cancelled = (messages.len() > 1).then(Arc::<AtomicBool>::default);
+        let cancellation = (messages.len() > 1).then(Cancellation::new);
         let mut slots = Vec::with_capacity(messages.len());
         let queued = messages.iter().try_for_each(|message| {
             let (message, target) = self.prepare(message)?;
             let slot = Slot::new();
-            let is_cancelled = is_cancelled.clone();
-            let done = Done::Slot(Arc::clone(&slot));
-            self.add(message, target, is_cancelled, done)?;
+            let turn = cancellation.as_ref().map(|it| it.turn(slots.len()));
+            self.add(message, target, turn, Done::Slot(Arc::clone(&slot)))?;
             slots.push(slot);
             Ok(())
         });
@@ -130,19 +170,20 @@ impl Producer {
         answered.and(queued)
     }
 
-    /// Like [`Self::append_all`]. Also tells which messages after a failed one are stored.
-    pub(super) fn append_each(
+    /// Begins to append the job of an outbox, and makes no request. `accepts` can refuse its
+    /// broker. Unless this fails, `report` is called once, on any thread.
+    pub(super) fn relay(
         &self,
-        messages: Vec<(Outgoing, Target)>,
-    ) -> Vec<Result<AppendResult>> {
-        let is_cancelled = Arc::<AtomicBool>::default();
-        let add = |(message, target)| {
-            let slot = Slot::new();
-            let done = Done::Slot(Arc::clone(&slot));
-            self.add(message, target, Some(Arc::clone(&is_cancelled)), done).map(|()| slot)
-        };
-        let slots: Vec<_> = messages.into_iter().map(add).collect();
-        slots.into_iter().map(|slot| self.client.wait(&*slot?)).collect()
+        job: &Message<'_>,
+        turn: Turn,
+        accepts: &dyn Fn(&Peer) -> Result<()>,
+        report: Box<dyn FnOnce(Report<'_>) + Send>,
+    ) -> Result<()> {
+        let (encoded, selector) =
+            self.counted(|| Ok((self.encoder.relayed(&self.client, job)?, Selector::of(job)?)))?;
+        let target = self.known_target(job.topic, selector);
+        target.iter().try_for_each(|target| accepts(&target.queue.broker))?;
+        self.add_or_route(encoded, target.ok_or(selector), Some(turn), Done::Report(report))
     }
 
     pub(super) fn append_batch(
@@ -175,9 +216,27 @@ impl Producer {
             self.counted(|| Ok((self.encode(message)?, Selector::of(message)?)))?;
         self.completions.start()?;
         let done = Done::Sink(Arc::clone(sink), token);
-        match self.client.known_route(message.topic).and_then(|route| selector.choose(&route)) {
-            Some(target) => self.add(encoded, target, None, done),
-            None => self.admit(encoded, selector, None, done).map(|it| self.route_later(it)),
+        let target = self.known_target(message.topic, selector);
+        self.add_or_route(encoded, target.ok_or(selector), None, done)
+    }
+
+    fn known_target(&self, topic: &str, selector: Selector) -> Option<Target> {
+        selector.choose(&*self.client.known_route(topic)?)
+    }
+
+    /// Gives a message to its sender, or to the router if its queue is not known yet.
+    fn add_or_route(
+        &self,
+        message: Outgoing,
+        target: std::result::Result<Target, Selector>,
+        turn: Option<Turn>,
+        done: Done,
+    ) -> Result<()> {
+        match target {
+            Ok(target) => self.add(message, target, turn, done),
+            Err(selector) => {
+                self.admit(message, selector, turn, done).map(|it| self.route_later(it))
+            }
         }
     }
 
@@ -223,15 +282,9 @@ impl Producer {
     }
 
     /// Gives the message to its sender.
-    fn add(
-        &self,
-        message: Outgoing,
-        target: Target,
-        is_cancelled: Option<Arc<AtomicBool>>,
-        done: Done,
-    ) -> Result<()> {
+    fn add(&self, message: Outgoing, target: Target, turn: Option<Turn>, done: Done) -> Result<()> {
         let sender = self.sender(&target.queue.broker)?;
-        self.admit(message, target, is_cancelled, done).map(|it| self.router.pass_on(it, &sender))
+        self.admit(message, target, turn, done).map(|it| self.router.pass_on(it, &sender))
     }
 
     /// Waits until there is room. The entry must get to [`Self::finish`].
@@ -239,7 +292,7 @@ impl Producer {
         &self,
         message: Outgoing,
         target: To,
-        is_cancelled: Option<Arc<AtomicBool>>,
+        turn: Option<Turn>,
         done: Done,
     ) -> Result<Entry<To>> {
         let mut waiting = self.waiting.lock();
@@ -253,7 +306,7 @@ impl Producer {
         let epoch = waiting.epoch;
         waiting.bytes += message.size_bytes();
         *waiting.epochs.entry(epoch).or_default() += 1;
-        Ok(Entry { message, target, is_cancelled, done, epoch })
+        Ok(Entry { message, target, turn, done, epoch })
     }
 
     /// Waits until the messages so far are answered or have failed.
@@ -292,22 +345,25 @@ impl Producer {
         None
     }
 
+    /// Tells the caller that a message is not stored.
+    fn fail<To>(&self, entry: Entry<To>, error: Error) {
+        self.finish(entry, Report::NotStored(error));
+    }
+
     /// Tells the caller what has become of a message.
-    fn finish<To>(&self, entry: Entry<To>, result: Result<AppendResult>) {
+    fn finish<To>(&self, entry: Entry<To>, report: Report<'_>) {
         let bytes = entry.message.size_bytes();
-        match &result {
-            Ok(appended) => {
-                self.messages.fetch_add(appended.message_count.into(), Ordering::Relaxed);
-                self.bytes.fetch_add(bytes as u64, Ordering::Relaxed);
-            }
-            Err(_) => {
-                self.refused.fetch_add(1, Ordering::Relaxed);
-                entry.is_cancelled.iter().for_each(|it| it.store(true, Ordering::Relaxed));
-            }
+        if let Report::Stored { appended, late: None, .. } = &report {
+            self.messages.fetch_add(appended.message_count.into(), Ordering::Relaxed);
+            self.bytes.fetch_add(bytes as u64, Ordering::Relaxed);
+        } else {
+            self.refused.fetch_add(1, Ordering::Relaxed);
+            entry.turn.iter().for_each(Turn::cancel_later_ones);
         }
         match entry.done {
-            Done::Slot(slot) => slot.fill(result),
-            Done::Sink(sink, token) => self.completions.add(sink, token, result),
+            Done::Slot(slot) => slot.fill(report.into_result()),
+            Done::Sink(sink, token) => self.completions.add(sink, token, report.into_result()),
+            Done::Report(call) => call(report),
         }
         let mut waiting = self.waiting.lock();
         waiting.bytes -= bytes;

@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
-use crate::cluster::client::{Call, Client, now_ms};
+use crate::cluster::client::{Call, Client, Queue, now_ms};
 use crate::files::clock::{Clock, SystemClock};
 use crate::files::codec::batch::{BatchItems, encode_batch_item};
 use crate::files::codec::inherited::own_properties;
 use crate::files::codec::properties::table::properties_that_are;
 use crate::files::codec::properties::{
-    MAX_PROPERTIES_BYTES, PROPERTY_CLUSTER, PROPERTY_DELAY, PROPERTY_DELIVER_MS, PROPERTY_EXPIRES,
+    MAX_PROPERTIES_BYTES, PROPERTY_ATTEMPTS, PROPERTY_CLUSTER, PROPERTY_DELAY, PROPERTY_DELIVER_MS,
+    PROPERTY_DEQUEUED, PROPERTY_ENQUEUED, PROPERTY_EXPIRES, PROPERTY_OWN_PRIORITY,
     PROPERTY_PRIORITY, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_TIMER_DELAY_MS,
     PROPERTY_UNIQUE_KEY, PropertyIter, PropertySource,
 };
@@ -25,6 +26,8 @@ use crate::types::status::Status;
 /// copies.
 const MAX_BYTES_OF_COPY: usize = MAX_PROPERTIES_BYTES - 512;
 const MAX_BYTES_OF_MESSAGE: usize = MAX_BYTES_OF_COPY - 200;
+/// A message that is due so much later waits in the timer, even if the broker's clock is ahead.
+const CLOCK_TOLERANCE_MS: i64 = 500;
 
 /// A message or a batch, as a broker takes it.
 #[derive(Debug)]
@@ -42,6 +45,8 @@ pub(in crate::cluster) struct Outgoing {
     is_direct: bool,
     /// Whether it can be an item of a batch with its neighbours.
     can_join: bool,
+    /// Whether it must be stored after the earlier messages for its queue.
+    is_ordered: bool,
     /// The value of `UNIQ_KEY`.
     pub(in crate::cluster) key: String,
 }
@@ -69,19 +74,66 @@ impl Encoder {
         message: &Message<'_>,
         more: &[(&str, &str)],
     ) -> Result<Outgoing> {
+        self.with_properties(client, message, &own_properties(message), more)
+    }
+
+    /// Encodes the job of an outbox. It keeps the properties that its row has given it.
+    pub(super) fn relayed(&self, client: &Client, job: &Message<'_>) -> Result<Outgoing> {
+        self.with_properties(client, job, job.properties, &[])
+    }
+
+    /// Checks a new message, and encodes it with these properties in the place of its own.
+    fn with_properties(
+        &self,
+        client: &Client,
+        message: &Message<'_>,
+        own: &[(&str, &str)],
+        more: &[(&str, &str)],
+    ) -> Result<Outgoing> {
         if message.unique_key.is_some() {
             return Err(unsupported("unique_key or debounce"));
         }
         check_topic(message.topic)?;
         self.builder.check(message, &mut self.builder.message(message, message.topic, 0))?;
-        let own = own_properties(message);
-        check_names(&own.iter().map(|(name, _)| name.as_bytes()).collect::<Vec<_>>())?;
-        let encoded = self.copy(client, &Message { properties: &own, ..*message }, more)?;
+        let priority = message.priority.to_string();
+        let mut own = own.to_vec();
+        if !are_passed_on(&|name| has(message.properties, name)) {
+            check_names(&|name| has(&own, name))?;
+        } else if message.due != Due::Now {
+            // The timer would cancel all messages with this key that are due in the same second.
+            own.retain(|(name, _)| *name != PROPERTY_UNIQUE_KEY);
+        }
+        own.retain(|(name, _)| !is_priority(name));
+        if message.priority > 0 {
+            own.extend([PROPERTY_PRIORITY, PROPERTY_OWN_PRIORITY].map(|name| (name, &*priority)));
+        }
+        let encoded = self.encode(client, &Message { properties: &own, ..*message }, more)?;
         check_size(encoded.properties.len(), MAX_BYTES_OF_MESSAGE).map(|()| encoded)
     }
 
-    /// Encodes a message that was stored before. It keeps the id of its job.
+    /// Encodes the copy of a job for a queue of its group's topics. It keeps the id of the job.
     pub(in crate::cluster) fn copy(
+        &self,
+        client: &Client,
+        copy: &Message<'_>,
+        more: &[(&str, &str)],
+    ) -> Result<Outgoing> {
+        let mut pairs = copy.properties.to_vec();
+        pairs.retain(|(name, _)| {
+            !is_priority(name) && !properties_that_are!(NotRetriedOnBroker).contains(name)
+        });
+        if let Some((_, priority)) = copy.properties.iter().rfind(|it| it.0 == PROPERTY_PRIORITY) {
+            pairs.push((PROPERTY_OWN_PRIORITY, priority));
+            // RocketMQ 5.5 stores the copy in the queue that its own property names.
+            let names_queue = priority.parse() == Ok(copy.queue_id);
+            pairs.extend(names_queue.then_some((PROPERTY_PRIORITY, *priority)));
+        }
+        let encoded = self.encode(client, &Message { properties: &pairs, ..*copy }, more)?;
+        // A thread whose copies must keep their order waits for each answer.
+        Ok(Outgoing { is_ordered: false, ..encoded })
+    }
+
+    fn encode(
         &self,
         client: &Client,
         message: &Message<'_>,
@@ -104,7 +156,6 @@ impl Encoder {
                 Due::At(_) => Some((PROPERTY_DELIVER_MS, due_ms.to_string())),
             },
             end.map(|end| (PROPERTY_EXPIRES, end.to_string())),
-            (message.priority > 0).then(|| (PROPERTY_PRIORITY, message.priority.to_string())),
         ];
         let mut pairs = message.properties.to_vec();
         pairs.retain(|(name, _)| !is_of_record(name));
@@ -115,10 +166,15 @@ impl Encoder {
             PropertySource { pairs: &pairs, delay_level: level, ..properties_of(message, &[]) };
         let is_half = message.sys_flag & sys_flag::TRANSACTION_TYPE != 0;
         let is_direct = level == 0 && added[0].is_none() && !is_half;
+        // The timer keeps no order among the messages of one second.
+        let waits_in_timer = match due {
+            Due::At(_) => due_ms > now_ms.saturating_add(CLOCK_TOLERANCE_MS),
+            _ => added[0].is_some(),
+        };
         Ok(Outgoing {
             topic: message.topic.to_owned(),
             body: message.body.to_vec(),
-            properties: encode(&source)?,
+            properties: encode_properties(&source)?,
             flag: message.flag,
             sys_flag: message.sys_flag & !(sys_flag::BORN_HOST_V6 | sys_flag::STORE_HOST_V6),
             born_ms: message.born_timestamp_ms.unwrap_or(now_ms),
@@ -131,6 +187,7 @@ impl Encoder {
                 && (message.sys_flag, message.reconsume_times) == (0, 0)
                 && message.born_timestamp_ms.is_none()
                 && !message.topic.starts_with(RETRY_TOPIC_PREFIX),
+            is_ordered: !waits_in_timer,
             key,
         })
     }
@@ -167,22 +224,26 @@ impl Encoder {
             let item = item?;
             let key = client.new_key();
             let mut pairs = own_properties(shared);
+            pairs.retain(|(name, _)| !is_priority(name));
             let has_key = PropertyIter::new(item.properties).find(PROPERTY_UNIQUE_KEY).is_some();
             pairs.extend((!has_key).then_some((PROPERTY_UNIQUE_KEY, &*key)));
             let source = PropertySource { pairs: &pairs, ..properties_of(shared, item.properties) };
             let mut properties = Vec::new();
             source.encode(&mut properties);
             check_size(properties.len(), MAX_BYTES_OF_MESSAGE)?;
-            check_names(&PropertyIter::new(&properties).map(|(name, _)| name).collect::<Vec<_>>())?;
+            let is_sent = |name: &str| PropertyIter::new(&properties).find(name).is_some();
+            if !are_passed_on(&is_sent) && !are_passed_on(&|name| has(shared.properties, name)) {
+                check_names(&is_sent)?;
+            }
             encode_batch_item(&mut body, item.flag, item.body, &properties)?;
         }
-        let head = self.copy(client, &Message { body: &[], ..*shared }, &[])?;
+        let head = self.encode(client, &Message { body: &[], ..*shared }, &[])?;
         let properties = String::new();
         Ok(Outgoing { body, properties, batch: Some(count as u32), can_join: false, ..head })
     }
 }
 
-fn encode(source: &PropertySource<'_>) -> Result<String> {
+fn encode_properties(source: &PropertySource<'_>) -> Result<String> {
     source.validate()?;
     let mut bytes = Vec::with_capacity(source.length());
     source.encode(&mut bytes);
@@ -195,20 +256,36 @@ pub(in crate::cluster) fn is_of_record(property: &str) -> bool {
     properties_that_are!(NotSentToBroker).contains(&property)
 }
 
-/// Refuses a property that would not arrive. A program can pass on all properties of a message that
-/// it has read, and these are then left out.
-fn check_names(names: &[&[u8]]) -> Result<()> {
-    let has = |name: &str| names.contains(&name.as_bytes());
-    let is_passed_on = has(PROPERTY_CLUSTER) && has(PROPERTY_UNIQUE_KEY)
-        || has(PROPERTY_REAL_TOPIC) && has(PROPERTY_REAL_QUEUE_ID);
+fn is_priority(property: &str) -> bool {
+    [PROPERTY_PRIORITY, PROPERTY_OWN_PRIORITY].contains(&property)
+}
+
+fn has(properties: &[(&str, &str)], wanted: &str) -> bool {
+    properties.iter().any(|(name, _)| *name == wanted)
+}
+
+/// Whether a program passes on all properties of a message that it has read. Those of its record
+/// are then left out. In the row of an outbox, only the last two pairs may be left of them.
+fn are_passed_on(has: &dyn Fn(&str) -> bool) -> bool {
+    let pairs = [
+        [PROPERTY_CLUSTER, PROPERTY_UNIQUE_KEY],
+        [PROPERTY_REAL_TOPIC, PROPERTY_REAL_QUEUE_ID],
+        [PROPERTY_CLUSTER, PROPERTY_ATTEMPTS],
+        [PROPERTY_ENQUEUED, PROPERTY_DEQUEUED],
+    ];
+    pairs.into_iter().any(|pair| pair.into_iter().all(has))
+}
+
+/// Refuses a property that would not arrive.
+fn check_names(has: &dyn Fn(&str) -> bool) -> Result<()> {
     // As in a directory, `DELAY` sets the delay level.
     let of_record = properties_that_are!(NotSentToBroker);
     match of_record.iter().find(|name| **name != PROPERTY_DELAY && has(name)) {
-        Some(name) if !is_passed_on => {
+        Some(name) => {
             let what = format!("a broker would drop or overwrite the property {name}");
             Err(Error::new(Status::PropertiesIllegal, what).advise("give it another name"))
         }
-        _ => Ok(()),
+        None => Ok(()),
     }
 }
 
@@ -237,22 +314,44 @@ impl Outgoing {
         self.can_join
     }
 
+    pub(super) fn is_ordered(&self) -> bool {
+        self.is_ordered
+    }
+
+    /// Adds this message to the items of a batch. Each item gets the property `CLUSTER`, which a
+    /// broker adds only to a single message.
+    fn add_items(&self, items: &mut Vec<u8>, cluster: &str) -> Result<()> {
+        let added = [(PROPERTY_CLUSTER, cluster)];
+        let added = if cluster.is_empty() { &[] } else { &added[..] };
+        let mut properties = Vec::new();
+        let mut add = |flag, body: &[u8], given: &[u8]| {
+            properties.clear();
+            PropertySource { pairs: added, ..PropertySource::raw(given) }.encode(&mut properties);
+            encode_batch_item(items, flag, body, &properties)
+        };
+        if self.batch.is_none() {
+            return add(self.flag, &self.body, self.properties.as_bytes());
+        }
+        BatchItems::new(&self.body)
+            .try_for_each(|item| item.and_then(|it| add(it.flag, it.body, it.properties)))
+    }
+
     /// The request that appends this message and, in one batch with it, the `others`.
     pub(super) fn call<'o>(
         &'o self,
         others: impl ExactSizeIterator<Item = &'o Self>,
         group: &str,
-        queue_id: i32,
+        queue: &Queue,
     ) -> Result<Call> {
         let is_batch = self.batch.is_some() || others.len() > 0;
-        let (body, properties) = if others.len() == 0 {
-            (self.body.clone(), &*self.properties)
-        } else {
-            let mut items = Vec::with_capacity((self.size_bytes() + 32) * (others.len() + 1));
+        let (body, properties) = if is_batch {
+            let mut items = Vec::with_capacity((self.size_bytes() + 64) * (others.len() + 1));
             for one in std::iter::once(self).chain(others) {
-                encode_batch_item(&mut items, one.flag, &one.body, one.properties.as_bytes())?;
+                one.add_items(&mut items, &queue.broker.cluster)?;
             }
             (items, "")
+        } else {
+            (self.body.clone(), &*self.properties)
         };
         // These are the short names of `SendMessageRequestHeaderV2`.
         Ok(Call::new(if is_batch { Request::SendBatch } else { Request::Send })
@@ -260,8 +359,8 @@ impl Outgoing {
             .with("b", &self.topic)
             // With `TBW102` as its model, a broker would create a missing topic in another form.
             .with("c", &self.topic)
-            .with("d", queue_id + 1)
-            .with("e", queue_id)
+            .with("d", queue.id + 1)
+            .with("e", queue.id)
             .with("f", self.sys_flag)
             .with("g", self.born_ms)
             .with("h", self.flag)

@@ -65,7 +65,7 @@ impl Producer {
     /// Leaves a message to the thread.
     pub(super) fn route_later(&self, entry: Entry<Selector>) {
         if let Err(error) = self.start_router() {
-            return self.finish(entry, Err(error));
+            return self.fail(entry, error);
         }
         let mut topics = self.router.topics.lock();
         let unrouted = topics.entry(entry.message.topic.clone()).or_default();
@@ -97,7 +97,7 @@ impl Producer {
         }
         drop(topics);
         self.router.signal.wakeup();
-        failed.into_iter().for_each(|entry| self.finish(entry, Err(not_stored(cause))));
+        failed.into_iter().for_each(|entry| self.fail(entry, not_stored(cause)));
     }
 
     /// Does nothing if the thread runs.
@@ -155,7 +155,7 @@ impl Producer {
         topics.retain(|_, unrouted| !unrouted.entries.is_empty());
         drop(topics);
         self.router.emptied.notify_all();
-        failed.into_iter().for_each(|(entry, error)| self.finish(entry, Err(error)));
+        failed.into_iter().for_each(|(entry, error)| self.fail(entry, error));
         Some(())
     }
 }

@@ -1,11 +1,11 @@
 //! Sends the messages for one broker, on a thread of its own.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use super::{End, Entry, Producer, not_stored};
+use super::lane::{Lane, LaneKey, MAX_BATCH_BYTES, MAX_BATCH_MESSAGES, size_bytes};
+use super::{End, Entry, Producer, Report, Turn, not_stored};
 use crate::cluster::client::{
     Answer, Outcome, Peer, RETRY_AFTER, is_of_certificate, is_unanswered, now_ms,
 };
@@ -15,15 +15,6 @@ use crate::sys::sync::Mutex;
 use crate::types::offset::{AppendResult, QueueOffset, decode_offset_message_id};
 use crate::types::status::Status;
 
-/// The limits of a batch that is made of single messages.
-const MAX_BATCH_BYTES: usize = 512 << 10;
-const MAX_BATCH_MESSAGES: usize = 512;
-/// A lane lingers for a quarter of its last round trip, and at most this long.
-const MAX_LINGER: Duration = Duration::from_millis(25);
-
-/// A topic, and the id of its queue on the broker.
-type LaneKey = (String, i32);
-
 pub(super) struct Sender {
     inbox: Mutex<Inbox>,
     signal: Arc<Signal>,
@@ -32,42 +23,14 @@ pub(super) struct Sender {
 #[derive(Default)]
 struct Inbox {
     entries: Vec<Entry>,
-    answers: Vec<(LaneKey, Result<Answer>)>,
+    answers: Vec<(Request, Result<Answer>)>,
 }
 
-/// The messages for one queue.
-#[derive(Default)]
-struct Lane {
-    queued: VecDeque<Entry>,
-    /// Those of the request in flight.
-    sent: Vec<Entry>,
-    /// While the broker takes nothing: since when, and when to try again.
-    refused: Option<(Instant, Instant)>,
-    sent_at: Option<Instant>,
-    lingers_until: Option<Instant>,
-    /// With so many queued messages, it stops lingering.
-    expected: usize,
-}
-
-impl Lane {
-    /// The answer to a batch lets the program append as many messages again. If the lane sent the
-    /// first one at once, the others would wait for a whole round trip.
-    fn linger_after(&mut self, batch: &[Entry]) {
-        let bytes: usize = batch.iter().map(|entry| entry.message.size_bytes()).sum();
-        let has_room = bytes < MAX_BATCH_BYTES / 2;
-        if batch.len() > 1
-            && has_room
-            && let Some(sent_at) = self.sent_at
-        {
-            self.expected = (self.queued.len() + batch.len()).min(MAX_BATCH_MESSAGES);
-            self.lingers_until = Some(Instant::now() + (sent_at.elapsed() / 4).min(MAX_LINGER));
-        }
-    }
-
-    /// The time before which it sends nothing.
-    fn paused_until(&self) -> Option<Instant> {
-        self.refused.map(|(_, again)| again).max(self.lingers_until)
-    }
+/// A request in flight.
+struct Request {
+    lane: LaneKey,
+    entries: Vec<Entry>,
+    sent_at: Instant,
 }
 
 /// What only the thread uses.
@@ -76,6 +39,8 @@ struct Lanes {
     broker: Arc<Peer>,
     sender: Arc<Sender>,
     lanes: HashMap<LaneKey, Lane>,
+    /// It falls if the broker refuses a batch for its size.
+    max_batch_bytes: usize,
 }
 
 impl std::fmt::Debug for Sender {
@@ -89,8 +54,13 @@ impl Sender {
         let sender = Arc::new(Self { inbox: Mutex::default(), signal: Arc::default() });
         let client = Arc::clone(&producer.client);
         let broker = Arc::clone(broker);
-        let mut lanes =
-            Lanes { producer, broker, sender: Arc::clone(&sender), lanes: HashMap::new() };
+        let mut lanes = Lanes {
+            producer,
+            broker,
+            sender: Arc::clone(&sender),
+            lanes: HashMap::new(),
+            max_batch_bytes: MAX_BATCH_BYTES,
+        };
         client.spawn("cairn-send", &sender.signal, move |signal| {
             let mut pause = None;
             while signal.wait(pause) != Wake::Stopped {
@@ -111,105 +81,145 @@ impl Lanes {
     fn work(&mut self) -> Option<Duration> {
         let Inbox { entries, answers } = std::mem::take(&mut *self.sender.inbox.lock());
         for entry in entries {
-            self.lanes.entry(lane_of(&entry)).or_default().queued.push_back(entry);
+            self.lanes.entry(LaneKey::of(&entry)).or_default().queued.push_back(entry);
         }
         let mut lanes = std::mem::take(&mut self.lanes);
-        for (key, answer) in answers {
-            if let Some(lane) = lanes.get_mut(&key) {
-                self.settle(&key, lane, answer);
-            }
+        for (request, answer) in answers {
+            let lane = lanes.entry(request.lane.clone()).or_default();
+            lane.in_flight -= 1;
+            self.settle(lane, request, answer);
         }
         let now = Instant::now();
         lanes.retain(|key, lane| {
-            lane.lingers_until.take_if(|end| *end <= now || lane.queued.len() >= lane.expected);
-            if lane.sent.is_empty() && lane.paused_until().is_none_or(|end| end <= now) {
+            lane.look_at(now);
+            let is_paused = lane.paused_until().is_some_and(|end| end > now);
+            while !is_paused && lane.has_room(key) && !lane.queued.is_empty() {
                 self.send(key, lane);
             }
-            !lane.sent.is_empty() || !lane.queued.is_empty() || lane.lingers_until.is_some()
+            lane.is_in_use()
         });
         self.lanes = lanes;
-        let paused = self.lanes.values().filter(|lane| lane.sent.is_empty());
-        let next = paused.filter_map(Lane::paused_until).min();
+        let next =
+            self.lanes.values().filter_map(Lane::paused_until).filter(|end| *end > now).min();
         next.map(|next| next.saturating_duration_since(now))
     }
 
-    /// Sends the first message of a lane, and those behind it that can share its request.
-    fn send(&self, key: &LaneKey, lane: &mut Lane) {
+    /// Takes the first message of a lane, and those behind it that can share its request.
+    fn take_batch(&self, lane: &mut Lane) -> Vec<Entry> {
+        let mut batch = Vec::<Entry>::new();
         let mut bytes = 0;
         while let Some(entry) = lane.queued.pop_front() {
-            if entry.is_cancelled.as_ref().is_some_and(|it| it.load(Ordering::Relaxed)) {
-                let what = "another message of the call has failed, so this one was not sent";
-                self.producer.finish(entry, Err(Error::new(Status::BrokerUnavailable, what)));
+            if entry.turn.as_ref().is_some_and(Turn::is_cancelled) {
+                self.producer.finish(entry, Report::Cancelled);
                 continue;
             }
             bytes += entry.message.size_bytes();
-            let fits = bytes <= MAX_BATCH_BYTES && lane.sent.len() < MAX_BATCH_MESSAGES;
+            let fits = bytes <= self.max_batch_bytes && batch.len() < MAX_BATCH_MESSAGES;
             let joins =
                 |first: &Entry| fits && first.message.can_join() && entry.message.can_join();
-            if !lane.sent.first().is_none_or(joins) {
+            if !batch.first().is_none_or(joins) {
                 lane.queued.push_front(entry);
                 break;
             }
-            lane.sent.push(entry);
+            batch.push(entry);
         }
-        lane.sent_at = Some(Instant::now());
-        let Some((first, others)) = lane.sent.split_first() else { return };
+        batch
+    }
+
+    fn send(&self, key: &LaneKey, lane: &mut Lane) {
+        let entries = self.take_batch(lane);
+        let Some((first, others)) = entries.split_first() else { return };
         let group = self.producer.client.options.producer_group_or_default();
+        let others = others.iter().map(|entry| &entry.message);
+        let call = first.message.call(others, group, &first.target.queue);
+        let request = Request { lane: key.clone(), entries, sent_at: Instant::now() };
         let sender = Arc::clone(&self.sender);
-        let own_key = key.clone();
         let answered = move |answer| {
-            sender.inbox.lock().answers.push((own_key, answer));
+            sender.inbox.lock().answers.push((request, answer));
             sender.signal.wakeup();
         };
-        match first.message.call(others.iter().map(|entry| &entry.message), group, key.1) {
+        lane.in_flight += 1;
+        match call {
             Ok(call) => self.broker.send(&call, answered),
             Err(error) => answered(Err(error)),
         }
     }
 
-    fn settle(&self, key: &LaneKey, lane: &mut Lane, answer: Result<Answer>) {
-        let sent = std::mem::take(&mut lane.sent);
-        let unknown = |error: Error| error.advise("the message may or may not be stored");
-        let stored = match Outcome::of(answer) {
-            Outcome::Stored(answer, late) => positions(&answer, &sent)
-                .map(|appended| (appended, late))
-                .map_err(|error| unknown(error.with_status(Status::OutcomeUnknown))),
+    fn settle(&mut self, lane: &mut Lane, request: Request, answer: Result<Answer>) {
+        match Outcome::of(answer) {
+            Outcome::Stored(answer, late) => {
+                lane.refused = None;
+                lane.linger_after(
+                    &request.entries,
+                    request.sent_at.elapsed(),
+                    self.max_batch_bytes,
+                );
+                self.report_stored(request, &answer, late.as_ref());
+            }
             Outcome::NotStored(error) if is_unanswered(&error) => {
-                sent.into_iter().rev().for_each(|entry| lane.queued.push_front(entry));
-                return self.postpone(lane, &error);
+                lane.put_back(request.entries);
+                self.postpone(lane, &error);
             }
             // An operator has deleted the topic, or lowered the number of its queues.
-            Outcome::NoQueue(error) => {
-                return self.producer.route_again(&self.broker, &error, || {
+            Outcome::NoQueue(error) => self.producer.route_again(&self.broker, &error, || {
+                let Request { lane: key, mut entries, .. } = request;
+                if key.is_ordered {
                     let mut inbox = self.sender.inbox.lock();
-                    let newest = inbox.entries.extract_if(.., |entry| lane_of(entry) == *key);
-                    sent.into_iter().chain(lane.queued.drain(..)).chain(newest).collect()
-                });
+                    entries.extend(lane.queued.drain(..));
+                    entries.extend(inbox.entries.extract_if(.., |it| LaneKey::of(it) == key));
+                }
+                entries
+            }),
+            Outcome::TooLarge(_) if request.entries.len() > 1 => {
+                self.max_batch_bytes = self.max_batch_bytes.min(size_bytes(&request.entries) / 2);
+                lane.put_back(request.entries);
             }
-            Outcome::NotStored(error) => Err(error),
-            Outcome::Unknown(error) => {
-                // A search for the messages then waits for the broker's index.
-                self.producer.undispatched.raise(&self.broker.name, End::UNKNOWN);
-                Err(unknown(error))
+            Outcome::NotStored(error) | Outcome::TooLarge(error) => {
+                request.entries.into_iter().for_each(|it| self.producer.fail(it, error.clone()));
+            }
+            Outcome::Unknown(error) => self.report_unknown(request.entries, &error),
+        }
+    }
+
+    fn report_stored(&self, request: Request, answer: &Answer, late: Option<&Error>) {
+        let Request { lane: LaneKey { topic, queue_id, .. }, entries, .. } = request;
+        // RocketMQ 5.5 chooses the queue of a message with a priority itself.
+        let stored_id = answer.number("queueId").unwrap_or(queue_id);
+        let other_number = (stored_id != queue_id).then(|| self.number_of(&topic, stored_id));
+        let positions = match positions(answer, &entries, other_number) {
+            Ok(positions) => positions,
+            Err(error) => {
+                return self.report_unknown(entries, &error.with_status(Status::OutcomeUnknown));
             }
         };
-        match stored {
-            Ok((appended, late)) => {
-                lane.refused = None;
-                lane.linger_after(&sent);
-                if let Some((entry, appended)) = sent.last().zip(appended.last()) {
-                    let queue = entry.message.is_direct().then_some(key);
-                    self.producer.note_appended(&self.broker, End::of(appended, queue));
-                }
-                for (entry, appended) in sent.into_iter().zip(appended) {
-                    let late = late.clone().map(|late| late.with_appended(appended));
-                    self.producer.finish(entry, late.map_or(Ok(appended), Err));
-                }
-            }
-            Err(error) => {
-                sent.into_iter().for_each(|entry| self.producer.finish(entry, Err(error.clone())));
-            }
+        if let Some((entry, appended)) = entries.last().zip(positions.last()) {
+            let queue = entry.message.is_direct().then_some((topic, stored_id));
+            self.producer.note_appended(&self.broker, End::of(appended, queue));
         }
+        for (entry, appended) in entries.into_iter().zip(positions) {
+            let late = late.cloned();
+            let report = Report::Stored { appended, late, by: &self.broker, on: answer.connection };
+            self.producer.finish(entry, report);
+        }
+    }
+
+    fn report_unknown(&self, entries: Vec<Entry>, cause: &Error) {
+        // A search for the messages then waits for the broker's index.
+        self.producer.undispatched.raise(&self.broker.name, End::UNKNOWN);
+        for entry in entries {
+            let error = cause.clone().advise("the message may or may not be stored");
+            let key = entry.message.key.clone();
+            self.producer.finish(entry, Report::Unknown { error, broker: &self.broker, key });
+        }
+    }
+
+    /// The number of a queue of this broker in the route, which may not have the queue yet.
+    fn number_of(&self, topic: &str, id: i32) -> i32 {
+        let client = &self.producer.client;
+        if let Err(error) = client.recheck_route(topic, &self.broker) {
+            tracing::debug!(%error, topic, "the known route stays in use");
+        }
+        client.known_route(topic).and_then(|it| it.number_of(&self.broker, id)).unwrap_or(id)
     }
 
     /// The broker has taken nothing. Messages go elsewhere if they can, or wait for some time.
@@ -220,18 +230,18 @@ impl Lanes {
         lane.queued = staying.collect();
         lane.refused = Some((since, now + RETRY_AFTER));
         if now - since >= self.producer.client.timeout || is_of_certificate(cause) {
-            let fail = |entry| self.producer.finish(entry, Err(not_stored(cause)));
-            lane.queued.drain(..).for_each(fail);
+            lane.queued.drain(..).for_each(|entry| self.producer.fail(entry, not_stored(cause)));
         }
     }
 }
 
-fn lane_of(entry: &Entry) -> LaneKey {
-    (entry.message.topic.clone(), entry.target.queue.id)
-}
-
-/// Where the broker has stored the messages.
-fn positions(answer: &Answer, sent: &[Entry]) -> Result<Vec<AppendResult>> {
+/// Where the broker has stored the messages. `other_number` is their queue, if it is not the one
+/// for which they were sent.
+fn positions(
+    answer: &Answer,
+    sent: &[Entry],
+    other_number: Option<i32>,
+) -> Result<Vec<AppendResult>> {
     let mut offset: u64 = answer.number("queueOffset")?;
     let mut ids = answer.text("msgId").split(',');
     let now_ms = now_ms();
@@ -245,7 +255,7 @@ fn positions(answer: &Answer, sent: &[Entry]) -> Result<Vec<AppendResult>> {
             physical_offset,
             size_bytes: 0,
             queue_offset,
-            queue_id: entry.target.number,
+            queue_id: other_number.unwrap_or(entry.target.number),
             message_count,
             store_timestamp_ms: now_ms,
             store_host,

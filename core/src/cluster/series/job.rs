@@ -13,8 +13,8 @@ use crate::delivery::delay::{Framework, Recurrence, RunContent, framework_of};
 use crate::files::codec::RecordView;
 use crate::files::codec::properties::table::is_compared_in_series;
 use crate::files::codec::properties::{
-    PROPERTY_DELIVER_MS, PROPERTY_DEQUEUED, PROPERTY_EVERY, PROPERTY_EXPIRES, PROPERTY_PRIORITY,
-    PROPERTY_REAL_TOPIC, PROPERTY_UNIQUE_KEY,
+    PROPERTY_DELIVER_MS, PROPERTY_DEQUEUED, PROPERTY_EVERY, PROPERTY_EXPIRES,
+    PROPERTY_OWN_PRIORITY, PROPERTY_PRIORITY, PROPERTY_REAL_TOPIC, PROPERTY_UNIQUE_KEY,
 };
 use crate::log::writer::ANY_QUEUE;
 use crate::runtime::error::Result;
@@ -158,6 +158,7 @@ impl Run {
             run.properties().filter(|(name, _)| is_compared_in_series(name)).filter_map(texts);
         let own = own.filter(|(name, _)| !is_of_record(name));
         let topic = run.property(PROPERTY_REAL_TOPIC).unwrap_or_else(|| run.topic());
+        let priority = number(PROPERTY_OWN_PRIORITY).or_else(|| number(PROPERTY_PRIORITY));
         let message = Message {
             queue_id: ANY_QUEUE,
             tag: tag.as_deref(),
@@ -165,7 +166,7 @@ impl Run {
             properties: &own.collect::<Vec<_>>(),
             flag: run.flag(),
             sys_flag: run.sys_flag(),
-            priority: number(PROPERTY_PRIORITY).and_then(|it| it.try_into().ok()).unwrap_or(0),
+            priority: priority.and_then(|it| it.try_into().ok()).unwrap_or(0),
             expires: number(PROPERTY_EXPIRES)
                 .and_then(|end_ms| end_ms.checked_sub(due_ms)?.try_into().ok())
                 .map(Duration::from_millis),

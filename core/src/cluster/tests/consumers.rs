@@ -13,15 +13,19 @@ use super::{LONG, job, open, wait_until};
 use crate::protocol::remoting::Request;
 use crate::sys::sync::Mutex;
 use crate::{
-    Consumer, ConsumerOptions, ConsumerWait, Delivery, Polled, Status, Store, StoreOptions,
+    Consumer, ConsumerOptions, ConsumerWait, Delivery, Message, Polled, Status, Store, StoreOptions,
 };
 
 /// A record of the topic `t` with the queue offset 0.
 fn record() -> Vec<u8> {
+    record_of(&job("a job"))
+}
+
+fn record_of(message: &Message<'_>) -> Vec<u8> {
     let directory = tempfile::tempdir().unwrap();
     let options = StoreOptions { segment_size_bytes: 1 << 16, ..StoreOptions::default() };
     let store = Store::open(directory.path(), &options).unwrap();
-    let placed = store.append(&job("a job")).unwrap();
+    let placed = store.append(message).unwrap();
     store.read_at(placed.physical_offset).unwrap().record().bytes().to_vec()
 }
 
@@ -251,22 +255,9 @@ fn a_task_that_polls_when_it_is_woken_does_not_block_the_connection() {
     });
 }
 
-/// A broker on which each topic has ten priorities.
-fn broker_with_priorities() -> Broker {
-    let broker = Broker::start();
-    let settings = json!({
-        "brokerName": "a", "brokerAddrs": { "0": broker.address }, "perm": 6,
-        "readQueueNums": 10, "writeQueueNums": 10, "topicSysFlag": 1 << 16,
-    });
-    let route = json!({ "brokerDatas": [settings], "queueDatas": [settings] });
-    broker.on(&[Request::Route], move |_| Reply::body(&route));
-    broker.on(&[Request::Topic], move |_| Reply::body(&settings));
-    broker
-}
-
 #[test]
 fn each_queue_has_its_turn_before_an_empty_one_is_asked_again() {
-    let broker = broker_with_priorities();
+    let broker = Broker::with_priorities();
     broker.on(&[Request::Notify], |_| Reply::fields(json!({ "hasMsg": "true" })));
     let store = open(&broker.address, 60_000);
     assert!(join(&store).poll(1, Duration::ZERO).unwrap().is_empty());
@@ -320,4 +311,45 @@ fn a_retry_goes_to_a_shared_queue_if_its_topic_cannot_claim_one() {
     assert!(consumer.retry_later(&next(&consumer)).unwrap());
     assert_eq!(broker.seen(Request::Lock).len(), 1);
     assert_eq!(broker.seen(Request::Send)[0].0["e"], "0");
+}
+
+#[test]
+fn a_copy_has_the_priority_of_rocketmq_only_if_that_names_its_queue() {
+    let claims = json!({ "topic other 10": "", "queue t 2 10 a": "" });
+    for (table, queue_id, theirs) in [(json!({}), "2", Some("2")), (claims, "10", None)] {
+        let broker = Broker::with_priorities();
+        broker.on(&[Request::Values], move |_| Reply::body(&json!({ "table": table })));
+        let mut fields = handle(1);
+        fields["startOffsetInfo"] = json!("0 2 0");
+        let record = record_of(&job("urgent").queue_id(2));
+        broker.on(&[Request::Pop], move |_| Reply::With(0, fields.clone(), record.clone()));
+        let store = open(&broker.address, 60_000);
+        let consumer = join(&store);
+        assert!(consumer.give_back(&next(&consumer)));
+        assert_eq!(broker.seen(Request::Send)[0].0["e"], queue_id);
+        assert_eq!(broker.sent_property("CAIRN_PRIORITY")[0].as_deref(), Some("2"));
+        assert_eq!(broker.sent_property("_SYS_MSG_PRIORITY_")[0].as_deref(), theirs);
+    }
+}
+
+#[test]
+fn the_retries_of_several_jobs_do_not_wait_for_the_answers_to_each_other() {
+    let broker = Broker::start();
+    let record = record();
+    broker.on(&[Request::Pop], move |_| Reply::With(0, handle(1), record.clone()));
+    let store = open(&broker.address, 600_000);
+    let consumer = join(&store);
+    let jobs: Vec<_> = (0..5).map(|_| next(&consumer)).collect();
+    // No request ends before five are in flight.
+    broker.on(&[Request::Send], |count| match count {
+        ..4 => Reply::Bytes(Vec::new()),
+        4 => Reply::Close,
+        _ => Reply::Usual,
+    });
+    broker.on(&[Request::State], |_| Reply::code(16));
+    std::thread::scope(|scope| {
+        let retried = scope.spawn(|| consumer.retry_all_later(&jobs));
+        wait_until(|| broker.stored().len() >= 5);
+        assert_eq!(retried.join().unwrap().unwrap_err().status(), Status::OutcomeUnknown);
+    });
 }

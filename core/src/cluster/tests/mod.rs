@@ -3,7 +3,10 @@
 
 mod appends;
 mod consumers;
+mod look_ups;
+mod requests;
 mod scripted;
+mod topics;
 
 use std::time::Duration;
 

@@ -11,6 +11,7 @@ use std::thread::JoinHandle;
 use serde_json::{Value, json};
 
 use crate::cluster::queues::SERIES_TOPIC;
+use crate::files::codec::PropertyIter;
 use crate::files::codec::batch::BatchItems;
 use crate::protocol::remoting::{Command, Request};
 use crate::sys::sync::Mutex;
@@ -20,6 +21,8 @@ pub(super) enum Reply {
     Usual,
     /// It does nothing, and answers with a code, fields and a body.
     With(i64, Value, Vec<u8>),
+    /// It does nothing, and answers with a code and a remark.
+    Refusal(i64, &'static str),
     /// It does its work, and sends these bytes in the place of the answer.
     Bytes(Vec<u8>),
     /// It does its work, and closes the connection.
@@ -90,6 +93,19 @@ impl Broker {
         Self { address, state, is_stopped, thread: Some(std::thread::spawn(accept)) }
     }
 
+    /// Each of its topics has ten priorities.
+    pub(super) fn with_priorities() -> Self {
+        let broker = Self::start();
+        let settings = json!({
+            "brokerName": "a", "brokerAddrs": { "0": broker.address }, "perm": 6,
+            "readQueueNums": 10, "writeQueueNums": 10, "topicSysFlag": 1 << 16,
+        });
+        let route = json!({ "brokerDatas": [settings], "queueDatas": [settings] });
+        broker.on(&[Request::Route], move |_| Reply::body(&route));
+        broker.on(&[Request::Topic], move |_| Reply::body(&settings));
+        broker
+    }
+
     /// Lets a script answer these requests from now on.
     pub(super) fn on(
         &self,
@@ -110,6 +126,15 @@ impl Broker {
         let seen = state.requests.iter().filter(|it| it.code() == Some(request as i64));
         seen.map(|it| (it.fields().clone(), String::from_utf8_lossy(&it.body).into())).collect()
     }
+
+    /// The value of a property in each request for a single message.
+    pub(super) fn sent_property(&self, name: &str) -> Vec<Option<String>> {
+        let value = |(fields, _): (Value, String)| {
+            let found = PropertyIter::new(fields["i"].as_str().unwrap().as_bytes()).find(name);
+            found.map(|value| String::from_utf8_lossy(value).into_owned())
+        };
+        self.seen(Request::Send).into_iter().map(value).collect()
+    }
 }
 
 impl Drop for Broker {
@@ -118,6 +143,12 @@ impl Drop for Broker {
         drop(TcpStream::connect(&self.address));
         self.thread.take().unwrap().join().unwrap();
     }
+}
+
+fn frame(header: &Value, body: &[u8]) -> Vec<u8> {
+    let header = header.to_string().into_bytes();
+    let lengths = [4 + header.len() + body.len(), header.len()];
+    [lengths.map(|it| (it as u32).to_be_bytes()).as_flattened(), &header, body].concat()
 }
 
 /// Answers one request. `None` ends the connection.
@@ -140,16 +171,17 @@ fn serve(mut socket: &TcpStream, state: &Mutex<State>) -> Option<()> {
         *count += 1;
         script(*count - 1)
     });
-    let usual = (!matches!(reply, Reply::With(..))).then(|| state.work(&request));
+    let usual =
+        (!matches!(reply, Reply::With(..) | Reply::Refusal(..))).then(|| state.work(&request));
     state.requests.push(request);
     drop(state);
     let bytes = match (reply, usual) {
         (Reply::With(code, fields, body), _)
         | (Reply::Usual, Some(Reply::With(code, fields, body))) => {
-            let header = json!({ "code": code, "flag": 1, "opaque": opaque, "extFields": fields });
-            let header = header.to_string().into_bytes();
-            let lengths = [4 + header.len() + body.len(), header.len()];
-            [lengths.map(|it| (it as u32).to_be_bytes()).as_flattened(), &header, &body].concat()
+            frame(&json!({ "code": code, "flag": 1, "opaque": opaque, "extFields": fields }), &body)
+        }
+        (Reply::Refusal(code, remark), _) => {
+            frame(&json!({ "code": code, "flag": 1, "opaque": opaque, "remark": remark }), &[])
         }
         (Reply::Bytes(bytes), _) => bytes,
         _ => return None,
@@ -191,6 +223,8 @@ impl State {
             self.store([&*request.body])
         } else if is(Request::SendBatch) {
             self.store(BatchItems::new(&request.body).map(|item| item.unwrap().body))
+        } else if is(Request::Lock) {
+            Reply::body(&json!({ "lockOKMQSet": [{}] }))
         } else if is(Request::Pop) {
             Reply::code(210)
         } else {

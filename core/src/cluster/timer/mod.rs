@@ -48,7 +48,7 @@ pub(super) struct ScheduledMessage {
 
 impl Timers<'_> {
     pub(super) fn list(&self, topic: &str, key: &str, limit: usize) -> Result<DelayedMessages> {
-        let route = self.client.route(topic)?;
+        let route = self.client.certain_route(topic)?;
         let listed = |ScheduledMessage { broker, message, slot_ms, .. }| {
             let id = number(&message, PROPERTY_REAL_QUEUE_ID).unwrap_or(0) as i32;
             let delayed = number(&message, PROPERTY_TIMER_DELAY_MS)

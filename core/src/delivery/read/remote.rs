@@ -16,6 +16,8 @@ use crate::types::status::ReadOutcome;
 pub(crate) trait RemoteQueues: std::fmt::Debug + Send + Sync {
     fn check(&self) -> Result<()>;
     fn is_closed(&self) -> bool;
+    /// Whether the name servers list the topic now. Other calls would wait for the first broker.
+    fn is_listed(&self, topic: &str) -> Result<bool>;
     fn read(&self, request: &ReadRequest<'_>) -> Result<QueueBatch>;
     fn queue_range(&self, topic: &str, queue_id: i32) -> Result<Option<Range<QueueOffset>>>;
     fn offset_at_time(
@@ -54,9 +56,14 @@ impl AnyQueues {
     /// For a tail, which ends without an error when its store is closed.
     pub(super) fn read(&self, request: &ReadRequest<'_>) -> Result<QueueBatch> {
         let nothing = || QueueBatch::new(ReadOutcome::NoMessageInQueue, Vec::new(), 0, 0..0);
+        let no_queue = || QueueBatch::new(ReadOutcome::NoMatchedLogicQueue, Vec::new(), 0, 0..0);
         match self {
             Self::Local(reading) => reading.read(request),
-            Self::Remote(queues) => unless_closed(&**queues, queues.read(request), nothing),
+            Self::Remote(queues) => {
+                let read =
+                    |is_listed| if is_listed { queues.read(request) } else { Ok(no_queue()) };
+                unless_closed(&**queues, queues.is_listed(request.topic).and_then(read), nothing)
+            }
         }
     }
 
@@ -98,7 +105,8 @@ impl AnyQueues {
             Self::Remote(queues) => {
                 let changed = queues.routes_changed(topic);
                 let mut waits = vec![WaitFuture::new(Arc::clone(&changed), changed.get() + 1)];
-                for queue_id in queues.all_queues_of(topic)? {
+                let is_listed = queues.is_listed(topic)?;
+                for queue_id in if is_listed { queues.all_queues_of(topic)? } else { Vec::new() } {
                     let offset = known.iter().find(|(id, _)| *id == queue_id);
                     let offset = offset.map_or(0, |(_, offset)| offset.get());
                     waits.push(self.wait_message_async(topic, queue_id, offset)?);

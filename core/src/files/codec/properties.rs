@@ -58,6 +58,8 @@ pub(crate) const PROPERTY_DUE: &str = "TIMER_OUT_MS";
 pub(crate) const PROPERTY_TIMER_DELAY_MS: &str = "TIMER_DELAY_MS";
 /// The property with the time at which a broker has taken a message out of its timer.
 pub(crate) const PROPERTY_DEQUEUED: &str = "TIMER_DEQUEUE_MS";
+/// The property with the time at which a broker has put a message into its timer.
+pub(crate) const PROPERTY_ENQUEUED: &str = "TIMER_ENQUEUE_MS";
 /// The property that counts how often a message of the timer was appended again while it waited.
 pub(crate) const PROPERTY_ROLLED: &str = "TIMER_ROLL_TIMES";
 /// The property that cancels a message of the timer. It has the unique key of that message, and in
@@ -67,6 +69,9 @@ pub(crate) const PROPERTY_CANCELS: &str = "TIMER_DEL_UNIQKEY";
 pub(crate) const PROPERTY_EXPIRES: &str = "CAIRN_EXPIRES_MS";
 /// The property with the priority of a message. RocketMQ 5.5 knows it.
 pub(crate) const PROPERTY_PRIORITY: &str = "_SYS_MSG_PRIORITY_";
+/// The property with the priority of a message on a cluster. A broker deletes [`PROPERTY_PRIORITY`]
+/// from a delayed message, and takes it for the queue of any other.
+pub(crate) const PROPERTY_OWN_PRIORITY: &str = "CAIRN_PRIORITY";
 /// The property with the schedule of a recurring message.
 pub(crate) const PROPERTY_EVERY: &str = "CAIRN_EVERY";
 /// The property with the delay of a waiting message, in milliseconds.

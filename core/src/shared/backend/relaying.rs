@@ -1,11 +1,13 @@
 //! Appends the rows of outboxes. The leader knows which ones it has, so each call can be repeated.
 
+use std::sync::Arc;
+
 use super::Shared;
-use crate::backend::{OutboxRow, Relayed, Relaying, SentRows};
+use crate::backend::{OutboxRow, Relayed, Relaying, SentRow};
 use crate::files::clock::{Clock, SystemClock};
 use crate::log::commit_log::RecordBuilder;
 use crate::log::writer::check_message;
-use crate::runtime::error::Result;
+use crate::runtime::error::{Error, Result};
 use crate::shared::leader::calls::Calls;
 use crate::shared::transport::{Limit, MessageBytes};
 use crate::types::message::Message;
@@ -52,18 +54,16 @@ impl Relaying for Shared {
         })
     }
 
-    fn append_rows(
-        &self,
-        outbox: &str,
-        mark: u64,
-        rows: Vec<OutboxRow<'_>>,
-        _: &mut Vec<SentRows>,
-    ) -> Result<Relayed> {
+    fn append_rows(&self, outbox: &str, mark: u64, rows: Vec<OutboxRow<'_>>) -> Result<Relayed> {
         let ask = self.ask()?;
         // No row is before the mark, so the second call confirms none.
         or_in_protocol_7(ask.store_rows(outbox, mark, rows.clone()), || {
             ask.relay_and_confirm(outbox, Some(mark), rows)
         })
+    }
+
+    fn send_rows(&self, _: &[(OutboxRow<'_>, Arc<SentRow>)], _: &[String]) -> Result<()> {
+        Err(Error::new(Status::Unsupported, "only a cluster takes rows without a wait"))
     }
 
     fn confirm_rows(&self, outbox: &str, relayed: Relayed) -> Result<()> {

@@ -48,6 +48,10 @@ macro_rules! methods {
             fn retry_later(&self, delivery: &Delivery) -> Result<bool>;
             fn retry_all_later(&self, deliveries: &[Delivery]) -> Result<()>;
             fn give_back(&self, delivery: &Delivery) -> bool;
+            /// Like [`Consumer::unpark`].
+            fn unpark(&self, delivery: &Delivery) -> bool {
+                self.give_back(delivery)
+            }
             /// Ends all polls, also later ones. Delivered messages can still be acknowledged.
             fn stop_polls(&self);
             /// Like [`Consumer::defer_endings`].
@@ -179,6 +183,11 @@ impl Consumer {
     /// Returns false if the consumer no longer holds the message.
     pub fn give_back(&self, delivery: &Delivery) -> bool {
         delivery.note_end(self.member.give_back(delivery))
+    }
+
+    /// Redelivers a message that the program has not seen. That never uses up an attempt.
+    pub(super) fn unpark(&self, delivery: &Delivery) -> bool {
+        delivery.note_end(self.member.unpark(delivery))
     }
 }
 

@@ -327,7 +327,9 @@ impl ListenerLoop {
             ConsumeStatus::GiveBack => self.give_back(&deliveries),
             ConsumeStatus::RetryLater => retried = self.consumer.retry_all_later(&deliveries),
         }
-        self.give_back(&parked);
+        for one in &parked {
+            self.consumer.unpark(one);
+        }
         if status == ConsumeStatus::GiveBack {
             self.pause();
         }

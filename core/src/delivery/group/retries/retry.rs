@@ -20,8 +20,8 @@ use crate::files::codec::batch::{BatchItem, BatchItems};
 use crate::files::codec::pop::{pop_origin, pop_retry_topics};
 use crate::files::codec::properties::table::properties_that_are;
 use crate::files::codec::properties::{
-    PROPERTY_DELAY, PROPERTY_JOB, PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_PRIORITY,
-    PROPERTY_RETRY_TOPIC, PROPERTY_SNOOZES, PropertyIter,
+    PROPERTY_DELAY, PROPERTY_JOB, PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_OWN_PRIORITY,
+    PROPERTY_PRIORITY, PROPERTY_RETRY_TOPIC, PROPERTY_SNOOZES, PropertyIter,
 };
 use crate::files::codec::record::sys_flag;
 use crate::files::codec::{QueueKind, RecordView};
@@ -101,6 +101,8 @@ pub(crate) struct SentBack<'m> {
 pub(crate) trait CopyLog {
     /// Fails if the topic has no priorities.
     fn queue_of_priority(&self, topic: &str, priority: u32) -> Result<i32>;
+    /// The priority of the messages in a queue, which has this id for the program.
+    fn priority_of_queue(&self, topic: &str, queue_id: i32) -> i32;
     /// The queue of a retry topic for some content with a priority.
     fn retry_queue_id(&self, topic: &str, content: RetryQueue, priority: i32) -> Result<i32>;
     /// A copy that is made `in_bulk`, as by retention, does not wait for a sync.
@@ -110,6 +112,11 @@ pub(crate) trait CopyLog {
 impl CopyLog for Writer {
     fn queue_of_priority(&self, topic: &str, priority: u32) -> Result<i32> {
         self.queue_of_priority(topic, priority)
+    }
+
+    fn priority_of_queue(&self, topic: &str, queue_id: i32) -> i32 {
+        let priority = u32::try_from(queue_id).ok().filter(|priority| *priority > 0);
+        priority.and_then(|it| self.queue_of_priority(topic, it).ok()).unwrap_or(0)
     }
 
     fn retry_queue_id(&self, topic: &str, content: RetryQueue, priority: i32) -> Result<i32> {
@@ -331,15 +338,14 @@ impl<'m> Original<'m> {
                 let topic = message.topic();
                 (first_topic(group, &topic, message), !is_of_failed_messages(&topic))
             };
-        let queue_of = |priority: Option<u32>| {
-            let priority = priority.filter(|priority| *priority > 0);
-            priority.and_then(|it| writer.queue_of_priority(&first_topic, it).ok()).unwrap_or(0)
-        };
+        let named = message.property(PROPERTY_OWN_PRIORITY);
+        let named = named.or_else(|| message.property(PROPERTY_PRIORITY));
+        let named = named.and_then(|it| it.parse().ok()).filter(|priority| *priority > 0);
         let named_priority =
-            queue_of(message.property(PROPERTY_PRIORITY).and_then(|it| it.parse().ok()));
+            named.and_then(|it| writer.queue_of_priority(&first_topic, it).ok()).unwrap_or(0);
         // In its first topic, the queue of a message is its priority, whatever the property says.
         let priority = if is_in_first_topic {
-            queue_of(message.queue_id().try_into().ok())
+            writer.priority_of_queue(&first_topic, message.queue_id())
         } else {
             named_priority
         };

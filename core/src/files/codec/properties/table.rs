@@ -7,7 +7,7 @@
 use self::Handling::{
     ChangedByBrokerDelivery, ChangedByDelivery, ComparedInSeries, NotAppended, NotDelivered,
     NotForwarded, NotInNextRun, NotInherited, NotInheritedFromJob, NotMoved, NotRetried,
-    NotReturned, NotSentToBroker, OfTheTimer,
+    NotRetriedOnBroker, NotReturned, NotSentToBroker, OfTheTimer,
 };
 use crate::files::codec::properties as name;
 
@@ -32,6 +32,9 @@ pub(crate) enum Handling {
     /// A copy in a retry or dead-letter topic leaves it out, because it tells how the original was
     /// stored. With the original's offsets in light queues, a rebuild would list the copy there.
     NotRetried,
+    /// A copy on a cluster leaves it out, too. Otherwise a broker would list the copy in the light
+    /// queues of its original, because it does not know the retry topics of cairnlog.
+    NotRetriedOnBroker,
     /// A copy that retention appends to the first topic of a message leaves it out.
     NotMoved,
     /// A job gets it on its way to a retry topic, and loses it when it returns to its first topic.
@@ -53,6 +56,7 @@ const TABLE: &[(&str, &[Handling])] = &[
     (name::PROPERTY_KEYS, &[]),
     (name::PROPERTY_UNIQUE_KEY, &[NotInheritedFromJob]),
     (name::PROPERTY_PRIORITY, &[]),
+    (name::PROPERTY_OWN_PRIORITY, &[NotInherited, NotRetried]),
     (name::PROPERTY_WAIT, &[NotForwarded, NotRetried, ChangedByBrokerDelivery, ChangedByDelivery]),
     (name::PROPERTY_EXPIRES, &[NotInherited, NotRetried]),
     (name::PROPERTY_UNIQUE, &[OfTheTimer]),
@@ -61,7 +65,8 @@ const TABLE: &[(&str, &[Handling])] = &[
     (name::PROPERTY_RECORD_CRC, &[NotRetried]),
     (name::PROPERTY_INNER_NUM, &[NotRetried, NotMoved, ComparedInSeries]),
     (name::PROPERTY_INNER_BASE, &[NotRetried, NotMoved, ComparedInSeries]),
-    (name::PROPERTY_LIGHT_QUEUES, &[ComparedInSeries]),
+    (name::PROPERTY_LIGHT_QUEUES, &[NotRetriedOnBroker, ComparedInSeries]),
+    ("__LITE_TOPIC", &[NotRetriedOnBroker, ComparedInSeries]),
     (name::PROPERTY_LIGHT_QUEUE_OFFSETS, &[NotForwarded, NotRetried, NotMoved]),
     (
         name::PROPERTY_SENDER,
@@ -108,7 +113,8 @@ const TABLE: &[(&str, &[Handling])] = &[
     (name::PROPERTY_TIMER_DELAY_MS, &[OfTheTimer, NotSentToBroker]),
     ("TIMER_DELAY_SEC", &[OfTheTimer, NotSentToBroker]),
     ("TIMER_DELAY_LEVEL", &[NotSentToBroker]),
-    ("TIMER_ENQUEUE_MS", &[NotSentToBroker]),
+    (name::PROPERTY_ENQUEUED, &[NotSentToBroker]),
+    ("TIMER_ROLL_LABEL", &[NotSentToBroker]),
     (name::PROPERTY_DEQUEUED, &[NotSentToBroker]),
     // Retries and dead letters.
     (name::PROPERTY_RETRY_TOPIC, &[NotReturned, ComparedInSeries]),

@@ -11,9 +11,9 @@ use crate::files::codec::properties::table::properties_that_are;
 use crate::files::codec::properties::{
     PROPERTY_CALLER_KEY, PROPERTY_DELAY, PROPERTY_DELIVERED, PROPERTY_ERROR, PROPERTY_ERRORS,
     PROPERTY_EXPIRES, PROPERTY_FIRST_OFFSET, PROPERTY_JOB, PROPERTY_MOVED,
-    PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_PRIORITY, PROPERTY_REPLACES, PROPERTY_RETRY_TOPIC,
-    PROPERTY_SNOOZES, PROPERTY_STORED, PROPERTY_TTL_END, PROPERTY_UNIQUE, PROPERTY_UNIQUE_KEY,
-    PropertyIter,
+    PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_OWN_PRIORITY, PROPERTY_PRIORITY, PROPERTY_REPLACES,
+    PROPERTY_RETRY_TOPIC, PROPERTY_SNOOZES, PROPERTY_STORED, PROPERTY_TTL_END, PROPERTY_UNIQUE,
+    PROPERTY_UNIQUE_KEY, PropertyIter,
 };
 use crate::log::commit_log::MessageView;
 use crate::types::message::Due;
@@ -59,6 +59,8 @@ impl<'m> CopyProperties<'m> {
         let mut copy = Self { pairs, due: Due::Now };
         if original.priority != original.named_priority {
             copy.set(PROPERTY_PRIORITY, original.priority.to_string());
+        } else if let Some(priority) = message.property(PROPERTY_OWN_PRIORITY) {
+            copy.set(PROPERTY_PRIORITY, priority);
         }
         copy.set_if_missing(PROPERTY_RETRY_TOPIC, original.first_topic.clone());
         match transition.wait() {

@@ -1,0 +1,148 @@
+"""A relay appends a row again only if its broker has lost the job.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+
+import shutil
+import signal
+import sqlite3
+from contextlib import ExitStack, closing, contextmanager, suppress
+from functools import partial
+
+import pytest
+
+import cairnlog
+from delaying_proxy import far_away
+from rocketmq.stock_broker import BROKER_RELEASES
+from servers import UPDATE_BROKER, Cluster, wait_for
+
+NEVER_SYNCS = {"flushCommitLogThoroughInterval": 3_600_000, "flushCommitLogLeastPages": 100_000}
+SYNCS_SOON = "flushCommitLogThoroughInterval=500"
+# After this time without a renewal, another relay takes the lock.
+LOCK_SECONDS = 30
+
+
+class Shop:
+    """A database with an outbox, and a broker that syncs only when the test allows it."""
+
+    def __init__(self, cluster, path):
+        self.cluster = cluster
+        self.broker = cluster.add_broker("a", **NEVER_SYNCS)
+        self.connect = partial(sqlite3.connect, path, timeout=60)
+        cluster.wait_for_masters(1)
+        with self.outbox() as outbox:
+            outbox.create_tables()
+
+    @contextmanager
+    def outbox(self, address=None, timeout="3s"):
+        """Its relay does not run yet."""
+        address = address or self.cluster.address
+        with cairnlog.Store.open(address, preset="jobs", cluster_timeout_ms=timeout) as store:
+            yield cairnlog.Outbox(store, self.connect)
+
+    def commit(self, outbox, texts, **fields):
+        with closing(self.connect()) as connection, connection:
+            for text in texts:
+                outbox.append(connection, "jobs", text, **fields)
+
+    def lock(self):
+        """The relay that has the lock, and until when."""
+        with closing(self.connect()) as connection:
+            query = "SELECT relay, locked_until_ms FROM cairnlog_outbox_store"
+            return connection.execute(query).fetchone()
+
+    def stored(self):
+        """The texts of the jobs in the order of their queue."""
+        with self.cluster.open() as store:
+            return [message.text() for message in store.tail("jobs", 0, timeout=1)]
+
+    def delayed(self):
+        with self.cluster.open() as store:
+            return store.delays(topic="jobs", key="later").count
+
+    def finish(self, outbox):
+        assert self.broker.ask(UPDATE_BROKER, SYNCS_SOON)
+        wait_for(lambda: outbox.metrics().waiting == 0)
+
+
+@pytest.fixture(params=BROKER_RELEASES[-1:], ids=str)
+def shop(request, tmp_path):
+    with Cluster(tmp_path, request.param) as cluster:
+        yield Shop(cluster, tmp_path / "shop.db")
+
+
+def numbers(first, end):
+    return [str(number) for number in range(first, end)]
+
+
+def test_a_stopped_broker_is_asked_again_while_the_relay_keeps_its_lock(shop):
+    with shop.outbox(timeout="60s") as patient, shop.outbox() as first:
+        shop.commit(patient, numbers(0, 20))
+        first.start()
+        wait_for(lambda: len(shop.stored()) == 20)
+        shop.broker.process.send_signal(signal.SIGSTOP)
+        # The broker gets the requests for these, and answers none in time.
+        shop.commit(patient, numbers(20, 40))
+        shop.commit(patient, ["later"] * 5, delay="1h", keys=["later"])
+        patient.start()
+        owner, until_ms = shop.lock()
+        wait_for(lambda: shop.lock()[1] > until_ms + 1000 * LOCK_SECONDS)
+        assert shop.lock()[0] == owner
+        shop.commit(patient, numbers(40, 60))
+        shop.broker.process.send_signal(signal.SIGCONT)
+        shop.finish(patient)
+    assert (shop.stored(), shop.delayed()) == (numbers(0, 60), 5)
+
+
+@pytest.mark.parametrize("loses", [False, True], ids=["kept", "lost"])
+def test_a_restarted_broker_gets_only_the_jobs_again_that_it_has_lost(shop, loses):
+    broker = shop.broker
+    log = shop.cluster.work / str(broker.port)
+    backup = shop.cluster.work / "backup"
+    with shop.outbox() as outbox, shop.cluster.open() as store:
+        store.append("jobs", "0")
+        store.wait_dispatched(0, 60)
+        broker.process.terminate()
+        broker.process.wait()
+        shutil.copytree(log, backup)
+        broker.start()
+        shop.cluster.wait_for_masters(1)
+        shop.commit(cairnlog.Outbox(store, shop.connect), numbers(1, 20))
+        outbox.start()
+        wait_for(lambda: len(shop.stored()) == 20)
+        # The relay cannot act before other messages are at the offsets of its jobs.
+        with closing(shop.connect()) as connection:
+            connection.execute("BEGIN EXCLUSIVE")
+            broker.kill()
+            if loses:
+                shutil.rmtree(log)
+                backup.rename(log)
+            broker.start()
+            shop.cluster.wait_for_masters(1)
+            store.append_many([cairnlog.Message("other", "x" * 1000)] * 50)
+        shop.finish(outbox)
+    assert shop.stored() == numbers(0, 20)
+
+
+def test_far_relays_send_many_rows_in_each_round_trip(shop):
+    """With one row in each round trip, this would take twenty minutes."""
+    with far_away(shop.cluster.address, 400, 400) as address, ExitStack() as stack:
+        outboxes = [stack.enter_context(shop.outbox(address, "60s")) for _ in range(2)]
+        shop.commit(outboxes[0], numbers(0, 2000))
+        shop.commit(outboxes[0], ["later"] * 1000, delay="1h", keys=["later"])
+        for outbox in outboxes:
+            outbox.start()
+        shop.finish(outboxes[0])
+    assert (shop.stored(), shop.delayed()) == (numbers(0, 2000), 1000)
+
+
+def test_a_call_that_gives_up_leaves_its_rows_to_the_next_one(shop):
+    with shop.outbox() as outbox, shop.outbox(timeout="60s") as patient:
+        shop.commit(patient, numbers(0, 20))
+        with pytest.raises(cairnlog.Error):
+            outbox.relay()
+        shop.broker.ask(UPDATE_BROKER, SYNCS_SOON)
+        while outbox.metrics().waiting:
+            with suppress(cairnlog.Error):
+                outbox.relay()
+    assert shop.stored() == numbers(0, 20)
