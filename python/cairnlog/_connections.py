@@ -2,6 +2,7 @@
 
 A connection of a pool goes back after each statement. So the program never waits for it while the
 relay is idle, or syncs the store. Any other connection stays open until its client is closed.
+`_sharing` has the rules for a connection that the program uses, too.
 """
 
 from __future__ import annotations
@@ -9,12 +10,12 @@ from __future__ import annotations
 import inspect
 import sys
 from collections.abc import AsyncIterator, Callable, Iterator
-from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager
+from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager, suppress
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Protocol
 
-from . import _uwsgi
-from ._databases import Rows, commit, commit_async, dialect_of
+from . import _sharing, _uwsgi
+from ._databases import Rows, commit, commit_async, dialect_of, psycopg_pool_of
 from ._sessions import is_session
 from ._sqlite import commit_in_greenlet, commit_in_one_step
 from ._threads import has_greenlets
@@ -55,8 +56,10 @@ class Source:
         #: None until an engine or a connection has told it.
         self.driver: Driver | None = None
         owner = getattr(function, "__self__", None)
-        if hasattr(owner, "raw_connection") and hasattr(owner, "dialect"):
+        is_of_engine = hasattr(owner, "raw_connection") and hasattr(owner, "dialect")
+        if is_of_engine:
             self.note_driver(owner)
+        self.sharing = _sharing.Sharing(can_repeat=function is connect and not is_of_engine)
 
     def note_driver(self, connection: Any) -> Driver:
         if is_session(connection):
@@ -65,15 +68,23 @@ class Source:
         self.driver = Driver(dialect_of(connection), getattr(engine, "sync_engine", engine))
         return self.driver
 
+    def check_relay(self) -> None:
+        """Raises InvalidArgumentError if a relay is known to have no connection of its own."""
+        self.sharing.check_relay(self.driver and self.driver.engine)
+
+    def release(self, connection: Any, is_background: bool) -> Any:
+        """Closes a connection or returns it to its pool, unless it stays with the program."""
+        if self.sharing.stays_open(connection, is_background):
+            return None
+        _sharing.skip_rollback(connection)
+        pool = psycopg_pool_of(connection)
+        return connection.close() if pool is None else pool.putconn(connection)
+
     def close_idle_connections(self) -> None:
         """Empties a pool of SQLAlchemy, in which the relay's connections would cross a fork."""
-        if self.driver and self.driver.engine:
-            self.driver.engine.dispose()
-
-
-def _psycopg_pool_of(connection: Any) -> Any:
-    pool = getattr(connection, "_pool", None)
-    return pool if hasattr(pool, "putconn") else None
+        engine = self.driver and self.driver.engine
+        if engine and not _sharing.has_one_connection(engine):
+            engine.dispose()
 
 
 def _is_pooled(connection: Any) -> bool:
@@ -81,12 +92,7 @@ def _is_pooled(connection: Any) -> bool:
         return not isinstance(connection.engine.pool, sys.modules["sqlalchemy.pool"].NullPool)
     if hasattr(connection, "vendor"):
         return getattr(connection, "pool", None) is not None
-    return _psycopg_pool_of(connection) is not None
-
-
-def _release(connection: Any) -> Any:
-    pool = _psycopg_pool_of(connection)
-    return connection.close() if pool is None else pool.putconn(connection)
+    return psycopg_pool_of(connection) is not None
 
 
 def _must_leave_pool(connection: Any) -> bool:
@@ -96,8 +102,9 @@ def _must_leave_pool(connection: Any) -> bool:
 class Client:
     """Runs the statements of one thread. After an error, it takes a new connection."""
 
-    def __init__(self, source: Source) -> None:
+    def __init__(self, source: Source, is_background: bool = False) -> None:
         self._source = source
+        self._is_background = is_background
         self._kept: Any = None
         self._cleanup = ExitStack()
 
@@ -110,9 +117,17 @@ class Client:
     def commit(self, statement: _Sql) -> Rows:
         """Runs a statement as a transaction of its own."""
         with self._connection() as connection:
-            if has_greenlets() and dialect_of(connection) == "sqlite":
-                return commit_in_greenlet(connection, statement)
-            return commit(connection, statement)
+            self._source.sharing.check_free(connection, self._is_background)
+            try:
+                if has_greenlets() and dialect_of(connection) == "sqlite":
+                    return commit_in_greenlet(connection, statement)
+                return commit(connection, statement)
+            except BaseException:
+                if self._source.sharing.repeats:
+                    # No `close` ends the transaction of the statement.
+                    with suppress(Exception):
+                        connection.rollback()
+                raise
 
     def close(self) -> None:
         self._cleanup.close()
@@ -128,26 +143,44 @@ class Client:
                 self._cleanup = cleanup.pop_all()
 
     def _open(self, cleanup: ExitStack) -> Any:
-        connection = self._source.connect()
-        if hasattr(connection, "__aenter__") or inspect.isawaitable(connection):
-            raise TypeError("this connection is asynchronous: use cairnlog.aio.AsyncOutbox")
-        if hasattr(connection, "close"):
-            cleanup.callback(_release, connection)
-        elif hasattr(connection, "__enter__"):
-            connection = cleanup.enter_context(connection)
+        sharing = self._source.sharing
+        connection = self._connect(cleanup, self._is_background)
         self._source.note_driver(connection)
-        if _must_leave_pool(connection):
+        if sharing.must_compare(connection):
+            self._compare(connection)
+        cleanup.enter_context(sharing.using(connection, self._is_background))
+        is_own = not sharing.can_share(connection)
+        if is_own and _must_leave_pool(connection):
             cleanup.callback(connection.invalidate)
         if hasattr(connection, "vendor"):
             connection.ensure_connection()
-        else:
+        elif is_own:
             # The function can have begun a transaction with its own statements.
             connection.commit()
+        return connection
+
+    def _compare(self, first: Any) -> None:
+        with ExitStack() as cleanup:
+            second = None
+            with suppress(Exception):
+                second = self._connect(cleanup, is_background=False)
+            self._source.sharing.compare(first, second)
+
+    def _connect(self, cleanup: ExitStack, is_background: bool) -> Any:
+        connection = _sharing.behind_proxy(self._source.connect())
+        if hasattr(connection, "__aenter__") or inspect.isawaitable(connection):
+            raise TypeError("this connection is asynchronous: use cairnlog.aio.AsyncOutbox")
+        if hasattr(connection, "close"):
+            cleanup.callback(self._source.release, connection, is_background)
+        elif hasattr(connection, "__enter__"):
+            connection = cleanup.enter_context(connection)
         return connection
 
 
 class AsyncClient:
     """Like `Client`, for one task."""
+
+    _is_background = False
 
     def __init__(self, source: Source) -> None:
         self._source = source
@@ -162,7 +195,19 @@ class AsyncClient:
 
     async def commit(self, statement: _Sql) -> Rows:
         async with self._connection() as connection:
-            return await commit_async(connection, statement)
+            self._source.sharing.check_free(connection, self._is_background)
+            # On a shared connection, another task could begin a transaction between two steps.
+            needs_one_step = self._is_background or self._source.sharing.can_share(connection)
+            if needs_one_step and dialect_of(connection) == "sqlite":
+                return await commit_in_one_step(connection, statement)
+            max_idle_ms = _MAX_IDLE_MS if self._is_background else None
+            try:
+                return await commit_async(connection, statement, max_idle_ms)
+            except BaseException:
+                if self._source.sharing.repeats:
+                    with suppress(Exception):
+                        await connection.rollback()
+                raise
 
     async def aclose(self) -> None:
         await self._cleanup.aclose()
@@ -178,28 +223,41 @@ class AsyncClient:
                 self._cleanup = cleanup.pop_all()
 
     async def _open(self, cleanup: AsyncExitStack) -> Any:
+        sharing = self._source.sharing
+        connection = await self._connect(cleanup, self._is_background)
+        self._source.note_driver(connection)
+        if sharing.must_compare(connection):
+            await self._compare(connection)
+        cleanup.enter_context(sharing.using(connection, self._is_background))
+        if sharing.can_share(connection):
+            return connection
+        if _must_leave_pool(connection):
+            cleanup.push_async_callback(_result_of, connection.invalidate)
+        await _result_of(connection.commit)
+        return connection
+
+    async def _compare(self, first: Any) -> None:
+        async with AsyncExitStack() as cleanup:
+            second = None
+            with suppress(Exception):
+                second = await self._connect(cleanup, is_background=False)
+            self._source.sharing.compare(first, second)
+
+    async def _connect(self, cleanup: AsyncExitStack, is_background: bool) -> Any:
         connection = await _result_of(self._source.connect)
         if hasattr(connection, "close"):
-            cleanup.push_async_callback(_result_of, _release, connection)
+            cleanup.push_async_callback(_result_of, self._source.release, connection, is_background)
         elif hasattr(connection, "__aenter__"):
             connection = await cleanup.enter_async_context(connection)
         elif hasattr(connection, "__enter__"):
             raise TypeError("this pool would block the event loop: use cairnlog.Outbox")
-        self._source.note_driver(connection)
-        if _must_leave_pool(connection):
-            cleanup.push_async_callback(_result_of, connection.invalidate)
-        await _result_of(connection.commit)
         return connection
 
 
 class BackgroundClient(AsyncClient):
     """For a task that the program does not await, so that its loop can stop at any moment."""
 
-    async def commit(self, statement: _Sql) -> Rows:
-        async with self._connection() as connection:
-            if dialect_of(connection) == "sqlite":
-                return await commit_in_one_step(connection, statement)
-            return await commit_async(connection, statement, _MAX_IDLE_MS)
+    _is_background = True
 
 
 async def _result_of(call: Callable[..., Any], *arguments: Any) -> Any:

@@ -42,6 +42,16 @@ def _driver_of(connection: Any) -> tuple[str, str]:
     )
 
 
+def is_of_driver(connection: Any) -> bool:
+    """Whether a connection has the class of its driver. One that a pool has wrapped has not."""
+    return type(connection).__module__.partition(".")[0] in _DRIVERS
+
+
+def psycopg_pool_of(connection: Any) -> Any:
+    pool = getattr(connection, "_pool", None)
+    return pool if hasattr(pool, "putconn") else None
+
+
 def dialect_of(connection: Any) -> str:
     return _driver_of(connection)[0]
 

@@ -10,6 +10,7 @@ import time
 from typing import TYPE_CHECKING, Any
 
 from ._databases import Rows, check_async, commit, commit_async, rows_of
+from ._sharing import transaction_refusal
 
 if TYPE_CHECKING:
     from ._native import _Sql
@@ -52,6 +53,9 @@ async def commit_in_one_step(connection: Any, statement: _Sql) -> Rows:
 
 
 def _commit_or_roll_back(native: Any, statement: _Sql) -> Rows:
+    if native.in_transaction and getattr(native, "autocommit", None) is not False:
+        # Another task has begun it on a connection that it shares with the outbox.
+        raise transaction_refusal()
     with native:
         return rows_of(native.execute(*statement))
 

@@ -17,12 +17,13 @@ import atexit
 import os
 import sys
 import threading
+import time
 from collections.abc import Callable
 from contextlib import closing
 from functools import cache
 from typing import TYPE_CHECKING, Any, Self, Unpack
 
-from . import _sessions, _uwsgi
+from . import _sessions, _sharing, _uwsgi
 from ._connections import Client, Pool, Source
 from ._databases import Rows, check_blocking, dialect_of, execute, ignoring_unreadable_table
 from ._log import logger
@@ -86,6 +87,10 @@ class Outbox(BaseOutbox):
 
     A ``with`` statement starts the relay and stops it. Any number of processes may run one.
 
+    If ``connect`` returns a connection that you use, too, call :meth:`relay` between your
+    transactions, and start no relay. The outbox leaves such a connection open. It raises
+    InvalidArgumentError where it would have to commit your transaction.
+
       connect: a pool of psycopg, or a function that returns a new connection each time, such as
           ``engine.connect`` of SQLAlchemy. The outbox commits and closes the connection. It returns
           one of a pool after each statement
@@ -108,10 +113,10 @@ class Outbox(BaseOutbox):
     def _resume(self) -> None:
         """Starts the relay of this process, if its parent has called `start`."""
         if self in _started:
-            self.start()
+            self._start()
 
-    def _client(self) -> closing[Client]:
-        return closing(Client(self._source))
+    def _client(self, is_background: bool = False) -> closing[Client]:
+        return closing(Client(self._source, is_background))
 
     def schema(self) -> list[str]:
         """Returns the statements that create the tables, for your migration."""
@@ -142,10 +147,23 @@ class Outbox(BaseOutbox):
         message = Message(topic, body, **fields)
         if _sessions.is_session(connection):
             connection = self._join(_sessions.present_session(connection))
+        self._follow_fork()
+        if self._thread is not None:
+            self._check_sharing(connection)
         row_id = self._insert(connection, message)
         if self._thread is None:
             self._check_owner(connection)
         return row_id
+
+    def _check_sharing(self, connection: Any) -> None:
+        if _sharing.has_one_connection(connection):
+            # `start` does not know the engine if a function hides it.
+            with self._client() as client:
+                client.driver()
+        while self._source.sharing.awaits_relay(connection):
+            time.sleep(SHORTEST_PAUSE)
+        self._source.sharing.note_append(connection)
+        self._source.check_relay()
 
     def _check_owner(self, connection: Any) -> None:
         """Warns once if the table belongs to another store. A relay would report that itself."""
@@ -166,7 +184,6 @@ class Outbox(BaseOutbox):
         return session.connection(bind_arguments={"bind": bind})
 
     def _insert(self, connection: Any, message: Message) -> str:
-        self._follow_fork()
         row_id, statement = self._table(dialect_of(connection)).insert(self._store, message)
         execute(connection, statement)
         if thread := self._thread:
@@ -188,10 +205,11 @@ class Outbox(BaseOutbox):
         commit: Callable[[_Sql], Rows],
         continues: Callable[[RelayPass], bool],
         defers: bool = False,
+        advance: Callable[[RelayPass, Rows], None] = RelayPass.advance,
     ) -> int:
         relay = self._table(dialect).begin_relay(self._store, defers)
         while (statement := relay.statement()) and continues(relay):
-            relay.advance(commit(statement))
+            advance(relay, commit(statement))
         return relay.count()
 
     def _needs_pass(self, client: Client) -> bool:
@@ -212,7 +230,13 @@ class Outbox(BaseOutbox):
 
         A child of ``os.fork`` starts its own at its first append. The master of uWSGI runs no
         relay: each of its workers starts one as soon as it is forked.
+
+        Raises InvalidArgumentError for an engine with a ``StaticPool`` or an ``AssertionPool``.
         """
+        self._source.check_relay()
+        self._start()
+
+    def _start(self) -> None:
         _install_hooks()
         self._follow_fork()
         with _starting:
@@ -272,7 +296,7 @@ class _RelayThread:
     def _run(self) -> None:
         while not self._outbox._store.closed and not self._is_abandoned:
             try:
-                with self._outbox._client() as client:
+                with self._outbox._client(is_background=True) as client:
                     self._serve(client)
                     return
             except Exception:
@@ -324,7 +348,7 @@ def _before_fork() -> None:
 def _after_fork_in_parent() -> None:
     try:
         while _interrupted:
-            _interrupted.pop().start()
+            _interrupted.pop()._start()
     finally:
         _starting.release()
 

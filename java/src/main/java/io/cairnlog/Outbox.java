@@ -20,10 +20,14 @@ import javax.sql.DataSource;
  *
  * <p>A relay borrows a connection of the data source for each pass, and sets {@code READ COMMITTED}
  * itself.
+ *
+ * <p>If the data source returns a connection that you use, too, call {@link #relay} between your
+ * transactions, and start no relay. The outbox leaves such a connection open. It fails with {@link
+ * Status#INVALID_ARGUMENT} where it would have to commit your transaction.
  */
 public final class Outbox implements AutoCloseable {
   private final CairnStore store;
-  private final DataSource database;
+  private final Database database;
   private final String tableName;
   private final AtomicReference<OutboxTable> table = new AtomicReference<>();
   private final AtomicReference<RelayThread> relay = new AtomicReference<>();
@@ -31,7 +35,7 @@ public final class Outbox implements AutoCloseable {
 
   private Outbox(CairnStore store, DataSource database, String tableName) {
     this.store = Objects.requireNonNull(store, "store");
-    this.database = Objects.requireNonNull(database, "database");
+    this.database = new Database(Objects.requireNonNull(database, "database"));
     this.tableName = tableName;
     // A wrong name fails here, although the kind of database is not known yet.
     new OutboxTable("sqlite", tableName).close();
@@ -52,8 +56,12 @@ public final class Outbox implements AutoCloseable {
   }
 
   private OutboxTable table(Connection connection) throws SQLException {
+    OutboxTable known = table.get();
+    return known != null ? known : table(connection.getMetaData().getDatabaseProductName());
+  }
+
+  private OutboxTable table(String dialect) {
     if (table.get() == null) {
-      String dialect = connection.getMetaData().getDatabaseProductName();
       OutboxTable made = new OutboxTable(dialect, tableName);
       if (!table.compareAndSet(null, made) || isClosed) {
         made.close();
@@ -65,15 +73,13 @@ public final class Outbox implements AutoCloseable {
   /** Returns the statements that create the tables, for your migration. */
   public List<String> schema() throws SQLException {
     List<String> statements = new ArrayList<>();
-    try (Connection connection = database.getConnection()) {
-      table(connection).schema().forEach(statement -> statements.add(statement.sql));
-    }
+    table(database.productName()).schema().forEach(statement -> statements.add(statement.sql));
     return statements;
   }
 
   /** Creates the tables if they are missing. */
   public void createTables() throws SQLException {
-    try (OwnConnection own = OwnConnection.from(database)) {
+    try (OwnConnection own = database.connect()) {
       for (SqlStatement statement : table(own.connection).schema()) {
         try {
           statement.run(own.connection);
@@ -95,8 +101,12 @@ public final class Outbox implements AutoCloseable {
    * @throws CairnException if {@link CairnStore#append} would refuse the message
    */
   public String append(Connection connection, Message message) throws SQLException {
-    String id = table(connection).insert(store, connection, message);
     RelayThread thread = relay.get();
+    database.noteAppend(connection);
+    if (thread != null) {
+      database.checkRelay();
+    }
+    String id = table(connection).insert(store, connection, message);
     if (thread != null) {
       thread.noteAppend();
     } else {
@@ -121,11 +131,14 @@ public final class Outbox implements AutoCloseable {
    * Starts the relay on a daemon thread, unless it runs. It logs failures, and tries again.
    *
    * @return this outbox
+   * @throws CairnException {@link Status#INVALID_ARGUMENT} if the data source has only one
+   *     connection for all threads, as Spring's {@code SingleConnectionDataSource} has
    */
   public Outbox start() {
     if (isClosed) {
       throw NativeHandle.closed("outbox");
     }
+    database.checkStart();
     RelayThread thread = new RelayThread(store, database, this::table);
     if (relay.compareAndSet(null, thread)) {
       thread.start();
@@ -148,14 +161,14 @@ public final class Outbox implements AutoCloseable {
    * @throws CairnException {@link Status#INVALID_ARGUMENT} if the table belongs to another store
    */
   public long relay() throws SQLException {
-    try (OwnConnection own = OwnConnection.from(database)) {
+    try (OwnConnection own = database.connect()) {
       return table(own.connection).relay(store, own.connection, false, () -> true);
     }
   }
 
   /** Counts the rows of the table. */
   public OutboxMetrics metrics() throws SQLException {
-    try (OwnConnection own = OwnConnection.from(database)) {
+    try (OwnConnection own = database.connect()) {
       return table(own.connection).metrics(own.connection);
     }
   }

@@ -2,23 +2,29 @@ package io.cairnlog;
 
 import java.sql.Connection;
 import java.sql.SQLException;
-import javax.sql.DataSource;
 
 /**
  * A connection of an outbox. Each statement is a transaction that reads only committed rows, and
  * takes no locks that would disturb those of the program. A pool gets it back as it was.
  */
 final class OwnConnection implements AutoCloseable {
+  /** Gives the connection back to its owner. */
+  interface Release {
+    void run() throws SQLException;
+  }
+
   final Connection connection;
+  private final Release release;
   private boolean hadTransactions;
   private Integer isolation;
 
-  private OwnConnection(Connection connection) {
+  private OwnConnection(Connection connection, Release release) {
+    this.release = release;
     this.connection = connection;
   }
 
-  static OwnConnection from(DataSource database) throws SQLException {
-    OwnConnection own = new OwnConnection(database.getConnection());
+  static OwnConnection of(Connection connection, Release release) throws SQLException {
+    OwnConnection own = new OwnConnection(connection, release);
     try {
       own.prepare();
       return own;
@@ -44,13 +50,15 @@ final class OwnConnection implements AutoCloseable {
 
   @Override
   public void close() throws SQLException {
-    try (Connection own = connection) {
+    try {
       if (isolation != null) {
-        own.setTransactionIsolation(isolation);
+        connection.setTransactionIsolation(isolation);
       }
       if (hadTransactions) {
-        own.setAutoCommit(false);
+        connection.setAutoCommit(false);
       }
+    } finally {
+      release.run();
     }
   }
 }

@@ -6,7 +6,6 @@ import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
-import javax.sql.DataSource;
 
 /** Relays the rows of an outbox, until it is stopped or its store is closed. */
 final class RelayThread {
@@ -25,7 +24,7 @@ final class RelayThread {
   }
 
   private final CairnStore store;
-  private final DataSource database;
+  private final Database database;
   private final Tables tables;
   private final Thread thread = new Thread(this::run, "cairnlog-relay");
   private final Semaphore appended = new Semaphore(0);
@@ -33,7 +32,7 @@ final class RelayThread {
   private volatile boolean isStopping;
   private volatile boolean isLate;
 
-  RelayThread(CairnStore store, DataSource database, Tables tables) {
+  RelayThread(CairnStore store, Database database, Tables tables) {
     this.store = store;
     this.database = database;
     this.tables = tables;
@@ -90,7 +89,7 @@ final class RelayThread {
       for (boolean isLast = false; !isLast && !store.isClosed(); ) {
         long pauseMs;
         // The program may need the connection during a pause, because a pool can have only one.
-        try (OwnConnection own = OwnConnection.from(database)) {
+        try (OwnConnection own = database.connectInBackground()) {
           OutboxTable table = tables.of(own.connection);
           appended.drainPermits();
           committed.drainPermits();

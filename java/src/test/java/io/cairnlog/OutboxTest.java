@@ -14,12 +14,14 @@ import java.sql.SQLException;
 import java.sql.Statement;
 import java.time.Duration;
 import java.util.List;
+import java.util.concurrent.Callable;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.logging.Logger;
 import javax.sql.DataSource;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.function.Executable;
 import org.junit.jupiter.api.io.TempDir;
 
 /** The outbox with SQLite, or with the database that CAIRNLOG_JDBC_URL names. */
@@ -32,11 +34,15 @@ class OutboxTest extends StoreTestCase {
   void emptyTheDatabase(@TempDir Path folder) throws SQLException {
     String sqlite = "jdbc:sqlite:" + folder.resolve("db") + "?busy_timeout=" + LONG.toMillis();
     url = System.getenv().getOrDefault("CAIRNLOG_JDBC_URL", sqlite);
-    Class<?>[] kind = {DataSource.class};
-    ClassLoader loader = getClass().getClassLoader();
-    database = (DataSource) Proxy.newProxyInstance(loader, kind, (self, method, none) -> connect());
+    database = sourceOf(this::connect);
     execute("DROP TABLE IF EXISTS cairnlog_outbox");
     execute("DROP TABLE IF EXISTS cairnlog_outbox_store");
+  }
+
+  private DataSource sourceOf(Callable<Connection> connect) {
+    Class<?>[] kind = {DataSource.class};
+    ClassLoader loader = getClass().getClassLoader();
+    return (DataSource) Proxy.newProxyInstance(loader, kind, (self, method, no) -> connect.call());
   }
 
   private Connection connect() throws SQLException {
@@ -123,6 +129,56 @@ class OutboxTest extends StoreTestCase {
       assertEquals(1, logged.stream().filter(line -> line.contains("another store")).count());
     } finally {
       logger.setFilter(null);
+    }
+  }
+
+  @Test
+  void theConnectionOfTheProgramIsUsedOnlyBetweenItsTransactions() throws SQLException {
+    try (CairnStore store = openJobs();
+        Connection connection = connect();
+        Outbox outbox = Outbox.of(store, sourceOf(() -> connection))) {
+      outbox.createTables();
+      outbox.append(connection, message("undone"));
+      assertEquals(2, outbox.schema().size());
+      List<Executable> calls = List.of(outbox::relay, outbox::metrics, outbox::createTables);
+      for (Executable call : calls) {
+        String refusal = assertThrows(CairnException.class, call).getMessage();
+        assertTrue(refusal.contains("your open transaction"), refusal);
+      }
+      connection.rollback();
+      outbox.append(connection, message("committed"));
+      connection.commit();
+      assertEquals(1, outbox.relay());
+      assertFalse(connection.isClosed() || connection.getAutoCommit());
+    }
+  }
+
+  @Test
+  void aRelayInTheBackgroundRefusesTheConnectionOfTheProgram() throws SQLException {
+    try (CairnStore store = openJobs();
+        Connection connection = connect()) {
+      try (Outbox outbox = Outbox.of(store, sourceOf(() -> connection))) {
+        outbox.createTables();
+        outbox.append(connection, message("undone"));
+        outbox.start();
+        eventually("no refusal", () -> refusesAppend(outbox, connection));
+      }
+      connection.rollback();
+      try (Outbox own = Outbox.of(store, database)) {
+        assertEquals(0, own.relay());
+      }
+      assertFalse(store.topics().contains(TOPIC));
+    }
+  }
+
+  private boolean refusesAppend(Outbox outbox, Connection connection) {
+    try {
+      outbox.append(connection, message("undone"));
+      return false;
+    } catch (CairnException refusal) {
+      return refusal.getMessage().contains("do not start the relay");
+    } catch (SQLException failure) {
+      throw new AssertionError(failure);
     }
   }
 
