@@ -147,6 +147,27 @@ def join_queue(store: Store, topic: str, **options: Any) -> Consumer:
     return store.consumer(topic, topic, consume_timeout_ms=0, **options)
 
 
+def change_of(
+    topic: str,
+    version: int,
+    key: str,
+    value: bytes | str | None,
+    *more: str,
+    is_new: bool,
+    **fields: Any,
+) -> Message:
+    """Like `Results.change`, with a given version and without a store."""
+    return Message(
+        topic,
+        "-" if value is None else value,
+        queue_id=0,
+        keys=[escape(one) for one in (key, *more)],
+        properties={_VERSION: str(version), **_RESULT, **({} if is_new else FINISHES)},
+        flag=_DELETED if value is None else 0,
+        **fields,
+    )
+
+
 class Results:
     """A table of values by key, in a topic without a group. Each change is a message.
 
@@ -163,22 +184,14 @@ class Results:
         value: bytes | str | None,
         *more: str,
         is_new: bool = False,
-        version: int | None = None,
         **fields: Any,
     ) -> Message:
         """Returns the message that sets one key or more, or with None deletes them.
 
         Unless the change is for a job that is new, it is a part of finishing one.
         """
-        version = self.store.max_offset if version is None else version
-        return Message(
-            self.topic,
-            "-" if value is None else value,
-            queue_id=0,
-            keys=[escape(one) for one in (key, *more)],
-            properties={_VERSION: str(version), **_RESULT, **({} if is_new else FINISHES)},
-            flag=_DELETED if value is None else 0,
-            **fields,
+        return change_of(
+            self.topic, self.store.max_offset, key, value, *more, is_new=is_new, **fields
         )
 
     def set(self, key: str, value: bytes | str | None) -> None:

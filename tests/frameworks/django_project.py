@@ -54,6 +54,8 @@ class Project(Processes):
 def project(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("DJANGO_SETTINGS_MODULE", "shop.settings")
+    # On a busy machine, a request must still wait for a leader that runs.
+    monkeypatch.setattr("cairnlog.django._brief.WAIT_SECONDS", MAX_SECONDS)
     project = Project(monkeypatch)
     project.configure()
     yield project

@@ -14,10 +14,11 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from django.core import checks
 from django.core.exceptions import ImproperlyConfigured
+from django.db import connections
 from django.utils import timezone
 from django.utils.module_loading import import_string
 
@@ -26,10 +27,14 @@ from .._tasks import FINISHES, ClusterAppend, declare_queue, escape, is_cluster,
 from ..errors import Error
 from ..status import Status
 from . import _settings, _waiting
+from ._brief import NoAnswerError, calls_of
 from ._interface import InvalidTask, backends, base, exceptions, normalize_json, signals
-from ._outbox import TaskOutbox, outbox_of
+from ._outbox import TaskOutbox, insert_rows, leads, outbox_of, unchecked_insert
 from ._record import Record
-from ._results import TOPIC_PREFIX, NoResults, TaskResults, topic_of
+from ._results import TOPIC_PREFIX, NoResults, TaskResults, first_state, topic_of
+
+if TYPE_CHECKING:
+    from .._native import _Sql
 
 _PRIORITIES = base.TASK_MAX_PRIORITY - base.TASK_MIN_PRIORITY + 1
 _RECURRING = "django_recurring"
@@ -88,6 +93,12 @@ class TaskBackend(backends.BaseTaskBackend):
     worker with a new directory does not start. To give it the table, relay the rows, stop all
     relays, and run ``DELETE FROM cairnlog_outbox_store``.
 
+    **A stopped leader.** With ``database``, a request waits at most 3 seconds for the store in
+    ``enqueue``, and as long for each step of the relay. Until that call is answered, further
+    requests of the process hardly wait. Their tasks stay in the table until a worker or a later
+    commit relays them. The store cannot check them first, so one that is too large becomes a
+    refused row, and raises no error.
+
     **Redelivery.** A worker acknowledges a task after it has stored the result and the tasks that
     it enqueues, and has sent ``task_finished``. If the worker or its child is killed, the task is
     redelivered at once. After 5 such crashes it fails with :class:`WorkerDiedError`. A stop by a
@@ -140,7 +151,8 @@ class TaskBackend(backends.BaseTaskBackend):
     and the admin has only counts. The option ``recurring`` is refused. ``run_after`` must be within
     the broker's ``timerMaxDelaySec``. With ``database``, a thread of the web application relays
     after a commit, so that no request waits for the broker's sync. A process of a pool waits
-    itself, because it can be killed right after its call.
+    itself, because it can be killed right after its call. So does uWSGI without threads. They wait
+    at most 28 seconds for a silent broker, and then leave their tasks to the workers.
     """
 
     task_class = Task
@@ -160,8 +172,7 @@ class TaskBackend(backends.BaseTaskBackend):
     def store(self) -> Store:
         """The store, which is opened at its first use."""
         if self._store is None or self._store.closed:
-            if problem := next(self._problems(), None):
-                raise ImproperlyConfigured(problem)
+            self._check_options()
             # A web server runs no system checks.
             for text in self._ignored:
                 warnings.warn(text, stacklevel=1)
@@ -173,10 +184,16 @@ class TaskBackend(backends.BaseTaskBackend):
     @property
     def outbox(self) -> TaskOutbox | None:
         """The outbox of the option `database`, for example for its metrics."""
-        alias = self.options["database"]
-        if alias and (self._outbox is None or self._outbox._store.closed):
-            self._outbox = outbox_of(self.store, alias)
+        return self._open_outbox() if self.options["database"] else None
+
+    def _open_outbox(self) -> TaskOutbox:
+        if self._outbox is None or self._outbox._store.closed:
+            self._outbox = outbox_of(self.store, self.options["database"])
         return self._outbox
+
+    def _check_options(self) -> None:
+        if problem := next(self._problems(), None):
+            raise ImproperlyConfigured(problem)
 
     def topic(self, queue: str) -> str:
         """Returns the topic of a queue, which is also the name of its group. Creates both."""
@@ -215,9 +232,10 @@ class TaskBackend(backends.BaseTaskBackend):
         record.id, record.enqueued_at = uuid.uuid4().hex, timezone.now().isoformat()
         if waiter := _waiting.of_this_process:
             self._enqueue_in_worker(record, task, waiter)
-        elif outbox := self.outbox:
-            outbox._enqueue(self._messages(record, task))
+        elif self.options["database"]:
+            self._enqueue_in_transaction(record, task)
         else:
+            self.topic(task.queue_name)
             self._append_of(self._messages(record, task))()
         result = record.result(task)
         signals.task_enqueued.send(type(self), task_result=result)
@@ -289,7 +307,7 @@ class TaskBackend(backends.BaseTaskBackend):
     def _messages(self, record: Record, task: Any, in_worker: bool = False) -> list[Message]:
         job = partial(
             Message,
-            self.topic(task.queue_name),
+            topic_of(task.queue_name),
             record.encode(),
             priority=_priority_of(task),
             deliver_at=task.run_after,
@@ -298,7 +316,7 @@ class TaskBackend(backends.BaseTaskBackend):
             # A task with a key would wait for its master, although another one is up.
             return [job(properties=ClusterAppend.new_identity())]
         return [
-            self._results.first_state(record, is_new=not in_worker),
+            first_state(record, is_new=not in_worker),
             job(
                 keys=[str(record.id)],
                 properties=FINISHES if in_worker else None,
@@ -307,9 +325,29 @@ class TaskBackend(backends.BaseTaskBackend):
             ),
         ]
 
+    def _enqueue_in_transaction(self, record: Record, task: Any) -> None:
+        """Inserts the task also if the store does not answer, because the table keeps it safe."""
+        if self._store is None:
+            self._check_options()
+        alias, messages = self.options["database"], self._messages(record, task)
+        dialect = connections[alias].vendor
+
+        def checked() -> list[_Sql]:
+            outbox = self._open_outbox()
+            self.topic(task.queue_name)
+            return outbox._checked_inserts(dialect, messages)
+
+        is_leader = self._store is not None and leads(self._store)
+        try:
+            inserts = checked() if is_leader else calls_of(self.options["path"]).call(checked)
+        except NoAnswerError:
+            inserts = [unchecked_insert(message) for message in messages]
+        insert_rows(alias, inserts, self._outbox)
+
     def _enqueue_in_worker(self, record: Record, task: Any, waiter: _waiting.Waiter) -> None:
         """A task must not fail because its successor finds no room: use the reserve, or wait."""
-        messages = waiter.call(lambda: self._messages(record, task, in_worker=True))
+        waiter.call(lambda: self.topic(task.queue_name))
+        messages = self._messages(record, task, in_worker=True)
         if outbox := self.outbox:
             outbox._enqueue(messages)
         else:

@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import logging
 import re
 import sys
 from collections.abc import Iterable
 from datetime import timedelta
 from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 from weakref import WeakKeyDictionary
 
 from django.core.signals import request_started
@@ -17,11 +18,16 @@ from django.db import DatabaseError, connections, transaction
 
 from .. import _uwsgi
 from .._connections import Client
-from .._databases import commit, execute
-from .._native import Message, Store
+from .._databases import Rows, commit, execute
+from .._native import Message, RelayPass, Store
+from .._tasks import is_cluster
 from ..errors import Error, InvalidArgumentError
 from ..outbox import PACKAGES_OF_CHILDREN, TABLE, Outbox
 from . import _waiting
+from ._brief import NoAnswerError, calls_of
+
+if TYPE_CHECKING:
+    from .._native import _Sql
 
 _log = logging.getLogger("cairnlog.django")
 _MAX_ROWS = 500
@@ -58,6 +64,32 @@ def outbox_of(store: Store, alias: str) -> TaskOutbox:
     return _outboxes.setdefault((store, alias), TaskOutbox(store, alias))
 
 
+def leads(store: Store) -> bool:
+    """Whether the calls of a store need no other process."""
+    return not store.closed and not is_cluster(store.path) and store._is_written_here()
+
+
+def unchecked_insert(message: Message) -> _Sql:
+    """Inserts a message of `enqueue` without the store, as any program with SQL can."""
+    (topic, body), fields = message.__getnewargs_ex__()
+    options = {name: fields[name] for name in ("queue_id", "keys", "properties", "priority")}
+    options["deliver_at_ms"] = fields["deliver_at"]
+    given = {name: value for name, value in options.items() if value not in (None, [], {})}
+    sql = f"INSERT INTO {TABLE} (topic, body, options) VALUES (?, ?, ?)"
+    return sql, (topic, body, json.dumps(given))
+
+
+def insert_rows(alias: str, inserts: Iterable[_Sql], outbox: TaskOutbox | None) -> None:
+    """Inserts all rows or none. Without an outbox, because the store is not open yet, the commit
+    relays nothing."""
+    connection = connections[alias]
+    with transaction.atomic(alias):
+        for statement in inserts:
+            execute(connection, statement)
+        if outbox is not None:
+            outbox._relay_at_commit(connection)
+
+
 class TaskOutbox(Outbox):
     """The outbox in the database with an alias."""
 
@@ -69,12 +101,19 @@ class TaskOutbox(Outbox):
         self._passes: WeakKeyDictionary[Any, int] = WeakKeyDictionary()
 
     def _enqueue(self, messages: Iterable[Message]) -> None:
-        connection = connections[self._alias]
-        with transaction.atomic(self._alias):
-            for message in messages:
-                self._insert(connection, message)
-            passes = self._passes.setdefault(connection, 0)
-            transaction.on_commit(lambda: self._after_commit(connection, passes), self._alias)
+        inserts = self._checked_inserts(connections[self._alias].vendor, messages)
+        insert_rows(self._alias, inserts, self)
+
+    def _checked_inserts(self, dialect: str, messages: Iterable[Message]) -> list[_Sql]:
+        """Can wait for the leader or a broker, and does not use the database."""
+        return [self._table(dialect).insert(self._store, message)[1] for message in messages]
+
+    def _relay_at_commit(self, connection: Any) -> None:
+        self._follow_fork()
+        passes = self._passes.setdefault(connection, 0)
+        transaction.on_commit(lambda: self._after_commit(connection, passes), self._alias)
+        if thread := self._thread:
+            thread.appended.set()
 
     def _after_commit(self, connection: Any, passes: int) -> None:
         """Relays at once, so that no worker has to poll for the task. One pass serves all tasks of
@@ -88,6 +127,9 @@ class TaskOutbox(Outbox):
             else:
                 # The store appends each row once, so no request has to wait for another's pass.
                 self._relay_with(connection)
+        except NoAnswerError:
+            # The first call that was late has logged a warning.
+            pass
         except InvalidArgumentError as error:
             # The table belongs to another store, so each commit would log the same.
             if not self._has_warned:
@@ -110,7 +152,19 @@ class TaskOutbox(Outbox):
 
     def _relay_with(self, connection: Any) -> None:
         run = partial(commit, connection)
-        self._relay(connection.vendor, run, lambda relay: relay.count() <= _MAX_ROWS)
+        self._relay(
+            connection.vendor,
+            run,
+            lambda relay: relay.count() <= _MAX_ROWS,
+            advance=self._advance_briefly,
+        )
+
+    def _advance_briefly(self, relay: RelayPass, rows: Rows) -> None:
+        """A pass can end at any step. A later one finds the rows that the store already has."""
+        if leads(self._store):
+            relay.advance(rows)
+        else:
+            calls_of(self._store.path).call(partial(relay.advance, rows), self._sync_seconds)
 
     def _needs_pass(self, client: Client) -> bool:
         rows = self._metrics(client)
