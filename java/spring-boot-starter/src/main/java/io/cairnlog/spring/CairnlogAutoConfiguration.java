@@ -1,12 +1,15 @@
 package io.cairnlog.spring;
 
 import io.cairnlog.CairnStore;
+import io.cairnlog.Message;
+import io.cairnlog.Outbox;
 import io.cairnlog.Preset;
 import io.cairnlog.StoreOptions;
 import io.cairnlog.spring.CairnlogProperties.OutboxSettings;
 import io.micrometer.core.instrument.MeterRegistry;
 import io.micrometer.observation.ObservationRegistry;
 import java.io.IOException;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.sql.SQLException;
 import java.util.Optional;
@@ -81,8 +84,19 @@ public class CairnlogAutoConfiguration {
         outbox != null || !properties.outbox().enabled() || properties.test().enabled(),
         "the outbox needs spring-jdbc, and the value true in cairnlog.outbox.enabled");
     properties.priorities().forEach(store::createPriorityTopic);
+    properties.priorities().forEach((topic, count) -> checkPriority(store, topic, count));
     return new CairnTemplate(
         store, mapper, orNone(observations), properties.propagateMdc(), outbox);
+  }
+
+  /**
+   * The first check of a priority in a topic asks the leader. Later that would be inside a
+   * transaction, which a stopped leader would keep open.
+   */
+  private static void checkPriority(CairnStore store, String topic, int priorities) {
+    if (priorities > 1 && Files.isDirectory(store.directory())) {
+      Outbox.check(store, Message.builder(topic, "-").priority(1).build());
+    }
   }
 
   @Bean
@@ -124,7 +138,7 @@ public class CairnlogAutoConfiguration {
       return new TestOutboxTable(database, properties.outbox());
     }
 
-    /** Returns null in a test on H2. */
+    /** Returns null in a test on H2, or with a single connection. */
     @Bean
     @DependsOnDatabaseInitialization
     TransactionalOutbox cairnOutbox(

@@ -6,6 +6,7 @@ import java.sql.SQLException;
 import java.sql.Statement;
 import java.util.UUID;
 import javax.sql.DataSource;
+import org.springframework.jdbc.datasource.SingleConnectionDataSource;
 
 /**
  * The outbox's table for one test context. A table belongs to one store, but contexts can share a
@@ -14,25 +15,32 @@ import javax.sql.DataSource;
 final class TestOutboxTable implements AutoCloseable {
   private final DataSource database;
   private final String name;
-  private final boolean isOnH2;
+  private final boolean hasNoRelay;
 
   TestOutboxTable(DataSource database, OutboxSettings configured) throws SQLException {
     this.database = database;
     String schema = configured.table().substring(0, configured.table().indexOf('.') + 1);
     this.name = schema + "cairnlog_test_" + UUID.randomUUID().toString().replace("-", "");
+    this.hasNoRelay = database.isWrapperFor(SingleConnectionDataSource.class) || isOnH2();
+  }
+
+  private boolean isOnH2() throws SQLException {
     try (Connection connection = database.getConnection()) {
-      this.isOnH2 = connection.getMetaData().getDatabaseProductName().equals("H2");
+      return connection.getMetaData().getDatabaseProductName().equals("H2");
     }
   }
 
-  /** The relay has no SQL for H2, so jobs wait for their commit in memory there. */
+  /**
+   * The relay has no SQL for H2, and needs a connection of its own. Without a relay, jobs wait for
+   * their commit in memory.
+   */
   OutboxSettings settings() {
-    return new OutboxSettings(!isOnH2, name, true);
+    return new OutboxSettings(!hasNoRelay, name, true);
   }
 
   @Override
   public void close() throws SQLException {
-    if (isOnH2) {
+    if (hasNoRelay) {
       return;
     }
     try (Connection connection = database.getConnection();

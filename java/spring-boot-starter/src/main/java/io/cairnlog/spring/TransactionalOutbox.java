@@ -10,6 +10,7 @@ import io.cairnlog.spring.CairnlogProperties.OutboxSettings;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
 import java.sql.SQLException;
+import java.sql.Statement;
 import java.util.Optional;
 import javax.sql.DataSource;
 import org.springframework.jdbc.UncategorizedSQLException;
@@ -57,12 +58,12 @@ final class TransactionalOutbox implements AutoCloseable {
       }
       checkTable();
       this.relayedUrl = database.isWrapperFor(AbstractRoutingDataSource.class) ? url() : null;
+      outbox.start();
     } catch (SQLException | CairnException failure) {
       outbox.close();
       throw new IllegalStateException(
           "the outbox in the table " + table + " cannot be used: " + failure.getMessage(), failure);
     }
-    outbox.start();
   }
 
   private String url() throws SQLException {
@@ -119,6 +120,30 @@ final class TransactionalOutbox implements AutoCloseable {
       outbox.relay();
     } catch (SQLException failure) {
       throw translated(failure);
+    }
+  }
+
+  /** Relays the committed rows, and deletes those that are refused or wait for their topic. */
+  void empty() {
+    try {
+      // This also waits for a pass in the background, which could append a deleted row later.
+      outbox.relay();
+      OutboxMetrics left = outbox.metrics();
+      if (left.waiting() + left.refused() > 0) {
+        deleteRows();
+      }
+    } catch (SQLException failure) {
+      throw translated(failure);
+    }
+  }
+
+  private void deleteRows() throws SQLException {
+    try (Connection connection = database.getConnection();
+        Statement statement = connection.createStatement()) {
+      statement.executeUpdate("DELETE FROM " + table);
+      if (!connection.getAutoCommit()) {
+        connection.commit();
+      }
     }
   }
 
