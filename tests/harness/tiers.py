@@ -95,6 +95,7 @@ TIERS: dict[str, tuple[Part, ...]] = {
             "thread-python",
         ),
         *Part("cluster", _STOCK, needs=("stock",)).in_pieces(
+            "workload",
             "roles-550",
             "roles-533",
             "two-masters",
