@@ -83,7 +83,7 @@ class Outbox(BaseOutbox):
 
     :meth:`append` inserts a row inside your transaction. A relay appends the committed rows to the
     store, and deletes them. So a job is appended if and only if its transaction commits, and once,
-    if the database syncs its commits. On a cluster, a relay that fails can append a job again.
+    if the database syncs its commits. On a cluster, a relay that dies can append a job again.
 
     A ``with`` statement starts the relay and stops it. Any number of processes may run one.
 

@@ -103,6 +103,7 @@ TIERS: dict[str, tuple[Part, ...]] = {
             "handover",
             "handover-history",
             "outages",
+            "relay-outages",
             "access",
             "frameworks",
         ),

@@ -151,11 +151,11 @@ class TaskOutbox(Outbox):
                 self._relay_with(connection)
 
     def _relay_with(self, connection: Any) -> None:
-        run = partial(commit, connection)
+        """On a cluster, the next relay would send the rows of an unfinished pass again."""
         self._relay(
             connection.vendor,
-            run,
-            lambda relay: relay.count() <= _MAX_ROWS,
+            partial(commit, connection),
+            lambda relay: self._is_on_cluster or relay.count() <= _MAX_ROWS,
             advance=self._advance_briefly,
         )
 

@@ -13,7 +13,7 @@ import javax.sql.DataSource;
  *
  * <p>{@link #append} inserts a row inside your transaction. A relay appends the committed rows to
  * the store, and deletes them. A job is appended if and only if its transaction commits, and once,
- * if the database syncs its commits. On a cluster, a relay that fails can append a job again.
+ * if the database syncs its commits. On a cluster, a relay that dies can append a job again.
  *
  * <p>The database is SQLite, PostgreSQL or MariaDB. Any thread may call any method, and any number
  * of processes may run a relay.
