@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import math
+import time
 from collections.abc import Callable
 from contextlib import aclosing, suppress
 from typing import TYPE_CHECKING, Any, Self, Unpack
@@ -115,10 +117,14 @@ class AsyncOutbox(BaseOutbox):
         async with self._client() as client:
             return await self._relay(client)
 
-    async def _relay(self, client: AsyncClient, defers: bool = False) -> int:
+    async def _relay(
+        self, client: AsyncClient, defers: bool = False, sends: Callable[[], bool] = lambda: True
+    ) -> int:
         async with self._relaying.get():
             relay = (await self._table_of(client)).begin_relay(self._store, defers)
             while statement := relay.statement():
+                if not sends():
+                    relay.stop_sending()
                 await asyncio.to_thread(relay.advance, await client.commit(statement))
             return relay.count()
 
@@ -175,6 +181,8 @@ class _RelayTask:
         self._appended = asyncio.Event()
         self._committed = asyncio.Event()
         self._ending = asyncio.Event()
+        self._is_in_last_pass = False
+        self._sends_until = math.inf
         self._loop = asyncio.get_running_loop()
         self._task = self._loop.create_task(self._run(), name="cairnlog-relay")
 
@@ -192,6 +200,7 @@ class _RelayTask:
         self._call(self._task.cancel)
 
     async def end(self) -> None:
+        self._sends_until = time.monotonic() + LAST_PASS_SECONDS
         self._call(self._ending.set)
         self.wake()
         last_pass = asyncio.wait_for(self._task, LAST_PASS_SECONDS + self._outbox._sync_seconds)
@@ -208,23 +217,27 @@ class _RelayTask:
 
     async def _run(self) -> None:
         while not self._outbox._store.closed:
+            self._is_in_last_pass = self._ending.is_set()
             try:
                 async with aclosing(BackgroundClient(self._outbox._source)) as client:
                     await self._serve(client)
                     return
             except Exception:
                 seconds = self._outbox._note_failure()
-            if self._ending.is_set():
+            if self._is_in_last_pass:
                 return
             await _wait(self._ending, seconds)
+
+    def _sends(self) -> bool:
+        return time.monotonic() < self._sends_until
 
     async def _serve(self, client: AsyncClient) -> None:
         table = await self._outbox._table_of(client)
         while True:
             self._appended.clear()
             self._committed.clear()
-            is_last = self._ending.is_set()
-            await self._outbox._relay(client, defers=not is_last)
+            is_last = self._is_in_last_pass = self._ending.is_set()
+            await self._outbox._relay(client, defers=not is_last, sends=self._sends)
             self._outbox._failures = 0
             if is_last:
                 return

@@ -123,7 +123,7 @@ class Client:
                     return commit_in_greenlet(connection, statement)
                 return commit(connection, statement)
             except BaseException:
-                if self._source.sharing.repeats:
+                if self._source.sharing.can_share(connection):
                     # No `close` ends the transaction of the statement.
                     with suppress(Exception):
                         connection.rollback()
@@ -173,6 +173,7 @@ class Client:
         if hasattr(connection, "close"):
             cleanup.callback(self._source.release, connection, is_background)
         elif hasattr(connection, "__enter__"):
+            self._source.sharing.note_lender()
             connection = cleanup.enter_context(connection)
         return connection
 
@@ -204,7 +205,7 @@ class AsyncClient:
             try:
                 return await commit_async(connection, statement, max_idle_ms)
             except BaseException:
-                if self._source.sharing.repeats:
+                if self._source.sharing.can_share(connection):
                     with suppress(Exception):
                         await connection.rollback()
                 raise
@@ -248,6 +249,7 @@ class AsyncClient:
         if hasattr(connection, "close"):
             cleanup.push_async_callback(_result_of, self._source.release, connection, is_background)
         elif hasattr(connection, "__aenter__"):
+            self._source.sharing.note_lender()
             connection = await cleanup.enter_async_context(connection)
         elif hasattr(connection, "__enter__"):
             raise TypeError("this pool would block the event loop: use cairnlog.Outbox")

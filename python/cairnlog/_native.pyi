@@ -1264,6 +1264,8 @@ class RelayPass:
         """The statement to run and commit next. None if the pass has ended."""
     def advance(self, rows: Iterable[Iterable[object]]) -> None:
         """Takes the rows of the statement. Can wait for a sync."""
+    def stop_sending(self) -> None:
+        """Lets the pass only finish the rows that it has sent."""
     def count(self) -> int:
         """The number of rows that this pass has relayed."""
 

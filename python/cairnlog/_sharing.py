@@ -51,9 +51,15 @@ class Sharing:
         # The last repeated one outside a relay in the background. Each thread can have its own.
         self._of_program: Any = None
         self._of_relays: list[Any] = []
+        # The driver's connection that a pool with one for each thread has given to a relay.
+        self._of_relay_thread: Any = None
         self._shares_with_relay = False
         self._has_seen_relay = False
         self._wait_ends_at: float | None = None
+
+    def note_lender(self) -> None:
+        """`connect` returns a context manager. It could wait for ever to lend a second time."""
+        self._is_compared = True
 
     def must_compare(self, connection: Any) -> bool:
         """Whether the caller must get a second connection, and `compare` the two."""
@@ -76,6 +82,8 @@ class Sharing:
             return
         if not any(connection is one for one in self._of_relays.copy()):
             self._of_relays.append(connection)
+        if _is_from_sharing_pool(connection):
+            self._of_relay_thread = _behind_sqlalchemy(connection)
         self._has_seen_relay = True
         try:
             yield
@@ -91,9 +99,6 @@ class Sharing:
     def check_free(self, connection: Any, is_background: bool) -> None:
         """Raises InvalidArgumentError if a commit could end a transaction of the program."""
         is_in_use = self.can_share(connection) and is_in_transaction(connection)
-        if self.repeats and hasattr(connection, "dialect"):
-            # SQLAlchemy begins a transaction before its driver does.
-            is_in_use = is_in_use or connection.in_transaction()
         if is_background:
             self._shares_with_relay |= is_in_use
             self.check_relay(connection)
@@ -109,7 +114,7 @@ class Sharing:
         if self._has_seen_relay:
             return False
         is_plain = is_of_driver(connection) and psycopg_pool_of(connection) is None
-        if not self.repeats and (self._is_compared or not is_plain):
+        if not self.can_share(connection) and (self._is_compared or not is_plain):
             return False
         if self._wait_ends_at is None:
             self._wait_ends_at = time.monotonic() + _FIRST_CONNECTION_SECONDS
@@ -120,6 +125,8 @@ class Sharing:
         connection = behind_proxy(connection)
         if any(connection is one for one in self._of_relays.copy()):
             self._shares_with_relay = True
+        if _is_from_sharing_pool(connection):
+            self._shares_with_relay |= _behind_sqlalchemy(connection) is self._of_relay_thread
 
 
 def behind_proxy(connection: Any) -> Any:
@@ -161,10 +168,13 @@ def _can_ask_again(connection: Any) -> bool:
     return is_of_driver(connection) or is_in_transaction(connection)
 
 
+def _behind_sqlalchemy(connection: Any) -> Any:
+    return getattr(connection, "sync_connection", connection).connection.driver_connection
+
+
 def is_in_transaction(connection: Any) -> bool:
     if hasattr(connection, "dialect"):
-        own = getattr(connection, "sync_connection", connection)
-        return is_in_transaction(own.connection.driver_connection)
+        return is_in_transaction(_behind_sqlalchemy(connection))
     if hasattr(connection, "vendor"):
         return connection.in_atomic_block or is_in_transaction(connection.connection)
     if hasattr(connection, "in_transaction"):
@@ -184,6 +194,7 @@ def skip_rollback(connection: Any) -> None:
     if not _is_from_sharing_pool(connection):
         return
     own = getattr(connection, "sync_connection", connection)
-    if not own.closed and not own.invalidated and not own.in_transaction():
+    if not own.closed and not own.invalidated:
+        own._transaction = None
         own.connection._close_special(transaction_reset=True)
         own._dbapi_connection = None

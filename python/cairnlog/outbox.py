@@ -14,6 +14,7 @@
 from __future__ import annotations
 
 import atexit
+import math
 import os
 import sys
 import threading
@@ -279,6 +280,8 @@ class _RelayThread:
         self._committed = threading.Event()
         self._ending = threading.Event()
         self._is_abandoned = False
+        self._is_in_last_pass = False
+        self._sends_until = math.inf
         self._thread = threading.Thread(target=self._run, name="cairnlog-relay", daemon=True)
         self._thread.start()
 
@@ -288,6 +291,7 @@ class _RelayThread:
 
     def end(self, *, with_last_pass: bool) -> None:
         self._is_abandoned = not with_last_pass
+        self._sends_until = time.monotonic() + LAST_PASS_SECONDS
         self._ending.set()
         self.wake()
         self._thread.join(LAST_PASS_SECONDS + self._outbox._sync_seconds)
@@ -295,15 +299,21 @@ class _RelayThread:
 
     def _run(self) -> None:
         while not self._outbox._store.closed and not self._is_abandoned:
+            self._is_in_last_pass = self._ending.is_set()
             try:
                 with self._outbox._client(is_background=True) as client:
                     self._serve(client)
                     return
             except Exception:
                 seconds = self._outbox._note_failure()
-            if self._ending.is_set():
+            if self._is_in_last_pass:
                 return
             self._ending.wait(seconds)
+
+    def _continues(self, relay: RelayPass) -> bool:
+        if time.monotonic() >= self._sends_until:
+            relay.stop_sending()
+        return not self._is_abandoned
 
     def _serve(self, client: Client) -> None:
         outbox = self._outbox
@@ -312,12 +322,10 @@ class _RelayThread:
             self.appended.clear()
             if is_woken := self._committed.is_set():
                 self._committed.clear()
-            is_last = self._ending.is_set()
+            is_last = self._is_in_last_pass = self._ending.is_set()
             if is_woken or is_last or outbox._needs_pass(client):
                 with outbox._relaying:
-                    outbox._relay(
-                        dialect, client.commit, lambda _: not self._is_abandoned, defers=not is_last
-                    )
+                    outbox._relay(dialect, client.commit, self._continues, defers=not is_last)
             outbox._failures = 0
             if is_last:
                 return

@@ -134,6 +134,11 @@ impl RelayPass {
         blocking::run(py, || self.lock().advance(store, &rows)).or_raise(py)
     }
 
+    /// Lets the pass only finish the rows that it has sent.
+    fn stop_sending(&self) {
+        self.lock().stop_sending();
+    }
+
     /// The number of rows that this pass has relayed.
     fn count(&self) -> u64 {
         self.lock().count()

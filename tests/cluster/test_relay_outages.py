@@ -13,8 +13,7 @@ import pytest
 
 import cairnlog
 from delaying_proxy import far_away
-from rocketmq.stock_broker import BROKER_RELEASES
-from servers import UPDATE_BROKER, Cluster, wait_for
+from servers import LIMIT_SECONDS, UPDATE_BROKER, Cluster, wait_for
 
 NEVER_SYNCS = {"flushCommitLogThoroughInterval": 3_600_000, "flushCommitLogLeastPages": 100_000}
 SYNCS_SOON = "flushCommitLogThoroughInterval=500"
@@ -65,9 +64,9 @@ class Shop:
         wait_for(lambda: outbox.metrics().waiting == 0)
 
 
-@pytest.fixture(params=BROKER_RELEASES[-1:], ids=str)
-def shop(request, tmp_path):
-    with Cluster(tmp_path, request.param) as cluster:
+@pytest.fixture
+def shop(tmp_path):
+    with Cluster(tmp_path, "550") as cluster:
         yield Shop(cluster, tmp_path / "shop.db")
 
 
@@ -80,18 +79,22 @@ def test_a_stopped_broker_is_asked_again_while_the_relay_keeps_its_lock(shop):
         shop.commit(patient, numbers(0, 20))
         first.start()
         wait_for(lambda: len(shop.stored()) == 20)
+        with shop.cluster.open() as store:
+            store.append("parents", "parent")
+            properties = next(store.tail("parents", 0, timeout=60)).properties
         shop.broker.process.send_signal(signal.SIGSTOP)
-        # The broker gets the requests for these, and answers none in time.
-        shop.commit(patient, numbers(20, 40))
+        # The broker gets the requests for these, and answers none in time. They are more than a
+        # search for their parent's key would find.
+        shop.commit(patient, numbers(20, 140), properties=properties)
         shop.commit(patient, ["later"] * 5, delay="1h", keys=["later"])
         patient.start()
         owner, until_ms = shop.lock()
         wait_for(lambda: shop.lock()[1] > until_ms + 1000 * LOCK_SECONDS)
         assert shop.lock()[0] == owner
-        shop.commit(patient, numbers(40, 60))
+        shop.commit(patient, numbers(140, 160))
         shop.broker.process.send_signal(signal.SIGCONT)
         shop.finish(patient)
-    assert (shop.stored(), shop.delayed()) == (numbers(0, 60), 5)
+    assert (shop.stored(), shop.delayed()) == (numbers(0, 160), 5)
 
 
 @pytest.mark.parametrize("loses", [False, True], ids=["kept", "lost"])
@@ -134,6 +137,19 @@ def test_far_relays_send_many_rows_in_each_round_trip(shop):
             outbox.start()
         shop.finish(outboxes[0])
     assert (shop.stored(), shop.delayed()) == (numbers(0, 2000), 1000)
+
+
+def test_a_relay_that_stops_in_a_backlog_finishes_the_rows_that_it_has_sent(shop, monkeypatch):
+    monkeypatch.setattr("cairnlog.outbox.LAST_PASS_SECONDS", 0)
+    monkeypatch.setattr("cairnlog.outbox._SYNC_OF_CLUSTER_SECONDS", LIMIT_SECONDS)
+    shop.broker.ask(UPDATE_BROKER, SYNCS_SOON)
+    with far_away(shop.cluster.address, 400, 400) as address, shop.outbox(address, "60s") as outbox:
+        shop.commit(outbox, numbers(0, 50_000))
+        with outbox:
+            wait_for(lambda: outbox.metrics().waiting < 50_000)
+        left = outbox.metrics().waiting
+    assert left > 0 and shop.lock()[0] is None
+    assert shop.stored() == numbers(0, 50_000 - left)
 
 
 def test_a_call_that_gives_up_leaves_its_rows_to_the_next_one(shop):

@@ -260,7 +260,7 @@ def test_a_retry_keeps_its_priority_on_each_master(store):
 
 
 def test_cancelling_a_job_leaves_those_that_have_the_properties_of_the_same_one(store):
-    store.append_batch([cairnlog.Message("parents", "parent")] * 2)
+    store.append_many([cairnlog.Message("parents", "parent")] * 2)
     with store.consumer("parents", "parents") as consumer:
         properties = take(consumer, 1)[0].message.properties
     due = time.time() + 3600
@@ -271,10 +271,10 @@ def test_cancelling_a_job_leaves_those_that_have_the_properties_of_the_same_one(
 
 
 def test_a_deleted_topic_gets_its_priorities_again(cluster, store):
-    store.create_topic("ranked", priorities=3)
-    cluster.delete_topic("ranked", cluster.servers[1:])
-    store.append("ranked", "job", priority=2)
-    with store.consumer("ranked", "ranked") as consumer:
+    store.create_topic("restored", priorities=3)
+    cluster.delete_topic("restored", cluster.servers[1:])
+    store.append("restored", "job", priority=2)
+    with store.consumer("restored", "restored") as consumer:
         assert texts(take(consumer, 1)) == ["job"]
 
 

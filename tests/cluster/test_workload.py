@@ -22,8 +22,8 @@ from workload_stores import InDirectory, OnCluster
 
 SEEDS = int(os.getenv("SEEDS") or 20)
 SEEDS_OF_RELEASES = {"550": SEEDS, "533": min(SEEDS, 3)}
-# A run waits for most of its time.
-SEEDS_AT_ONCE = 20
+# A run waits for most of its time, but more would overload the broker on two cores.
+SEEDS_AT_ONCE = 7
 LONGEST_ROUND_TRIP_MS = 100
 # An attempt needs one record. A dead letter needs a second one when it is retried.
 MOST_RECORDS_PER_ATTEMPT = 2

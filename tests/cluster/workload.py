@@ -34,7 +34,7 @@ from workload_stores import InDirectory, OnCluster
 
 # For so long, a fault has the chance to show. No result of a correct store depends on this time.
 IDLE_SECONDS = 2
-LOOK_EVERY_SECONDS = 0.5
+LOOK_EVERY_SECONDS = 1
 
 
 class Worker(NamedTuple):

@@ -10,9 +10,10 @@ import re
 from collections.abc import Iterator
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
+from functools import partial
 
 import cairnlog
-from servers import LIMIT_SECONDS, LIST_VALUES, Server
+from servers import LIMIT_SECONDS, LIST_VALUES, Server, wait_for
 
 # The request of `mqadmin consumerProgress`.
 CONSUME_STATS = 208
@@ -62,7 +63,8 @@ class OnCluster:
 
     def _queues(self, group: str, topics: list[str]) -> Iterator[dict[str, int]]:
         for topic in topics:
-            text = self.broker.ask(CONSUME_STATS, consumerGroup=group, topic=topic)
-            assert text, f"the broker has refused to tell the offsets of {group} in {topic}"
+            # A busy broker refuses requests.
+            ask = partial(self.broker.ask, CONSUME_STATS, consumerGroup=group, topic=topic)
+            text = wait_for(ask)
             # The answer is not JSON, because the keys of its table are objects.
             yield from map(json.loads, re.findall(r"}:({[^{}]*})", text))

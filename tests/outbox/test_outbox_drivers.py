@@ -4,6 +4,7 @@ SPDX-License-Identifier: Apache-2.0
 """
 
 import asyncio
+import queue
 import sqlite3
 import threading
 import time
@@ -324,3 +325,22 @@ def test_a_raw_connection_of_sqlalchemy_is_refused(store):
     with pytest.raises(TypeError, match="expected a connection of"):
         Outbox(store, engine.raw_connection).create_tables()
     engine.dispose()
+
+
+@pytest.mark.parametrize("kind", ["sqlite"], indirect=True)
+def test_a_pass_that_fails_during_a_stop_is_followed_by_the_last_one(store, database, outbox):
+    began, endings = threading.Event(), queue.Queue()
+
+    def connect():
+        if began.is_set():
+            return database.connect()
+        began.set()
+        assert endings.get(timeout=60).wait(60)
+        raise sqlite3.OperationalError("database is locked")
+
+    with closing(database.connect()) as connection, connection:
+        outbox.append(connection, "mails", "last")
+    with Outbox(store, connect) as failing:
+        assert began.wait(60)
+        endings.put(failing._thread._ending)
+    assert outbox.metrics().waiting == 0

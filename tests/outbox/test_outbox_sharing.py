@@ -85,18 +85,13 @@ def test_a_sharing_pool_works_between_transactions(
     engine.dispose()
 
 
-@pytest.mark.parametrize("form", ["driver", "context", "sqlalchemy"])
+@pytest.mark.parametrize("form", ["driver", "sqlalchemy"])
 def test_the_programs_own_connection_works_between_transactions(
     store: Store, database: Database, form: str
 ) -> None:
     engine = create_engine(database.url(SCHEMES[database.kind]))
     with closing(engine.connect() if form == "sqlalchemy" else database.connect()) as own:
-
-        @contextmanager
-        def lend() -> Iterator[Any]:
-            yield own
-
-        outbox = Outbox(store, lend if form == "context" else lambda: own)
+        outbox = Outbox(store, lambda: own)
         outbox.create_tables()
         for name, end in (("undone", own.rollback), ("Ada", own.commit)):
             outbox.append(own, "mails", name)
@@ -104,6 +99,56 @@ def test_the_programs_own_connection_works_between_transactions(
             end()
         assert outbox.relay() == 1 and take(store, 1) == ["Ada"]
     engine.dispose()
+
+
+def test_a_context_manager_lends_one_connection_at_a_time(store: Store, database: Database) -> None:
+    lock = threading.Lock()
+    with closing(database.connect()) as own:
+
+        @contextmanager
+        def lend() -> Iterator[Any]:
+            assert not lock.locked()
+            with lock:
+                lent.append(own)
+                yield own
+
+        lent: list[Any] = []
+        calls = []
+        outbox = Outbox(store, lambda: calls.append(None) or lend())
+        outbox.create_tables()
+        outbox.append(own, "mails", "Ada")
+        own.commit()
+        assert outbox.relay() == 1 and len(calls) == len(lent)
+
+
+def test_a_refusal_keeps_the_transaction_if_connect_runs_a_statement(
+    store: Store, static_engine: Engine
+) -> None:
+    def connect() -> Any:
+        connection = static_engine.connect()
+        connection.exec_driver_sql("PRAGMA foreign_keys=ON")
+        return connection
+
+    outbox = Outbox(store, connect)
+    outbox.create_tables()
+    with Session(static_engine) as session:
+        outbox.append(session, "mails", "Ada")
+        check_refusals(outbox)
+        session.commit()
+    assert outbox.relay() == 1
+
+
+def test_a_relay_refuses_the_connection_that_a_creator_always_returns(
+    store: Store, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("cairnlog._sharing._FIRST_CONNECTION_SECONDS", 120)
+    with closing(sqlite3.connect(":memory:", check_same_thread=False)) as own:
+        engine = create_engine("sqlite://", creator=lambda: own)
+        outbox = Outbox(store, engine.connect)
+        outbox.create_tables()
+        refusal = pytest.raises(InvalidArgumentError, match=NO_RELAY)
+        with outbox, engine.connect() as connection, refusal:
+            outbox.append(connection, "mails", "refused")
 
 
 @ONLY_SQLITE

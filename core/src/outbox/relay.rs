@@ -91,6 +91,12 @@ impl Relay {
         self
     }
 
+    /// Lets the pass send no further rows, and only finish those that are sent. Call this when the
+    /// program must end soon: on a cluster, the next relay would append unfinished rows again.
+    pub fn stop_sending(&mut self) {
+        self.on_cluster.has_stopped_sending = true;
+    }
+
     /// The statement to run next. `None` if the pass has ended.
     #[must_use]
     pub fn statement(&self) -> Option<&Statement> {
@@ -270,7 +276,7 @@ impl Relay {
             let confirmed = store.backend().confirm_rows(&self.name, relayed.clone());
             confirmed.inspect_err(|_| self.outbox.unconfirmed.lock().extend(relayed.done))?;
         }
-        if self.has_more && failure.is_none() {
+        if self.continues() && failure.is_none() {
             self.survey();
         }
         failure.map_or(Ok(()), Err)

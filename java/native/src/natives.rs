@@ -412,6 +412,7 @@ const NATIVES: &[Entry] = &[
     native! { outbox_metrics(rows: jbyte[], store: jbyte[]) -> jbyte[] },
     native! { relay_new(outbox: OutboxHandle, defers: jboolean) -> jlong },
     native! { relay_new_check(outbox: OutboxHandle) -> jlong },
+    native! { relay_stop_sending(relay: RelayHandle) },
     native! { relay_release(relay: RelayHandle) { relay.release() } },
     native! { relay_advance(relay: RelayHandle, store: StoreHandle, rows: jbyte[]) -> jbyte[] },
     native! { queue_open(store: StoreHandle, topic: jbyte[], queue_id: jint) -> jlong },

@@ -111,6 +111,15 @@ pub(crate) fn relay_new_check<'local>(
     Ok(outbox.get()?.begin_check().map_or(0, |relay| Handle::give(Mutex::new(relay))))
 }
 
+pub(crate) fn relay_stop_sending<'local>(
+    _env: &mut Env<'local>,
+    _class: JClass<'local>,
+    relay: RelayHandle,
+) -> Outcome<()> {
+    relay.get()?.lock().stop_sending();
+    Ok(())
+}
+
 /// Takes the rows of the last statement, or null at the beginning. Returns the number of relayed
 /// rows, and the next statement if there is one.
 pub(crate) fn relay_advance<'local>(

@@ -113,7 +113,11 @@ class BriefCalls:
         if not self._late_calls_end() or time.monotonic() < self._rest_ends_at:
             raise NoAnswerError
         call: _Call[object] = _Call(function)
-        self._threads.begin(call)
+        try:
+            self._threads.begin(call)
+        except RuntimeError:
+            # From Python 3.12 on, a handler of `atexit` cannot start a thread.
+            return function()
         if not call.ends_within(WAIT_SECONDS + further_seconds):
             self._note_late(call)
             raise NoAnswerError

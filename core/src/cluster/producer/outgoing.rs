@@ -77,9 +77,14 @@ impl Encoder {
         self.with_properties(client, message, &own_properties(message), more)
     }
 
-    /// Encodes the job of an outbox. It keeps the properties that its row has given it.
+    /// Encodes the job of an outbox. It keeps the properties that its row has given it, but not
+    /// the key of another job: a search for that key would return only the newest messages.
     pub(super) fn relayed(&self, client: &Client, job: &Message<'_>) -> Result<Outgoing> {
-        self.with_properties(client, job, job.properties, &[])
+        let mut own = job.properties.to_vec();
+        if are_passed_on(&|name| has(job.properties, name)) {
+            own.retain(|(name, _)| *name != PROPERTY_UNIQUE_KEY);
+        }
+        self.with_properties(client, job, &own, &[])
     }
 
     /// Checks a new message, and encodes it with these properties in the place of its own.

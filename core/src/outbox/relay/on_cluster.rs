@@ -21,6 +21,7 @@ const PATIENCE: Duration = Duration::from_secs(5);
 #[derive(Debug, Default)]
 pub(super) struct OnCluster {
     pub(super) defers_deletes: bool,
+    pub(super) has_stopped_sending: bool,
     /// The error with which the pass ends, after it has waited for the other rows.
     failure: Option<Error>,
     /// Since when the pass waits for its brokers.
@@ -47,7 +48,7 @@ impl Relay {
     /// `last` is the `seq` of the last row of the next batch.
     pub(super) fn after_survey(&mut self, store: &Store, last: Option<i64>) -> Result<()> {
         match last {
-            Some(last) if self.outbox.sent.has_room() => {
+            Some(last) if self.outbox.sent.has_room() && !self.on_cluster.has_stopped_sending => {
                 self.lock();
                 let batch = self.outbox.tables.batch(&self.left_out, last, Some(&self.lock_name()));
                 self.statements.push_back(batch);
@@ -77,9 +78,14 @@ impl Relay {
         self.await_brokers(store)
     }
 
+    /// Whether the pass goes on with further rows, unless it fails.
+    pub(super) fn continues(&self) -> bool {
+        self.has_more && !self.on_cluster.has_stopped_sending
+    }
+
     /// Whether the pass can continue or end, although these rows wait.
     fn can_leave(&self, waiting: &Waiting) -> bool {
-        let continues = self.has_more && self.on_cluster.failure.is_none();
+        let continues = self.continues() && self.on_cluster.failure.is_none();
         let needs_sync = !continues && !self.on_cluster.defers_deletes || waiting.is_full();
         !(waiting.for_answer || needs_sync && waiting.for_sync > 0)
     }

@@ -206,6 +206,8 @@ final class Native {
 
   static native long relayNewCheck(long outbox);
 
+  static native void relayStopSending(long relay);
+
   static native void relayRelease(long relay);
 
   static native byte[] relayAdvance(long relay, long store, byte[] rows);

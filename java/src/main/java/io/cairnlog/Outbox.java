@@ -1,5 +1,6 @@
 package io.cairnlog;
 
+import io.cairnlog.OutboxTable.Course;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.ArrayList;
@@ -162,7 +163,7 @@ public final class Outbox implements AutoCloseable {
    */
   public long relay() throws SQLException {
     try (OwnConnection own = database.connect()) {
-      return table(own.connection).relay(store, own.connection, false, () -> true);
+      return table(own.connection).relay(store, own.connection, false, () -> Course.CONTINUE);
     }
   }
 

@@ -7,7 +7,7 @@ import java.sql.SQLException;
 import java.util.Arrays;
 import java.util.List;
 import java.util.concurrent.locks.ReentrantLock;
-import java.util.function.BooleanSupplier;
+import java.util.function.Supplier;
 
 /** The engine's outbox for one kind of database. */
 final class OutboxTable extends NativeHandle {
@@ -45,15 +45,20 @@ final class OutboxTable extends NativeHandle {
     return store.call(opened -> call(own -> Native.outboxInsert(own, opened, request)));
   }
 
-  /**
-   * Makes one pass, or the part of it in which {@code continues} is true. One that {@code defers}
-   * does not wait for the sync of a cluster.
-   */
-  long relay(CairnStore store, Connection connection, boolean defers, BooleanSupplier continues)
+  /** What a pass does at its next statement. */
+  enum Course {
+    CONTINUE,
+    /** It only finishes the rows that it has sent. */
+    STOP_SENDING,
+    END
+  }
+
+  /** Makes one pass. One that {@code defers} does not wait for the sync of a cluster. */
+  long relay(CairnStore store, Connection connection, boolean defers, Supplier<Course> course)
       throws SQLException {
     relaying.lock();
     try {
-      return runPass(call(own -> Native.relayNew(own, defers)), store, connection, continues);
+      return runPass(call(own -> Native.relayNew(own, defers)), store, connection, course);
     } finally {
       relaying.unlock();
     }
@@ -66,7 +71,7 @@ final class OutboxTable extends NativeHandle {
       return;
     }
     try {
-      runPass(check, store, connection, () -> true);
+      runPass(check, store, connection, () -> Course.CONTINUE);
     } catch (SQLException failure) {
       // A program may be allowed only to insert. Other failures, such as a deadlock, can have
       // rolled its transaction back. SQLite has no states.
@@ -79,7 +84,7 @@ final class OutboxTable extends NativeHandle {
 
   /** Runs the statements of a pass, and releases it. */
   private static long runPass(
-      long relay, CairnStore store, Connection connection, BooleanSupplier continues)
+      long relay, CairnStore store, Connection connection, Supplier<Course> course)
       throws SQLException {
     try {
       byte[] rows = null;
@@ -87,8 +92,12 @@ final class OutboxTable extends NativeHandle {
         byte[] given = rows;
         ByteBuffer next = Wire.reader(store.call(at -> Native.relayAdvance(relay, at, given)));
         long count = next.getLong();
-        if (!next.hasRemaining() || !continues.getAsBoolean()) {
+        Course now = course.get();
+        if (!next.hasRemaining() || now == Course.END) {
           return count;
+        }
+        if (now == Course.STOP_SENDING) {
+          Native.relayStopSending(relay);
         }
         rows = new SqlStatement(next).run(connection);
       }

@@ -1,5 +1,6 @@
 package io.cairnlog;
 
+import io.cairnlog.OutboxTable.Course;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.Set;
@@ -30,6 +31,7 @@ final class RelayThread {
   private final Semaphore appended = new Semaphore(0);
   private final Semaphore committed = new Semaphore(0);
   private volatile boolean isStopping;
+  private volatile long stoppedAtNanos;
   private volatile boolean isLate;
 
   RelayThread(CairnStore store, Database database, Tables tables) {
@@ -72,6 +74,7 @@ final class RelayThread {
 
   /** Waits a limited time for a last pass. */
   void stop() {
+    stoppedAtNanos = System.nanoTime();
     isStopping = true;
     noteCommit();
     try {
@@ -87,14 +90,14 @@ final class RelayThread {
     int failures = 0;
     try {
       for (boolean isLast = false; !isLast && !store.isClosed(); ) {
+        isLast = isStopping;
         long pauseMs;
         // The program may need the connection during a pause, because a pool can have only one.
         try (OwnConnection own = database.connectInBackground()) {
           OutboxTable table = tables.of(own.connection);
           appended.drainPermits();
           committed.drainPermits();
-          isLast = isStopping;
-          table.relay(store, own.connection, !isLast, () -> !isLate);
+          table.relay(store, own.connection, !isLast, this::course);
           failures = 0;
           pauseMs = table.pauseMs();
         } catch (SQLException | RuntimeException | OutOfMemoryError failure) {
@@ -104,7 +107,6 @@ final class RelayThread {
           for (int left = Math.min(failures, 20); left > 0 && !isStopping; left--) {
             Thread.sleep(50);
           }
-          isLast = isStopping;
           continue;
         }
         pause(pauseMs);
@@ -112,6 +114,17 @@ final class RelayThread {
     } catch (InterruptedException interrupted) {
       Diagnostics.warn("the relay of an outbox was interrupted, and has ended", interrupted);
     }
+  }
+
+  private Course course() {
+    if (isLate) {
+      return Course.END;
+    }
+    if (!isStopping) {
+      return Course.CONTINUE;
+    }
+    long sinceStopMs = TimeUnit.NANOSECONDS.toMillis(System.nanoTime() - stoppedAtNanos);
+    return sinceStopMs < LAST_PASS_MS ? Course.CONTINUE : Course.STOP_SENDING;
   }
 
   private void pause(long ms) throws InterruptedException {
