@@ -263,7 +263,7 @@ def test_cancelling_a_job_leaves_those_that_have_the_properties_of_the_same_one(
     store.append_many([cairnlog.Message("parents", "parent")] * 2)
     with store.consumer("parents", "parents") as consumer:
         properties = take(consumer, 1)[0].message.properties
-    due = time.time() + 3600
+    due = int(time.time() + 3600) * 1000
     for key in "ab":
         store.append("children", key, keys=[key], deliver_at=due, properties=properties)
     assert store.cancel("children", "a") == 1

@@ -27,6 +27,8 @@ SEEDS_AT_ONCE = 7
 LONGEST_ROUND_TRIP_MS = 100
 # An attempt needs one record. A dead letter needs a second one when it is retried.
 MOST_RECORDS_PER_ATTEMPT = 2
+# Relays would otherwise ask for ten seconds, which takes most of the broker's time.
+SYNCS_SOON = {"flushCommitLogThoroughInterval": 500}
 FAULTS_SHOWN = 8
 FRAMES_SHOWN = 3
 
@@ -85,7 +87,7 @@ def report(heading, faults):
 def test_a_workload_has_the_same_history_in_a_directory_and_on_a_broker(release, tmp_path):
     seeds = range(first_seed(), first_seed() + SEEDS_OF_RELEASES[release])
     with Cluster(tmp_path / "cluster", release) as cluster:
-        broker = cluster.add_broker("a")
+        broker = cluster.add_broker("a", **SYNCS_SOON)
         cluster.wait_for_masters(1)
         with (
             far_away(cluster.address, 0, LONGEST_ROUND_TRIP_MS) as far,

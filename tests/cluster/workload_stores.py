@@ -33,7 +33,10 @@ class InDirectory:
         return group in self.store.groups()
 
     def ready(self, group: str, topics: list[str]) -> int:
-        return sum(self.store.backlog(group, topic).ready for topic in topics)
+        count = sum(self.store.backlog(group, topic).ready for topic in topics)
+        # It includes the jobs that are not in their queues yet.
+        assert self.store.wait_dispatched(self.store.max_offset, LIMIT_SECONDS)
+        return count
 
 
 @dataclass(frozen=True)
