@@ -45,7 +45,7 @@ PARTS_OF_FILES = {
     "cluster/test_retries.py": "cluster.retries",
     "cluster/test_roles.py": "cluster.roles-{release}",
     "cluster/test_two_masters.py": "cluster.two-masters",
-    "cluster/test_workload.py": "cluster.workload",
+    "cluster/test_workload.py": "cluster.workload-{release}",
     "cluster/*.py": "cluster.frameworks",
     "mixed/*.py": "mixed-versions",
     "frameworks/test_webhooks.py": "webhooks",

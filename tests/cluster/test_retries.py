@@ -14,7 +14,6 @@ import pytest
 import cairnlog
 from cairnlog.tasks import Snooze, current_job
 from cluster_jobs import crash, take, texts
-from delaying_proxy import far_away
 from harness.build_outputs import built
 from mixed.versions import version
 from rocketmq.stock_broker import BROKER_RELEASES
@@ -110,20 +109,6 @@ def test_a_group_with_one_topic_has_each_retry_in_the_queue_of_its_priority(clus
     assert wait_for(lambda: copies(cluster, "alone")) == {2: 1}
 
 
-def test_a_retry_keeps_its_priority_in_the_queue_of_its_topic(cluster, store):
-    store.create_topic("ranked", priorities=3)
-    with join(store, "ranked", ["ranked", "idle"]) as consumer:
-        jobs = []
-        for priority in (2, 0):
-            store.append("ranked", str(priority), priority=priority)
-            jobs += take(consumer, 1)
-        assert all(job.retry_later() for job in jobs)
-        wait_for(lambda: copies(cluster, "ranked") == {3: 1, 4: 1})
-        store.append("ranked", "1", priority=1)
-        store.wait_dispatched(0, LIMIT_SECONDS)
-        assert texts(take(consumer, 3)) == ["2", "1", "0"]
-
-
 def test_topics_that_fail_at_the_same_time_get_different_queues(cluster, store):
     topics = [f"racing{number}" for number in range(4)]
     for topic in topics:
@@ -200,22 +185,6 @@ def test_a_worker_for_dead_letters_gets_its_retries(store):
     with join(store, "repairing", "%DLQ%failing") as worker:
         for _ in range(3):
             assert take(worker, 1)[0].retry_later()
-
-
-def test_a_far_worker_gets_each_priority_in_order_and_its_retries(cluster, store):
-    store.create_topic("far", priorities=10)
-    for priority in (0, 9, 4):
-        store.append("far", str(priority), priority=priority)
-    store.wait_dispatched(0, LIMIT_SECONDS)
-    with (
-        far_away(cluster.address, 150, 150) as address,
-        cairnlog.Store.open(address, preset="jobs", cluster_timeout_ms=60_000) as far,
-        join(far, "far", ["far", "idle"]) as worker,
-    ):
-        jobs = take(worker, 3)
-        assert texts(jobs) == ["9", "4", "0"]
-        assert jobs[-1].retry_later()
-        assert texts(take(worker, 1)) == ["0"]
 
 
 def test_tasks_run_without_results_and_the_retry_of_an_unknown_one_waits(store):

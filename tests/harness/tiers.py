@@ -95,7 +95,8 @@ TIERS: dict[str, tuple[Part, ...]] = {
             "thread-python",
         ),
         *Part("cluster", _STOCK, needs=("stock",)).in_pieces(
-            "workload",
+            "workload-550",
+            "workload-533",
             "roles-550",
             "roles-533",
             "two-masters",
