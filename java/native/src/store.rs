@@ -369,7 +369,7 @@ pub(crate) fn queue_append<'local>(
     });
 }
 
-/// The request is the body. The response is only the physical offset.
+/// The request is the body. The response is the result.
 pub(crate) fn queue_append_body<'local>(
     env: EnvUnowned<'local>,
     _class: JClass<'local>,
@@ -381,8 +381,7 @@ pub(crate) fn queue_append_body<'local>(
     boundary::without_env(env, || {
         let scratch = scratch.bytes(capacity)?;
         let result = queue.get()?.append(&Message::new("", request(scratch, length)?))?;
-        *scratch.first_chunk_mut().ok_or_else(no_room)? =
-            result.physical_offset.to_i64().to_le_bytes();
+        put_append_result(scratch.first_chunk_mut().ok_or_else(no_room)?, &result);
         Ok(())
     });
 }

@@ -29,7 +29,12 @@ public final class Message {
 
   private final String topic;
   private final int queueId;
-  private final ByteBuffer body;
+  /** Null if the message has nothing but a {@link #plainBody}. */
+  private final @Nullable ByteBuffer body;
+
+  /** The body of a message from {@link #of}, or else null. */
+  final byte @Nullable [] plainBody;
+
   /** Everything except the body, encoded for the engine. */
   private final byte[] head;
 
@@ -37,13 +42,15 @@ public final class Message {
     topic = builder.topic;
     queueId = builder.queueId;
     body = builder.body;
+    plainBody = null;
     head = builder.encodeHead();
   }
 
-  private Message(Message like, ByteBuffer body) {
+  private Message(Message like, byte[] plainBody) {
     topic = like.topic;
     queueId = like.queueId;
-    this.body = body;
+    body = null;
+    this.plainBody = plainBody;
     head = like.head;
   }
 
@@ -53,7 +60,7 @@ public final class Message {
     if (empty == null || !empty.topic.equals(topic)) {
       empty = EMPTY[place] = builder(topic).build();
     }
-    return new Message(empty, ByteBuffer.wrap(body));
+    return new Message(empty, Objects.requireNonNull(body, "body"));
   }
 
   /**
@@ -130,12 +137,16 @@ public final class Message {
 
   /** Returns a read-only view of the body. */
   public ByteBuffer body() {
-    return body.asReadOnlyBuffer();
+    return bodyBuffer().asReadOnlyBuffer();
+  }
+
+  private ByteBuffer bodyBuffer() {
+    return body == null ? ByteBuffer.wrap(plainBody) : body;
   }
 
   /** The number of bytes that {@link #write} writes. */
   long encodedBytes() {
-    return encodedBytes(body);
+    return body == null ? (long) head.length + 4 + plainBody.length : encodedBytes(body);
   }
 
   /** The number of bytes that {@link #writeWithBody} writes. */
@@ -145,7 +156,11 @@ public final class Message {
 
   /** Writes the message in the format that message_frame.rs reads. */
   void write(ByteBuffer to) {
-    writeWithBody(to, body);
+    if (body == null) {
+      to.put(head).putInt(plainBody.length).put(plainBody);
+    } else {
+      writeWithBody(to, body);
+    }
   }
 
   /** Writes the message with another body. */
@@ -162,7 +177,7 @@ public final class Message {
 
   @Override
   public String toString() {
-    return "Message[topic=" + topic + ", bodySizeBytes=" + body.remaining() + "]";
+    return "Message[topic=" + topic + ", bodySizeBytes=" + bodyBuffer().remaining() + "]";
   }
 
   /** How a job relates to earlier ones. message_frame.rs knows the order of the constants. */

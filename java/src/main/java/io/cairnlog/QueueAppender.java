@@ -51,6 +51,18 @@ public final class QueueAppender extends NativeHandle {
           ? store.call(opened -> append(message))
           : Appending.appendAndPark(message, this::submit);
     }
+    return message.plainBody == null ? appendEncoded(message) : appendPlain(message.plainBody);
+  }
+
+  private AppendResult appendPlain(byte[] body) {
+    try (Scratch scratch = Scratch.withCapacity(Math.max(body.length, AppendResult.BYTES))) {
+      scratch.buffer().put(body);
+      appendBody(scratch);
+      return AppendResult.read(scratch.buffer().clear());
+    }
+  }
+
+  private AppendResult appendEncoded(Message message) {
     long queue = enter();
     try {
       return Appending.append(
