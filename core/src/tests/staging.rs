@@ -85,66 +85,65 @@ fn records_of_every_size_keep_their_order() {
     assert!(bodies(&scene.open().unwrap()) == expected);
 }
 
-/// The number of calls that write the first zeros: one after the opening, and eight for the first
-/// megabyte. The store writes more when half of that is used.
-const FIRST_ZEROS: usize = 9;
+fn with_large_files() -> Scene {
+    let mut scene = Scene::new(FlushMode::Sync);
+    scene.options.segment_size_bytes = 64 << 20;
+    scene
+}
 
-/// Appends until the first megabyte of zeros is written. Returns the bodies.
-fn append_first(scene: &Scene, store: &Store) -> Vec<Vec<u8>> {
-    let bodies = vec![vec![1; 100], vec![1; 40_000]];
-    for (body, calls) in bodies.iter().zip([1, FIRST_ZEROS]) {
-        store.append(&Message::new("t", body)).unwrap();
-        wait_for_zeros(scene, calls);
-    }
+fn writes_of_zeros(scene: &Scene) -> usize {
+    scene.disk.count(Call::WriteZeros, "commitlog")
+}
+
+/// Appends a burst in large groups, whose syncs write no zeros. Returns the bodies.
+fn append_burst(store: &Store) -> Vec<Vec<u8>> {
+    let bodies = vec![vec![1; 3 << 20]; 2];
+    let messages: Vec<_> = bodies.iter().map(|body| Message::new("t", body)).collect();
+    store.append_many(&messages, &mut Vec::new()).unwrap();
     bodies
 }
 
-fn wait_for_zeros(scene: &Scene, calls: usize) {
-    let patience = Instant::now() + PATIENCE;
-    while scene.disk.count(Call::WriteZeros, "commitlog") < calls {
-        assert!(Instant::now() < patience, "no zeros were written");
-        std::thread::yield_now();
-    }
-}
-
-/// The first durable append would have to wait for them.
+/// The first durable append has to wait for them.
 #[test]
 fn few_zeros_are_written_after_an_opening() {
-    let mut scene = Scene::new(FlushMode::Sync);
-    scene.options.segment_size_bytes = 8 << 20;
+    let scene = with_large_files();
     for _ in 0..2 {
         scene.disk.forget_calls();
         let store = scene.open().unwrap();
         for _ in 0..20 {
             store.append(&Message::new("t", &[1; 1000])).unwrap();
         }
-        wait_for_zeros(&scene, 1);
         store.close().unwrap();
-        assert_eq!(scene.disk.count(Call::WriteZeros, "commitlog"), 1);
+        assert_eq!(writes_of_zeros(&scene), 1);
     }
 }
 
-/// If a sync has much to write, the store writes no zeros ahead at the same time.
 #[test]
-fn no_zeros_are_written_ahead_of_large_groups() {
-    let mut scene = Scene::new(FlushMode::Sync);
-    scene.options.segment_size_bytes = 8 << 20;
+fn an_idle_store_writes_zeros_for_its_next_burst() {
+    let scene = with_large_files();
     let store = scene.open().unwrap();
-    append_first(&scene, &store);
-    let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::First);
-    let large = vec![1; 600_000];
-    let (_, pending) = store.begin_append(&Message::new("t", &large)).unwrap();
-    gate.wait_for_call();
-    // If the store did not wait for the sync, it would write zeros in this time.
-    std::thread::sleep(Duration::from_millis(100));
-    assert_eq!(scene.disk.count(Call::WriteZeros, "commitlog"), FIRST_ZEROS);
-    gate.open();
-    pending.wait().unwrap();
-    for _ in 0..20 {
-        store.append(&Message::new("t", &large[..100_000])).unwrap();
+    let expected = append_burst(&store);
+    let patience = Instant::now() + PATIENCE;
+    while writes_of_zeros(&scene) < (6 << 20) / (128 << 10) {
+        assert!(Instant::now() < patience, "too few zeros were written");
+        std::thread::sleep(Duration::from_millis(1));
     }
-    wait_for_zeros(&scene, FIRST_ZEROS + 1);
     store.close().unwrap();
+    assert!(bodies(&scene.open().unwrap()) == expected);
+}
+
+/// The system may report the failed write of a record to this sync, and to no later one.
+#[test]
+fn a_failed_sync_of_zeros_fences_the_store() {
+    let scene = with_large_files();
+    let store = scene.open().unwrap();
+    let gate = scene.disk.hold(Call::WriteZeros, "commitlog", Hits::First);
+    append_burst(&store);
+    gate.wait_for_call();
+    scene.disk.fail(Call::SyncData, "commitlog", Hits::First, libc::EIO);
+    gate.open();
+    assert!(store.append(&Message::new("t", b"late")).is_err());
+    assert!(store.failure().is_some());
 }
 
 /// The store writes zeros after the end of the log. They must not overwrite records that are
@@ -152,15 +151,10 @@ fn no_zeros_are_written_ahead_of_large_groups() {
 #[test]
 fn zeros_that_are_late_overwrite_nothing() {
     for sizes in [vec![1_500_000], vec![500_000, 500_000, 500_000]] {
-        let mut scene = Scene::new(FlushMode::Sync);
-        scene.options.segment_size_bytes = 4 << 20;
+        let scene = with_large_files();
         let store = scene.open().unwrap();
-        let mut expected = append_first(&scene, &store);
-        expected.extend([vec![2; 300_000], vec![2; 300_000]]);
-        store.append(&Message::new("t", &expected[2])).unwrap();
         let gate = scene.disk.hold(Call::WriteZeros, "commitlog", Hits::First);
-        // This append requests the zeros, and its own sync may have to wait for them.
-        let (_, pending) = store.begin_append(&Message::new("t", &expected[3])).unwrap();
+        let mut expected = append_burst(&store);
         gate.wait_for_call();
         let late: Vec<_> = sizes.iter().map(|size| vec![3; *size]).collect();
         std::thread::scope(|scope| {
@@ -174,7 +168,6 @@ fn zeros_that_are_late_overwrite_nothing() {
             gate.open();
             append.join().unwrap();
         });
-        pending.wait().unwrap();
         expected.extend(late);
         assert!(bodies(&store) == expected);
         store.close().unwrap();

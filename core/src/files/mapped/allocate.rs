@@ -5,7 +5,6 @@
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
-use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -38,16 +37,6 @@ const RESERVED_BEFORE_A_FILE: u64 = 4;
 /// At least this much stays reserved after the end of a closed log. Readers look there, and on a
 /// full tmpfs they could not read a page without space.
 pub(crate) const LEAST_KEPT_BYTES: u64 = 64 << 10;
-/// While the number of unsynced bytes is in this range, the service writes no zeros ahead. They
-/// save each sync a journal entry of the file system, but here they cost the device more than that.
-/// With more unsynced bytes, a sync takes longer without the zeros.
-const SYNCED_WITHOUT_ZEROS: Range<u64> = 384 << 10..3 << 20;
-/// The service writes zeros ahead for about this many syncs. Each sync that contains new zeros has
-/// a fixed cost, so large groups gain from large pieces.
-const SYNCS_WITH_ZEROS_AHEAD: u64 = 128;
-/// The most zeros that are written ahead. Half of them are written at a time, and the next sync
-/// waits for those.
-const MAX_ZEROS_AHEAD_BYTES: u64 = 4 << 20;
 /// Before it creates the next file, the service populates this many times as much memory as usual
 /// for a fast appender.
 const POPULATED_BEFORE_A_FILE: u64 = 4;
@@ -399,7 +388,10 @@ impl Allocator {
         let mark = current.file.start() + size / USED_BEFORE_THE_NEXT;
         let next_is_due = position >= mark && !self.state.lock().has(end);
         self.reserve(&current.file, position, wanted_space, next_is_due)?;
-        self.populate(&current, position, next_is_due);
+        // With a staging buffer, appends are written to the file, and take no page faults.
+        if self.queue.staging().is_none() {
+            self.populate(&current, position, next_is_due);
+        }
         if next_is_due {
             self.make(end)?;
         } else if position < mark {
@@ -495,21 +487,14 @@ impl Allocator {
 
     /// Takes the page faults ahead of `position`, starting where the last call stopped.
     ///
-    /// With a staging buffer, appends are written to the file and not stored into its mapping. Then
-    /// this writes zeros ahead instead, because the sync of space that was never written costs the
-    /// file system a journal entry.
-    ///
     /// Creating the next file may take as long as a sync. So if it is due, this first populates
     /// more memory for a fast appender.
     fn populate(&self, current: &AppendTarget, position: u64, next_is_due: bool) {
-        let unsynced_bytes = self.queue.unsynced_bytes();
         let (from, mut ahead) = {
             let mut state = self.state.lock();
             let used = position.saturating_sub(state.first.unwrap_or_default());
             let first = (used < FIRST_POPULATED_BYTES / 2).then(|| FIRST_POPULATED_BYTES - used);
-            if self.queue.staging().is_some() {
-                state.populate_ahead = zeros_ahead(unsynced_bytes, used);
-            } else if first.is_none() && state.populated < position + state.populate_ahead / 4 {
+            if first.is_none() && state.populated < position + state.populate_ahead / 4 {
                 // The appender nearly caught up, so it is faster than assumed.
                 let max = self.settings.max_populated_bytes();
                 state.populate_ahead = (state.populate_ahead * 2).min(max);
@@ -528,11 +513,6 @@ impl Allocator {
                 Some(buffer) => {
                     if let Some(region) = buffer.region() {
                         region.populate(range);
-                    }
-                }
-                None if self.queue.staging().is_some() => {
-                    if !SYNCED_WITHOUT_ZEROS.contains(&unsynced_bytes) {
-                        self.queue.write_zeros(file, from..to);
                     }
                 }
                 None => file.region().populate(range),
@@ -669,27 +649,7 @@ impl Allocator {
     }
 }
 
-/// How far ahead to write zeros. A store that has written little since its opening, `used_bytes`,
-/// writes few zeros.
-fn zeros_ahead(unsynced_bytes: u64, used_bytes: u64) -> u64 {
-    let wanted = unsynced_bytes.saturating_mul(SYNCS_WITH_ZEROS_AHEAD).min(used_bytes);
-    wanted.clamp(LEAST_POPULATED_BYTES, MAX_ZEROS_AHEAD_BYTES)
-}
-
 /// How much of this space the system can reserve in one call.
 fn at_once(bytes: u64) -> u64 {
     std::cmp::min(bytes, MAX_RESERVED_AT_ONCE)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_large_groups_of_a_busy_store_get_more_zeros() {
-        assert_eq!(zeros_ahead(1 << 10, 1 << 30), 1 << 20);
-        assert_eq!(zeros_ahead(16 << 10, 1 << 30), 2 << 20);
-        assert_eq!(zeros_ahead(256 << 10, 1 << 30), 4 << 20);
-        assert_eq!(zeros_ahead(256 << 10, 256 << 10), 1 << 20);
-    }
 }

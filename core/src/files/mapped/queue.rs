@@ -536,7 +536,7 @@ impl MappedFileQueue {
             if no_commit.is_some() {
                 return;
             }
-            from = from.max(self.published());
+            from = from.max(self.published()).max(file.start());
             debug_assert!(self.committed.get() <= from, "committed bytes never change");
             let length = range.end.saturating_sub(from).min(ZEROS_AT_ONCE);
             if let Err(error) = file.write_zeros(from, length) {

@@ -1,15 +1,18 @@
 //! `GroupCommitService`: synchronous flush. One run serves all callers that asked during the
 //! previous run, and syncs as many files as needed.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use super::expected_callers::{ExpectedCallers, FinishedSync, SYNCS_AT_ONCE};
 use super::group::{FlushGroup, Joined};
+use super::zeros::{IDLE_AFTER, ZerosAhead};
 use super::{FlushContext, FlushRequests, FlushService};
+use crate::files::mapped::MappedFile;
 use crate::runtime::error::{Error, Result};
-use crate::runtime::service::{ServiceThread, Wake, catch_panic};
+use crate::runtime::service::{ServiceThread, Signal, Wake, catch_panic};
 use crate::sys::sync::{Mutex, MutexGuard};
 use crate::types::status::Status;
 
@@ -41,13 +44,16 @@ struct GroupCommit {
     /// Copies from [`NextRun::callers`], which callers read without the lock.
     expected_callers: AtomicUsize,
     has_many_callers: AtomicBool,
+    /// Whether the service's thread has zeros to write once the store is idle.
+    awaits_idle_time: AtomicBool,
 }
 
-/// What the next run waits for before it begins.
-#[derive(Debug, Default)]
+/// What the next run waits for before it begins, and what it writes besides its group.
+#[derive(Debug)]
 struct NextRun {
     callers: ExpectedCallers,
     async_appends: GroupDelay,
+    zeros: ZerosAhead,
 }
 
 /// Decides when a run begins if appends are in flight without a thread that waits for each.
@@ -95,13 +101,7 @@ impl GroupCommitService {
         let thread = ServiceThread::start(
             "cairn-group-commit",
             Arc::clone(&shared.requests.signal),
-            move |signal| {
-                while signal.wait(None) == Wake::Notified {
-                    worker.run();
-                }
-                worker.run();
-                worker.requests.groups.close(&Err(store_closed()));
-            },
+            move |signal| worker.serve(signal),
             move |message| panicked.after_panic(&message),
         )?;
         Ok(Self { shared, thread })
@@ -110,13 +110,75 @@ impl GroupCommitService {
 
 impl GroupCommit {
     fn new(context: Arc<FlushContext>) -> Self {
+        let next = NextRun {
+            callers: ExpectedCallers::default(),
+            async_appends: GroupDelay::default(),
+            zeros: ZerosAhead::new(context.queue.published()),
+        };
         Self {
             context,
             requests: FlushRequests::default(),
-            running: Mutex::default(),
+            running: Mutex::new(next),
             fast: AtomicBool::new(false),
             expected_callers: AtomicUsize::new(0),
             has_many_callers: AtomicBool::new(false),
+            awaits_idle_time: AtomicBool::new(false),
+        }
+    }
+
+    fn serve(&self, signal: &Signal) {
+        loop {
+            let log_end = self.context.queue.published();
+            let limit = self.awaits_idle_time.load(Ordering::Relaxed).then_some(IDLE_AFTER);
+            match signal.wait(limit) {
+                Wake::Notified => self.run(),
+                Wake::TimedOut => self.use_idle_time(log_end, signal),
+                Wake::Stopped => break,
+            }
+        }
+        self.run();
+        self.requests.groups.close(&Err(store_closed()));
+    }
+
+    /// Writes and syncs zeros for the next burst, while the log still ends at `log_end`.
+    ///
+    /// This counts as a run. The system reports a failed write to only one sync, so no other one
+    /// may run beside it.
+    fn use_idle_time(&self, log_end: u64, signal: &Signal) {
+        let queue = &self.context.queue;
+        while queue.published() == log_end
+            && self.requests.groups.callers() == 0
+            && !signal.is_stopped()
+        {
+            let mut next = self.running.lock();
+            let has_synced = self.file_for_zeros().is_some_and(|file| {
+                next.zeros.for_idle_time(log_end, file.reserved_end()).is_some_and(|zeros| {
+                    queue.write_zeros(&file, zeros);
+                    let sync = || file.sync(log_end..log_end).map(|()| true);
+                    self.context.guarded(sync).is_ok()
+                })
+            });
+            if !has_synced {
+                return self.awaits_idle_time.store(false, Ordering::Relaxed);
+            }
+        }
+    }
+
+    /// `None` unless records are written to the file, and not stored into its mapping.
+    fn file_for_zeros(&self) -> Option<Arc<MappedFile>> {
+        let queue = &self.context.queue;
+        queue.staging().and(queue.last()).filter(|_| self.context.fence.cause().is_none())
+    }
+
+    fn write_zeros_with(&self, group: Range<u64>, zeros: &mut ZerosAhead) {
+        let Some(file) = self.file_for_zeros() else { return };
+        let log_end = group.end;
+        if let Some(zeros) = zeros.for_group(group, file.reserved_end()) {
+            self.context.queue.write_zeros(&file, zeros);
+        }
+        if !self.awaits_idle_time.load(Ordering::Relaxed) && zeros.needs_idle_time(log_end) {
+            self.awaits_idle_time.store(true, Ordering::Relaxed);
+            self.requests.signal.wakeup();
         }
     }
 
@@ -177,6 +239,7 @@ impl GroupCommit {
         let durable = queue.durable().get();
         let group = self.requests.groups.take();
         let wanted = if cfg!(debug_assertions) { queue.published() } else { 0 };
+        self.write_zeros_with(durable..queue.published().max(durable), &mut next.zeros);
         let result = self.context.force();
         debug_assert!(
             result.is_err() || wanted <= queue.durable().get(),

@@ -15,6 +15,7 @@ mod expected_callers;
 mod flush_real_time;
 mod group;
 mod group_commit;
+mod zeros;
 
 use std::fmt::Debug;
 use std::sync::Arc;

@@ -1,0 +1,171 @@
+//! Decides which zeros are written ahead of the log's end, and when.
+//!
+//! The first sync of a block must also change the file's list of blocks, which takes the device a
+//! second write. Zeros let many groups share that write. But the sync that contains them takes
+//! longer. So a busy store writes small pieces, and an idle one prepares for its next burst.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use crate::sys::region::PAGE_BYTES;
+
+/// A burst ends when the log has not grown for so long.
+pub(super) const IDLE_AFTER: Duration = Duration::from_millis(20);
+/// The first piece after the opening, for which the first append waits. Later ones are no larger
+/// than what was appended since then.
+const FIRST_PIECE_BYTES: u64 = 64 << 10;
+/// A busy store writes zeros for about so many groups at a time, within the limits below.
+const GROUPS_PER_PIECE: u64 = 16;
+const LEAST_PIECE_BYTES: u64 = 256 << 10;
+const MAX_PIECE_BYTES: u64 = 512 << 10;
+/// From this size on, too few groups would share a piece to make up for writing each byte twice.
+const LARGE_GROUP_BYTES: u64 = 96 << 10;
+/// An idle store writes and syncs so much at a time. The next append can have to wait for that.
+const IDLE_PIECE_BYTES: u64 = 256 << 10;
+/// An idle store prepares for the largest of so many bursts.
+const BURSTS: usize = 4;
+/// Less than this is no burst.
+const LEAST_BURST_BYTES: u64 = 4 << 20;
+/// The most zeros that are ahead.
+const MAX_BURST_BYTES: u64 = 64 << 20;
+
+/// All positions are physical offsets.
+#[derive(Debug)]
+pub(super) struct ZerosAhead {
+    opened_at: u64,
+    /// Zeros are written up to here.
+    end: u64,
+    burst_start: u64,
+    /// The sizes of the last bursts, the newest one first.
+    bursts: [u64; BURSTS],
+}
+
+impl ZerosAhead {
+    pub(super) fn new(log_end: u64) -> Self {
+        Self { opened_at: log_end, end: log_end, burst_start: log_end, bursts: [0; BURSTS] }
+    }
+
+    /// The zeros that the sync of this group also writes. Space is reserved up to `limit`.
+    pub(super) fn for_group(&mut self, group: Range<u64>, limit: u64) -> Option<Range<u64>> {
+        let group_bytes = group.end - group.start;
+        let next_group_fits = group.end + group_bytes <= self.end;
+        if next_group_fits || !(1..LARGE_GROUP_BYTES).contains(&group_bytes) {
+            return None;
+        }
+        let usual = (GROUPS_PER_PIECE * group_bytes).clamp(LEAST_PIECE_BYTES, MAX_PIECE_BYTES);
+        let used_bytes = group.end.saturating_sub(self.opened_at);
+        self.take(group.end, used_bytes.clamp(FIRST_PIECE_BYTES, usual), limit)
+    }
+
+    /// Whether there will be zeros to write if the log stops growing at `log_end`.
+    pub(super) fn needs_idle_time(&self, log_end: u64) -> bool {
+        self.end < self.wanted_end(log_end)
+    }
+
+    /// The next zeros that an idle store writes and syncs. Space is reserved up to `limit`.
+    pub(super) fn for_idle_time(&mut self, log_end: u64, limit: u64) -> Option<Range<u64>> {
+        let ended = log_end.saturating_sub(std::mem::replace(&mut self.burst_start, log_end));
+        if ended >= LEAST_BURST_BYTES {
+            self.bursts.rotate_right(1);
+            self.bursts[0] = ended;
+        }
+        self.take(log_end, IDLE_PIECE_BYTES, limit.min(self.wanted_end(log_end)))
+    }
+
+    /// 0 if the bursts are small.
+    fn wanted_end(&self, log_end: u64) -> u64 {
+        let present = log_end.saturating_sub(self.burst_start);
+        match self.bursts.into_iter().fold(present, u64::max) {
+            ..LEAST_BURST_BYTES => 0,
+            largest => (log_end + largest.min(MAX_BURST_BYTES)).next_multiple_of(IDLE_PIECE_BYTES),
+        }
+    }
+
+    fn take(&mut self, log_end: u64, bytes: u64, limit: u64) -> Option<Range<u64>> {
+        let start = self.end.max(log_end);
+        let end = (start + bytes).next_multiple_of(PAGE_BYTES).min(limit);
+        self.end = self.end.max(end);
+        (start < end).then_some(start..end)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const MIB: u64 = 1 << 20;
+
+    struct Log {
+        zeros: ZerosAhead,
+        end: u64,
+        reserved_end: u64,
+    }
+
+    impl Log {
+        fn new() -> Self {
+            Self { zeros: ZerosAhead::new(0), end: 0, reserved_end: u64::MAX }
+        }
+
+        /// Appends so many bytes in groups. Returns the sizes of the pieces of zeros.
+        fn append(&mut self, bytes: u64, group_bytes: u64) -> Vec<u64> {
+            let append = |_| {
+                self.end += group_bytes;
+                self.zeros.for_group(self.end - group_bytes..self.end, self.reserved_end)
+            };
+            (0..bytes / group_bytes).filter_map(append).map(|it| it.end - it.start).collect()
+        }
+
+        /// Returns how many zeros are ahead after a pause.
+        fn pause(&mut self) -> u64 {
+            while self.zeros.needs_idle_time(self.end)
+                && let Some(piece) = self.zeros.for_idle_time(self.end, self.reserved_end)
+            {
+                assert!(piece.start >= self.end && piece.end - piece.start <= IDLE_PIECE_BYTES);
+            }
+            self.zeros.end.saturating_sub(self.end)
+        }
+    }
+
+    #[test]
+    fn no_sync_has_many_zeros_and_that_of_a_large_group_has_none() {
+        for (group_bytes, largest) in
+            [(4096, Some(MIB / 4)), (64 << 10, Some(MIB / 2)), (MIB, None)]
+        {
+            assert_eq!(Log::new().append(20 * MIB, group_bytes).into_iter().max(), largest);
+        }
+    }
+
+    #[test]
+    fn a_burst_after_a_pause_needs_no_zeros() {
+        let mut log = Log::new();
+        log.append(20 * MIB, 4096);
+        assert_eq!(log.pause(), 20 * MIB);
+        assert!(log.append(19 * MIB, 4096).is_empty());
+    }
+
+    #[test]
+    fn a_quiet_store_prepares_nothing() {
+        let mut log = Log::new();
+        log.append(3 * MIB, 4096);
+        assert!(!log.zeros.needs_idle_time(log.end));
+    }
+
+    #[test]
+    fn a_large_burst_counts_until_four_smaller_ones_have_followed() {
+        let mut log = Log::new();
+        log.append(1000 * MIB, MIB);
+        assert_eq!(log.pause(), MAX_BURST_BYTES);
+        for _ in 0..20 {
+            log.append(5 * MIB, MIB);
+            log.pause();
+        }
+        assert_eq!(log.pause(), 5 * MIB);
+    }
+
+    #[test]
+    fn zeros_stay_in_the_reserved_space() {
+        let mut log = Log { reserved_end: 21 * MIB, ..Log::new() };
+        log.append(20 * MIB, 4096);
+        assert_eq!(log.pause(), MIB);
+    }
+}
