@@ -18,6 +18,8 @@ from .syncs import Result
 
 ASYNC_FLOOR = "copy the record and compute its CRC, into a mapped, touched file"
 SYNC_FLOOR = "a bare group commit over zeros"
+GROWING_FLOOR = "the same, and it writes its zeros while it is measured"
+GROWING_RATE = "growing_floor_messages_per_second"
 # The longest time for which another store appends in a round, in seconds.
 PEER_SECONDS = 1.0
 
@@ -32,23 +34,28 @@ class Work:
     threads: int
     # The number of appends that each thread has in flight.
     inflight: int = 1
+    # The megabytes of each burst. 0 for appends without pauses.
+    burst_mb: int = 0
 
     def __str__(self) -> str:
         name = "durable appends" if self.mode == "sync" else "appends without a sync"
         name += f", {self.threads} threads" if self.threads > 1 else ", 1 thread"
         name += f" with {self.inflight} in flight" if self.inflight > 1 else ""
+        name += f", bursts of {self.burst_mb} MB" if self.burst_mb else ""
         return name + (f", {self.size} bytes" if self.size != 1024 else "")
 
     def arguments(self) -> list[str]:
         """The arguments for `cairnlog bench`, and for the programs that measure other stores."""
         words = ["--json", "--mode", self.mode, "--size", str(self.size)]
+        words += ["--burst", str(self.burst_mb * 10**6)] if self.burst_mb else []
         return words + ["--threads", str(self.threads), "--inflight", str(self.inflight)]
 
 
 WAITERS = [Work("sync", 1024, threads) for threads in (1, 16, 64, 128)]
+BURSTS = [Work("sync", 1024, 64, burst_mb=20)]
 INFLIGHT = [Work("sync", 1024, 1, 512)]
 ASYNC = [Work("async", 1024, 1), Work("async", 100, 1)]
-WORKS = [*WAITERS, *INFLIGHT, *ASYNC, Work("async", 1024, 2)]
+WORKS = [*WAITERS, *BURSTS, *INFLIGHT, *ASYNC, Work("async", 1024, 2)]
 # What is measured with syncs of another length.
 GROUPED = [Work("sync", 1024, 64), *INFLIGHT]
 # What is also measured in other languages, and their programs.
@@ -59,9 +66,9 @@ BINDINGS = {f"{IN_BINDINGS} in C": "durable.c", f"{IN_BINDINGS} in Java": "Durab
 PEERS = {
     Peer("rocketmq", "RocketMQ 5.3.3", "Java"): ASYNC + WAITERS + INFLIGHT,
     peers.CHRONICLE: ASYNC + WAITERS[:1],
-    Peer("raft-engine", "raft-engine 0.4.2", "Rust"): ASYNC + WAITERS,
+    Peer("raft-engine", "raft-engine 0.4.2", "Rust"): ASYNC + WAITERS + BURSTS,
     Peer("rocksdb", "RocksDB 11.8.1", "Rust"): ASYNC + WAITERS,
-    Peer("okaywal", "okaywal 0.3.1", "Rust"): WAITERS,
+    Peer("okaywal", "okaywal 0.3.1", "Rust"): WAITERS + BURSTS,
     Peer("walrus", "walrus-rust 0.2.0", "Rust"): ASYNC + WAITERS,
     Peer("fjall", "fjall 3.1.13", "Rust"): ASYNC + WAITERS,
     Peer("rocketmq", "rocketmq-store 1.0.0", "Rust"): ASYNC + WAITERS,
@@ -71,6 +78,8 @@ PEERS = {
 def works(context: Context) -> list[Work]:
     """The kinds of appends that this run measures."""
     known = GROUPED if context.has_slow_syncs else WORKS
+    # Another build may not know bursts.
+    known = [work for work in known if context.is_own_build or not work.burst_mb]
     return [work for work in known if re.search(context.work, str(work))]
 
 
@@ -91,7 +100,9 @@ def command(context: Context, work: Work, words: list[str], thread: str) -> sync
 def measure(work: Work, context: Context) -> Result:
     """Measures one round of cairnlog. A single appender is the main thread."""
     words = [str(context.binaries / "cairnlog"), "bench", str(context.directory)]
-    with_floor = command(context, work, [*words, "--floor"], "cairnlog")
+    floors = ["--floor"]
+    floors += ["--growing-floor"] if work.mode == "sync" and context.is_own_build else []
+    with_floor = command(context, work, [*words, *floors], "cairnlog")
     if work.mode == "async":
         return syncs.measured(context.counter, with_floor, context.seconds)
     result = syncs.printed(with_floor(context.seconds))
@@ -160,6 +171,10 @@ def row(context: Context, work: Work, results: Results) -> figures.Row:
         ASYNC_FLOOR if work.mode == "async" else SYNC_FLOOR,
         [result["floor_messages_per_second"] for result in rounds],
     )
+    if growing := [result[GROWING_RATE] for result in rounds if GROWING_RATE in result]:
+        made["growing_floor"] = figures.comparison(
+            GROWING_FLOOR, made["unit"], made["values"], growing
+        )
     for peer in peers_for(context, work):
         theirs = results[peers.case_name(peer, str(work))]
         if passed := [result for result in theirs if "failure" not in result]:

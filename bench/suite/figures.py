@@ -10,7 +10,7 @@ Row = dict[str, Any]
 Spread = dict[str, float]
 
 # The latencies in every row of appends.
-LATENCIES = ["p50_ns", "p99_ns", "p9999_ns", "max_ns"]
+LATENCIES = ["p50_ns", "p99_ns", "p999_ns", "p9999_ns", "max_ns"]
 # The units in which a lower value is better.
 COSTS = ("us", "ns", "bytes", "wake-ups/s")
 

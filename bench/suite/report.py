@@ -11,11 +11,12 @@ from .figures import LATENCIES, Row, Spread
 # The main table of this page chooses the rows of the first table here, and gives their limits.
 PAGE = ROOT / "bench" / "README.md"
 MAIN_HEADER = ["Work", "cairnlog", "Range", "Fastest other store", "Speed / its speed"]
-MAIN_HEADER += ["Speed / floor", "What limits it"]
+MAIN_HEADER += ["Speed / floor", "Speed / growing floor", "What limits it"]
+FLOORS = "floor", "growing_floor"
 AGAINST_HEADER = ["Work", "This build", "Range", "Other build", "Range", "Speed / its speed"]
 ALL_HEADER = ["Work", "Store", "Guarantee", "Rounds", "Median", "Range", "cairnlog's speed / its"]
 ALL_HEADER += ["Target"]
-LATENCY_HEADER = ["Work", "Store", "p50", "p99", "p99.99", "Slowest", "Syncs a record"]
+LATENCY_HEADER = ["Work", "Store", "p50", "p99", "p99.9", "p99.99", "Slowest", "Syncs a record"]
 
 
 def number(value: float) -> str:
@@ -86,8 +87,8 @@ def main_lines(rows: list[Row]) -> Iterator[list[str]]:
                 peer = min(row["peers"], key=lambda peer: peer["speed"]["median"])
                 value = amount(peer["value"]["median"], row["unit"]).removesuffix(" a second")
                 other = [f"{peer['name']}: {value}", judged(peer)]
-            floor = speed(row["floor"]) if row["floor"] else ""
-            yield [work, *reached(row["value"], row["unit"]), *other, floor, limit]
+            floors = [speed(row[name]) if row.get(name) else "" for name in FLOORS]
+            yield [work, *reached(row["value"], row["unit"]), *other, *floors, limit]
 
 
 def against_lines(rows: list[Row]) -> Iterator[list[str]]:
@@ -104,7 +105,7 @@ def all_lines(rows: list[Row]) -> Iterator[list[str]]:
         unit = row["unit"]
         own = [row.get("guarantee", ""), str(len(row["values"])), *reached(row["value"], unit)]
         yield [row["name"], "cairnlog", *own, "", target_text(row)]
-        if floor := row["floor"]:
+        for floor in filter(None, map(row.get, FLOORS)):
             theirs = [str(floor["rounds"]), *reached(floor["value"], unit)]
             yield ["", f"floor: {floor['name']}", "", *theirs, speed(floor), ""]
         for peer in row["peers"]:

@@ -548,12 +548,20 @@ pub(crate) struct Bench {
     /// Time to measure, in seconds
     #[arg(long, value_name = "N", default_value_t = 5.0, value_parser = parse_seconds)]
     pub(crate) seconds: f64,
-    /// Measure a baseline of the machine, too, in turns with the appends
+    /// Append in bursts of so many bytes, for example 20M, with pauses that are not measured
+    #[arg(long, value_name = "N", value_parser = parse_size)]
+    pub(crate) burst: Option<usize>,
+    /// Measure a baseline of the machine, too
     ///
     /// The baseline does the least work with the same result. Durable appends that wait at the same
     /// time share one write and one sync. Other appends take one copy and one CRC of the body.
     #[arg(long)]
     pub(crate) floor: bool,
+    /// With --mode sync, also measure a baseline that prepares its file while it is measured
+    ///
+    /// That of --floor writes over zeros that it has written before. A log that grows cannot.
+    #[arg(long)]
+    pub(crate) growing_floor: bool,
     /// Print the result as a JSON object
     #[arg(long)]
     pub(crate) json: bool,

@@ -146,7 +146,7 @@ def test_the_main_table_has_the_form_of_the_page() -> None:
     ours, floor = ["6,000 a second", "4,000 to 9,000"], "1 (0.75 to 1)"
     theirs = ["fast: 2,000", "2.5 (2.25 to 2.75), ahead"]
     lines = report.main_lines([figures.row("not on the page", "us", [1]), row])
-    assert list(lines) == [[work, *ours, *theirs, floor, limit]]
+    assert list(lines) == [[work, *ours, *theirs, floor, "", limit]]
 
 
 def test_job_queues_are_compared_with_those_that_survive_the_same(

@@ -3,6 +3,7 @@
 use std::fs;
 use std::hint::black_box;
 use std::io;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Barrier;
 use std::thread;
@@ -20,6 +21,11 @@ const MAX_NANOSECONDS: u64 = 60_000_000_000;
 const MAX_BYTES: u64 = 1 << 30;
 /// How long every thread appends before the measurement.
 const WARM_UP: Duration = Duration::from_millis(200);
+/// As in `cairnlog bench`, which counts this much for each record besides its body.
+const RECORD_BYTES: u64 = 128;
+const PAUSE_AFTER_BURST: Duration = Duration::from_millis(500);
+/// The number of measured bursts.
+const BURSTS: usize = 2;
 /// The distance between two bytes that are touched. At most the size of the smallest page.
 const PAGE_BYTES: usize = 4096;
 /// The name of the appending threads. `bench/programs/pinning.py` finds them by it.
@@ -54,6 +60,15 @@ struct Limit {
     messages: u64,
 }
 
+/// What each thread does. All threads begin each turn together, after the pause.
+#[derive(Debug, Clone, Copy)]
+struct Plan {
+    warm_up: Limit,
+    turn: Limit,
+    pause: Duration,
+    turns: usize,
+}
+
 /// Opens the store, measures appends, and removes the store.
 pub(crate) fn run(arguments: &Arguments) -> Result<Report> {
     let directory = WorkDirectory::make(&arguments.directory)?;
@@ -78,12 +93,20 @@ impl WorkDirectory {
 fn measure(arguments: &Arguments, duration: Duration, directory: &Path) -> Result<Report> {
     touch_memory();
     let peer = peers::open(arguments.peer, directory, arguments.mode)?;
-    let each = u64::from(arguments.threads) * u64::from(arguments.size);
-    let limit = Limit { duration, messages: (MAX_BYTES / each).max(1) };
-    let total = with_threads(&*peer, arguments.threads, &body(arguments.size as usize), limit)?;
+    let body = body(arguments.size as usize);
+    let each = u64::from(arguments.threads) * (u64::from(arguments.size) + RECORD_BYTES);
+    let messages = (arguments.burst.unwrap_or(MAX_BYTES) / each).max(1);
+    let plan = if arguments.burst.is_some() {
+        let burst = Limit { duration: Duration::MAX, messages };
+        Plan { warm_up: burst, turn: burst, pause: PAUSE_AFTER_BURST, turns: BURSTS }
+    } else {
+        let warm_up = Limit { duration: WARM_UP.min(duration), messages };
+        Plan { warm_up, turn: Limit { duration, messages }, pause: Duration::ZERO, turns: 1 }
+    };
+    let total = with_threads(&*peer, arguments.threads, &body, plan)?;
     peer.close()?;
     let quantile = |share| total.latencies.value_at_quantile(share);
-    let elapsed = (total.ended - total.started).as_secs_f64();
+    let elapsed: f64 = total.turns.iter().map(|it| (it.end - it.start).as_secs_f64()).sum();
     let messages = total.latencies.len();
     let (name, version) = arguments.peer.describe();
     Ok(Report {
@@ -108,13 +131,12 @@ fn measure(arguments: &Arguments, duration: Duration, directory: &Path) -> Resul
 /// The appends of one thread, or of all threads together.
 struct Total {
     warm_up: u64,
-    started: Instant,
-    ended: Instant,
+    turns: Vec<Range<Instant>>,
     latencies: Histogram<u64>,
 }
 
 /// Appends with all threads and adds up their results.
-fn with_threads(peer: &dyn Peer, threads: u32, body: &[u8], limit: Limit) -> Result<Total> {
+fn with_threads(peer: &dyn Peer, threads: u32, body: &[u8], plan: Plan) -> Result<Total> {
     let warm = Barrier::new(threads as usize);
     let totals: Vec<Result<Total>> = thread::scope(|scope| {
         let running: Vec<_> = (0..threads)
@@ -122,7 +144,7 @@ fn with_threads(peer: &dyn Peer, threads: u32, body: &[u8], limit: Limit) -> Res
                 let warm = &warm;
                 thread::Builder::new()
                     .name(THREAD_NAME.to_owned())
-                    .spawn_scoped(scope, move || with_one(peer, thread, body, limit, warm))
+                    .spawn_scoped(scope, move || with_one(peer, thread, body, plan, warm))
             })
             .collect();
         let ended = |thread: io::Result<thread::ScopedJoinHandle<'_, _>>| {
@@ -135,30 +157,35 @@ fn with_threads(peer: &dyn Peer, threads: u32, body: &[u8], limit: Limit) -> Res
     for total in totals {
         let total = total?;
         all.warm_up += total.warm_up;
-        all.started = all.started.min(total.started);
-        all.ended = all.ended.max(total.ended);
+        for (turn, own) in all.turns.iter_mut().zip(total.turns) {
+            *turn = turn.start.min(own.start)..turn.end.max(own.end);
+        }
         all.latencies.add(total.latencies)?;
     }
     Ok(all)
 }
 
-fn with_one(
-    peer: &dyn Peer,
-    thread: u32,
-    body: &[u8],
-    limit: Limit,
-    warm: &Barrier,
-) -> Result<Total> {
-    let warmed = peer.writer(thread).and_then(|mut writer| {
-        let brief = Limit { duration: WARM_UP.min(limit.duration), ..limit };
-        let (latencies, _, _) = appends(&mut *writer, body, 0, brief)?;
-        Ok((writer, latencies.len()))
+fn with_one(peer: &dyn Peer, thread: u32, body: &[u8], plan: Plan, all: &Barrier) -> Result<Total> {
+    let mut state = peer.writer(thread).and_then(|mut writer| {
+        let mut latencies = Histogram::new_with_bounds(1, MAX_NANOSECONDS, 3)?;
+        appends(&mut *writer, body, 0, plan.warm_up, &mut latencies)?;
+        let warm_up = latencies.len();
+        latencies.reset();
+        Ok((writer, Total { warm_up, turns: Vec::new(), latencies }))
     });
-    // Threads that failed also wait here. Otherwise the others would wait for them forever.
-    warm.wait();
-    let (mut writer, warm_up) = warmed?;
-    let (latencies, started, ended) = appends(&mut *writer, body, warm_up, limit)?;
-    Ok(Total { warm_up, started, ended, latencies })
+    for _ in 0..plan.turns {
+        // Threads that failed also wait here. Otherwise the others would wait for them forever.
+        if all.wait().is_leader() {
+            thread::sleep(plan.pause);
+        }
+        all.wait();
+        state = state.and_then(|(mut writer, mut total)| {
+            let first = total.warm_up + total.latencies.len();
+            total.turns.push(appends(&mut *writer, body, first, plan.turn, &mut total.latencies)?);
+            Ok((writer, total))
+        });
+    }
+    Ok(state?.1)
 }
 
 /// Reads the clock once per append, because the end of one append is the start of the next.
@@ -167,8 +194,8 @@ fn appends(
     body: &[u8],
     first: u64,
     limit: Limit,
-) -> Result<(Histogram<u64>, Instant, Instant)> {
-    let mut latencies = Histogram::new_with_bounds(1, MAX_NANOSECONDS, 3)?;
+    latencies: &mut Histogram<u64>,
+) -> Result<Range<Instant>> {
     let started = Instant::now();
     let mut before = started;
     for index in first..first + limit.messages {
@@ -180,7 +207,7 @@ fn appends(
             break;
         }
     }
-    Ok((latencies, started, before))
+    Ok(started..before)
 }
 
 /// Touches as much memory as the store will need. A virtual machine returns free memory to its

@@ -38,6 +38,9 @@ struct Arguments {
     /// How long to append, in seconds.
     #[arg(long, default_value = "1")]
     seconds: f64,
+    /// Append in bursts of so many bytes, with pauses that are not measured.
+    #[arg(long)]
+    burst: Option<u64>,
     /// Print JSON. This is the only format.
     #[arg(long)]
     json: bool,

@@ -25,11 +25,15 @@ const FIELDS: [&str; 16] = [
 ];
 
 fn bench(extra: &[&str]) -> Value {
+    bench_for("0.3", extra)
+}
+
+fn bench_for(seconds: &str, extra: &[&str]) -> Value {
     let directory = tempfile::tempdir().unwrap();
     let path = text(directory.path());
     let conf_directory = tempfile::tempdir().unwrap();
     let conf = conf_with(&conf_directory, PATIENT);
-    let mut arguments = vec!["bench", path.as_str(), "--seconds", "0.3", "--json"];
+    let mut arguments = vec!["bench", path.as_str(), "--seconds", seconds, "--json"];
     arguments.extend(["--conf", conf.as_str()]);
     arguments.extend(extra);
     let output = stdout_of(&run(&arguments));
@@ -75,6 +79,15 @@ fn sync_appends_beside_write_and_sync() {
     assert!(result["syncs"].as_u64().unwrap() >= result["messages"].as_u64().unwrap());
     assert_ratio_fits_the_rates(&result);
     assert!(result["floor_messages"].as_u64().unwrap() > 0);
+}
+
+#[test]
+fn bursts_are_whole_and_have_both_baselines() {
+    let bursts = ["--mode", "sync", "--threads", "2", "--size", "872", "--burst", "20000"];
+    let result = bench_for("0.000001", &[&bursts[..], &["--floor", "--growing-floor"]].concat());
+    assert_eq!(result["messages"], 20);
+    assert_eq!(result["floor_messages"], 20);
+    assert!(result["growing_floor_messages_per_second"].as_f64().unwrap() > 0.0);
 }
 
 #[test]

@@ -42,6 +42,20 @@ impl Floor {
         made.map_err(|error| cannot(path, &error))
     }
 
+    /// A baseline of durable appends for one turn, which leaves no file behind.
+    pub(crate) fn growing(
+        command: &Bench,
+        record_bytes: usize,
+        path: &Path,
+    ) -> Result<Self, Failure> {
+        let made = new_file(path).and_then(|file| {
+            std::fs::remove_file(path)?;
+            SyncedFloor::growing(file, body(record_bytes), command.threads, command.inflight)
+        });
+        made.map(|floor| Self::Synced(floor, path.to_path_buf()))
+            .map_err(|error| cannot(path, &error))
+    }
+
     /// Measures until the turn is over.
     pub(crate) fn turn(&mut self, turn: Turn) -> Result<Rate, Failure> {
         match self {

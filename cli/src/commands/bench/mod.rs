@@ -2,9 +2,10 @@
 //! comparison.
 //!
 //! Machines are shared and files warm up, so only figures of one run can be compared. The measured
-//! appends and the raw limit therefore take short turns in the same directory. When the store has
-//! grown, a new one replaces it, outside the measured time. So a run needs a limited amount of disk
-//! space.
+//! appends and the raw limit therefore take short turns in the same directory. Durable appends take
+//! all their turns first, because their store would prepare its file during the other ones. When
+//! the store has grown, a new one replaces it, outside the measured time. So a run needs a limited
+//! amount of disk space.
 
 mod floor;
 mod load;
@@ -30,6 +31,10 @@ use crate::sys::interrupt;
 
 /// The longest time of a turn.
 const TURN: Duration = Duration::from_millis(200);
+const DURABLE_TURN: Duration = Duration::from_secs(1);
+/// The time of a burst is limited only so that Ctrl-C works.
+const LONGEST_BURST: Duration = Duration::from_secs(10);
+const PAUSE_AFTER_BURST: Duration = Duration::from_millis(500);
 /// The most bytes that a turn writes, over all threads.
 const TURN_BYTES: u64 = 192 << 20;
 /// When the store has this many bytes, a new one replaces it.
@@ -64,7 +69,29 @@ pub(crate) struct Turn {
     pub(crate) messages: u64,
 }
 
+impl Turn {
+    /// A turn that begins now. Unless it is a burst, it takes at most the time that is `left`.
+    fn begin(command: &Bench, left: Duration) -> Self {
+        let (time, bytes) = match (command.burst, command.mode) {
+            (Some(bytes), _) => (LONGEST_BURST, TURN_BYTES.min(bytes as u64)),
+            (None, Flush::Sync) => (DURABLE_TURN.min(left), TURN_BYTES),
+            (None, Flush::Async) => (TURN.min(left), TURN_BYTES),
+        };
+        let each = u64::from(command.threads) * (command.size as u64 + 128);
+        Self { until: Instant::now() + time, messages: (bytes / each).max(1) }
+    }
+}
+
+fn pause_after_burst(command: &Bench) {
+    if command.burst.is_some() {
+        std::thread::sleep(PAUSE_AFTER_BURST);
+    }
+}
+
 pub(crate) fn run(command: &Bench, options: StoreOptions) -> Outcome {
+    if command.growing_floor && matches!(command.mode, Flush::Async) {
+        return Err(Failure::Usage("--growing-floor needs --mode sync".to_owned()));
+    }
     let directory = WorkDirectory::make(command.dir.as_deref())?;
     let measured = measure(command, options, &directory.path);
     let removed = directory.remove();
@@ -111,11 +138,13 @@ struct Stores<'a> {
     command: &'a Bench,
     current: Option<(Store, Load)>,
     syncs: u64,
+    /// The size of a record in the log, once there has been a store.
+    record_bytes: usize,
 }
 
 impl Stores<'_> {
-    /// The store to measure next. Replaces the current one if it has grown.
-    fn store(&mut self) -> Result<(&Store, &mut Load), Failure> {
+    /// The appends to measure next. Replaces the current store if it has grown.
+    fn load(&mut self) -> Result<&mut Load, Failure> {
         let grown = self
             .current
             .as_ref()
@@ -126,12 +155,21 @@ impl Stores<'_> {
         if self.current.is_none() {
             touch_memory(STORE_BYTES + TURN_BYTES as usize);
             let store = Store::open(&self.path, &self.options)?;
-            let load = Load::new(&store, self.command)?;
+            let mut load = Load::new(&store, self.command)?;
+            self.record_bytes = load.record_bytes();
+            if self.command.burst.is_some() {
+                // The first burst is a warm-up.
+                load.turn(Turn::begin(self.command, LONGEST_BURST), &mut Latencies::new()?)?;
+            }
             self.current = Some((store, load));
-            std::thread::sleep(SETTLE);
+            std::thread::sleep(if self.command.burst.is_some() {
+                PAUSE_AFTER_BURST
+            } else {
+                SETTLE
+            });
         }
         match &mut self.current {
-            Some((store, load)) => Ok((store, load)),
+            Some((_, load)) => Ok(load),
             None => Err(Failure::failed("cannot measure", "there is no store")),
         }
     }
@@ -173,52 +211,88 @@ fn measure(
     options.create_if_missing = true;
     options.commit_log_paths.clear();
     options.read_only_commit_log_paths.clear();
-    let mut stores =
-        Stores { path: directory.join("store"), options, command, current: None, syncs: 0 };
+    let path = directory.join("store");
+    let mut stores = Stores { path, options, command, current: None, syncs: 0, record_bytes: 0 };
     let mut latencies = Latencies::new()?;
-    let mut rate = Rate::default();
-    let mut floor_rate = Rate::default();
     let bar = progress::bytes(None, "measuring");
-    let outcome = turns(command, directory, &mut stores, &bar, |load, floor, turn| {
-        rate.add(load.turn(turn, &mut latencies)?);
-        if let Some(floor) = floor {
-            floor_rate.add(floor.turn(Turn { until: Instant::now() + TURN, ..turn })?);
-        }
-        Ok(rate.elapsed)
-    });
+    let rates = match command.mode {
+        Flush::Async => in_turns(&mut stores, &mut latencies, directory, &bar),
+        Flush::Sync => one_after_another(&mut stores, &mut latencies, directory, &bar),
+    };
     bar.finish_and_clear();
     let ended = stores.end();
-    outcome?;
+    let rates = rates?;
     ended?;
-    Ok(Report::new(command, rate, floor_rate, &latencies, stores.syncs))
+    Ok(Report::new(command, &rates, &latencies, stores.syncs))
 }
 
-/// Takes turns until the measured time is over.
+struct Rates {
+    store: Rate,
+    floor: Option<Rate>,
+    growing_floor: Option<Rate>,
+}
+
+fn in_turns(
+    stores: &mut Stores<'_>,
+    latencies: &mut Latencies,
+    directory: &Path,
+    bar: &ProgressBar,
+) -> Result<Rates, Failure> {
+    let command = stores.command;
+    let record_bytes = stores.load()?.record_bytes();
+    let make_floor = || Floor::new(command, record_bytes, &directory.join("floor"));
+    let mut floor = command.floor.then(make_floor).transpose()?;
+    let mut floor_rate = Rate::default();
+    let store = turns(command, bar, |left| {
+        let rate = stores.load()?.turn(Turn::begin(command, left), latencies)?;
+        if let Some(floor) = &mut floor {
+            floor_rate.add(floor.turn(Turn::begin(command, TURN))?);
+        }
+        Ok(rate)
+    })?;
+    Ok(Rates { store, floor: floor.map(|_| floor_rate), growing_floor: None })
+}
+
+fn one_after_another(
+    stores: &mut Stores<'_>,
+    latencies: &mut Latencies,
+    directory: &Path,
+    bar: &ProgressBar,
+) -> Result<Rates, Failure> {
+    let command = stores.command;
+    let store =
+        turns(command, bar, |left| stores.load()?.turn(Turn::begin(command, left), latencies))?;
+    stores.end()?;
+    let record_bytes = stores.record_bytes;
+    let floor = command.floor.then(|| {
+        let mut floor = Floor::new(command, record_bytes, &directory.join("floor"))?;
+        turns(command, bar, |left| floor.turn(Turn::begin(command, left)))
+    });
+    let floor = floor.transpose()?;
+    let growing_floor = command.growing_floor.then(|| {
+        turns(command, bar, |left| {
+            let path = directory.join("growing");
+            Floor::growing(command, record_bytes, &path)?.turn(Turn::begin(command, left))
+        })
+    });
+    Ok(Rates { store, floor, growing_floor: growing_floor.transpose()? })
+}
+
+/// Takes turns until the measured time is over. `take` gets the time that is left.
 fn turns(
     command: &Bench,
-    directory: &Path,
-    stores: &mut Stores<'_>,
     bar: &ProgressBar,
-    mut take: impl FnMut(&mut Load, Option<&mut Floor>, Turn) -> Result<Duration, Failure>,
-) -> Outcome {
+    mut take: impl FnMut(Duration) -> Result<Rate, Failure>,
+) -> Result<Rate, Failure> {
     let limit = Duration::from_secs_f64(command.seconds);
-    let mut floor: Option<Floor> = None;
-    let mut elapsed = Duration::ZERO;
-    while elapsed < limit {
+    let mut rate = Rate::default();
+    while rate.elapsed < limit {
         interrupt::check()?;
-        let (_, load) = stores.store()?;
-        if command.floor && floor.is_none() {
-            floor = Some(Floor::new(command, load.record_bytes(), &directory.join("floor"))?);
-        }
-        let each = u64::from(command.threads) * (command.size as u64 + 128);
-        let turn = Turn {
-            until: Instant::now() + TURN.min(limit - elapsed),
-            messages: (TURN_BYTES / each).max(1),
-        };
-        elapsed = take(load, floor.as_mut(), turn)?;
+        rate.add(take(limit - rate.elapsed)?);
+        pause_after_burst(command);
         bar.tick();
     }
-    Ok(())
+    Ok(rate)
 }
 
 #[derive(Debug, Serialize)]
@@ -240,12 +314,14 @@ struct Report {
     floor_messages: Option<u64>,
     floor_messages_per_second: Option<f64>,
     ratio_to_floor: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    growing_floor_messages_per_second: Option<f64>,
 }
 
 impl Report {
-    fn new(command: &Bench, rate: Rate, floor: Rate, latencies: &Latencies, syncs: u64) -> Self {
-        let floor_messages = command.floor.then_some(floor.messages);
-        let floor = command.floor.then(|| floor.per_second());
+    fn new(command: &Bench, rates: &Rates, latencies: &Latencies, syncs: u64) -> Self {
+        let rate = rates.store;
+        let floor = rates.floor.map(Rate::per_second);
         Self {
             mode: match command.mode {
                 Flush::Sync => "sync",
@@ -263,9 +339,10 @@ impl Report {
             p9999_ns: latencies.quantile_ns(0.9999),
             max_ns: latencies.max_ns(),
             syncs,
-            floor_messages,
+            floor_messages: rates.floor.map(|floor| floor.messages),
             floor_messages_per_second: floor,
             ratio_to_floor: floor.map(|floor| rate.per_second() / floor),
+            growing_floor_messages_per_second: rates.growing_floor.map(Rate::per_second),
         }
     }
 
@@ -294,6 +371,10 @@ impl Report {
         ))?;
         if let (Some(floor), Some(ratio)) = (self.floor_messages_per_second, self.ratio_to_floor) {
             output.line(format!("floor {floor:.0} messages/s, ratio {ratio:.3}"))?;
+        }
+        if let Some(floor) = self.growing_floor_messages_per_second {
+            let ratio = self.messages_per_second / floor;
+            output.line(format!("growing floor {floor:.0} messages/s, ratio {ratio:.3}"))?;
         }
         Ok(())
     }

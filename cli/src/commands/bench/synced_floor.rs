@@ -12,11 +12,14 @@ use std::time::Instant;
 
 use parking_lot::{Condvar, Mutex};
 
-use super::{Rate, Turn};
+use super::{Rate, TURN_BYTES, Turn};
 use crate::sys::files::{FileExt, reserve};
 
 /// The size of the file. After its end, writes start again at its beginning.
 const FILE_BYTES: u64 = 64 << 20;
+/// A log that grows writes so many zeros when half as many are left, in calls of a smaller size.
+const ZEROS_AHEAD_BYTES: u64 = 2 << 20;
+static ZEROS: [u8; 128 << 10] = [0; 128 << 10];
 
 /// Measures writes and syncs without a store.
 pub(super) struct SyncedFloor {
@@ -27,10 +30,12 @@ pub(super) struct SyncedFloor {
     inflight: u32,
 }
 
-/// A file of zeros that is written in order.
+/// A file that is written in order, over zeros.
 struct Log {
     file: File,
     next: u64,
+    /// How far the zeros are written. `None` if the file has them all.
+    zeros_end: Option<u64>,
 }
 
 /// The records of the next sync.
@@ -63,7 +68,19 @@ impl SyncedFloor {
         // The sync of a block that was never written must also change the file's list of blocks.
         io::copy(&mut io::repeat(0).take(bytes), &mut &file)?;
         file.sync_all()?;
-        Ok(Self { log: Log { file, next: 0 }, record, threads, inflight })
+        Ok(Self { log: Log { file, next: 0, zeros_end: None }, record, threads, inflight })
+    }
+
+    /// Only reserves space for one turn in the empty `file`. The turn writes the zeros.
+    pub(super) fn growing(
+        file: File,
+        record: Vec<u8>,
+        threads: u32,
+        inflight: u32,
+    ) -> io::Result<Self> {
+        reserve(&file, TURN_BYTES + 2 * ZEROS_AHEAD_BYTES)?;
+        file.sync_all()?;
+        Ok(Self { log: Log { file, next: 0, zeros_end: Some(0) }, record, threads, inflight })
     }
 
     pub(super) fn turn(&mut self, turn: Turn) -> io::Result<Rate> {
@@ -116,12 +133,23 @@ fn no_thread(error: io::Error) -> io::Error {
 
 impl Log {
     fn write_and_sync(&mut self, bytes: &[u8]) -> io::Result<()> {
-        if self.next + bytes.len() as u64 > FILE_BYTES {
-            self.next = 0;
+        let end = self.next + bytes.len() as u64;
+        match self.zeros_end {
+            None if end > FILE_BYTES => self.next = 0,
+            Some(zeros_end) if zeros_end < end + ZEROS_AHEAD_BYTES / 2 => {
+                self.write_zeros(zeros_end.max(end))?;
+            }
+            _ => {}
         }
         self.file.write_all_at(bytes, self.next)?;
         self.next += bytes.len() as u64;
         self.file.sync_data()
+    }
+
+    fn write_zeros(&mut self, start: u64) -> io::Result<()> {
+        let end = start + ZEROS_AHEAD_BYTES;
+        self.zeros_end = Some(end);
+        (start..end).step_by(ZEROS.len()).try_for_each(|at| self.file.write_all_at(&ZEROS, at))
     }
 }
 
@@ -202,9 +230,22 @@ mod tests {
     }
 
     #[test]
+    fn a_growing_log_has_zeros_only_ahead_of_its_records() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let record = body(700_000);
+        let log = Log { file: file.reopen().unwrap(), next: 0, zeros_end: Some(0) };
+        let mut floor = SyncedFloor { log, record: record.clone(), threads: 1, inflight: 1 };
+        assert_eq!(floor.turn(turn(6)).unwrap().messages, 6);
+        let bytes = std::fs::read(file.path()).unwrap();
+        let (records, zeros) = bytes.split_at(6 * record.len());
+        assert!(records == record.repeat(6));
+        assert!(zeros.len() >= 1 << 20 && zeros.iter().all(|byte| *byte == 0));
+    }
+
+    #[test]
     fn a_failed_write_ends_the_turn_of_all_threads() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        let log = Log { file: File::open(file.path()).unwrap(), next: 0 };
+        let log = Log { file: File::open(file.path()).unwrap(), next: 0, zeros_end: None };
         let mut floor = SyncedFloor { log, record: body(700), threads: 5, inflight: 1 };
         assert!(floor.turn(turn(u64::MAX)).is_err());
     }
