@@ -15,9 +15,9 @@ import cairnlog
 from delaying_proxy import far_away
 from harness.seeds import seed as first_seed
 from servers import Cluster
-from workload import Run
 from workload_history import as_on_a_cluster, differences, expected_history
 from workload_plan import ORDERLY, WORKERS, draw_plan
+from workload_run import Run
 from workload_stores import InDirectory, OnCluster
 
 SEEDS = int(os.getenv("SEEDS") or 20)
