@@ -1,5 +1,5 @@
-//! The rows that a relay has sent to a cluster, and has not deleted yet. A broker can take 10 seconds
-//! to sync a job, and only the deletion of its row has to wait for that.
+//! The rows that a relay has sent to a cluster, and has not deleted yet. A broker can take 10
+//! seconds to sync a job, and only the deletion of its row has to wait for that.
 
 use std::sync::Arc;
 use std::time::Instant;

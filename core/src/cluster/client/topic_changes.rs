@@ -15,7 +15,7 @@ use crate::types::names::group_of_failed;
 use crate::types::status::Status;
 
 const READ_AND_WRITE: i64 = 6;
-/// A lock belongs to a group. The topics of a group use that one, for which its workers have rights.
+/// A lock belongs to a group. A group's topics use that one, for which its workers have rights.
 const LOCK_GROUP: &str = "cairnlog_topics";
 /// No queue has this id, so the lock is not that of a consumer or of a claim.
 const LOCKED_QUEUE: i32 = i32::MAX - 1;

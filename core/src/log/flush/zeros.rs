@@ -57,9 +57,10 @@ impl ZerosAhead {
         self.take(group.end, used_bytes.clamp(FIRST_PIECE_BYTES, usual), limit)
     }
 
-    /// Whether there will be zeros to write if the log stops growing at `log_end`.
+    /// Whether a burst will have ended, or zeros will be due, if the log stops at `log_end`.
     pub(super) fn needs_idle_time(&self, log_end: u64) -> bool {
-        self.end < self.wanted_end(log_end)
+        log_end.saturating_sub(self.burst_start) >= LEAST_BURST_BYTES
+            || self.end < self.wanted_end(log_end)
     }
 
     /// The next zeros that an idle store writes and syncs. Space is reserved up to `limit`.
