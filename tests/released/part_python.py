@@ -45,6 +45,7 @@ INTERNAL = re.compile(
     r"^cairnlog\.django\._(attempt|child|child_command|settings|worker)\."
     r"|^cairnlog\.celery\._transport\.Channel\.descriptors "
     r"|^cairnlog\.django\._backend\.Task\.__slots__ "
+    r"|^cairnlog\.django\._results\.TaskResults\.first_state "
     r"|^cairnlog\.celery\._transport\.Channel\.from_transport_options "
     r"|^cairnlog\.(_databases\.after_commits|_waits\.end_of) "
 )
