@@ -391,7 +391,7 @@ def test_a_backend_for_tests_takes_every_task_and_opens_no_store(project, name, 
         assert refreshed(declared.enqueue(1, 2)).status == status
         with pytest.raises(exceptions.TaskResultDoesNotExist):
             declared.get_result("unknown")
-        for wrong in ({"time_limit": "5s"}, {"retry_delays": [float("inf")]}):
+        for wrong in ({"time_limit": "soon"}, {"retry_delays": [float("inf")]}):
             with pytest.raises(InvalidTask, match=next(iter(wrong))):
                 tasks.task(**wrong)(tasks.add.func)
     assert list(Path().iterdir()) == []

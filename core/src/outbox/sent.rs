@@ -148,8 +148,8 @@ impl SentRows {
         }
     }
 
-    /// Releases the rows that must be read again. The caller must forget the ended ones after it has
-    /// changed the table.
+    /// Releases the rows that must be read again. The caller must forget the ended ones after it
+    /// has changed the table.
     pub(super) fn take_outcome(&self) -> Outcome {
         let mut outcome = Outcome::default();
         self.lock().by_seq.retain(|seq, row| {
