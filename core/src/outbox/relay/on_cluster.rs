@@ -78,7 +78,7 @@ impl Relay {
         self.await_brokers(store)
     }
 
-    /// Whether the pass goes on with further rows, unless it fails.
+    /// Whether the pass continues with further rows, unless it fails.
     pub(super) fn continues(&self) -> bool {
         self.has_more && !self.on_cluster.has_stopped_sending
     }
