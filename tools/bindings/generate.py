@@ -1,4 +1,4 @@
-"""Writes the code of the bindings that comes from `table.py`.
+"""Writes the code of the bindings that comes from `table.py`, and two lists of the manual.
 
     python3 tools/bindings/generate.py [--check]
 
@@ -11,6 +11,7 @@ import sys
 
 import write_c
 import write_cpp
+import write_docs
 import write_java
 import write_python
 from layout import ROOT, Files
@@ -18,8 +19,8 @@ from layout import ROOT, Files
 
 def generated() -> Files:
     files: Files = {}
-    for language in (write_c, write_cpp, write_java, write_python):
-        language.write(files)
+    for writer in (write_c, write_cpp, write_java, write_python, write_docs):
+        writer.write(files)
     return files
 
 
@@ -30,9 +31,7 @@ def main() -> None:
         if not (ROOT / path).exists() or (ROOT / path).read_text() != text
     }
     if "--check" in sys.argv and changed:
-        sys.exit(
-            f"{', '.join(changed)}: not what tools/bindings/table.py gives; run `make generated`"
-        )
+        sys.exit(f"{', '.join(changed)}: not what the sources give; run `make generated`")
     for path, text in changed.items():
         (ROOT / path).write_text(text)
 

@@ -14,7 +14,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 COLUMNS = 100
 NOTICE = "`make generated` writes this file from tools/bindings/table.py."
-BEGIN = "`make generated` writes from here on, from tools/bindings/table.py."
+BEGIN = "`make generated` writes from here on, from {source}."
 END = "`make generated` writes up to here."
 
 #: The texts of files, by their paths in the repository.
@@ -57,10 +57,11 @@ def rust(about: str, code: str) -> str:
     ).stdout
 
 
-def replace_part(files: Files, path: str, code: str, number: int = 0) -> None:
+def replace_part(
+    files: Files, path: str, code: str, number: int = 0, source: str = "tools/bindings/table.py"
+) -> None:
     """Replaces the lines between two markers of a file. `number` counts such parts."""
     lines = (files.get(path) or (ROOT / path).read_text()).splitlines(keepends=True)
-    begin, end = (
-        [at for at, it in enumerate(lines) if mark in it][number] for mark in (BEGIN, END)
-    )
+    marks = (BEGIN.format(source=source), END)
+    begin, end = ([at for at, it in enumerate(lines) if mark in it][number] for mark in marks)
     files[path] = "".join([*lines[: begin + 1], code, *lines[end:]])
