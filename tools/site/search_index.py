@@ -24,7 +24,7 @@ KINDS = {
     r"": "guide",
 }
 LANGUAGE = re.compile(
-    r"(?:reference/)?(python|django|celery|java|spring|c|rust|shell|go)(?:-and-node)?[./]"
+    r"(?:reference/)?(python|django|celery|java|spring|c|cpp|rust|shell|go)(?:-and-node)?[./]"
 )
 JAVA_METHOD = re.compile(
     r'<section class="detail" id="((\w+)[^"]*)">(?:(?!</section>).)*?class="block">(.*?)</div>',

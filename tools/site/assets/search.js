@@ -12,7 +12,7 @@
 
 /** @type {Record<string, number>} */
 const WEIGHT_OF_KIND = { guide: 1, reference: 0.55, call: 0.3, internal: 0.15 };
-const LANGUAGES = new Set("python django celery java spring c rust shell go".split(" "));
+const LANGUAGES = new Set("python django celery java spring c cpp rust shell go".split(" "));
 const STOP_WORDS = new Set(
   `a an and are be can do does for from get how i if in is it me my of on or should that the this to
   use using what when where which why will with you your`.split(/\s+/),
@@ -20,7 +20,7 @@ const STOP_WORDS = new Set(
 // Words that users type, and the words of the manual for them.
 /** @type {Map<string, string>} */
 const SYNONYMS = new Map(
-  Object.entries({ cpp: "c", golang: "go", cli: "shell", fsync: "durable", dlq: "dead" }),
+  Object.entries({ golang: "go", cli: "shell", fsync: "durable", dlq: "dead" }),
 );
 const MAX_RESULTS = 60;
 
@@ -37,7 +37,8 @@ function stem(word) {
 
 /** Returns the stems of a text. A name also gives those of its parts. @param {string} text */
 function terms(text) {
-  const words = text.replace(/<[^>]*>|&#?\w+;/g, " ").match(/\w+/g) ?? [];
+  const prose = text.replace(/<[^>]*>|&#?\w+;/g, " ").replace(/\bc\+\+/gi, "cpp");
+  const words = prose.match(/\w+/g) ?? [];
   return words
     .flatMap((word) => {
       const parts = word.split(/_|(?<=[a-z])(?=[A-Z])/).filter(Boolean);
