@@ -13,6 +13,8 @@ The language of a code block decides what the test does with it:
 * `sh` below `<!-- in the background -->`: a command that runs until the end of the page.
 * Any of them below `<!-- run by PATH -->`: the test at PATH reads the page.
 
+`test_tutorial.py` runs the commands of the tutorial, which need one shell and the web page.
+
 SPDX-License-Identifier: Apache-2.0
 """
 
@@ -45,6 +47,7 @@ PUBLIC_NAMES = {
     "docs/python.md": ("python/cairnlog/",),
     "docs/java.md": ("java/src/main/",),
     "docs/c.md": ("include/",),
+    "docs/cpp.md": ("include/",),
     "docs/rust.md": ("core/src/store/", "core/src/types/", "core/src/delivery/", "core/src/read"),
 }
 NAMES_OF_OTHERS = {
@@ -158,15 +161,20 @@ def test_a_page_uses_the_standard_terms(page: str) -> None:
         assert not found, f"write {term!r} in place of {found[0]!r}"
 
 
-@pytest.mark.parametrize("page", PAGES)
-def test_commands_do_what_the_page_shows(
-    page: str, tmp_path: Path, request: pytest.FixtureRequest
-) -> None:
+def environment_of_examples() -> dict[str, str]:
     tools = (built("cairnlog").parent, Path(sys.executable).parent)
     path = os.pathsep.join([*map(str, tools), os.environ["PATH"]])
     environment = {**os.environ, "PATH": path, "COLUMNS": "80"}
     # The package is imported from its sources, so it has no entry point.
     environment["PYTEST_PLUGINS"] = "cairnlog.pytest_plugin"
+    return environment
+
+
+@pytest.mark.parametrize("page", [page for page in PAGES if page != "docs/tutorial.md"])
+def test_commands_do_what_the_page_shows(
+    page: str, tmp_path: Path, request: pytest.FixtureRequest
+) -> None:
+    environment = environment_of_examples()
     for block in blocks(page):
         if block.language == "console":
             for command, shown in commands(block.text):

@@ -16,6 +16,7 @@ validation:
 
 nav:
   - Home: index.md
+  - Tutorial: tutorial.md
   - Concepts: concepts.md
   - Languages:
       - Python: python.md
@@ -24,7 +25,8 @@ nav:
       - Celery: celery.md
       - Java: java.md
       - Spring Boot: spring.md
-      - C and C++: c.md
+      - C: c.md
+      - C++: cpp.md
       - Rust: rust.md
       - Shell: shell.md
       - Go and Node.js: go-and-node.md
@@ -33,6 +35,7 @@ nav:
       - steering.md
       - outbox.md
       - log.md
+      - recipes.md
   - Production:
       - operations.md
       - options.md
@@ -59,6 +62,8 @@ nav:
       - Rust: reference/rust.md
       - The tool: reference/cli.md
       - All options: reference/options.md
+      - Statuses: reference/statuses.md
+      - Metrics: reference/metrics.md
       - Calls on a cluster: reference/cluster.md
   - Project:
       - Changelog: changelog.md

@@ -1,0 +1,166 @@
+"""Kills the programs of docs/recipes.md before each of their lines, and checks what the page says.
+
+`test_docs.py` runs the examples of the page. No test here simulates a power failure.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+
+from __future__ import annotations
+
+import itertools
+import multiprocessing
+import os
+import signal
+import sys
+from contextlib import closing
+from types import ModuleType
+
+import pytest
+
+import cairnlog
+from test_docs import blocks, environment_of_examples, run
+
+FILES = {
+    block.note.removeprefix("add to: "): block.text
+    for block in blocks("docs/recipes.md")
+    if block.note.startswith("add to: ")
+}
+JOBS = {"preset": "jobs", "flush_mode": "sync", "segment_size_bytes": "1M"}
+
+
+def recipe(name):
+    module = ModuleType(name.removesuffix(".py"))
+    exec(compile(FILES[name], name, "exec"), module.__dict__)
+    return module
+
+
+def kill_before(step, name, function=""):
+    """Kills this process when its thread has run so many lines of a recipe, or of one function."""
+    steps = itertools.count()
+
+    def trace(frame, event, _):
+        if frame.f_code.co_filename != name or not frame.f_code.co_qualname.startswith(function):
+            return None
+        if event in ("line", "return") and next(steps) == step:
+            os.kill(os.getpid(), signal.SIGKILL)
+        return trace
+
+    sys.settrace(trace)
+
+
+def after_each_kill(program, tmp_path):
+    """Runs `program(directory, step)` with each step, until it survives. Yields directories."""
+    for step in itertools.count():
+        directory = tmp_path / str(step)
+        process = multiprocessing.get_context("fork").Process(
+            target=program, args=(directory, step), daemon=True
+        )
+        process.start()
+        process.join(60)
+        assert process.exitcode in (0, -signal.SIGKILL)
+        yield directory
+        if process.exitcode == 0:
+            assert step > 3
+            return
+
+
+def test_the_table_has_each_change_whole_or_not_at_all(tmp_path):
+    table_class = recipe("table.py").Table
+    # Two such changes do not fit into one log file, so the snapshot deletes the first file.
+    large = "x" * 600_000
+    before = {large: 2, "ada": 100, "bob": 0}
+    after = {large: 2, "ada": 70, "bob": 30}
+
+    def program(directory, step):
+        table = table_class(directory)
+        table.update({large: 1, "ada": 100, "bob": 0})
+        table.update({large: 2})
+        kill_before(step, "table.py")
+        table.save_snapshot()
+        table.update({"ada": 70, "bob": 30})
+
+    has_changed = []
+    for directory in after_each_kill(program, tmp_path):
+        table = table_class(directory)
+        with table.log:
+            assert table.rows in (before, after)
+            has_changed.append(table.rows == after)
+            has_deleted = table.log.min_offset > 0
+    assert has_changed == sorted(has_changed) and has_changed[-1] and has_deleted
+
+
+def test_a_repeated_booking_is_stored_once(tmp_path):
+    accounts = recipe("accounts.py")
+    options = {"shared": True, "flush_mode": "sync", "segment_size_bytes": "1M"}
+
+    def program(directory, step):
+        store = cairnlog.Store.open(directory, **options)
+        kill_before(step, "accounts.py", "book")
+        accounts.book(store, "account-7", "deposit", 100)
+
+    for directory in after_each_kill(program, tmp_path):
+        with cairnlog.Store.open(directory, **options) as store:
+            accounts.book(store, "account-7", "deposit", 100)
+            assert accounts.events_of(store, "account-7") == [{"booking": "deposit", "amount": 100}]
+
+
+def test_a_booking_decides_again_after_a_conflict(tmp_path):
+    accounts = recipe("accounts.py")
+    events_of = accounts.events_of
+
+    def read_and_be_overtaken(store, account):
+        events = events_of(store, account)
+        accounts.events_of = events_of
+        accounts.book(store, account, "first order", -70)
+        return events
+
+    with cairnlog.Store.open(tmp_path, segment_size_bytes="1M") as store:
+        accounts.book(store, "account-7", "deposit", 100)
+        accounts.events_of = read_and_be_overtaken
+        with pytest.raises(ValueError, match="too little money"):
+            accounts.book(store, "account-7", "second order", -70)
+
+
+def test_the_buffer_keeps_a_reading_whose_worker_is_killed_again_and_again(tmp_path):
+    for name in ("buffer.conf", "forward.sh"):
+        (tmp_path / name).write_text(FILES[name])
+    # The preset alone would make a dead letter of the reading after five kills.
+    script = """
+        seq 3 | cairnlog --conf buffer.conf append buffer -t readings
+        for kill in 1 2 3 4 5 6; do sh forward.sh sh -c 'kill -9 $PPID'; done
+        sh forward.sh sh -c 'cat >> sent'
+    """
+    ended = run(script, tmp_path, environment_of_examples())
+    assert (tmp_path / "sent").read_text() == "123", ended.stdout
+
+
+def test_each_part_and_the_last_job_are_enqueued_once(tmp_path):
+    words = recipe("words.py")
+
+    def program(directory, step):
+        with words.tasks.use(cairnlog.Store.open(directory, **JOBS)):
+            words.count_all.enqueue(["20 pears", "3 ripe plums"])
+            kill_before(step, "words.py", "count_all")
+            words.tasks.drain()
+
+    for directory in after_each_kill(program, tmp_path):
+        with cairnlog.Store.open(directory, **JOBS) as store, words.tasks.use(store):
+            assert words.tasks.drain().errors == []
+            assert len(list(store.scan(topic="count"))) == 2
+            [last] = store.scan(topic="add_up")
+            assert words.add_up.handle(last.offset_message_id).result(timeout=60) == 5
+
+
+def test_the_last_job_waits_for_a_part_and_fails_with_it(tmp_path):
+    words = recipe("words.py")
+    with cairnlog.Store.open(tmp_path, **JOBS) as store, words.tasks.use(store):
+        parts = [words.count.enqueue("20 pears").id]
+        with pytest.raises(cairnlog.tasks.Snooze):
+            words.add_up(parts)
+        with closing(store.consumer("tasks", "count")) as worker:
+            next(worker).give_up("no words")
+        with pytest.raises(cairnlog.JobDeadError):
+            words.add_up(parts)
+        store.retry_dead_letter("tasks", parts[0])
+        words.tasks.drain()
+        assert words.add_up(parts) == 2

@@ -1,0 +1,120 @@
+"""Follows docs/tutorial.md in one shell. In place of a browser, it sends the requests of the page.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import subprocess
+import threading
+import time
+from http.client import HTTPConnection
+from urllib.parse import urlencode, urlsplit
+
+import pytest
+
+from test_docs import blocks, commands, environment_of_examples, matching
+
+# These commands only look at what the worker does. The test repeats them, as a reader would.
+LOOKING = ("grep ", "cairnlog jobs ")
+END = "-- end of the output --\n"
+HANG_SECONDS = 60
+
+
+class Shell:
+    """A shell that keeps its variables from one command to the next."""
+
+    def __init__(self, process):
+        self.process = process
+        # The input also ends if the test is killed, so no background process outlives the test.
+        self.type("trap 'kill -9 $(jobs -p) 2> /dev/null; wait' EXIT")
+
+    def type(self, line):
+        self.process.stdin.write(f"{line}\n")
+        self.process.stdin.flush()
+
+    def line(self):
+        line = self.process.stdout.readline()
+        assert line, "the shell has ended"
+        return line
+
+    def run(self, command):
+        self.type(f"{command}\nprintf %s '{END}'")
+        printed = ""
+        while not printed.endswith(END):
+            printed += self.line()
+        return printed.removesuffix(END)
+
+
+@pytest.fixture
+def shell(tmp_path):
+    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
+    environment = environment_of_examples()
+    with subprocess.Popen(["bash"], cwd=tmp_path, env=environment, text=True, **pipes) as process:
+        watchdog = threading.Timer(10 * HANG_SECONDS, process.terminate)
+        watchdog.start()
+        yield Shell(process)
+        watchdog.cancel()
+
+
+def test_the_tutorial_does_what_it_shows(shell, tmp_path):
+    for block in blocks("docs/tutorial.md"):
+        if block.note.startswith("add to: "):
+            (tmp_path / block.note.removeprefix("add to: ")).write_text(block.text)
+            continue
+        assert block.language == "console"
+        for command, shown in commands(block.text):
+            if command.startswith("cairnlog web "):
+                use_the_page(shell, command, shown)
+            else:
+                expect(shell, command, shown)
+    assert shell.run("jobs -r") == ""
+
+
+def expect(shell, command, shown):
+    deadline = time.monotonic() + HANG_SECONDS
+    while not re.fullmatch(matching(shown), printed := shell.run(command)):
+        assert command.startswith(LOOKING) and time.monotonic() < deadline, (
+            f"$ {command}\n{printed}"
+        )
+        time.sleep(0.02)
+
+
+def use_the_page(shell, command, shown):
+    shell.type(f"{command} &")
+    printed = ""
+    for line in shown.splitlines():
+        printed += shell.line()
+        assert re.fullmatch(matching(line), printed.splitlines(keepends=True)[-1]), printed
+    address = urlsplit(printed.splitlines()[1])
+
+    [topic] = ask(address, "queues")["rows"]
+    assert (topic["topic"], topic["dead"]) == ("send", 1)
+    [dead] = ask(address, "jobs", group="tasks", topic="send", state="dead")["rows"]
+    job = ask(address, "job", group="tasks", id=dead["id"])["job"]
+    errors = [error["text"] for error in job["errors"]]
+    assert errors == ["ConnectionError: the mail server is down"] * 2
+
+    retry = {"act": "retry_one", "group": "tasks", "id": dead["id"]}
+    assert "will" in ask(address, "act", **retry)
+    assert "done" in ask(address, "act", **retry, sure="yes")
+    shell.run("kill $!; wait $!")
+
+
+def ask(address, name, **fields):
+    connection = HTTPConnection(address.netloc, timeout=HANG_SECONDS)
+    try:
+        if name == "act":
+            token = address.query.removeprefix("changes=")
+            headers = {"Origin": f"http://{address.netloc}", "cairnlog-changes": token}
+            connection.request("POST", address.path + name, urlencode(fields), headers)
+        else:
+            connection.request("GET", f"{address.path}{name}?{urlencode(fields)}")
+        response = connection.getresponse()
+        text = response.read()
+        assert response.status == 200, text
+        return json.loads(text)
+    finally:
+        connection.close()
