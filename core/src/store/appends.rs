@@ -16,7 +16,7 @@ use crate::{Error, Status};
 
 impl Store {
     /// Appends a message. Returns its position when the message is as safe as `flush_mode` and its
-    /// `wait_store_ok` promise; see the table on the [crate page](crate).
+    /// `wait_store_ok` promise. The [crate page](crate) says what the message then survives.
     ///
     /// # Errors
     ///
