@@ -10,7 +10,7 @@ from contextlib import aclosing, suppress
 from typing import TYPE_CHECKING, Any, Self, Unpack
 from weakref import WeakSet
 
-from . import _sessions, _sharing
+from . import _sessions
 from ._connections import AsyncClient, BackgroundClient, Pool
 from ._databases import check_async, dialect_of, execute_async, ignoring_unreadable_table
 from ._delegation import ask
@@ -73,26 +73,15 @@ class AsyncOutbox(BaseOutbox):
         message = Message(topic, body, **fields)
         if _sessions.is_session(connection):
             connection = await self._join(_sessions.present_session(connection))
-        if self._follow_loop():
-            await self._check_sharing(connection)
         insert = self._table(dialect_of(connection)).insert
         row_id, statement = await ask(self._store._is_written_here(), insert, self._store, message)
-        await execute_async(connection, statement)
+        with self._source.appending(connection, has_relay=self._task is not None):
+            await execute_async(connection, statement)
         if task := self._follow_loop():
             task.note_append()
         else:
             await self._check_owner(connection)
         return row_id
-
-    async def _check_sharing(self, connection: Any) -> None:
-        if _sharing.has_one_connection(connection):
-            # `start` does not know the engine if a function hides it.
-            async with self._client() as client:
-                await client.driver()
-        while self._source.sharing.awaits_relay(connection):
-            await asyncio.sleep(SHORTEST_PAUSE)
-        self._source.sharing.note_append(connection)
-        self._source.check_relay()
 
     async def _check_owner(self, connection: Any) -> None:
         if check := self._table(dialect_of(connection)).begin_check(self._store):
@@ -135,11 +124,7 @@ class AsyncOutbox(BaseOutbox):
             return OutboxTable.metrics(await client.commit(query))
 
     async def start(self) -> None:
-        """Starts the relay as a task, unless it runs. It logs failures, and tries again.
-
-        Raises InvalidArgumentError for an engine with a ``StaticPool`` or an ``AssertionPool``.
-        """
-        self._source.check_relay()
+        """Starts the relay as a task, unless it runs. It logs failures, and tries again."""
         self._task = self._follow_loop() or _RelayTask(self)
         if self._is_on_cluster:
             _on_clusters.add(self)

@@ -10,7 +10,14 @@ from __future__ import annotations
 import inspect
 import sys
 from collections.abc import AsyncIterator, Callable, Iterator
-from contextlib import AsyncExitStack, ExitStack, asynccontextmanager, contextmanager, suppress
+from contextlib import (
+    AbstractContextManager,
+    AsyncExitStack,
+    ExitStack,
+    asynccontextmanager,
+    contextmanager,
+    suppress,
+)
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, Protocol
 
@@ -56,10 +63,9 @@ class Source:
         #: None until an engine or a connection has told it.
         self.driver: Driver | None = None
         owner = getattr(function, "__self__", None)
-        is_of_engine = hasattr(owner, "raw_connection") and hasattr(owner, "dialect")
-        if is_of_engine:
+        if hasattr(owner, "raw_connection") and hasattr(owner, "dialect"):
             self.note_driver(owner)
-        self.sharing = _sharing.Sharing(can_repeat=function is connect and not is_of_engine)
+        self.sharing = _sharing.Sharing()
 
     def note_driver(self, connection: Any) -> Driver:
         if is_session(connection):
@@ -68,23 +74,26 @@ class Source:
         self.driver = Driver(dialect_of(connection), getattr(engine, "sync_engine", engine))
         return self.driver
 
-    def check_relay(self) -> None:
-        """Raises InvalidArgumentError if a relay is known to have no connection of its own."""
-        self.sharing.check_relay(self.driver and self.driver.engine)
+    def appending(self, connection: Any, has_relay: bool) -> AbstractContextManager[None]:
+        return self.sharing.appending(connection, has_relay, self.driver and self.driver.engine)
 
-    def release(self, connection: Any, is_background: bool) -> Any:
+    def release(self, connection: Any) -> Any:
         """Closes a connection or returns it to its pool, unless it stays with the program."""
-        if self.sharing.stays_open(connection, is_background):
+        holder = self.sharing.holder_of(connection)
+        if not hasattr(connection, "dialect"):
+            if holder is not None or self.sharing.is_busy(connection):
+                return None
+        elif holder is getattr(connection, "sync_connection", connection):
             return None
-        _sharing.skip_rollback(connection)
+        elif self.sharing.is_shared(connection):
+            _sharing.skip_rollback(connection)
         pool = psycopg_pool_of(connection)
         return connection.close() if pool is None else pool.putconn(connection)
 
     def close_idle_connections(self) -> None:
         """Empties a pool of SQLAlchemy, in which the relay's connections would cross a fork."""
-        engine = self.driver and self.driver.engine
-        if engine and not _sharing.has_one_connection(engine):
-            engine.dispose()
+        if self.driver and self.driver.engine and not self.sharing.stops_relay:
+            self.driver.engine.dispose()
 
 
 def _is_pooled(connection: Any) -> bool:
@@ -116,14 +125,15 @@ class Client:
 
     def commit(self, statement: _Sql) -> Rows:
         """Runs a statement as a transaction of its own."""
-        with self._connection() as connection:
-            self._source.sharing.check_free(connection, self._is_background)
+        with self._connection() as connection, _sharing.turn(connection):
+            self._source.sharing.check(connection, self._is_background)
+            _sharing.check_pool(connection)
             try:
                 if has_greenlets() and dialect_of(connection) == "sqlite":
                     return commit_in_greenlet(connection, statement)
                 return commit(connection, statement)
             except BaseException:
-                if self._source.sharing.can_share(connection):
+                if self._source.sharing.is_shared(connection):
                     # No `close` ends the transaction of the statement.
                     with suppress(Exception):
                         connection.rollback()
@@ -144,37 +154,25 @@ class Client:
 
     def _open(self, cleanup: ExitStack) -> Any:
         sharing = self._source.sharing
-        connection = self._connect(cleanup, self._is_background)
-        self._source.note_driver(connection)
-        if sharing.must_compare(connection):
-            self._compare(connection)
-        cleanup.enter_context(sharing.using(connection, self._is_background))
-        is_own = not sharing.can_share(connection)
-        if is_own and _must_leave_pool(connection):
-            cleanup.callback(connection.invalidate)
-        if hasattr(connection, "vendor"):
-            connection.ensure_connection()
-        elif is_own:
-            # The function can have begun a transaction with its own statements.
-            connection.commit()
-        return connection
-
-    def _compare(self, first: Any) -> None:
-        with ExitStack() as cleanup:
-            second = None
-            with suppress(Exception):
-                second = self._connect(cleanup, is_background=False)
-            self._source.sharing.compare(first, second)
-
-    def _connect(self, cleanup: ExitStack, is_background: bool) -> Any:
-        connection = _sharing.behind_proxy(self._source.connect())
+        sharing.check_relay(self._is_background)
+        connection = self._source.connect()
         if hasattr(connection, "__aenter__") or inspect.isawaitable(connection):
             raise TypeError("this connection is asynchronous: use cairnlog.aio.AsyncOutbox")
         if hasattr(connection, "close"):
-            cleanup.callback(self._source.release, connection, is_background)
+            cleanup.callback(self._source.release, connection)
         elif hasattr(connection, "__enter__"):
-            self._source.sharing.note_lender()
+            sharing.is_lender = True
             connection = cleanup.enter_context(connection)
+        self._source.note_driver(connection)
+        if hasattr(connection, "vendor"):
+            connection.ensure_connection()
+        if self._is_background:
+            cleanup.enter_context(sharing.relaying(connection))
+        if not hasattr(connection, "vendor") and not sharing.is_busy(connection):
+            if _must_leave_pool(connection):
+                cleanup.callback(connection.invalidate)
+            # The function can have begun a transaction with its own statements.
+            connection.commit()
         return connection
 
 
@@ -196,16 +194,17 @@ class AsyncClient:
 
     async def commit(self, statement: _Sql) -> Rows:
         async with self._connection() as connection:
-            self._source.sharing.check_free(connection, self._is_background)
+            self._source.sharing.check(connection, self._is_background)
             # On a shared connection, another task could begin a transaction between two steps.
-            needs_one_step = self._is_background or self._source.sharing.can_share(connection)
+            needs_one_step = self._is_background or self._source.sharing.is_shared(connection)
             if needs_one_step and dialect_of(connection) == "sqlite":
                 return await commit_in_one_step(connection, statement)
+            _sharing.check_pool(connection)
             max_idle_ms = _MAX_IDLE_MS if self._is_background else None
             try:
                 return await commit_async(connection, statement, max_idle_ms)
             except BaseException:
-                if self._source.sharing.can_share(connection):
+                if self._source.sharing.is_shared(connection):
                     with suppress(Exception):
                         await connection.rollback()
                 raise
@@ -225,34 +224,22 @@ class AsyncClient:
 
     async def _open(self, cleanup: AsyncExitStack) -> Any:
         sharing = self._source.sharing
-        connection = await self._connect(cleanup, self._is_background)
-        self._source.note_driver(connection)
-        if sharing.must_compare(connection):
-            await self._compare(connection)
-        cleanup.enter_context(sharing.using(connection, self._is_background))
-        if sharing.can_share(connection):
-            return connection
-        if _must_leave_pool(connection):
-            cleanup.push_async_callback(_result_of, connection.invalidate)
-        await _result_of(connection.commit)
-        return connection
-
-    async def _compare(self, first: Any) -> None:
-        async with AsyncExitStack() as cleanup:
-            second = None
-            with suppress(Exception):
-                second = await self._connect(cleanup, is_background=False)
-            self._source.sharing.compare(first, second)
-
-    async def _connect(self, cleanup: AsyncExitStack, is_background: bool) -> Any:
+        sharing.check_relay(self._is_background)
         connection = await _result_of(self._source.connect)
         if hasattr(connection, "close"):
-            cleanup.push_async_callback(_result_of, self._source.release, connection, is_background)
+            cleanup.push_async_callback(_result_of, self._source.release, connection)
         elif hasattr(connection, "__aenter__"):
-            self._source.sharing.note_lender()
+            sharing.is_lender = True
             connection = await cleanup.enter_async_context(connection)
         elif hasattr(connection, "__enter__"):
             raise TypeError("this pool would block the event loop: use cairnlog.Outbox")
+        self._source.note_driver(connection)
+        if self._is_background:
+            cleanup.enter_context(sharing.relaying(connection))
+        if not sharing.is_busy(connection):
+            if _must_leave_pool(connection):
+                cleanup.push_async_callback(_result_of, connection.invalidate)
+            await _result_of(connection.commit)
         return connection
 
 

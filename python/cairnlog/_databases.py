@@ -26,6 +26,8 @@ _DRIVERS = {
 # The codes for a table that is missing, or that the user may not read.
 _SQLITE_UNREADABLE = 1
 _MARIADB_UNREADABLE = (1142, 1143, 1146)
+# In the status that the server sends with each answer.
+_MARIADB_IN_TRANSACTION = 1
 
 
 def _driver_of(connection: Any) -> tuple[str, str]:
@@ -42,9 +44,29 @@ def _driver_of(connection: Any) -> tuple[str, str]:
     )
 
 
-def is_of_driver(connection: Any) -> bool:
-    """Whether a connection has the class of its driver. One that a pool has wrapped has not."""
-    return type(connection).__module__.partition(".")[0] in _DRIVERS
+def driver_connection(connection: Any) -> Any:
+    """Returns the connection behind one of SQLAlchemy or Django, or None if that has none now."""
+    if hasattr(connection, "dialect"):
+        own = getattr(connection, "sync_connection", connection)
+        return None if own.closed or own.invalidated else own.connection.driver_connection
+    return connection.connection if hasattr(connection, "vendor") else connection
+
+
+def is_in_transaction(driver: Any) -> bool:
+    if hasattr(driver, "in_transaction"):
+        return bool(driver.in_transaction)
+    if hasattr(driver, "is_in_transaction"):
+        return bool(driver.is_in_transaction())
+    if hasattr(driver, "server_status"):
+        return bool(driver.server_status & _MARIADB_IN_TRANSACTION)
+    return bool(getattr(getattr(driver, "info", None), "transaction_status", 0))
+
+
+def can_return_to_pool(driver: Any) -> bool:
+    """Whether a connection belongs to a pool of psycopg, or a subclass has replaced its `close`."""
+    closer = next((kind for kind in type(driver).__mro__ if "close" in vars(kind)), object)
+    is_replaced = closer.__module__.partition(".")[0] not in _DRIVERS
+    return is_replaced or psycopg_pool_of(driver) is not None
 
 
 def psycopg_pool_of(connection: Any) -> Any:

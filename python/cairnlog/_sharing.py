@@ -1,152 +1,129 @@
-"""Keeps an outbox from committing, rolling back or closing a connection of the program.
+"""Keeps an outbox from ending a transaction of the program.
 
-A connection is *shared* if its pool lends it to everybody, or if `connect` returns it each time.
-The outbox runs statements on it only between the program's transactions. A relay in the background
-cannot wait for such a moment, so it refuses the connection.
+An open transaction alone does not show whose it is, because `connect` can begin one. It is the
+program's if the program has appended on the same connection of the driver, or if SQLAlchemy has
+lent the connection with the transaction already open.
 """
 
 from __future__ import annotations
 
 import sys
-import time
+import threading
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from typing import Any
+from weakref import WeakValueDictionary
 
-from ._databases import is_of_driver, psycopg_pool_of
+from ._databases import can_return_to_pool, dialect_of, driver_connection, is_in_transaction
 from .errors import InvalidArgumentError
 
-# In the status that a server of MariaDB sends with each answer.
-_IN_TRANSACTION = 1
-_FIRST_CONNECTION_SECONDS = 2.0
-"""The longest time for which appends wait to see the connection of a new relay."""
-_OWN_CONNECTIONS = (
-    "let connect open a new connection each time. With SQLAlchemy, use a database in a file and"
-    " the default pool"
-)
+# Keys in the `info` that SQLAlchemy keeps for each connection of a driver.
+_LOCK = "cairnlog.lock"
+_IS_USED = "cairnlog.is_used"
+# For the `id` of a driver's connection on which the program has appended: an object that lives no
+# longer than the connection. A strong reference would keep the locks of an abandoned connection.
+_holders: WeakValueDictionary[int, Any] = WeakValueDictionary()
+# The same ids for the appends that are running. Their transactions may not have begun yet.
+_appending: list[int] = []
 
 
-def _relay_refusal() -> InvalidArgumentError:
+def refusal() -> InvalidArgumentError:
     return InvalidArgumentError(
-        "a relay in the background would commit your transactions, because the outbox has no"
-        f" connection of its own, as with a StaticPool: {_OWN_CONNECTIONS}. Or do not start the"
-        " relay, and call relay() after your commits"
-    )
-
-
-def transaction_refusal() -> InvalidArgumentError:
-    return InvalidArgumentError(
-        "the outbox would commit your open transaction, because connect returns its connection:"
-        f" make this call after your commit or rollback, or {_OWN_CONNECTIONS}"
+        "the outbox would commit your transactions, because connect returns your connection, as a"
+        " StaticPool does. Let connect open a new one; with SQLAlchemy, use a database in a file"
+        " and the default pool. Or do not start the relay, and call the outbox after your commit"
     )
 
 
 class Sharing:
-    """The facts about one `connect` that show whether its connections are shared."""
+    """The facts that show whether `connect` returns a connection of the program."""
 
-    def __init__(self, can_repeat: bool) -> None:
-        #: Whether `connect` has returned a connection again while it was open.
-        self.repeats = False
-        self._is_compared = not can_repeat
-        # The last repeated one outside a relay in the background. Each thread can have its own.
-        self._of_program: Any = None
-        self._of_relays: list[Any] = []
-        # The driver's connection that a pool with one for each thread has given to a relay.
-        self._of_relay_thread: Any = None
-        self._shares_with_relay = False
-        self._has_seen_relay = False
-        self._wait_ends_at: float | None = None
-
-    def note_lender(self) -> None:
-        """`connect` returns a context manager. It could wait for ever to lend a second time."""
-        self._is_compared = True
-
-    def must_compare(self, connection: Any) -> bool:
-        """Whether the caller must get a second connection, and `compare` the two."""
-        return not self._is_compared and _can_ask_again(connection)
-
-    def compare(self, first: Any, second: Any) -> None:
-        """`second` is None if `connect` has failed."""
-        self.repeats = first is second
-        self._is_compared = True
-
-    def can_share(self, connection: Any) -> bool:
-        return self.repeats or _is_from_sharing_pool(connection)
+    def __init__(self) -> None:
+        #: Whether `connect` returns a context manager, which counts as a pool.
+        self.is_lender = False
+        #: Whether a relay in the background has got a connection on which the program appends.
+        self.stops_relay = False
+        #: The driver's connection that this relay has, or can take again at any time.
+        self.of_relay: Any = None
 
     @contextmanager
-    def using(self, connection: Any, is_background: bool) -> Iterator[None]:
-        """Notes a connection for the time in which a client has it."""
-        if not is_background:
-            self._of_program = connection if self.repeats else None
+    def appending(self, connection: Any, has_relay: bool, engine: Any) -> Iterator[None]:
+        """Notes an append. Raises InvalidArgumentError if a started relay has its connection."""
+        driver = driver_connection(connection)
+        # This comes before the check, so that a relay that connects meanwhile sees the append.
+        _appending.append(id(driver))
+        try:
+            if driver is not None:
+                _note_holder(connection, driver)
+                is_static = engine and _has_pool(connection, "StaticPool")
+                is_same_pool = is_static and connection.engine.pool is engine.pool
+                if has_relay and (self.stops_relay or is_same_pool or driver is self.of_relay):
+                    self.stops_relay = True
+                    raise refusal()
             yield
-            return
-        if not any(connection is one for one in self._of_relays.copy()):
-            self._of_relays.append(connection)
-        if _is_from_sharing_pool(connection):
-            self._of_relay_thread = _behind_sqlalchemy(connection)
-        self._has_seen_relay = True
+        finally:
+            _appending.remove(id(driver))
+
+    @contextmanager
+    def relaying(self, connection: Any) -> Iterator[None]:
+        """Notes the connection of a relay in the background."""
+        self.of_relay = driver_connection(connection)
         try:
             yield
         finally:
-            if connection is not self._of_program:
-                self._of_relays = [one for one in self._of_relays if one is not connection]
+            if not _is_from_sharing_pool(connection):
+                self.of_relay = None
 
-    def stays_open(self, connection: Any, is_background: bool) -> bool:
-        """A connection that only the relay's thread gets is closed. It must not cross a fork."""
-        is_of_program = connection is self._of_program or self._shares_with_relay
-        return self.repeats and (is_of_program or not is_background)
+    def holder_of(self, connection: Any) -> Any:
+        """Returns None unless the program has appended on this connection, and still has it."""
+        driver = driver_connection(connection)
+        holder = None if self.is_lender else _holders.get(id(driver))
+        if hasattr(holder, "dialect"):
+            return holder if driver_connection(holder) is driver else None
+        return None if _has_pool(connection, "QueuePool") else holder
 
-    def check_free(self, connection: Any, is_background: bool) -> None:
-        """Raises InvalidArgumentError if a commit could end a transaction of the program."""
-        is_in_use = self.can_share(connection) and is_in_transaction(connection)
-        if is_background:
-            self._shares_with_relay |= is_in_use
-            self.check_relay(connection)
-        elif is_in_use:
-            raise transaction_refusal()
+    def is_shared(self, connection: Any) -> bool:
+        """Whether the program can begin a transaction on this connection at any time."""
+        return _is_from_sharing_pool(connection) or self.holder_of(connection) is not None
 
-    def check_relay(self, owner: Any) -> None:
-        if self._shares_with_relay or has_one_connection(owner):
-            raise _relay_refusal()
+    def is_busy(self, connection: Any) -> bool:
+        """Whether the program is known to have a transaction on this connection."""
+        holder, driver = self.holder_of(connection), driver_connection(connection)
+        if holder is None:
+            return getattr(connection, "in_atomic_block", False)
+        has_begun = holder.in_transaction() if hasattr(holder, "dialect") else True
+        return id(driver) in _appending or (has_begun and is_in_transaction(driver))
 
-    def awaits_relay(self, connection: Any) -> bool:
-        """Whether an append must wait, because a relay that has just started may get the same."""
-        if self._has_seen_relay:
-            return False
-        is_plain = is_of_driver(connection) and psycopg_pool_of(connection) is None
-        if not self.can_share(connection) and (self._is_compared or not is_plain):
-            return False
-        if self._wait_ends_at is None:
-            self._wait_ends_at = time.monotonic() + _FIRST_CONNECTION_SECONDS
-        return time.monotonic() < self._wait_ends_at
+    def check(self, connection: Any, is_background: bool) -> None:
+        """Raises InvalidArgumentError if the outbox must not run a statement."""
+        if self.is_busy(connection):
+            if is_background:
+                self.stops_relay = True
+            raise refusal()
+        self.check_relay(is_background)
 
-    def note_append(self, connection: Any) -> None:
-        """Takes a connection on which the program appends while a relay is started."""
-        connection = behind_proxy(connection)
-        if any(connection is one for one in self._of_relays.copy()):
-            self._shares_with_relay = True
-        if _is_from_sharing_pool(connection):
-            self._shares_with_relay |= _behind_sqlalchemy(connection) is self._of_relay_thread
+    def check_relay(self, is_background: bool) -> None:
+        if is_background and self.stops_relay:
+            raise refusal()
 
 
-def behind_proxy(connection: Any) -> Any:
-    """Django's `connection` is one object that stands for another connection in each thread."""
-    if type(connection).__name__ == "ConnectionProxy" and hasattr(connection, "vendor"):
-        return connection._connections[connection._alias]
-    return connection
+def _note_holder(connection: Any, driver: Any) -> None:
+    if hasattr(connection, "dialect"):
+        _holders[id(driver)] = getattr(connection, "sync_connection", connection)
+    elif id(driver) not in _holders and not can_return_to_pool(driver):
+        try:
+            _holders[id(driver)] = driver
+        except TypeError:
+            # sqlite3 allows no weak reference, but keeps a function until the connection ends.
+            driver.create_function("cairnlog_outbox", 0, holder := lambda: None)
+            _holders[id(driver)] = holder
 
 
-def _has_pool(owner: Any, *names: str) -> bool:
-    """The owner is an engine or a connection of SQLAlchemy, or anything else."""
-    if not hasattr(owner, "dialect"):
+def _has_pool(connection: Any, *names: str) -> bool:
+    if not hasattr(connection, "dialect"):
         return False
     pools = sys.modules["sqlalchemy.pool"]
-    return isinstance(owner.engine.pool, tuple(getattr(pools, name) for name in names))
-
-
-def has_one_connection(owner: Any) -> bool:
-    """Whether a pool has one connection for all threads, and does not let them take turns."""
-    return _has_pool(owner, "StaticPool", "AssertionPool")
+    return isinstance(connection.engine.pool, tuple(getattr(pools, name) for name in names))
 
 
 def _is_from_sharing_pool(connection: Any) -> bool:
@@ -154,47 +131,33 @@ def _is_from_sharing_pool(connection: Any) -> bool:
     return _has_pool(connection, "StaticPool", "SingletonThreadPool")
 
 
-def _can_ask_again(connection: Any) -> bool:
-    """Whether to call `connect` again while this is open, to see if it returns the same one.
-
-    A pool could wait for its only connection. So an unknown one is asked only for a reason.
-    """
-    if psycopg_pool_of(connection) is not None:
-        return False
-    if _has_pool(connection, "QueuePool"):
-        return bool(connection.engine.pool.checkedout() < connection.engine.pool.size())
-    if hasattr(connection, "dialect") or hasattr(connection, "vendor"):
-        return True
-    return is_of_driver(connection) or is_in_transaction(connection)
+def turn(connection: Any) -> AbstractContextManager[Any]:
+    """Returns a lock, so that `check_pool` never sees a transaction of an outbox itself."""
+    if not _is_from_sharing_pool(connection):
+        return nullcontext()
+    lock: AbstractContextManager[Any] = connection.info.setdefault(_LOCK, threading.RLock())
+    return lock
 
 
-def _behind_sqlalchemy(connection: Any) -> Any:
-    return getattr(connection, "sync_connection", connection).connection.driver_connection
-
-
-def is_in_transaction(connection: Any) -> bool:
-    if hasattr(connection, "dialect"):
-        return is_in_transaction(_behind_sqlalchemy(connection))
-    if hasattr(connection, "vendor"):
-        return connection.in_atomic_block or is_in_transaction(connection.connection)
-    if hasattr(connection, "in_transaction"):
-        return bool(connection.in_transaction)
-    if hasattr(connection, "is_in_transaction"):
-        return bool(connection.is_in_transaction())
-    if hasattr(connection, "server_status"):
-        return bool(connection.server_status & _IN_TRANSACTION)
-    return bool(getattr(getattr(connection, "info", None), "transaction_status", 0))
+def check_pool(connection: Any) -> None:
+    """Raises InvalidArgumentError if a pool has lent a connection in an open transaction."""
+    if not _is_from_sharing_pool(connection):
+        return
+    driver = driver_connection(connection)
+    if dialect_of(connection) == "sqlite":
+        may_be_own = getattr(driver, "autocommit", None) is False
+    else:
+        # On a server, any statement of a listener for `connect` or `checkout` begins one.
+        may_be_own = _IS_USED not in connection.info or connection.engine.pool.dispatch.checkout
+        connection.info[_IS_USED] = True
+    if is_in_transaction(driver) and not may_be_own:
+        raise refusal()
 
 
 def skip_rollback(connection: Any) -> None:
-    """Keeps `close` from rolling back a transaction that the program has begun in a sharing pool.
-
-    A pool rolls back each connection that it gets back. SQLAlchemy has no public way around that.
-    """
-    if not _is_from_sharing_pool(connection):
-        return
+    """Keeps `close` from rolling back. SQLAlchemy has no public way to do so."""
     own = getattr(connection, "sync_connection", connection)
-    if not own.closed and not own.invalidated:
+    if driver_connection(own) is not None:
         own._transaction = None
         own.connection._close_special(transaction_reset=True)
         own._dbapi_connection = None

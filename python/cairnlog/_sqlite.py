@@ -9,8 +9,8 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING, Any
 
-from ._databases import Rows, check_async, commit, commit_async, rows_of
-from ._sharing import transaction_refusal
+from ._databases import Rows, check_async, commit, commit_async, driver_connection, rows_of
+from ._sharing import refusal
 
 if TYPE_CHECKING:
     from ._native import _Sql
@@ -22,7 +22,7 @@ _PAUSE_SECONDS = 0.01
 
 def commit_in_greenlet(connection: Any, statement: _Sql) -> Rows:
     """Like `commit`, but other greenlets run during the busy timeout."""
-    native = _driver_connection(connection)
+    native = driver_connection(connection)
     ((timeout_ms,),) = rows_of(native.execute("PRAGMA busy_timeout"))
     deadline = time.monotonic() + timeout_ms / 1000
     native.execute("PRAGMA busy_timeout = 0").close()
@@ -44,7 +44,7 @@ def commit_in_greenlet(connection: Any, statement: _Sql) -> Rows:
 async def commit_in_one_step(connection: Any, statement: _Sql) -> Rows:
     """Like `commit_async`, but the thread of aiosqlite ends the transaction without the loop."""
     check_async(connection)
-    driver = _driver_connection(getattr(connection, "sync_connection", connection))
+    driver = driver_connection(connection)
     # aiosqlite has no public method that runs a function on its thread.
     if not hasattr(driver, "_execute") or not hasattr(driver, "_conn"):
         return await commit_async(connection, statement)
@@ -55,15 +55,9 @@ async def commit_in_one_step(connection: Any, statement: _Sql) -> Rows:
 def _commit_or_roll_back(native: Any, statement: _Sql) -> Rows:
     if native.in_transaction and getattr(native, "autocommit", None) is not False:
         # Another task has begun it on a connection that it shares with the outbox.
-        raise transaction_refusal()
+        raise refusal()
     with native:
         return rows_of(native.execute(*statement))
-
-
-def _driver_connection(connection: Any) -> Any:
-    if hasattr(connection, "dialect"):
-        return connection.connection.driver_connection
-    return connection.connection if hasattr(connection, "vendor") else connection
 
 
 def _is_busy(error: Exception) -> bool:

@@ -24,7 +24,7 @@ from contextlib import closing
 from functools import cache
 from typing import TYPE_CHECKING, Any, Self, Unpack
 
-from . import _sessions, _sharing, _uwsgi
+from . import _sessions, _uwsgi
 from ._connections import Client, Pool, Source
 from ._databases import Rows, check_blocking, dialect_of, execute, ignoring_unreadable_table
 from ._log import logger
@@ -88,9 +88,8 @@ class Outbox(BaseOutbox):
 
     A ``with`` statement starts the relay and stops it. Any number of processes may run one.
 
-    If ``connect`` returns a connection that you use, too, call :meth:`relay` between your
-    transactions, and start no relay. The outbox leaves such a connection open. It raises
-    InvalidArgumentError where it would have to commit your transaction.
+    If you use the ``StaticPool`` of ``connect``, too, call :meth:`relay` between your transactions,
+    and start no relay. The outbox raises InvalidArgumentError if it finds that it would commit one.
 
       connect: a pool of psycopg, or a function that returns a new connection each time, such as
           ``engine.connect`` of SQLAlchemy. The outbox commits and closes the connection. It returns
@@ -114,7 +113,7 @@ class Outbox(BaseOutbox):
     def _resume(self) -> None:
         """Starts the relay of this process, if its parent has called `start`."""
         if self in _started:
-            self._start()
+            self.start()
 
     def _client(self, is_background: bool = False) -> closing[Client]:
         return closing(Client(self._source, is_background))
@@ -149,22 +148,14 @@ class Outbox(BaseOutbox):
         if _sessions.is_session(connection):
             connection = self._join(_sessions.present_session(connection))
         self._follow_fork()
-        if self._thread is not None:
-            self._check_sharing(connection)
-        row_id = self._insert(connection, message)
-        if self._thread is None:
+        row_id, statement = self._table(dialect_of(connection)).insert(self._store, message)
+        with self._source.appending(connection, has_relay=self._thread is not None):
+            execute(connection, statement)
+        if thread := self._thread:
+            thread.appended.set()
+        else:
             self._check_owner(connection)
         return row_id
-
-    def _check_sharing(self, connection: Any) -> None:
-        if _sharing.has_one_connection(connection):
-            # `start` does not know the engine if a function hides it.
-            with self._client() as client:
-                client.driver()
-        while self._source.sharing.awaits_relay(connection):
-            time.sleep(SHORTEST_PAUSE)
-        self._source.sharing.note_append(connection)
-        self._source.check_relay()
 
     def _check_owner(self, connection: Any) -> None:
         """Warns once if the table belongs to another store. A relay would report that itself."""
@@ -183,13 +174,6 @@ class Outbox(BaseOutbox):
         bind = _sessions.bind_for(session, self._name, engine)
         _sessions.after_commits(session, self.wake)
         return session.connection(bind_arguments={"bind": bind})
-
-    def _insert(self, connection: Any, message: Message) -> str:
-        row_id, statement = self._table(dialect_of(connection)).insert(self._store, message)
-        execute(connection, statement)
-        if thread := self._thread:
-            thread.appended.set()
-        return row_id
 
     def relay(self) -> int:
         """Relays the committed rows on this thread, and returns their number.
@@ -231,13 +215,7 @@ class Outbox(BaseOutbox):
 
         A child of ``os.fork`` starts its own at its first append. The master of uWSGI runs no
         relay: each of its workers starts one as soon as it is forked.
-
-        Raises InvalidArgumentError for an engine with a ``StaticPool`` or an ``AssertionPool``.
         """
-        self._source.check_relay()
-        self._start()
-
-    def _start(self) -> None:
         _install_hooks()
         self._follow_fork()
         with _starting:
@@ -356,7 +334,7 @@ def _before_fork() -> None:
 def _after_fork_in_parent() -> None:
     try:
         while _interrupted:
-            _interrupted.pop()._start()
+            _interrupted.pop().start()
     finally:
         _starting.release()
 

@@ -1,220 +1,205 @@
 package io.cairnlog;
 
+import java.lang.ref.Reference;
 import java.lang.ref.WeakReference;
 import java.lang.reflect.Proxy;
 import java.sql.Connection;
 import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Statement;
+import java.util.Collection;
+import java.util.Collections;
 import java.util.List;
 import java.util.Locale;
-import javax.sql.ConnectionPoolDataSource;
+import java.util.Map;
+import java.util.WeakHashMap;
+import java.util.concurrent.ConcurrentLinkedQueue;
 import javax.sql.DataSource;
 
 /**
- * The data source of an outbox. It keeps the outbox from committing or closing a connection of the
- * program.
+ * The data source of an outbox. It keeps the outbox from ending a transaction of the program.
  *
- * <p>A connection is <em>shared</em> if the data source returns it again while it is open. The
- * outbox uses such a connection only between the program's transactions. A relay in the background
- * cannot wait for such a moment, so it refuses the connection.
+ * <p>An open transaction alone does not show whose it is, because a data source can begin one. It
+ * is the program's if the program has appended on the same physical connection, or if Spring shares
+ * that connection.
  */
 final class Database {
+  /** Inserts a row, and returns its id. */
+  interface Insert {
+    String run() throws SQLException;
+  }
+
   private static final String SINGLE_CONNECTION =
       "org.springframework.jdbc.datasource.SingleConnectionDataSource";
-  private static final String ADVICE = "give the outbox a pool, such as HikariCP";
+  private static final String SPRING_TRANSACTIONS =
+      "org.springframework.transaction.support.TransactionSynchronizationManager";
   private static final List<String> DRIVERS =
       List.of("org.sqlite.", "org.postgresql.", "org.mariadb.", "com.mysql.");
-  private static final int SQLITE_LOCKED = 6;
+
+  /** For each physical connection, the handle with which the program has last appended on it. */
+  private static final Map<Connection, Reference<Connection>> HANDLES =
+      Collections.synchronizedMap(new WeakHashMap<>());
+  /** The physical connections of running appends. Their transactions may not have begun yet. */
+  private static final Collection<Connection> APPENDING = new ConcurrentLinkedQueue<>();
 
   private final DataSource source;
-  private volatile WeakReference<Connection> ofLastAppend = new WeakReference<>(null);
-  private volatile WeakReference<Connection> ofRelay = new WeakReference<>(null);
-  private volatile boolean isCompared;
-  private volatile boolean hasShared;
-  private volatile boolean sharesWithRelay;
+  private final boolean isSingle;
+  private volatile boolean isUsed;
+  /** The physical connection that the relay in the background has, or can take at any time. */
+  private volatile Connection ofRelay;
+  /** Whether that relay has got a connection on which the program appends. */
+  private volatile boolean stopsRelay;
 
   Database(DataSource source) {
     this.source = source;
-    // The pool of a driver lends connections of the driver's own class.
-    this.isCompared = source instanceof ConnectionPoolDataSource;
+    Class<?> single = classFor(source, SINGLE_CONNECTION);
+    this.isSingle = single != null && single.isInstance(source);
   }
 
-  /** Gets a connection for a call of the program. */
-  OwnConnection connect() throws SQLException {
-    Connection connection = source.getConnection();
-    boolean isShared = isShared(connection);
-    if (isShared && hasTransaction(connection)) {
-      release(connection, true);
-      throw refusal(
-          "the outbox would commit your open transaction, because its data source returns the"
-              + " connection of that transaction: make this call after your commit or rollback, or "
-              + ADVICE);
+  /** Gets a connection for a call of the program, or for a relay in the background. */
+  OwnConnection connect(boolean isBackground) throws SQLException {
+    if (isBackground && stopsRelay) {
+      throw refusal();
     }
-    return OwnConnection.of(connection, () -> release(connection, isShared));
-  }
-
-  /** Gets a connection for a relay in the background. */
-  OwnConnection connectInBackground() throws SQLException {
-    checkRelay();
     Connection connection = source.getConnection();
-    ofRelay = new WeakReference<>(connection);
-    boolean isShared = isShared(connection);
-    // Otherwise the data source may keep one connection for each thread.
-    if (isShared && (isOfLastAppend(connection) || hasTransaction(connection))) {
-      sharesWithRelay = true;
-      release(connection, true);
-      checkRelay();
+    if (isBackground) {
+      ofRelay = physical(connection);
     }
-    return OwnConnection.of(connection, () -> release(connection, isShared));
+    boolean isBusy = isBusy(connection, isBackground);
+    OwnConnection.Release release =
+        () -> {
+          if (isBackground && !isSingle) {
+            ofRelay = null;
+          }
+          release(connection, isBusy || (isBackground && stopsRelay));
+        };
+    if (isBusy) {
+      release.run();
+      throw refusal();
+    }
+    isUsed = true;
+    return OwnConnection.of(connection, release);
   }
 
   /** Returns the name of the database's product, and leaves all transactions alone. */
   String productName() throws SQLException {
     Connection connection = source.getConnection();
-    boolean isShared = isShared(connection);
     try {
       return connection.getMetaData().getDatabaseProductName();
     } finally {
-      release(connection, isShared);
+      release(connection, isBusy(connection, false));
     }
   }
 
-  /** Takes a connection on which the program appends. */
-  void noteAppend(Connection connection) {
-    if (ofLastAppend.get() != connection) {
-      ofLastAppend = new WeakReference<>(connection);
-    }
-    if (hasShared && ofRelay.get() == connection) {
-      sharesWithRelay = true;
-    }
-  }
-
-  /** Fails before a start if a relay would have no connection of its own. */
-  void checkStart() {
-    sharesWithRelay |= isSingleConnectionOfSpring();
-    checkRelay();
-  }
-
-  /** Fails if a relay is known to have no connection of its own. */
-  void checkRelay() {
-    if (sharesWithRelay) {
-      throw refusal(
-          "a relay in the background would commit your transactions, because its data source has"
-              + " only your connection: "
-              + ADVICE
-              + ". Or do not start the relay, and call relay() after your commits");
-    }
-  }
-
-  private static CairnException refusal(String reason) {
-    return new CairnException.Failure(Status.INVALID_ARGUMENT, reason).toException();
-  }
-
-  private boolean isSingleConnectionOfSpring() {
+  /** Notes an append, and runs it. Fails if a started relay has its connection. */
+  String append(Connection connection, boolean hasRelay, Insert insert) throws SQLException {
+    Connection physical = physical(connection);
+    // This comes before the check, so that a relay that connects meanwhile sees the append.
+    APPENDING.add(physical);
     try {
-      ClassLoader loader = source.getClass().getClassLoader();
-      return source.isWrapperFor(Class.forName(SINGLE_CONNECTION, false, loader));
-    } catch (ClassNotFoundException | SQLException | RuntimeException noSuchSource) {
-      return false;
-    }
-  }
-
-  /** Closes the connection if this fails, unless it may be one of the program. */
-  private boolean isShared(Connection connection) throws SQLException {
-    try {
-      return mustCompare(connection) && isReturnedAgain(connection);
-    } catch (SQLException | RuntimeException failure) {
-      try {
-        release(connection, hasShared || isOfLastAppend(connection));
-      } catch (SQLException second) {
-        failure.addSuppressed(second);
+      HANDLES.put(physical, new WeakReference<>(connection));
+      if (hasRelay && (stopsRelay || physical == ofRelay)) {
+        stopsRelay = true;
+        throw refusal();
       }
-      throw failure;
+      return insert.run();
+    } finally {
+      APPENDING.remove(physical);
     }
   }
 
-  /** A pool could wait for its only connection. So a proxy is compared only for a reason. */
-  private boolean mustCompare(Connection connection) throws SQLException {
-    if (isOfDriver(connection)) {
-      return !isCompared || hasShared;
+  /** Whether the program is known to have a transaction on this connection. */
+  private boolean isBusy(Connection connection, boolean isBackground) {
+    Connection physical = physical(connection);
+    Reference<Connection> noted = HANDLES.get(physical);
+    Connection handle = noted == null ? null : noted.get();
+    if (handle != null && isOpen(handle)) {
+      boolean isBusy = APPENDING.contains(physical) || hasTransaction(connection);
+      if (isBusy && isBackground) {
+        stopsRelay = true;
+      }
+      return isBusy;
     }
-    // The handles of pools have classes of their own.
-    return Proxy.isProxyClass(connection.getClass())
-        && (isOfLastAppend(connection) || hasTransaction(connection));
-  }
-
-  private boolean isReturnedAgain(Connection first) throws SQLException {
-    Connection second;
-    try {
-      second = source.getConnection();
-    } catch (SQLException noSecond) {
-      isCompared = true;
-      return false;
-    }
-    boolean isSame = physical(first) == physical(second);
-    hasShared |= isSame;
-    isCompared = true;
-    if (second != first) {
-      release(second, isSame);
-    }
-    return isSame;
-  }
-
-  private boolean isOfLastAppend(Connection connection) {
-    Connection last = ofLastAppend.get();
-    try {
-      return last != null && !last.isClosed() && physical(last) == physical(connection);
-    } catch (SQLException closedMeanwhile) {
-      return false;
-    }
+    // Before its first use, a single connection can have a transaction from its set-up.
+    boolean isShared = (isSingle && isUsed) || isProxyInTransactionOfSpring(connection);
+    return isShared && hasTransaction(connection);
   }
 
   /** A proxy that shares a connection ignores {@code close}, or only counts it. */
-  private static void release(Connection connection, boolean isShared) throws SQLException {
-    if (!isShared || !isOfDriver(connection)) {
+  private void release(Connection connection, boolean isOfProgram) throws SQLException {
+    boolean isOfDriver = DRIVERS.stream().anyMatch(connection.getClass().getName()::startsWith);
+    if (!isOfDriver || !(isOfProgram || isSingle)) {
       connection.close();
     }
   }
 
-  private static boolean isOfDriver(Connection connection) {
-    return DRIVERS.stream().anyMatch(connection.getClass().getName()::startsWith);
+  private static CairnException refusal() {
+    String reason =
+        "the outbox would commit your open transaction, because its data source returns your"
+            + " connection: give the outbox a pool, such as HikariCP. Or do not start the relay,"
+            + " and call the outbox after your commit";
+    return new CairnException.Failure(Status.INVALID_ARGUMENT, reason).toException();
+  }
+
+  private static boolean isProxyInTransactionOfSpring(Connection connection) {
+    boolean isProxy = Proxy.isProxyClass(connection.getClass());
+    Class<?> manager = isProxy ? classFor(connection, SPRING_TRANSACTIONS) : null;
+    try {
+      return manager != null
+          && (Boolean) manager.getMethod("isActualTransactionActive").invoke(null);
+    } catch (ReflectiveOperationException otherVersion) {
+      return false;
+    }
+  }
+
+  /** Returns null if the class loader of an object has no such class. */
+  private static Class<?> classFor(Object object, String name) {
+    try {
+      return Class.forName(name, false, object.getClass().getClassLoader());
+    } catch (ClassNotFoundException missing) {
+      return null;
+    }
   }
 
   /** The metadata of a driver names the driver's connection, also behind a proxy of Spring. */
-  private static Connection physical(Connection connection) throws SQLException {
-    return connection.getMetaData().getConnection().unwrap(Connection.class);
+  private static Connection physical(Connection connection) {
+    try {
+      Connection inner = connection.getMetaData().getConnection().unwrap(Connection.class);
+      return inner != null ? inner : connection;
+    } catch (SQLException | RuntimeException closedOrOpaque) {
+      return connection;
+    }
+  }
+
+  private static boolean isOpen(Connection connection) {
+    try {
+      return !connection.isClosed();
+    } catch (SQLException broken) {
+      return false;
+    }
   }
 
   /** Whether a commit would end a transaction that has begun its work. JDBC has no such call. */
-  private static boolean hasTransaction(Connection connection) throws SQLException {
-    if (connection.getAutoCommit()) {
-      return false;
-    }
-    String product = connection.getMetaData().getDatabaseProductName().toLowerCase(Locale.ROOT);
-    switch (product) {
-      case "sqlite":
-        return refusesCheckpoint(connection);
-      case "postgresql":
-        return isTrue(connection, "SELECT pg_current_xact_id_if_assigned() IS NOT NULL");
-      case "mariadb":
-      case "mysql":
-        return isTrue(connection, "SELECT @@in_transaction");
-      default:
-        return false;
-    }
-  }
-
-  /** SQLite refuses it to a connection whose transaction has a lock, in each journal mode. */
-  private static boolean refusesCheckpoint(Connection connection) throws SQLException {
+  private static boolean hasTransaction(Connection connection) {
     try {
-      isTrue(connection, "PRAGMA wal_checkpoint(PASSIVE)");
-      return false;
-    } catch (SQLException failure) {
-      if (failure.getErrorCode() != SQLITE_LOCKED) {
-        throw failure;
+      if (connection.getAutoCommit()) {
+        return false;
       }
-      return true;
+      switch (connection.getMetaData().getDatabaseProductName().toLowerCase(Locale.ROOT)) {
+        case "sqlite":
+          isTrue(connection, "PRAGMA wal_checkpoint(PASSIVE)");
+          return false;
+        case "postgresql":
+          return isTrue(connection, "SELECT pg_current_xact_id_if_assigned() IS NOT NULL");
+        case "mariadb":
+        case "mysql":
+          return isTrue(connection, "SELECT @@in_transaction");
+        default:
+          return false;
+      }
+    } catch (SQLException refused) {
+      // SQLite refuses a transaction that has a lock, and PostgreSQL one that has failed.
+      return isOpen(connection);
     }
   }
 

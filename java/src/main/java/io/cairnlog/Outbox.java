@@ -22,9 +22,9 @@ import javax.sql.DataSource;
  * <p>A relay borrows a connection of the data source for each pass, and sets {@code READ COMMITTED}
  * itself.
  *
- * <p>If the data source returns a connection that you use, too, call {@link #relay} between your
- * transactions, and start no relay. The outbox leaves such a connection open. It fails with {@link
- * Status#INVALID_ARGUMENT} where it would have to commit your transaction.
+ * <p>If the data source shares one connection with you, as Spring's {@code
+ * SingleConnectionDataSource} does, call {@link #relay} between your transactions, and start no
+ * relay. The outbox fails with {@link Status#INVALID_ARGUMENT} if it would commit one of them.
  */
 public final class Outbox implements AutoCloseable {
   private final CairnStore store;
@@ -80,7 +80,7 @@ public final class Outbox implements AutoCloseable {
 
   /** Creates the tables if they are missing. */
   public void createTables() throws SQLException {
-    try (OwnConnection own = database.connect()) {
+    try (OwnConnection own = database.connect(false)) {
       for (SqlStatement statement : table(own.connection).schema()) {
         try {
           statement.run(own.connection);
@@ -103,15 +103,13 @@ public final class Outbox implements AutoCloseable {
    */
   public String append(Connection connection, Message message) throws SQLException {
     RelayThread thread = relay.get();
-    database.noteAppend(connection);
-    if (thread != null) {
-      database.checkRelay();
-    }
-    String id = table(connection).insert(store, connection, message);
+    OutboxTable known = table(connection);
+    String id =
+        database.append(connection, thread != null, () -> known.insert(store, connection, message));
     if (thread != null) {
       thread.noteAppend();
     } else {
-      table(connection).checkOwner(store, connection);
+      known.checkOwner(store, connection);
     }
     return id;
   }
@@ -132,14 +130,11 @@ public final class Outbox implements AutoCloseable {
    * Starts the relay on a daemon thread, unless it runs. It logs failures, and tries again.
    *
    * @return this outbox
-   * @throws CairnException {@link Status#INVALID_ARGUMENT} if the data source has only one
-   *     connection for all threads, as Spring's {@code SingleConnectionDataSource} has
    */
   public Outbox start() {
     if (isClosed) {
       throw NativeHandle.closed("outbox");
     }
-    database.checkStart();
     RelayThread thread = new RelayThread(store, database, this::table);
     if (relay.compareAndSet(null, thread)) {
       thread.start();
@@ -162,14 +157,14 @@ public final class Outbox implements AutoCloseable {
    * @throws CairnException {@link Status#INVALID_ARGUMENT} if the table belongs to another store
    */
   public long relay() throws SQLException {
-    try (OwnConnection own = database.connect()) {
+    try (OwnConnection own = database.connect(false)) {
       return table(own.connection).relay(store, own.connection, false, () -> Course.CONTINUE);
     }
   }
 
   /** Counts the rows of the table. */
   public OutboxMetrics metrics() throws SQLException {
-    try (OwnConnection own = database.connect()) {
+    try (OwnConnection own = database.connect(false)) {
       return table(own.connection).metrics(own.connection);
     }
   }

@@ -93,7 +93,7 @@ final class RelayThread {
         isLast = isStopping;
         long pauseMs;
         // The program may need the connection during a pause, because a pool can have only one.
-        try (OwnConnection own = database.connectInBackground()) {
+        try (OwnConnection own = database.connect(true)) {
           OutboxTable table = tables.of(own.connection);
           appended.drainPermits();
           committed.drainPermits();

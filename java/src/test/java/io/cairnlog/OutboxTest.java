@@ -63,6 +63,12 @@ class OutboxTest extends StoreTestCase {
     }
   }
 
+  private void createTables(CairnStore store) throws SQLException {
+    try (Outbox outbox = Outbox.of(store, database)) {
+      outbox.createTables();
+    }
+  }
+
   private CairnStore openJobs() {
     return CairnStore.open(directory, small().preset(Preset.JOBS).build());
   }
@@ -132,12 +138,47 @@ class OutboxTest extends StoreTestCase {
     }
   }
 
+  /** Its transaction has the write lock of SQLite. */
+  private Connection connectAndWrite() throws SQLException {
+    Connection connection = connect();
+    try (Statement statement = connection.createStatement()) {
+      statement.execute("INSERT INTO cairnlog_outbox (topic, body) VALUES ('set-up', 'row')");
+    }
+    return connection;
+  }
+
+  @Test
+  void aDataSourceMayBeginAWriteTransaction() throws SQLException {
+    AtomicInteger calls = new AtomicInteger();
+    Callable<Connection> connect =
+        () -> {
+          assertEquals(1, calls.incrementAndGet());
+          return connectAndWrite();
+        };
+    try (CairnStore store = openJobs();
+        Outbox outbox = Outbox.of(store, sourceOf(connect))) {
+      createTables(store);
+      assertEquals(1, outbox.relay());
+    }
+  }
+
+  @Test
+  void aDataSourceMayKeepAConnectionWithItsOwnTransaction() throws SQLException {
+    try (CairnStore store = openJobs()) {
+      createTables(store);
+      try (Connection kept = connectAndWrite();
+          Outbox outbox = Outbox.of(store, sourceOf(() -> kept))) {
+        assertEquals(1, outbox.relay());
+      }
+    }
+  }
+
   @Test
   void theConnectionOfTheProgramIsUsedOnlyBetweenItsTransactions() throws SQLException {
     try (CairnStore store = openJobs();
         Connection connection = connect();
         Outbox outbox = Outbox.of(store, sourceOf(() -> connection))) {
-      outbox.createTables();
+      createTables(store);
       outbox.append(connection, message("undone"));
       assertEquals(2, outbox.schema().size());
       List<Executable> calls = List.of(outbox::relay, outbox::metrics, outbox::createTables);
@@ -149,7 +190,6 @@ class OutboxTest extends StoreTestCase {
       outbox.append(connection, message("committed"));
       connection.commit();
       assertEquals(1, outbox.relay());
-      assertFalse(connection.isClosed() || connection.getAutoCommit());
     }
   }
 
@@ -158,7 +198,7 @@ class OutboxTest extends StoreTestCase {
     try (CairnStore store = openJobs();
         Connection connection = connect()) {
       try (Outbox outbox = Outbox.of(store, sourceOf(() -> connection))) {
-        outbox.createTables();
+        createTables(store);
         outbox.append(connection, message("undone"));
         outbox.start();
         eventually("no refusal", () -> refusesAppend(outbox, connection));

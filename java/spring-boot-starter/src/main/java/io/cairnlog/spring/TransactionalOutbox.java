@@ -15,6 +15,7 @@ import java.util.Optional;
 import javax.sql.DataSource;
 import org.springframework.jdbc.UncategorizedSQLException;
 import org.springframework.jdbc.datasource.ConnectionHolder;
+import org.springframework.jdbc.datasource.SingleConnectionDataSource;
 import org.springframework.jdbc.datasource.TransactionAwareDataSourceProxy;
 import org.springframework.jdbc.datasource.lookup.AbstractRoutingDataSource;
 import org.springframework.jdbc.support.SQLExceptionSubclassTranslator;
@@ -53,6 +54,11 @@ final class TransactionalOutbox implements AutoCloseable {
     this.table = settings.table();
     this.outbox = Outbox.of(store, database, table);
     try {
+      if (database.isWrapperFor(SingleConnectionDataSource.class)) {
+        throw new SQLException(
+            "its relay would commit your transactions, because the data source has only one"
+                + " connection: give the outbox a pool, such as HikariCP");
+      }
       if (settings.createTables()) {
         outbox.createTables();
       }
