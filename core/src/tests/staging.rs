@@ -132,6 +132,21 @@ fn an_idle_store_writes_zeros_for_its_next_burst() {
     assert!(bodies(&scene.open().unwrap()) == expected);
 }
 
+#[test]
+fn an_idle_store_stops_after_a_failed_write_of_zeros() {
+    let scene = with_large_files();
+    let store = scene.open().unwrap();
+    let gate = scene.disk.hold(Call::WriteZeros, "commitlog", Hits::First);
+    scene.disk.fail(Call::WriteZeros, "commitlog", Hits::From(1), libc::ENOSPC);
+    append_burst(&store);
+    gate.wait_for_call();
+    gate.open();
+    // A store that continued would try many more pieces in this time.
+    std::thread::sleep(Duration::from_millis(100));
+    assert_eq!(writes_of_zeros(&scene), 1);
+    store.append(&Message::new("t", b"later")).unwrap();
+}
+
 /// The system may report the failed write of a record to this sync, and to no later one.
 #[test]
 fn a_failed_sync_of_zeros_fences_the_store() {

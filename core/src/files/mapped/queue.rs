@@ -529,12 +529,13 @@ impl MappedFileQueue {
 
     /// Writes zeros into a file ahead of the published position, in pieces. Skips bytes that were
     /// published in the meantime. During each piece, no thread commits or stores into the mapping.
-    pub(crate) fn write_zeros(&self, file: &MappedFile, range: Range<u64>) {
+    /// Returns false if a write has failed.
+    pub(crate) fn write_zeros(&self, file: &MappedFile, range: Range<u64>) -> bool {
         let mut from = range.start;
         while from < range.end {
             let no_commit = self.commit_lock.lock();
             if no_commit.is_some() {
-                return;
+                return false;
             }
             from = from.max(self.published()).max(file.start());
             debug_assert!(self.committed.get() <= from, "committed bytes never change");
@@ -542,10 +543,11 @@ impl MappedFileQueue {
             if let Err(error) = file.write_zeros(from, length) {
                 // Appends continue without the zeros. If the file has a fault, they will report it.
                 tracing::warn!(%error, "no zeros can be written ahead of the log's end");
-                return;
+                return false;
             }
             from += length.max(1);
         }
+        true
     }
 
     /// Stops other writes to the files until the guard is dropped. A thread that stores into the

@@ -54,6 +54,8 @@ struct NextRun {
     callers: ExpectedCallers,
     async_appends: GroupDelay,
     zeros: ZerosAhead,
+    /// When the last run that had a group has ended.
+    last_group_end: Instant,
 }
 
 /// Decides when a run begins if appends are in flight without a thread that waits for each.
@@ -114,6 +116,7 @@ impl GroupCommit {
             callers: ExpectedCallers::default(),
             async_appends: GroupDelay::default(),
             zeros: ZerosAhead::new(context.queue.published()),
+            last_group_end: Instant::now(),
         };
         Self {
             context,
@@ -151,14 +154,15 @@ impl GroupCommit {
             && !signal.is_stopped()
         {
             let mut next = self.running.lock();
+            next.zeros.note_pause(log_end);
             let has_synced = self.file_for_zeros().is_some_and(|file| {
                 next.zeros.for_idle_time(log_end, file.reserved_end()).is_some_and(|zeros| {
-                    queue.write_zeros(&file, zeros);
                     let sync = || file.sync(log_end..log_end).map(|()| true);
-                    self.context.guarded(sync).is_ok()
+                    queue.write_zeros(&file, zeros) && self.context.guarded(sync).is_ok()
                 })
             });
             if !has_synced {
+                next.zeros.stop_preparing();
                 return self.awaits_idle_time.store(false, Ordering::Relaxed);
             }
         }
@@ -239,6 +243,9 @@ impl GroupCommit {
         let durable = queue.durable().get();
         let group = self.requests.groups.take();
         let wanted = if cfg!(debug_assertions) { queue.published() } else { 0 };
+        if begin.saturating_duration_since(next.last_group_end) >= IDLE_AFTER {
+            next.zeros.note_pause(durable);
+        }
         self.write_zeros_with(durable..queue.published().max(durable), &mut next.zeros);
         let result = self.context.force();
         debug_assert!(
@@ -247,6 +254,9 @@ impl GroupCommit {
         );
         let end = Instant::now();
         let took = end - begin;
+        if queue.durable().get() > durable {
+            next.last_group_end = end;
+        }
         self.fast.store(took <= FAST_SYNC, Ordering::Relaxed);
         next.async_appends.note(queue.published() - durable, took);
         // A run without callers, or without anything to sync, says nothing about the next one.

@@ -35,19 +35,46 @@ pub(super) struct ZerosAhead {
     opened_at: u64,
     /// Zeros are written up to here.
     end: u64,
-    burst_start: u64,
+    /// The bytes that were appended since the last pause.
+    burst_bytes: u64,
     /// The sizes of the last bursts, the newest one first.
     bursts: [u64; BURSTS],
+    /// An idle store writes zeros up to here. Only the end of a burst moves it, because otherwise
+    /// each later byte would be written twice.
+    wanted_end: u64,
 }
 
 impl ZerosAhead {
     pub(super) fn new(log_end: u64) -> Self {
-        Self { opened_at: log_end, end: log_end, burst_start: log_end, bursts: [0; BURSTS] }
+        Self {
+            opened_at: log_end,
+            end: log_end,
+            burst_bytes: 0,
+            bursts: [0; BURSTS],
+            wanted_end: 0,
+        }
+    }
+
+    /// Notes that the log has not grown for [`IDLE_AFTER`], and ends at `log_end`.
+    pub(super) fn note_pause(&mut self, log_end: u64) {
+        let ended = std::mem::take(&mut self.burst_bytes);
+        if ended >= LEAST_BURST_BYTES {
+            self.bursts.rotate_right(1);
+            self.bursts[0] = ended;
+            let largest = self.bursts.into_iter().fold(0, u64::max).min(MAX_BURST_BYTES);
+            self.wanted_end = (log_end + largest).next_multiple_of(IDLE_PIECE_BYTES);
+        }
+    }
+
+    /// Lets an idle store write no more zeros until its next burst has ended.
+    pub(super) fn stop_preparing(&mut self) {
+        self.wanted_end = 0;
     }
 
     /// The zeros that the sync of this group also writes. Space is reserved up to `limit`.
     pub(super) fn for_group(&mut self, group: Range<u64>, limit: u64) -> Option<Range<u64>> {
         let group_bytes = group.end - group.start;
+        self.burst_bytes += group_bytes;
         let next_group_fits = group.end + group_bytes <= self.end;
         if next_group_fits || !(1..LARGE_GROUP_BYTES).contains(&group_bytes) {
             return None;
@@ -59,27 +86,12 @@ impl ZerosAhead {
 
     /// Whether a burst will have ended, or zeros will be due, if the log stops at `log_end`.
     pub(super) fn needs_idle_time(&self, log_end: u64) -> bool {
-        log_end.saturating_sub(self.burst_start) >= LEAST_BURST_BYTES
-            || self.end < self.wanted_end(log_end)
+        self.burst_bytes >= LEAST_BURST_BYTES || self.end.max(log_end) < self.wanted_end
     }
 
     /// The next zeros that an idle store writes and syncs. Space is reserved up to `limit`.
     pub(super) fn for_idle_time(&mut self, log_end: u64, limit: u64) -> Option<Range<u64>> {
-        let ended = log_end.saturating_sub(std::mem::replace(&mut self.burst_start, log_end));
-        if ended >= LEAST_BURST_BYTES {
-            self.bursts.rotate_right(1);
-            self.bursts[0] = ended;
-        }
-        self.take(log_end, IDLE_PIECE_BYTES, limit.min(self.wanted_end(log_end)))
-    }
-
-    /// 0 if the bursts are small.
-    fn wanted_end(&self, log_end: u64) -> u64 {
-        let present = log_end.saturating_sub(self.burst_start);
-        match self.bursts.into_iter().fold(present, u64::max) {
-            ..LEAST_BURST_BYTES => 0,
-            largest => (log_end + largest.min(MAX_BURST_BYTES)).next_multiple_of(IDLE_PIECE_BYTES),
-        }
+        self.take(log_end, IDLE_PIECE_BYTES, limit.min(self.wanted_end))
     }
 
     fn take(&mut self, log_end: u64, bytes: u64, limit: u64) -> Option<Range<u64>> {
@@ -118,6 +130,7 @@ mod tests {
 
         /// Returns how many zeros are ahead after a pause.
         fn pause(&mut self) -> u64 {
+            self.zeros.note_pause(self.end);
             while self.zeros.needs_idle_time(self.end)
                 && let Some(piece) = self.zeros.for_idle_time(self.end, self.reserved_end)
             {
@@ -149,6 +162,25 @@ mod tests {
         let mut log = Log::new();
         log.append(3 * MIB, 4096);
         assert!(!log.zeros.needs_idle_time(log.end));
+    }
+
+    #[test]
+    fn appends_with_pauses_do_not_add_up_to_a_burst() {
+        let mut log = Log::new();
+        for _ in 0..20 {
+            log.append(MIB, MIB);
+            assert_eq!(log.pause(), 0);
+        }
+    }
+
+    #[test]
+    fn only_a_burst_is_followed_by_new_zeros() {
+        let mut log = Log::new();
+        log.append(8 * MIB, MIB);
+        for left in (1..=8).rev().chain([0, 0]) {
+            assert_eq!(log.pause(), left * MIB);
+            log.append(MIB, MIB);
+        }
     }
 
     #[test]
