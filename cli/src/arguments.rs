@@ -549,6 +549,8 @@ pub(crate) struct Bench {
     #[arg(long, value_name = "N", default_value_t = 5.0, value_parser = parse_seconds)]
     pub(crate) seconds: f64,
     /// Append in bursts of so many bytes, for example 20M, with pauses that are not measured
+    ///
+    /// A burst has at most 192M. The measurement ends after --seconds, or after 10 bursts.
     #[arg(long, value_name = "N", value_parser = parse_size)]
     pub(crate) burst: Option<usize>,
     /// Measure a baseline of the machine, too

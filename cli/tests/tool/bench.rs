@@ -91,6 +91,11 @@ fn bursts_are_whole_and_have_both_baselines() {
 }
 
 #[test]
+fn a_burst_that_is_too_large_is_refused() {
+    assert_fails(&run(&["bench", "--burst", "500M"]), 2, &["at most 192M"]);
+}
+
+#[test]
 fn many_in_flight_share_syncs() {
     let result = bench(&["--mode", "sync", "--threads", "2", "--inflight", "32", "--size", "100"]);
     assert_sound(&result);

@@ -140,7 +140,7 @@ fn copy(memory: &mut [u8], next: &mut usize, record: &[u8], body_bytes: usize, t
         }
         *next = end;
         messages += 1;
-        if messages % COPIES_PER_LOOK == 0 && Instant::now() >= turn.until {
+        if messages % COPIES_PER_LOOK == 0 && turn.is_over(Instant::now()) {
             break;
         }
     }

@@ -128,7 +128,7 @@ impl Lane {
             let now = Instant::now();
             self.latencies.record(now - before);
             before = now;
-            if now >= turn.until {
+            if turn.is_over(now) {
                 break;
             }
         }
@@ -151,7 +151,7 @@ impl Lane {
                 }
             };
             let now = Instant::now();
-            if now >= turn.until {
+            if turn.is_over(now) {
                 free.push(token);
                 break;
             }

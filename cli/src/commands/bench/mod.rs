@@ -32,8 +32,10 @@ use crate::sys::interrupt;
 /// The longest time of a turn.
 const TURN: Duration = Duration::from_millis(200);
 const DURABLE_TURN: Duration = Duration::from_secs(1);
-/// The time of a burst is limited only so that Ctrl-C works.
-const LONGEST_BURST: Duration = Duration::from_secs(10);
+/// A burst ends after its bytes, and never at a time.
+const NO_LIMIT: Duration = Duration::from_secs(86_400);
+/// The pauses are not measured, so small bursts would take hours without this limit.
+const MAX_BURSTS: usize = 10;
 const PAUSE_AFTER_BURST: Duration = Duration::from_millis(500);
 /// The most bytes that a turn writes, over all threads.
 const TURN_BYTES: u64 = 192 << 20;
@@ -65,7 +67,7 @@ impl Rate {
 /// When a turn ends: at a time, or after this many messages of each thread.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Turn {
-    pub(crate) until: Instant,
+    until: Instant,
     pub(crate) messages: u64,
 }
 
@@ -73,12 +75,17 @@ impl Turn {
     /// A turn that begins now. Unless it is a burst, it takes at most the time that is `left`.
     fn begin(command: &Bench, left: Duration) -> Self {
         let (time, bytes) = match (command.burst, command.mode) {
-            (Some(bytes), _) => (LONGEST_BURST, TURN_BYTES.min(bytes as u64)),
+            (Some(bytes), _) => (NO_LIMIT, bytes as u64),
             (None, Flush::Sync) => (DURABLE_TURN.min(left), TURN_BYTES),
             (None, Flush::Async) => (TURN.min(left), TURN_BYTES),
         };
         let each = u64::from(command.threads) * (command.size as u64 + 128);
         Self { until: Instant::now() + time, messages: (bytes / each).max(1) }
+    }
+
+    /// Whether the time is over, or the user has pressed Ctrl-C.
+    pub(crate) fn is_over(self, now: Instant) -> bool {
+        now >= self.until || interrupt::interrupted()
     }
 }
 
@@ -91,6 +98,9 @@ fn pause_after_burst(command: &Bench) {
 pub(crate) fn run(command: &Bench, options: StoreOptions) -> Outcome {
     if command.growing_floor && matches!(command.mode, Flush::Async) {
         return Err(Failure::Usage("--growing-floor needs --mode sync".to_owned()));
+    }
+    if command.burst.is_some_and(|bytes| bytes as u64 > TURN_BYTES) {
+        return Err(Failure::Usage(format!("--burst can be at most {}M", TURN_BYTES >> 20)));
     }
     let directory = WorkDirectory::make(command.dir.as_deref())?;
     let measured = measure(command, options, &directory.path);
@@ -159,7 +169,7 @@ impl Stores<'_> {
             self.record_bytes = load.record_bytes();
             if self.command.burst.is_some() {
                 // The first burst is a warm-up.
-                load.turn(Turn::begin(self.command, LONGEST_BURST), &mut Latencies::new()?)?;
+                load.turn(Turn::begin(self.command, NO_LIMIT), &mut Latencies::new()?)?;
             }
             self.current = Some((store, load));
             std::thread::sleep(if self.command.burst.is_some() {
@@ -286,9 +296,11 @@ fn turns(
 ) -> Result<Rate, Failure> {
     let limit = Duration::from_secs_f64(command.seconds);
     let mut rate = Rate::default();
-    while rate.elapsed < limit {
-        interrupt::check()?;
+    let mut turns_left = if command.burst.is_some() { MAX_BURSTS } else { usize::MAX };
+    while rate.elapsed < limit && turns_left > 0 {
         rate.add(take(limit - rate.elapsed)?);
+        interrupt::check()?;
+        turns_left -= 1;
         pause_after_burst(command);
         bar.tick();
     }

@@ -102,7 +102,7 @@ impl SyncedFloor {
         while writes < turn.messages {
             self.log.write_and_sync(records)?;
             writes += 1;
-            if Instant::now() >= turn.until {
+            if turn.is_over(Instant::now()) {
                 break;
             }
         }
@@ -159,7 +159,7 @@ impl Shared {
         let mut writes = 0;
         while writes < turn.messages && *self.join_group(records).wait() {
             writes += 1;
-            if Instant::now() >= turn.until {
+            if turn.is_over(Instant::now()) {
                 break;
             }
         }
