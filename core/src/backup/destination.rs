@@ -26,7 +26,7 @@ use crate::log::commit_log::{LogItem, Walk, find_record, open_listed, paths_of};
 use crate::options::StoreOptions;
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::runtime::paths;
-use crate::sys::disk::{Disk, IfExists, OsDisk};
+use crate::sys::disk::{Disk, IfExists, OsDisk, missing_directories};
 use crate::sys::{exchange, give_owner_of};
 use crate::types::names::{
     BACKUP_SOURCE_FILE, BACKUP_UNFINISHED_DIRECTORY as UNFINISHED, JOB_TABLE_DIRECTORY,
@@ -93,9 +93,11 @@ impl Destination {
         checkpoint::check_format(&path)?;
         match fs::read_dir(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
+                let missing = missing_directories(&path);
                 OsDisk.create_directory(&path).or_fail("cannot create", &path)?;
                 share(store, &path);
-                OsDisk.sync_parent(&path).or_fail("cannot sync", &path)?;
+                let synced = missing.iter().try_for_each(|one| OsDisk.sync_parent(one));
+                synced.or_fail("cannot sync", &path)?;
             }
             Err(error) if error.kind() == io::ErrorKind::NotADirectory => {
                 return refused("a backup needs a directory, and this is a file".to_owned());

@@ -58,7 +58,7 @@ use crate::runtime::fence::Fence;
 use crate::runtime::metrics::Recorder;
 use crate::runtime::paths;
 use crate::runtime::progress::Reporter;
-use crate::sys::disk::{Access, Disk, Entry, OsDisk};
+use crate::sys::disk::{Access, Disk, Entry, OsDisk, missing_directories};
 use crate::sys::{FINDS_HOLES, boot_time_s, guard};
 use crate::types::names::CHECKPOINT_FILE;
 use crate::types::offset::host::own_host;
@@ -412,16 +412,16 @@ fn make_directories(
         if !options.create_if_missing {
             return Err(not_found(path));
         }
-        let missing = directory.ancestors().take_while(|above| !above.exists());
-        let missing: Vec<_> = missing.map(Path::to_owned).collect();
-        made.directories.extend(missing.into_iter().rev());
+        let missing = missing_directories(directory);
+        made.directories.extend(missing.iter().rev().map(|one| one.to_path_buf()));
         let is_inside = directory != path && directory.starts_with(path);
         let created = if is_inside {
             disk.create_inside(directory)
         } else {
             disk.create_directory(directory)
         };
-        created.and_then(|()| disk.sync_parent(directory)).or_fail("cannot create", directory)?;
+        let sync = |()| missing.iter().try_for_each(|one| disk.sync_parent(one));
+        created.and_then(sync).or_fail("cannot create", directory)?;
     }
     Ok(())
 }

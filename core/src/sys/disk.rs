@@ -344,6 +344,14 @@ impl dyn DiskFile + '_ {
     }
 }
 
+/// A directory that is to be created, and then its parents that do not exist yet. Each is durable
+/// only after [`Disk::sync_parent`].
+pub(crate) fn missing_directories(directory: &Path) -> Vec<&Path> {
+    let is_missing = |parent: &&Path| !parent.as_os_str().is_empty() && !parent.exists();
+    let parents = directory.ancestors().skip(1).take_while(is_missing);
+    std::iter::once(directory).chain(parents).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -420,3 +420,14 @@ fn an_asynchronous_flush_syncs_what_is_to_be_durable_and_nothing_else() {
     assert_eq!(positions, expected);
     store.close().unwrap();
 }
+
+#[test]
+fn each_new_directory_above_a_store_is_durable() {
+    let scene = Scene::new(FlushMode::Sync);
+    let path = scene.path().join("a/b/store");
+    let _store = crate::Store::open_in(&path, &scene.options, &scene.environment()).unwrap();
+    let synced = scene.disk.calls(Call::SyncDirectory, "");
+    for parent in path.ancestors().skip(1).take(3) {
+        assert!(synced.iter().any(|it| it == parent), "{parent:?} is not in {synced:?}");
+    }
+}
