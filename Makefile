@@ -424,24 +424,26 @@ fmt:
 	$(CARGO) fmt --manifest-path core/examples/outbox/Cargo.toml
 	$(CARGO) fmt --manifest-path tests/fuzz/Cargo.toml --all
 
-# Writes the lists of options, statuses and read outcomes in all languages, and Native.java. They
-# come from core/src/options/mod.rs, core/src/delivery/group/options.rs, core/src/types/status.rs
-# and java/native/src/natives.rs.
+# Runs tests that write their files. With the packages of .cargo/config.toml, they share its build.
+bless = BLESS=1 $(CARGO) test $(all) --exclude cairnlog-bench --exclude cairnlog-test-soak
+
+# Writes the plain calls and the lists of options, statuses and read outcomes in all languages,
+# Native.java, and the manual's lists of options, statuses and metrics.
 generated:
 	$(PYTHON) tools/bindings/generate.py
 	$(MAKE) header
-	BLESS=1 $(CARGO) test $(all) --test library generated::
-	BLESS=1 $(CARGO) test $(all) --lib natives::generated
+	$(bless) --test library generated::
+	$(bless) --lib natives::generated
 	$(MAKE) abi python-package
 	target/venv/bin/python tools/bindings/stub.py
 
 # Writes include/cairnlog.h from the sources of the C ABI.
 header:
-	BLESS=1 $(CARGO) test $(all) --test library header::
+	$(bless) --test library header::
 
 # Writes the lists of symbols and struct layouts that later versions must keep.
 abi: programs
-	BLESS=1 $(CARGO) test $(all) --test library abi::
+	$(bless) --test library abi::
 
 # Writes the present numbers of instructions and sizes to bench/counts.json.
 counts-bless: counted

@@ -45,7 +45,10 @@ def comment(parts: list[str], margin: str) -> str:
 
 def fitting(*layouts: str) -> str:
     """The first layout whose lines are short enough."""
-    return next(it for it in layouts if all(len(line) <= COLUMNS for line in it.splitlines()))
+    for layout in layouts:
+        if all(len(line) <= COLUMNS for line in layout.splitlines()):
+            return layout
+    raise ValueError(f"no layout of this code is short enough: {layouts[0]}")
 
 
 def rust(about: str, code: str) -> str:

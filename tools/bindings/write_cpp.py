@@ -19,7 +19,7 @@ def write(files: Files) -> None:
     listed = [it for it in RECORDS if it.c_list]
     elements = [it.value.element for one in listed for it in one.fields if it.value.element]
     nested = [it.record for it in elements if it.record]
-    pages = [it.record for it in values if it.record and it.listed]
+    pages = list({it.record.name: it.record for it in values if it.record and it.listed}.values())
     structs = "\n".join(map(copied_struct, nested + listed + pages))
     copies = "\n".join([*map(struct_copy, nested), LIST_PARTS, *map(list_copy, listed)])
     code = f"\n{structs}\nnamespace detail {{\n\n{copies}\n}} // namespace detail\n\n"
@@ -142,5 +142,6 @@ def cpp_method(call: Call) -> str:
     next_line = f",\n{' ' * len(start)}"
     breaks = range(len(declared) - 1, 0, -1)
     broken = [f"{', '.join(declared[:at])}{next_line}{', '.join(declared[at:])}" for at in breaks]
-    head = fitting(*(f"{start}{it}{end}" for it in [", ".join(declared), *broken]))
+    layouts = [", ".join(declared), *broken, next_line.join(declared)]
+    head = fitting(*(f"{start}{it}{end}" for it in layouts))
     return f"{comment(doc, '    // ')}{head}{body}    }}\n"

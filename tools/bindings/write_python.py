@@ -15,6 +15,7 @@ from table import CALLS
 
 STUB = "python/cairnlog/_native.pyi"
 EXCEPTIONS = {
+    "UNSUPPORTED": "UnsupportedError",
     "INVALID_ARGUMENT": "InvalidArgumentError",
     "NO_SUCH_TRANSACTION": "TransactionError",
     "OFFSET_OUT_OF_RANGE": "OffsetError",
@@ -134,12 +135,14 @@ def method(call: Call) -> str:
 
 
 def method_stub(call: Call) -> str:
-    arguments = (with_default(f"{it.name}: {it.python}", it, " = ") for it in call.arguments)
+    arguments = [with_default(f"{it.name}: {it.python}", it, " = ") for it in call.arguments]
     declared = ", ".join(["self", *arguments])
+    one_per_line = "".join(f"        {it},\n" for it in ["self", *arguments])
     result = call.result.python if call.result else "None"
     head = fitting(
         f"    def {call.name}({declared}) -> {result}:\n",
         f"    def {call.name}(\n        {declared}\n    ) -> {result}:\n",
+        f"    def {call.name}(\n{one_per_line}    ) -> {result}:\n",
     )
     decorator = "    @property\n" if call.is_python_property else ""
     return decorator + head + docstring("\n\n".join(help_of(call)), 8) + "\n"
