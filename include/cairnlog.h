@@ -2997,6 +2997,26 @@ cairn_status cairn_store_job_page(const struct cairn_store *store,
                                   struct cairn_job_list **out_list,
                                   struct cairn_error **out_error);
 
+// Lists only those jobs that have a key among their keys. Otherwise this is
+// `cairn_store_job_page`. A page also ends when it has passed 10,000 jobs with other keys.
+//
+// `state` is ready, running, scheduled, retrying or dead. `key` is one key, without spaces.
+// `cursor` is that of the page before, or empty for the first page. `limit` is how many jobs to
+// return at most, from 1 to 10,000. The state is a `cairn_job_set`. Free the list with
+// `cairn_job_list_free`. The store can be open for reading only. Gives
+// `CAIRN_STATUS_INVALID_ARGUMENT` if the key, the limit or the cursor is wrong. Gives
+// `CAIRN_STATUS_UNSUPPORTED` if the leader of the store has a version before 0.4.0.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_job_page_with_key(const struct cairn_store *store,
+                                           struct cairn_str group,
+                                           struct cairn_str topic,
+                                           int32_t state,
+                                           struct cairn_str key,
+                                           struct cairn_str cursor,
+                                           uint32_t limit,
+                                           struct cairn_job_list **out_list,
+                                           struct cairn_error **out_error);
+
 // Looks up a job in a group, with its errors, and with the process that runs it.
 //
 // An orderly job has no retry that could store its errors. So until it is dead, only the process
@@ -3111,6 +3131,22 @@ cairn_status cairn_store_retry_jobs(struct cairn_store *store,
                                     uint64_t *out_count,
                                     struct cairn_error **out_error);
 
+// Makes only those waiting jobs ready that have a key among their keys, such as the dead letters
+// of one customer. Otherwise this is `cairn_store_retry_jobs`.
+//
+// `state` is dead, retrying or scheduled. `key` is one key, without spaces. The state is a
+// `cairn_job_set`. `*out_count` is how many there were. The pointer can be NULL. Gives
+// `CAIRN_STATUS_INVALID_ARGUMENT` if the key or the state is wrong. Gives
+// `CAIRN_STATUS_UNSUPPORTED` if the leader of the store has a version before 0.4.0.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_retry_jobs_with_key(struct cairn_store *store,
+                                             struct cairn_str group,
+                                             struct cairn_str topic,
+                                             int32_t state,
+                                             struct cairn_str key,
+                                             uint64_t *out_count,
+                                             struct cairn_error **out_error);
+
 // Deletes some of the jobs that a group has in a topic, durably. Series stay, and other groups
 // keep their jobs.
 //
@@ -3128,6 +3164,22 @@ cairn_status cairn_store_delete_jobs(struct cairn_store *store,
                                      int32_t state,
                                      uint64_t *out_count,
                                      struct cairn_error **out_error);
+
+// Deletes only those jobs that have a key among their keys. Otherwise this is
+// `cairn_store_delete_jobs`. The call reads each job in the state.
+//
+// `state` is ready, scheduled, retrying or dead. `key` is one key, without spaces. The state is a
+// `cairn_job_set`. `*out_count` is how many there were. The pointer can be NULL. Gives
+// `CAIRN_STATUS_INVALID_ARGUMENT` if the key or the state is wrong. Gives
+// `CAIRN_STATUS_UNSUPPORTED` if the leader of the store has a version before 0.4.0.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_delete_jobs_with_key(struct cairn_store *store,
+                                              struct cairn_str group,
+                                              struct cairn_str topic,
+                                              int32_t state,
+                                              struct cairn_str key,
+                                              uint64_t *out_count,
+                                              struct cairn_error **out_error);
 
 // Cancels a job in all groups, also if it is running. Nothing interrupts its worker, which can ask
 // its delivery whether it is cancelled. The job is neither retried nor redelivered. It ends as

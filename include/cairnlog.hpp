@@ -1441,6 +1441,28 @@ public:
         return {detail::copy(list), detail::unless_empty(cairn_job_list_cursor(list.get()))};
     }
 
+    // Lists only those jobs that have a key among their keys. Otherwise this is job_page. A page
+    // also ends when it has passed 10,000 jobs with other keys.
+    //
+    // state is ready, running, scheduled, retrying or dead. key is one key, without spaces. cursor
+    // is that of the page before, or empty for the first page. limit is how many jobs to return at
+    // most, from 1 to 10,000. Fails with CAIRN_STATUS_INVALID_ARGUMENT if the key, the limit or the
+    // cursor is wrong. Fails with CAIRN_STATUS_UNSUPPORTED if the leader of the store has a version
+    // before 0.4.0.
+    JobPage job_page_with_key(std::string_view group,
+                              std::string_view topic,
+                              cairn_job_set state,
+                              std::string_view key,
+                              std::string_view cursor = {},
+                              std::uint32_t limit = 100) const {
+        const std::shared_ptr<cairn_job_list> list(
+            detail::ask<cairn_job_list *>(cairn_store_job_page_with_key, get(), detail::text(group),
+                                          detail::text(topic), state, detail::text(key),
+                                          detail::text(cursor), limit),
+            cairn_job_list_free);
+        return {detail::copy(list), detail::unless_empty(cairn_job_list_cursor(list.get()))};
+    }
+
     // Looks up a job in a group, with its errors, and with the process that runs it.
     //
     // An orderly job has no retry that could store its errors. So until it is dead, only the
@@ -1537,6 +1559,19 @@ public:
                                           detail::text(topic), state);
     }
 
+    // Makes only those waiting jobs ready that have a key among their keys, such as the dead
+    // letters of one customer. Otherwise this is retry_jobs.
+    //
+    // state is dead, retrying or scheduled. key is one key, without spaces. Returns how many there
+    // were. Fails with CAIRN_STATUS_INVALID_ARGUMENT if the key or the state is wrong. Fails with
+    // CAIRN_STATUS_UNSUPPORTED if the leader of the store has a version before 0.4.0.
+    std::uint64_t retry_jobs_with_key(std::string_view group, std::string_view topic,
+                                      cairn_job_set state, std::string_view key) {
+        return detail::ask<std::uint64_t>(cairn_store_retry_jobs_with_key, get(),
+                                          detail::text(group), detail::text(topic), state,
+                                          detail::text(key));
+    }
+
     // Deletes some of the jobs that a group has in a topic, durably. Series stay, and other groups
     // keep their jobs.
     //
@@ -1549,6 +1584,19 @@ public:
     std::uint64_t delete_jobs(std::string_view group, std::string_view topic, cairn_job_set state) {
         return detail::ask<std::uint64_t>(cairn_store_delete_jobs, get(), detail::text(group),
                                           detail::text(topic), state);
+    }
+
+    // Deletes only those jobs that have a key among their keys. Otherwise this is delete_jobs. The
+    // call reads each job in the state.
+    //
+    // state is ready, scheduled, retrying or dead. key is one key, without spaces. Returns how many
+    // there were. Fails with CAIRN_STATUS_INVALID_ARGUMENT if the key or the state is wrong. Fails
+    // with CAIRN_STATUS_UNSUPPORTED if the leader of the store has a version before 0.4.0.
+    std::uint64_t delete_jobs_with_key(std::string_view group, std::string_view topic,
+                                       cairn_job_set state, std::string_view key) {
+        return detail::ask<std::uint64_t>(cairn_store_delete_jobs_with_key, get(),
+                                          detail::text(group), detail::text(topic), state,
+                                          detail::text(key));
     }
 
     // Cancels a job in all groups, also if it is running. Nothing interrupts its worker, which can

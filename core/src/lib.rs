@@ -123,14 +123,14 @@ pub use delivery::delay::check_local_time_zone;
 pub use delivery::delay::{DelayQuery, DelayedMessage, DelayedMessages, Schedule};
 pub use delivery::filter::Filter;
 #[doc(hidden)]
-pub use delivery::group::backlog::{FilterBacklog, GroupFilter};
+pub use delivery::group::backlog::{FilterBacklog, GroupFilter, is_of_program};
 pub use delivery::group::{
     ConsumeMode, ConsumeOrder, ConsumeStatus, Consumer, ConsumerOptions, ConsumerWait, Delivery,
     GroupProgress, JobInfo, JobPage, ListenerState, MessageListener, Polled, PushConsumer,
     PushOptions, Rate, StartFrom,
 };
 #[doc(hidden)]
-pub use delivery::group::{ListenerLoop, OverdueCall};
+pub use delivery::group::{ListenerLoop, OverdueCall, errors_of};
 pub use delivery::read::{AsyncTail, QueueBatch, ReadRequest, Tail, TimeBoundary, WaitFuture};
 pub use delivery::transaction::{
     Transaction, TransactionAnswer, TransactionCheck, TransactionChecker,
@@ -171,6 +171,8 @@ pub use replication::{BrokerSettings, HiddenProgress};
 pub use replication::{ReplicationPeer, ReplicationStatus};
 pub use retention::RemovedFiles;
 pub use runtime::error::{Error, Result};
+#[doc(hidden)]
+pub use runtime::metrics::JobsInMinute;
 pub use runtime::metrics::{Histogram, Metrics, OutboxMetrics};
 pub use runtime::progress::RecoveryProgress;
 #[doc(hidden)]

@@ -223,6 +223,43 @@ pub unsafe extern "C" fn cairn_store_job_page(
     })
 }
 
+/// Lists only those jobs that have a key among their keys. Otherwise this is
+/// `cairn_store_job_page`. A page also ends when it has passed 10,000 jobs with other keys.
+///
+/// `state` is ready, running, scheduled, retrying or dead. `key` is one key, without spaces.
+/// `cursor` is that of the page before, or empty for the first page. `limit` is how many jobs to
+/// return at most, from 1 to 10,000. The state is a `cairn_job_set`. Free the list with
+/// `cairn_job_list_free`. The store can be open for reading only. Gives
+/// `CAIRN_STATUS_INVALID_ARGUMENT` if the key, the limit or the cursor is wrong. Gives
+/// `CAIRN_STATUS_UNSUPPORTED` if the leader of the store has a version before 0.4.0.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_store_job_page_with_key(
+    store: *const cairn_store,
+    group: cairn_str,
+    topic: cairn_str,
+    state: i32,
+    key: cairn_str,
+    cursor: cairn_str,
+    limit: u32,
+    out_list: *mut *mut cairn_job_list,
+    out_error: *mut *mut cairn_error,
+) -> cairn_status {
+    boundary!(out_error, {
+        let out_list = require!(out out_list).clear();
+        let store = require!(store);
+        let group = text!(group, GroupIllegal);
+        let topic = text!(topic, TopicIllegal);
+        let state = job_set(state)?;
+        let key = text!(key, InvalidArgument);
+        let cursor = text!(optional cursor, InvalidArgument);
+        let _inside = store.fence.enter();
+        let result = store.opened.job_page_with_key(group, topic, state, key, cursor, limit)?;
+        out_list.give(cairn_job_list { items: result.jobs, cursor: result.cursor });
+        Ok(())
+    })
+}
+
 /// Looks up a job in a group, with its errors, and with the process that runs it.
 ///
 /// An orderly job has no retry that could store its errors. So until it is dead, only the process
@@ -455,6 +492,38 @@ pub unsafe extern "C" fn cairn_store_retry_jobs(
     })
 }
 
+/// Makes only those waiting jobs ready that have a key among their keys, such as the dead letters
+/// of one customer. Otherwise this is `cairn_store_retry_jobs`.
+///
+/// `state` is dead, retrying or scheduled. `key` is one key, without spaces. The state is a
+/// `cairn_job_set`. `*out_count` is how many there were. The pointer can be NULL. Gives
+/// `CAIRN_STATUS_INVALID_ARGUMENT` if the key or the state is wrong. Gives
+/// `CAIRN_STATUS_UNSUPPORTED` if the leader of the store has a version before 0.4.0.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_store_retry_jobs_with_key(
+    store: *mut cairn_store,
+    group: cairn_str,
+    topic: cairn_str,
+    state: i32,
+    key: cairn_str,
+    out_count: *mut u64,
+    out_error: *mut *mut cairn_error,
+) -> cairn_status {
+    boundary!(out_error, {
+        let out_count = optional!(out out_count);
+        let store = require!(store);
+        let group = text!(group, GroupIllegal);
+        let topic = text!(topic, TopicIllegal);
+        let state = job_set(state)?;
+        let key = text!(key, InvalidArgument);
+        let _inside = store.fence.enter_write()?;
+        let result = store.writer()?.retry_jobs_with_key(group, topic, state, key)?;
+        out_count.inspect(|out| out.set(result));
+        Ok(())
+    })
+}
+
 /// Deletes some of the jobs that a group has in a topic, durably. Series stay, and other groups
 /// keep their jobs.
 ///
@@ -483,6 +552,38 @@ pub unsafe extern "C" fn cairn_store_delete_jobs(
         let state = job_set(state)?;
         let _inside = store.fence.enter_write()?;
         let result = store.writer()?.delete_jobs(group, topic, state)?;
+        out_count.inspect(|out| out.set(result));
+        Ok(())
+    })
+}
+
+/// Deletes only those jobs that have a key among their keys. Otherwise this is
+/// `cairn_store_delete_jobs`. The call reads each job in the state.
+///
+/// `state` is ready, scheduled, retrying or dead. `key` is one key, without spaces. The state is a
+/// `cairn_job_set`. `*out_count` is how many there were. The pointer can be NULL. Gives
+/// `CAIRN_STATUS_INVALID_ARGUMENT` if the key or the state is wrong. Gives
+/// `CAIRN_STATUS_UNSUPPORTED` if the leader of the store has a version before 0.4.0.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_store_delete_jobs_with_key(
+    store: *mut cairn_store,
+    group: cairn_str,
+    topic: cairn_str,
+    state: i32,
+    key: cairn_str,
+    out_count: *mut u64,
+    out_error: *mut *mut cairn_error,
+) -> cairn_status {
+    boundary!(out_error, {
+        let out_count = optional!(out out_count);
+        let store = require!(store);
+        let group = text!(group, GroupIllegal);
+        let topic = text!(topic, TopicIllegal);
+        let state = job_set(state)?;
+        let key = text!(key, InvalidArgument);
+        let _inside = store.fence.enter_write()?;
+        let result = store.writer()?.delete_jobs_with_key(group, topic, state, key)?;
         out_count.inspect(|out| out.set(result));
         Ok(())
     })

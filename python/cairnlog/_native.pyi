@@ -1651,11 +1651,14 @@ class ReadableStore:
         """Returns the message with this id, or None if the topic has no such message. The id is
         RocketMQ's `offsetMsgId`, or the unique key that a RocketMQ client gave the message.
         """
-    def jobs(self, group: str, topic: str, state: str = "ready") -> Iterator[JobInfo]:
+    def jobs(
+        self, group: str, topic: str, state: str = "ready", *, key: str | None = None
+    ) -> Iterator[JobInfo]:
         """Returns an iterator over the jobs that a group has in a topic, from all pages of
         `job_page`.
 
-        state: ready, running, scheduled, retrying or dead; default "ready"
+        state: ready, running, scheduled, retrying or dead; default "ready" key: only the jobs
+        that have this among their keys; default None: all
         """
     def delays(
         self, topic: str | None = None, *, key: str | None = None, limit: int = 100
@@ -1703,6 +1706,26 @@ class ReadableStore:
           limit: how many jobs to return at most, from 1 to 10,000; default 100
 
         Raises InvalidArgumentError if the limit is outside its limits, or the cursor is none.
+        """
+    def job_page_with_key(
+        self,
+        group: str,
+        topic: str,
+        state: str,
+        key: str,
+        cursor: str | None = None,
+        limit: int = 100,
+    ) -> JobPage:
+        """Lists only those jobs that have a key among their keys. Otherwise this is `job_page`.
+        A page also ends when it has passed 10,000 jobs with other keys.
+
+          state: ready, running, scheduled, retrying or dead
+          key: one key, without spaces
+          cursor: that of the page before, or None for the first page; default None
+          limit: how many jobs to return at most, from 1 to 10,000; default 100
+
+        Raises InvalidArgumentError if the key, the limit or the cursor is wrong. Raises
+        UnsupportedError if the leader of the store has a version before 0.4.0.
         """
     def job(self, group: str, id: str) -> JobInfo | None:
         """Looks up a job in a group, with its errors, and with the process that runs it.
@@ -2567,6 +2590,16 @@ class Store(ReadableStore):
         Returns how many there were. Raises InvalidArgumentError if jobs in this state do not
         wait.
         """
+    def retry_jobs_with_key(self, group: str, topic: str, state: str, key: str) -> int:
+        """Makes only those waiting jobs ready that have a key among their keys, such as the dead
+        letters of one customer. Otherwise this is `retry_jobs`.
+
+          state: dead, retrying or scheduled
+          key: one key, without spaces
+
+        Returns how many there were. Raises InvalidArgumentError if the key or the state is
+        wrong. Raises UnsupportedError if the leader of the store has a version before 0.4.0.
+        """
     def delete_jobs(self, group: str, topic: str, state: str) -> int:
         """Deletes some of the jobs that a group has in a topic, durably. Series stay, and other
         groups keep their jobs.
@@ -2579,6 +2612,16 @@ class Store(ReadableStore):
         Returns how many there were. Raises InvalidArgumentError if the state is running; or
         it is ready, and the group has never consumed the topic; or it is scheduled, and
         another group has.
+        """
+    def delete_jobs_with_key(self, group: str, topic: str, state: str, key: str) -> int:
+        """Deletes only those jobs that have a key among their keys. Otherwise this is
+        `delete_jobs`. The call reads each job in the state.
+
+          state: ready, scheduled, retrying or dead
+          key: one key, without spaces
+
+        Returns how many there were. Raises InvalidArgumentError if the key or the state is
+        wrong. Raises UnsupportedError if the leader of the store has a version before 0.4.0.
         """
     def cancel_job(self, id: str) -> bool:
         """Cancels a job in all groups, also if it is running. Nothing interrupts its worker,

@@ -141,14 +141,19 @@ class AsyncReadableStore:
     queues_of = in_thread(ReadableStore.queues_of)
     backlog = in_thread(ReadableStore.backlog)
     job_page = in_thread(ReadableStore.job_page)
+    job_page_with_key = in_thread(ReadableStore.job_page_with_key)
     job = in_thread(ReadableStore.job)
     series = in_thread(ReadableStore.series)
     workers = in_thread(ReadableStore.workers)
     # `make generated` writes up to here.
 
-    def jobs(self, group: str, topic: str, state: str = "ready") -> AsyncIterator[JobInfo]:
-        """The jobs that a group has in a topic, from all pages of :meth:`job_page`."""
-        return all_jobs_in_loop(self._native, group, topic, state)
+    def jobs(
+        self, group: str, topic: str, state: str = "ready", *, key: str | None = None
+    ) -> AsyncIterator[JobInfo]:
+        """The jobs that a group has in a topic, from all pages of :meth:`job_page`.
+
+        With ``key``, these are only the jobs that have it among their keys."""
+        return all_jobs_in_loop(self._native, group, topic, state, key)
 
     async def wait_message(
         self, topic: str, queue_id: int, offset: int, timeout: Seconds | None = None
@@ -462,7 +467,9 @@ class AsyncStore(AsyncReadableStore):
     run_series_now = in_thread(Store.run_series_now)
     skip_run = in_thread(Store.skip_run)
     retry_jobs = in_thread(Store.retry_jobs)
+    retry_jobs_with_key = in_thread(Store.retry_jobs_with_key)
     delete_jobs = in_thread(Store.delete_jobs)
+    delete_jobs_with_key = in_thread(Store.delete_jobs_with_key)
     cancel_job = in_thread(Store.cancel_job)
     retry_dead_letters = in_thread(Store.retry_dead_letters)
     retry_dead_letter = in_thread(Store.retry_dead_letter)

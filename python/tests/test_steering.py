@@ -40,6 +40,21 @@ def test_the_jobs_of_all_pages(store: Store) -> None:
     assert store.job("g", "0" * 24 + "F" * 8) is None
 
 
+def test_jobs_are_selected_by_key(store: Store) -> None:
+    for key in ("ada", "bob", "eve"):
+        store.append("mails", key, keys=["all", key], delay="1h")
+
+    def bodies(state: str, key: str) -> list[str]:
+        return [job.message.text() for job in store.jobs("g", "mails", state, key=key)]
+
+    assert bodies("scheduled", "bob") == ["bob"]
+    assert store.retry_jobs_with_key("g", "mails", "scheduled", "ada") == 1
+    assert store.delete_jobs_with_key("g", "mails", "scheduled", "bob") == 1
+    assert (bodies("ready", "all"), bodies("scheduled", "all")) == (["ada"], ["eve"])
+    with pytest.raises(InvalidArgumentError, match="no job can have this key"):
+        bodies("ready", "")
+
+
 @pytest.mark.parametrize("way", ["with", "listener", "note"])
 def test_a_job_has_the_traceback_of_its_exception(
     store: Store, way: str, caplog: pytest.LogCaptureFixture

@@ -158,6 +158,10 @@ static void steering(cairnlog::Store store) {
     CHECK(store.run_series_now("mails", "daily"));
     CHECK(!store.skip_run(id));
     CHECK(store.retry_jobs("senders", "mails", CAIRN_JOB_SET_DEAD) == 0);
+    CHECK(store.job_page_with_key("senders", "mails", CAIRN_JOB_SET_SCHEDULED, "daily")
+              .jobs.size() == 1);
+    CHECK(store.retry_jobs_with_key("senders", "mails", CAIRN_JOB_SET_DEAD, "other") == 0);
+    CHECK(store.delete_jobs_with_key("senders", "mails", CAIRN_JOB_SET_READY, "other") == 0);
     CHECK(store.delete_jobs("senders", "mails", CAIRN_JOB_SET_READY) == 1);
     worker.close();
     CHECK(store.unsubscribe("senders", "mails"));

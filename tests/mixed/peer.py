@@ -48,6 +48,10 @@ class Peer:
     def append_at(self, topic: str, body: str, queue_offset: int) -> None:
         self.store.append_if(topic, body, queue_offset)
 
+    def with_key(self, call: str, topic: str, key: str) -> None:
+        """Makes a call on the scheduled jobs with a key."""
+        getattr(self.store, f"{call}_with_key")(topic, topic, "scheduled", key)
+
     def bodies(self, topic: str) -> list[str]:
         return [message.text() for message in self.store.scan(topic=topic)]
 

@@ -258,6 +258,19 @@ def test_an_append_is_conditional_only_under_a_new_leader(peers: Peers) -> None:
     assert old.bodies("events") == ["first", "second"]
 
 
+def test_jobs_are_selected_by_key_only_under_a_new_leader(peers: Peers) -> None:
+    old, new = pair(peers, OTHER["new"])
+    for key in ("ada", "bob"):
+        old.append("mails", key, keys=[key], delay=HOUR)
+    for call in ("job_page", "retry_jobs", "delete_jobs"):
+        with pytest.raises(CallError, match=r"^UNSUPPORTED"):
+            new.with_key(call, "mails", "ada")
+    assert old.scheduled("mails") == ["ada", "bob"]
+    old = fail_over(peers, old, new, "close")
+    new.with_key("delete_jobs", "mails", "ada")
+    assert old.scheduled("mails") == ["bob"]
+
+
 def test_a_group_continues_another_only_under_a_new_leader(peers: Peers) -> None:
     old, new = pair(peers, OTHER["new"])
     for body, how in (("finished", "acknowledge"), ("retry", "retry_later")):

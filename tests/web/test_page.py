@@ -9,7 +9,6 @@ import shutil
 import sys
 from contextlib import suppress
 from datetime import datetime
-from urllib.parse import urlencode
 from zoneinfo import ZoneInfo
 
 import pytest
@@ -19,25 +18,7 @@ from cairnlog import Store, backup
 from faults.faults import small_file_system, why_no_mount
 from harness.build_outputs import CHECKOUT, calls_library
 from scene import running, shop, tool, web
-
-
-def go(page, address, view, **fields):
-    page.goto("about:blank")
-    page.goto(f"{address}#{view}?{urlencode(fields)}")
-    settle(page)
-
-
-def settle(page):
-    page.wait_for_function("() => document.querySelector('main h1, main .problem')")
-    expect(page.locator("[aria-busy]")).to_have_count(0)
-
-
-def rows(page, *columns, below=None):
-    """Returns these columns of the first table, or of the one below a heading."""
-    table = page.locator(f"h2:text-is('{below}') ~ table" if below else "table").first
-    found = table.evaluate("""table => [...table.tBodies[0].rows].map(row =>
-        Object.fromEntries([...row.cells].map(cell => [cell.dataset.label, cell.textContent])))""")
-    return [tuple(row[column] for column in columns) for row in found]
+from views import confirm, facts, go, press, problem, rows, settle, tab_to
 
 
 def shown(printed, *names):
@@ -61,17 +42,13 @@ def failed_order(site):
     return order(site, site.markup.replace(" ", ""))["physical_offset"]
 
 
-def problem(page, text):
-    return page.locator(".problem", has_text=text)
-
-
 def test_now_shows_speed_and_what_fills_the_disk(page, site):
     go(page, site.address, "now")
     for title in ("Appends per second", "Consumed per second", "Append latency, p99"):
-        expect(page.locator("figure", has_text=title).locator("b")).to_have_text(
+        expect(page.locator("figure", has_text=title).locator("strong")).to_have_text(
             re.compile(r"^[1-9]|^0\.")
         )
-    expect(problem(page, "Group billing has dead letters: 1.")).to_be_visible()
+    expect(problem(page, "Group billing has dead letters in orders: 1.")).to_be_visible()
     orders = [row for row in tool("inspect", site.store, "topics") if row["topic"] == "orders"]
     size = sum(row["bytes"] for row in orders)
     assert ("orders", f"{round(size / 1024)} KiB") in rows(page, "Topic", "Size")
@@ -83,7 +60,7 @@ def test_groups_are_those_of_the_command(page, site):
     found = set(rows(page, "Group", "Ready", "Scheduled", "Dead"))
     assert {("archive", "125", "1", "0"), ("billing", "0", "1", "1")} < found
     for group in ("archive", "billing", "mail"):
-        go(page, site.address, "group", group=group)
+        go(page, site.address, "group", group=group, own="show")
         printed = tool("groups", site.store, "-g", group)
         expected = shown(printed, "topic", "queue_id", "next_consumed", "next_offset", "lag")
         found = rows(page, "Topic", "Queue", "Position", "End", "Lag", below="Queues")
@@ -122,7 +99,8 @@ def test_topics_and_delayed_messages_are_those_of_the_commands(page, site):
     go(page, site.address, "delayed")
     printed = tool("delays", site.store, "--list")
     assert len(printed) == 2
-    assert rows(page, "Due", "Topic", "Body") == shown(printed, "deliver_at", "topic", "body")
+    assert rows(page, "Due", "Body") == shown(printed, "deliver_at", "body")
+    assert rows(page, "Topic") == [("a retry in group mail",), ("orders",)]
 
 
 def all_messages(page, *columns):
@@ -160,7 +138,7 @@ def test_messages_are_found_by_key_id_time_and_filter(page, site):
     [(second,)] = shown([order(site, "soon")], "store_timestamp")
     assert "soon" in bodies(topic="orders", to=second, **{"from": second})
     earlier = tool("cat", site.store, "--to-time", str(soon - 1))
-    assert len(bodies(to=soon - 1)) == len(earlier)
+    assert len(bodies(to=soon - 1, own="show")) == len(earlier)
     assert bodies(topic="orders", to="yesterday") == bodies(topic="../config") == []
     for fields, text in (({"sql": "price >"}, "filter"), ({"from": "once"}, "from: expected")):
         go(page, site.address, "messages", **fields)
@@ -180,7 +158,7 @@ def test_a_body_has_several_forms(page, site, key, forms):
     for form, text in forms.items():
         page.get_by_role("button", name=form, exact=True).click()
         assert page.locator("pre").text_content() == text
-    assert ("keys", key) in rows(page, "Name", "Value", below="Fields")
+    assert facts(page, "Fields")["keys"] == key
 
 
 def test_the_life_of_a_message(page, site):
@@ -228,36 +206,22 @@ def test_markup_is_text_and_fits_in_every_view(page, site, scheme, width):
         go(page, site.changes, view, **fields)
         assert (site.markup in page.locator("main").text_content()) == has_markup, view
         assert str(site.store) in page.locator("#store").text_content()
-        assert page.locator("body img, body script, b:not(figcaption b)").count() == 0
+        assert page.locator("body img, body script, b").count() == 0
         assert page.evaluate("document.documentElement.scrollWidth") <= width, view
     colour = page.evaluate("getComputedStyle(document.body).backgroundColor")
     assert (int(re.findall(r"\d+", colour)[0]) > 128) == (scheme == "light")
     assert all(url.startswith(site.address) for url in requests)
 
 
-def press(page, text):
-    """Goes to a link or a button with the Tab key, and presses Enter."""
-    tab_to(page, text)
-    page.keyboard.press("Enter")
-
-
-def tab_to(page, text):
-    name = "(at => at.name || (at.matches('a, button') && at.textContent))(document.activeElement)"
-    for _ in range(300):
-        page.keyboard.press("Tab")
-        if page.evaluate(name) == text:
-            return
-    pytest.fail(f"the keyboard does not reach {text}")
-
-
 def test_the_keyboard_reaches_each_view_and_keeps_its_place(page, site):
     go(page, site.address, "now")
-    for view in ("Topics", "Delayed", "Now", "Groups"):
+    for view in ("Topics", "Delayed", "Store", "Overview", "Groups"):
         press(page, view)
         expect(page.locator("h1")).to_have_text(view)
     settle(page)
     tab_to(page, "billing")
-    page.locator("table").element_handle().wait_for_element_state("hidden")
+    for _ in range(2):
+        page.wait_for_event("response", lambda response: "/now" in response.url)
     page.keyboard.press("Enter")
     expect(page.locator("h1")).to_have_text("Group billing")
     settle(page)
@@ -273,8 +237,8 @@ def test_the_keyboard_reaches_each_view_and_keeps_its_place(page, site):
     press(page, rows(page, "Stored")[0][0])
     expect(page.locator("h1")).to_have_text("Message")
     settle(page)
-    press(page, "JSON")
-    expect(page.locator("pre")).to_contain_text('"id": 1')
+    press(page, "Text")
+    expect(page.locator("pre")).to_contain_text('"id":1')
 
 
 def test_an_act_says_what_it_will_do_and_then_does_it(page, tmp_path):
@@ -282,7 +246,7 @@ def test_an_act_says_what_it_will_do_and_then_does_it(page, tmp_path):
         printed = tool("groups", tmp_path, "-g", group)
         return sum(row["lag"] or 0 for row in printed if not row["topic"].startswith("%DLQ%"))
 
-    def confirm(will, done):
+    def confirm_by_keyboard(will, done):
         expect(page.locator("dialog[open]")).to_contain_text(will)
         press(page, "Confirm")
         expect(page.get_by_role("status")).to_contain_text(done)
@@ -296,12 +260,12 @@ def test_an_act_says_what_it_will_do_and_then_does_it(page, tmp_path):
         expect(page.locator("dialog[open]")).to_have_count(0)
         assert lag("billing") == 0
         press(page, "Retry dead letters")
-        confirm("will retry its dead letters", "retries: 1")
+        confirm_by_keyboard("will retry its dead letters", "retries: 1")
         assert lag("billing") == 1
 
         go(page, address, "delayed", key="tomorrow")
         press(page, "Cancel")
-        confirm("will never be delivered to orders", "cancelled")
+        confirm_by_keyboard("will never be delivered to orders", "cancelled")
         assert tool("delays", tmp_path, "--list", "--key", "tomorrow") == []
 
         go(page, address, "group", group="archive")
@@ -312,19 +276,13 @@ def test_an_act_says_what_it_will_do_and_then_does_it(page, tmp_path):
         expect(page.locator("dialog[open]")).to_be_visible()
         with Store.open(tmp_path, shared=True) as store:
             store.append("orders", "after the question")
-        confirm("Messages that it skips: 125.", "is set")
+        confirm_by_keyboard("Messages that it skips: 125.", "is set")
         assert lag("archive") == 1
 
         program.stdin.close()
         program.wait()
         press(page, "Set")
         expect(page.get_by_role("status")).to_contain_text("no program has it open with `shared`")
-
-
-def choose(control):
-    """Uses a link or a button of a live view. A refresh in the middle of a click would lose the
-    click, but it keeps the focus."""
-    control.press("Enter")
 
 
 def test_one_dead_letter_is_retried_or_deleted(page, tmp_path):
@@ -339,10 +297,10 @@ def test_one_dead_letter_is_retried_or_deleted(page, tmp_path):
             go(page, address, "group", group="g")
             for body, button in (("first", "Retry"), ("third", "Delete")):
                 row = page.locator("tr", has_text=body)
-                choose(row.get_by_role("button", name=button))
+                row.get_by_role("button", name=button).click()
                 page.get_by_role("button", name="Confirm").click()
                 expect(row).to_have_count(0)
-            assert rows(page, "Topic", "Body", below="Dead letters") == [("mails", "second")]
+            assert rows(page, "Topic", "Job", below="Dead letters") == [("mails", "second")]
             [counts] = tool("groups", tmp_path, "-g", "g", "--backlog")
             assert (counts["ready"], counts["dead"]) == (1, 1)
             go(page, address, "groups")
@@ -350,11 +308,6 @@ def test_one_dead_letter_is_retried_or_deleted(page, tmp_path):
 
 
 def test_an_operator_finds_why_jobs_fail_and_retries_them(page, tmp_path):
-    def confirm(button, done):
-        choose(page.get_by_role("button", name=button, exact=True))
-        page.get_by_role("button", name="Confirm").click()
-        expect(page.get_by_role("status")).to_contain_text(done)
-
     def counts():
         [row] = tool("jobs", tmp_path, "-t", "mails")
         return row["ready"], row["scheduled"], row["dead"], row["paused"]
@@ -368,28 +321,28 @@ def test_an_operator_finds_why_jobs_fail_and_retries_them(page, tmp_path):
                     raise ValueError(f"no domain in {number}")
     with web(tmp_path, "--allow-changes") as [_, address]:
         page.goto(address)
-        choose(page.get_by_role("link", name="60", exact=True))
-        choose(page.get_by_role("link", name="Next"))
-        choose(page.locator("tr", has_text="mail 59").get_by_role("link"))
+        page.get_by_role("link", name="60", exact=True).click()
+        page.get_by_role("link", name="Next").click()
+        page.locator("tr", has_text="mail 59").get_by_role("link").click()
         expect(page.locator("[aria-label=Traceback]")).to_contain_text("raise ValueError(")
-        assert rows(page, "Attempt", "Error", below="Errors") == [
+        assert rows(page, "Attempt", "Error", below="Failed attempts") == [
             ("1", "ValueError: no domain in 59")
         ]
-        confirm("Delete", "is deleted")
+        confirm(page, "Delete", "is deleted")
         go(page, address, "jobs", group="g", topic="mails", state="dead")
-        confirm("Pause", "is paused")
-        confirm("Retry all", "made ready: 59")
+        confirm(page, "Pause", "is paused")
+        confirm(page, "Retry all", "made ready: 59")
         assert counts() == (59, 1, 0, True)
         go(page, address, "series")
-        confirm("Run now", "extra run")
-        confirm("Skip next run", "is skipped")
+        confirm(page, "Run now", "extra run")
+        confirm(page, "Skip next run", "is skipped")
         go(page, address, "queues")
         expect(problem(page, "Group g is paused")).to_be_visible()
-        confirm("Resume", "again")
+        confirm(page, "Resume", "again")
         assert counts() == (60, 1, 0, False)
-        choose(page.get_by_role("link", name="60", exact=True))
-        confirm("Delete all", "deleted: 60")
-        confirm("Take the topic away", "no longer has topic mails")
+        page.get_by_role("link", name="60", exact=True).click()
+        confirm(page, "Delete all", "deleted: 60")
+        confirm(page, "Take the topic away", "no longer has topic mails")
 
 
 def test_an_operator_finds_a_filter_without_a_worker_and_drops_it(page, tmp_path):
@@ -406,15 +359,15 @@ def test_an_operator_finds_a_filter_without_a_worker_and_drops_it(page, tmp_path
             drop = page.get_by_role("button", name="Drop")
             go(page, address, "jobs", group="g", topic="mails", state="ready")
             expect(page.locator("[data-label='Waits for the filter']")).to_have_text([old, old, ""])
-            choose(page.get_by_role("link", name=old))
+            page.get_by_role("link", name=old).click()
             expect(page.locator("[data-label=Filter]")).to_have_text([old, "new"])
             found = rows(page, "Worker", "Ready", "For no other filter")
             assert found == [("absent", "2", "2"), ("present", "1", "1")]
             expect(drop).to_have_count(0)
 
             go(page, changes, "queues")
-            choose(page.get_by_role("link", name=old))
-            choose(drop)
+            page.get_by_role("link", name=old).click()
+            drop.click()
             expect(page.locator("dialog[open]")).to_contain_text(old)
             page.get_by_role("button", name="Confirm").click()
             expect(page.locator("[data-label=Filter]")).to_have_text(["new"])
@@ -425,7 +378,7 @@ def test_an_operator_finds_a_filter_without_a_worker_and_drops_it(page, tmp_path
 def test_a_store_of_a_broker(page, tmp_path, name):
     store = shutil.copytree(CHECKOUT / "tests" / "fixtures" / name / "store", tmp_path / "store")
     with web(store) as [address]:
-        go(page, address, "messages")
+        go(page, address, "messages", own="show")
         expected = shown(tool("cat", store)[::-1], "store_timestamp", "topic", "queue_id")
         assert all_messages(page, "Stored", "Topic", "Queue") == expected
         go(page, address, "now")
@@ -453,7 +406,7 @@ def test_a_broken_store_names_its_damage_and_shows_the_rest(page, tmp_path):
     with web(store) as [address]:
         go(page, address, "now")
         expect(problem(page, "The log is damaged")).to_contain_text("cairnlog verify")
-        go(page, address, "messages")
+        go(page, address, "messages", own="show")
         assert len(all_messages(page, "Topic")) == 299
     sorted((store / "commitlog").iterdir())[1].unlink()
     with web(store) as [address]:
@@ -509,5 +462,17 @@ def test_a_clock_that_is_behind(page, tmp_path):
 
 def test_a_group_that_stands_still(page, site):
     go(page, site.address, "now")
-    expect(problem(page, "Group archive has not moved")).to_contain_text("No process consumes")
+    expect(problem(page, "Group archive has no worker for orders")).to_contain_text("Start one")
     assert problem(page, re.compile("Group (statistics|mail)")).count() == 0
+    with Store.open(site.store, shared=True) as store, store.consumer("archive", "orders"):
+        expect(problem(page, "Group archive has not moved")).to_contain_text("oldest message")
+
+
+def test_the_own_topics_of_the_store_are_hidden_until_they_are_asked_for(page, site):
+    for view, fields in (("topics", {}), ("now", {}), ("group", {"group": "billing"})):
+        go(page, site.address, view, **fields)
+        own = page.get_by_role("link", name="%RETRY%billing")
+        expect(page.get_by_role("link", name="orders").first).to_be_visible()
+        expect(own).to_have_count(0)
+        page.get_by_role("link", name="Show the store's own topics").click()
+        expect(own.first).to_be_visible()

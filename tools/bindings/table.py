@@ -46,6 +46,13 @@ from records import (
 
 JOB_ID = text("id", "the id of the job, from the result of its append or from a delivery")
 JOB_KEY = text("key", "one of the job's keys, its unique key, or its id")
+ONE_KEY = text("key", "one key, without spaces")
+CURSOR = optional_text("cursor", "that of the page before, or {none} for the first page")
+PAGE_LIMIT = count("limit", "how many jobs to return at most, from 1 to 10,000", default=100)
+ANY_STATE = job_set("ready, running, scheduled, retrying or dead")
+WAITING_STATE = job_set("dead, retrying or scheduled")
+DELETABLE_STATE = job_set("ready, scheduled, retrying or dead")
+OLD_LEADER = {"UNSUPPORTED": "the leader of the store has a version before 0.4.0"}
 ANY_TOPIC = optional_text("topic", "one topic, or {none} for all", illegal="TopicIllegal")
 
 CALLS = [
@@ -149,13 +156,7 @@ CALLS = [
     ),
     Call(
         "job_page",
-        [
-            GROUP,
-            TOPIC,
-            job_set("ready, running, scheduled, retrying or dead"),
-            optional_text("cursor", "that of the page before, or {none} for the first page"),
-            count("limit", "how many jobs to return at most, from 1 to 10,000", default=100),
-        ],
+        [GROUP, TOPIC, ANY_STATE, CURSOR, PAGE_LIMIT],
         """Lists jobs that a group has in a topic. Scheduled jobs are in the order of their times,
         and include the next run of each series. Retrying ones have failed, and the ready ones of
         them come before the scheduled ones. Others are in the order of the log. A job that changes
@@ -165,6 +166,16 @@ CALLS = [
         empty, when it has passed 10,000 jobs of other topics. It also ends after 8 MiB.""",
         page(JOB_PAGE),
         errors={"INVALID_ARGUMENT": "the limit is outside its limits, or the cursor is none"},
+        java="ReadableStore",
+        is_readable=True,
+    ),
+    Call(
+        "job_page_with_key",
+        [GROUP, TOPIC, ANY_STATE, ONE_KEY, CURSOR, PAGE_LIMIT],
+        """Lists only those jobs that have a key among their keys. Otherwise this is {job_page}. A
+        page also ends when it has passed 10,000 jobs with other keys.""",
+        page(JOB_PAGE),
+        errors={"INVALID_ARGUMENT": "the key, the limit or the cursor is wrong", **OLD_LEADER},
         java="ReadableStore",
         is_readable=True,
     ),
@@ -249,7 +260,7 @@ CALLS = [
     ),
     Call(
         "retry_jobs",
-        [GROUP, TOPIC, job_set("dead, retrying or scheduled")],
+        [GROUP, TOPIC, WAITING_STATE],
         """Makes jobs ready that a group has waiting in a topic. The next poll finds them.
 
         Dead letters get their full number of retries. Retrying jobs skip the rest of their backoff.
@@ -262,8 +273,19 @@ CALLS = [
         is_slow=True,
     ),
     Call(
+        "retry_jobs_with_key",
+        [GROUP, TOPIC, WAITING_STATE, ONE_KEY],
+        """Makes only those waiting jobs ready that have a key among their keys, such as the dead
+        letters of one customer. Otherwise this is {retry_jobs}.""",
+        COUNT,
+        "how many there were",
+        errors={"INVALID_ARGUMENT": "the key or the state is wrong", **OLD_LEADER},
+        writes=True,
+        is_slow=True,
+    ),
+    Call(
         "delete_jobs",
-        [GROUP, TOPIC, job_set("ready, scheduled, retrying or dead")],
+        [GROUP, TOPIC, DELETABLE_STATE],
         """Deletes some of the jobs that a group has in a topic, durably. Series stay, and other
         groups keep their jobs.
 
@@ -275,6 +297,17 @@ CALLS = [
             "INVALID_ARGUMENT": """the state is running; or it is ready, and the group has never
             consumed the topic; or it is scheduled, and another group has"""
         },
+        writes=True,
+        is_slow=True,
+    ),
+    Call(
+        "delete_jobs_with_key",
+        [GROUP, TOPIC, DELETABLE_STATE, ONE_KEY],
+        """Deletes only those jobs that have a key among their keys. Otherwise this is
+        {delete_jobs}. The call reads each job in the state.""",
+        COUNT,
+        "how many there were",
+        errors={"INVALID_ARGUMENT": "the key or the state is wrong", **OLD_LEADER},
         writes=True,
         is_slow=True,
     ),

@@ -16,10 +16,10 @@ if ! cmp -s tools/supply/package-lock.json target/lint-node/installed.json; then
     (cd target/lint-node && npm ci --silent --ignore-scripts && cp package-lock.json installed.json)
 fi
 PATH=$PWD/target/lint-venv/bin:$PWD/target/lint-node/node_modules/.bin:$PATH
-page=cli/src/commands/web
+page=cli/src/commands/web/page
 
 biome_check() {
-    biome check --indent-style=space --line-width=100 --error-on-warnings "$@" "$page"/page.js \
+    biome check --indent-style=space --line-width=100 --error-on-warnings "$@" "$page"/*.js \
         "$page"/page.css ffi/examples/node/jobs.js tools/site/assets tools/site/headers.css
 }
 
@@ -56,6 +56,6 @@ else
     git grep -lzE '^#!.*sh$' -- ':!*.md' | xargs -0 shellcheck
     biome_check
     if has_go; then go_check; fi
-    tsc --noEmit --allowJs --checkJs --strict --target es2022 --moduleDetection force \
-        "$page"/page.js tools/site/assets/search.js
+    tsc --noEmit --allowJs --checkJs --strict --target es2023 --moduleDetection force \
+        "$page"/*.js tools/site/assets/search.js
 fi

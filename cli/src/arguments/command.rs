@@ -218,7 +218,8 @@ pub(crate) enum Command {
     /// The page reads the files, so it counts jobs as `cairnlog jobs` does. The files do not tell
     /// which process runs which job, whether a group has acknowledged or skipped a message, nor
     /// when. Times are those of the store's machine. Throughput and latency are those since the
-    /// command began, for at most 5 minutes. A group "has not moved" after 30 seconds.
+    /// command began, for at most 5 minutes. A group "has not moved" after 30 seconds. The chart
+    /// of finished and failed jobs has the last 32 minutes, which the store itself counts.
     ///
     /// Of a log with more than 64 MiB, the page reads pieces. Sizes are then estimates, and only
     /// `cairnlog verify` finds all damage. A search ends after 50 messages or half a second, and a

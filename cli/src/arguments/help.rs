@@ -101,7 +101,9 @@ pub(super) const JOBS: &str = "Examples:
   id topic state attempts due process error
   ... orders scheduled 1 ... - exit status 1
   $ cairnlog jobs data -g billing -t orders --state retrying --retry
-  retrying jobs of topic orders that were made ready: 1";
+  retrying jobs of topic orders that were made ready: 1
+  $ cairnlog jobs data -g billing -t orders --state dead --key acme --retry
+  dead jobs of topic orders with the key acme that were made ready: 0";
 
 pub(super) const PAUSE: &str = "Examples:
   $ cairnlog consume data -g billing -t orders --max 1

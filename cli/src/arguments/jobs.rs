@@ -23,6 +23,11 @@ pub(crate) struct Jobs {
     /// List the jobs that are ready, running, scheduled, retrying or dead
     #[arg(short, long, group = "which", value_parser = parse_state)]
     pub(crate) state: Option<JobSet>,
+    /// List, retry or delete only the jobs of --state that have this key
+    #[arg(short, long, requires = "state",
+          conflicts_with_all = ["id", "series", "workers", "filters", "run_series",
+                                "forget_filter"])]
+    pub(crate) key: Option<String>,
     /// List at most N jobs
     #[arg(long, value_name = "N", requires = "state",
           conflicts_with_all = ["change", "id", "series", "workers", "filters"])]

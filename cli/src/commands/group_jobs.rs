@@ -168,13 +168,16 @@ pub(crate) struct BacklogRow {
     pub(crate) paused: bool,
     #[serde(skip)]
     pub(crate) oldest_ready_age: Duration,
+    #[serde(skip)]
+    pub(crate) retrying: u64,
 }
 
 impl From<GroupBacklog> for BacklogRow {
     fn from(GroupBacklog { group, topic, counts, .. }: GroupBacklog) -> Self {
-        let Backlog { ready, running, scheduled, dead, paused, oldest_ready_age, .. } = counts;
+        let Backlog { ready, running, scheduled, dead, .. } = counts;
+        let Backlog { paused, oldest_ready_age, retrying, .. } = counts;
         let counts = Counts { ready, running, scheduled, dead };
-        Self { group, topic, counts, paused, oldest_ready_age }
+        Self { group, topic, counts, paused, oldest_ready_age, retrying }
     }
 }
 

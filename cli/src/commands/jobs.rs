@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use super::filters::{self, Filters};
 use super::job_row::{self, local};
+use super::job_selection::JobSelection;
 use super::steering::{self, Change};
 use crate::arguments::{Jobs, Pause};
 use crate::failure::{Failure, Outcome, report};
@@ -103,15 +104,19 @@ fn change_of(command: &Jobs) -> Result<Option<Change<'_>>, Failure> {
         (_, Some(id), _) if command.skip => Change::SkipRun(id),
         (_, Some(id), _) if command.retry => Change::RetryOne(group()?, id),
         (_, Some(id), _) => Change::DeleteDeadLetter(group()?, id),
-        (.., Some(set)) if command.retry => Change::Retry(group()?, topic()?, set),
-        (.., Some(set)) => Change::Delete(group()?, topic()?, set),
+        (.., Some(set)) => {
+            let key = command.key.as_deref();
+            let jobs = JobSelection { group: group()?, topic: topic()?, set, key };
+            if command.retry { Change::Retry(jobs) } else { Change::Delete(jobs) }
+        }
         _ => return Err(Failure::Usage(format!("wrong usage: {rule}"))),
     }))
 }
 
 fn make(command: &Jobs, options: &StoreOptions, change: Change<'_>) -> Outcome {
-    if let Change::Retry(group, topic, _) | Change::Delete(group, topic, _) = change {
-        topics_of(&source(&command.dir, options, false)?.backlogs()?, group, Some(topic))?;
+    if let Change::Retry(jobs) | Change::Delete(jobs) = change {
+        let all = source(&command.dir, options, false)?.backlogs()?;
+        topics_of(&all, jobs.group, Some(jobs.topic))?;
     }
     if let Change::Cancel(id) = change
         && !Store::is_cluster(&command.dir)
@@ -216,11 +221,12 @@ fn print_jobs(
     output.begin_table(command.json, "id topic state attempts due process error")?;
     let mut left = command.max.unwrap_or(u64::MAX);
     for topic in topics {
+        let jobs = JobSelection { group, topic: &topic, set, key: command.key.as_deref() };
         let mut cursor = None;
         while left > 0 {
             interrupt::check()?;
             let limit = left.min(PAGE_JOBS) as u32;
-            let page = store.job_page(group, &topic, set, cursor.as_deref(), limit)?;
+            let page = jobs.page(store, cursor.as_deref(), limit)?;
             for job in &page.jobs {
                 let row = if command.json { job_row::job_with_body(job) } else { marked(job) };
                 write_row(command, output, filters.add_to_job(row, group, job))?;

@@ -17,6 +17,7 @@ pub(crate) mod handover;
 pub(crate) mod help;
 pub(crate) mod inspect;
 mod job_row;
+mod job_selection;
 pub(crate) mod jobs;
 pub(crate) mod options;
 pub(crate) mod query;

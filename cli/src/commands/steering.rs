@@ -4,6 +4,7 @@
 use cairnlog::{ConsumerOffsets, JobSet, JobState, Store};
 use serde_json::json;
 
+use super::job_selection::JobSelection;
 use crate::failure::{Failure, Outcome};
 use crate::output::Output;
 
@@ -15,8 +16,8 @@ pub(super) enum Change<'a> {
     Unsubscribe(&'a str, &'a str),
     /// The last field is the text of the filter.
     ForgetFilter(&'a str, &'a str, &'a str),
-    Retry(&'a str, &'a str, JobSet),
-    Delete(&'a str, &'a str, JobSet),
+    Retry(JobSelection<'a>),
+    Delete(JobSelection<'a>),
     /// A dead letter, a waiting retry or a scheduled job.
     RetryOne(&'a str, &'a str),
     DeleteDeadLetter(&'a str, &'a str),
@@ -73,19 +74,15 @@ impl Change<'_> {
                 "Group {group} will forget topic {topic}, and lose all its jobs and dead letters. \
                  In a job queue, jobs that no other group has got wait for the next one."
             ),
-            Self::Retry(group, topic, JobSet::Scheduled) => format!(
-                "Group {group} will get all scheduled {} now. Other groups will get those that \
-                 have not run yet.",
-                jobs_of(Some(topic))
+            Self::Retry(jobs) if jobs.set == JobSet::Scheduled => format!(
+                "Group {} will get all {jobs} now. Other groups will get those that have not run \
+                 yet.",
+                jobs.group
             ),
-            Self::Retry(group, topic, set) => {
-                format!("Group {group} will get all {} {} now.", set.name(), jobs_of(Some(topic)))
+            Self::Retry(jobs) => format!("Group {} will get all {jobs} now.", jobs.group),
+            Self::Delete(jobs) => {
+                format!("Group {} will lose all {jobs}. This cannot be undone.", jobs.group)
             }
-            Self::Delete(group, topic, set) => format!(
-                "Group {group} will lose all {} {}. This cannot be undone.",
-                set.name(),
-                jobs_of(Some(topic))
-            ),
             Self::RetryOne(group, id) => format!("Group {group} will get job {id} now."),
             Self::DeleteDeadLetter(group, id) => {
                 format!("Group {group} will never retry job {id}.")
@@ -107,9 +104,8 @@ impl Change<'_> {
         let one = |found: bool, done: String, missing: String| {
             if found { Ok(Applied { count: 1, text: done }) } else { Err(Failure::Failed(missing)) }
         };
-        let many = |count, done: &str, set: JobSet, topic| {
-            let text = format!("{} {} {done}: {count}", set.name(), jobs_of(Some(topic)));
-            Ok(Applied { count, text })
+        let many = |count, jobs: JobSelection<'_>, done: &str| {
+            Ok(Applied { count, text: format!("{jobs} that were {done}: {count}") })
         };
         match self {
             Self::Pause(group, topic) => {
@@ -134,12 +130,8 @@ impl Change<'_> {
                     format!("group {group} has no topic {topic}"),
                 )
             }
-            Self::Retry(group, topic, set) => {
-                many(store.retry_jobs(group, topic, set)?, "that were made ready", set, topic)
-            }
-            Self::Delete(group, topic, set) => {
-                many(store.delete_jobs(group, topic, set)?, "that were deleted", set, topic)
-            }
+            Self::Retry(jobs) => many(jobs.retry(store)?, jobs, "made ready"),
+            Self::Delete(jobs) => many(jobs.delete(store)?, jobs, "deleted"),
             Self::RetryOne(group, id) => {
                 let state = store.job_state(group, id)?;
                 let retry =

@@ -254,6 +254,27 @@ fn a_moved_job_is_found_and_counts_as_the_beginning_of_its_queue() {
 }
 
 #[test]
+fn jobs_are_listed_retried_and_deleted_by_key() {
+    let (_directory, store) = new_store();
+    append(&store, "first\n", &[]);
+    consume(&store, &[]);
+    let ids =
+        ["ada", "bob", "eve"].map(|key| append(&store, "job\n", &["--keys", key, "--delay", "1h"]));
+    let scheduled = ["jobs", &store, "-g", "g", "-t", "mails", "--state", "scheduled"];
+    let jobs = |flags: &[&str]| run(&[&scheduled, flags].concat());
+    let listed = json_lines(&jobs(&["--key", "bob", "--json"]).stdout);
+    assert_eq!(Vec::from_iter(listed.iter().map(|job| &job["id"])), [&ids[1][0]]);
+    assert_eq!(
+        stdout_of(&jobs(&["--key", "ada", "--retry"])),
+        "scheduled jobs of topic mails with the key ada that were made ready: 1\n"
+    );
+    stdout_of(&jobs(&["--key", "bob", "--delete"]));
+    assert_fails(&jobs(&["--key", "", "--delete"]), 1, &["no job can have this key"]);
+    assert_fails(&run(&["jobs", &store, "--key", "eve"]), 2, &["--state"]);
+    assert_eq!(backlog(&store), "g mails 1 0 1 0\n");
+}
+
+#[test]
 fn the_dead_letters_of_one_topic_are_retried() {
     let (_directory, path) = new_store();
     let store = held(&path);

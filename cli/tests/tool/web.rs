@@ -2,10 +2,12 @@
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
+use std::process::Child;
+use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use cairnlog::Message;
+use cairnlog::{Consumer, ConsumerOptions, Delivery, JobSet, Message, Preset, Store, StoreOptions};
 use serde_json::Value;
 
 use crate::common::*;
@@ -19,17 +21,143 @@ fn zstd(blocks: usize) -> Vec<u8> {
     frame
 }
 
-fn get(address: &str, request: &str) -> Value {
-    let (host, path) = address.trim().trim_start_matches("http://").split_once('/').unwrap();
-    let mut stream = TcpStream::connect(host).unwrap();
-    let head =
-        format!("GET /{path}{request} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n");
-    stream.write_all(head.as_bytes()).unwrap();
-    stream.shutdown(std::net::Shutdown::Write).unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    let body = answer.split_once("\r\n\r\n").unwrap().1;
-    serde_json::Deserializer::from_str(body).into_iter().next().unwrap().unwrap()
+/// A running `cairnlog web --allow-changes`.
+struct Web {
+    process: Child,
+    host: String,
+    path: String,
+    changes: String,
+}
+
+impl Web {
+    fn start(store: &str) -> Self {
+        let mut process =
+            spawn_piped(&["web", store, "--listen", "127.0.0.1:0", "--allow-changes"]);
+        let lines = BufReader::new(process.stdout.as_mut().unwrap()).lines();
+        let address = lines.map(Result::unwrap).nth(1).unwrap();
+        let (page, changes) = address.split_once("?changes=").unwrap();
+        let (host, path) = page.trim_start_matches("http://").split_once('/').unwrap();
+        Self { host: host.into(), path: path.into(), changes: changes.into(), process }
+    }
+
+    fn get(&self, request: &str) -> Value {
+        self.ask("GET", request, "")
+    }
+
+    /// Confirms an act.
+    fn act(&self, fields: &str) -> Value {
+        self.ask("POST", "act", &format!("sure=yes&{fields}"))
+    }
+
+    fn ask(&self, method: &str, request: &str, body: &str) -> Value {
+        let Self { host, path, changes, .. } = self;
+        let mut stream = TcpStream::connect(host).unwrap();
+        let length = body.len();
+        let whole = format!(
+            "{method} /{path}{request} HTTP/1.1\r\nHost: {host}\r\nOrigin: http://{host}\r\n\
+             cairnlog-changes: {changes}\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n\
+             {body}"
+        );
+        stream.write_all(whole.as_bytes()).unwrap();
+        stream.shutdown(std::net::Shutdown::Write).unwrap();
+        let mut answer = String::new();
+        stream.read_to_string(&mut answer).unwrap();
+        let body = answer.split_once("\r\n\r\n").unwrap().1;
+        serde_json::Deserializer::from_str(body).into_iter().next().unwrap().unwrap()
+    }
+}
+
+impl Drop for Web {
+    fn drop(&mut self) {
+        interrupt(&self.process);
+        let _ = self.process.wait();
+    }
+}
+
+/// A job queue, and a worker whose retries wait for an hour.
+fn job_queue(path: &str) -> (Store, Consumer) {
+    let mut options = StoreOptions::default();
+    options.preset = Preset::Jobs;
+    let store = Store::open(path, &options).unwrap();
+    let mut options = ConsumerOptions::of_topic("mails");
+    options.retry_delays = vec![Duration::from_secs(3600)];
+    let consumer = store.consumer("g", options).unwrap();
+    (store, consumer)
+}
+
+fn next(consumer: &Consumer) -> Delivery {
+    consumer.poll(1, PATIENCE).unwrap().remove(0)
+}
+
+/// Returns a time after all earlier records, and before all later ones.
+fn time_in_between() -> i64 {
+    let now_ms = || jiff::Timestamp::now().as_millisecond();
+    let between_ms = now_ms() + 1;
+    while now_ms() <= between_ms {
+        std::thread::sleep(Duration::from_millis(1));
+    }
+    between_ms
+}
+
+#[test]
+fn the_history_has_the_time_of_each_failure_and_not_that_of_its_retry() {
+    let (_directory, path) = new_store();
+    let (store, consumer) = job_queue(&path);
+    let id = store.append(&Message::new("mails", b"job")).unwrap().offset_message_id();
+    let mut ends_ms = Vec::new();
+    for way in ["with an error", "without one", "snooze"] {
+        let job = next(&consumer);
+        if way == "with an error" {
+            job.note_error("refused");
+        }
+        let ended = match way {
+            "snooze" => job.snooze(Duration::from_secs(3600)),
+            _ => consumer.retry_later(&job),
+        };
+        assert!(ended.unwrap());
+        ends_ms.push(time_in_between());
+        assert!(store.run_now("g", &id).unwrap());
+    }
+    assert!(next(&consumer).acknowledge_with_result(b"sent").unwrap());
+    store.flush().unwrap();
+
+    let answer = Web::start(&path).get(&format!("job?group=g&id={id}"));
+    let events = &answer["life"].as_array().unwrap()[1..4];
+    let names = Vec::from_iter(events.iter().map(|event| &event["what"]));
+    assert_eq!(names, ["Attempt 1 failed", "Attempt 2 failed", "Snoozed"], "{answer}");
+    for (event, end_ms) in events.iter().zip(ends_ms) {
+        assert!(event["time"].as_i64().unwrap() < end_ms, "{event} is after {end_ms}");
+    }
+    assert_eq!(answer["result"]["base64"], STANDARD.encode("sent"));
+}
+
+#[test]
+fn dead_letters_are_changed_by_key_and_by_selection() {
+    let (_directory, path) = new_store();
+    let (store, consumer) = job_queue(&path);
+    let ids = ["ada", "ada", "bob", "eve", "eve"].map(|key| {
+        store.append(&Message::new("mails", b"job").keys(&[key])).unwrap();
+        let job = next(&consumer);
+        assert!(job.give_up().unwrap());
+        job.id()
+    });
+    let dead = || Vec::from_iter(store.jobs("g", "mails", JobSet::Dead).map(|job| job.unwrap().id));
+    assert_eq!(dead(), ids);
+    let web = Web::start(&path);
+    let list = "group=g&topic=mails&state=dead";
+    assert_eq!(web.get(&format!("jobs?{list}&key=bob"))["rows"].as_array().unwrap().len(), 1);
+    let refused = web.act(&format!("act=delete_jobs&{list}&key=+"));
+    assert_eq!(refused["failure"], "key: this field must not be empty");
+    web.act(&format!("act=retry_jobs&{list}&key=ada"));
+    assert_eq!(dead(), ids[2..]);
+
+    // The first job is no longer dead.
+    let answer = web.act(&format!("act=delete_selected&group=g&ids={},{}", ids[0], ids[4]));
+    let said = answer["failure"].as_str().unwrap();
+    assert!(said.starts_with("Jobs that were deleted: 1. Jobs that were not: 1."), "{said}");
+    web.act(&format!("act=retry_selected&group=g&ids={}", ids[2]));
+    assert_eq!(dead(), ids[3..4]);
+    assert_eq!(store.backlog("g", "mails").unwrap().ready, 3);
 }
 
 /// The whole body has 1.25 GiB, which the library refuses to decompress.
@@ -40,15 +168,8 @@ fn only_the_shown_part_of_a_body_is_decompressed() {
     let mut message = Message::new("t", &body);
     message.sys_flag = 0x201;
     held(&store).append(&message).unwrap();
-    let mut web = spawn_piped(&["web", &store, "--listen", "127.0.0.1:0"]);
-    let mut address = String::new();
-    BufReader::new(web.stdout.as_mut().unwrap()).read_line(&mut address).unwrap();
-    let answers = std::panic::catch_unwind(|| {
-        ["messages?topic=t", "message?offset=0"].map(|request| get(&address, request))
-    });
-    interrupt(&web);
-    web.wait().unwrap();
-    let [list, one] = answers.unwrap();
+    let web = Web::start(&store);
+    let [list, one] = ["messages?topic=t", "message?offset=0"].map(|request| web.get(request));
     assert_eq!(list["rows"][0]["body"], "a".repeat(160) + " ...");
     let shown = STANDARD.decode(one["decompressed_base64"].as_str().unwrap()).unwrap();
     assert_eq!((shown, &one["is_cut"]), (vec![b'a'; 65_536], &Value::from(true)));

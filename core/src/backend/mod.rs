@@ -30,7 +30,7 @@ use crate::retention::RemovedFiles;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::metrics::Metrics;
 use crate::runtime::watermark::Watermark;
-use crate::types::jobs::{GroupBacklog, JobSet, JobState, SeriesInfo, WorkerInfo};
+use crate::types::jobs::{GroupBacklog, JobQuery, JobState, SeriesInfo, WorkerInfo};
 use crate::types::message::Message;
 use crate::types::offset::{AppendResult, PhysicalOffset, QueueOffset};
 use crate::types::stats::StoreStats;
@@ -148,14 +148,7 @@ pub(crate) trait Controlling {
 
 /// Shows jobs, series and workers.
 pub(crate) trait Listing {
-    fn job_page(
-        &self,
-        group: &str,
-        topic: &str,
-        set: JobSet,
-        cursor: Option<&str>,
-        limit: u32,
-    ) -> Result<JobPage>;
+    fn job_page(&self, jobs: JobQuery<'_>, cursor: Option<&str>, limit: u32) -> Result<JobPage>;
     fn job(&self, group: &str, id: &str) -> Result<Option<JobInfo>>;
     fn series(&self, topic: Option<&str>) -> Result<Vec<SeriesInfo>>;
     fn workers(&self, group: &str) -> Result<Vec<WorkerInfo>>;
@@ -188,8 +181,8 @@ pub(crate) trait Steering {
     fn run_now(&self, group: &str, id: &str) -> Result<bool>;
     fn run_series_now(&self, topic: &str, key: &str) -> Result<bool>;
     fn skip_run(&self, id: &str) -> Result<bool>;
-    fn retry_jobs(&self, group: &str, topic: &str, set: JobSet) -> Result<u64>;
-    fn delete_jobs(&self, group: &str, topic: &str, set: JobSet) -> Result<u64>;
+    fn retry_jobs(&self, jobs: JobQuery<'_>) -> Result<u64>;
+    fn delete_jobs(&self, jobs: JobQuery<'_>) -> Result<u64>;
     fn forget_filter(&self, group: &str, topic: &str, filter: &str) -> Result<bool>;
     fn unsubscribe(&self, group: &str, topic: &str) -> Result<bool>;
 }

@@ -23,7 +23,7 @@ use crate::log::commit_log::{MessageView, check_topic};
 use crate::log::jobs::Table;
 use crate::options::RetentionRule;
 use crate::runtime::error::Result;
-use crate::types::jobs::JobSet;
+use crate::types::jobs::{JobQuery, JobSet};
 use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, group_of_failed};
 use crate::types::offset::AppendResult;
 
@@ -50,7 +50,7 @@ impl Engine {
         let was_known = self.consumes(group, topic)?;
         self.leave_topics(group, &[topic.to_owned()], Successor::Unknown)?;
         drop(paused);
-        self.delete_jobs(group, topic, JobSet::Dead).map(|_| was_known)
+        self.delete_jobs(JobQuery::new(group, topic, JobSet::Dead)).map(|_| was_known)
     }
 
     /// Takes topics away from a group. Its dead letters stay. The caller keeps retention from

@@ -6,7 +6,7 @@ use crate::delivery::group::backlog::{JobSource, Located, LocatedPage, Selection
 use crate::delivery::group::{JobInfo, JobPage};
 use crate::files::state::consumer_offsets::check_group;
 use crate::runtime::error::Result;
-use crate::types::jobs::{JobSet, SeriesInfo, WorkerInfo};
+use crate::types::jobs::{JobQuery, SeriesInfo, WorkerInfo};
 
 impl Engine {
     /// The jobs, with due times that fit the clock as it is now.
@@ -19,15 +19,13 @@ impl Engine {
         Ok(source)
     }
 
-    pub(crate) fn locate_page(
+    pub(crate) fn locate_jobs(
         &self,
-        group: &str,
-        topic: &str,
-        set: JobSet,
+        jobs: JobQuery<'_>,
         cursor: Option<&str>,
         limit: u32,
     ) -> Result<LocatedPage> {
-        let selection = Selection::new(group, topic, set)?;
+        let selection = Selection::of(jobs)?;
         let groups = &**self.all_groups()?;
         self.present_jobs()?.page(selection, &groups, cursor, limit)
     }
@@ -38,16 +36,9 @@ impl Engine {
 }
 
 impl Listing for Engine {
-    fn job_page(
-        &self,
-        group: &str,
-        topic: &str,
-        set: JobSet,
-        cursor: Option<&str>,
-        limit: u32,
-    ) -> Result<JobPage> {
+    fn job_page(&self, jobs: JobQuery<'_>, cursor: Option<&str>, limit: u32) -> Result<JobPage> {
         let source = self.job_source()?;
-        self.locate_page(group, topic, set, cursor, limit)?.read(&|offset| source.read(offset))
+        self.locate_jobs(jobs, cursor, limit)?.read(&|offset| source.read(offset))
     }
 
     fn job(&self, group: &str, id: &str) -> Result<Option<JobInfo>> {

@@ -10,7 +10,7 @@ use crate::files::state::consumer_offsets::{Skip, check_group};
 use crate::log::commit_log::{MessageView, check_topic, find_at};
 use crate::log::jobs::{ANY_JOB, Identity, Job, JobProperties, Revocation, Table, check_id};
 use crate::runtime::error::{Error, Result};
-use crate::types::jobs::{JobSet, JobState};
+use crate::types::jobs::{JobQuery, JobSet, JobState};
 use crate::types::names::is_retry_topic;
 use crate::types::status::Status;
 
@@ -67,12 +67,12 @@ impl Steering for Engine {
         self.save_change().map(|()| true)
     }
 
-    fn retry_jobs(&self, group: &str, topic: &str, set: JobSet) -> Result<u64> {
-        self.change_jobs(group, topic, set, Change::Retry, false)
+    fn retry_jobs(&self, jobs: JobQuery<'_>) -> Result<u64> {
+        self.change_selected(jobs, Change::Retry, false, u64::MAX)
     }
 
-    fn delete_jobs(&self, group: &str, topic: &str, set: JobSet) -> Result<u64> {
-        self.change_jobs(group, topic, set, Change::Delete, false)
+    fn delete_jobs(&self, jobs: JobQuery<'_>) -> Result<u64> {
+        self.change_selected(jobs, Change::Delete, false, u64::MAX)
     }
 
     fn unsubscribe(&self, group: &str, topic: &str) -> Result<bool> {
@@ -184,29 +184,17 @@ impl Engine {
         self.change_letters(group, id.map_or(Which::All, Which::Id), change, began)
     }
 
-    /// Retries or deletes jobs, and returns their number. With `only_counts`, changes nothing.
-    pub(crate) fn change_jobs(
+    /// Retries or deletes the jobs that were there when the log ended at `began`, and returns their
+    /// number. With `only_counts`, changes nothing.
+    pub(crate) fn change_selected(
         &self,
-        group: &str,
-        topic: &str,
-        set: JobSet,
-        change: Change,
-        only_counts: bool,
-    ) -> Result<u64> {
-        self.change_jobs_before(group, topic, set, change, only_counts, u64::MAX)
-    }
-
-    /// Like [`Self::change_jobs`], for the jobs that were there when the log ended at `began`.
-    pub(crate) fn change_jobs_before(
-        &self,
-        group: &str,
-        topic: &str,
-        set: JobSet,
+        jobs: JobQuery<'_>,
         change: Change,
         only_counts: bool,
         began: u64,
     ) -> Result<u64> {
-        let mut selection = Selection::new(group, topic, set)?;
+        let JobQuery { group, topic, set, key } = jobs;
+        let mut selection = Selection::of(jobs)?;
         let groups = self.all_groups()?;
         let writer = &self.writer;
         self.check_steering()?;
@@ -227,13 +215,12 @@ impl Engine {
         if !only_counts && matches!(set, JobSet::Retrying | JobSet::Scheduled) {
             self.check_room_for_rows(selection, change)?;
         }
+        let letters = key.map_or(Which::Of(topic), |key| Which::WithKey { topic, key });
         let mut count = match (set, change) {
             (JobSet::Dead, _) if only_counts => {
-                self.dead_letters(group)?.before(selection.before).count(groups, Which::Of(topic))
+                self.dead_letters(group)?.before(selection.before).count(groups, letters)
             }
-            (JobSet::Dead, _) => {
-                self.change_letters(group, Which::Of(topic), change, selection.before)
-            }
+            (JobSet::Dead, _) => self.change_letters(group, letters, change, selection.before),
             (JobSet::Ready, _) => Ok(0),
             _ if only_counts => self.change_rows(selection, |_, _, _| Ok(())),
             (_, Change::Delete) => self.delete_rows(selection),
@@ -253,8 +240,10 @@ impl Engine {
             (JobSet::Retrying | JobSet::Scheduled, Change::Retry) => {
                 let is_meant = |own: &str, queue_id, offset| {
                     let failed = || groups.message_at(writer.log.queue(), own, queue_id, offset);
-                    own == topic
-                        || failed().is_some_and(|it| Identity::of(&it.record()).topic == topic)
+                    let is_of_topic = own == topic
+                        || failed().is_some_and(|it| Identity::of(&it.record()).topic == topic);
+                    is_of_topic
+                        && key.is_none_or(|key| failed().is_some_and(|it| it.record().has_key(key)))
                 };
                 count += groups.count_backoffs(group, is_meant, writer.clock.now(), !only_counts);
             }

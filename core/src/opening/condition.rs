@@ -8,7 +8,7 @@ use crate::log::checkpoint;
 use crate::log::commit_log::paths_of;
 use crate::options::StoreOptions;
 use crate::runtime::error::{OrFail, Result};
-use crate::runtime::metrics::{self, Metrics};
+use crate::runtime::metrics::{self, JobsInMinute, Metrics};
 use crate::sys::boot_id;
 use crate::sys::disk::{Disk, DiskUsage, OsDisk};
 
@@ -59,5 +59,15 @@ impl Condition {
             used_per_cent: usage.used_percent(),
             available_bytes: usage.available_bytes,
         })
+    }
+
+    /// The jobs of the 32 minutes up to `now_ms`, also in a closed store. `None` if a version
+    /// before 0.4.0 has opened it last.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Condition::read`].
+    pub fn jobs_by_minute(store: &Path, now_ms: i64) -> Result<Option<Vec<JobsInMinute>>> {
+        metrics::read_minutes(&OsDisk, store, now_ms)
     }
 }

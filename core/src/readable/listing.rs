@@ -7,8 +7,9 @@ use crate::collections::{OrderedMap, OrderedSet};
 use crate::delivery::group::backlog::Selection;
 use crate::delivery::group::{JobInfo, JobPage, has_failed_jobs_of};
 use crate::files::state::consumer_offsets::check_group;
+use crate::log::jobs::result_key;
 use crate::runtime::error::Result;
-use crate::types::jobs::{JobSet, SeriesInfo, WorkerInfo};
+use crate::types::jobs::{JobQuery, JobSet, SeriesInfo, WorkerInfo};
 
 impl StoreReader {
     /// Lists a part of a group's jobs; see [`Store::job_page`](crate::Store::job_page). The states
@@ -25,7 +26,29 @@ impl StoreReader {
         cursor: Option<&str>,
         limit: u32,
     ) -> Result<JobPage> {
-        let selection = Selection::new(group, topic, set)?;
+        self.page_of(JobQuery::new(group, topic, set), cursor, limit)
+    }
+
+    /// Lists a part of the jobs with a key; see
+    /// [`Store::job_page_with_key`](crate::Store::job_page_with_key).
+    ///
+    /// # Errors
+    ///
+    /// Those of that call and of [`StoreReader::backlog`].
+    pub fn job_page_with_key(
+        &self,
+        group: &str,
+        topic: &str,
+        set: JobSet,
+        key: &str,
+        cursor: Option<&str>,
+        limit: u32,
+    ) -> Result<JobPage> {
+        self.page_of(JobQuery::new(group, topic, set).with_key(key), cursor, limit)
+    }
+
+    fn page_of(&self, jobs: JobQuery<'_>, cursor: Option<&str>, limit: u32) -> Result<JobPage> {
+        let selection = Selection::of(jobs)?;
         self.with_jobs(false, |source| {
             let page = source.page(selection, &self.positions()?, cursor, limit)?;
             page.read(&|offset| source.read(offset))
@@ -44,6 +67,24 @@ impl StoreReader {
             source.jobs.set_groups(&positions);
             let found = source.job(&*positions, group, id)?;
             found.map_or(Ok(None), |job| job.read(&|offset| source.read(offset)))
+        })
+    }
+
+    /// The result that a group has stored for the job with this id, as long as it is kept.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`StoreReader::backlog`] and [`Store::read`](crate::Store::read).
+    #[doc(hidden)]
+    pub fn stored_result(&self, group: &str, id: &str) -> Result<Option<Vec<u8>>> {
+        let key = result_key(group, id);
+        self.with_jobs(false, |source| {
+            let stored = source.jobs.with(|table| table.result(&key))?;
+            let Some(record) = stored.as_ref().and_then(|it| it.kept_at(self.clock.wall_ms()))
+            else {
+                return Ok(None);
+            };
+            Ok(source.read(record.physical_offset())?.map(|checked| checked.body().to_vec()))
         })
     }
 

@@ -4,7 +4,7 @@ use super::{Store, StoreHandle};
 use crate::delivery::group::{JobInfo, JobPage};
 use crate::readable::StoreReader;
 use crate::runtime::error::Result;
-use crate::types::jobs::{Backlog, GroupBacklog, JobSet, SeriesInfo, WorkerInfo};
+use crate::types::jobs::{Backlog, GroupBacklog, JobQuery, JobSet, SeriesInfo, WorkerInfo};
 #[cfg(doc)]
 use crate::types::status::Status;
 
@@ -70,7 +70,38 @@ impl Store {
         cursor: Option<&str>,
         limit: u32,
     ) -> Result<JobPage> {
-        self.backend().job_page(group, topic, set, cursor, limit)
+        self.backend().job_page(JobQuery::new(group, topic, set), cursor, limit)
+    }
+
+    /// The jobs with a key, from all pages of [`Store::job_page_with_key`].
+    pub fn jobs_with_key(
+        &self,
+        group: &str,
+        topic: &str,
+        set: JobSet,
+        key: &str,
+    ) -> impl Iterator<Item = Result<JobInfo>> {
+        all_jobs(move |cursor| self.job_page_with_key(group, topic, set, key, cursor, PAGE_JOBS))
+    }
+
+    /// Lists only those jobs that have `key` among their keys. Otherwise this is
+    /// [`Store::job_page`]. A page also ends when it has passed 10,000 jobs with other keys.
+    ///
+    /// # Errors
+    ///
+    /// - [`Status::InvalidArgument`]: the key is empty, or has a space.
+    /// - [`Status::Unsupported`]: the leader of the store has a version before 0.4.0.
+    /// - Those of [`Store::job_page`].
+    pub fn job_page_with_key(
+        &self,
+        group: &str,
+        topic: &str,
+        set: JobSet,
+        key: &str,
+        cursor: Option<&str>,
+        limit: u32,
+    ) -> Result<JobPage> {
+        self.backend().job_page(JobQuery::new(group, topic, set).with_key(key), cursor, limit)
     }
 
     /// Looks up a job in a group, by its id or by the message id of any of its records. `None` if
@@ -115,6 +146,17 @@ impl StoreReader {
     ) -> impl Iterator<Item = Result<JobInfo>> {
         all_jobs(move |cursor| self.job_page(group, topic, set, cursor, PAGE_JOBS))
     }
+
+    /// The jobs with a key, from all pages of [`StoreReader::job_page_with_key`].
+    pub fn jobs_with_key(
+        &self,
+        group: &str,
+        topic: &str,
+        set: JobSet,
+        key: &str,
+    ) -> impl Iterator<Item = Result<JobInfo>> {
+        all_jobs(move |cursor| self.job_page_with_key(group, topic, set, key, cursor, PAGE_JOBS))
+    }
 }
 
 /// Gives a handle the methods that a store and a reader both have.
@@ -137,6 +179,9 @@ of_both! {
     fn backlogs() -> Vec<GroupBacklog>;
     fn backlogs_to_prometheus(name: &str) -> String;
     fn job_page(group: &str, topic: &str, set: JobSet, cursor: Option<&str>, limit: u32) -> JobPage;
+    fn job_page_with_key(
+        group: &str, topic: &str, set: JobSet, key: &str, cursor: Option<&str>, limit: u32
+    ) -> JobPage;
     fn job(group: &str, id: &str) -> Option<JobInfo>;
     fn series(topic: Option<&str>) -> Vec<SeriesInfo>;
     fn workers(group: &str) -> Vec<WorkerInfo>;

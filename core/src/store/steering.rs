@@ -2,7 +2,7 @@
 
 use super::Store;
 use crate::runtime::error::Result;
-use crate::types::jobs::JobSet;
+use crate::types::jobs::{JobQuery, JobSet};
 #[cfg(doc)]
 use crate::types::status::Status;
 
@@ -95,7 +95,23 @@ impl Store {
     /// - Those of [`Store::retry_dead_letters`].
     /// - [`Status::DiskFull`]: the disk has no room to retry all of them.
     pub fn retry_jobs(&self, group: &str, topic: &str, set: JobSet) -> Result<u64> {
-        self.backend().retry_jobs(group, topic, set)
+        self.backend().retry_jobs(JobQuery::new(group, topic, set))
+    }
+
+    /// Makes only those waiting jobs ready that have `key` among their keys, such as the dead
+    /// letters of one customer. Otherwise this is [`Store::retry_jobs`].
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Store::retry_jobs`] and [`Store::job_page_with_key`].
+    pub fn retry_jobs_with_key(
+        &self,
+        group: &str,
+        topic: &str,
+        set: JobSet,
+        key: &str,
+    ) -> Result<u64> {
+        self.backend().retry_jobs(JobQuery::new(group, topic, set).with_key(key))
     }
 
     /// Deletes some of the jobs that a group has in a topic durably, and returns their number.
@@ -111,7 +127,23 @@ impl Store {
     ///   group has.
     /// - Those of [`Store::purge_topic`].
     pub fn delete_jobs(&self, group: &str, topic: &str, set: JobSet) -> Result<u64> {
-        self.backend().delete_jobs(group, topic, set)
+        self.backend().delete_jobs(JobQuery::new(group, topic, set))
+    }
+
+    /// Deletes only those jobs that have `key` among their keys. Otherwise this is
+    /// [`Store::delete_jobs`]. The call reads each job of the set.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Store::delete_jobs`] and [`Store::job_page_with_key`].
+    pub fn delete_jobs_with_key(
+        &self,
+        group: &str,
+        topic: &str,
+        set: JobSet,
+        key: &str,
+    ) -> Result<u64> {
+        self.backend().delete_jobs(JobQuery::new(group, topic, set).with_key(key))
     }
 
     /// Lets a group forget a filter that it has had for a topic, as the consumer option

@@ -19,6 +19,9 @@ pub struct Backlog {
     pub oldest_ready_age: Duration,
     /// Whether the group gets no jobs of the topic; see [`Store::pause`](crate::Store::pause).
     pub paused: bool,
+    /// The ready and scheduled jobs that are in [`JobSet::Retrying`]. Only a reader has this count.
+    #[doc(hidden)]
+    pub retrying: u64,
 }
 
 impl PartialEq for Backlog {
@@ -114,6 +117,26 @@ impl JobSet {
             Self::Retrying => "retrying",
             Self::Dead => "dead",
         }
+    }
+}
+
+/// The jobs that a caller lists, retries or deletes. Its names are not checked yet.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct JobQuery<'a> {
+    pub(crate) group: &'a str,
+    pub(crate) topic: &'a str,
+    pub(crate) set: JobSet,
+    /// Only the jobs that have this among their keys.
+    pub(crate) key: Option<&'a str>,
+}
+
+impl<'a> JobQuery<'a> {
+    pub(crate) fn new(group: &'a str, topic: &'a str, set: JobSet) -> Self {
+        Self { group, topic, set, key: None }
+    }
+
+    pub(crate) fn with_key(self, key: &'a str) -> Self {
+        Self { key: Some(key), ..self }
     }
 }
 

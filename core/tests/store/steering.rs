@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use cairnlog::JobSet::{Dead, Ready, Retrying, Running, Scheduled};
 use cairnlog::{
-    ConsumeOrder, Consumer, ConsumerOptions, Delivery, Filter, JobSet, JobState, Message, Preset,
-    Status, Store, StoreOptions,
+    Condition, ConsumeOrder, Consumer, ConsumerOptions, Delivery, Filter, JobSet, JobState,
+    Message, Preset, Status, Store, StoreOptions,
 };
 
 use crate::common::{LONG, patient_options, wait_until};
@@ -21,6 +21,11 @@ in_each_role!(
     a_pause_holds_one_topic_back_and_survives_a_restart,
     a_poll_that_waits_ends_with_the_pause,
     jobs_are_retried_and_deleted_by_topic_and_state,
+    jobs_are_listed_retried_and_deleted_by_key,
+    ready_jobs_of_other_keys_stay_in_their_order,
+    only_the_orderly_job_with_the_key_skips_its_backoff,
+    a_reader_counts_the_retrying_jobs,
+    finished_jobs_and_failed_attempts_are_counted_over_a_restart,
     a_series_has_an_extra_run,
     a_series_continues_after_a_skipped_run,
     an_orderly_job_shows_its_error_and_skips_its_backoff,
@@ -257,6 +262,132 @@ fn jobs_are_retried_and_deleted_by_topic_and_state() {
     assert!(is_idle(&consumer) && store.series(None).unwrap().len() == 2);
 }
 
+fn jobs_are_listed_retried_and_deleted_by_key() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path());
+    let consumer = store.consumer("g", of_both()).unwrap();
+    for (topic, keys) in [
+        ("mails", &["ada", "x"][..]),
+        ("mails", &["x", "bob"]),
+        ("mails", &["adam"]),
+        ("mails", &[]),
+        ("texts", &["ada", "bob"]),
+    ] {
+        let job = Message::new(topic, b"job").keys(keys);
+        add(&store, job);
+        assert!(next(&consumer).give_up().unwrap());
+        add(&store, job);
+        assert!(consumer.retry_later(&next(&consumer)).unwrap());
+        add(&store, job.delay(HOUR));
+    }
+    let reader = Store::open_reader(directory.path(), &options()).unwrap();
+    let counts = |topic, key| {
+        [Ready, Scheduled, Dead].map(|set| {
+            let count = store.jobs_with_key("g", topic, set, key).map(Result::unwrap).count();
+            assert_eq!(reader.jobs_with_key("g", topic, set, key).count(), count);
+            count
+        })
+    };
+    assert_eq!(counts("mails", "x"), [0, 4, 2]);
+    for (set, left) in [(Dead, [1, 2, 0]), (Retrying, [2, 1, 0]), (Scheduled, [3, 0, 0])] {
+        assert_eq!(store.retry_jobs_with_key("g", "mails", set, "ada").unwrap(), 1, "{set:?}");
+        assert_eq!(counts("mails", "ada"), left, "{set:?}");
+    }
+    for (set, left) in [(Dead, [0, 2, 0]), (Retrying, [0, 1, 0]), (Scheduled, [0, 0, 0])] {
+        assert_eq!(store.delete_jobs_with_key("g", "mails", set, "bob").unwrap(), 1, "{set:?}");
+        assert_eq!(counts("mails", "bob"), left, "{set:?}");
+    }
+    assert_eq!(store.delete_jobs_with_key("g", "mails", Ready, "bob").unwrap(), 0);
+    assert_eq!(store.delete_jobs_with_key("g", "mails", Ready, "ada").unwrap(), 3);
+    assert_eq!([counts("mails", "adam"), counts("texts", "ada")], [[0, 2, 1]; 2]);
+    let left = store.backlog("g", "mails").unwrap();
+    assert_eq!([left.ready, left.scheduled, left.dead], [0, 4, 2]);
+}
+
+fn ready_jobs_of_other_keys_stay_in_their_order() {
+    for consumer_options in [of_both(), in_order()] {
+        let directory = tempfile::tempdir().unwrap();
+        let store = open(directory.path());
+        store.consumer("g", consumer_options.clone()).unwrap().close();
+        let key_of = |number: usize| [if number % 3 == 1 { "bob" } else { "ada" }];
+        let added = |number| add(&store, mail("job").keys(&key_of(number)));
+        let staying: Vec<_> = (0..9).map(added).skip(1).step_by(3).collect();
+        assert_eq!(store.delete_jobs_with_key("g", "mails", Ready, "ada").unwrap(), 6);
+        drop(store);
+
+        let store = open(directory.path());
+        let consumer = store.consumer("g", consumer_options).unwrap();
+        for id in staying {
+            let job = next(&consumer);
+            assert_eq!(job.id(), id);
+            assert!(consumer.acknowledge(&job));
+        }
+        assert!(is_idle(&consumer));
+        assert_eq!(store.backlog("g", "mails").unwrap().unfinished(), 0);
+    }
+}
+
+fn only_the_orderly_job_with_the_key_skips_its_backoff() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path());
+    let consumer = store.consumer("g", in_order()).unwrap();
+    add(&store, mail("job").keys(&["ada"]));
+    assert!(consumer.retry_later(&next(&consumer)).unwrap());
+    assert_eq!(store.retry_jobs_with_key("g", "mails", Retrying, "bob").unwrap(), 0);
+    assert!(is_idle(&consumer));
+    assert_eq!(store.retry_jobs_with_key("g", "mails", Retrying, "ada").unwrap(), 1);
+    assert_eq!(next(&consumer).reconsume_times(), 1);
+}
+
+fn a_reader_counts_the_retrying_jobs() {
+    for consumer_options in [of_both(), in_order()] {
+        let directory = tempfile::tempdir().unwrap();
+        let store = open(directory.path());
+        let consumer = store.consumer("g", consumer_options).unwrap();
+        add(&store, Message::new("texts", b"snoozed"));
+        assert!(next(&consumer).snooze(HOUR).unwrap());
+        add(&store, mail("fails"));
+        assert!(consumer.retry_later(&next(&consumer)).unwrap());
+        add(&store, mail("ready"));
+        add(&store, mail("scheduled").delay(HOUR));
+        let reader = Store::open_reader(directory.path(), &options()).unwrap();
+        let counts = || ["mails", "texts"].map(|it| reader.backlog("g", it).unwrap().retrying);
+        assert_eq!(counts(), [1, 0]);
+        assert_eq!(store.retry_jobs("g", "mails", Retrying).unwrap(), 1);
+        assert_eq!(counts(), [1, 0]);
+    }
+}
+
+fn finished_jobs_and_failed_attempts_are_counted_over_a_restart() {
+    let directory = tempfile::tempdir().unwrap();
+    for (round, consumer_options) in (1..).zip([of_both(), in_order()]) {
+        let store = open(directory.path());
+        let consumer = store.consumer("g", consumer_options).unwrap();
+        // So many jobs let a client prefetch.
+        let jobs = [mail("job"); 200];
+        store.append_many(&jobs, &mut Vec::new()).unwrap();
+        assert!(jobs.iter().all(|_| consumer.acknowledge(&next(&consumer))));
+        let take = || {
+            add(&store, mail("job"));
+            next(&consumer)
+        };
+        assert!(take().acknowledge_with_result(b"sent").unwrap());
+        assert!(take().give_up().unwrap());
+        assert!(consumer.retry_later(&take()).unwrap());
+        store.purge_topic("mails").unwrap();
+        assert!(take().snooze(HOUR).unwrap());
+        store.purge_topic("mails").unwrap();
+        drop(consumer);
+        let now_ms = store.append(&Message::new("time", b"-")).unwrap().store_timestamp_ms;
+        drop(store);
+
+        let minutes =
+            Condition::jobs_by_minute(directory.path(), now_ms + 60_000).unwrap().unwrap();
+        assert_eq!(minutes.iter().map(|it| it.finished).sum::<u64>(), 201 * round);
+        assert_eq!(minutes.iter().map(|it| it.failed).sum::<u64>(), 2 * round);
+    }
+}
+
 fn a_series_has_an_extra_run() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
@@ -383,6 +514,8 @@ fn wrong_arguments_are_refused() {
         (store.retry_jobs("g", "mails", Ready).map(drop), Status::InvalidArgument),
         (store.delete_jobs("g", "mails", Running).map(drop), Status::InvalidArgument),
         (store.delete_jobs("g", "mails", Ready).map(drop), Status::InvalidArgument),
+        (store.retry_jobs_with_key("g", "mails", Dead, "").map(drop), Status::InvalidArgument),
+        (store.delete_jobs_with_key("g", "mails", Dead, "a b").map(drop), Status::InvalidArgument),
         (store.pause("a b", None), Status::GroupIllegal),
         (store.pause("g", Some("a b")), Status::TopicIllegal),
     ] {

@@ -72,6 +72,35 @@ impl ReadableStore {
         Ok(JobPage::from(&result))
     }
 
+    /// Lists only those jobs that have a key among their keys. Otherwise this is `job_page`. A page
+    /// also ends when it has passed 10,000 jobs with other keys.
+    ///
+    ///   state: ready, running, scheduled, retrying or dead
+    ///   key: one key, without spaces
+    ///   cursor: that of the page before, or None for the first page; default None
+    ///   limit: how many jobs to return at most, from 1 to 10,000; default 100
+    ///
+    /// Raises InvalidArgumentError if the key, the limit or the cursor is wrong. Raises
+    /// UnsupportedError if the leader of the store has a version before 0.4.0.
+    #[pyo3(signature = (group, topic, state, key, cursor=None, limit=100))]
+    fn job_page_with_key(
+        &self,
+        py: Python<'_>,
+        group: &str,
+        topic: &str,
+        state: &str,
+        key: &str,
+        cursor: Option<&str>,
+        limit: u32,
+    ) -> PyResult<JobPage> {
+        let state = state.parse::<JobSet>().or_raise(py)?;
+        let result = blocking::run(py, || {
+            self.opened.job_page_with_key(group, topic, state, key, cursor, limit)
+        })
+        .or_raise(py)?;
+        Ok(JobPage::from(&result))
+    }
+
     /// Looks up a job in a group, with its errors, and with the process that runs it.
     ///
     /// An orderly job has no retry that could store its errors. So until it is dead, only the
@@ -217,6 +246,33 @@ impl Store {
         blocking::run_on_thread(py, move || engine.retry_jobs(&group, &topic, state))?.or_raise(py)
     }
 
+    /// Makes only those waiting jobs ready that have a key among their keys, such as the dead
+    /// letters of one customer. Otherwise this is `retry_jobs`.
+    ///
+    ///   state: dead, retrying or scheduled
+    ///   key: one key, without spaces
+    ///
+    /// Returns how many there were. Raises InvalidArgumentError if the key or the state is wrong.
+    /// Raises UnsupportedError if the leader of the store has a version before 0.4.0.
+    fn retry_jobs_with_key(
+        &self,
+        py: Python<'_>,
+        group: &str,
+        topic: &str,
+        state: &str,
+        key: &str,
+    ) -> PyResult<u64> {
+        let state = state.parse::<JobSet>().or_raise(py)?;
+        let group = group.to_owned();
+        let topic = topic.to_owned();
+        let key = key.to_owned();
+        let engine = Arc::clone(&self.engine);
+        blocking::run_on_thread(py, move || {
+            engine.retry_jobs_with_key(&group, &topic, state, &key)
+        })?
+        .or_raise(py)
+    }
+
     /// Deletes some of the jobs that a group has in a topic, durably. Series stay, and other groups
     /// keep their jobs.
     ///
@@ -234,6 +290,33 @@ impl Store {
         let topic = topic.to_owned();
         let engine = Arc::clone(&self.engine);
         blocking::run_on_thread(py, move || engine.delete_jobs(&group, &topic, state))?.or_raise(py)
+    }
+
+    /// Deletes only those jobs that have a key among their keys. Otherwise this is `delete_jobs`.
+    /// The call reads each job in the state.
+    ///
+    ///   state: ready, scheduled, retrying or dead
+    ///   key: one key, without spaces
+    ///
+    /// Returns how many there were. Raises InvalidArgumentError if the key or the state is wrong.
+    /// Raises UnsupportedError if the leader of the store has a version before 0.4.0.
+    fn delete_jobs_with_key(
+        &self,
+        py: Python<'_>,
+        group: &str,
+        topic: &str,
+        state: &str,
+        key: &str,
+    ) -> PyResult<u64> {
+        let state = state.parse::<JobSet>().or_raise(py)?;
+        let group = group.to_owned();
+        let topic = topic.to_owned();
+        let key = key.to_owned();
+        let engine = Arc::clone(&self.engine);
+        blocking::run_on_thread(py, move || {
+            engine.delete_jobs_with_key(&group, &topic, state, &key)
+        })?
+        .or_raise(py)
     }
 
     /// Cancels a job in all groups, also if it is running. Nothing interrupts its worker, which can

@@ -23,14 +23,17 @@ impl ReadableStore {
     /// Returns an iterator over the jobs that a group has in a topic, from all pages of `job_page`.
     ///
     ///   state: ready, running, scheduled, retrying or dead; default "ready"
-    #[pyo3(signature = (group, topic, state="ready"))]
+    ///   key: only the jobs that have this among their keys; default None: all
+    #[pyo3(signature = (group, topic, state="ready", *, key=None))]
     fn jobs<'py>(
         slf: &Bound<'py, Self>,
         group: &str,
         topic: &str,
         state: &str,
+        key: Option<&str>,
     ) -> PyResult<Bound<'py, PyAny>> {
-        ALL_JOBS.import(slf.py(), "cairnlog._pages", "all_jobs")?.call1((slf, group, topic, state))
+        let all_jobs = ALL_JOBS.import(slf.py(), "cairnlog._pages", "all_jobs")?;
+        all_jobs.call1((slf, group, topic, state, key))
     }
 }
 

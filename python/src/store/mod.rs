@@ -76,6 +76,9 @@ readable! {
     fn backlog(group: &str, topic: &str) -> Backlog;
     fn backlogs_to_prometheus(store: &str) -> String;
     fn job_page(group: &str, topic: &str, set: JobSet, cursor: Option<&str>, limit: u32) -> JobPage;
+    fn job_page_with_key(
+        group: &str, topic: &str, set: JobSet, key: &str, cursor: Option<&str>, limit: u32
+    ) -> JobPage;
     fn job(group: &str, id: &str) -> Option<JobInfo>;
     fn series(topic: Option<&str>) -> Vec<SeriesInfo>;
     fn workers(group: &str) -> Vec<WorkerInfo>;

@@ -5,8 +5,9 @@ use cairnlog::{ConsumerOffsets, PROPERTY_REAL_TOPIC, Preset, QueueOffset, Store}
 use serde_json::json;
 
 use super::life;
-use super::site::{Answer, Asked, Site};
+use super::site::{Answer, Asked, Site, text_of};
 use crate::arguments::parse_reset;
+use crate::commands::job_selection::JobSelection;
 use crate::commands::steering::{ANY_GROUP, Change};
 use crate::commands::{groups, job_row};
 use crate::failure::Failure;
@@ -23,6 +24,7 @@ pub(super) fn act(site: &Site, asked: &Asked) -> Answer {
         "retry" => retry,
         "cancel" => cancel,
         "reset" => reset,
+        "retry_selected" | "delete_selected" | "cancel_selected" => change_selected,
         _ => steer,
     };
     if asked.text("sure").is_none() {
@@ -38,14 +40,20 @@ pub(super) fn act(site: &Site, asked: &Asked) -> Answer {
 
 fn steer(site: &Site, asked: &Asked, store: Option<&Store>) -> Answer {
     let field = |name| asked.needed(name);
+    let jobs = || -> Result<_, Failure> {
+        let set = field("state")?.parse()?;
+        // An empty key must not select all jobs.
+        let key = asked.has("key").then(|| field("key")).transpose()?;
+        Ok(JobSelection { group: field("group")?, topic: field("topic")?, set, key })
+    };
     let series;
     let change = match field("act")? {
         "pause" => Change::Pause(field("group")?, asked.text("topic")),
         "resume" => Change::Resume(field("group")?, asked.text("topic")),
         "unsubscribe" => Change::Unsubscribe(field("group")?, field("topic")?),
         "forget_filter" => Change::ForgetFilter(field("group")?, field("topic")?, field("filter")?),
-        "retry_jobs" => Change::Retry(field("group")?, field("topic")?, field("state")?.parse()?),
-        "delete_jobs" => Change::Delete(field("group")?, field("topic")?, field("state")?.parse()?),
+        "retry_jobs" => Change::Retry(jobs()?),
+        "delete_jobs" => Change::Delete(jobs()?),
         "retry_one" => Change::RetryOne(field("group")?, field("id")?),
         "delete_one" => Change::DeleteDeadLetter(field("group")?, field("id")?),
         "cancel_job" => {
@@ -66,6 +74,36 @@ fn steer(site: &Site, asked: &Asked, store: Option<&Store>) -> Answer {
     let done = change.apply(store)?.text;
     let (first, rest) = done.split_at(done.ceil_char_boundary(1));
     Ok(json!({ "done": format!("{}{rest}.", first.to_uppercase()) }))
+}
+
+/// Changes the jobs in the field `ids`, one by one. A job that cannot be changed stops no other.
+fn change_selected(site: &Site, asked: &Asked, store: Option<&Store>) -> Answer {
+    let group = asked.needed("group")?;
+    let ids: Vec<_> = asked.needed("ids")?.split(',').collect();
+    let act = asked.needed("act")?;
+    let (will, done) = match act {
+        "retry_selected" => (format!("Group {group} will get these jobs now"), "made ready"),
+        "delete_selected" => (format!("Group {group} will never retry these jobs"), "deleted"),
+        _ => ("No group will get these jobs any more".to_owned(), "cancelled"),
+    };
+    let Some(store) = store else {
+        return Ok(json!({ "will": format!("{will}. Selected jobs: {}.", ids.len()) }));
+    };
+    let change = |id| match act {
+        "retry_selected" => Change::RetryOne(group, id).apply(store),
+        "delete_selected" => Change::DeleteDeadLetter(group, id).apply(store),
+        _ if site.queues()?.reader.job(group, id)?.is_some_and(|job| job.schedule.is_some()) => {
+            Err(Failure::failed(id, "cancelling this job would end its series"))
+        }
+        _ => Change::Cancel(id).apply(store),
+    };
+    let failures: Vec<_> = ids.iter().filter_map(|id| change(id).err()).map(text_of).collect();
+    let done = format!("Jobs that were {done}: {}.", ids.len() - failures.len());
+    let Some(first) = failures.first() else { return Ok(json!({ "done": done })) };
+    Err(Failure::Failed(format!(
+        "{done} Jobs that were not: {}. The first: {first}",
+        failures.len()
+    )))
 }
 
 fn retry(site: &Site, asked: &Asked, store: Option<&Store>) -> Answer {

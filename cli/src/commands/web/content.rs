@@ -3,18 +3,28 @@
 
 use std::borrow::Cow;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use cairnlog::RecordView;
+use serde_json::{Value, json};
 
-/// The beginning of a decompressed body.
-pub(super) struct Decompressed {
+/// The page shows no more of a body or a result.
+pub(super) const SHOWN_BYTES: usize = 65_536;
+
+/// The beginning of a decompressed body, or of a result.
+pub(super) struct Beginning {
     pub(super) bytes: Vec<u8>,
     /// Whether more bytes follow.
     pub(super) is_cut: bool,
 }
 
 /// `None` if the body is not compressed, or cannot be decompressed.
-pub(super) fn decompressed(record: &RecordView<'_>, max_bytes: usize) -> Option<Decompressed> {
-    let Ok(Cow::Owned(mut bytes)) = record.content_prefix(max_bytes + 1) else { return None };
+pub(super) fn decompressed(record: &RecordView<'_>, max_bytes: usize) -> Option<Beginning> {
+    let Ok(Cow::Owned(bytes)) = record.content_prefix(max_bytes + 1) else { return None };
+    Some(truncated(bytes, max_bytes))
+}
+
+fn truncated(mut bytes: Vec<u8>, max_bytes: usize) -> Beginning {
     let is_cut = bytes.len() > max_bytes;
     bytes.truncate(max_bytes);
     // Text must not end inside a character.
@@ -23,7 +33,21 @@ pub(super) fn decompressed(record: &RecordView<'_>, max_bytes: usize) -> Option<
     {
         bytes.truncate(error.valid_up_to());
     }
-    Some(Decompressed { bytes, is_cut })
+    Beginning { bytes, is_cut }
+}
+
+/// The part of a result that the page shows.
+pub(super) fn beginning(result: Vec<u8>) -> Value {
+    let size = result.len();
+    let Beginning { bytes, is_cut } = truncated(result, SHOWN_BYTES);
+    json!({ "base64": STANDARD.encode(bytes), "size": size, "is_cut": is_cut })
+}
+
+/// The name of the task, if a body is in the form of Django's or Celery's.
+pub(super) fn task(record: &RecordView<'_>) -> Option<String> {
+    let body: Value = serde_json::from_slice(&record.content_prefix(SHOWN_BYTES).ok()?).ok()?;
+    let of_django = || body.get("kwargs").and(body.get("task"));
+    body.pointer("/headers/task").or_else(of_django)?.as_str().map(str::to_owned)
 }
 
 /// The beginning of a body as text, or its size if it is no text.

@@ -2,17 +2,19 @@
 
 use std::cmp::Reverse;
 
-use cairnlog::{JobInfo, JobPage};
+use cairnlog::{Condition, JobInfo, JobPage, JobsInMinute};
+use jiff::Timestamp;
 use serde_json::{Value, json};
 
 use super::site::{Answer, Asked, MAX_ROWS, Site};
 use super::views::{PREVIEW_BYTES, has};
 use super::{content, life};
-use crate::commands::group_jobs::BacklogRow;
+use crate::commands::group_jobs::{BacklogRow, Counts};
 use crate::commands::{filters, job_row};
 use crate::failure::Failure;
 
-/// The most pages that are read to fill a table. Jobs of other topics can leave some empty.
+/// The most pages that are read to fill a table. Jobs of other topics or keys can leave
+/// some empty.
 const MAX_PAGES: usize = 20;
 
 /// The counts of each group in each topic. Those that need an operator come first.
@@ -26,12 +28,30 @@ pub(super) fn queues(site: &Site, asked: &Asked) -> Answer {
     };
     let mut found: Vec<_> = all.iter().filter(is_wanted).collect();
     let count = found.len();
-    found.sort_by_key(|row| Reverse((row.paused, row.counts.dead > 0, row.counts.unfinished())));
+    let mut counts = Counts::default();
+    found.iter().for_each(|row| counts.include(row.counts));
+    let mut totals = json!(counts);
+    totals["retrying"] = json!(found.iter().map(|row| row.retrying).sum::<u64>());
+    let oldest = found.iter().map(|row| row.oldest_ready_age.as_secs()).max();
+    totals["oldest_ready_seconds"] = json!(oldest.unwrap_or(0));
+    found.sort_by_key(|row| {
+        Reverse((row.paused, row.counts.dead > 0, row.retrying > 0, row.counts.unfinished()))
+    });
     found.truncate(MAX_ROWS);
     // A row keeps its place while its counts change.
     found.sort_by_key(|row| (&row.topic, &row.group));
     let rows: Vec<_> = found.into_iter().map(|row| site.counts_row(row)).collect();
-    Ok(json!({ "count": count, "rows": rows }))
+    Ok(json!({ "count": count, "rows": rows, "totals": totals, "minutes": minutes(site)? }))
+}
+
+/// The jobs that have finished and failed in each minute, if the store has counted them.
+fn minutes(site: &Site) -> Result<Option<Vec<Value>>, Failure> {
+    let all = Condition::jobs_by_minute(&site.dir, Timestamp::now().as_millisecond())?;
+    let row = |minute: JobsInMinute| {
+        let JobsInMinute { time_ms, finished, failed, .. } = minute;
+        json!({ "time": time_ms, "finished": finished, "failed": failed })
+    };
+    Ok(all.map(|all| all.into_iter().map(row).collect()))
 }
 
 pub(super) fn jobs(site: &Site, asked: &Asked) -> Answer {
@@ -44,8 +64,11 @@ pub(super) fn jobs(site: &Site, asked: &Asked) -> Answer {
     let filters = site.seen().filters.clone();
     for _ in 0..MAX_PAGES {
         let limit = (MAX_ROWS - rows.len()) as u32;
-        let JobPage { jobs, cursor: next, .. } =
-            queues.reader.job_page(group, topic, set, cursor.as_deref(), limit)?;
+        let from = cursor.as_deref();
+        let JobPage { jobs, cursor: next, .. } = match asked.text("key") {
+            Some(key) => queues.reader.job_page_with_key(group, topic, set, key, from, limit),
+            None => queues.reader.job_page(group, topic, set, from, limit),
+        }?;
         rows.extend(jobs.iter().map(|job| filters.add_to_job(row(job), group, job)));
         cursor = next;
         if cursor.is_none() || rows.len() == MAX_ROWS {
@@ -64,6 +87,7 @@ fn row(job: &JobInfo) -> Value {
     (row["errors"], row["error"]) = (Value::Null, job.error.as_deref().map_or(Value::Null, short));
     row["keys"] = short(&record.keys().join(" "));
     row["body"] = json!(content::preview(&record, PREVIEW_BYTES));
+    row["task"] = json!(content::task(&record).map(|task| short(&task)));
     row
 }
 
@@ -71,9 +95,14 @@ pub(super) fn job(site: &Site, asked: &Asked) -> Answer {
     let group = asked.needed("group")?;
     let id = asked.needed("id")?;
     let unknown = || Failure::failed(id, format!("group {group} has no job with this id"));
-    let job = site.queues()?.reader.job(group, id)?.ok_or_else(unknown)?;
-    let mut answer = life::whole(&job.message);
+    let reader = &site.queues()?.reader;
+    let job = reader.job(group, id)?.ok_or_else(unknown)?;
+    let mut answer = life::with_history(site, &job.message, Some(group));
     answer["job"] = job_row::job(&job);
+    answer["job"]["task"] = json!(content::task(&job.message.record()));
+    if let Some(result) = reader.stored_result(group, &job.id)? {
+        answer["result"] = content::beginning(result);
+    }
     Ok(answer)
 }
 

@@ -9,12 +9,12 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use cairnlog::{
     ConsumerOffsets, DelayQuery, MessageView, PROPERTY_ERROR, PROPERTY_REAL_TOPIC,
-    decode_offset_message_id,
+    decode_offset_message_id, errors_of,
 };
 use serde::Serialize;
 use serde_json::{Value, json};
 
-use super::content::decompressed;
+use super::content::{SHOWN_BYTES, decompressed};
 use super::search::Search;
 use super::site::{Answer, Asked, Site};
 use crate::failure::{Failure, Outcome};
@@ -24,8 +24,6 @@ use crate::rocketmq::{DEAD_LETTER_TOPIC_PREFIX, RETRY_TOPIC_PREFIX, SCHEDULE_TOP
 
 /// How long all searches for one message may take.
 const PATIENCE: Duration = Duration::from_secs(1);
-/// The most bytes of a compressed body that are decompressed. The page shows no more.
-const SHOWN_BYTES: usize = 65_536;
 const MAX_GROUPS: usize = 20;
 /// The most waiting retries of a group among which the message is looked for.
 const MAX_WAITING: usize = 10_000;
@@ -37,6 +35,8 @@ struct Event {
     group: Option<String>,
     error: Option<String>,
     physical_offset: Option<u64>,
+    /// The number of an attempt that has failed.
+    attempt: Option<i32>,
 }
 
 impl Event {
@@ -44,9 +44,9 @@ impl Event {
         Self {
             what: what.into(),
             time: Some(message.store_timestamp_ms()),
-            group: None,
             error: message.property(PROPERTY_ERROR).map(Into::into),
             physical_offset: Some(message.physical_offset().get()),
+            ..Self::default()
         }
     }
 }
@@ -60,22 +60,21 @@ pub(super) fn asked_for(site: &Site, asked: &Asked) -> Result<MessageView, Failu
 }
 
 pub(super) fn message(site: &Site, asked: &Asked) -> Answer {
-    let message = asked_for(site, asked)?;
-    let mut life = Life { site, events: Vec::new(), deadline: Instant::now() + PATIENCE };
-    let failure = life.tell(&message).err().map(super::site::text_of);
-    let mut answer = whole(&message);
-    (answer["life"], answer["life_failure"]) = (json!(life.events), json!(failure));
-    Ok(answer)
+    Ok(with_history(site, &asked_for(site, asked)?, None))
 }
 
-/// A message with its body.
-pub(super) fn whole(message: &MessageView) -> Value {
+/// A message with its body, and with its history in one group or in all.
+pub(super) fn with_history(site: &Site, message: &MessageView, group: Option<&str>) -> Value {
+    let mut life = Life { site, events: Vec::new(), deadline: Instant::now() + PATIENCE };
+    let failure = life.tell(message, group).err().map(super::site::text_of);
     let content = decompressed(&message.record(), SHOWN_BYTES);
     json!({
         "message": MessageJson::new(&message.record()),
         "id": message.offset_message_id(),
         "decompressed_base64": content.as_ref().map(|content| STANDARD.encode(&content.bytes)),
         "is_cut": content.is_some_and(|content| content.is_cut),
+        "life": life.events,
+        "life_failure": failure,
     })
 }
 
@@ -86,7 +85,7 @@ struct Life<'a> {
 }
 
 impl Life<'_> {
-    fn tell(&mut self, message: &MessageView) -> Outcome {
+    fn tell(&mut self, message: &MessageView, only: Option<&str>) -> Outcome {
         let first = first_try(message).map(|offset| self.site.message_at(offset)).transpose()?;
         let Some(first) = self.delivered(first.flatten().unwrap_or_else(|| message.clone()))?
         else {
@@ -94,8 +93,10 @@ impl Life<'_> {
         };
         // Read these before the retries. A message is sent back before it counts as done.
         let offsets = ConsumerOffsets::read(&self.site.dir)?;
-        let has_it =
-            |group: &String| offsets.get(group, &first.topic(), first.queue_id()).is_some();
+        let has_it = |group: &String| {
+            only.is_none_or(|only| only == group)
+                && offsets.get(group, &first.topic(), first.queue_id()).is_some()
+        };
         let groups = offsets.groups().into_iter().filter(has_it);
         groups.take(MAX_GROUPS).try_for_each(|group| self.in_group(&offsets, &group, &first))
     }
@@ -108,9 +109,7 @@ impl Life<'_> {
             let delivered = self.search(&topic, self.due_ms(&message) - 1000, &is_copy)?.0.pop();
             (message, delivered)
         } else {
-            let offset = message.record().prepared_transaction_offset().cast_unsigned();
-            let waited = self.site.message_at(offset)?;
-            let Some(waited) = waited.filter(|waited| is_delivery_of(waited, &message)) else {
+            let Some(waited) = self.waited_as(&message)? else {
                 self.events.push(Event::of("Stored", &message));
                 return Ok(Some(message));
             };
@@ -120,6 +119,37 @@ impl Life<'_> {
         self.events.extend([Event::of("Stored", &waited), due]);
         self.events.extend(delivered.iter().map(|message| Event::of("Delivered", message)));
         Ok(delivered)
+    }
+
+    /// The record in which a message has waited for its time, if the log still has it.
+    fn waited_as(&self, message: &MessageView) -> Result<Option<MessageView>, Failure> {
+        let offset = message.record().prepared_transaction_offset().cast_unsigned();
+        Ok(self.site.message_at(offset)?.filter(|waited| is_delivery_of(waited, message)))
+    }
+
+    /// Why a group has appended a retry or a dead letter, and when. A retry that has waited is
+    /// stored again when it becomes ready, so its own store time is too late.
+    fn cause_of(&self, copy: &MessageView) -> Result<Event, Failure> {
+        let attempt = copy.reconsume_times();
+        let has_waited = !waits(copy)
+            && copy.topic().starts_with(RETRY_TOPIC_PREFIX)
+            && copy.property(PROPERTY_REAL_TOPIC).is_some();
+        let appended = if has_waited { self.waited_as(copy)? } else { Some(copy.clone()) };
+        let appended_ms = appended.map(|it| it.store_timestamp_ms());
+        if copy.property("CAIRN_MOVED").is_some() {
+            return Ok(Event::of("Moved by retention", copy));
+        }
+        if copy.property("CAIRN_SNOOZES").is_some() {
+            return Ok(Event { time: appended_ms, error: None, ..Event::of("Snoozed", copy) });
+        }
+        if attempt == 0 {
+            return Ok(Event::of("Dead letter retried", copy));
+        }
+        // If this attempt has left no text, the newest error is of an earlier one.
+        let error = copy.property(PROPERTY_ERROR).and_then(|_| errors_of(copy).pop());
+        let time = error.map(|it| it.time_ms).into_iter().chain(appended_ms).min();
+        let event = Event::of(format!("Attempt {attempt} failed"), copy);
+        Ok(Event { time, attempt: Some(attempt), ..event })
     }
 
     fn due_ms(&self, waiting: &MessageView) -> i64 {
@@ -148,12 +178,8 @@ impl Life<'_> {
             is_cut |= was_cut;
         }
         attempts.sort_by_key(MessageView::physical_offset);
-        let failed = |copy: &MessageView| match copy.reconsume_times() {
-            _ if copy.property("CAIRN_MOVED").is_some() => Event::of("Moved by retention", copy),
-            0 => Event::of("Dead letter retried", copy),
-            times => Event::of(format!("Attempt {times} failed"), copy),
-        };
-        let mut events: Vec<_> = attempts.iter().map(failed).collect();
+        let causes = attempts.iter().map(|copy| self.cause_of(copy));
+        let mut events = causes.collect::<Result<Vec<_>, _>>()?;
         let last = attempts.last().unwrap_or(first);
         let is_dead = !attempts.is_empty() && last.topic().starts_with(DEAD_LETTER_TOPIC_PREFIX);
         let is_done = offsets.is_done(group, &last.topic(), last.queue_id(), last.queue_offset());

@@ -1,9 +1,9 @@
 //! `web`: shows a store in the browser.
 //!
-//! `page.js` makes the page from answers in JSON, and puts all values into it as text. A request
-//! passes the [`guard`], and gets its answer from [`views`], [`jobs`], [`life`] or [`acts`].
-//! These read the store as the other commands do. What takes long or needs a history comes from
-//! [`watch`].
+//! The scripts in `page/` make the page from answers in JSON, and put all values into it as text. A
+//! request passes the [`guard`], and gets its answer from [`views`], [`jobs`], [`life`] or
+//! [`acts`]. These read the store as the other commands do. What takes long or needs a history
+//! comes from [`watch`].
 
 mod acts;
 mod content;
@@ -44,12 +44,22 @@ const MAX_CONNECTIONS: usize = 64;
 const MAX_BODY_BYTES: u64 = 64 << 10;
 const PATIENCE: Duration = Duration::from_secs(120);
 
+const SCRIPT: &str = "text/javascript; charset=utf-8";
 /// The files of the page: name, type and content.
-const FILES: [(&str, &str, &str); 4] = [
-    ("", "text/html; charset=utf-8", include_str!("page.html")),
-    ("page.css", "text/css; charset=utf-8", include_str!("page.css")),
-    ("page.js", "text/javascript; charset=utf-8", include_str!("page.js")),
-    ("icon.svg", "image/svg+xml", include_str!("icon.svg")),
+const FILES: [(&str, &str, &str); 13] = [
+    ("", "text/html; charset=utf-8", include_str!("page/page.html")),
+    ("page.css", "text/css; charset=utf-8", include_str!("page/page.css")),
+    ("icon.svg", "image/svg+xml", include_str!("page/icon.svg")),
+    ("page.js", SCRIPT, include_str!("page/page.js")),
+    ("body.js", SCRIPT, include_str!("page/body.js")),
+    ("charts.js", SCRIPT, include_str!("page/charts.js")),
+    ("dom.js", SCRIPT, include_str!("page/dom.js")),
+    ("format.js", SCRIPT, include_str!("page/format.js")),
+    ("job_views.js", SCRIPT, include_str!("page/job_views.js")),
+    ("log_views.js", SCRIPT, include_str!("page/log_views.js")),
+    ("overview.js", SCRIPT, include_str!("page/overview.js")),
+    ("parts.js", SCRIPT, include_str!("page/parts.js")),
+    ("server.js", SCRIPT, include_str!("page/server.js")),
 ];
 
 pub(crate) fn run(command: &Web, options: StoreOptions) -> Outcome {

@@ -1,28 +1,34 @@
 //! What is wrong with a store, and what to do about it. The worst comes first.
 
-use cairnlog::{Condition, StoreOptions};
+use cairnlog::{Condition, JobSet, StoreOptions};
 use jiff::{SignedDuration, Timestamp};
 use serde::Serialize;
 
 use super::site::{Group, Seen};
+use crate::commands::group_jobs::BacklogRow;
 
 /// A group is stalled if its position in a queue has not moved for this long, despite a backlog.
 const STILL_MS: i64 = 30_000;
 /// The disk counts as nearly full this many per cent before the store refuses appends.
 const NEARLY: u32 = 5;
+/// From this number on, the retrying jobs of a topic are a problem.
+const MANY_RETRYING: u64 = 10;
 /// The most problems of groups.
 const MAX_OF_GROUPS: usize = 10;
 
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 pub(super) struct Problem {
     what: String,
     advice: &'static str,
     group: Option<String>,
+    /// With the group, these two name the list of the jobs that have the problem.
+    topic: Option<String>,
+    state: Option<&'static str>,
 }
 
 pub(super) fn find(condition: &Condition, options: &StoreOptions, seen: &Seen) -> Vec<Problem> {
     let mut found = Vec::new();
-    let mut add = |what, advice| found.push(Problem { what, advice, group: None });
+    let mut add = |what, advice| found.push(Problem { what, advice, ..Problem::default() });
     if let Some(cause) = condition.metrics.as_ref().and_then(|metrics| metrics.fenced) {
         let what = format!(
             "The store refuses writes, because a write or a sync failed: {}.",
@@ -71,35 +77,34 @@ pub(super) fn find(condition: &Condition, options: &StoreOptions, seen: &Seen) -
     found
 }
 
-fn of_group(group: &Group, condition: &Condition, seen: &Seen) -> impl Iterator<Item = Problem> {
+fn of_group(group: &Group, condition: &Condition, seen: &Seen) -> Vec<Problem> {
     let name = &group.group;
     let all = seen.backlogs.iter().flat_map(|rows| rows.iter());
-    let is_paused = all.filter(|row| row.group.as_ref() == Some(name)).any(|row| row.paused);
+    let topics: Vec<_> = all.filter(|row| row.group.as_ref() == Some(name)).collect();
+    let is_paused = topics.iter().any(|row| row.paused);
     let blocked = group.queues.iter().find_map(|queue| {
         let what = format!("Group {name} cannot read its next message: {}", queue.damage.as_ref()?);
         Some((what, "If the message is damaged, set the position of the group after it."))
     });
-    let counts = group.counts.unwrap_or_default();
     // Cancelled jobs stay in their queues until a consumer skips them.
-    let has_work = condition.is_open && !is_paused && counts.ready + counts.running > 0;
-    let waiting = group.queues.iter().filter(|queue| has_work && queue.oldest.is_some());
-    let still = waiting.min_by_key(|queue| queue.still_since).and_then(|queue| {
-        let still_ms = Timestamp::now().as_millisecond() - queue.still_since;
-        let topic = &queue.row.topic;
-        let id = queue.row.queue_id;
-        let time = duration(still_ms);
-        let what =
-            format!("Group {name} has not moved in {topic}, queue {id}, for at least {time}.");
-        let advice = if condition.metrics.is_some() && queue.processes.is_empty() {
-            "No process consumes this queue. Start one, or delete the group."
-        } else {
-            "Look at its oldest message, and at the log of the program that has it."
-        };
-        (still_ms >= STILL_MS).then_some((what, advice))
+    let has_jobs = topics.iter().any(|row| row.counts.ready + row.counts.running > 0);
+    let has_work = condition.is_open && !is_paused && has_jobs;
+    let still = if has_work { stall(group, condition) } else { None };
+    let problem =
+        |(what, advice)| Problem { what, advice, group: Some(name.clone()), ..Problem::default() };
+    let of_jobs = |row: &BacklogRow, set: JobSet, text| Problem {
+        topic: Some(row.topic.clone()),
+        state: Some(set.name()),
+        ..problem(text)
+    };
+    let dead = topics.iter().filter(|row| row.counts.dead > 0).map(|row| {
+        let what = format!("Group {name} has dead letters in {}: {}.", row.topic, row.counts.dead);
+        of_jobs(row, JobSet::Dead, (what, "Fix the cause of their errors, then retry them."))
     });
-    let dead = (counts.dead > 0).then(|| {
-        let what = format!("Group {name} has dead letters: {}.", counts.dead);
-        (what, "Fix the cause of their errors, then retry them.")
+    let retrying = topics.iter().filter(|row| row.retrying >= MANY_RETRYING).map(|row| {
+        let what = format!("Group {name} has retrying jobs in {}: {}.", row.topic, row.retrying);
+        let advice = "They become dead letters if they keep failing. A pause saves their attempts.";
+        of_jobs(row, JobSet::Retrying, (what, advice))
     });
     let paused = is_paused.then(|| {
         (
@@ -107,8 +112,39 @@ fn of_group(group: &Group, condition: &Condition, seen: &Seen) -> impl Iterator<
             "It gets no jobs of a paused topic until you resume it.",
         )
     });
-    let problem = |(what, advice)| Problem { what, advice, group: Some(name.clone()) };
-    [blocked, paused, still, dead].into_iter().flatten().map(problem)
+    [blocked, paused, still]
+        .into_iter()
+        .flatten()
+        .map(problem)
+        .chain(dead)
+        .chain(retrying)
+        .collect()
+}
+
+/// Finds the queue in which a group has not moved for the longest time.
+fn stall(group: &Group, condition: &Condition) -> Option<(String, &'static str)> {
+    let name = &group.group;
+    let now = Timestamp::now().as_millisecond();
+    let waiting = || group.queues.iter().filter_map(|queue| Some((queue, queue.oldest?.0)));
+    // A broker does not tell its consumers.
+    let unattended =
+        waiting().filter(|(queue, _)| condition.metrics.is_some() && queue.processes.is_empty());
+    if let Some((queue, oldest_ms)) = unattended.min_by_key(|(_, oldest_ms)| *oldest_ms)
+        && now - oldest_ms >= STILL_MS
+    {
+        let topic = &queue.row.topic;
+        let time = duration(now - oldest_ms);
+        let what = format!("Group {name} has no worker for {topic}, where a job is {time} old.");
+        return Some((what, "No process consumes this queue. Start one, or delete the group."));
+    }
+    let (queue, _) = waiting().min_by_key(|(queue, _)| queue.still_since)?;
+    let still_ms = now - queue.still_since;
+    let topic = &queue.row.topic;
+    let id = queue.row.queue_id;
+    let time = duration(still_ms);
+    let what = format!("Group {name} has not moved in {topic}, queue {id}, for at least {time}.");
+    let advice = "Look at its oldest message, and at the log of the program that has it.";
+    (still_ms >= STILL_MS).then_some((what, advice))
 }
 
 fn duration(ms: i64) -> String {

@@ -8,7 +8,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 use std::time::SystemTime;
 
-use cairnlog::{Condition, LogEntry, LogReader, MessageView, StoreOptions};
+use cairnlog::{Condition, LogEntry, LogReader, MessageView, StoreOptions, is_of_program};
 use parking_lot::{Mutex, MutexGuard};
 use serde::Serialize;
 use serde_json::Value;
@@ -121,6 +121,7 @@ impl Site {
     /// The row of some counts, with the filters for which their jobs can wait.
     pub(super) fn counts_row(&self, backlog: &BacklogRow) -> Value {
         let mut row = job_row::counts(backlog);
+        row["retrying"] = backlog.retrying.into();
         self.seen().filters.add_to_counts(&mut row);
         row
     }
@@ -198,22 +199,33 @@ fn end_of(log: &LogReader) -> u64 {
     entries.offset().get()
 }
 
-/// The fields of a request that are not empty.
+/// The fields of a request.
 pub(super) struct Asked(BTreeMap<String, String>);
 
 impl Asked {
     pub(super) fn new(encoded: &[u8]) -> Self {
         let fields = form_urlencoded::parse(encoded);
         let fields = fields.map(|(name, value)| (name.into_owned(), value.trim().to_owned()));
-        Self(fields.filter(|(_, value)| !value.is_empty()).collect())
+        Self(fields.collect())
     }
 
+    /// Whether the request has a field, which can be empty.
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.0.contains_key(name)
+    }
+
+    /// `None` for a field that is missing or empty.
     pub(super) fn text(&self, name: &str) -> Option<&str> {
-        self.0.get(name).map(String::as_str)
+        self.0.get(name).map(String::as_str).filter(|value| !value.is_empty())
     }
 
     pub(super) fn needed(&self, name: &str) -> Result<&str, Failure> {
         self.text(name).ok_or_else(|| Failure::failed(name, "this field must not be empty"))
+    }
+
+    /// Whether the answer has a topic. With the field `hide_own`, it has none of the store's own.
+    pub(super) fn shows(&self, topic: &str) -> bool {
+        self.text("hide_own").is_none() || is_of_program(topic)
     }
 
     pub(super) fn parsed<T>(

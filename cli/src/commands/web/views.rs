@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use cairnlog::{DelayQuery, Filter, MessageView, PROPERTY_ERROR, Store, Topics};
+use cairnlog::{DelayQuery, Filter, MessageView, PROPERTY_ERROR, Store, Topics, is_of_program};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde_json::{Value, json};
@@ -36,6 +36,8 @@ pub(super) fn now(site: &Site, asked: &Asked) -> Answer {
     let zone = TimeZone::system();
     let seen = site.seen();
     let offset = time.to_zoned_datetime(zone.clone()).strftime("%:z").to_string();
+    let largest = seen.survey.iter().flat_map(|survey| &survey.topics).map(|(topic, _)| topic);
+    let own_topics: Vec<_> = largest.filter(|topic| !is_of_program(topic)).collect();
     let seconds: Vec<_> = seen.seconds.iter().filter(|row| row["time"].as_i64() > after).collect();
     Ok(json!({
         "store": site.dir.to_string_lossy(),
@@ -43,10 +45,12 @@ pub(super) fn now(site: &Site, asked: &Asked) -> Answer {
         "time": time.as_millisecond(),
         "zone": zone.iana_name().unwrap_or(&offset),
         "problems": problems::find(&condition, &site.options, &seen),
+        "is_checked": seen.groups.is_some() && seen.backlogs.is_some() && seen.survey.is_some(),
         "seconds": seconds,
         "used_per_cent": condition.used_per_cent,
         "available_bytes": condition.available_bytes,
         "survey": seen.survey,
+        "own_topics": own_topics,
     }))
 }
 
@@ -64,7 +68,8 @@ pub(super) fn group(site: &Site, asked: &Asked) -> Answer {
     let name = asked.needed("group")?;
     let all = site.groups()?;
     let group = all.get(name).ok_or_else(|| Failure::failed(name, "there is no such group"))?;
-    let found: Vec<_> = group.queues.iter().filter(|queue| has(&queue.row.topic, asked)).collect();
+    let is_wanted = |topic: &str| has(topic, asked) && asked.shows(topic);
+    let found: Vec<_> = group.queues.iter().filter(|queue| is_wanted(&queue.row.topic)).collect();
     let rows = &found[..found.len().min(MAX_ROWS)];
     let topics = backlogs(site, Some(name), asked);
     Ok(json!({ "group": group, "count": found.len(), "rows": rows, "topics": topics }))
@@ -92,9 +97,10 @@ pub(super) fn dead_letters(site: &Site, asked: &Asked) -> Answer {
     Ok(json!({ "count": letters.len(), "rows": rows.collect::<Vec<_>>() }))
 }
 
-/// Whether a name has the text that was asked for.
+/// Whether a name has the text that was asked for. The topic of a task has `%2E` for each dot.
 pub(super) fn has(name: &str, asked: &Asked) -> bool {
-    asked.text("name").is_none_or(|part| name.to_lowercase().contains(&part.to_lowercase()))
+    let plain = |text: &str| text.to_lowercase().replace("%2e", ".");
+    asked.text("name").is_none_or(|part| plain(name).contains(&plain(part)))
 }
 
 /// The first topics after the name `after`.
@@ -102,7 +108,7 @@ pub(super) fn topics(site: &Site, asked: &Asked) -> Answer {
     let queues = site.queues()?;
     let configs = Topics::read(&site.dir)?;
     let mut names = topics::names(&queues, &configs)?;
-    names.retain(|name| has(name, asked));
+    names.retain(|name| has(name, asked) && asked.shows(name));
     let mut later = names.iter().filter(|name| Some(name.as_str()) > asked.text("after"));
     let mut rows = Vec::new();
     let mut last = None;
@@ -118,7 +124,9 @@ pub(super) fn topics(site: &Site, asked: &Asked) -> Answer {
 pub(super) fn messages(site: &Site, asked: &Asked) -> Answer {
     let tags = asked.text("tag").map_or(Ok(Filter::all()), Filter::tags)?;
     let sql = asked.text("sql").map_or(Ok(Filter::all()), Filter::sql)?;
-    let is_wanted = |message: &MessageView| tags.matches(message) && sql.matches(message);
+    let is_wanted = |message: &MessageView| {
+        asked.shows(&message.topic()) && tags.matches(message) && sql.matches(message)
+    };
     let mut search = Search::new(&is_wanted);
     search.before = asked.number("before")?.unwrap_or(u64::MAX);
     let from = asked.parsed("from", parse_time)?;

@@ -11,7 +11,7 @@ use crate::replication::{BrokerSettings, ReplicationStatus};
 use crate::retention::RemovedFiles;
 use crate::runtime::error::{Result, unsupported};
 use crate::runtime::watermark::Watermark;
-use crate::types::jobs::{JobSet, JobState, SeriesInfo, WorkerInfo};
+use crate::types::jobs::{JobQuery, JobState, SeriesInfo, WorkerInfo};
 use crate::types::offset::PhysicalOffset;
 
 impl Cluster {
@@ -44,7 +44,7 @@ impl Controlling for Cluster {
 }
 
 impl Listing for Cluster {
-    fn job_page(&self, _: &str, _: &str, _: JobSet, _: Option<&str>, _: u32) -> Result<JobPage> {
+    fn job_page(&self, _: JobQuery<'_>, _: Option<&str>, _: u32) -> Result<JobPage> {
         self.refuse("jobs")
     }
 
@@ -92,11 +92,11 @@ impl Steering for Cluster {
         self.refuse("skip_run")
     }
 
-    fn retry_jobs(&self, _: &str, _: &str, _: JobSet) -> Result<u64> {
+    fn retry_jobs(&self, _: JobQuery<'_>) -> Result<u64> {
         self.refuse("retry_jobs")
     }
 
-    fn delete_jobs(&self, _: &str, _: &str, _: JobSet) -> Result<u64> {
+    fn delete_jobs(&self, _: JobQuery<'_>) -> Result<u64> {
         self.refuse("delete_jobs")
     }
 

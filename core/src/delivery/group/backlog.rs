@@ -48,6 +48,7 @@ use crate::types::names::{
     SYSTEM_TOPIC_PREFIX, group_of_retries,
 };
 use positions::GroupPositions;
+use selection::is_only_snoozed;
 
 /// How often a count begins at most. It begins again if the log files change meanwhile.
 pub(crate) const MAX_COUNTS: usize = 16;
@@ -225,6 +226,7 @@ impl JobSource<'_> {
                             (false, true) => counts.running += 1,
                             (false, false) => {
                                 counts.ready += 1;
+                                counts.retrying += u64::from(message.reconsume_times() > 0);
                                 self.note_age(counts, message);
                             }
                         }
@@ -273,6 +275,8 @@ impl JobSource<'_> {
         }
         let ready = without(ready, &self.revoked_in(contents, topic, queue_id)?);
         counts.ready += length(&ready);
+        let is_ready = |offset: &&u64| ready.iter().any(|run| run.contains(offset));
+        counts.retrying += consumed.failed.iter().filter(is_ready).count() as u64;
         let first = Vec::from_iter(ready.first().map(|it| it.start..it.start + 1));
         // Damage does not change the counts.
         if let Some(Ok(first)) = contents.messages(topic, queue_id, first).next() {
@@ -297,7 +301,9 @@ impl JobSource<'_> {
             match group.and_then(|group| Some((group, groups.get_mut(group)?))) {
                 _ if is_revoked => {}
                 Some((group, counts)) => {
-                    counts.entry(first_topic(group, &topic, message)).or_default().scheduled += 1;
+                    let counts = counts.entry(first_topic(group, &topic, message)).or_default();
+                    counts.scheduled += 1;
+                    counts.retrying += u64::from(!is_only_snoozed(message));
                 }
                 None => *scheduled.entry(topic.into_owned()).or_default() += 1,
             }
@@ -336,7 +342,8 @@ fn has_results(contents: &Contents<'_>, topic: &str) -> bool {
 }
 
 /// Whether a program appends to a topic, and not the store or a broker.
-fn is_of_program(topic: &str) -> bool {
+#[must_use]
+pub fn is_of_program(topic: &str) -> bool {
     let own = [SYSTEM_TOPIC_PREFIX, "RMQ_SYS_", LIGHT_QUEUE_PREFIX];
     !is_of_failed_messages(topic)
         && !own.iter().any(|prefix| topic.starts_with(prefix))

@@ -51,6 +51,7 @@ pub use registry::groups::GroupProgress;
 pub(crate) use registry::groups::{ConfigService, Groups, LogSync};
 pub(crate) use retries::backoff::{Backoff, Failure, Outcome};
 pub(crate) use retries::errors::Reason;
+pub use retries::errors::errors_of;
 pub(crate) use retries::popped::{Popped, PoppedSource};
 #[cfg(test)]
 pub(crate) use retries::retry::Deliveries;

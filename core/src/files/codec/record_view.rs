@@ -305,6 +305,12 @@ impl<'a> RecordView<'a> {
             .collect()
     }
 
+    /// Whether this is one of the keys.
+    pub(crate) fn has_key(&self, key: &str) -> bool {
+        let keys = self.properties().find(PROPERTY_KEYS).unwrap_or_default();
+        keys.split(|&byte| byte == b' ').any(|one| one == key.as_bytes())
+    }
+
     /// Whether the message has this unique key. A scheduled job has it in another property, and so
     /// does the marker that cancels the job.
     #[doc(hidden)]

@@ -4,13 +4,16 @@
 //! the store.
 
 mod histogram;
+mod minutes;
 mod prometheus;
 mod recorder;
 
 use std::time::Duration;
 
 pub use histogram::Histogram;
-pub(crate) use recorder::{Measured, Recorder, RemoteWriter, is_metrics, read_file};
+pub(crate) use minutes::AttemptEnd;
+pub use minutes::JobsInMinute;
+pub(crate) use recorder::{Measured, Recorder, RemoteWriter, is_metrics, read_file, read_minutes};
 
 use crate::types::status::Status;
 

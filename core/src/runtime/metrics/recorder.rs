@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::Metrics;
 use super::histogram::{BUCKETS, Histogram, bucket_of};
+use super::minutes::{self, AttemptEnd, JobsInMinute};
 use crate::runtime::error::{Error, Result};
 use crate::sys::disk::{Access, Disk, IfExists};
 use crate::sys::region::{PAGE_BYTES, Region};
@@ -35,8 +36,12 @@ mod at {
     pub(super) const FENCED: usize = 6;
     /// One more than the physical offset up to which tails may read. Zero for no limit.
     pub(super) const TAIL_LIMIT: usize = 7;
+    /// 1 if the writer counts the jobs of each minute. Versions before 0.4.0 leave it 0.
+    pub(super) const HAS_MINUTES: usize = 8;
     /// The histograms. Each has its highest value, and then its counts.
     pub(super) const HISTOGRAMS: usize = 16;
+    /// The jobs of each minute. They fill the end of the file, and an opening keeps them.
+    pub(super) const MINUTES: usize = super::WORDS - super::minutes::WORDS;
 }
 
 /// What a histogram counts, in the order of the file.
@@ -60,7 +65,7 @@ impl Measured {
 }
 
 const _: () = assert!(
-    at::HISTOGRAMS + Measured::COUNT * (1 + BUCKETS) <= WORDS,
+    at::HISTOGRAMS + Measured::COUNT * (1 + BUCKETS) <= at::MINUTES,
     "the histograms fit into the file"
 );
 
@@ -91,6 +96,7 @@ impl Recorder {
         let too_short = || Error::new(Status::Internal, "the memory for metrics is too short");
         let words = Words::new(region).ok_or_else(too_short)?;
         let recorder = Self { words, awaited_until: AtomicU64::new(0) };
+        recorder.words[at::HAS_MINUTES].store(1, Ordering::Relaxed);
         recorder.words[at::MAGIC].store(MAGIC, Ordering::Release);
         // The first call takes a while.
         Moment::now().elapsed_ns();
@@ -103,8 +109,11 @@ impl Recorder {
             Some(file) => file,
             None => disk.create(path, FILE_BYTES)?,
         };
+        let mut content = disk.read_whole(path, FILE_BYTES as usize).unwrap_or_default();
+        content.resize(FILE_BYTES as usize, 0);
+        content[..at::MINUTES * size_of::<u64>()].fill(0);
         // On a full disk this fails. Without it, an access to the memory would.
-        file.write_all_at(&[0; FILE_BYTES as usize], 0)?;
+        file.write_all_at(&content, 0)?;
         file.map(FILE_BYTES as usize, Access::Write)
     }
 
@@ -154,6 +163,11 @@ impl Recorder {
     /// Counts an append that stored nothing.
     pub(crate) fn refused(&self) {
         self.words[at::REFUSED].fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Counts attempts of jobs that have ended now.
+    pub(crate) fn attempts_ended(&self, end: AttemptEnd, count: u64, now_ms: i64) {
+        minutes::add(&self.words[at::MINUTES + minutes::position(end, now_ms)], count, now_ms);
     }
 
     /// Shows other processes why the store refuses writes.
@@ -231,13 +245,28 @@ pub(crate) fn is_metrics(content: &[u8]) -> bool {
 /// Reads the counters that the last writer of a store left or still changes. `None` if it had no
 /// such file.
 pub(crate) fn read_file(disk: &dyn Disk, store_path: &Path) -> Result<Option<Metrics>> {
+    Ok(read_words(disk, store_path)?.map(metrics))
+}
+
+/// Reads the jobs of the last minutes. `None` if the last writer of a store has not counted them.
+pub(crate) fn read_minutes(
+    disk: &dyn Disk,
+    store_path: &Path,
+    now_ms: i64,
+) -> Result<Option<Vec<JobsInMinute>>> {
+    let word = read_words(disk, store_path)?.filter(|word| word(at::HAS_MINUTES) == 1);
+    Ok(word.map(|word| minutes::read(|position| word(at::MINUTES + position), now_ms)))
+}
+
+/// Returns a function that gives the word at a position.
+fn read_words(disk: &dyn Disk, store_path: &Path) -> Result<Option<impl Fn(usize) -> u64>> {
     let path = store_path.join(METRICS_FILE);
     let bytes = disk.read_whole(&path, FILE_BYTES as usize).if_exists();
     let bytes = bytes.map_err(|source| Error::io("cannot read", source).at_path(&path))?;
-    let words = bytes.unwrap_or_default();
-    let (words, _) = words.as_chunks::<8>();
-    let word = |at: usize| words.get(at).map_or(0, |word| u64::from_ne_bytes(*word));
-    Ok((word(at::MAGIC) == MAGIC).then(|| metrics(word)))
+    let bytes = bytes.unwrap_or_default();
+    let word =
+        move |at: usize| bytes.as_chunks().0.get(at).map_or(0, |word| u64::from_ne_bytes(*word));
+    Ok((word(at::MAGIC) == MAGIC).then_some(word))
 }
 
 fn metrics(word: impl Fn(usize) -> u64) -> Metrics {

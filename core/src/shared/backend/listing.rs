@@ -7,7 +7,7 @@ use crate::delivery::group::{JobInfo, JobPage};
 use crate::log::commit_log::MessageView;
 use crate::runtime::error::Result;
 use crate::shared::leader::calls::Calls;
-use crate::types::jobs::{JobSet, SeriesInfo, WorkerInfo};
+use crate::types::jobs::{JobQuery, SeriesInfo, WorkerInfo};
 use crate::types::offset::PhysicalOffset;
 
 impl Shared {
@@ -21,15 +21,13 @@ impl Shared {
 }
 
 impl Listing for Shared {
-    fn job_page(
-        &self,
-        group: &str,
-        topic: &str,
-        set: JobSet,
-        cursor: Option<&str>,
-        limit: u32,
-    ) -> Result<JobPage> {
-        let page = self.ask_about_groups()?.locate_page(group, topic, set, cursor, limit)?;
+    fn job_page(&self, jobs: JobQuery<'_>, cursor: Option<&str>, limit: u32) -> Result<JobPage> {
+        let ask = self.ask_about_groups()?;
+        // A leader of an earlier version knows only the call without a key.
+        let page = match jobs.key {
+            Some(_) => ask.locate_jobs(jobs, cursor, limit),
+            None => ask.locate_page(jobs.group, jobs.topic, jobs.set, cursor, limit),
+        }?;
         page.read(&|offset| self.read_located(offset))
     }
 

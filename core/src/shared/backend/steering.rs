@@ -6,7 +6,7 @@ use crate::engine::Change;
 use crate::runtime::error::Result;
 use crate::shared::leader::calls::{Calls, Outcome};
 use crate::shared::transport::{Limit, Sender};
-use crate::types::jobs::JobSet;
+use crate::types::jobs::JobQuery;
 use crate::types::status::Status;
 
 /// The result of a call that completes a lost one. A leader of an earlier version has no such
@@ -64,11 +64,19 @@ impl Shared {
     }
 
     /// After a failover, the result is the number of such jobs that have gone meanwhile.
-    fn change_jobs(&self, group: &str, topic: &str, set: JobSet, change: Change) -> Result<u64> {
+    fn change_jobs(&self, jobs: JobQuery<'_>, change: Change) -> Result<u64> {
+        let JobQuery { group, topic, set, key } = jobs;
         let ask = self.ask_about_groups()?;
         let began = self.log_end()?;
-        let call = |only_counts| ask.change_jobs(group, topic, set, change, only_counts);
+        // A leader of an earlier version refuses the call with a key, and must get no other one.
+        let call = |only_counts| match key {
+            Some(_) => ask.change_selected(jobs, change, only_counts, began),
+            None => ask.change_jobs(group, topic, set, change, only_counts),
+        };
         let complete = |only_counts| {
+            if key.is_some() {
+                return until_answered(|| call(only_counts));
+            }
             let completed = ask.change_jobs_before(group, topic, set, change, only_counts, began);
             or_repeat(completed, || call(only_counts))
         };
@@ -105,12 +113,12 @@ impl Steering for Shared {
         self.run_once(|sender| ask.skip_run(sender, id))
     }
 
-    fn retry_jobs(&self, group: &str, topic: &str, set: JobSet) -> Result<u64> {
-        self.change_jobs(group, topic, set, Change::Retry)
+    fn retry_jobs(&self, jobs: JobQuery<'_>) -> Result<u64> {
+        self.change_jobs(jobs, Change::Retry)
     }
 
-    fn delete_jobs(&self, group: &str, topic: &str, set: JobSet) -> Result<u64> {
-        self.change_jobs(group, topic, set, Change::Delete)
+    fn delete_jobs(&self, jobs: JobQuery<'_>) -> Result<u64> {
+        self.change_jobs(jobs, Change::Delete)
     }
 
     fn forget_filter(&self, group: &str, topic: &str, filter: &str) -> Result<bool> {

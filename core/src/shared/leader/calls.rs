@@ -24,7 +24,7 @@ use crate::engine::Change;
 use crate::retention::RemovedFiles;
 use crate::runtime::error::{Error, Result};
 use crate::shared::transport::{Fields, Frame, MessageBytes, Sender, Wire, malformed};
-use crate::types::jobs::{GroupBacklog, JobSet, JobState, SeriesInfo, WorkerInfo};
+use crate::types::jobs::{GroupBacklog, JobQuery, JobSet, JobState, SeriesInfo, WorkerInfo};
 use crate::types::offset::{AppendResult, PhysicalOffset, QueueOffset};
 use crate::types::stats::StoreStats;
 
@@ -178,7 +178,7 @@ calls! {
 
     repeated 76 service.whole_backlogs(group: Option<&str>, topic: Option<&str>)
         -> Vec<WholeBacklog>;
-    repeated 77 settled.locate_page(group: &str, topic: &str, set: JobSet, cursor: Option<&str>,
+    repeated 77 service.locate_page(group: &str, topic: &str, set: JobSet, cursor: Option<&str>,
         limit: u32) -> LocatedPage;
     repeated 78 settled.locate_job(group: &str, id: &str) -> Option<Located>;
     repeated 79 engine.series(topic: Option<&str>) -> Vec<SeriesInfo>;
@@ -190,7 +190,7 @@ calls! {
     repeated 91 engine.resume(group: &str, topic: Option<&str>) -> ();
     looked_up 92 service.run_now(sender: Sender, group: &str, id: &str) -> bool;
     looked_up 93 service.run_series_now(sender: Sender, topic: &str, key: &str) -> bool;
-    looked_up 94 settled.change_jobs(group: &str, topic: &str, set: JobSet, change: Change,
+    looked_up 94 service.change_jobs(group: &str, topic: &str, set: JobSet, change: Change,
         only_counts: bool) -> u64;
     repeated 95 engine.consumes(group: &str, topic: &str) -> bool;
     looked_up 96 settled.unsubscribe(group: &str, topic: &str) -> bool;
@@ -201,7 +201,7 @@ calls! {
         rows: Vec<OutboxRow<'_>>) -> Relayed;
 
     looked_up 110 service.skip_run(sender: Sender, id: &str) -> bool;
-    repeated 111 settled.change_jobs_before(group: &str, topic: &str, set: JobSet, change: Change,
+    repeated 111 service.change_jobs_before(group: &str, topic: &str, set: JobSet, change: Change,
         only_counts: bool, began: u64) -> u64;
     repeated 112 without_offers.change_dead_letters(group: &str, id: Option<&str>, change: Change,
         began: u64) -> u64;
@@ -225,4 +225,8 @@ calls! {
         ids: Vec<String>, result: &[u8]) -> Option<bool>;
     repeated 134 engine.result_of(group: &str, id: &str) -> ResultLookup;
     repeated 135 service.endings(count: u64, wait_ms: u64) -> (u64, Vec<u64>);
+    repeated 136 settled.locate_jobs(jobs: JobQuery<'_>, cursor: Option<&str>, limit: u32)
+        -> LocatedPage;
+    looked_up 137 settled.change_selected(jobs: JobQuery<'_>, change: Change, only_counts: bool,
+        began: u64) -> u64;
 }

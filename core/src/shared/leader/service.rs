@@ -11,7 +11,8 @@ use crate::backend::{
     Appending, Appends, Backend, Consuming, Positions, Relaying, Scheduling, Waiting,
 };
 use crate::delivery::delay::{Cancellation, DelayQuery, Recurrence};
-use crate::engine::Engine;
+use crate::delivery::group::backlog::LocatedPage;
+use crate::engine::{Change, Engine};
 use crate::log::writer::{Caller, Pending};
 use crate::options::Settings;
 use crate::runtime::error::{Error, Result};
@@ -22,7 +23,7 @@ use crate::shared::transport::{
     AnswerWhen, Appended, GathererWaker, MessageBytes, Sender, milliseconds,
 };
 use crate::sys::sync::Mutex;
-use crate::types::jobs::GroupBacklog;
+use crate::types::jobs::{GroupBacklog, JobQuery, JobSet};
 use crate::types::offset::{AppendResult, PhysicalOffset, QueueOffset};
 use crate::types::stats::StoreStats;
 
@@ -341,6 +342,42 @@ impl Service {
             (row, rest)
         };
         Ok(self.settled().backlogs(group, topic)?.into_iter().map(whole).collect())
+    }
+
+    // The next three calls are those of the protocols before 9, which select no jobs by key.
+
+    pub(crate) fn locate_page(
+        &self,
+        group: &str,
+        topic: &str,
+        set: JobSet,
+        cursor: Option<&str>,
+        limit: u32,
+    ) -> Result<LocatedPage> {
+        self.settled().locate_jobs(JobQuery::new(group, topic, set), cursor, limit)
+    }
+
+    pub(crate) fn change_jobs(
+        &self,
+        group: &str,
+        topic: &str,
+        set: JobSet,
+        change: Change,
+        only_counts: bool,
+    ) -> Result<u64> {
+        self.change_jobs_before(group, topic, set, change, only_counts, u64::MAX)
+    }
+
+    pub(crate) fn change_jobs_before(
+        &self,
+        group: &str,
+        topic: &str,
+        set: JobSet,
+        change: Change,
+        only_counts: bool,
+        began: u64,
+    ) -> Result<u64> {
+        self.settled().change_selected(JobQuery::new(group, topic, set), change, only_counts, began)
     }
 
     pub(crate) fn check_job(&self, message: MessageBytes) -> Result<i64> {

@@ -13,7 +13,7 @@ use crate::engine::Change;
 use crate::retention::RemovedFiles;
 use crate::runtime::error::Result;
 use crate::types::jobs::{
-    Backlog, GroupBacklog, JobError, JobSet, JobState, SeriesInfo, WorkerInfo,
+    Backlog, GroupBacklog, JobError, JobQuery, JobSet, JobState, SeriesInfo, WorkerInfo,
 };
 use crate::types::offset::AppendResult;
 use crate::types::stats::{StoreStats, TopicStats};
@@ -62,6 +62,17 @@ impl<'a> Wire<'a> for OutboxRow<'a> {
     fn take(fields: &mut Fields<'a>) -> Result<Self> {
         let ((id, topic), (body, options)) = fields.take()?;
         Ok(Self { id, topic, body, options })
+    }
+}
+
+impl<'a> Wire<'a> for JobQuery<'a> {
+    fn put(&self, frame: &mut Frame) {
+        frame.put(&((self.group, self.topic), (self.set, self.key)));
+    }
+
+    fn take(fields: &mut Fields<'a>) -> Result<Self> {
+        let ((group, topic), (set, key)) = fields.take()?;
+        Ok(Self { group, topic, set, key })
     }
 }
 

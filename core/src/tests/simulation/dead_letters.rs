@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::failure::{Checked, ensure};
 use super::found::label_of;
 use super::model::{Attempt, Between, Done, Job, Source, State, Wait};
-use super::plan::{GROUPS, Kind, Set, TOPICS};
+use super::plan::{GROUPS, Kind, Set};
 use super::run::Run;
 use crate::{Consumer, ConsumerOptions, Filter, StartFrom, Status, Store};
 
@@ -94,13 +94,20 @@ impl Run {
         Ok(())
     }
 
-    pub(super) fn retry_dead_letters(&mut self, group: usize, topic: Option<usize>) -> Checked {
+    pub(super) fn retry_dead_letters(
+        &mut self,
+        group: usize,
+        topic: Option<usize>,
+        key: Option<usize>,
+    ) -> Checked {
         self.store().dispatch_all()?;
         let dead = self.model.select(|it, job| {
-            (it.group, it.state) == (group, State::Dead) && topic.is_none_or(|it| it == job.topic)
+            (it.group, it.state) == (group, State::Dead)
+                && topic.is_none_or(|it| it == job.topic)
+                && job.is_selected_by(key)
         });
         let count = match topic {
-            Some(topic) => self.caller().retry_jobs(GROUPS[group], TOPICS[topic], Set::Dead)?,
+            Some(topic) => self.call_retry_jobs(group, topic, Set::Dead, key)?,
             None => self.caller().retry_dead_letters(GROUPS[group])?,
         };
         let letters = self.store().dead_letters(GROUPS[group])?;

@@ -47,6 +47,7 @@ fn request_of(op: Op) -> Option<u8> {
         Op::Resume(..) => Call::resume,
         Op::RunNow(_) => Call::run_now,
         Op::SkipRun(_) => Call::skip_run,
+        Op::RetryJobs(.., Some(_)) | Op::DeleteJobs(.., Some(_)) => Call::change_selected,
         Op::RetryJobs(..) | Op::DeleteJobs(..) => Call::change_jobs,
         Op::RetryDead(_) => Call::retry_dead_letter,
         Op::DeleteDead(_) => Call::delete_dead_letter,

@@ -380,7 +380,9 @@ fn pause(it: &mut Generator) -> Op {
 }
 
 fn change_jobs(it: &mut Generator) -> Op {
-    it.pick(&[Op::RetryJobs, Op::DeleteJobs])(it.below(2), it.pick(&[0, 0, 1]), it.pick(Set::ALL))
+    let change = it.pick(&[Op::RetryJobs, Op::DeleteJobs]);
+    let key = it.pick(&[None, None, Some(0), Some(1)]);
+    change(it.below(2), it.pick(&[0, 0, 1]), it.pick(Set::ALL), key)
 }
 
 fn commit_offset(it: &mut Generator) -> Op {

@@ -58,6 +58,11 @@ impl Job {
         self.label == label && self.id.as_ref().is_none_or(|own| own == id)
     }
 
+    /// Whether a call that can name a key selects the job.
+    pub(super) fn is_selected_by(&self, key: Option<usize>) -> bool {
+        key.is_none() || key == self.key
+    }
+
     pub(super) fn has_key(&self, key: usize) -> bool {
         self.key == Some(key) || self.kind.key() == Some(key)
     }

@@ -363,9 +363,9 @@ pub(super) enum Op {
     Resume(usize, Option<usize>),
     /// `run_now` with the nth scheduled attempt. Without any, it names a job that does not wait.
     RunNow(usize),
-    /// `retry_jobs` with a group and the first or second of its topics.
-    RetryJobs(usize, usize, Set),
-    DeleteJobs(usize, usize, Set),
+    /// `retry_jobs` with a group and the first or second of its topics, and perhaps with a key.
+    RetryJobs(usize, usize, Set, Option<usize>),
+    DeleteJobs(usize, usize, Set, Option<usize>),
     /// In a copy of the store, each series has an extra run.
     RunSeries,
     /// Skips the nth waiting run.

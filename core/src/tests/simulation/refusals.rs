@@ -8,6 +8,7 @@ use super::plan::{FILLER_TOPIC, GROUPS, KEYS, SUBSCRIPTIONS, Set, TOPICS};
 use super::run::Run;
 use crate::delivery::delay::Cancellation;
 use crate::engine::Change;
+use crate::types::jobs::JobQuery;
 use crate::{Message, PROPERTY_FINISHES, Result, Store};
 
 /// It gets a group and a topic.
@@ -117,7 +118,7 @@ impl Run {
         engine.purge(topic, Some(began))?;
         engine.cancel_waiting(Cancellation { topic, key: "later", sender: None, before: began })?;
         for (set, change) in [(Set::Ready, Change::Delete), (Set::Scheduled, Change::Retry)] {
-            engine.change_jobs_before(name, topic, set, change, false, began)?;
+            engine.change_selected(JobQuery::new(name, topic, set), change, false, began)?;
         }
         let after = view(&copy)?;
         ensure!(before == after, "a call changes later jobs", "{before}\n{after}");

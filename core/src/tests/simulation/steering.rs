@@ -2,7 +2,7 @@
 
 use super::failure::{Checked, ensure};
 use super::model::{Attempt, Between, Done, Source, State};
-use super::plan::{GROUPS, SUBSCRIPTIONS, Set, TOPICS, groups_of};
+use super::plan::{GROUPS, KEYS, SUBSCRIPTIONS, Set, TOPICS, groups_of};
 use super::run::Run;
 use super::time::{Keeps, Window};
 use crate::{Backlog, JobInfo, JobState, Status, Store};
@@ -129,26 +129,47 @@ impl Run {
     }
 
     /// The attempts of a group that wait for their time, without the runs of series.
-    fn scheduled_of(&self, group: usize, topic: usize, set: Set) -> Vec<usize> {
+    fn scheduled_of(&self, group: usize, topic: usize, set: Set, key: Option<usize>) -> Vec<usize> {
         self.model.select(|it, job| {
             (it.group, job.topic, it.state) == (group, topic, State::Scheduled)
                 && it.wait.repeat().is_none()
+                && job.is_selected_by(key)
                 && (set == Set::Scheduled || set == Set::Retrying && it.failures > 0)
         })
     }
 
-    pub(super) fn retry_jobs(&mut self, group: usize, nth: usize, set: Set) -> Checked {
+    pub(super) fn call_retry_jobs(
+        &self,
+        group: usize,
+        topic: usize,
+        set: Set,
+        key: Option<usize>,
+    ) -> crate::Result<u64> {
+        let store = self.caller();
+        match key {
+            Some(key) => store.retry_jobs_with_key(GROUPS[group], TOPICS[topic], set, KEYS[key]),
+            None => store.retry_jobs(GROUPS[group], TOPICS[topic], set),
+        }
+    }
+
+    pub(super) fn retry_jobs(
+        &mut self,
+        group: usize,
+        nth: usize,
+        set: Set,
+        key: Option<usize>,
+    ) -> Checked {
         let topic = SUBSCRIPTIONS[group][nth];
         if set == Set::Dead {
-            return self.retry_dead_letters(group, Some(topic));
+            return self.retry_dead_letters(group, Some(topic), key);
         }
-        let outcome = self.caller().retry_jobs(GROUPS[group], TOPICS[topic], set);
+        let outcome = self.call_retry_jobs(group, topic, set, key);
         if matches!(set, Set::Ready | Set::Running) {
             ensure!(is_refused(&outcome), "jobs that do not wait are retried", "{outcome:?}");
             return Ok(());
         }
         let count = outcome?;
-        let meant = self.scheduled_of(group, topic, set);
+        let meant = self.scheduled_of(group, topic, set, key);
         let expected = meant.len() as u64;
         let is_right = count == expected || count > expected && self.setup.is_orderly(group);
         ensure!(is_right, "retry_jobs counts wrong", "{count} for {expected}");
@@ -157,7 +178,13 @@ impl Run {
         self.check_delivered(&meant)
     }
 
-    pub(super) fn delete_jobs(&mut self, group: usize, nth: usize, set: Set) -> Checked {
+    pub(super) fn delete_jobs(
+        &mut self,
+        group: usize,
+        nth: usize,
+        set: Set,
+        key: Option<usize>,
+    ) -> Checked {
         let topic = SUBSCRIPTIONS[group][nth];
         let elapsed_ms = self.model.time.elapsed_ms;
         let is_open = |it: &Attempt| {
@@ -168,7 +195,12 @@ impl Run {
             return Ok(());
         }
         self.store().dispatch_all()?;
-        let outcome = self.caller().delete_jobs(GROUPS[group], TOPICS[topic], set);
+        let outcome = match key {
+            Some(key) => {
+                self.caller().delete_jobs_with_key(GROUPS[group], TOPICS[topic], set, KEYS[key])
+            }
+            None => self.caller().delete_jobs(GROUPS[group], TOPICS[topic], set),
+        };
         let has_begun = |group| self.model.begun.contains(&(group, topic));
         let must_refuse = match set {
             Set::Running => true,
@@ -183,6 +215,7 @@ impl Run {
         let queued = self.model.select(|it, job| {
             let has_failed = it.failures > 0 || it.failed_attempts.min > 0;
             (it.group, job.topic) == (group, topic)
+                && job.is_selected_by(key)
                 && match it.state {
                     State::Ready => set == Set::Ready || set == Set::Retrying && has_failed,
                     State::Dead => set == Set::Dead,
@@ -190,7 +223,7 @@ impl Run {
                 }
         });
         let mut expected = Between::default();
-        for index in self.scheduled_of(group, topic, set) {
+        for index in self.scheduled_of(group, topic, set, key) {
             expected.add(true);
             self.promised = self.end();
             match self.model.attempts[index] {

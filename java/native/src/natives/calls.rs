@@ -32,6 +32,11 @@ pub(super) const CALLS: &[Entry] = &[
             store: StoreHandle, group: jbyte[], topic: jbyte[], state: jbyte[], cursor: jbyte[],
             limit: jint) -> jbyte[]
     },
+    native! {
+        store_job_page_with_key(
+            store: StoreHandle, group: jbyte[], topic: jbyte[], state: jbyte[], key: jbyte[],
+            cursor: jbyte[], limit: jint) -> jbyte[]
+    },
     native! { store_job(store: StoreHandle, group: jbyte[], id: jbyte[]) -> jbyte[] },
     native! { store_series(store: StoreHandle, topic: jbyte[]) -> jbyte[] },
     native! { store_workers(store: StoreHandle, group: jbyte[]) -> jbyte[] },
@@ -45,8 +50,18 @@ pub(super) const CALLS: &[Entry] = &[
             store: StoreHandle, group: jbyte[], topic: jbyte[], state: jbyte[]) -> jbyte[]
     },
     native! {
+        store_retry_jobs_with_key(
+            store: StoreHandle, group: jbyte[], topic: jbyte[], state: jbyte[], key: jbyte[]) ->
+            jbyte[]
+    },
+    native! {
         store_delete_jobs(
             store: StoreHandle, group: jbyte[], topic: jbyte[], state: jbyte[]) -> jbyte[]
+    },
+    native! {
+        store_delete_jobs_with_key(
+            store: StoreHandle, group: jbyte[], topic: jbyte[], state: jbyte[], key: jbyte[]) ->
+            jbyte[]
     },
     native! { store_cancel_job(store: StoreHandle, id: jbyte[]) -> jbyte[] },
     native! { store_cancel(store: StoreHandle, topic: jbyte[], key: jbyte[]) -> jbyte[] },
@@ -231,6 +246,31 @@ fn store_job_page<'local>(
     })
 }
 
+#[allow(clippy::too_many_arguments, reason = "they are those of Java")]
+fn store_job_page_with_key<'local>(
+    env: &mut Env<'local>,
+    _class: JClass<'local>,
+    store: StoreHandle,
+    group: JByteArray<'local>,
+    topic: JByteArray<'local>,
+    state: JByteArray<'local>,
+    key: JByteArray<'local>,
+    cursor: JByteArray<'local>,
+    limit: jint,
+) -> Outcome<JByteArray<'local>> {
+    let group = text(env, &group)?;
+    let topic = text(env, &topic)?;
+    let state = text(env, &state)?.parse()?;
+    let key = text(env, &key)?;
+    let cursor = values::optional_text(env, &cursor)?;
+    let limit = u32::try_from(limit).unwrap_or(0);
+    let store = store.get()?;
+    let result = store.job_page_with_key(&group, &topic, state, &key, cursor.as_deref(), limit)?;
+    byte_array(env, |writer| {
+        write_job_page(writer, &result);
+    })
+}
+
 fn store_job<'local>(
     env: &mut Env<'local>,
     _class: JClass<'local>,
@@ -365,6 +405,26 @@ fn store_retry_jobs<'local>(
     })
 }
 
+fn store_retry_jobs_with_key<'local>(
+    env: &mut Env<'local>,
+    _class: JClass<'local>,
+    store: StoreHandle,
+    group: JByteArray<'local>,
+    topic: JByteArray<'local>,
+    state: JByteArray<'local>,
+    key: JByteArray<'local>,
+) -> Outcome<JByteArray<'local>> {
+    let group = text(env, &group)?;
+    let topic = text(env, &topic)?;
+    let state = text(env, &state)?.parse()?;
+    let key = text(env, &key)?;
+    let store = store.writer()?;
+    let result = store.retry_jobs_with_key(&group, &topic, state, &key)?;
+    byte_array(env, |writer| {
+        writer.u64(result);
+    })
+}
+
 fn store_delete_jobs<'local>(
     env: &mut Env<'local>,
     _class: JClass<'local>,
@@ -378,6 +438,26 @@ fn store_delete_jobs<'local>(
     let state = text(env, &state)?.parse()?;
     let store = store.writer()?;
     let result = store.delete_jobs(&group, &topic, state)?;
+    byte_array(env, |writer| {
+        writer.u64(result);
+    })
+}
+
+fn store_delete_jobs_with_key<'local>(
+    env: &mut Env<'local>,
+    _class: JClass<'local>,
+    store: StoreHandle,
+    group: JByteArray<'local>,
+    topic: JByteArray<'local>,
+    state: JByteArray<'local>,
+    key: JByteArray<'local>,
+) -> Outcome<JByteArray<'local>> {
+    let group = text(env, &group)?;
+    let topic = text(env, &topic)?;
+    let state = text(env, &state)?.parse()?;
+    let key = text(env, &key)?;
+    let store = store.writer()?;
+    let result = store.delete_jobs_with_key(&group, &topic, state, &key)?;
     byte_array(env, |writer| {
         writer.u64(result);
     })

@@ -25,7 +25,7 @@ use crate::types::status::Status;
 const MAX_PAGE_JOBS: u32 = 10_000;
 /// A page ends after the record with which it has this many bytes.
 const MAX_PAGE_BYTES: u64 = 8 << 20;
-/// A page also ends when it has passed this many jobs of other topics or groups.
+/// A page also ends when it has passed this many jobs of other topics, groups or keys.
 const MAX_PASSED: usize = if cfg!(test) { 5 } else { 10_000 };
 
 /// Where a page begins.
@@ -185,9 +185,10 @@ impl JobSource<'_> {
             if page.is_full() {
                 return Ok(Some(Cursor::Queued(offset)));
             }
-            let message = contents
-                .message_at(offset)?
-                .filter(|it| part.is_none_or(|part| selection.has(part, it)));
+            let message = contents.message_at(offset)?.filter(|it| match part {
+                Some(part) => selection.has(part, it),
+                None => selection.has_key_of(it),
+            });
             let locate = |message: MessageView| -> Result<_> {
                 let is_revoked = self.jobs.is_revoked(&message.record())?;
                 let job = self.locate(positions, selection.group, &message, state, is_revoked);

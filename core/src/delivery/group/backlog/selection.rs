@@ -7,6 +7,7 @@ use std::str::FromStr;
 use super::{Contents, JobSource, Positions, without};
 use crate::collections::OffsetSet;
 use crate::delivery::group::Groups;
+use crate::delivery::group::moves::queue_offsets;
 use crate::delivery::group::moves::record::was_there;
 use crate::delivery::group::retries::retry::{
     first_topic, has_failed_jobs_of, snoozes_of, topics_with_jobs,
@@ -15,7 +16,7 @@ use crate::files::state::consumer_offsets::check_group;
 use crate::log::commit_log::{MessageView, check_topic, find_at};
 use crate::log::jobs::{Job, Table};
 use crate::runtime::error::{Error, Result};
-use crate::types::jobs::JobSet;
+use crate::types::jobs::{JobQuery, JobSet};
 use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, group_of_retries};
 use crate::types::status::Status;
 
@@ -31,12 +32,19 @@ impl FromStr for JobSet {
     }
 }
 
+/// Whether a job in a retry topic is there because it was snoozed, and has never failed.
+pub(super) fn is_only_snoozed(job: &MessageView) -> bool {
+    job.reconsume_times() == 0 && snoozes_of(&job.record()) > 0
+}
+
 /// Some jobs that a group has in a topic.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Selection<'a> {
     pub(crate) group: &'a str,
     pub(crate) topic: &'a str,
     pub(crate) set: JobSet,
+    /// Only the jobs that have this among their keys.
+    key: Option<&'a str>,
     /// A change leaves out the jobs that have got their state since the log ended here.
     pub(crate) before: u64,
     /// Whether the rows of [`JobSet::Retrying`] include snoozed jobs that have never failed.
@@ -66,7 +74,20 @@ impl<'a> Selection<'a> {
         topic: &'a str,
         set: JobSet,
     ) -> Self {
-        Self { group, topic, set, before: u64::MAX, includes_snoozed: false }
+        Self { group, topic, set, key: None, before: u64::MAX, includes_snoozed: false }
+    }
+
+    pub(crate) fn of(JobQuery { group, topic, set, key }: JobQuery<'a>) -> Result<Self> {
+        if let Some(key) = key.filter(|key| key.is_empty() || key.contains(' ')) {
+            return Err(Error::new(Status::InvalidArgument, "no job can have this key")
+                .expected("one key, without spaces", format!("{key:?}")));
+        }
+        Ok(Self { key, ..Self::new(group, topic, set)? })
+    }
+
+    /// Whether a job has the selected key. Each job has it if no key is selected.
+    pub(crate) fn has_key_of(&self, job: &MessageView) -> bool {
+        self.key.is_none_or(|key| job.record().has_key(key))
     }
 
     /// Selects all rows that wait only for this group: retries and snoozed jobs.
@@ -139,10 +160,11 @@ impl<'a> Selection<'a> {
     pub(super) fn has(&self, part: &Part, message: &MessageView) -> bool {
         let has_failed =
             || message.reconsume_times() > 0 || part.failed.contains(&message.queue_offset().get());
-        !part.is_mixed
+        let is_in_set = !part.is_mixed
             || part.has_moved_letters
             || first_topic(self.group, &part.topic, message) == self.topic
-                && (self.set != JobSet::Retrying || has_failed())
+                && (self.set != JobSet::Retrying || has_failed());
+        is_in_set && self.has_key_of(message)
     }
 
     /// Whether the rows that go to a topic can be selected.
@@ -166,10 +188,8 @@ impl<'a> Selection<'a> {
         let found = self.can_wait_for(goes_to).then(|| find_at(source.log, row.offset)).flatten();
         let is_of_topic = |it: &MessageView| first_topic(self.group, goes_to, it) == self.topic;
         let is_left_out = |it: &MessageView| {
-            self.set == JobSet::Retrying
-                && !self.includes_snoozed
-                && it.reconsume_times() == 0
-                && snoozes_of(&it.record()) > 0
+            self.set == JobSet::Retrying && !self.includes_snoozed && is_only_snoozed(it)
+                || !self.has_key_of(it)
         };
         match found.filter(|it| (goes_to == self.topic || is_of_topic(it)) && !is_left_out(it)) {
             Some(message) if !table.is_revoked(&message.record())? => Ok(Some(message)),
@@ -246,11 +266,11 @@ impl<'a> Selection<'a> {
         let mut count = 0;
         for part in parts.iter().filter(|part| part.is_mixed || !only_copies) {
             let mut selected = OffsetSet::default();
-            if part.is_mixed {
+            let reads_jobs = part.is_mixed || self.key.is_some();
+            if reads_jobs {
                 self.for_each_in(source, &contents, part, &mut |message| {
-                    let offset = message.queue_offset().get();
                     if self.had(message) {
-                        selected.insert(offset..offset + 1);
+                        selected.insert(queue_offsets(&message.record().append_result()));
                     }
                     Ok(())
                 })?;
@@ -263,7 +283,7 @@ impl<'a> Selection<'a> {
             }
             groups.with_queue(self.group, &part.topic, part.queue_id, |queue| {
                 count += selected.runs().map(|run| queue.delete(run)).sum::<u64>();
-                if self.set == JobSet::Ready && !part.is_mixed {
+                if self.set == JobSet::Ready && !reads_jobs {
                     // The offset of the group must also pass what is deleted or revoked.
                     queue.finish(0..selected.end());
                 }

@@ -15,6 +15,7 @@ use crate::delivery::group::rules::state::Address;
 use crate::log::commit_log::MessageView;
 use crate::log::jobs::Identity;
 use crate::runtime::error::{Error, Result};
+use crate::runtime::metrics::AttemptEnd;
 use crate::types::jobs::JobError;
 use crate::types::status::Status;
 
@@ -25,7 +26,7 @@ impl Membership {
     /// Ends failed attempts of messages of one queue. Returns whether the member had the first.
     pub(super) fn fail_all(&self, deliveries: &[Delivery], failure: Failure) -> Result<bool> {
         if self.options.mode == ConsumeMode::Broadcasting {
-            let drop = |one: &Delivery| self.finish(one);
+            let drop = |one: &Delivery| self.finish(one, Some(AttemptEnd::Failed));
             return Ok(deliveries.iter().map(drop).reduce(|first, _| first) == Some(true));
         }
         self.send_all_back(deliveries, &|one| self.backoff.outcome(failure, one.reconsume_times()))
@@ -80,6 +81,7 @@ impl Membership {
             delivery.forget_error();
             pause = pause.or(outcome.delay());
         }
+        self.count_attempts(AttemptEnd::Failed, failed.len() as u64);
         // The messages after the first failed one must wait, too.
         let until = pause.map(|pause| self.now() + pause);
         let mut state = group.state.lock();
@@ -139,7 +141,11 @@ impl Membership {
         });
         let errors: Vec<_> = earlier.into_iter().flatten().chain([error]).collect();
         let retry = Retry { group: &self.group.name };
-        wanted.iter().try_for_each(|job| retry.send_back(&*self.writer, job, outcome, &errors))
+        wanted.iter().try_for_each(|job| retry.send_back(&*self.writer, job, outcome, &errors))?;
+        if !matches!(outcome, Outcome::Snooze(_)) {
+            self.count_attempts(AttemptEnd::Failed, 1);
+        }
+        Ok(())
     }
 
     fn end_retry(&self, queue_index: usize, offset: u64, epoch: u32, arrived: bool) {

@@ -23,6 +23,7 @@ use crate::delivery::read::{Reading, WaitFuture};
 use crate::log::commit_log::{MessageView, read_at};
 use crate::log::writer::Writer;
 use crate::runtime::error::{Error, Result};
+use crate::runtime::metrics::AttemptEnd;
 use crate::runtime::service::{ServiceThread, Signal, Wake};
 use crate::runtime::watermark::Watermark;
 use crate::sys::sync::Mutex;
@@ -225,8 +226,9 @@ impl LocalConsumer {
 
     /// Acknowledges messages. Returns whether the member held the first one.
     pub(crate) fn acknowledge_all(&self, receipts: &[Receipt]) -> bool {
-        let was_held =
-            !receipts.is_empty() && self.member.finish_all(receipts.iter().map(Receipt::address));
+        let addresses = receipts.iter().map(Receipt::address);
+        let was_held = !receipts.is_empty()
+            && self.member.finish_all(addresses, Some(AttemptEnd::Acknowledged));
         receipts.iter().for_each(|receipt| self.member.writer.endings.note(|| receipt.job));
         was_held
     }
@@ -475,7 +477,7 @@ impl Member for LocalConsumer {
     }
 
     fn acknowledge(&self, delivery: &Delivery) -> bool {
-        self.member.finish(delivery)
+        self.member.finish(delivery, Some(AttemptEnd::Acknowledged))
     }
 
     fn retry_later(&self, delivery: &Delivery) -> Result<bool> {

@@ -26,7 +26,7 @@ use crate::log::commit_log::MessageView;
 use crate::log::jobs::Identity;
 use crate::log::writer::Writer;
 use crate::runtime::error::Result;
-use crate::runtime::metrics::Measured;
+use crate::runtime::metrics::{AttemptEnd, Measured};
 use crate::runtime::service::Signal;
 use crate::sys::sync::{Mutex, MutexGuard};
 use crate::types::names::is_retry_topic;
@@ -302,9 +302,9 @@ impl Membership {
         } else if crashes.is_none() && self.is_expired(one) {
             self.writer.counters.expired.fetch_add(1, Ordering::Relaxed);
             self.group.state.lock().note_expired(one.address());
-            self.finish(one);
+            self.finish(one, None);
         } else if self.is_refused(one) {
-            self.finish(one);
+            self.finish(one, None);
         } else {
             return true;
         }
@@ -341,34 +341,48 @@ impl Membership {
             && self.group.state.lock().refuses(self.id, &one.topic(), &one.message)
     }
 
-    /// Marks a message as done. Returns false if the member does not have it.
-    pub(in crate::delivery::group) fn finish(&self, delivery: &Delivery) -> bool {
-        let was_held = self.finish_all([delivery.address()]);
+    /// Marks a message as done. Returns false if the member does not have it. `end` is `None` for a
+    /// message that has not run.
+    pub(super) fn finish(&self, delivery: &Delivery, end: Option<AttemptEnd>) -> bool {
+        let was_held = self.finish_all([delivery.address()], end);
         self.writer.endings.note(|| Identity::of(&delivery.message.record()).id);
         was_held
     }
 
     /// Marks messages as done, under one lock. Returns whether the member held the first one.
     #[inline]
-    pub(super) fn finish_all(&self, addresses: impl IntoIterator<Item = Address>) -> bool {
+    pub(super) fn finish_all(
+        &self,
+        addresses: impl IntoIterator<Item = Address>,
+        end: Option<AttemptEnd>,
+    ) -> bool {
         if self.writer.check_readable().is_err() {
             return false;
         }
         let mut state = self.lock_as_active();
         let mut first = None;
+        let mut count = 0;
         let mut wakes = false;
         for address in addresses {
             let (queue_index, offset, epoch) = state.resolve(address);
             let (is_done, frees) = state
                 .finish(self.id, queue_index, |position| position.finish(self.id, offset, epoch));
             first.get_or_insert(is_done);
+            count += u64::from(is_done);
             wakes |= frees;
         }
         self.unlock(state);
         if wakes {
             self.wake_others();
         }
+        if let Some(end) = end {
+            self.count_attempts(end, count);
+        }
         first == Some(true)
+    }
+
+    pub(super) fn count_attempts(&self, end: AttemptEnd, count: u64) {
+        self.writer.metrics.attempts_ended(end, count, self.reading.clock.wall_ms());
     }
 
     pub(super) fn read_batch(

@@ -9,6 +9,7 @@ use crate::delivery::group::consumers::consumer::Member;
 use crate::delivery::group::consumers::delivery::{Delivery, Receipt};
 use crate::delivery::group::options::ConsumeMode;
 use crate::delivery::group::rules::state::Purpose;
+use crate::runtime::metrics::AttemptEnd;
 
 /// What a consumer has done with prefetched messages.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,11 +52,14 @@ impl LocalConsumer {
         let (started, unused) = prefetched.split_at(used.started.min(prefetched.len()));
         let mut state = member.group.state.lock();
         let mut wakes = !unused.is_empty();
+        let mut finished = 0;
         let due = state.due_of(id, now);
         for (index, Receipt { offset, .. }) in started.iter().enumerate() {
             if used.acknowledged >> index & 1 == 1 {
-                wakes |=
-                    state.finish(id, queue_index, |position| position.finish(id, *offset, epoch)).1;
+                let (is_done, frees) =
+                    state.finish(id, queue_index, |position| position.finish(id, *offset, epoch));
+                finished += u64::from(is_done);
+                wakes |= frees;
             } else {
                 state.change(queue_index, |position| position.start(id, *offset, epoch, now, due));
                 // Other members must wake when it times out.
@@ -67,6 +71,7 @@ impl LocalConsumer {
             state.change(queue_index, |position| position.revoke(id, offsets, epoch));
         }
         member.unlock(state);
+        member.count_attempts(AttemptEnd::Acknowledged, finished);
         started.iter().for_each(|receipt| member.writer.endings.note(|| receipt.job));
         if wakes {
             member.wake_others();

@@ -4,6 +4,7 @@ use super::membership::Membership;
 use crate::delivery::group::consumers::delivery::Receipt;
 use crate::log::jobs::result_key;
 use crate::runtime::error::Result;
+use crate::runtime::metrics::AttemptEnd;
 
 impl Membership {
     /// Stores a result under each id of its job, and then marks the job as done. So no offsets have
@@ -27,7 +28,7 @@ impl Membership {
                 Some(job) if table.must_stop(&job.record())? => None,
                 _ => writer.write_result_once(table, &keys, result, (now_ms, ttl_ms))?,
             };
-            Ok((self.finish_all([receipt.address()]), stored))
+            Ok((self.finish_all([receipt.address()], Some(AttemptEnd::Acknowledged)), stored))
         })?;
         writer.endings.note(|| receipt.job);
         stored.map_or(Ok(()), |stored| writer.wait_for_result(stored)).map(|()| was_held)

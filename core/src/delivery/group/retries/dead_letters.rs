@@ -29,6 +29,11 @@ pub(crate) enum Which<'a> {
     All,
     /// Those whose jobs were first appended to a topic.
     Of(&'a str),
+    /// Those of a topic whose jobs have a key.
+    WithKey {
+        topic: &'a str,
+        key: &'a str,
+    },
     /// Those of the job that has a record with this id.
     Id(&'a str),
 }
@@ -309,6 +314,10 @@ impl<'a> DeadLetters<'a> {
             _ if !was_there(letter, self.before) => false,
             Which::All => true,
             Which::Of(topic) => first_topic(self.group, &self.topic, letter) == topic,
+            Which::WithKey { topic, key } => {
+                first_topic(self.group, &self.topic, letter) == topic
+                    && letter.record().has_key(key)
+            }
             Which::Id(id) => {
                 first_id(&self.topic, letter).eq_ignore_ascii_case(id)
                     || job_ids.contains(&Identity::of(&letter.record()).id)

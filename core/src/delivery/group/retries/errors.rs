@@ -47,7 +47,8 @@ impl Reason {
 }
 
 /// The errors in a retry or a dead letter, the oldest first.
-pub(in crate::delivery::group) fn errors_of(message: &MessageView) -> Vec<JobError> {
+#[must_use]
+pub fn errors_of(message: &MessageView) -> Vec<JobError> {
     let kept = message.property(PROPERTY_ERRORS).and_then(|text| serde_json::from_str(&text).ok());
     let kept: Vec<_> = kept.unwrap_or_default();
     let error =

@@ -680,6 +680,28 @@ public final class CairnStore extends ReadableStore {
   }
 
   /**
+   * Makes only those waiting jobs ready that have a key among their keys, such as the dead letters
+   * of one customer. Otherwise this is {@link CairnStore#retryJobs}.
+   *
+   * @param state dead, retrying or scheduled
+   * @param key one key, without spaces
+   * @return how many there were
+   * @throws CairnException {@link Status#INVALID_ARGUMENT} if the key or the state is wrong; {@link
+   *     Status#UNSUPPORTED} if the leader of the store has a version before 0.4.0
+   */
+  public long retryJobsWithKey(String group, String topic, JobSet state, String key) {
+    byte[] groupBytes = Wire.utf8(group);
+    byte[] topicBytes = Wire.utf8(topic);
+    byte[] stateBytes = Wire.utf8(state.name());
+    byte[] keyBytes = Wire.utf8(key);
+    byte[] result = call(
+        handle ->
+            Native.storeRetryJobsWithKey(
+                handle, groupBytes, topicBytes, stateBytes, keyBytes));
+    return Wire.reader(result).getLong();
+  }
+
+  /**
    * Deletes some of the jobs that a group has in a topic, durably. Series stay, and other groups
    * keep their jobs.
    *
@@ -697,6 +719,28 @@ public final class CairnStore extends ReadableStore {
     byte[] stateBytes = Wire.utf8(state.name());
     byte[] result = call(
         handle -> Native.storeDeleteJobs(handle, groupBytes, topicBytes, stateBytes));
+    return Wire.reader(result).getLong();
+  }
+
+  /**
+   * Deletes only those jobs that have a key among their keys. Otherwise this is {@link
+   * CairnStore#deleteJobs}. The call reads each job in the state.
+   *
+   * @param state ready, scheduled, retrying or dead
+   * @param key one key, without spaces
+   * @return how many there were
+   * @throws CairnException {@link Status#INVALID_ARGUMENT} if the key or the state is wrong; {@link
+   *     Status#UNSUPPORTED} if the leader of the store has a version before 0.4.0
+   */
+  public long deleteJobsWithKey(String group, String topic, JobSet state, String key) {
+    byte[] groupBytes = Wire.utf8(group);
+    byte[] topicBytes = Wire.utf8(topic);
+    byte[] stateBytes = Wire.utf8(state.name());
+    byte[] keyBytes = Wire.utf8(key);
+    byte[] result = call(
+        handle ->
+            Native.storeDeleteJobsWithKey(
+                handle, groupBytes, topicBytes, stateBytes, keyBytes));
     return Wire.reader(result).getLong();
   }
 

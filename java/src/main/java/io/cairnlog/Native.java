@@ -4,7 +4,7 @@ package io.cairnlog;
 /** The native methods of the engine. */
 final class Native {
   /** A hash of these methods and the version of their formats. The library must have the same. */
-  static final int ABI_VERSION = 218224713;
+  static final int ABI_VERSION = 946376238;
 
   private Native() {}
 
@@ -284,6 +284,9 @@ final class Native {
   static native byte[] storeJobPage(
       long store, byte[] group, byte[] topic, byte[] state, byte[] cursor, int limit);
 
+  static native byte[] storeJobPageWithKey(
+      long store, byte[] group, byte[] topic, byte[] state, byte[] key, byte[] cursor, int limit);
+
   static native byte[] storeJob(long store, byte[] group, byte[] id);
 
   static native byte[] storeSeries(long store, byte[] topic);
@@ -302,7 +305,13 @@ final class Native {
 
   static native byte[] storeRetryJobs(long store, byte[] group, byte[] topic, byte[] state);
 
+  static native byte[] storeRetryJobsWithKey(
+      long store, byte[] group, byte[] topic, byte[] state, byte[] key);
+
   static native byte[] storeDeleteJobs(long store, byte[] group, byte[] topic, byte[] state);
+
+  static native byte[] storeDeleteJobsWithKey(
+      long store, byte[] group, byte[] topic, byte[] state, byte[] key);
 
   static native byte[] storeCancelJob(long store, byte[] id);
 

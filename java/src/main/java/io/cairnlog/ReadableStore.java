@@ -444,6 +444,11 @@ public abstract class ReadableStore extends NativeHandle {
     return () -> new AllJobs(cursor -> jobPage(group, topic, state, cursor, 1000));
   }
 
+  /** Returns the jobs with a key, from all pages of {@link #jobPageWithKey}. */
+  public final Iterable<JobInfo> jobsWithKey(String group, String topic, JobSet state, String key) {
+    return () -> new AllJobs(cursor -> jobPageWithKey(group, topic, state, key, cursor, 1000));
+  }
+
   // `make generated` writes from here on, from tools/bindings/table.py.
 
   /**
@@ -506,6 +511,48 @@ public abstract class ReadableStore extends NativeHandle {
    */
   public final JobPage jobPage(String group, String topic, JobSet state) {
     return jobPage(group, topic, state, null, 100);
+  }
+
+  /**
+   * Lists only those jobs that have a key among their keys. Otherwise this is {@link
+   * ReadableStore#jobPage}. A page also ends when it has passed 10,000 jobs with other keys.
+   *
+   * @param state ready, running, scheduled, retrying or dead
+   * @param key one key, without spaces
+   * @param cursor that of the page before, or null for the first page
+   * @param limit how many jobs to return at most, from 1 to 10,000
+   * @throws CairnException {@link Status#INVALID_ARGUMENT} if the key, the limit or the cursor is
+   *     wrong; {@link Status#UNSUPPORTED} if the leader of the store has a version before 0.4.0
+   */
+  public final JobPage jobPageWithKey(
+      String group, String topic, JobSet state, String key, @Nullable String cursor, int limit) {
+    byte[] groupBytes = Wire.utf8(group);
+    byte[] topicBytes = Wire.utf8(topic);
+    byte[] stateBytes = Wire.utf8(state.name());
+    byte[] keyBytes = Wire.utf8(key);
+    byte[] cursorBytes = cursor == null ? null : Wire.utf8(cursor);
+    byte[] result = call(
+        handle ->
+            Native.storeJobPageWithKey(
+                handle, groupBytes, topicBytes, stateBytes, keyBytes, cursorBytes, limit));
+    return new JobPage(Wire.reader(result));
+  }
+
+  /**
+   * Calls {@link #jobPageWithKey(String, String, JobSet, String, String, int)} with {@code limit}
+   * 100.
+   */
+  public final JobPage jobPageWithKey(
+      String group, String topic, JobSet state, String key, @Nullable String cursor) {
+    return jobPageWithKey(group, topic, state, key, cursor, 100);
+  }
+
+  /**
+   * Calls {@link #jobPageWithKey(String, String, JobSet, String, String, int)} with {@code cursor}
+   * null and {@code limit} 100.
+   */
+  public final JobPage jobPageWithKey(String group, String topic, JobSet state, String key) {
+    return jobPageWithKey(group, topic, state, key, null, 100);
   }
 
   /**

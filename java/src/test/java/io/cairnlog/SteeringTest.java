@@ -88,6 +88,24 @@ class SteeringTest extends StoreTestCase {
   }
 
   @Test
+  void jobsAreSelectedByKey() {
+    try (CairnStore store = openJobs()) {
+      for (String key : List.of("ada", "bob", "eve")) {
+        store.append(
+            Message.builder(TOPIC, key).keys("all", key).delay(Duration.ofHours(1)).build());
+      }
+      assertEquals(1, store.jobPageWithKey("g", TOPIC, JobSet.SCHEDULED, "bob").jobs().size());
+      assertEquals(1, store.retryJobsWithKey("g", TOPIC, JobSet.SCHEDULED, "ada"));
+      assertEquals(1, store.deleteJobsWithKey("g", TOPIC, JobSet.SCHEDULED, "bob"));
+      List<String> left = new ArrayList<>();
+      for (JobInfo job : store.jobsWithKey("g", TOPIC, JobSet.SCHEDULED, "all")) {
+        left.add(job.message().text());
+      }
+      assertEquals(List.of("eve"), left);
+    }
+  }
+
+  @Test
   void drainEndsWithDeadLettersAndPassesAssertionsOn() {
     try (CairnStore store = openSmall()) {
       store.append(message("Ada"));

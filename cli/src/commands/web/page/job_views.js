@@ -1,0 +1,354 @@
+// The views of jobs: a list, one job, the series, and the filters for which jobs wait.
+
+import { bodyCard, resultCard } from "./body.js";
+import { make } from "./dom.js";
+import { bothTimes, capitalized, number, readable, relativeTime } from "./format.js";
+import {
+  address,
+  badge,
+  button,
+  buttons,
+  card,
+  chosen,
+  code,
+  errorText,
+  facts,
+  groupLink,
+  link,
+  note,
+  pageHeader,
+  problem,
+  quiet,
+  rest,
+  searchForm,
+  table,
+  topicLink,
+} from "./parts.js";
+import { ask, changes } from "./server.js";
+
+/** @typedef {import("./server.js").Json} Json */
+/** @typedef {import("./server.js").Fields} Fields */
+/** @typedef {import("./parts.js").Columns} Columns */
+/** @typedef {import("./parts.js").View} View */
+
+/** The states by which jobs are listed. */
+export const STATES = ["ready", "running", "scheduled", "retrying", "dead"];
+
+/** @param {Json} row */
+export const pauseButton = ({ group, topic, paused }) =>
+  group && button(paused ? "Resume" : "Pause", { act: paused ? "resume" : "pause", group, topic });
+
+/** @param {Json} row */
+export const filtersLink = ({ group, topic, absent_filters: texts }) =>
+  texts && link(texts.join(", "), "filters", { group, topic });
+
+/** @param {string} group @param {Json} job */
+function jobButtons(group, { id, state, series }) {
+  const retry = { act: "retry_one", group, id };
+  if (state === "dead") {
+    return [button("Retry", retry), button("Delete", { act: "delete_one", group, id }, "danger")];
+  }
+  const isUnfinished = ["ready", "running", "scheduled"].includes(state);
+  return [
+    state === "scheduled" && button("Run now", retry),
+    series && button("Skip this run", { act: "skip_run", id }),
+    isUnfinished &&
+      button(series ? "End the series" : "Cancel", { act: "cancel_job", id }, "danger"),
+  ];
+}
+
+/** Each key leads to the jobs that have it. @param {string[]} keys @param {Fields} list */
+function keyLinks(keys, list) {
+  const links = keys.filter(Boolean).map((key) => link(key, "jobs", { ...list, key }, "key"));
+  return links.length > 0 && make("span", { class: "keys" }, ...links);
+}
+
+/** @param {string} group @param {Json} job */
+function jobLink(group, { id, task, body }) {
+  const name = task && make("strong", {}, task);
+  return make("a", { href: address("job", { group, id }), class: "job" }, name, code(body || " "));
+}
+
+/** @param {string} group @param {Json} answer */
+export function deadLetterTable(group, answer) {
+  /** @type {Columns} */
+  const columns = {
+    Job: (row) => jobLink(group, row),
+    Topic: topicLink,
+    Keys: ({ keys, topic }) => keyLinks(keys.split(" "), { group, topic, state: "dead" }),
+    Attempts: (row) => row.reconsume_times,
+    "Last error": (row) => errorText(row.error),
+    Since: (row) => relativeTime(row.store_timestamp),
+    ...(changes && { Change: ({ id }) => buttons(...jobButtons(group, { id, state: "dead" })) }),
+  };
+  return [table(answer.rows, columns, { key: (row) => row.id }), rest(answer, "the newest")];
+}
+
+/** @param {Json} counts @param {Fields} fields */
+function stateTabs(counts, { cursor: _, ...fields }) {
+  /** @param {string} state */
+  const tab = (state) =>
+    make(
+      "a",
+      {
+        href: address("jobs", { ...fields, state }),
+        class: `dot ${state}`,
+        "aria-current": state === fields.state && "true",
+      },
+      capitalized(state),
+      // The counts are those of all keys.
+      counts && !fields.key && make("small", {}, number(counts[state])),
+    );
+  return make("nav", { class: "tabs", "aria-label": "States" }, ...STATES.map(tab));
+}
+
+/** Buttons for the selected jobs, or else for all jobs of a list.
+ * @param {Fields} list @param {string[]} ids */
+function listButtons(list, ids) {
+  const { group, state, key } = list;
+  const isDead = state === "dead";
+  const waits = isDead || state === "scheduled" || state === "retrying";
+  if (ids.length > 0) {
+    const selected = { group, ids: ids.join(",") };
+    const retry = { act: "retry_selected", ...selected };
+    const remove = { act: isDead ? "delete_selected" : "cancel_selected", ...selected };
+    return [
+      quiet(`${ids.length} selected`),
+      waits && button(isDead ? "Retry selected" : "Run selected now", retry, "primary"),
+      button(isDead ? "Delete selected" : "Cancel selected", remove, "danger"),
+    ];
+  }
+  const all = key ? "all with this key" : "all";
+  return [
+    waits && button(isDead ? `Retry ${all}` : `Run ${all} now`, { act: "retry_jobs", ...list }),
+    state !== "running" && button(`Delete ${all}`, { act: "delete_jobs", ...list }, "danger"),
+  ];
+}
+
+/** @param {string[]} ids @param {string} label */
+function checkbox(ids, label) {
+  const checked = ids.every((id) => chosen.jobs.has(id)) && "";
+  const attributes = { type: "checkbox", "data-ids": ids.join(","), "aria-label": label, checked };
+  return ids.length > 0 && make("input", attributes);
+}
+
+/** @param {Json} answer @param {Fields} list @returns {Columns} */
+function jobColumns({ rows, counts }, list) {
+  const { group, state } = list;
+  const has = (/** @type {string} */ name) => rows.some((/** @type {Json} */ row) => row[name]);
+  const isDue = state === "scheduled" || state === "retrying";
+  return {
+    ...(changes && { Select: (row) => !row.series && checkbox([row.id], `Select job ${row.id}`) }),
+    Job: (row) => jobLink(group, row),
+    ...(has("keys") && { Keys: (row) => keyLinks(row.keys.split(" "), list) }),
+    ...(has("series") && { "Run of series": (row) => row.series }),
+    ...(has("attempts") && { Attempts: (row) => row.attempts }),
+    ...(has("error") && { "Last error": (row) => errorText(row.error) }),
+    ...(counts?.absent_filters && { "Waits for the filter": (row) => row.waits_for_filter }),
+    [isDue ? "Due" : "Since"]: (row) => relativeTime(row.due_ms),
+    ...(changes && { Change: (row) => buttons(...jobButtons(group, row)) }),
+  };
+}
+
+/** @param {Fields} fields */
+const keySearch = (fields) => searchForm({ key: "Key" }, fields, ["group", "topic", "state"]);
+
+/** @type {View} */
+export const jobs = {
+  title: ({ topic = "Jobs" }) => readable(topic),
+  menu: "queues",
+  isLive: true,
+  search: keySearch,
+  load: (fields) => ask("jobs", fields),
+  draw(answer, fields) {
+    const { rows, cursor, counts } = answer;
+    const { group, topic, state } = fields;
+    const key = fields.key?.trim();
+    const list = { group, topic, state, ...(key && { key }) };
+    // Cancelling the next run of a series would end the series.
+    const ids = rows.flatMap((/** @type {Json} */ row) => (row.series ? [] : [row.id]));
+    for (const id of chosen.jobs) if (!ids.includes(id)) chosen.jobs.delete(id);
+    const withKey = key ? ` with the key ${key}` : "";
+    const empty = `No ${state} jobs${withKey}${cursor ? " so far" : ""}.`;
+    const heads = { Select: checkbox(ids, "Select all jobs of this page") };
+    const header = pageHeader(this.title(fields), {
+      above: [link("Overview", "queues", {})],
+      below: [
+        "Group ",
+        groupLink(fields),
+        " \u00b7 ",
+        link("Messages", "messages", { topic }),
+        counts?.paused && badge("paused"),
+      ],
+      tools: [
+        counts && pauseButton(counts),
+        button("Take the topic away", { act: "unsubscribe", group, topic }, "danger"),
+      ],
+    });
+    const toolbar = make(
+      "header",
+      {},
+      buttons(keySearch(fields), key && link("All keys", "jobs", { group, topic, state })),
+      (rows.length > 0 || cursor) && buttons(...listButtons(list, [...chosen.jobs])),
+    );
+    const pages = [
+      fields.cursor && link("First", "jobs", list),
+      cursor && link("Next", "jobs", { ...list, cursor }),
+    ];
+    return [
+      header,
+      counts?.absent_filters && problem("Filters without a worker: ", filtersLink(counts)),
+      stateTabs(counts, fields),
+      card("", [
+        toolbar,
+        table(rows, jobColumns(answer, list), { key: (row) => row.id, empty, heads }),
+        pages.some(Boolean) && note(buttons(...pages)),
+      ]),
+    ];
+  },
+};
+
+/**
+ * The failed attempts, the newest first. A job keeps its last five errors, and its history has the
+ * attempts whose records are still in the log.
+ * @param {Json} answer
+ */
+function failedAttempts({ job, life }) {
+  /** @type {Json[]} */
+  const kept = job.errors;
+  /** @param {Json} event */
+  const isKept = ({ attempt, time }) =>
+    kept.some((error) => error.attempt === attempt && (time == null || error.time_ms === time));
+  const others = life
+    .filter((/** @type {Json} */ event) => event.attempt != null && !isKept(event))
+    .map((/** @type {Json} */ { attempt, time, error }) => ({
+      attempt,
+      time_ms: time,
+      text: error,
+    }));
+  return [...others, ...kept].sort((one, other) => one.time_ms - other.time_ms).reverse();
+}
+
+/** @param {Json} answer */
+function attemptsCard(answer) {
+  const attempts = failedAttempts(answer);
+  const traceback = answer.job.errors.at(-1)?.traceback;
+  /** @type {Columns} */
+  const columns = {
+    Attempt: (row) => `${row.attempt}`,
+    Time: (row) => bothTimes(row.time_ms),
+    Error: (row) => errorText(row.text) || quiet("The worker has given no reason."),
+  };
+  const empty = answer.job.attempts > 0 ? "Their errors are not known." : "No attempt has failed.";
+  return card("Failed attempts", [
+    table(attempts, columns, { empty }),
+    traceback && make("pre", { "aria-label": "Traceback", tabindex: "0" }, traceback),
+  ]);
+}
+
+/** @param {Fields} fields */
+const idSearch = (fields) => searchForm({ id: "Id of a job" }, { group: fields.group }, ["group"]);
+
+/** @type {View} */
+export const job = {
+  title: () => "Job",
+  menu: "queues",
+  isLive: true,
+  search: idSearch,
+  load: (fields) => ask("job", fields),
+  draw(answer, fields) {
+    const { group } = fields;
+    const { id, topic, task, state, attempts, crashes, keys, cancelled } = answer.job;
+    const isRetrying = attempts > 0 && (state === "scheduled" || state === "ready");
+    const listed = isRetrying ? "retrying" : STATES.includes(state) ? state : "ready";
+    const list = { group, topic, state: listed };
+    const header = pageHeader(task ?? readable(topic), {
+      above: [link("Overview", "queues", {}), link(readable(topic), "jobs", list)],
+      below: [
+        badge(state),
+        isRetrying && badge("retrying"),
+        cancelled && state === "running" && badge("cancelled"),
+        " Job ",
+        code(id),
+      ],
+      tools: jobButtons(group, answer.job),
+    });
+    const timeName = state === "scheduled" ? "Due" : state === "dead" ? "Dead since" : "Ready at";
+    const offset = `${answer.message.physical_offset}`;
+    const details = facts({
+      Topic: topicLink({ topic }),
+      Group: groupLink(fields),
+      Keys: keyLinks(keys, list) || null,
+      [timeName]: bothTimes(answer.job.due_ms),
+      "Failed attempts": attempts,
+      Crashes: crashes || null,
+      "Run of series": answer.job.series,
+      Schedule: answer.job.schedule,
+      Message: link("Properties and history", "message", { offset }),
+    });
+    const main = [
+      answer.result && resultCard(answer.result),
+      bodyCard(answer),
+      attemptsCard(answer),
+    ];
+    const side = card("Details", [details, idSearch(fields)]);
+    return [header, make("div", { class: "with-details" }, make("div", {}, ...main), side)];
+  },
+};
+
+/** @type {View} */
+export const series = {
+  title: () => "Series",
+  isLive: true,
+  load: (fields) => ask("series", fields),
+  draw(answer, fields) {
+    /** @param {Json} row */
+    const change = ({ topic, key, id }) =>
+      buttons(
+        button("Run now", { act: "run_series", topic, key }),
+        button("Skip next run", { act: "skip_run", id }),
+        button("Cancel", { act: "end_series", topic, key, id }, "danger"),
+      );
+    /** @type {Columns} */
+    const columns = {
+      Topic: topicLink,
+      Key: (row) => row.key,
+      Schedule: (row) => code(row.schedule),
+      "Next run": (row) => bothTimes(row.next_run_ms),
+      ...(changes && { Change: change }),
+    };
+    const key = (/** @type {Json} */ row) => `${row.topic} ${row.key}`;
+    const rows = table(answer.rows, columns, { key, empty: "No recurring jobs." });
+    return [
+      pageHeader("Series", { tools: [searchForm({ name: "Topic or key" }, fields)] }),
+      card("", [rows, rest(answer, "the first by topic and key")]),
+    ];
+  },
+};
+
+/** @type {View} */
+export const filters = {
+  title: () => "Filters",
+  menu: "queues",
+  load: (fields) => ask("filters", fields),
+  draw(answer) {
+    /** @param {Json} row */
+    const drop = ({ group, topic, filter, has_worker: hasWorker }) =>
+      !hasWorker && button("Drop", { act: "forget_filter", group, topic, filter }, "danger");
+    /** @type {Columns} */
+    const columns = {
+      Topic: topicLink,
+      Group: groupLink,
+      Filter: (row) => code(row.filter),
+      Worker: (row) => (row.has_worker ? badge("finished", "present") : badge("dead", "absent")),
+      Ready: (row) => row.ready,
+      "For no other filter": (row) => row.exclusive,
+      ...(changes && { Change: drop }),
+    };
+    const rows = table(answer.rows, columns, { empty: "No group has a filter." });
+    return [
+      pageHeader("Filters", { above: [link("Overview", "queues", {})] }),
+      card("", [rows, rest(answer, "the first")]),
+    ];
+  },
+};

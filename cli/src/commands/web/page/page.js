@@ -1,0 +1,173 @@
+// Shows the view that the address names, and handles what the user does in it.
+
+import { find, make, update } from "./dom.js";
+import { filters, job, jobs, series } from "./job_views.js";
+import { delayed, message, messages, topics } from "./log_views.js";
+import { group, groups, queues, store } from "./overview.js";
+import { address, chosen, note, pageHeader, problem } from "./parts.js";
+import { ask, changes, now, refreshNow } from "./server.js";
+
+/** @typedef {import("./server.js").Fields} Fields */
+/** @typedef {import("./dom.js").Child} Child */
+
+const REFRESH_MS = 2000;
+/** @type {Record<string, import("./parts.js").View>} */
+const VIEWS = {
+  queues,
+  jobs,
+  job,
+  series,
+  filters,
+  groups,
+  group,
+  topics,
+  messages,
+  delayed,
+  message,
+  now: store,
+};
+
+/** Draws the last answer of the present view again. */
+let redraw = () => {};
+/** The number of the last call of `follow`. Earlier ones stop. */
+let following = 0;
+
+function presentView() {
+  const [asked, query] = location.hash.slice(1).split("?");
+  const name = Object.hasOwn(VIEWS, asked) ? asked : "queues";
+  return { name, view: VIEWS[name], fields: Object.fromEntries(new URLSearchParams(query)) };
+}
+
+/** @param {Child[]} content */
+const draw = (content) => update(find("main"), make("main", {}, ...content));
+
+function drawStore() {
+  const colour = now.state === "closed" ? "scheduled" : "finished";
+  const lines = [
+    make("strong", {}, now.store),
+    make("span", { class: `dot ${colour}` }, now.state),
+    make("span", {}, `times in ${now.zone}`),
+    make("span", {}, changes ? "changes are allowed" : "read-only"),
+  ];
+  update(find("#store"), make("div", {}, ...lines));
+}
+
+/** Loads the present view now, and a live one periodically. */
+async function follow() {
+  following += 1;
+  const own = following;
+  const { view, fields } = presentView();
+  do {
+    /** @type {() => Child[]} */
+    let content;
+    try {
+      await refreshNow();
+      drawStore();
+      const answer = await view.load(fields);
+      content = () => view.draw(answer, fields);
+    } catch (failure) {
+      const text = /** @type {Error} */ (failure).message;
+      content = () => [pageHeader(view.title(fields)), view.search?.(fields), problem(text)];
+    }
+    if (own !== following) return;
+    document.title = [view.title(fields), now.store, "cairnlog"].filter(Boolean).join(" - ");
+    redraw = () => draw(content());
+    redraw();
+    find("main").ariaBusy = null;
+    do await new Promise((wake) => setTimeout(wake, REFRESH_MS));
+    while (document.hidden && own === following);
+  } while (view.isLive && own === following);
+}
+
+function open() {
+  const { name, view, fields } = presentView();
+  chosen.jobs.clear();
+  chosen.formats.clear();
+  for (const one of find("aside nav").querySelectorAll("a")) {
+    one.ariaCurrent = one.hash === `#${view.menu ?? name}` ? "page" : null;
+  }
+  find("#notice").replaceChildren();
+  find("main").replaceChildren(pageHeader(view.title(fields)), note("Reading ..."));
+  find("main").ariaBusy = "true";
+  redraw = () => {};
+  follow();
+}
+
+/** @param {string} text @param {"finished" | "dead"} colour */
+function tell(text, colour) {
+  find("#notice").className = colour;
+  find("#notice").replaceChildren(text);
+}
+
+/** Asks what an act will do, and does it if the user confirms. @param {Fields} fields */
+async function act(fields) {
+  const dialog = /** @type {HTMLDialogElement} */ (find("dialog"));
+  const tellFailure = (/** @type {Error} */ failure) => tell(failure.message, "dead");
+  find("#notice").replaceChildren();
+  const plan = await ask("act", fields).catch(tellFailure);
+  if (!plan) return;
+  find("#will").replaceChildren(plan.will);
+  find("#no").onclick = () => dialog.close();
+  find("#yes").onclick = async () => {
+    dialog.close();
+    const answer = await ask("act", { ...fields, ...plan, sure: "yes" }).catch(tellFailure);
+    if (answer) tell(answer.done, "finished");
+    chosen.jobs.clear();
+    follow();
+  };
+  dialog.showModal();
+}
+
+find("main").addEventListener("click", ({ target }) => {
+  const button = target instanceof Element && target.closest("button");
+  if (!button) return;
+  const { act: fields, format } = button.dataset;
+  if (fields) act(JSON.parse(fields));
+  if (format) {
+    chosen.formats.set(format, button.textContent ?? "");
+    redraw();
+  }
+});
+
+find("main").addEventListener("change", ({ target }) => {
+  if (!(target instanceof HTMLInputElement && target.dataset.ids)) return;
+  for (const id of target.dataset.ids.split(",")) {
+    if (target.checked) chosen.jobs.add(id);
+    else chosen.jobs.delete(id);
+  }
+  redraw();
+});
+
+find("main").addEventListener("submit", (event) => {
+  event.preventDefault();
+  const form = /** @type {HTMLFormElement} */ (event.target);
+  const filled = [...form.querySelectorAll("input")].filter((input) => input.value.trim());
+  const typed = Object.fromEntries(filled.map((input) => [input.name, input.value.trim()]));
+  const { act: fields, kept = "{}" } = form.dataset;
+  if (fields) {
+    act({ ...JSON.parse(fields), ...typed });
+    return;
+  }
+  const before = location.hash;
+  location.hash = address(presentView().name, { ...JSON.parse(kept), ...typed });
+  if (location.hash === before) follow();
+});
+
+find("#notice").addEventListener("click", () => find("#notice").replaceChildren());
+
+addEventListener("keydown", (event) => {
+  const search = document.querySelector("[role=search] input");
+  const isTyping = document.activeElement?.matches("input:not([type=checkbox])");
+  if (event.key === "Escape") find("#notice").replaceChildren();
+  if (event.key === "/" && !isTyping && search instanceof HTMLElement) {
+    event.preventDefault();
+    search.focus();
+  }
+});
+
+addEventListener("hashchange", () => {
+  open();
+  find("main").focus({ preventScroll: true });
+  scrollTo(0, 0);
+});
+open();
