@@ -47,11 +47,52 @@ def test_the_overview_has_counts_problems_and_the_jobs_of_the_last_minutes(page,
 
 
 def test_an_empty_store_is_all_right(page, tmp_path):
-    Store.open(tmp_path, preset="jobs").close()
-    with web(tmp_path) as [address]:
+    with Store.open(tmp_path, preset="jobs") as store, web(tmp_path) as [address]:
         page.goto(address)
         expect(page.get_by_text("Everything is all right.")).to_be_visible()
         expect(page.get_by_text("No jobs yet.")).to_be_visible()
+        store.close()
+        expect(page.get_by_text("The store is closed.")).to_be_visible()
+
+
+def test_jobs_that_no_worker_takes_are_a_problem(page, tmp_path):
+    with Store.open(tmp_path, preset="jobs") as store, web(tmp_path) as [address]:
+        store.consumer("filtered", "mails", filter="old").close()
+        store.consumer("partly_paused", ["calls", "texts"]).close()
+        store.pause("partly_paused", "texts")
+        for topic in ("mails", "calls", "texts", "faxes"):
+            store.append(topic, "job", tag="old")
+        with store.consumer("filtered", "mails", filter="new"):
+            page.goto(address)
+            expect(problem(page, "no worker with its filter old for mails")).to_be_visible()
+            expect(problem(page, "partly_paused has no worker for calls")).to_be_visible()
+            expect(problem(page, "Topic faxes has jobs that wait for a group")).to_be_visible()
+
+
+def test_all_problems_are_counted_and_a_pause_comes_first(page, tmp_path):
+    with Store.open(tmp_path, preset="jobs") as store:
+        for number in range(12):
+            store.append(f"t{number}", "job")
+            with store.consumer("a", f"t{number}") as consumer:
+                consumer.poll(1, 60)[0].give_up()
+        store.consumer("z", "other").close()
+        store.pause("z")
+    with web(tmp_path) as [address]:
+        page.goto(address)
+        expect(card(page, "13 problems").locator(".problem").first).to_contain_text("z is paused")
+
+
+def test_a_key_is_whole_and_the_question_names_all_letters_of_an_inner_batch(page, tmp_path):
+    keys = ["k" * 150, "customer-12345"]
+    with Store.open(tmp_path, preset="jobs") as store, store.consumer("g", "t") as consumer:
+        messages = [cairnlog.Message("t", body, keys=keys) for body in "abc"]
+        store.append_inner_batch("t", messages, queue_id=0)
+        consumer.poll(1, 60)[0].give_up()
+    with web(tmp_path, "--allow-changes") as [_, address]:
+        go(page, address, "jobs", group="g", topic="t", state="dead")
+        expect(page.locator(".key")).to_have_text(keys * 3)
+        page.get_by_role("button", name="Delete", exact=True).first.click()
+        expect(page.locator("dialog")).to_contain_text("this changes 3 dead letters")
 
 
 def test_the_dead_letters_of_one_customer_are_retried(page, busy):

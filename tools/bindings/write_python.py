@@ -14,6 +14,8 @@ from stub import docstring
 from table import CALLS
 
 STUB = "python/cairnlog/_native.pyi"
+#: Clippy allows so many beside `self` and `py`.
+MAX_PLAIN_ARGUMENTS = 5
 EXCEPTIONS = {
     "UNSUPPORTED": "UnsupportedError",
     "INVALID_ARGUMENT": "InvalidArgumentError",
@@ -107,6 +109,8 @@ def method(call: Call) -> str:
         for part in help_of(call)
     )
     head = "\n    ///\n".join(lines) + "\n" + ("#[getter]\n" if call.is_python_property else "")
+    if len(call.arguments) > MAX_PLAIN_ARGUMENTS:
+        head += '#[expect(clippy::too_many_arguments, reason = "they are those in Python")]\n'
     if any(it.default for it in call.arguments):
         names = ", ".join(with_default(it.name, it, "=") for it in call.arguments)
         head += f"#[pyo3(signature = ({names}))]\n"

@@ -22,7 +22,7 @@ impl Filters {
 
     /// The filters without a consumer, for which jobs can wait. A group with a single filter only
     /// lacks a worker.
-    fn absent(&self, group: &str, topic: &str) -> impl Iterator<Item = &GroupFilter> {
+    pub(super) fn absent(&self, group: &str, topic: &str) -> impl Iterator<Item = &GroupFilter> {
         let all = self.of(group, topic);
         let can_wait = all.len() > 1 && !all.iter().any(|it| it.has_consumer && it.filter.is_all());
         all.iter().filter(move |it| can_wait && !it.has_consumer)

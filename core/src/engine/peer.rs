@@ -4,8 +4,6 @@
 //! its skips, its filters and the records of the job decide. In doubt, it has not got the job, and
 //! the job stays.
 
-use std::ops::Range;
-
 use crate::delivery::filter::Filter;
 use crate::delivery::group::Groups;
 use crate::delivery::group::backlog::JobSource;
@@ -34,7 +32,7 @@ pub(super) struct Peer<'a> {
     start: Start,
     filters: Vec<Filter>,
     /// Where it may have skipped jobs, each with the filters whose jobs it has not skipped there.
-    skips: Vec<(Range<u64>, Vec<Filter>)>,
+    skips: Vec<(Skip, Vec<Filter>)>,
     /// Whether it has begun with the unfinished jobs of the other group.
     has_continued: bool,
 }
@@ -45,8 +43,10 @@ impl<'a> Peer<'a> {
         let filters = groups.known_filters(&name, topic);
         let has_continued = groups.offsets.has_continued(&name, topic, other);
         let any = || vec![Skip { offsets: 0..start.skipped_before, ..Skip::default() }];
-        let parse = |Skip { offsets, except }| {
-            (offsets, except.iter().filter_map(|it| Filter::with_identity(it).ok()).collect())
+        let parse = |skip: Skip| {
+            let except = skip.except.iter().filter_map(|it| Filter::with_identity(it).ok());
+            let except = except.collect();
+            (skip, except)
         };
         let skips = groups.offsets.skips(&name, topic).unwrap_or_else(any);
         let skips = skips.into_iter().map(parse).collect();
@@ -62,8 +62,10 @@ impl<'a> Peer<'a> {
     /// Whether the group has got a job in the topic, or will get it.
     pub(super) fn has(&self, job: &MessageView) -> bool {
         let came_at = came_at(job);
-        let was_skipped = self.skips.iter().any(|(offsets, except)| {
-            offsets.contains(&came_at) && !except.iter().any(|filter| filter.matches(job))
+        let was_skipped = self.skips.iter().any(|(Skip { offsets, key, .. }, except)| {
+            offsets.contains(&came_at)
+                && key.as_ref().is_none_or(|key| job.record().has_key(key))
+                && !except.iter().any(|filter| filter.matches(job))
         });
         self.wants(job) && !was_skipped
     }

@@ -254,11 +254,12 @@ impl Engine {
 
     /// Notes that the ready jobs of a group will not count as finished.
     fn note_deletion(&self, ready: Selection<'_>) -> Result<()> {
-        let Selection { group, topic, .. } = ready;
+        let Selection { group, topic, key, .. } = ready;
         let groups = &**self.all_groups()?;
         let end = self.commit_log();
-        // Reading the jobs takes time, and matters only to another group that has them.
-        if groups.consumers_of(topic).len() < 2 {
+        // Reading the jobs takes time. If all are deleted, it matters only to another group that
+        // has them.
+        if key.is_none() && groups.consumers_of(topic).len() < 2 {
             groups.offsets.note_skipped(group, topic, end);
             return Ok(());
         }
@@ -269,7 +270,11 @@ impl Engine {
         };
         ready.for_each_original(self.job_source()?, &groups, &mut visit)?;
         ready.for_each_copy(self.job_source()?, &groups, &mut visit)?;
-        groups.offsets.note_skip(group, topic, Skip { offsets: oldest..end, ..Skip::default() });
+        if key.is_none() || oldest < end {
+            let key = key.map(str::to_owned);
+            let skip = Skip { offsets: oldest..end, key, ..Skip::default() };
+            groups.offsets.note_skip(group, topic, skip);
+        }
         Ok(())
     }
 

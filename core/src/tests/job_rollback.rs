@@ -174,6 +174,31 @@ fn jobs_that_an_operator_has_skipped_do_not_count_as_finished() {
 }
 
 #[test]
+fn a_deletion_by_key_lets_the_jobs_of_other_keys_count_as_finished() {
+    for joins_before in [true, false] {
+        let scene = scene();
+        let store = scene.open().unwrap();
+        drop(join(&store, "new", "t"));
+        if joins_before {
+            drop(join(&store, "old", "t"));
+        }
+        let ids = ["bob", "ada", "bob", "ada"].map(|key| {
+            let job = crate::Message::new("t", b"job");
+            store.append(&job.keys(&[key])).unwrap().offset_message_id()
+        });
+        for (key, count) in [("nobody", 0), ("bob", 2)] {
+            assert_eq!(store.delete_jobs_with_key("new", "t", JobSet::Ready, key).unwrap(), count);
+        }
+        assert_eq!(work(&store, "new", "t"), [&*ids[1], &*ids[3]]);
+        drop(store);
+
+        let store = scene.open().unwrap();
+        drop(join(&store, "old", "t"));
+        assert_eq!(run(&store, "new", replacing("old")), [&*ids[0], &*ids[2]], "{joins_before}");
+    }
+}
+
+#[test]
 fn a_wider_filter_gets_only_the_jobs_that_the_earlier_one_has_skipped() {
     let scene = scene();
     let store = scene.open().unwrap();

@@ -82,6 +82,7 @@ impl ReadableStore {
     ///
     /// Raises InvalidArgumentError if the key, the limit or the cursor is wrong. Raises
     /// UnsupportedError if the leader of the store has a version before 0.4.0.
+    #[expect(clippy::too_many_arguments, reason = "they are those in Python")]
     #[pyo3(signature = (group, topic, state, key, cursor=None, limit=100))]
     fn job_page_with_key(
         &self,

@@ -1,6 +1,8 @@
 //! Changes of a shared store. The page asks twice: first what an act will do, and then with the
 //! field `sure`.
 
+use std::collections::BTreeSet;
+
 use cairnlog::{ConsumerOffsets, PROPERTY_REAL_TOPIC, Preset, QueueOffset, Store};
 use serde_json::json;
 
@@ -70,7 +72,15 @@ fn steer(site: &Site, asked: &Asked, store: Option<&Store>) -> Answer {
         "run_series" => Change::RunSeries(field("topic")?, field("key")?),
         other => return Err(Failure::failed(other, "there is no such act")),
     };
-    let Some(store) = store else { return Ok(json!({ "will": change.effect() })) };
+    let Some(store) = store else {
+        let others = match change {
+            Change::RetryOne(group, id) | Change::DeleteDeadLetter(group, id) => {
+                warning_of_batches(site, group, &[id])?
+            }
+            _ => String::new(),
+        };
+        return Ok(json!({ "will": change.effect() + &others }));
+    };
     let done = change.apply(store)?.text;
     let (first, rest) = done.split_at(done.ceil_char_boundary(1));
     Ok(json!({ "done": format!("{}{rest}.", first.to_uppercase()) }))
@@ -87,7 +97,8 @@ fn change_selected(site: &Site, asked: &Asked, store: Option<&Store>) -> Answer 
         _ => ("No group will get these jobs any more".to_owned(), "cancelled"),
     };
     let Some(store) = store else {
-        return Ok(json!({ "will": format!("{will}. Selected jobs: {}.", ids.len()) }));
+        let others = warning_of_batches(site, group, &ids)?;
+        return Ok(json!({ "will": format!("{will}. Selected jobs: {}.{others}", ids.len()) }));
     };
     let change = |id| match act {
         "retry_selected" => Change::RetryOne(group, id).apply(store),
@@ -104,6 +115,20 @@ fn change_selected(site: &Site, asked: &Asked, store: Option<&Store>) -> Answer 
         "{done} Jobs that were not: {}. The first: {first}",
         failures.len()
     )))
+}
+
+/// The messages of an inner batch share an id, so a change of one is a change of all.
+fn warning_of_batches(site: &Site, group: &str, ids: &[&str]) -> Result<String, Failure> {
+    let letters = site.queues()?.reader.dead_letters(group)?;
+    let meant: Vec<_> = letters.iter().map(|it| &*it.0).filter(|id| ids.contains(id)).collect();
+    if BTreeSet::from_iter(&meant).len() == meant.len() {
+        return Ok(String::new());
+    }
+    Ok(format!(
+        " The messages of an inner batch share an id, so this changes {} dead letters, \
+         whatever their keys are.",
+        meant.len()
+    ))
 }
 
 fn retry(site: &Site, asked: &Asked, store: Option<&Store>) -> Answer {

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 /// The page shows no more of a body or a result.
 pub(super) const SHOWN_BYTES: usize = 65_536;
+const LISTED_KEYS: usize = 8;
 
 /// The beginning of a decompressed body, or of a result.
 pub(super) struct Beginning {
@@ -41,6 +42,11 @@ pub(super) fn beginning(result: Vec<u8>) -> Value {
     let size = result.len();
     let Beginning { bytes, is_cut } = truncated(result, SHOWN_BYTES);
     json!({ "base64": STANDARD.encode(bytes), "size": size, "is_cut": is_cut })
+}
+
+/// The keys that a list shows as links. Each is whole, because a part of it could be another key.
+pub(super) fn first_keys(record: &RecordView<'_>) -> Value {
+    record.keys().into_iter().take(LISTED_KEYS).collect()
 }
 
 /// The name of the task, if a body is in the form of Django's or Celery's.

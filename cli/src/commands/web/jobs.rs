@@ -86,6 +86,7 @@ fn row(job: &JobInfo) -> Value {
     let record = job.message.record();
     (row["errors"], row["error"]) = (Value::Null, job.error.as_deref().map_or(Value::Null, short));
     row["keys"] = short(&record.keys().join(" "));
+    row["first_keys"] = content::first_keys(&record);
     row["body"] = json!(content::preview(&record, PREVIEW_BYTES));
     row["task"] = json!(content::task(&record).map(|task| short(&task)));
     row

@@ -1,6 +1,6 @@
 //! What is wrong with a store, and what to do about it. The worst comes first.
 
-use cairnlog::{Condition, JobSet, StoreOptions};
+use cairnlog::{Condition, JobSet, StoreOptions, is_of_program};
 use jiff::{SignedDuration, Timestamp};
 use serde::Serialize;
 
@@ -26,7 +26,13 @@ pub(super) struct Problem {
     state: Option<&'static str>,
 }
 
-pub(super) fn find(condition: &Condition, options: &StoreOptions, seen: &Seen) -> Vec<Problem> {
+/// Returns the worst problems, and the number of all.
+pub(super) fn find(
+    condition: &Condition,
+    options: &StoreOptions,
+    is_job_queue: bool,
+    seen: &Seen,
+) -> (Vec<Problem>, usize) {
     let mut found = Vec::new();
     let mut add = |what, advice| found.push(Problem { what, advice, ..Problem::default() });
     if let Some(cause) = condition.metrics.as_ref().and_then(|metrics| metrics.fenced) {
@@ -73,23 +79,33 @@ pub(super) fn find(condition: &Condition, options: &StoreOptions, seen: &Seen) -
         add(format!("The clock is {} behind the newest message.", duration(ahead_ms)), advice);
     }
     let groups = seen.groups.iter().flat_map(|groups| groups.values());
-    found.extend(groups.flat_map(|group| of_group(group, condition, seen)).take(MAX_OF_GROUPS));
-    found
+    let mut of_jobs: Vec<_> = groups.flat_map(|group| of_group(group, condition, seen)).collect();
+    if condition.is_open && is_job_queue {
+        of_jobs.extend(seen.backlogs.iter().flat_map(|rows| rows.iter()).filter_map(without_group));
+    }
+    // A group that does not work comes before jobs that fail.
+    of_jobs.sort_by_key(|problem| problem.state.is_some());
+    let count = found.len() + of_jobs.len();
+    found.extend(of_jobs.into_iter().take(MAX_OF_GROUPS));
+    (found, count)
+}
+
+fn has_waited(row: &BacklogRow) -> bool {
+    row.oldest_ready_age.as_millis() >= STILL_MS as u128
+}
+
+fn without_group(row: &BacklogRow) -> Option<Problem> {
+    (row.group.is_none() && has_waited(row)).then(|| Problem {
+        what: format!("Topic {} has jobs that wait for a group: {}.", row.topic, row.counts.ready),
+        advice: "Start a worker for this topic.",
+        ..Problem::default()
+    })
 }
 
 fn of_group(group: &Group, condition: &Condition, seen: &Seen) -> Vec<Problem> {
     let name = &group.group;
     let all = seen.backlogs.iter().flat_map(|rows| rows.iter());
     let topics: Vec<_> = all.filter(|row| row.group.as_ref() == Some(name)).collect();
-    let is_paused = topics.iter().any(|row| row.paused);
-    let blocked = group.queues.iter().find_map(|queue| {
-        let what = format!("Group {name} cannot read its next message: {}", queue.damage.as_ref()?);
-        Some((what, "If the message is damaged, set the position of the group after it."))
-    });
-    // Cancelled jobs stay in their queues until a consumer skips them.
-    let has_jobs = topics.iter().any(|row| row.counts.ready + row.counts.running > 0);
-    let has_work = condition.is_open && !is_paused && has_jobs;
-    let still = if has_work { stall(group, condition) } else { None };
     let problem =
         |(what, advice)| Problem { what, advice, group: Some(name.clone()), ..Problem::default() };
     let of_jobs = |row: &BacklogRow, set: JobSet, text| Problem {
@@ -97,35 +113,61 @@ fn of_group(group: &Group, condition: &Condition, seen: &Seen) -> Vec<Problem> {
         state: Some(set.name()),
         ..problem(text)
     };
-    let dead = topics.iter().filter(|row| row.counts.dead > 0).map(|row| {
-        let what = format!("Group {name} has dead letters in {}: {}.", row.topic, row.counts.dead);
-        of_jobs(row, JobSet::Dead, (what, "Fix the cause of their errors, then retry them."))
-    });
-    let retrying = topics.iter().filter(|row| row.retrying >= MANY_RETRYING).map(|row| {
-        let what = format!("Group {name} has retrying jobs in {}: {}.", row.topic, row.retrying);
-        let advice = "They become dead letters if they keep failing. A pause saves their attempts.";
-        of_jobs(row, JobSet::Retrying, (what, advice))
-    });
-    let paused = is_paused.then(|| {
-        (
-            format!("Group {name} is paused."),
-            "It gets no jobs of a paused topic until you resume it.",
-        )
-    });
-    [blocked, paused, still]
-        .into_iter()
-        .flatten()
-        .map(problem)
-        .chain(dead)
-        .chain(retrying)
-        .collect()
+    let mut found = Vec::new();
+    found.extend(group.queues.iter().find_map(|queue| {
+        let what = format!("Group {name} cannot read its next message: {}", queue.damage.as_ref()?);
+        Some(problem((what, "If the message is damaged, set the position of the group after it.")))
+    }));
+    if topics.iter().any(|row| row.paused) {
+        let advice = "It gets no jobs of a paused topic until you resume it.";
+        found.push(problem((format!("Group {name} is paused."), advice)));
+    }
+    found.extend(stall(group, &topics, condition).map(problem));
+    for row in topics {
+        let topic = &row.topic;
+        if condition.is_open
+            && has_waited(row)
+            && let Some(filter) = seen.filters.absent(name, topic).next()
+        {
+            let filter = &filter.filter;
+            let what = format!("Group {name} has no worker with its filter {filter} for {topic}.");
+            found.push(problem((what, "Start such a worker, or drop the filter.")));
+        }
+        if row.counts.dead > 0 {
+            let what = format!("Group {name} has dead letters in {topic}: {}.", row.counts.dead);
+            let advice = "Fix the cause of their errors, then retry them.";
+            found.push(of_jobs(row, JobSet::Dead, (what, advice)));
+        }
+        if row.retrying >= MANY_RETRYING {
+            let what = format!("Group {name} has retrying jobs in {topic}: {}.", row.retrying);
+            let advice = "If they keep failing, they become dead letters. A pause saves attempts.";
+            found.push(of_jobs(row, JobSet::Retrying, (what, advice)));
+        }
+    }
+    found
 }
 
 /// Finds the queue in which a group has not moved for the longest time.
-fn stall(group: &Group, condition: &Condition) -> Option<(String, &'static str)> {
+fn stall(
+    group: &Group,
+    topics: &[&BacklogRow],
+    condition: &Condition,
+) -> Option<(String, &'static str)> {
+    // Cancelled jobs stay in their queues until a consumer skips them.
+    let has_work = |row: &&BacklogRow| !row.paused && row.counts.ready + row.counts.running > 0;
+    if !condition.is_open || !topics.iter().any(has_work) {
+        return None;
+    }
+    // A queue of retries can belong to any topic.
+    let is_paused = |topic: &str| {
+        topics.iter().any(|row| row.paused && (row.topic == topic || !is_of_program(topic)))
+    };
     let name = &group.group;
     let now = Timestamp::now().as_millisecond();
-    let waiting = || group.queues.iter().filter_map(|queue| Some((queue, queue.oldest?.0)));
+    let waiting = || {
+        let unpaused = group.queues.iter().filter(|queue| !is_paused(&queue.row.topic));
+        unpaused.filter_map(|queue| Some((queue, queue.oldest?.0)))
+    };
     // A broker does not tell its consumers.
     let unattended =
         waiting().filter(|(queue, _)| condition.metrics.is_some() && queue.processes.is_empty());

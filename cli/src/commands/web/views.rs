@@ -2,7 +2,9 @@
 
 use std::cmp::Reverse;
 
-use cairnlog::{DelayQuery, Filter, MessageView, PROPERTY_ERROR, Store, Topics, is_of_program};
+use cairnlog::{
+    DelayQuery, Filter, MessageView, PROPERTY_ERROR, Preset, Store, Topics, is_of_program,
+};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde_json::{Value, json};
@@ -34,7 +36,10 @@ pub(super) fn now(site: &Site, asked: &Asked) -> Answer {
     };
     let time = Timestamp::now();
     let zone = TimeZone::system();
+    let in_effect = Store::options_in_effect(&site.dir, &site.options);
+    let is_job_queue = in_effect.is_ok_and(|options| options.preset == Preset::Jobs);
     let seen = site.seen();
+    let (problems, problem_count) = problems::find(&condition, &site.options, is_job_queue, &seen);
     let offset = time.to_zoned_datetime(zone.clone()).strftime("%:z").to_string();
     let largest = seen.survey.iter().flat_map(|survey| &survey.topics).map(|(topic, _)| topic);
     let own_topics: Vec<_> = largest.filter(|topic| !is_of_program(topic)).collect();
@@ -44,7 +49,8 @@ pub(super) fn now(site: &Site, asked: &Asked) -> Answer {
         "state": state,
         "time": time.as_millisecond(),
         "zone": zone.iana_name().unwrap_or(&offset),
-        "problems": problems::find(&condition, &site.options, &seen),
+        "problems": problems,
+        "problem_count": problem_count,
         "is_checked": seen.groups.is_some() && seen.backlogs.is_some() && seen.survey.is_some(),
         "seconds": seconds,
         "used_per_cent": condition.used_per_cent,
@@ -186,6 +192,7 @@ fn row(message: &MessageView) -> Value {
         "queue_id": record.queue_id(),
         "tags": record.tag().map(|tag| short(&tag)),
         "keys": short(&record.keys().join(" ")),
+        "first_keys": content::first_keys(&record),
         "reconsume_times": record.reconsume_times(),
         "error": record.property(PROPERTY_ERROR).map(|error| short(&error)),
         "body": content::preview(&record, PREVIEW_BYTES),

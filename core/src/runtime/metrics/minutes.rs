@@ -28,7 +28,7 @@ pub struct JobsInMinute {
     pub time_ms: i64,
     /// The jobs that workers have acknowledged.
     pub finished: u64,
-    /// The attempts that have failed or timed out.
+    /// The attempts that have failed. A redelivery without a failed attempt does not count.
     pub failed: u64,
 }
 

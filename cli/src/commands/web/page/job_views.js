@@ -59,7 +59,7 @@ function jobButtons(group, { id, state, series }) {
 
 /** Each key leads to the jobs that have it. @param {string[]} keys @param {Fields} list */
 function keyLinks(keys, list) {
-  const links = keys.filter(Boolean).map((key) => link(key, "jobs", { ...list, key }, "key"));
+  const links = keys.map((key) => link(key, "jobs", { ...list, key }, "key"));
   return links.length > 0 && make("span", { class: "keys" }, ...links);
 }
 
@@ -75,7 +75,7 @@ export function deadLetterTable(group, answer) {
   const columns = {
     Job: (row) => jobLink(group, row),
     Topic: topicLink,
-    Keys: ({ keys, topic }) => keyLinks(keys.split(" "), { group, topic, state: "dead" }),
+    Keys: (row) => keyLinks(row.first_keys, { group, topic: row.topic, state: "dead" }),
     Attempts: (row) => row.reconsume_times,
     "Last error": (row) => errorText(row.error),
     Since: (row) => relativeTime(row.store_timestamp),
@@ -140,12 +140,13 @@ function jobColumns({ rows, counts }, list) {
   return {
     ...(changes && { Select: (row) => !row.series && checkbox([row.id], `Select job ${row.id}`) }),
     Job: (row) => jobLink(group, row),
-    ...(has("keys") && { Keys: (row) => keyLinks(row.keys.split(" "), list) }),
+    ...(has("keys") && { Keys: (row) => keyLinks(row.first_keys, list) }),
     ...(has("series") && { "Run of series": (row) => row.series }),
     ...(has("attempts") && { Attempts: (row) => row.attempts }),
     ...(has("error") && { "Last error": (row) => errorText(row.error) }),
     ...(counts?.absent_filters && { "Waits for the filter": (row) => row.waits_for_filter }),
-    [isDue ? "Due" : "Since"]: (row) => relativeTime(row.due_ms),
+    [isDue ? "Due" : "Since"]: (row) =>
+      isDue && row.state === "ready" ? badge("ready") : relativeTime(row.due_ms),
     ...(changes && { Change: (row) => buttons(...jobButtons(group, row)) }),
   };
 }
@@ -239,7 +240,8 @@ function attemptsCard(answer) {
     Time: (row) => bothTimes(row.time_ms),
     Error: (row) => errorText(row.text) || quiet("The worker has given no reason."),
   };
-  const empty = answer.job.attempts > 0 ? "Their errors are not known." : "No attempt has failed.";
+  const elsewhere = "The files have no errors of this job. `cairnlog jobs --id` asks its leader.";
+  const empty = answer.job.attempts > 0 ? elsewhere : "No attempt has failed.";
   return card("Failed attempts", [
     table(attempts, columns, { empty }),
     traceback && make("pre", { "aria-label": "Traceback", tabindex: "0" }, traceback),

@@ -42,15 +42,15 @@ import { ask, changes, now } from "./server.js";
 
 /** The problems of the store, or that it has none. */
 function verdict() {
-  const count = now.problems.length;
-  if (count === 0) {
-    const isClosed = now.state === "closed";
-    const remark = isClosed ? "No program has the store open." : "No problem was found.";
-    const text = now.is_checked
-      ? [make("strong", {}, "Everything is all right."), " ", quiet(remark)]
-      : ["The store is being checked ..."];
-    return make("p", { class: `verdict ${now.is_checked ? "finished" : "scheduled"}` }, ...text);
+  const count = now.problem_count;
+  /** @param {string} colour @param {string} text @param {string} remark */
+  const sentence = (colour, text, remark) =>
+    make("p", { class: `verdict ${colour}` }, make("strong", {}, text), " ", quiet(remark));
+  if (count === 0 && !now.is_checked) return sentence("scheduled", "Checking the store ...", "");
+  if (count === 0 && now.state === "closed") {
+    return sentence("scheduled", "The store is closed.", "No job runs until a program opens it.");
   }
+  if (count === 0) return sentence("finished", "Everything is all right.", "No problem was found.");
   /** @param {Json} found */
   const item = ({ what, advice, group, topic, state }) => {
     const where = topic
@@ -59,7 +59,8 @@ function verdict() {
     const text = make("div", {}, make("strong", {}, readable(what)), " ", quiet(advice));
     return make("div", { class: `problem ${state ?? ""}` }, text, where);
   };
-  return card(count === 1 ? "1 problem" : `${count} problems`, now.problems.map(item));
+  const more = rest({ count, rows: now.problems }, "the worst");
+  return card(count === 1 ? "1 problem" : `${count} problems`, [...now.problems.map(item), more]);
 }
 
 /** The jobs of all topics in each state. @param {Json} totals */

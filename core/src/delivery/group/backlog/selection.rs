@@ -44,7 +44,7 @@ pub(crate) struct Selection<'a> {
     pub(crate) topic: &'a str,
     pub(crate) set: JobSet,
     /// Only the jobs that have this among their keys.
-    key: Option<&'a str>,
+    pub(crate) key: Option<&'a str>,
     /// A change leaves out the jobs that have got their state since the log ended here.
     pub(crate) before: u64,
     /// Whether the rows of [`JobSet::Retrying`] include snoozed jobs that have never failed.
@@ -86,7 +86,7 @@ impl<'a> Selection<'a> {
     }
 
     /// Whether a job has the selected key. Each job has it if no key is selected.
-    pub(crate) fn has_key_of(&self, job: &MessageView) -> bool {
+    pub(super) fn has_key_of(&self, job: &MessageView) -> bool {
         self.key.is_none_or(|key| job.record().has_key(key))
     }
 

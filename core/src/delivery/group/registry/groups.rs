@@ -392,7 +392,8 @@ impl Groups {
                     has_changed = true;
                     if !earlier.is_empty() && !earlier.contains(&Filter::all().identity()) {
                         let offsets = 0..writer.log.queue().published();
-                        self.offsets.note_skip(group, topic, Skip { offsets, except: earlier });
+                        let skip = Skip { offsets, except: earlier, key: None };
+                        self.offsets.note_skip(group, topic, skip);
                     }
                 }
                 let known = self.offsets.filters(group, topic).into_iter();

@@ -21,24 +21,29 @@ pub(crate) struct Skip {
     pub(crate) offsets: Range<u64>,
     /// The group has not skipped the jobs that one of these filters wants.
     pub(crate) except: OrderedSet<String>,
+    /// The group has skipped only jobs with this key.
+    pub(crate) key: Option<String>,
 }
 
 /// The keys are `topic@group`.
 pub(super) type Skips = OrderedMap<String, Vec<Skip>>;
 
 pub(super) fn decode(notes: &Value) -> Skips {
+    let skip = |fields: &Value| {
+        let offsets = fields.get(0)?.as_u64()?..fields.get(1)?.as_u64()?;
+        let except = serde_json::from_value(fields.get(2)?.clone()).ok()?;
+        let key = fields.get(3).and_then(Value::as_str).map(str::to_owned);
+        Some(Skip { offsets, except, key })
+    };
     let list = |(key, list): (&String, &Value)| {
-        let list: Vec<(u64, u64, _)> = serde_json::from_value(list.clone()).ok()?;
-        let skips =
-            list.into_iter().map(|(start, end, except)| Skip { offsets: start..end, except });
-        Some((key.clone(), skips.collect()))
+        Some((key.clone(), list.as_array()?.iter().map(skip).collect::<Option<_>>()?))
     };
     notes.get(SKIPS).and_then(Value::as_object).into_iter().flatten().filter_map(list).collect()
 }
 
 pub(super) fn encode(skips: &Skips, notes: &mut Map<String, Value>) {
     if !skips.is_empty() {
-        let skip = |it: &Skip| json!([it.offsets.start, it.offsets.end, it.except]);
+        let skip = |it: &Skip| json!([it.offsets.start, it.offsets.end, it.except, it.key]);
         let list = |(key, list): (&String, &Vec<Skip>)| {
             (key.clone(), list.iter().map(skip).collect::<Value>())
         };
