@@ -38,7 +38,7 @@ if __name__ == "__main__":
         chromium() as browser,
     ):
         add_earlier_minutes(Path(directory) / "shop")
-        page = browser.new_page(viewport={"width": 1280, "height": 400})
+        page = browser.new_page(viewport={"width": 1280, "height": 830})
         page.goto(address)
         page.wait_for_selector(".problem")
         page.screenshot(path=CHECKOUT / "docs" / "web.png", full_page=True)

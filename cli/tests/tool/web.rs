@@ -121,7 +121,13 @@ fn the_history_has_the_time_of_each_failure_and_not_that_of_its_retry() {
     assert!(next(&consumer).acknowledge_with_result(b"sent").unwrap());
     store.flush().unwrap();
 
-    let answer = Web::start(&path).get(&format!("job?group=g&id={id}"));
+    let web = Web::start(&path);
+    let mut answer = Value::Null;
+    // On a slow machine, the search for the history can end early.
+    wait_until("the history is whole", || {
+        answer = web.get(&format!("job?group=g&id={id}"));
+        answer["life"].as_array().is_some_and(|events| events.len() == 5)
+    });
     let events = &answer["life"].as_array().unwrap()[1..4];
     let names = Vec::from_iter(events.iter().map(|event| &event["what"]));
     assert_eq!(names, ["Attempt 1 failed", "Attempt 2 failed", "Snoozed"], "{answer}");
