@@ -9,6 +9,7 @@ from __future__ import annotations
 import functools
 import os
 import pathlib
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -44,13 +45,20 @@ def python(_context: Context) -> list[str]:
 
 
 @functools.cache
+def place_of_programs() -> pathlib.Path:
+    """A new directory for this run. Classes of an earlier one could be of other sources."""
+    place = ROOT / "target" / "bench-programs"
+    shutil.rmtree(place, ignore_errors=True)
+    place.mkdir(parents=True)
+    return place
+
+
+@functools.cache
 def compiled(binaries: pathlib.Path, source: str) -> list[str]:
     """Compiles a program in C or Java. Returns the command that runs it."""
-    place = ROOT / "target" / "bench-programs"
-    place.mkdir(parents=True, exist_ok=True)
     os.environ["CAIRNLOG_TARGET"] = str(binaries)
     compile_one = build_outputs.c_program if source.endswith(".c") else build_outputs.java_program
-    return compile_one(SOURCES / source, place)
+    return compile_one(SOURCES / source, place_of_programs())
 
 
 PROGRAMS: dict[str, Callable[[Context], list[str]]] = {
