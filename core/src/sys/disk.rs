@@ -127,6 +127,10 @@ pub(crate) trait Disk: Debug + Send + Sync {
     }
     /// The size and free space of the file system that contains a path.
     fn usage(&self, path: &Path) -> io::Result<DiskUsage>;
+    /// Whether a file is on a file system in memory, such as tmpfs. False if unknown.
+    fn is_in_memory(&self, _path: &Path) -> bool {
+        false
+    }
     /// Distinguishes a file from its copies: its inode number, and its creation time in
     /// nanoseconds. `None` if unknown.
     fn identity(&self, _path: &Path) -> Option<(u64, u64)> {

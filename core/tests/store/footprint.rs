@@ -55,6 +55,22 @@ fn the_reserve_has_a_limit_and_stays_only_for_jobs() {
     }
 }
 
+#[test]
+#[cfg(target_os = "linux")]
+fn a_burst_reserves_no_more_in_a_file_system_in_memory() {
+    let directory = tempfile::tempdir_in("/dev/shm").unwrap();
+    let mut options = patient_options();
+    options.segment_size_bytes = 1024 * MIB;
+    options.reserve_ahead_bytes = MIB;
+    let store = Store::open(directory.path(), &options).unwrap();
+    let body = vec![1; 1 << 20];
+    for _ in 0..48 {
+        store.append(&Message::new("t", &body)).unwrap();
+    }
+    let reserved = allocated(&directory.path().join("commitlog")) - store.max_offset().get();
+    assert!(reserved < 6 * MIB, "{reserved}");
+}
+
 /// A size in the status of this process, in bytes.
 fn memory_bytes(name: &str) -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap();

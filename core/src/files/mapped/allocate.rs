@@ -416,7 +416,7 @@ impl Allocator {
         let times = if next_is_due { RESERVED_BEFORE_A_FILE } else { 1 };
         let AllocateSettings { reserve_ahead_bytes, max_reserved_bytes, .. } = self.settings;
         let usual = (used * times).clamp(reserve_ahead_bytes, max_reserved_bytes);
-        let mut step = at_once(usual.max(self.state.lock().burst.reserve_bytes()));
+        let mut step = at_once(usual.max(self.for_burst(file)));
         let wanted_end = wanted.map_or(0, |wanted| wanted.next_multiple_of(PAGE_BYTES));
         let is_short = |step: u64| {
             let least = wanted_end.max(position + step / 2);
@@ -445,6 +445,12 @@ impl Allocator {
             self.wake_past(position, file.reserved_end().saturating_sub(step / 2));
         }
         Ok(())
+    }
+
+    /// How much to reserve ahead in a file for the [`Burst`].
+    fn for_burst(&self, file: &MappedFile) -> u64 {
+        let bytes = self.state.lock().burst.reserve_bytes();
+        if bytes > 0 && self.queue.disk().is_in_memory(file.path()) { 0 } else { bytes }
     }
 
     /// Counts the space as reserved that the closed store has kept. On a full disk, nothing else
@@ -584,8 +590,7 @@ impl Allocator {
         let reserved = if self.settings.warm {
             file.reserve(u64::MAX).map_err(|error| self.advise_size(error))
         } else {
-            let for_burst = self.state.lock().burst.reserve_bytes();
-            let ahead = at_once(self.settings.reserve_ahead_bytes.max(for_burst));
+            let ahead = at_once(self.settings.reserve_ahead_bytes.max(self.for_burst(&file)));
             let ahead = self.limit_to_free_space(file.path(), ahead);
             let least = start + PAGE_BYTES;
             match file.reserve(least.max(start.saturating_add(ahead))) {

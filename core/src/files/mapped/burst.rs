@@ -3,6 +3,9 @@
 //! A file system locks a file while it reserves space in it. It may have to read its own blocks for
 //! that, which wait behind the writeback of the log. Each page fault of an append then waits, too.
 //! So in a burst the store reserves seldom and early, and prefers the next file.
+//!
+//! A file system in memory has no such blocks. It takes the pages at once, and locks the file for
+//! a time that grows with their number. So there a burst reserves no more than usual.
 
 use std::time::{Duration, Instant};
 

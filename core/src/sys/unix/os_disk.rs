@@ -269,6 +269,12 @@ impl<T: Locate> Disk for T {
         })
     }
 
+    fn is_in_memory(&self, path: &Path) -> bool {
+        let path_at = self.path_at(path);
+        let opened = path_at.at().and_then(|at| at.open(OFlags::RDONLY | OFlags::NONBLOCK));
+        opened.is_ok_and(|file| Os::is_in_memory(&file))
+    }
+
     fn identity(&self, path: &Path) -> Option<(u64, u64)> {
         let path_at = self.path_at(path);
         let opened = path_at.at().ok()?.open(OFlags::RDONLY | OFlags::NONBLOCK).ok()?;

@@ -15,7 +15,7 @@ use std::time::Duration;
 use memmap2::{Advice, MmapMut, MmapRaw, RemapOptions, UncheckedAdvice};
 use rustix::fs::{
     AtFlags, CWD, FallocateFlags, MemfdFlags, OFlags, SealFlags, SeekFrom, StatxFlags, fallocate,
-    fcntl_add_seals, linkat, makedev, memfd_create, seek, statx,
+    fcntl_add_seals, fstatfs, linkat, makedev, memfd_create, seek, statx,
 };
 use rustix::io::Errno;
 use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, socket_with};
@@ -28,6 +28,8 @@ use crate::sys::open_directory;
 /// The least space to reserve in one call after a signal interrupted a longer one.
 const LEAST_RESERVED_BYTES: u64 = 1 << 20;
 const ALL_THREADS: u32 = i32::MAX.cast_unsigned();
+/// The number of tmpfs in `linux/magic.h`.
+const TMPFS_MAGIC: u32 = 0x0102_1994;
 
 pub(in crate::sys) struct Linux;
 
@@ -143,6 +145,10 @@ impl Kernel for Linux {
 
     fn present_path(directory: &File) -> io::Result<PathBuf> {
         procfs::present_path(directory)
+    }
+
+    fn is_in_memory(file: &File) -> bool {
+        fstatfs(file).is_ok_and(|found| found.f_type as u32 == TMPFS_MAGIC)
     }
 
     fn network_file_system(path: &Path) -> io::Result<Option<&'static str>> {

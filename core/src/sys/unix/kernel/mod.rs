@@ -80,6 +80,10 @@ pub(in crate::sys) trait Kernel {
     }
     /// The path that an open directory has now.
     fn present_path(directory: &File) -> io::Result<PathBuf>;
+    /// Whether a file is on a file system in memory.
+    fn is_in_memory(_file: &File) -> bool {
+        false
+    }
     /// The name of the network file system that a path is on. Fails if the path does not exist.
     fn network_file_system(path: &Path) -> io::Result<Option<&'static str>>;
 
