@@ -6,7 +6,7 @@
 use super::inherited::own_properties;
 use super::properties::{
     PROPERTY_DELAY, PROPERTY_KEYS, PROPERTY_REAL_TOPIC, PROPERTY_RECORD_CRC, PropertyIter,
-    PropertySource,
+    PropertySource, split_keys,
 };
 use super::{read_i16, read_i32};
 use crate::runtime::error::{Error, Result};
@@ -89,7 +89,7 @@ impl<'a> Iterator for BatchItems<'a> {
 fn common_key(items: &[u8]) -> Option<&str> {
     let mut keys = BatchItems::new(items).map(|item| {
         let keys = PropertyIter::new(item.ok()?.properties).find(PROPERTY_KEYS)?;
-        keys.split(|byte| *byte == b' ').find(|key| !key.is_empty())
+        split_keys(keys).next()
     });
     let first = keys.next()??;
     keys.all(|key| key == Some(first)).then(|| str::from_utf8(first).ok())?

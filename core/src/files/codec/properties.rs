@@ -371,6 +371,12 @@ impl<'a> PropertySource<'a> {
     }
 }
 
+/// The keys in a value of [`PROPERTY_KEYS`].
+#[inline]
+pub(crate) fn split_keys(keys: &[u8]) -> impl Iterator<Item = &[u8]> {
+    keys.split(|byte| *byte == b' ').filter(|key| !key.is_empty())
+}
+
 #[cold]
 fn illegal_value(name: &str) -> Error {
     let what = format!("the value of the property {name:?} is empty or holds 0x02");

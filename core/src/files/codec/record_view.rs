@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::content::content;
 use super::properties::{
     PROPERTY_CALLER_KEY, PROPERTY_CANCELS, PROPERTY_INNER_NUM, PROPERTY_KEYS, PROPERTY_TAGS,
-    PROPERTY_UNIQUE_KEY, PropertyIter, without_record_crc,
+    PROPERTY_UNIQUE_KEY, PropertyIter, split_keys, without_record_crc,
 };
 use super::record::{
     CrcCheck, Parsed, RecordLayout, at, batch_mark, host_bytes, parse, queue_kind, sys_flag,
@@ -298,17 +298,16 @@ impl<'a> RecordView<'a> {
     /// The keys.
     #[must_use]
     pub fn keys(&self) -> Vec<Cow<'a, str>> {
-        let keys = self.properties().find(PROPERTY_KEYS).unwrap_or_default();
-        keys.split(|&byte| byte == b' ')
-            .filter(|key| !key.is_empty())
-            .map(String::from_utf8_lossy)
-            .collect()
+        self.key_bytes().map(String::from_utf8_lossy).collect()
+    }
+
+    pub(crate) fn key_bytes(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
+        split_keys(self.properties().find(PROPERTY_KEYS).unwrap_or_default())
     }
 
     /// Whether this is one of the keys.
     pub(crate) fn has_key(&self, key: &str) -> bool {
-        let keys = self.properties().find(PROPERTY_KEYS).unwrap_or_default();
-        keys.split(|&byte| byte == b' ').any(|one| one == key.as_bytes())
+        self.key_bytes().any(|one| one == key.as_bytes())
     }
 
     /// Whether the message has this unique key. A scheduled job has it in another property, and so

@@ -9,6 +9,7 @@ use crate::files::codec::properties::{
     PROPERTY_KEYS, PROPERTY_MOVED, PROPERTY_NOTE, PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_OUTBOX,
     PROPERTY_OUTBOX_ID, PROPERTY_OWN_DELAY, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC,
     PROPERTY_RETRY_TOPIC, PROPERTY_ROLLED, PROPERTY_RULE, PROPERTY_UNIQUE, PROPERTY_UNIQUE_KEY,
+    split_keys,
 };
 use crate::files::codec::{PropertyIter, RecordView};
 use crate::options::delay_levels::TIMER_PRECISION_MS;
@@ -252,7 +253,7 @@ impl<'a> JobProperties<'a> {
     }
 
     fn keys(&self) -> impl Iterator<Item = &'a [u8]> + use<'a> {
-        self.keys.split(|byte| *byte == b' ').filter(|key| !key.is_empty())
+        split_keys(self.keys)
     }
 
     pub(super) fn first_key(&self) -> Option<&'a [u8]> {

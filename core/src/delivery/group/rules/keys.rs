@@ -6,7 +6,6 @@ use std::sync::Arc;
 use crate::collections::OrderedMap;
 use crate::delivery::group::retries::retry::first_topic;
 use crate::files::codec::fnv_1a;
-use crate::files::codec::properties::PROPERTY_KEYS;
 use crate::log::commit_log::MessageView;
 use crate::sys::sync::Mutex;
 use crate::types::names::is_retry_topic;
@@ -54,8 +53,7 @@ impl KeyLimits {
         topic: &str,
         message: &MessageView,
     ) -> Option<LimitedKey> {
-        let keys = message.record().properties().find(PROPERTY_KEYS)?;
-        let key = keys.split(|byte| *byte == b' ').find(|key| !key.is_empty())?;
+        let key = message.record().key_bytes().next()?;
         if is_retry_topic(topic) {
             self.key(&first_topic(group, topic, message), key)
         } else {
