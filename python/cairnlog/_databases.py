@@ -28,6 +28,8 @@ _SQLITE_UNREADABLE = 1
 _MARIADB_UNREADABLE = (1142, 1143, 1146)
 # In the status that the server sends with each answer.
 _MARIADB_IN_TRANSACTION = 1
+# The status of a connection while a statement runs, also outside a transaction.
+_POSTGRESQL_ACTIVE = 1
 
 
 def _driver_of(connection: Any) -> tuple[str, str]:
@@ -59,7 +61,19 @@ def is_in_transaction(driver: Any) -> bool:
         return bool(driver.is_in_transaction())
     if hasattr(driver, "server_status"):
         return bool(driver.server_status & _MARIADB_IN_TRANSACTION)
-    return bool(getattr(getattr(driver, "info", None), "transaction_status", 0))
+    status = getattr(getattr(driver, "info", None), "transaction_status", 0)
+    return bool(status) and not (status == _POSTGRESQL_ACTIVE and driver.autocommit)
+
+
+def is_autocommit(connection: Any) -> bool:
+    """Whether the next statement on a connection is a transaction of its own."""
+    own, driver = getattr(connection, "sync_connection", connection), driver_connection(connection)
+    # A listener of SQLAlchemy can begin a transaction before the statement.
+    if is_in_transaction(driver) or (hasattr(own, "dialect") and own.dispatch.begin):
+        return False
+    if isinstance(mode := getattr(driver, "autocommit", None), bool):
+        return mode
+    return dialect_of(connection) == "sqlite" and getattr(driver, "isolation_level", "") is None
 
 
 def can_return_to_pool(driver: Any) -> bool:

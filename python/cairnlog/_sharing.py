@@ -14,7 +14,13 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext
 from typing import Any
 from weakref import WeakValueDictionary
 
-from ._databases import can_return_to_pool, dialect_of, driver_connection, is_in_transaction
+from ._databases import (
+    can_return_to_pool,
+    dialect_of,
+    driver_connection,
+    is_autocommit,
+    is_in_transaction,
+)
 from .errors import InvalidArgumentError
 
 # Keys in the `info` that SQLAlchemy keeps for each connection of a driver.
@@ -50,6 +56,11 @@ class Sharing:
     def appending(self, connection: Any, has_relay: bool, engine: Any) -> Iterator[None]:
         """Notes an append. Raises InvalidArgumentError if a started relay has its connection."""
         driver = driver_connection(connection)
+        if is_autocommit(connection) and not self.stops_relay:
+            # There is no transaction that the relay could end.
+            _note_holder(connection, driver)
+            yield
+            return
         # This comes before the check, so that a relay that connects meanwhile sees the append.
         _appending.append(id(driver))
         try:

@@ -330,6 +330,26 @@ def test_an_append_refuses_the_connection_that_a_relay_has(
         assert database.execute(own, "SELECT name FROM orders") == []
 
 
+@pytest.mark.parametrize("form", ["driver", "sqlalchemy"])
+@ONLY_SQLITE
+def test_a_relay_can_share_a_connection_in_autocommit_mode(
+    store: Store, database: Database, outbox: Outbox, form: str
+) -> None:
+    own = sqlite3.connect(database.name, check_same_thread=False, isolation_level=None)
+    engine = create_engine(
+        "sqlite://", creator=lambda: own, poolclass=pool.StaticPool, isolation_level="AUTOCOMMIT"
+    )
+    with closing(own), engine.connect() as wrapped:
+        connection = own if form == "driver" else wrapped
+        with Outbox(store, (lambda: own) if form == "driver" else engine.connect) as sharing:
+            for name in ("Ada", "Bob"):
+                sharing.append(connection, "mails", name)
+                assert take(store, 1) == [name]
+            own.execute("BEGIN")
+            with refused():
+                sharing.append(connection, "mails", "refused")
+
+
 @ONLY_SQLITE
 def test_a_relay_works_with_one_connection_for_each_thread(
     store: Store, database: Database, outbox: Outbox

@@ -49,6 +49,8 @@ final class Database {
   private volatile Connection ofRelay;
   /** Whether that relay has got a connection on which the program appends. */
   private volatile boolean stopsRelay;
+  /** Whether that relay has got a connection without auto-commit, and so has turned it on. */
+  private volatile boolean relaySetsAutoCommit;
 
   Database(DataSource source) {
     this.source = source;
@@ -64,6 +66,9 @@ final class Database {
     Connection connection = source.getConnection();
     if (isBackground) {
       ofRelay = physical(connection);
+      if (!isAutoCommit(connection)) {
+        relaySetsAutoCommit = true;
+      }
     }
     boolean isBusy = isBusy(connection, isBackground);
     OwnConnection.Release release =
@@ -93,6 +98,10 @@ final class Database {
 
   /** Notes an append, and runs it. Fails if a started relay has its connection. */
   String append(Connection connection, boolean hasRelay, Insert insert) throws SQLException {
+    if (isAutoCommit(connection) && !relaySetsAutoCommit && !stopsRelay) {
+      // The program wants no transaction, so the relay can end none.
+      return insert.run();
+    }
     Connection physical = physical(connection);
     // This comes before the check, so that a relay that connects meanwhile sees the append.
     APPENDING.add(physical);
@@ -174,6 +183,14 @@ final class Database {
   private static boolean isOpen(Connection connection) {
     try {
       return !connection.isClosed();
+    } catch (SQLException broken) {
+      return false;
+    }
+  }
+
+  private static boolean isAutoCommit(Connection connection) {
+    try {
+      return connection.getAutoCommit();
     } catch (SQLException broken) {
       return false;
     }

@@ -6,6 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.lang.reflect.InvocationHandler;
 import java.lang.reflect.Proxy;
 import java.nio.file.Path;
 import java.sql.Connection;
@@ -15,7 +16,9 @@ import java.sql.Statement;
 import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.Callable;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.logging.Logger;
 import javax.sql.DataSource;
@@ -208,6 +211,39 @@ class OutboxTest extends StoreTestCase {
         assertEquals(0, own.relay());
       }
       assertFalse(store.topics().contains(TOPIC));
+    }
+  }
+
+  @Test
+  void aRelayInTheBackgroundSharesAConnectionOnlyIfTheProgramWantsAutoCommit() throws Exception {
+    assertFalse(refusesAppendDuringAPass(true));
+    assertTrue(refusesAppendDuringAPass(false));
+  }
+
+  private boolean refusesAppendDuringAPass(boolean isAutoCommit) throws Exception {
+    CompletableFuture<Void> isInPass = new CompletableFuture<>();
+    CompletableFuture<Void> mayContinue = new CompletableFuture<>();
+    try (CairnStore store = openJobs();
+        Connection connection = connect()) {
+      createTables(store);
+      connection.setAutoCommit(isAutoCommit);
+      InvocationHandler pausing =
+          (self, method, arguments) -> {
+            if (method.getName().equals("prepareStatement") && isInPass.complete(null)) {
+              mayContinue.join();
+            }
+            return method.getName().equals("close") ? null : method.invoke(connection, arguments);
+          };
+      Class<?>[] kind = {Connection.class};
+      Object shared = Proxy.newProxyInstance(getClass().getClassLoader(), kind, pausing);
+      try (Outbox outbox = Outbox.of(store, sourceOf(() -> (Connection) shared)).start()) {
+        try {
+          isInPass.get(LONG.toMillis(), TimeUnit.MILLISECONDS);
+          return refusesAppend(outbox, connection);
+        } finally {
+          mayContinue.complete(null);
+        }
+      }
     }
   }
 
