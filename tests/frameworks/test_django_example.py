@@ -20,8 +20,9 @@ call_command("migrate", verbosity=0)
 call_command("makemigrations", "--check", verbosity=0)
 call_command("dumpdata", output="dump.json", verbosity=0)
 order = lambda item: django.test.Client(SERVER_NAME="localhost").post("/", {"item": item})
+die = lambda *_, **__: os.kill(os.getpid(), 9)
 order("apple"), order("pear")
-with unittest.mock.patch("cairnlog.outbox.Outbox._relay", lambda *_: os.kill(os.getpid(), 9)):
+with unittest.mock.patch("cairnlog.outbox.Outbox._relay", die):
     order("plum")
 """
 

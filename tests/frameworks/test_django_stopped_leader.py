@@ -23,9 +23,11 @@ from test_django_requests import serve
 
 project = django_project.project
 
+# It has the options of the backend, because a leader resigns if a client names other settings.
 LEADER = """
-import cairnlog, sys
-store = cairnlog.Store.open("store", preset="jobs", page_cache_busy_timeout_ms="10min")
+import sys
+from django_project import store
+store()
 print("leads", flush=True)
 sys.stdin.read()
 """
