@@ -166,20 +166,9 @@ released: python-package
 crash: python-package
 	KILLS=$(or $(KILLS),200) STORE=$(STORE) tests/crash/run.sh
 
-# Checks that the libraries compile for macOS. ALL=1 adds the tool and the tests, and also checks
-# everything for musl. Needs rustup. The flags apply only to the other systems, so the macros and
-# build scripts of `programs` are used again.
-other_systems = aarch64-apple-darwin $(if $(ALL),x86_64-unknown-linux-musl)
-cross:
-	rustup --quiet target add $(other_systems)
-	RUSTFLAGS='-Ctarget-feature=-crt-static -Dwarnings' \
-		$(CARGO) check $(all) --exclude cairnlog-bench --exclude cairnlog-test-soak \
-		$(if $(ALL),--all-targets,--lib) $(addprefix --target ,$(other_systems))
-
 # --- Parts of `make test-long` --------------------------------------------------------------------
-# The tier also runs `crash`, and with ALL=1 `rust`, `c`, `released` and `cross`. It runs some
-# targets in pieces, which tests/harness/tiers.py lists. PIECE=... runs only one piece of such a
-# target.
+# The tier also runs `crash`, and with ALL=1 `rust`, `c` and `released`. It runs some targets in
+# pieces, which tests/harness/tiers.py lists. PIECE=... runs only one piece of such a target.
 
 # Tests `cairnlog web` and Django's admin in Chromium, which must be installed. CHROMIUM=... names
 # the program.
@@ -240,6 +229,15 @@ without-cluster:
 	test "$$($(bare)/debug/cairnlog cat $(bare)/store)" = job
 	echo job | $(bare)/debug/cairnlog append rocketmq://127.0.0.1:9876 -t jobs 2>&1 \
 		| grep 'build it with the Cargo feature cluster'
+
+# Checks that the libraries, the tool and the tests compile for macOS and for musl. Needs rustup.
+# The flags apply only to these systems, so the macros and build scripts of `programs` are reused.
+other_systems = aarch64-apple-darwin x86_64-unknown-linux-musl
+cross:
+	rustup --quiet target add $(other_systems)
+	RUSTFLAGS='-Ctarget-feature=-crt-static -Dwarnings' \
+		$(CARGO) check $(all) --exclude cairnlog-bench --exclude cairnlog-test-soak \
+		--all-targets $(addprefix --target ,$(other_systems))
 
 # Runs the tests in Rust and Python on the code for macOS, and imitates the rules of its kernel.
 # NAME=... runs only the tests in Rust whose name contains it.

@@ -24,6 +24,9 @@ SLOW = (
     f"{_STORE}hostile::*",
     f"{_STORE}shared::killed_*",
     "cli/damage/*",
+    "cli/tool/limits::wrong_input_is_refused_within_a_few_times_its_size",
+    "cli/tool/threads::commands_fail_with_a_message",
+    "cli/tool/verify::a_store_that_is_being_written_has_no_findings",
 )
 
 # These try many cases. A sanitizer slows them down several times, so `make sanitize` runs them and

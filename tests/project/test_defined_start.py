@@ -109,7 +109,7 @@ def test_ctrl_c_stops_a_tier_and_no_other_part_begins(tmp_path: Path) -> None:
     (tmp_path / "target").mkdir()
     (tmp_path / "target" / "missing").touch()
     recipe = ["env", f"MAKE={part}", "PYTHONPATH=tests", sys.executable, "-c", runner]
-    with job(make("check", shlex.join([*recipe, "check", "cross", "lint"]), tmp_path)) as tier:
+    with job(make("check", shlex.join([*recipe, "check", "counts", "lint"]), tmp_path)) as tier:
         assert began.read_text() == "x"
         os.killpg(tier.pid, signal.SIGINT)
         tier.communicate(timeout=MAX_SECONDS)
