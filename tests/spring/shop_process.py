@@ -132,6 +132,7 @@ class Shop:
             f"spring.lifecycle.timeout-per-shutdown-phase={2 * MAX_SECONDS}s",
             "server.tomcat.connection-timeout=-1",
             "logging.level.org.springframework.boot.availability=debug",
+            "management.metrics.observations.include-active-long-task-timer=true",
             *properties,
         )
         # Boot's images allow so little direct memory.
