@@ -218,6 +218,7 @@ def java(release: Release, work: Path, main: str, *options: str) -> list[str]:
         "-Dfile.encoding=UTF-8",
         # Otherwise a server first searches for the primes of a key, which can take minutes.
         "-Dtls.server.mode=disabled",
+        f"-XX:ErrorFile={work}/hs_err_pid%p.log",
         f"-Duser.home={work}",
         f"-Drocketmq.home.dir={work}",
         f"-Djava.io.tmpdir={work}",

@@ -300,8 +300,8 @@ fn an_orderly_group_counts_its_attempts() {
         );
         assert!(consumer.retry_later(&delivery).unwrap());
     }
-    assert_eq!(drain_one(&consumer), "a");
-    assert_eq!(drain(&consumer), ["b"]);
+    assert_eq!([drain_one(&consumer), drain_one(&consumer)], ["a", "b"]);
+    assert!(drain(&consumer).is_empty());
 }
 
 /// An orderly listener has no consume timeout that would release the message.

@@ -25,7 +25,7 @@ use std::sync::Mutex;
 
 use cairnlog::{RecoveryReport, Result, Store, StoreOptions};
 
-use crate::common::patient_options;
+use crate::common::{LONG, patient_options};
 
 /// Makes the tests `NAME::exclusive`, `NAME::leader` and `NAME::client` from each function.
 macro_rules! in_each_role {
@@ -98,6 +98,7 @@ impl TestStore {
         let role = TestRole::current();
         let mut options = options.clone();
         if role == TestRole::Cluster {
+            options.cluster_timeout_ms = LONG.as_millis() as u64;
             let store = Store::open(cluster_of(path.as_ref()), &options)?;
             return Ok(Self { store, leader: None });
         }

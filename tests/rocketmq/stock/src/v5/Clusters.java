@@ -12,6 +12,7 @@ import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.Properties;
+import java.util.concurrent.TimeUnit;
 
 import org.apache.rocketmq.broker.BrokerController;
 import org.apache.rocketmq.common.BrokerConfig;
@@ -70,6 +71,9 @@ public final class Clusters {
             }
             test.getOutputStream().write((address + "\n").getBytes(StandardCharsets.UTF_8));
             test.getInputStream().readAllBytes();
+            // A request for the state reads the timer wheel, whose memory the shutdown frees.
+            broker.getAdminBrokerExecutor().shutdown();
+            broker.getAdminBrokerExecutor().awaitTermination(1, TimeUnit.HOURS);
             broker.shutdown();
             nameServer.shutdown();
         } catch (Exception failure) {
