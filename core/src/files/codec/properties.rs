@@ -294,6 +294,14 @@ impl<'a> PropertySource<'a> {
         Ok(())
     }
 
+    /// Whether a reader could take the end of the encoded properties for a record CRC that has lost
+    /// some of its bytes.
+    pub(crate) fn ends_as_zeroed_crc(&self) -> bool {
+        let mut end = LastBytes([PROPERTY_SEPARATOR; _]);
+        self.encode(&mut end);
+        zeroed_record_crc(&end.0).is_some() && self.length() >= RECORD_CRC_BYTES
+    }
+
     /// Writes the properties. Leaves out pairs that other fields replace. It also leaves out a
     /// `__CRC32#` pair, because that is the CRC of the record from which the pairs were copied.
     #[inline(always)]
@@ -452,6 +460,18 @@ struct Length(usize);
 impl Sink for Length {
     fn put(&mut self, bytes: &[u8]) {
         self.0 += bytes.len();
+    }
+}
+
+/// Keeps as many of the last bytes as a record CRC and the separator before it have.
+struct LastBytes([u8; RECORD_CRC_BYTES + 1]);
+
+impl Sink for LastBytes {
+    fn put(&mut self, bytes: &[u8]) {
+        let count = bytes.len().min(self.0.len());
+        let kept = self.0.len() - count;
+        self.0.copy_within(count.., 0);
+        self.0[kept..].copy_from_slice(&bytes[bytes.len() - count..]);
     }
 }
 

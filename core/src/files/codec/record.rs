@@ -224,6 +224,10 @@ impl<'a> NewRecord<'a> {
         if store_host.is_ipv6() {
             fields.sys_flag |= sys_flag::STORE_HOST_V6;
         }
+        if !fields.record_crc && !fields.properties.is_empty() {
+            // Without a CRC of its own, such a record would be read as damaged.
+            fields.record_crc = fields.properties.ends_as_zeroed_crc();
+        }
         let properties_bytes = fields.properties_bytes()?;
         let topic_width = if fields.topic.len() > MAX_V1_TOPIC_BYTES { 2 } else { 1 };
         let size = 74

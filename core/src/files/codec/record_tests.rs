@@ -223,8 +223,6 @@ fn properties_of_32767_bytes_fit_and_one_more_does_not() {
     assert!(NewRecord::new(fields).is_ok_and(|record| record.properties_bytes == 32_759));
 }
 
-/// If a record has no CRC of its own, a reader would take the end of these properties for one. It
-/// would then refuse an acknowledged message as damaged.
 #[test]
 fn zeros_in_a_record_crc_are_damage_and_zeros_in_a_value_are_not() {
     let whole = encoded(&example(true));
@@ -241,6 +239,25 @@ fn zeros_in_a_record_crc_are_damage_and_zeros_in_a_value_are_not() {
     assert!(parse(&padded, 0, CrcCheck::Verify).is_ok());
 }
 
+#[test]
+fn properties_that_end_as_a_zeroed_record_crc_get_a_real_one() {
+    let zeros = [b"a\x01".as_slice(), &[0; 21]].concat();
+    let pairs = [("a", "\0\0\0\0\0\0\0\0\0\0\x001234567890")];
+    for properties in
+        [PropertySource::raw(&zeros), PropertySource { pairs: &pairs, ..PropertySource::raw(&[]) }]
+    {
+        let fields = RecordFields { properties, record_crc: false, ..other_fields() };
+        let bytes = encoded(&NewRecord::new(fields).unwrap());
+        assert!(parse(&bytes, 0, CrcCheck::Verify).is_ok());
+        assert_eq!(
+            bytes,
+            encoded(&NewRecord::new(RecordFields { record_crc: true, ..fields }).unwrap())
+        );
+    }
+}
+
+/// If a record has no CRC of its own, a reader would take the end of these properties for one. It
+/// would then refuse an acknowledged message as damaged.
 #[test]
 fn properties_that_end_as_a_record_crc_are_refused() {
     let crc = record_crc_property(7);
