@@ -345,9 +345,13 @@ def test_a_relay_can_share_a_connection_in_autocommit_mode(
             for name in ("Ada", "Bob"):
                 sharing.append(connection, "mails", name)
                 assert take(store, 1) == [name]
-            own.execute("BEGIN")
-            with refused():
-                sharing.append(connection, "mails", "refused")
+        # A running relay could commit this before the append.
+        own.execute("BEGIN")
+        with sharing:
+            pass  # The stop makes a pass.
+        with sharing, refused():
+            sharing.append(connection, "mails", "refused")
+        assert own.in_transaction
 
 
 @ONLY_SQLITE
