@@ -150,11 +150,6 @@ lint:
 	$(CARGO) clippy $(all) --all-targets -- -D warnings
 	$(CARGO) clippy $(all) --test cluster -- -D warnings
 
-# Compares the number of instructions of an append and other calls, and the sizes of the libraries,
-# with bench/counts.json. Needs valgrind.
-counts: counted
-	$(PYTHON) bench/counts.py
-
 # Opens the stores of the released versions, compares their interfaces, and compiles the programs of
 # the newest one. ALL=1 does so for all, and runs their examples and the tests of the newest one.
 released: python-package
@@ -379,6 +374,11 @@ fuzz:
 soak: programs
 	$(CARGO) test $(all) --bin cairnlog-test-soak --test short
 	$(PYTHON) tests/soak/run.py --seed $(SEED) --minutes $(or $(MINUTES),8)
+
+# Compares the number of instructions of an append and other calls, and the sizes of the libraries,
+# with bench/counts.json. Needs valgrind.
+counts: counted
+	$(PYTHON) bench/counts.py
 
 # Runs every case of the benchmarks once, with small amounts.
 bench-smoke: python-package

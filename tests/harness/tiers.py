@@ -69,7 +69,6 @@ TIERS: dict[str, tuple[Part, ...]] = {
     ),
     "check": (
         Part("rust.internals", _PROGRAMS),
-        Part("counts"),
         Part("java", _PROGRAMS, needs=("java",)),
         Part("c", _PROGRAMS),
         Part("project", _PACKAGE),
@@ -126,6 +125,7 @@ TIERS: dict[str, tuple[Part, ...]] = {
         Part("failover", _PACKAGE, needs=("java",)),
         Part("mixed-versions", _PACKAGE),
         *Part("spring", _PACKAGE, needs=("java",)).in_pieces("boot-3", "boot-4"),
+        Part("counts", needs=("valgrind",)),
         Part("cross"),
         Part("site", _PROGRAMS, needs=("java", "chromium", "doxygen")),
         Part("browser", _PACKAGE, needs=("chromium",)),

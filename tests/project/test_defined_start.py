@@ -100,7 +100,7 @@ def test_ctrl_c_stops_a_tier_and_no_other_part_begins(tmp_path: Path) -> None:
     script = f"printf x >{shlex.quote(str(began))}; exec sleep {2 * MAX_SECONDS}"
     part.write_text(f"#!/bin/sh\n{script}\n")
     part.chmod(0o755)
-    # One lane runs two parts. The logs go to the temporary directory.
+    # One lane runs a build and two parts. The logs go to the temporary directory.
     runner = (
         "import pathlib; from harness import run; "
         f"run.LANES, run.ROOT = 1, pathlib.Path({str(tmp_path)!r}); "
@@ -109,7 +109,7 @@ def test_ctrl_c_stops_a_tier_and_no_other_part_begins(tmp_path: Path) -> None:
     (tmp_path / "target").mkdir()
     (tmp_path / "target" / "missing").touch()
     recipe = ["env", f"MAKE={part}", "PYTHONPATH=tests", sys.executable, "-c", runner]
-    with job(make("check", shlex.join([*recipe, "check", "counts", "lint"]), tmp_path)) as tier:
+    with job(make("check", shlex.join([*recipe, "check", "c", "lint"]), tmp_path)) as tier:
         assert began.read_text() == "x"
         os.killpg(tier.pid, signal.SIGINT)
         tier.communicate(timeout=MAX_SECONDS)
