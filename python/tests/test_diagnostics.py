@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import threading
 from pathlib import Path
 from typing import Any
 
@@ -65,16 +66,21 @@ def test_a_handler_may_use_the_store(open_store: OpenStore, directory: Path) -> 
 @pytest.mark.parametrize("failure", [LookupError, SystemExit])
 def test_a_handler_that_fails_costs_one_line(
     open_store: OpenStore,
+    directory: Path,
     failure: type[BaseException],
     capfd: pytest.CaptureFixture[str],
     caplog: pytest.LogCaptureFixture,
 ) -> None:
-    lines: list[str] = []
+    closed = threading.Event()
     tried: list[int] = []
 
     def emit(record: logging.LogRecord) -> None:
-        lines.append(record.getMessage())
-        raise failure
+        line = record.getMessage()
+        # The last line does not fail, so nothing is printed while `capfd` closes its file.
+        if "store closed" in line and str(directory) in line:
+            closed.set()
+        if not closed.is_set():
+            raise failure
 
     def listen(delivery: cairnlog.Delivery) -> bool:
         tried.append(delivery.reconsume_times)
@@ -88,7 +94,7 @@ def test_a_handler_that_fails_costs_one_line(
             options: Any = {"order": "orderly", "suspend_queue_ms": 1, "start_from": "first"}
             with store.subscribe("billing", "orders", listen, threads=1, **options):
                 wait_until(lambda: len(tried) == 2)
-        wait_until(lambda: any("store closed" in line for line in lines))
+        wait_until(closed.is_set)
     assert tried == [0, 1]
     assert failure.__name__ in capfd.readouterr().err
     # The logged exception refers to the delivery.
