@@ -35,6 +35,7 @@ LEAKS = {
     "memory": ["mapping"],
     "directory": ["directory"],
     "shortly": [],
+    "fork": [],
     "nothing": [],
 }
 LEAKS_WITHOUT_HOOK = {what: LEAKS[what] for what in ("directory", "nothing")}

@@ -41,6 +41,14 @@ static pthread_mutex_t mappings_lock = PTHREAD_MUTEX_INITIALIZER;
 
 // --- Mappings of the program. libc maps stacks and the heap without calling these functions. ---
 
+static void lock_mappings(void) {
+    pthread_mutex_lock(&mappings_lock);
+}
+
+static void unlock_mappings(void) {
+    pthread_mutex_unlock(&mappings_lock);
+}
+
 static void note_mapping(mapping made) {
     if (mapping_count == MAX_MAPPINGS)
         mappings_lost = true;
@@ -65,12 +73,12 @@ static uintptr_t page_end(void *at, size_t length) {
 }
 
 void *mmap64(void *at, size_t length, int access, int flags, int file, off64_t from) {
-    pthread_mutex_lock(&mappings_lock);
+    lock_mappings();
     void *mapped = (void *)syscall(SYS_mmap, at, length, access, flags, file, from);
     // A MAP_FIXED mapping replaces pages of one that is already in the list.
     if (mapped != MAP_FAILED && !(flags & MAP_FIXED))
         note_mapping((mapping){(uintptr_t)mapped, page_end(mapped, length), gettid()});
-    pthread_mutex_unlock(&mappings_lock);
+    unlock_mappings();
     return mapped;
 }
 
@@ -80,21 +88,21 @@ void *mmap(void *at, size_t length, int access, int flags, int file, off_t from)
 
 // The library never chooses the new address, so there is no fifth argument.
 void *mremap(void *at, size_t length, size_t new_length, int flags, ...) {
-    pthread_mutex_lock(&mappings_lock);
+    lock_mappings();
     void *mapped = (void *)syscall(SYS_mremap, at, length, new_length, flags);
     if (mapped != MAP_FAILED) {
         forget_mappings((uintptr_t)at, page_end(at, length));
         note_mapping((mapping){(uintptr_t)mapped, page_end(mapped, new_length), gettid()});
     }
-    pthread_mutex_unlock(&mappings_lock);
+    unlock_mappings();
     return mapped;
 }
 
 int munmap(void *at, size_t length) {
-    pthread_mutex_lock(&mappings_lock);
+    lock_mappings();
     int result = (int)syscall(SYS_munmap, at, length);
     if (result == 0) forget_mappings((uintptr_t)at, page_end(at, length));
-    pthread_mutex_unlock(&mappings_lock);
+    unlock_mappings();
     return result;
 }
 
@@ -223,6 +231,8 @@ __attribute__((constructor)) static void begin(void) {
     // which would fail with a warning.
     void *volatile first_allocation = malloc(1);
     free(first_allocation);
+    // A child would wait for ever for the lock of a thread that only its parent has.
+    pthread_atfork(lock_mappings, unlock_mappings, unlock_mappings);
     ssize_t length = readlink("/proc/self/exe", program, sizeof program - 1);
     program[length > 0 ? length : 0] = 0;
     const char *name = strrchr(program, '/');

@@ -1,18 +1,23 @@
 // Leaves behind what its argument names, and ends with success. The leak test must find it.
 //
-//     leaker thread|descriptor|mapping|memory|object|directory|shortly|sanitizer|failing|nothing
+//     leaker thread|descriptor|mapping|memory|object|directory|shortly|sanitizer|failing|
+//            fork|nothing
 #include <fcntl.h>
 #include <pthread.h>
+#include <stdatomic.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
-enum { BYTES = 100000 };
+enum { BYTES = 100000, FORKS = 50, MAX_SECONDS = 120 };
 
 static void *volatile object;
+static atomic_bool is_over;
 
 static const char *below_temporary(char *path, size_t size, const char *name) {
     const char *directory = getenv("TMPDIR");
@@ -47,6 +52,29 @@ static void start_thread(size_t milliseconds) {
     pthread_detach(thread);
 }
 
+static void *keep_mapping(void *unused) {
+    while (!is_over) munmap(map(-1), BYTES);
+    return unused;
+}
+
+// Each child maps memory, although another thread may have been in that call during the fork.
+static void fork_while_mapping(void) {
+    pthread_t thread;
+    if (pthread_create(&thread, NULL, keep_mapping, NULL) != 0) abort();
+    for (int left = FORKS; left > 0; left--) {
+        pid_t child = fork();
+        if (child == 0) {
+            alarm(MAX_SECONDS);
+            map(-1);
+            _exit(0);
+        }
+        int status = 0;
+        if (child < 0 || waitpid(child, &status, 0) != child || status != 0) abort();
+    }
+    is_over = true;
+    pthread_join(thread, NULL);
+}
+
 #ifdef __linux__
 // It is null unless LeakSanitizer is loaded.
 __attribute__((weak)) void __lsan_disable(void);
@@ -69,6 +97,7 @@ int main(int argc, char **argv) {
     for (int left = 10; left > 0 && strcmp(what, "object") == 0; left--) object = malloc(BYTES);
     if (strcmp(what, "thread") == 0) start_thread(600000);
     if (strcmp(what, "shortly") == 0) start_thread(100);
+    if (strcmp(what, "fork") == 0) fork_while_mapping();
     // Plays a crash of LeakSanitizer. A real one needs hundreds of threads, and luck.
     if (strcmp(what, "sanitizer") == 0 && __lsan_disable) {
         puts("#0 in __sanitizer::ThreadRegistry::GetThreadLocked(unsigned int)");
