@@ -76,7 +76,10 @@ _TESTS_BY_FEATURE = {
         *_in("tests::index::geometry", "a_search_ends_where_it_has_read_enough"),
         "cli/tool/missing_parts::an_index_file_that_was_cut_short_is_noticed",
     ),
-    "fallocate": _in("tests::disk_full", "the_reserve_grows_before_the_next_file_is_created"),
+    "fallocate": (
+        *_in("tests::disk_full", "the_reserve_grows_before_the_next_file_is_created"),
+        *_in("tests::staging", "an_idle_store_writes_zeros_for_its_next_burst"),
+    ),
     "syncfs": _in("tests::many_queues", "a_backup_of_many_queues_syncs_the_file_system_once"),
     "LD_PRELOAD": tuple(
         f"cli/tool/{name}"
