@@ -146,7 +146,8 @@ class LeakChecker:
         wrong = []
         leaks = LEAKS if self.hook else LEAKS_WITHOUT_HOOK
         for what, expected in (leaks | (SANITIZER_LEAKS if self.sanitizer else {})).items():
-            wait_ms = WAIT_MS if what == "shortly" else 0
+            # The system can still list a thread that was joined a moment ago.
+            wait_ms = WAIT_MS if what in ("shortly", "fork") else 0
             result = self.run(Test(what, (str(self.leaker), what), self.work, wait_ms=wait_ms))
             if not result.passed or result.kinds() != expected:
                 wrong.append(f"leaker {what}: found {result.left}, not {expected}; {result.output}")
