@@ -95,7 +95,10 @@ _TESTS_BY_FEATURE = {
         )
     ),
     "/dev/full": ("cli/tool/consume::an_output_that_is_closed_or_full_consumes_nothing",),
-    "a mount in a namespace": ("cli/tool/retain::a_full_disk_can_be_freed",),
+    "a mount in a namespace": (
+        "cli/tool/recover::an_empty_log_file_is_not_read",
+        "cli/tool/retain::a_full_disk_can_be_freed",
+    ),
     "a library in ELF format": (
         "ffi/library/abi::the_header_declares_what_the_library_exports",
         "ffi/library/abi::the_library_exports_the_listed_symbols_and_no_others",

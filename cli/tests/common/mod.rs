@@ -300,3 +300,27 @@ pub(crate) fn assert_acknowledged_is_stored(store: &str, acks: &[Ack], lines: &[
         assert_eq!(message["queue_offset"], ack.queue_offset);
     }
 }
+
+/// Makes the log file that begins at a physical offset a file without pages.
+pub(crate) fn empty_log_file(store: &str, start: u64, size_bytes: u64) {
+    let path = format!("{store}/commitlog/{start:020}");
+    fs::File::create(path).unwrap().set_len(size_bytes).unwrap();
+}
+
+/// Runs a script on a full tmpfs, and returns its output. There, `store` is a sparse copy of the
+/// store, and `$0` is the tool. `None` if the test is not allowed to mount a file system.
+pub(crate) fn on_full_disk(store: &str, script: &str) -> Option<String> {
+    let disk = TempDir::new().unwrap();
+    // The mount is in a separate namespace and disappears when the shell ends.
+    let fill = r#"
+        mount -t tmpfs -o size=2M none "$1" || exit 99
+        cp -r --sparse=always "$2" "$1/store" && cd "$1" || exit 1
+        cat /dev/zero > fill 2>&-"#;
+    let output = Command::new("unshare")
+        .args(["-rm", "sh", "-c", &format!("{fill}\n{script}"), env!("CARGO_BIN_EXE_cairnlog")])
+        .args([&text(disk.path()), store])
+        .output()
+        .ok()?;
+    let is_refused = output.status.code() == Some(99) || stderr(&output).starts_with("unshare:");
+    (!is_refused).then(|| stdout_of(&output))
+}

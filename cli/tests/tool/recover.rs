@@ -79,3 +79,25 @@ fn damage_in_the_middle_needs_the_word_truncate() {
     assert!(kept >= 260_452 - 143_523, "{kept}");
     assert_eq!(records(&store).len(), 151);
 }
+
+/// On a full tmpfs, a mapping cannot read a page that was never written.
+#[test]
+fn an_empty_log_file_is_not_read() {
+    const FILE: u64 = 65_536;
+    let (_directory, store) = new_store();
+    append_lines(&store, "t", &format!("{}\n", "x".repeat(4000)).repeat(20));
+    empty_log_file(&store, FILE, FILE);
+    assert_eq!(report(&[&store, "--truncate"])["end_offset"], FILE);
+    for clean_stop in [true, false] {
+        if !clean_stop {
+            fs::write(Path::new(&store).join("abort"), "").unwrap();
+        }
+        let Some(text) = on_full_disk(&store, r#""$0" recover store --dry-run --json"#) else {
+            return;
+        };
+        let planned: Value = serde_json::from_str(&text).unwrap();
+        assert_eq!(planned["clean_stop"], clean_stop);
+        assert_eq!(planned["end_offset"], FILE);
+        assert_eq!(planned["damage"], Value::Null);
+    }
+}

@@ -3,7 +3,7 @@
 use std::fs;
 use std::io::{Read, Write};
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use std::process::Stdio;
 
 use crate::common::*;
 use cairnlog::{Store, StoreOptions};
@@ -248,31 +248,16 @@ fn without_a_rule_a_terminal_is_asked() {
 /// log file exists, but has no page.
 #[test]
 fn a_full_disk_can_be_freed() {
-    let (directory, store) = full();
-    fs::create_dir(directory.path().join("disk")).unwrap();
-    // The mount is in a separate namespace and disappears when the shell ends.
+    let (_directory, store) = full();
+    empty_log_file(&store, 6 * FILE, FILE);
     let script = r#"
-        mount -t tmpfs -o size=2M none "$1/disk" || exit 99
-        cp -r "$2" "$1/disk/store" && cd "$1/disk" || exit 1
-        truncate -s 64K store/commitlog/00000000000000393216
-        cat /dev/zero > fill 2>&-
         "$0" topics store > /dev/null || exit 1
         echo late | "$0" append store -t new > /dev/null
         "$0" retain store --max-bytes 128K && "$0" cat store -t new"#;
-    let output = Command::new("unshare")
-        .args(["-rm", "sh", "-c", script, env!("CARGO_BIN_EXE_cairnlog")])
-        .args([&text(directory.path()), &store])
-        .output();
-    let Some(output) = output.ok().filter(|output| !is_refused(output)) else {
+    let Some(lines) = on_full_disk(&store, script) else {
         return;
     };
-    let lines = stdout_of(&output);
     assert!(lines.starts_with("deleted 4 files") && lines.ends_with("late\n"), "{lines}");
-}
-
-/// Whether the test is not allowed to mount a file system.
-fn is_refused(output: &Output) -> bool {
-    output.status.code() == Some(99) || stderr(output).starts_with("unshare:")
 }
 
 #[test]

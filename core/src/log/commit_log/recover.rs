@@ -41,7 +41,7 @@ use crate::runtime::error::{Error, OrFail, Result};
 use crate::runtime::progress::Reporter;
 use crate::sys::disk::{Access, Disk, DiskFile, IfExists};
 use crate::types::offset::PhysicalOffset;
-use crate::types::status::{RecoveryPhase, Status};
+use crate::types::status::Status;
 
 /// How many bytes [`write_again`] writes at a time.
 const WRITTEN_AT_ONCE: usize = 1 << 20;
@@ -169,10 +169,8 @@ pub(crate) fn plan_with(
 ) -> Result<Plan> {
     let started = Instant::now();
     let crc = if options.check_crc_on_recover { CrcCheck::Verify } else { CrcCheck::Skip };
-    reporter.begin(RecoveryPhase::Log, bytes_to_walk(queue, start.position));
     let Walked { mut records, mut last_timestamp_ms, end, damage, open_batch } =
         walk_files(queue, before, start, crc, threads, topics, reporter)?;
-    reporter.end(end - start.position);
     let tail = used_range(queue, end, before.notes)?;
     let missing = before.notes.map(|notes| notes.durable_offset).filter(|durable| *durable > end);
     let damage = match (&tail, missing) {
@@ -180,8 +178,9 @@ pub(crate) fn plan_with(
         (None, Some(durable)) => Some(durable_is_missing(queue, end, durable)),
         (None, None) => None,
     };
-    let is_pending =
-        (before.may_be_torn_at(end) || before.is_copy_of_open()) && queue.is_pending_at(end);
+    let is_pending = tail.is_some()
+        && (before.may_be_torn_at(end) || before.is_copy_of_open())
+        && queue.is_pending_at(end);
     if let Some(error) = &damage
         && options.damage_policy == DamagePolicy::Refuse
         && !is_pending
@@ -271,11 +270,6 @@ fn has_whole_record(queue: &MappedFileQueue, tail: Range<u64>) -> bool {
     let written = tail.end - tail.start + PROPERTIES_LENGTH_BYTES as u64;
     size != 0 && i64::from(size) <= written.cast_signed()
         || find_record(queue, tail.start + 1..tail.end).is_some()
-}
-
-/// The number of bytes in the log files from a position on, without the empty files at the end.
-fn bytes_to_walk(queue: &MappedFileQueue, from: u64) -> u64 {
-    queue.last_used().map_or(0, |last| last.end().saturating_sub(from))
 }
 
 /// Whether the gap between the last record and the next one comes from copying the log file while

@@ -23,7 +23,7 @@ use crate::runtime::progress::Reporter;
 use crate::runtime::service::catch_panic;
 use crate::sys::sync::{Condvar, Mutex};
 use crate::sys::without_signals;
-use crate::types::status::Status;
+use crate::types::status::{RecoveryPhase, Status};
 
 /// The limit for threads, also on machines with more processors.
 const MAX_THREADS: usize = 8;
@@ -76,9 +76,12 @@ pub(super) fn walk_files(
     topics: &TopicTable,
     reporter: &mut Reporter,
 ) -> Result<Walked> {
+    // The empty files at the end are left out, because on a full tmpfs they cannot be read.
+    let used_end = queue.last_used().map_or(0, |last| last.end()).max(start.position);
+    reporter.begin(RecoveryPhase::Log, used_end - start.position);
     let behind = |file: Range<u64>| file.start.max(start.position)..file.end;
     let files = queue.files();
-    let files = files.iter().filter(|file| file.end() > start.position);
+    let files = files.iter().filter(|file| file.end() > start.position && file.start() < used_end);
     let files: Vec<_> = files.map(|file| behind(file.start()..file.end())).collect();
     let walked = Walked::nothing(start.position, start.timestamp_ms);
     let threads = threads.clamp(1, files.len().max(1));
@@ -111,7 +114,9 @@ pub(super) fn walk_files(
         }
         walks.work(&mut |bytes| reporter.look(bytes));
     });
-    walks.state.into_inner().walked
+    let walked = walks.state.into_inner().walked?;
+    reporter.end(walked.end - start.position);
+    Ok(walked)
 }
 
 /// The result of one file.
