@@ -132,7 +132,7 @@ def trials(system: System) -> Iterator[tuple[str, str]]:
                 yield f"C program {program}", said
             if libc == "gnu":
                 (system.trial / "Main.java").write_text(JAVA)
-                jar = next(system.trial.glob("cairnlog-*[0-9].jar"))
+                (jar,) = system.trial.glob("cairnlog-[0-9]*[0-9].jar")
                 run("javac", "--release", "11", "-cp", jar, "Main.java", cwd=system.trial)
                 home = f"/usr/lib/jvm/java-17-openjdk-{MACHINES[machine]}"
                 yield "jar", system.run(f"{home}/bin/java", "-cp", f"{jar.name}:.", "Main")
