@@ -91,6 +91,8 @@ JAVA_GOALS = (
     "package",
     "org.apache.maven.plugins:maven-source-plugin:3.3.1:jar-no-fork",
     "org.apache.maven.plugins:maven-javadoc-plugin:3.11.2:jar",
+    # Otherwise the plugin builds the starter's dependency again, without the native library.
+    "-DdetectOfflineLinks=false",
 )
 
 PLATFORMS = [
