@@ -459,20 +459,21 @@ mod tests {
     use super::*;
     use crate::StoreOptions;
     use crate::opening::Environment;
+    use crate::shared::transport::{Limit, NoAnswer};
     use crate::shared::{Opener, SharedHandle};
+    use crate::tests::eventually;
+
+    fn open_leader(path: &std::path::Path) -> SharedHandle {
+        let options = StoreOptions { shared: true, ..StoreOptions::default() };
+        let environment = Environment::of_this_machine();
+        SharedHandle::open(path, &options, Opener::Program, environment).unwrap().unwrap()
+    }
 
     /// For the leader, this is a client that is killed while it joins.
     #[test]
     fn a_consumer_whose_end_the_leader_would_not_notice_does_not_join() {
         let directory = tempfile::tempdir().unwrap();
-        let options = StoreOptions { shared: true, ..StoreOptions::default() };
-        let leader = SharedHandle::open(
-            directory.path(),
-            &options,
-            Opener::Program,
-            Environment::of_this_machine(),
-        );
-        let leader = leader.unwrap().unwrap();
+        let leader = open_leader(directory.path());
         let leader = leader.of_this_process();
         let members = leader.election().service().unwrap().members();
         let group = "g".to_owned();
@@ -486,6 +487,28 @@ mod tests {
         assert!(members.join(MemberEpoch { id: 9, epoch: 2 }, asked).unwrap().is_some());
         members.detach(7);
         assert!(members.assigned(MemberEpoch { id: 9, epoch: 2 }).unwrap().is_none());
+        leader.close(Duration::ZERO).unwrap();
+    }
+
+    /// A call of the leader's own process is repeated if it sees the resignation. This leader would
+    /// then refuse an acknowledgement that it has just counted.
+    #[test]
+    fn a_leader_that_has_resigned_takes_no_connection() {
+        let directory = tempfile::tempdir().unwrap();
+        let leader = open_leader(directory.path());
+        let leader = leader.of_this_process();
+        let election = leader.election();
+        let service = election.service().unwrap();
+        // The resignation stops at this lock.
+        let members = service.members().members.lock();
+        let connected = std::thread::scope(|scope| {
+            scope.spawn(|| election.resign().unwrap());
+            eventually("the leader resigns", || service.has_resigned());
+            let connected = election.session.connect(Limit::NONE);
+            drop(members);
+            connected
+        });
+        assert!(matches!(connected, Err(NoAnswer::Unreachable(_))), "{connected:?}");
         leader.close(Duration::ZERO).unwrap();
     }
 }

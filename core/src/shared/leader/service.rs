@@ -125,9 +125,8 @@ impl Service {
         self.has_resigned.load(Ordering::SeqCst)
     }
 
-    /// Returns false if it has resigned before.
-    pub(super) fn resign(&self) -> bool {
-        !self.has_resigned.swap(true, Ordering::SeqCst)
+    pub(super) fn resign(&self) {
+        self.has_resigned.store(true, Ordering::SeqCst);
     }
 
     /// Whether the store needs another engine: for new settings, or to find out what is on the disk

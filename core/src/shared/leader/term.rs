@@ -102,11 +102,13 @@ impl Leader {
 
     /// Closes the engine. Unacknowledged messages stay with their consumers.
     pub(crate) fn resign(&self, directory: &HeldDirectory) -> Result<()> {
-        if !self.service.resign() {
-            return Ok(());
-        }
+        let Some(server) = self.server.lock().take() else { return Ok(()) };
+        // A thread of this process that sees the resignation repeats its call. That must go to the
+        // next leader, because this one may have done the work.
+        server.stop_listening();
+        self.service.resign();
         self.service.members().end_polls();
-        self.server.lock().take().inspect(Server::stop);
+        server.stop();
         self.service.members().close();
         directory.path().iter().for_each(|path| remove_socket(path));
         self.service.engine.close(Duration::ZERO)

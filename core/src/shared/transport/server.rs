@@ -110,11 +110,16 @@ impl Server {
         self.listener.lock().as_ref().is_none_or(|it| it.socket.is_removed_from(directory))
     }
 
+    /// Takes no more connections. Those that it has are still served.
+    pub(crate) fn stop_listening(&self) {
+        self.listener.lock().take();
+    }
+
     /// Takes no more requests, and waits until those that have arrived are answered.
     pub(crate) fn stop(&self) {
         let Served { ends, connections, gatherer, .. } = &*self.shared;
         ends.store(true, Ordering::Release);
-        self.listener.lock().take();
+        self.stop_listening();
         let connections = std::mem::take(&mut *connections.lock());
         connections.iter().for_each(|(link, _)| link.close_requests());
         connections.iter().for_each(|(_, thread)| thread.stop_and_join());
