@@ -81,6 +81,7 @@ impl Op {
 impl Run {
     /// A copy in a topic without a group follows newer jobs. So does the copy of a scheduled job,
     /// if it is overdue or they are due at the same time. Running jobs have left the order.
+    /// So have snoozed ones, also for a group that begins later and adopts their copies.
     pub(super) fn doubt_order(&mut self) {
         let model = &self.model;
         let time = &self.model.time;
@@ -90,6 +91,7 @@ impl Run {
             model.waiting().any(|it| it.job != own_job && time.window(it.due) == due)
         };
         self.transcript.unordered.extend(model.select(|it, job| match it.state {
+            State::Ready if !model.counts(it) => !model.is_in_topic(it.job),
             State::Ready => !model.has_group(job.topic),
             State::Scheduled => time.may_have_come(it.due) || has_twin(it),
             State::Running { .. } => true,

@@ -489,3 +489,25 @@ fn a_caller_learns_that_a_cancelled_job_has_lost_its_worker() {
         &[Append(JOB), Poll(0, 1), CancelReadyId(0), Leave(0)],
     );
 }
+
+#[test]
+fn a_new_group_adopts_snoozed_jobs_after_newer_ones() {
+    check(
+        Setup { runs_twice: true, ..SETUP },
+        &[
+            Append(Job { when: After(Hours(7)), padding_bytes: 1000, ..JOB }),
+            Append(JOB),
+            Append(Job { when: After(Hours(7)), padding_bytes: 1000, ..JOB }),
+            Wait(Hours(7)),
+            Work(1, Snooze(Days(2))),
+            Append(Job { when: After(Secs(600)), padding_bytes: 1000, ..JOB }),
+            Wait(Hours(7)),
+            Append(Job { when: After(Days(2)), padding_bytes: 12000, ..JOB }),
+            Fill(4),
+            Restart(Stop { pause: Days(2), ..STOP }),
+            Step,
+            Retain(Expired),
+            Poll(0, 1),
+        ],
+    );
+}
