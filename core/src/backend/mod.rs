@@ -93,7 +93,7 @@ pub(crate) trait Waiting {
     fn positions(&self) -> Positions;
     fn begin_flush(&self, caller: Caller) -> Result<Pending>;
     fn wait_durable(&self, end: PhysicalOffset, timeout: Duration) -> Result<()>;
-    fn wait_durable_async(&self, end: PhysicalOffset) -> Result<Pending>;
+    fn begin_wait_durable(&self, end: PhysicalOffset, caller: Caller) -> Result<Pending>;
     fn dispatch_error(&self) -> Option<Error>;
     fn wait_dispatched(&self, end: PhysicalOffset, timeout: Duration) -> Result<bool>;
     fn wait_dispatched_async(&self, end: PhysicalOffset) -> Result<WaitFuture>;

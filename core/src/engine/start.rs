@@ -114,6 +114,8 @@ fn new_writer(
         metrics: Arc::clone(metrics),
         last_timestamp_ms: plan.last_timestamp_ms,
     };
+    let commit_log = CommitLog::new(parts, &of_records);
+    services.flush.set_free_space(commit_log.free_space());
     let window_ms = i64::try_from(options.dedup_window_ms).unwrap_or(i64::MAX);
     Ok(Writer {
         options: options.clone(),
@@ -124,7 +126,7 @@ fn new_writer(
         disk_limit,
         clock: Arc::clone(clock),
         clock_steps: Arc::clone(clock_steps),
-        log: CommitLog::new(parts, &of_records),
+        log: commit_log,
         builder,
         topics: Arc::clone(topics),
         partitioner: Partitioner::default(),

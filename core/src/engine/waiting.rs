@@ -61,11 +61,11 @@ impl Waiting for Engine {
     }
 
     fn wait_durable(&self, end: PhysicalOffset, timeout: Duration) -> Result<()> {
-        let waited = self.wait_durable_async(end)?.wait_for(timeout);
+        let waited = self.begin_wait_durable(end, Caller::with_timeout(timeout))?.wait_for(timeout);
         waited.unwrap_or_else(|| Err(not_durable_in_time(end)))
     }
 
-    fn wait_durable_async(&self, end: PhysicalOffset) -> Result<Pending> {
+    fn begin_wait_durable(&self, end: PhysicalOffset, caller: Caller) -> Result<Pending> {
         let writer = &self.writer;
         writer.check_readable()?;
         let acknowledged = Acknowledged { waits_for_sync: true, ..writer.acknowledged.clone() };
@@ -74,7 +74,7 @@ impl Waiting for Engine {
         }
         writer.fence.check()?;
         check_within(end, writer.log.queue().published())?;
-        Ok(Pending::of_flush(writer, end.get(), acknowledged.copies, Caller::WaitsLater))
+        Ok(Pending::of_flush(writer, end.get(), acknowledged.copies, caller))
     }
 
     fn dispatch_error(&self) -> Option<Error> {

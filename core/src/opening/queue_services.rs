@@ -28,7 +28,7 @@ impl QueueServices {
         found: FoundQueues,
         offsets: ConsumerOffsets,
         settings: Topics,
-        flush: &Arc<dyn FlushService>,
+        flush: &Arc<FlushService>,
         reporter: &mut Reporter,
     ) -> Result<Self> {
         let dispatching = Dispatching::start(found, recovered, reporter)?;

@@ -24,8 +24,8 @@ use crate::runtime::metrics::Recorder;
 use crate::runtime::periodic::Starter;
 use crate::runtime::progress::Reporter;
 use crate::runtime::service::Signal;
-use crate::sys::boot_id;
 use crate::sys::disk::{Disk, HeldDisk};
+use crate::sys::{HAS_LARGE_FOLIOS, boot_id};
 use crate::types::status::Status;
 
 /// A store reserves at most this many times `reserve_ahead_bytes` in its current log file.
@@ -96,6 +96,9 @@ impl Recovered {
         let Self { options, log, fence, paths, .. } = self;
         if let Some(staging) = buffers.staging {
             log.set_staging(staging);
+        } else if HAS_LARGE_FOLIOS && !paths.writable().iter().all(|it| log.disk().is_in_memory(it))
+        {
+            log.write_policy().enable(log.published());
         }
         let max = MAX_RESERVED_TIMES * options.reserve_ahead_bytes;
         let (max_reserved_bytes, kept_bytes) = match options.retention_rule {

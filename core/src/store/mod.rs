@@ -384,7 +384,14 @@ impl Store {
     ///
     /// - [`Status::Io`], [`Status::DiskFull`]: the write or sync failed. The store is now fenced.
     pub fn flush(&self) -> Result<()> {
-        self.backend().begin_flush(Caller::WaitsHere)?.wait()
+        self.begin_flush_and_wait()?.wait()
+    }
+
+    /// Like [`Store::begin_flush`], for a caller that waits at once and without a limit. The sync
+    /// may run on its thread.
+    #[doc(hidden)]
+    pub fn begin_flush_and_wait(&self) -> Result<Pending> {
+        self.backend().begin_flush(Caller::WaitsHere)
     }
 
     /// Starts a sync of everything that was appended before the call. To wait for it, use the
@@ -399,6 +406,8 @@ impl Store {
 
     /// Waits until the log is durable up to `end`, a physical offset. Starts a sync if one is
     /// needed. In a store with the role `sync_master`, also waits until enough slaves have it.
+    ///
+    /// With a `timeout` of [`Duration::MAX`], this thread may run the sync itself, which is faster.
     ///
     /// # Errors
     ///

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::Store;
 use crate::delivery::filter::Filter;
 use crate::delivery::read::{AsyncTail, WaitFuture};
-use crate::log::writer::Pending;
+use crate::log::writer::{Caller, Pending};
 use crate::runtime::error::{Error, Result};
 use crate::types::offset::{PhysicalOffset, QueueOffset};
 #[cfg(doc)]
@@ -70,6 +70,13 @@ impl Store {
     ///
     /// Those of [`Store::wait_durable`], except that the future has the errors of the sync.
     pub fn wait_durable_async(&self, end: PhysicalOffset) -> Result<Pending> {
-        self.backend().wait_durable_async(end)
+        self.backend().begin_wait_durable(end, Caller::WaitsLater)
+    }
+
+    /// Like [`Store::wait_durable_async`], for a caller that waits at once and without a limit. The
+    /// sync may run on its thread.
+    #[doc(hidden)]
+    pub fn begin_wait_durable(&self, end: PhysicalOffset) -> Result<Pending> {
+        self.backend().begin_wait_durable(end, Caller::WaitsHere)
     }
 }

@@ -224,6 +224,12 @@ pub(crate) trait DiskFile: Debug + Send + Sync {
     /// file. If the platform has no such call, also syncs what was written without the mapping.
     fn sync_range(&self, region: &Region, range: Range<usize>) -> io::Result<()>;
     fn sync_all(&self) -> io::Result<()>;
+    /// Evicts a range of `region` from the page cache, and reads it again in folios of one page.
+    /// Returns the index from which this has worked up to the range's end. The range begins at a
+    /// page, and has at most 4 MiB.
+    fn make_folios_small(&self, _region: &Region, range: Range<usize>) -> usize {
+        range.end
+    }
     /// A sync of one of many files. Where the system [syncs in two
     /// steps](super::SYNCS_IN_TWO_STEPS), one full sync after the last file makes all durable.
     fn sync_to_device(&self, metadata: bool) -> io::Result<()> {

@@ -19,8 +19,8 @@ use std::io;
 
 pub(crate) use gate::Gate;
 pub(crate) use system::{
-    Connection, Descriptor, FINDS_HOLES, FileLock, HeldDirectory, LAST_BYTE, LockRefused,
-    MAX_RESERVED_AT_ONCE, Own, ProcessLocal, ProgramSignals, SYNC_COVERS_MAPPINGS,
+    Connection, Descriptor, FINDS_HOLES, FileLock, HAS_LARGE_FOLIOS, HeldDirectory, LAST_BYTE,
+    LockRefused, MAX_RESERVED_AT_ONCE, Own, ProcessLocal, ProgramSignals, SYNC_COVERS_MAPPINGS,
     SYNCS_IN_TWO_STEPS, SharedMemory, Socket, StoreSocket, avoiding_stdio, boot_id, boot_time_s,
     check_file_limit, clone_file, coarse_monotonic_ms, connect, descriptor_limit, errors, exchange,
     give_back, give_owner_of, guard, has_open, has_socket, is_alive, is_other_byte_locked,

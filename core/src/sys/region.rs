@@ -192,6 +192,16 @@ impl Region {
         }
     }
 
+    /// See `DiskFile::make_folios_small`. The region maps this file.
+    pub(super) fn make_folios_small(&self, file: &File, range: Range<usize>) -> usize {
+        match (&self.owner, &self.guard) {
+            (Owner::Mapping(mapping), Some(_)) if !range.is_empty() && range.end <= self.length => {
+                Os::make_folios_small(file, mapping, range)
+            }
+            _ => range.end,
+        }
+    }
+
     /// Puts zeroed private memory in the place of a mapped file. Returns false if there is none.
     pub(super) fn leave_file(&self) -> bool {
         self.guard.is_some() && map_zeros(self.base.addr().get(), self.length, self.access)

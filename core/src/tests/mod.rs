@@ -17,6 +17,7 @@ mod fast_path;
 mod fault_disk;
 mod faults;
 mod finishing;
+mod flushes;
 mod following;
 mod foreign_files;
 mod group_attempts;

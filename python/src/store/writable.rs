@@ -354,7 +354,7 @@ impl Store {
 
     /// Makes everything durable that was appended before this call.
     fn flush(&self, py: Python<'_>) -> PyResult<()> {
-        acknowledged(py, || self.engine.begin_flush().map(|pending| ((), pending)))
+        acknowledged(py, || self.engine.begin_flush_and_wait().map(|pending| ((), pending)))
     }
 
     /// Waits until everything before a physical offset is durable. With the role `sync_master`,
@@ -369,6 +369,10 @@ impl Store {
     fn wait_durable(&self, py: Python<'_>, offset: u64, timeout: Option<Timeout>) -> PyResult<()> {
         let limit = Limit::after(time::limit(timeout));
         let end = PhysicalOffset::new(offset);
+        if limit.remaining().is_none() {
+            let begin = || self.engine.begin_wait_durable(end).map(|pending| ((), pending));
+            return acknowledged(py, begin);
+        }
         let waited =
             blocking::wait_until(py, limit, |slice| match self.engine.wait_durable(end, slice) {
                 Err(error) if error.status() == Status::WaitTimeout => None,

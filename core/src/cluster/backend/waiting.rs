@@ -26,7 +26,7 @@ impl Waiting for Cluster {
         self.refuse("wait_durable")
     }
 
-    fn wait_durable_async(&self, _: PhysicalOffset) -> Result<Pending> {
+    fn begin_wait_durable(&self, _: PhysicalOffset, _: Caller) -> Result<Pending> {
         self.refuse("wait_durable")
     }
 

@@ -5,6 +5,7 @@
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,7 +14,9 @@ use std::time::{Duration, Instant};
 use super::burst::Burst;
 use super::mapped_file::MappedFile;
 use super::queue::{MappedFileQueue, QueuePaths};
+use super::small_folios::SmallFolios;
 use super::transient_pool::{PoolBuffer, TransientStorePool};
+use super::write_policy::{BULK_BYTES, Demand};
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::runtime::fence::Fence;
 use crate::runtime::periodic::{START_INTERVAL, Starter};
@@ -53,6 +56,9 @@ const LEAST_POPULATED_BYTES: u64 = 1 << 20;
 /// The service populates only this much after the opening, until half of it is used. The first
 /// append waits for these pages, and its sync writes them.
 const FIRST_POPULATED_BYTES: u64 = 64 << 10;
+/// The service populates small folios only for syncs of this size. For fewer pages, waking it costs
+/// as much as their faults.
+const LEAST_POPULATED_SYNC_BYTES: u64 = 96 << 10;
 
 /// Stores how far the log can have been written, so that recovery need not read the rest.
 pub(crate) trait WriteLimit: std::fmt::Debug + Send + Sync {
@@ -94,6 +100,17 @@ pub(crate) struct AppendTarget {
     pub(crate) buffer: Option<Arc<PoolBuffer>>,
 }
 
+impl AppendTarget {
+    /// Takes the page faults for a range of physical offsets.
+    fn populate(&self, range: Range<u64>) {
+        let file = &self.file;
+        let region = self.buffer.as_ref().map_or(Some(file.region()), |buffer| buffer.region());
+        if let Some(region) = region.filter(|_| !range.is_empty()) {
+            region.populate(file.index(range.start)..file.index(range.end));
+        }
+    }
+}
+
 #[derive(Debug, Default)]
 struct NextFiles {
     current: Option<AppendTarget>,
@@ -124,8 +141,7 @@ struct Allocator {
     state: Mutex<NextFiles>,
     changed: Condvar,
     signal: Arc<Signal>,
-    /// The log position at which an append wakes the service.
-    wake_at: AtomicU64,
+    small_folios: Mutex<SmallFolios>,
     fence: Arc<Fence>,
 }
 
@@ -149,7 +165,7 @@ impl AllocateMappedFileService {
             state: Mutex::default(),
             changed: Condvar::new(),
             signal: Arc::clone(&signal),
-            wake_at: AtomicU64::new(u64::MAX),
+            small_folios: Mutex::default(),
             fence: Arc::clone(fence),
         });
         let service = Arc::clone(&shared);
@@ -198,7 +214,7 @@ impl AllocateMappedFileService {
             state.unlock_later.clear();
         }
         drop(state);
-        self.shared.wake_at.store(u64::MAX, Ordering::Relaxed);
+        self.shared.wake_at().store(u64::MAX, Ordering::Relaxed);
         self.shared.signal.wakeup();
         self.shared.settings.cleaner.wakeup();
         Ok(target)
@@ -259,10 +275,15 @@ impl NextFiles {
 }
 
 impl Allocator {
+    /// The log position at which an append wakes the service.
+    fn wake_at(&self) -> &AtomicU64 {
+        &self.queue.write_policy().wake_at
+    }
+
     /// Wakes the service if appends have reached the position that it asked for.
     fn appended_to(&self, position: u64) {
-        if position >= self.wake_at.load(Ordering::Relaxed) {
-            self.wake_at.store(u64::MAX, Ordering::Relaxed);
+        if position >= self.wake_at().load(Ordering::Relaxed) {
+            self.wake_at().store(u64::MAX, Ordering::Relaxed);
             self.signal.wakeup();
         }
     }
@@ -300,7 +321,7 @@ impl Allocator {
     /// Asks appends to wake the service when they reach `mark`. At least one more append must come
     /// first, so that the service does not run in a loop on its own.
     fn wake_past(&self, position: u64, mark: u64) {
-        self.wake_at.fetch_min(mark.max(position + 1), Ordering::Relaxed);
+        self.wake_at().fetch_min(mark.max(position + 1), Ordering::Relaxed);
     }
 
     fn run(&self, signal: &Signal) {
@@ -388,9 +409,13 @@ impl Allocator {
         let mark = current.file.start() + size / USED_BEFORE_THE_NEXT;
         let next_is_due = position >= mark && !self.state.lock().has(end);
         self.reserve(&current.file, position, wanted_space, next_is_due)?;
-        // With a staging buffer, appends are written to the file, and take no page faults.
-        if self.queue.staging().is_none() {
-            self.populate(&current, position, next_is_due);
+        let demand = if current.buffer.is_some() { Demand::LargeFolios } else { self.demand() };
+        match demand {
+            Demand::Nothing => {}
+            Demand::SmallFolios { sync_bytes } => {
+                self.prepare_small_folios(&current, position, sync_bytes);
+            }
+            Demand::LargeFolios => self.populate(&current, position, next_is_due),
         }
         if next_is_due {
             self.make(end)?;
@@ -491,6 +516,33 @@ impl Allocator {
         }
     }
 
+    /// The memory that appends need in the mapping of a file.
+    fn demand(&self) -> Demand {
+        if self.queue.staging().is_some() {
+            return Demand::Nothing;
+        }
+        self.queue.write_policy().demand(self.queue.unsynced_bytes())
+    }
+
+    /// Keeps small folios ahead of `position`, and takes the page faults for the next two syncs.
+    fn prepare_small_folios(&self, current: &AppendTarget, position: u64, sync_bytes: u64) {
+        let policy = self.queue.write_policy();
+        let due = self.small_folios.lock().extend(policy, &current.file, position);
+        self.wake_past(position, due.min(self.queue.durable().get() + BULK_BYTES));
+        let small = policy.small_folios();
+        {
+            // The memory that was populated for an import is evicted, or will be.
+            let mut state = self.state.lock();
+            state.populate_ahead = LEAST_POPULATED_BYTES;
+            state.populated = position;
+        }
+        if sync_bytes >= LEAST_POPULATED_SYNC_BYTES {
+            let end = (position + 2 * sync_bytes).min(small.end).min(current.file.reserved_end());
+            current.populate(position.max(small.start)..end);
+            self.wake_past(position, position + sync_bytes);
+        }
+    }
+
     /// Takes the page faults ahead of `position`, starting where the last call stopped.
     ///
     /// Creating the next file may take as long as a sync. So if it is due, this first populates
@@ -514,15 +566,7 @@ impl Allocator {
         let file = &current.file;
         let to = (position + ahead).min(file.reserved_end());
         if to > from {
-            let range = file.index(from)..file.index(to);
-            match &current.buffer {
-                Some(buffer) => {
-                    if let Some(region) = buffer.region() {
-                        region.populate(range);
-                    }
-                }
-                None => file.region().populate(range),
-            }
+            current.populate(from..to);
             self.state.lock().populated = to;
         }
         if to < file.end() {
@@ -641,7 +685,7 @@ impl Allocator {
             if let Err(error) = file.region().lock() {
                 tracing::warn!(%error, path = %file.path().display(), "cannot lock in memory");
             }
-        } else if buffer.is_none() && self.queue.staging().is_none() {
+        } else if buffer.is_none() && self.demand() == Demand::LargeFolios {
             let first = (start + LEAST_POPULATED_BYTES).min(file.reserved_end());
             file.region().populate(0..file.index(first));
         }

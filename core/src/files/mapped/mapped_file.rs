@@ -4,6 +4,7 @@ use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use super::region_writer::{FETCH_MOST_BYTES, published};
 use super::staging::StagingBuffer;
@@ -17,6 +18,19 @@ use crate::sys::sync::Mutex;
 use crate::sys::sync::atomic::{AtomicU64, Ordering};
 use crate::sys::{SYNC_COVERS_MAPPINGS, errors};
 use crate::types::status::Status;
+
+/// The least time between two changes of a file's modification time, because the sync after a
+/// change also writes the inode. The kernel's own times are about as coarse.
+const TOUCH_INTERVAL: Duration = Duration::from_millis(10);
+
+/// What is known about the modification time of a file.
+#[derive(Debug, Default)]
+struct Modified {
+    /// When a sync has last set it.
+    touched: Option<Instant>,
+    /// The newest physical offsets that were all written through. Such writes set it themselves.
+    written: Range<u64>,
+}
 
 /// A file of fixed size, mapped as a whole. Its first byte has the physical offset `start`.
 ///
@@ -44,6 +58,9 @@ pub(crate) struct MappedFile {
     after_buffered_batch: AtomicU64,
     /// The number of bytes, from the file's beginning, for which disk space is reserved.
     reserved: AtomicU64,
+    /// The physical offset at which the zeros end that no sync of a range has covered. 0 if none.
+    unsynced_zeros_end: AtomicU64,
+    modified: Mutex<Modified>,
 }
 
 impl MappedFile {
@@ -108,6 +125,8 @@ impl MappedFile {
             buffered_end: AtomicU64::new(0),
             after_buffered_batch: AtomicU64::new(0),
             reserved: AtomicU64::new(0),
+            unsynced_zeros_end: AtomicU64::new(0),
+            modified: Mutex::default(),
         }
     }
 
@@ -240,6 +259,15 @@ impl MappedFile {
         &self.region
     }
 
+    /// Tries to get a range of physical offsets into small folios. Returns the offset from which
+    /// this has worked up to the range's end.
+    pub(super) fn make_folios_small(&self, range: Range<u64>) -> u64 {
+        // A file without a descriptor is finished, or gets one with its next write.
+        let Some(handle) = self.handle.lock().clone() else { return range.end };
+        let indexes = self.index(range.start)..self.index(range.end);
+        self.start + handle.make_folios_small(&self.region, indexes) as u64
+    }
+
     /// Sets the buffer that gets the appends to this file before they are committed.
     pub(crate) fn attach_buffer(&self, buffer: Arc<PoolBuffer>) {
         *self.buffer.lock() = Some(buffer);
@@ -311,6 +339,18 @@ impl MappedFile {
         Ok(())
     }
 
+    /// Writes the records at the beginning of a buffer to a range of physical offsets. The caller
+    /// holds the append lock.
+    pub(crate) fn write_through(&self, buffer: &Region, range: Range<u64>) -> Result<()> {
+        // A write after the end of a shortened file would succeed, and hide the loss.
+        self.check_length(self.handle()?.length().or_fail("cannot write", &self.path)?)?;
+        let records = published(buffer, 0..self.index(range.end) - self.index(range.start));
+        self.write_records([(range.start, records), (range.end, &[])])?;
+        let written = &mut self.modified.lock().written;
+        *written = if written.end == range.start { written.start..range.end } else { range };
+        Ok(())
+    }
+
     /// Writes two consecutive parts of the log, each at its physical offset. A kill can end a write
     /// after any page. So if they contain a batch, their first record is pending until the end.
     fn write_records(&self, [(start, first), (middle, second)]: [(u64, &[u8]); 2]) -> Result<()> {
@@ -327,6 +367,9 @@ impl MappedFile {
 
     /// Writes `length` zeros at a physical offset.
     pub(super) fn write_zeros(&self, position: u64, length: u64) -> Result<()> {
+        // Zeros at the end of a shortened file would give it its length again.
+        self.check_length(self.handle()?.length().or_fail("cannot write", &self.path)?)?;
+        self.unsynced_zeros_end.fetch_max(position + length, Ordering::Relaxed);
         self.handle()?.write_zeros(position - self.start, length).map_err(|source| {
             Error::io("cannot write", source).at_path(&self.path).at_offset(position)
         })
@@ -352,25 +395,44 @@ impl MappedFile {
         })
     }
 
-    /// Like [`MappedFile::sync`], but for a range of physical offsets. Memory that was populated
-    /// after the range need not be written, and appends to it take no page faults because of this
-    /// sync.
+    /// Like [`MappedFile::sync`], but for a range of physical offsets, and for new zeros after it.
+    /// Memory that was populated further ahead need not be written, and appends to it take no page
+    /// faults because of this sync.
     pub(crate) fn sync_range(&self, range: Range<u64>) -> Result<()> {
         debug_assert!(self.start <= range.start && range.end <= self.end(), "{range:?}");
-        let indexes = self.index(range.start)..self.index(range.end);
+        let end = range.end.max(self.unsynced_zeros_end.swap(0, Ordering::Relaxed));
+        let indexes = self.index(range.start)..self.index(end);
         self.sync_with(|handle| {
-            // Ignores failures, because some file systems keep no times.
-            let _ = handle.touch();
+            if self.is_touch_due(&range) {
+                // Ignores failures, because some file systems keep no times.
+                let _ = handle.touch();
+            }
             handle.sync_range(&self.region, indexes)?;
             handle.length()
         })
     }
 
+    /// Whether the sync of this range must set the modification time.
+    fn is_touch_due(&self, range: &Range<u64>) -> bool {
+        let Modified { touched, written } = &mut *self.modified.lock();
+        let is_written = written.start <= range.start && range.end <= written.end;
+        let is_due = !is_written && touched.is_none_or(|at| at.elapsed() >= TOUCH_INTERVAL);
+        if is_due {
+            *touched = Some(Instant::now());
+        }
+        is_due
+    }
+
     /// `sync` returns the length that the file has after it.
     fn sync_with(&self, sync: impl FnOnce(&dyn DiskFile) -> io::Result<Option<u64>>) -> Result<()> {
-        match sync(&*self.handle()?).or_fail("cannot sync", &self.path)? {
+        self.check_length(sync(&*self.handle()?).or_fail("cannot sync", &self.path)?)?;
+        self.check(self.start..self.end())
+    }
+
+    fn check_length(&self, length: Option<u64>) -> Result<()> {
+        match length {
             Some(length) if length < self.size_bytes() => Err(self.shortened(length)),
-            _ => self.check(self.start..self.end()),
+            _ => Ok(()),
         }
     }
 }

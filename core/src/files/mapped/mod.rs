@@ -21,8 +21,10 @@ mod burst;
 mod mapped_file;
 mod queue;
 mod region_writer;
+mod small_folios;
 mod staging;
 mod transient_pool;
+mod write_policy;
 
 pub use mapped_file::Place;
 pub(crate) use mapped_file::{MappedFile, Pin};

@@ -5,9 +5,11 @@ use std::ffi::OsStr;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
+use std::time::Instant;
 
 use super::mapped_file::{MappedFile, Pin};
 use super::staging::StagingBuffer;
+use super::write_policy::WritePolicy;
 use crate::collections::Sort;
 use crate::files::mapped::{MAX_SEGMENT_SIZE_BYTES, MIN_SEGMENT_SIZE_BYTES};
 use crate::runtime::error::{Error, OrFail, Result};
@@ -216,6 +218,7 @@ pub(crate) struct MappedFileQueue {
     /// no more commits.
     commit_lock: Mutex<Option<Error>>,
     staging: OnceLock<StagingBuffer>,
+    write_policy: WritePolicy,
     syncs: AtomicU64,
 }
 
@@ -231,6 +234,7 @@ impl MappedFileQueue {
             durable: Arc::default(),
             commit_lock: Mutex::default(),
             staging: OnceLock::new(),
+            write_policy: WritePolicy::default(),
             syncs: AtomicU64::new(0),
             files: RwLock::new(files),
         };
@@ -255,6 +259,12 @@ impl MappedFileQueue {
     /// The staging buffer, if appends go through one.
     pub(crate) fn staging(&self) -> Option<&StagingBuffer> {
         self.staging.get()
+    }
+
+    /// Decides the way of the appends that go through neither staging nor the pool.
+    #[inline(always)]
+    pub(crate) fn write_policy(&self) -> &WritePolicy {
+        &self.write_policy
     }
 
     pub(crate) fn disk(&self) -> &dyn Disk {
@@ -485,15 +495,15 @@ impl MappedFileQueue {
     /// Moves the published position to `end`. Everything below it must be complete. The caller
     /// holds the append lock.
     ///
-    /// `mapped` says that the bytes were stored into the mapping. This commits them, too, unless
+    /// `is_cached` says that the bytes are in the page cache. This commits them, too, unless
     /// bytes before them still wait in a buffer for their commit.
     #[inline(always)]
-    pub(crate) fn publish(&self, end: u64, mapped: bool) {
+    pub(crate) fn publish(&self, end: u64, is_cached: bool) {
         let before = self.published.load(Ordering::Relaxed);
         debug_assert!(before <= end, "the published position moves back from {before} to {end}");
         debug_assert!(self.committed.get() <= before, "only published bytes are committed");
         self.published.store(end, Ordering::Release);
-        if mapped && self.committed.get() == before {
+        if is_cached && self.committed.get() == before {
             self.committed.advance(end);
         }
     }
@@ -528,8 +538,11 @@ impl MappedFileQueue {
     }
 
     /// Writes zeros into a file ahead of the published position, in pieces. Skips bytes that were
-    /// published in the meantime. During each piece, no thread commits or stores into the mapping.
-    /// Returns false if a write has failed.
+    /// published in the meantime. During each piece, no thread commits. Returns false if a write has
+    /// failed.
+    ///
+    /// Without a staging buffer, the caller must hold the append lock, because appends do not use
+    /// [`MappedFileQueue::hold_writes`] then.
     pub(crate) fn write_zeros(&self, file: &MappedFile, range: Range<u64>) -> bool {
         let mut from = range.start;
         while from < range.end {
@@ -586,6 +599,7 @@ impl MappedFileQueue {
             }
             position = end;
         }
+        self.write_policy.note_sync(from..to, self.published(), Instant::now());
         Ok(true)
     }
 

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU8, Ordering};
 
 use super::append_lock::{AppendGuard, AppendLock};
+use super::free_space::{FreeSpace, LogEnd};
 use super::topics::{QueueState, RecentQueues, TopicTable};
 use crate::files::clock::{Clock, WallReading};
 use crate::files::codec::plain::{PlainBody, PlainRecord};
@@ -21,6 +22,7 @@ use crate::runtime::error::{Error, Result};
 use crate::runtime::fence::Fence;
 use crate::runtime::metrics::{Measured, Recorder};
 use crate::sys::Moment;
+use crate::sys::region::Region;
 use crate::types::offset::{AppendResult, PhysicalOffset, QueueOffset};
 use crate::types::stats::LockedCounter;
 use crate::types::status::Status;
@@ -37,6 +39,12 @@ struct AppendState {
     last_timestamp_ms: i64,
     clock: WallReading,
     recent: RecentQueues,
+}
+
+impl LogEnd for AppendState {
+    fn log_end(&self) -> u64 {
+        self.position
+    }
 }
 
 /// The parts of a commit log.
@@ -57,11 +65,11 @@ impl CommitLogParts {
         self.queue.commit(0).map(|_| ()).inspect_err(|error| self.fence.raise(error))
     }
 
-    /// Publishes the log up to a position. `mapped` says that the records are in the mapping, and
-    /// so already in the page cache.
+    /// Publishes the log up to a position. `is_cached` says that the records are already in the
+    /// page cache.
     #[inline(always)]
-    fn publish(&self, position: u64, mapped: bool) {
-        self.queue.publish(position, mapped);
+    fn publish(&self, position: u64, is_cached: bool) {
+        self.queue.publish(position, is_cached);
         self.allocate.appended_to(position);
     }
 
@@ -96,7 +104,7 @@ impl CommitLogParts {
 #[derive(Debug)]
 pub(crate) struct CommitLog {
     parts: CommitLogParts,
-    lock: AppendLock<AppendState>,
+    lock: Arc<AppendLock<AppendState>>,
     busy_timeout_ms: u64,
     store_host: SocketAddr,
     /// Which writes the log takes: [`APPENDS`], [`COPIES`] or [`NOTHING`].
@@ -147,7 +155,7 @@ impl CommitLog {
         };
         Self {
             parts,
-            lock: AppendLock::new(options.append_lock, state),
+            lock: Arc::new(AppendLock::new(options.append_lock, state)),
             busy_timeout_ms: options.page_cache_busy_timeout_ms,
             store_host: options.store_host,
             takes: AtomicU8::new(if options.role == Role::Slave { COPIES } else { APPENDS }),
@@ -163,6 +171,10 @@ impl CommitLog {
     /// The log files, and how far the log is published, committed and durable.
     pub(crate) fn queue(&self) -> &Arc<MappedFileQueue> {
         &self.parts.queue
+    }
+
+    pub(crate) fn free_space(&self) -> Arc<dyn FreeSpace> {
+        Arc::clone(&self.lock) as _
     }
 
     /// Commits everything published to the page cache. It can then be read, and survives a crash of
@@ -196,7 +208,8 @@ impl CommitLog {
     }
 
     /// Writes a plain message to the mapping of a log without buffers. `None` if it would have to
-    /// wait for the lock or for space, or if the log takes no appends. Counts the call in `calls`.
+    /// wait for the lock or for space, if it is to be written through, or if the log takes no
+    /// appends. Counts the call in `calls`.
     #[inline(always)]
     pub(crate) fn try_write_plain(
         &self,
@@ -206,7 +219,11 @@ impl CommitLog {
     ) -> Option<Result<AppendResult>> {
         let mut locked =
             LockedLog { log: self, state: self.lock.try_lock()?, unpublished_ms: None };
-        if self.check_open().is_err() || !locked.has_room(body.max_record_bytes()) {
+        let size = body.max_record_bytes();
+        if self.check_open().is_err()
+            || !locked.has_room(size)
+            || self.parts.queue.write_policy().buffer_for(locked.state.position, size).is_some()
+        {
             return None;
         }
         calls.add(1);
@@ -399,8 +416,8 @@ impl LockedLog<'_> {
         self.write_in_room::<R, false>(records, queue, message_count, publish)
     }
 
-    /// Writes records of the right kind, for which there is room. `MAPPED` says that the log has no
-    /// buffers.
+    /// Writes records of the right kind, for which there is room. `MAPPED` says that they go to the
+    /// mapping of a log without staging or pool.
     #[inline(always)]
     fn write_in_room<R: LogRecord, const MAPPED: bool>(
         &mut self,
@@ -466,6 +483,7 @@ impl LockedLog<'_> {
         if let Some(pending) = pending {
             pending.complete();
         }
+        write_target.complete(parts, stamp.physical_offset)?;
         state.last_timestamp_ms = store_timestamp_ms;
         state.position = stamp.physical_offset;
         if takes_offset {
@@ -480,10 +498,10 @@ impl LockedLog<'_> {
         queue.topic.bytes.add(size);
         parts.metrics.appended(u64::from(message_count), size);
         match (publish, &write_target) {
-            (Publish::Later, WriteTarget::Mapping(_)) => {
+            (Publish::Later, WriteTarget::Mapping(_) | WriteTarget::Through(..)) => {
                 self.unpublished_ms = Some((now_ms, store_timestamp_ms));
             }
-            _ => parts.publish(state.position, write_target.is_mapped()),
+            _ => parts.publish(state.position, write_target.commits_at_once()),
         }
         Ok(AppendResult {
             physical_offset: PhysicalOffset::new(first),
@@ -537,9 +555,10 @@ impl LockedLog<'_> {
         if let Some(pending) = pending {
             pending.complete();
         }
+        write_target.complete(parts, written)?;
         state.position = end;
         state.last_timestamp_ms = state.last_timestamp_ms.max(newest_ms);
-        parts.publish(end, write_target.is_mapped());
+        parts.publish(end, write_target.commits_at_once());
         drop(write_target);
         if is_full {
             state.target = None;
@@ -641,7 +660,8 @@ fn roll(parts: &CommitLogParts, state: &mut AppendState) -> Result<()> {
         encode_blank(room, &mut writer);
         parts.check(&write_target, state.position, BLANK_BYTES)?;
         parts.finish(writer, state.position)?;
-        parts.queue.publish(start, write_target.is_mapped());
+        write_target.complete(parts, state.position + u64::from(BLANK_BYTES))?;
+        parts.queue.publish(start, write_target.commits_at_once());
         if finished.buffer.is_some() && next.buffer.is_none() {
             // If the process is killed, records in a buffer are lost, but records in a mapping are
             // not. So commit the buffer before the first record goes to a mapping. Otherwise a
@@ -663,6 +683,8 @@ enum WriteTarget<'p> {
         &'p MappedFile,
         #[allow(dead_code, reason = "held until the bytes are published")] WritesHeld<'p>,
     ),
+    /// A buffer that begins at this log position. The append itself writes it to the file.
+    Through(&'p MappedFile, &'p Region, u64),
     Pool(&'p MappedFile, &'p PoolBuffer),
     /// The staging buffer, at an index that belongs to this log position.
     Staging(&'p MappedFile, &'p StagingBuffer, usize, u64),
@@ -682,7 +704,11 @@ impl<'p> WriteTarget<'p> {
             return Ok(Self::Pool(file, buffer));
         }
         let Some(staging) = parts.queue.staging() else {
-            return Ok(Self::Mapping(file));
+            return Ok(match parts.queue.write_policy().buffer_for(position, size) {
+                // The mapping also works in a process that has no descriptor left.
+                Some(buffer) if file.handle().is_ok() => Self::Through(file, buffer, position),
+                _ => Self::Mapping(file),
+            });
         };
         if size > staging.max_bytes() {
             // Records in the mapping are committed at once. So commit all records before them
@@ -701,13 +727,13 @@ impl<'p> WriteTarget<'p> {
     }
 
     /// Whether the bytes are committed as soon as they are published.
-    fn is_mapped(&self) -> bool {
-        matches!(self, Self::Mapping(_) | Self::MappingAlone(..))
+    fn commits_at_once(&self) -> bool {
+        matches!(self, Self::Mapping(_) | Self::MappingAlone(..) | Self::Through(..))
     }
 
     /// Keeps the record of `writer`, and those after it, from readers until all are in the file.
     /// In the mapping, the caller must complete the result after the last record. For a buffer, the
-    /// commit does both.
+    /// write to the file does both.
     fn begin_batch<'w>(
         &self,
         writer: &mut RegionWriter<'w>,
@@ -715,7 +741,7 @@ impl<'p> WriteTarget<'p> {
     ) -> Option<PendingMagic<'w>> {
         match *self {
             Self::Mapping(_) | Self::MappingAlone(..) => writer.make_pending(),
-            Self::Pool(file, _) | Self::Staging(file, ..) => {
+            Self::Through(file, ..) | Self::Pool(file, _) | Self::Staging(file, ..) => {
                 file.note_buffered_batch(position);
                 None
             }
@@ -729,8 +755,17 @@ impl<'p> WriteTarget<'p> {
             Self::Mapping(file) | Self::MappingAlone(file, _) => {
                 file.check(position..position + u64::from(length))
             }
-            Self::Pool(..) | Self::Staging(..) => Ok(()),
+            Self::Through(..) | Self::Pool(..) | Self::Staging(..) => Ok(()),
         }
+    }
+
+    /// Ends an append whose bytes are encoded up to the log position `end`. A failure fences the
+    /// store, because a part of them may be in the file.
+    #[inline(always)]
+    fn complete(&self, parts: &CommitLogParts, end: u64) -> Result<()> {
+        parts.queue.write_policy().count_append();
+        let Self::Through(file, buffer, first) = *self else { return Ok(()) };
+        file.write_through(buffer, first..end).inspect_err(|error| parts.fence.raise(error))
     }
 
     /// Returns a writer for `length` bytes at a log position. It writes the first four bytes last.
@@ -745,6 +780,9 @@ impl<'p> WriteTarget<'p> {
         let (region, start) = match *self {
             Self::Mapping(file) | Self::MappingAlone(file, _) => {
                 (Some(file.region()), file.index(position))
+            }
+            Self::Through(_, buffer, first) => {
+                (Some(buffer), usize::try_from(position - first).unwrap_or(usize::MAX))
             }
             Self::Pool(file, buffer) => {
                 file.note_buffered(position, length);

@@ -6,6 +6,7 @@ mod append_lock;
 mod build_record;
 mod damage;
 pub(crate) mod foreign;
+mod free_space;
 pub(crate) mod last_shutdown;
 mod message_view;
 pub(crate) mod next_offsets;
@@ -22,6 +23,7 @@ pub(crate) use build_record::{
     Delayed, MessageKind, RecordBuilder, check_queue_id, check_topic, properties_of, waits,
 };
 pub(crate) use damage::{check_undamaged_at, record_before};
+pub(crate) use free_space::FreeSpace;
 pub use message_view::MessageView;
 #[cfg(test)]
 pub(crate) use message_view::RECORDS_READ;

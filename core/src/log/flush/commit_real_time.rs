@@ -14,7 +14,7 @@ use crate::runtime::service::{ServiceThread, Signal, Wake};
 /// When it ends, it leaves the rest to the last run of the flush service.
 pub(super) fn start_commit_real_time(
     context: Arc<FlushContext>,
-    flush: Arc<dyn FlushService>,
+    flush: Arc<FlushService>,
     options: &StoreOptions,
 ) -> Result<ServiceThread> {
     let interval = Duration::from_millis(options.commit_interval_ms);

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use super::acknowledged::Acknowledged;
-use super::group_commit::store_closed;
+use super::store_closed;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::fence::Fence;
 use crate::runtime::service::{OnDemandThread, ServiceThread, Signal, Wake, catch_panic};

@@ -1,72 +1,56 @@
 //! `FlushRealTimeService`: asynchronous flush. It syncs at intervals, if there is enough to sync or
-//! enough time has passed.
+//! enough time has passed. A caller that asks for a sync gets it at once.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::group::FlushGroup;
-use super::group_commit::store_closed;
-use super::{FlushContext, FlushRequests, FlushService};
+use super::runs::FlushRuns;
+use super::{FlushContext, FlushService};
 use crate::options::StoreOptions;
 use crate::runtime::error::Result;
-use crate::runtime::service::{ServiceThread, Signal, Wake};
+use crate::runtime::service::{Signal, Wake};
 
-#[derive(Debug)]
 pub(super) struct FlushRealTimeService {
-    requests: Arc<FlushRequests>,
-    thread: ServiceThread,
-    timed: bool,
+    interval: Duration,
+    thorough_interval: Duration,
+    least_pages: u64,
+    is_timed: bool,
 }
 
 impl FlushRealTimeService {
-    pub(super) fn start(context: Arc<FlushContext>, options: &StoreOptions) -> Result<Self> {
-        let requests = Arc::new(FlushRequests::default());
-        let interval = Duration::from_millis(options.flush_interval_ms);
-        let thorough_interval = Duration::from_millis(options.flush_thorough_interval_ms);
-        let least_pages = options.flush_least_pages;
-        let worker = Arc::clone(&context);
-        let asked = Arc::clone(&requests);
-        let body = move |signal: &Signal| {
-            let mut last_thorough = Instant::now();
-            while signal.wait(Some(interval)) != Wake::Stopped {
-                let group = asked.groups.take();
-                if group.is_wanted() {
-                    group.complete(&worker.force());
-                } else {
-                    let thorough = last_thorough.elapsed() >= thorough_interval;
-                    if thorough {
-                        last_thorough = Instant::now();
-                    }
-                    // A failure raises the fence, which reports it to all callers.
-                    let _ = worker.flush(if thorough { 0 } else { least_pages });
-                }
-                worker.completions.wakeup();
-            }
-            asked.groups.take().complete(&worker.force());
-            asked.groups.close(&Err(store_closed()));
-            worker.completions.wakeup();
+    pub(super) fn start(
+        context: Arc<FlushContext>,
+        options: &StoreOptions,
+    ) -> Result<FlushService> {
+        let service = Self {
+            interval: Duration::from_millis(options.flush_interval_ms),
+            thorough_interval: Duration::from_millis(options.flush_thorough_interval_ms),
+            least_pages: options.flush_least_pages,
+            is_timed: options.flush_timed,
         };
-        let signal = Arc::clone(&requests.signal);
-        let panicked = Arc::clone(&requests);
-        let thread = ServiceThread::start("cairn-flush", signal, body, move |message| {
-            context.panicked("FlushRealTimeService", &message, &panicked.groups);
-        })?;
-        Ok(Self { requests, thread, timed: options.flush_timed })
+        let runs = Arc::new(FlushRuns::new("FlushRealTimeService", context));
+        // Many programs flush only once.
+        runs.skip_zeros();
+        let serve = move |runs: &FlushRuns, signal: &Signal| service.serve(runs, signal);
+        let thread = runs.start_thread("cairn-flush", serve)?;
+        Ok(FlushService { runs, thread, is_woken_by_appends: !options.flush_timed })
     }
-}
 
-impl FlushService for FlushRealTimeService {
-    fn wakeup(&self) {
-        if !self.timed {
-            self.requests.signal.wakeup();
+    fn serve(&self, runs: &FlushRuns, signal: &Signal) {
+        let mut last_thorough = Instant::now();
+        loop {
+            let wake = signal.wait(Some(self.interval));
+            if wake == Wake::Stopped {
+                return;
+            }
+            runs.run_if_asked();
+            if wake == Wake::TimedOut || !self.is_timed {
+                let is_thorough = last_thorough.elapsed() >= self.thorough_interval;
+                if is_thorough {
+                    last_thorough = Instant::now();
+                }
+                runs.run_timed(if is_thorough { 0 } else { self.least_pages });
+            }
         }
-    }
-
-    fn request_flush(&self) -> Arc<FlushGroup> {
-        self.requests.request_flush()
-    }
-
-    fn shutdown(&self) {
-        self.thread.stop_and_join();
     }
 }

@@ -1,8 +1,8 @@
 //! The services that write and sync the log.
 //!
 //! They know positions and files, but not messages. A store runs either [`GroupCommitService`] or
-//! [`FlushRealTimeService`], and only this one moves the durable position. In pool mode,
-//! `CommitRealTimeService` runs beside it.
+//! [`FlushRealTimeService`], and only this one moves the durable position. Both make the same
+//! [runs](FlushRuns), at different times. In pool mode, `CommitRealTimeService` runs beside them.
 //!
 //! The first failure raises the fence. All waiting callers then get the error, and no write or sync
 //! is retried.
@@ -15,9 +15,10 @@ mod expected_callers;
 mod flush_real_time;
 mod group;
 mod group_commit;
+mod group_delay;
+mod runs;
 mod zeros;
 
-use std::fmt::Debug;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -29,39 +30,57 @@ pub(crate) use completion::{Completions, PendingCompletion};
 use flush_real_time::FlushRealTimeService;
 pub(crate) use group::{FlushGroup, FlushGroups};
 use group_commit::GroupCommitService;
-pub(crate) use group_commit::store_closed;
+use runs::FlushRuns;
 
 use crate::files::mapped::MappedFileQueue;
+use crate::log::commit_log::FreeSpace;
 use crate::options::{FlushMode, StoreOptions};
-use crate::runtime::error::Result;
+use crate::runtime::error::{Error, Result};
 use crate::runtime::fence::Fence;
 use crate::runtime::metrics::{Measured, Recorder};
 use crate::runtime::replica_acks::ReplicaAcks;
 use crate::runtime::service::{ServiceThread, Signal};
 use crate::sys::Moment;
+use crate::types::status::Status;
 
-/// A service that moves a position of the log forward to the published one.
-pub(crate) trait FlushService: Debug + Send + Sync {
+/// The running [`GroupCommitService`] or [`FlushRealTimeService`], for its callers.
+#[derive(Debug)]
+pub(crate) struct FlushService {
+    runs: Arc<FlushRuns>,
+    thread: ServiceThread,
+    is_woken_by_appends: bool,
+}
+
+impl FlushService {
     /// Call this after an append for which no caller waits.
-    fn wakeup(&self);
+    pub(crate) fn wakeup(&self) {
+        if self.is_woken_by_appends {
+            self.thread.wakeup();
+        }
+    }
+
     /// Joins the group of the service's next run. That run covers everything published before this
     /// call.
-    fn request_flush(&self) -> Arc<FlushGroup>;
+    pub(crate) fn request_flush(&self) -> Arc<FlushGroup> {
+        self.runs.request(false)
+    }
+
     /// Like [`FlushService::request_flush`], for a caller that does nothing but wait. The service
     /// may run on the caller's thread.
-    fn request_flush_here(&self) -> Arc<FlushGroup> {
-        self.request_flush()
+    pub(crate) fn request_flush_here(&self) -> Arc<FlushGroup> {
+        self.runs.request(true)
     }
+
     /// Waits for the end of the present run, if there is one and runs are short.
-    fn wait_until_idle(&self) {}
-    /// Runs once more and ends.
-    fn shutdown(&self);
+    pub(crate) fn wait_until_idle(&self) {
+        self.runs.wait_until_idle();
+    }
 }
 
 /// The flush services of one store.
 #[derive(Debug)]
 pub(crate) struct FlushServices {
-    pub(crate) sync: Arc<dyn FlushService>,
+    pub(crate) sync: Arc<FlushService>,
     /// Only in pool mode.
     pub(crate) commit: Option<ServiceThread>,
     pub(crate) completions: Arc<Completions>,
@@ -90,12 +109,10 @@ impl FlushServices {
             limits_tails: options.reads_only_durable(),
         });
         context.limit_tails(queue.durable().get());
-        let sync: Arc<dyn FlushService> = match options.flush_mode {
-            FlushMode::Sync => Arc::new(GroupCommitService::start(Arc::clone(&context))?),
-            FlushMode::Async => {
-                Arc::new(FlushRealTimeService::start(Arc::clone(&context), options)?)
-            }
-        };
+        let sync = Arc::new(match options.flush_mode {
+            FlushMode::Sync => GroupCommitService::start(Arc::clone(&context))?,
+            FlushMode::Async => FlushRealTimeService::start(Arc::clone(&context), options)?,
+        });
         let commit = if options.transient_store_pool_enable {
             Some(start_commit_real_time(context, Arc::clone(&sync), options)?)
         } else {
@@ -104,13 +121,18 @@ impl FlushServices {
         Ok(Self { sync, commit, completions, moved })
     }
 
+    /// Until this call, a log without a staging buffer gets no zeros ahead.
+    pub(crate) fn set_free_space(&self, free_space: Arc<dyn FreeSpace>) {
+        self.sync.runs.set_free_space(free_space);
+    }
+
     /// Commits and syncs everything that was appended, delivers the results of all appends, and
     /// ends the services.
     pub(crate) fn shutdown(&self) {
         if let Some(commit) = &self.commit {
             commit.stop_and_join();
         }
-        self.sync.shutdown();
+        self.sync.thread.stop_and_join();
         self.completions.shutdown();
     }
 }
@@ -189,17 +211,7 @@ impl FlushContext {
     }
 }
 
-/// Wakes a service, and collects the callers that wait for its next run.
-#[derive(Debug, Default)]
-struct FlushRequests {
-    signal: Arc<Signal>,
-    groups: FlushGroups,
-}
-
-impl FlushRequests {
-    fn request_flush(&self) -> Arc<FlushGroup> {
-        let group = self.groups.join();
-        self.signal.wakeup();
-        group
-    }
+/// The error for callers of a service that has ended.
+pub(crate) fn store_closed() -> Error {
+    Error::new(Status::StoreClosed, "the store was closed")
 }

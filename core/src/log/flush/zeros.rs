@@ -20,6 +20,9 @@ const LEAST_PIECE_BYTES: u64 = 256 << 10;
 const MAX_PIECE_BYTES: u64 = 512 << 10;
 /// From this size on, too few groups would share a piece to make up for writing each byte twice.
 const LARGE_GROUP_BYTES: u64 = 96 << 10;
+/// With async flush, so many groups in a row get no zeros. Rare flushes gain less from them than it
+/// costs to write each byte twice.
+const SKIPPED_GROUPS: u32 = 4;
 /// An idle store writes and syncs so much at a time. The next append can have to wait for that.
 const IDLE_PIECE_BYTES: u64 = 256 << 10;
 /// An idle store prepares for the largest of so many bursts.
@@ -42,6 +45,7 @@ pub(super) struct ZerosAhead {
     /// An idle store writes zeros up to here. Only the end of a burst moves it, because otherwise
     /// each later byte would be written twice.
     wanted_end: u64,
+    groups_to_skip: u32,
 }
 
 impl ZerosAhead {
@@ -52,6 +56,7 @@ impl ZerosAhead {
             burst_bytes: 0,
             bursts: [0; BURSTS],
             wanted_end: 0,
+            groups_to_skip: 0,
         }
     }
 
@@ -71,10 +76,24 @@ impl ZerosAhead {
         self.wanted_end = 0;
     }
 
+    /// Lets the next groups be synced without zeros.
+    pub(super) fn skip_groups(&mut self) {
+        self.groups_to_skip = SKIPPED_GROUPS;
+    }
+
+    /// Notes that the last piece was not written, so that the next group gets it.
+    pub(super) fn put_back(&mut self, piece: Range<u64>) {
+        self.end = piece.start;
+    }
+
     /// The zeros that the sync of this group also writes. Space is reserved up to `limit`.
     pub(super) fn for_group(&mut self, group: Range<u64>, limit: u64) -> Option<Range<u64>> {
         let group_bytes = group.end - group.start;
         self.burst_bytes += group_bytes;
+        if self.groups_to_skip > 0 {
+            self.groups_to_skip -= 1;
+            return None;
+        }
         let next_group_fits = group.end + group_bytes <= self.end;
         if next_group_fits || !(1..LARGE_GROUP_BYTES).contains(&group_bytes) {
             return None;

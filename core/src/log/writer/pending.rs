@@ -37,6 +37,15 @@ pub(crate) enum Caller {
     WaitsLater,
 }
 
+impl Caller {
+    /// A caller that blocks at once, for at most this time. A sync on its thread could outlast that,
+    /// unless it is a century or more, which is how a program asks for no limit.
+    pub(crate) fn with_timeout(timeout: Duration) -> Self {
+        const CENTURY: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
+        if timeout >= CENTURY { Self::WaitsHere } else { Self::WaitsLater }
+    }
+}
+
 /// The sync and the slaves for which a [`Pending`] waits.
 struct Awaited {
     /// `None` if the append waits only for slaves.
@@ -157,11 +166,12 @@ impl Awaited {
         if acknowledged.get() >= end {
             return None;
         }
+        // This comes first, so that the slaves copy during a sync on this thread.
+        writer.hurry_copies();
         let group = acknowledged.waits_for_sync.then(|| match caller {
             Caller::WaitsHere => writer.flush.sync.request_flush_here(),
             Caller::WaitsLater => writer.flush.sync.request_flush(),
         });
-        writer.hurry_copies();
         Some(Self { group, acknowledged: Some(acknowledged), end, registration: None })
     }
 

@@ -26,10 +26,14 @@ impl Shared {
         Some(begun).filter(|begun| !begun.as_ref().is_err_and(is_of_resignation))
     }
 
-    /// Like [`Waiting::wait_durable_async`]. Also returns the error that names a stalled leader.
-    fn begin_wait_durable(&self, end: PhysicalOffset) -> Result<(Pending, Option<Error>)> {
+    /// Like [`Waiting::begin_wait_durable`]. Also returns the error that names a stalled leader.
+    fn pending_and_stall(
+        &self,
+        end: PhysicalOffset,
+        caller: Caller,
+    ) -> Result<(Pending, Option<Error>)> {
         self.check_open()?;
-        if let Some(begun) = self.in_engine(|engine| engine.wait_durable_async(end)) {
+        if let Some(begun) = self.in_engine(|engine| engine.begin_wait_durable(end, caller)) {
             return Ok((begun?, None));
         }
         let (positions, stall) = match self.view.positions(Limit::now()) {
@@ -43,7 +47,14 @@ impl Shared {
             return Ok((Pending::done(), None));
         }
         check_within(end, positions.end.get())?;
-        Ok((self.syncs.pending(None)?, stall))
+        Ok((self.ask_for_sync(caller)?, stall))
+    }
+
+    fn ask_for_sync(&self, caller: Caller) -> Result<Pending> {
+        match caller {
+            Caller::WaitsHere => self.view.flush_with(&[], Limit::NONE).map(|()| Pending::done()),
+            Caller::WaitsLater => self.syncs.pending(None),
+        }
     }
 }
 
@@ -61,21 +72,18 @@ impl Waiting for Shared {
         // What this process has sent to an earlier leader must be checked.
         let is_plain = self.view.unsynced().is_none();
         let begun = is_plain.then(|| self.in_engine(|engine| engine.begin_flush(caller))).flatten();
-        begun.unwrap_or_else(|| match caller {
-            Caller::WaitsHere => self.view.flush_with(&[], Limit::NONE).map(|()| Pending::done()),
-            Caller::WaitsLater => self.syncs.pending(None),
-        })
+        begun.unwrap_or_else(|| self.ask_for_sync(caller))
     }
 
     fn wait_durable(&self, end: PhysicalOffset, timeout: Duration) -> Result<()> {
         let limit = Limit::after(timeout);
-        let (pending, stall) = self.begin_wait_durable(end)?;
+        let (pending, stall) = self.pending_and_stall(end, Caller::with_timeout(timeout))?;
         let late = || stall.map_or_else(|| not_durable_in_time(end), |it| it.at_offset(end.get()));
         pending.wait_for(limit.left()).unwrap_or_else(|| Err(late()))
     }
 
-    fn wait_durable_async(&self, end: PhysicalOffset) -> Result<Pending> {
-        self.begin_wait_durable(end).map(|(pending, _)| pending)
+    fn begin_wait_durable(&self, end: PhysicalOffset, caller: Caller) -> Result<Pending> {
+        self.pending_and_stall(end, caller).map(|(pending, _)| pending)
     }
 
     fn dispatch_error(&self) -> Option<Error> {

@@ -82,6 +82,10 @@ impl DiskFile for File {
         Os::sync(self, true)
     }
 
+    fn make_folios_small(&self, region: &Region, range: Range<usize>) -> usize {
+        region.make_folios_small(self, range)
+    }
+
     fn sync_to_device(&self, metadata: bool) -> io::Result<()> {
         Os::sync_to_device(self, metadata)
     }

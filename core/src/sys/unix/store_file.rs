@@ -68,6 +68,10 @@ impl DiskFile for StoreFile {
         DiskFile::sync_all(self.get()?)
     }
 
+    fn make_folios_small(&self, region: &Region, range: Range<usize>) -> usize {
+        self.get().map_or(range.end, |file| file.make_folios_small(region, range))
+    }
+
     fn sync_to_device(&self, metadata: bool) -> io::Result<()> {
         self.get()?.sync_to_device(metadata)
     }

@@ -51,6 +51,8 @@ operations! {
     "append_reserving": reserving, filled => append_and_reserve;
     "append_warm": warm, opened => append_and_roll;
     "flush": asynchronous, filled => append_and_flush;
+    "imports_and_flushes": quick, filled => import_and_flush;
+    "append_batch_async": asynchronous, filled => append_batches;
     "rollover": asynchronous, filled => append_and_roll;
     "rollover_quick": quick, filled => append_and_roll;
     "rollover_sync": synchronous, filled => append_and_roll;
@@ -237,6 +239,19 @@ fn append_and_flush(run: &mut Run) {
     flush(run);
     append_some(run);
     flush(run);
+}
+
+/// The import has more records than are written through, and the later flushes write zeros.
+fn import_and_flush(run: &mut Run) {
+    for imported in [40, 5] {
+        for _ in 0..imported {
+            run.append("t", 100);
+        }
+        for _ in 0..5 {
+            run.append("t", 100);
+            flush(run);
+        }
+    }
 }
 
 fn flush(run: &mut Run) {

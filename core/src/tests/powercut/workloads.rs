@@ -14,10 +14,11 @@ pub(super) struct Workload {
 }
 
 /// All scripts.
-pub(super) const WORKLOADS: [Workload; 19] = [
+pub(super) const WORKLOADS: [Workload; 20] = [
     Workload { name: "sync-single", options: synced, script: single },
     Workload { name: "sync-group", options: synced, script: group },
     Workload { name: "async", options: unsynced, script: flushed },
+    Workload { name: "imports-and-flushes", options: unsynced, script: imports_and_flushes },
     Workload { name: "killed", options: unsynced, script: killed },
     Workload { name: "sync-killed", options: synced, script: killed },
     Workload { name: "pool", options: pooled, script: flushed },
@@ -105,6 +106,24 @@ fn flushed(session: &mut Session) {
         }
     }
     // The last messages are only in memory when the store is closed.
+    session.close();
+}
+
+/// Single records are written through, and get zeros ahead. An import goes to the mapping, over
+/// these zeros.
+fn imports_and_flushes(session: &mut Session) {
+    session.open().unwrap();
+    for imported in [40, 270] {
+        session.append(TOPIC, 0, 100);
+        session.flush();
+        session.append_many(imported, 60);
+        session.append_batch(3, 1500);
+        for _ in 0..6 {
+            session.append(TOPIC, 1, 700);
+            session.flush();
+        }
+    }
+    session.kill();
     session.close();
 }
 

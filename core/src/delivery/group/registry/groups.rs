@@ -80,7 +80,7 @@ impl GroupProgress {
 #[derive(Debug)]
 pub(crate) struct LogSync {
     pub(crate) log: Arc<MappedFileQueue>,
-    pub(crate) flush: Arc<dyn FlushService>,
+    pub(crate) flush: Arc<FlushService>,
 }
 
 impl LogSync {

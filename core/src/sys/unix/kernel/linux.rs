@@ -4,7 +4,7 @@
 use std::fs::{self, File};
 use std::io::{self, Read};
 use std::net::Shutdown;
-use std::num::NonZeroU32;
+use std::num::{NonZeroU32, NonZeroU64};
 use std::ops::Range;
 use std::os::fd::BorrowedFd;
 use std::os::unix::net::UnixStream;
@@ -27,6 +27,8 @@ use crate::sys::open_directory;
 
 /// The least space to reserve in one call after a signal interrupted a longer one.
 const LEAST_RESERVED_BYTES: u64 = 1 << 20;
+/// The kernel cuts a request to read ahead at the device's limit, which is seldom lower than this.
+const READ_AHEAD_BYTES: usize = 128 << 10;
 const ALL_THREADS: u32 = i32::MAX.cast_unsigned();
 /// The number of tmpfs in `linux/magic.h`.
 const TMPFS_MAGIC: u32 = 0x0102_1994;
@@ -35,6 +37,7 @@ pub(in crate::sys) struct Linux;
 
 impl Kernel for Linux {
     const FINDS_HOLES: bool = true;
+    const HAS_LARGE_FOLIOS: bool = true;
     const SYNC_COVERS_MAPPINGS: bool = true;
     const SYNCS_IN_TWO_STEPS: bool = false;
     const MAX_RESERVED_AT_ONCE: u64 = u64::MAX;
@@ -195,6 +198,22 @@ impl Kernel for Linux {
         let _ = unsafe { mapping.unchecked_advise_range(advice, range.start, range.len()) };
     }
 
+    /// The kernel takes large folios only if it reads ahead by itself, and not if it is asked to.
+    fn make_folios_small(file: &File, mapping: &MmapRaw, range: Range<usize>) -> usize {
+        let advise = |part: Range<usize>, advice| {
+            // Without a length, the advice would apply to the rest of the file.
+            let length = NonZeroU64::new(part.len() as u64);
+            length.is_some() && rustix::fs::fadvise(file, part.start as u64, length, advice).is_ok()
+        };
+        Self::unmap_pages(mapping, range.clone());
+        advise(range.clone(), rustix::fs::Advice::DontNeed);
+        let first = end_of_cached(mapping, range.clone());
+        let is_read = (first..range.end).step_by(READ_AHEAD_BYTES).all(|start| {
+            advise(start..range.end.min(start + READ_AHEAD_BYTES), rustix::fs::Advice::WillNeed)
+        });
+        if is_read { first } else { range.end }
+    }
+
     fn new_memory(bytes: u64) -> io::Result<File> {
         let flags = MemfdFlags::CLOEXEC | MemfdFlags::ALLOW_SEALING;
         let memory = File::from(memfd_create(c"cairnlog", flags)?);
@@ -277,6 +296,22 @@ impl Kernel for Linux {
     fn peer_process(socket: &UnixStream) -> Option<u32> {
         procfs::peer_process(socket)
     }
+}
+
+/// The end of the last page of a range that is in the page cache, or the range's start if none is.
+/// The range's end if that is unknown. The range begins at a page, and has at most 1024 pages.
+fn end_of_cached(mapping: &MmapRaw, range: Range<usize>) -> usize {
+    // SAFETY: the call only reads a setting.
+    let page_bytes = unsafe { libc::sysconf(libc::_SC_PAGESIZE) } as usize;
+    let mut states = [0; 1024];
+    let Some(states) = states.get_mut(..range.len().div_ceil(page_bytes)) else { return range.end };
+    let address = mapping.as_mut_ptr().wrapping_add(range.start).cast();
+    // SAFETY: the call writes one byte for each page, and does not access the mapping.
+    if unsafe { libc::mincore(address, range.len(), states.as_mut_ptr()) } != 0 {
+        return range.end;
+    }
+    let pages = states.iter().rposition(|state| state & 1 != 0).map_or(0, |last| last + 1);
+    range.end.min(range.start + pages * page_bytes)
 }
 
 /// Whether the program has called `mlockall` with `MCL_FUTURE`. No call tells that, but the kernel

@@ -34,6 +34,7 @@ pub(in crate::sys) trait Kernel {
     // Files. The constants are explained where `unix` exports them.
 
     const FINDS_HOLES: bool;
+    const HAS_LARGE_FOLIOS: bool;
     const SYNC_COVERS_MAPPINGS: bool;
     const SYNCS_IN_TWO_STEPS: bool;
     const MAX_RESERVED_AT_ONCE: u64;
@@ -105,6 +106,10 @@ pub(in crate::sys) trait Kernel {
     fn populate(_mapping: &MmapRaw, _range: Range<usize>) {}
     /// Removes pages of a file from the page tables, so that their sync costs less.
     fn unmap_pages(_mapping: &MmapRaw, _range: Range<usize>) {}
+    /// See `DiskFile::make_folios_small`.
+    fn make_folios_small(_file: &File, _mapping: &MmapRaw, range: Range<usize>) -> usize {
+        range.end
+    }
     /// Makes memory of zeros that can be sent to another process, and that none can shorten.
     fn new_memory(_bytes: u64) -> io::Result<File> {
         Err(io::ErrorKind::Unsupported.into())

@@ -37,6 +37,7 @@ pub(in crate::sys) struct MacOs;
 
 impl Kernel for MacOs {
     const FINDS_HOLES: bool = false;
+    const HAS_LARGE_FOLIOS: bool = false;
     const SYNC_COVERS_MAPPINGS: bool = false;
     const SYNCS_IN_TWO_STEPS: bool = true;
     const MAX_RESERVED_AT_ONCE: u64 = 4 << 20;
