@@ -4,12 +4,14 @@
 
 Builds the tool and stores the lines of a text durably. Kills the writer halfway, opens the store
 again, and shows that no acknowledged line is lost. Then reads the same store from C, Python and
-Java, and consumes it in a group that loses a member. `make demo` runs this program.
+Java, and consumes it in a group that loses a member. Also runs the first program of the README.
+`make demo` runs this program.
 """
 
 from __future__ import annotations
 
 import argparse
+import contextlib
 import hashlib
 import json
 import os
@@ -237,6 +239,18 @@ def python_package() -> dict[str, str]:
     return {"PYTHONPATH": str(package.parent)}
 
 
+def run_first_program(progress: Progress, package: dict[str, str]) -> None:
+    """Runs the first program of the README as it is printed: append and flush with the defaults."""
+    readme = (ROOT / "README.md").read_text(encoding="utf-8")
+    program = readme.partition("```python\n")[2].partition("```")[0]
+    with contextlib.chdir(WORK):
+        printed = run([sys.executable, "-c", program], package).stdout.decode()
+    stored = run([TOOL, "cat", WORK / "events"]).stdout.decode().strip()
+    if not stored or stored not in printed:
+        sys.exit(f"demo: the README's first program has stored {stored!r}, and printed {printed!r}")
+    progress.say(f"the README's first program appended, flushed and read back: {stored}")
+
+
 def read_in_java() -> bytes:
     return run([*java_program(PROGRAMS / "Write.java", WORK), STORE]).stdout
 
@@ -286,6 +300,7 @@ def main() -> None:
         bodies = run([sys.executable, PROGRAMS / "write.py", STORE], package).stdout
         check_equal("Python", bodies, lines)
         progress.say(f"Python read all {len(lines):,} lines")
+        run_first_program(progress, package)
         if not left_out():
             check_equal("Java", read_in_java(), lines)
             progress.say(f"Java read all {len(lines):,} lines")

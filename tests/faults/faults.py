@@ -29,6 +29,7 @@ from pathlib import Path
 
 from faults.host import MODES, Host, Ledger, Wrong, verify
 from harness.build_outputs import calls_library
+from harness.loop_device import NoLoopDevice, loop_file_system
 from harness.scratch import scratch
 from harness.seeds import seed
 
@@ -79,6 +80,36 @@ def full(directory: Path, mode: str, left_kib: int) -> None:
             if not opened:
                 host.ok("open")
             for command in ("append 30 3000", "flush", "dispatch", "read", "close"):
+                host.ok(command)
+        verify(store, mode, ledger)
+
+
+def import_and_flush(host: Host) -> bool:
+    """Makes an import, and then single appends with a flush. Returns false if the disk is full."""
+    commands = ["append 400 3000", "flush", *["append 1 3000", "flush"] * 60]
+    return all(host.either(command, errno.ENOSPC) for command in commands)
+
+
+def full_device(directory: Path, mode: str, kind: str) -> None:
+    """A file system on a device fills up, while imports and single flushes alternate."""
+    with loop_file_system(directory, kind, 320):
+        ledger = Ledger()
+        store = directory / "store"
+        ballast = directory / "ballast"
+        options = ["segment_size_bytes=4194304", "max_index_num=5000"]
+        with Host(store, mode, ledger, options=options) as host:
+            host.ok("open")
+            for left_kib in (3000, 100):
+                length = shutil.disk_usage(directory).free - left_kib * KIB
+                subprocess.run(["fallocate", "--length", str(length), ballast], check=True)
+                while import_and_flush(host):
+                    pass
+                host.ok("flush")
+                # XFS frees the space of a removed file only some time later.
+                os.truncate(ballast, 0)
+                if not import_and_flush(host):
+                    raise Wrong("the store refuses messages although the disk has space again")
+            for command in ("dispatch", "read", "close"):
                 host.ok(command)
         verify(store, mode, ledger)
 
@@ -313,6 +344,7 @@ SIZES = [0, 1, 3, 4, 100, 4095, 4096, 8000, 20000, 65536, 262143, 262144]
 # Each function, the modes to call it with, and the values of its last argument.
 KINDS: list[tuple[Callable[..., None], Sequence[str], Sequence[object]]] = [
     (full, tuple(MODES), FREE_KIB),
+    (full_device, ("async", "sync"), ["ext4", "xfs"]),
     (filled_while_closed, tuple(MODES), ()),
     (read_only, tuple(MODES), ()),
     (file_size, tuple(MODES), SIZES),
@@ -345,6 +377,8 @@ def run(case: Case, directory: Path) -> str | None:
     function, arguments = case
     try:
         function(directory, *arguments)
+    except NoLoopDevice as why:
+        print(f"*** LEFT OUT: a full device: {why} ***", file=sys.stderr)
     except Exception as error:
         reason = error if isinstance(error, Wrong) else traceback.format_exc()
         return f"{function.__name__} {arguments}: {reason}"
@@ -361,7 +395,8 @@ def main() -> int:
     chosen = cases(
         lambda values: values if given.all else chance.sample(values, min(2, len(values)))
     )
-    with scratch() as work:
+    # In memory, a store with async flush would use only its mapping.
+    with scratch(on_disk=True) as work:
         if why := why_no_mount(work / "mount"):
             print(f"*** LEFT OUT: full and read-only file systems: {why} ***", file=sys.stderr)
             mounting = (full, filled_while_closed, read_only)

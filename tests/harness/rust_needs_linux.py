@@ -80,6 +80,13 @@ _TESTS_BY_FEATURE = {
         *_in("tests::disk_full", "the_reserve_grows_before_the_next_file_is_created"),
         *_in("tests::staging", "an_idle_store_writes_zeros_for_its_next_burst"),
     ),
+    "large folios": _in(
+        "tests::flushes",
+        "a_failed_write_is_not_acknowledged_and_fences_the_store",
+        "an_append_to_the_mapping_waits_for_the_zeros",
+        "only_frequent_flushes_write_zeros_and_one_sync_covers_them",
+        "single_flushes_are_written_through_and_imports_are_mapped",
+    ),
     "syncfs": _in("tests::many_queues", "a_backup_of_many_queues_syncs_the_file_system_once"),
     "LD_PRELOAD": tuple(
         f"cli/tool/{name}"

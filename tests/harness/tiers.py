@@ -112,9 +112,8 @@ TIERS: dict[str, tuple[Part, ...]] = {
         Part("installed", size=_ALL, needs=("java",)),
         Part("fuzz"),
         Part("soak", _PROGRAMS),
-        *Part("compat", _STOCK, needs=("stock",)).in_pieces(
-            "handover", "brokers", "stores", "languages"
-        ),
+        *Part("compat", _STOCK, needs=("stock",)).in_pieces("handover", "brokers", "stores"),
+        Part("compat.languages", _STOCK, needs=("stock",), on_disk=True),
         *Part("replication", _STOCK, needs=("stock",), on_disk=True).in_pieces(
             "faults", "brokers", "small-disks"
         ),
@@ -134,7 +133,7 @@ TIERS: dict[str, tuple[Part, ...]] = {
         Part("celery-oldest", _PACKAGE),
         Part("loom"),
         Part("without-cluster"),
-        Part("faults", _PROGRAMS),
+        Part("faults", _PROGRAMS, on_disk=True),
         Part("powercut", _PROGRAMS),
         Part("model", _PROGRAMS),
         Part("damage", _PROGRAMS),

@@ -101,6 +101,11 @@ public final class Write {
     List<Message> messages = new ArrayList<>();
     lines.forEach(fields -> messages.add(message(fields)));
     switch (first[1]) {
+      case "flushed":
+        AppendResult appended = store.append(messages.get(0));
+        store.flush();
+        show(first[0], appended);
+        break;
       case "async":
         store
             .appendAsync(messages.get(0))

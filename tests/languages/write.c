@@ -7,7 +7,8 @@
 // separated by tabs: id, call, lines, waits, topic, queue, tag, key, property name, property value,
 // flag, born time, body. The fields from tag to property value may be empty.
 //
-// * `call` is `append`, `async`, `many` or `batch`. A call of `many` or `batch` has `lines` lines.
+// * `call` is `append`, `flushed`, `async`, `many` or `batch`. `flushed` is an append and a flush.
+//   A call of `many` or `batch` has `lines` lines.
 // * With 0 for `waits`, an append does not wait for its sync.
 //
 // The output has a line for each step: `opening`, `open`, `closing` and `closed`. It also has one
@@ -191,6 +192,9 @@ static void append(struct line *lines, size_t count) {
              error);
     } else {
         must(cairn_store_append(store, messages, placed, &error), "append", error);
+    }
+    if (strcmp(call, "flushed") == 0) {
+        must(cairn_store_flush(store, &error), "flush", error);
     }
     for (size_t number = 0; number < count; number++) {
         print_result(lines[number].fields[ID], &placed[number]);

@@ -76,6 +76,10 @@ class Writer:
         match lines[0][1]:
             case "append":
                 self.show(names[0], self._store.append(**messages[0]))
+            case "flushed":
+                appended = self._store.append(**messages[0])
+                self._store.flush()
+                self.show(names[0], appended)
             case "async":
                 self.append_async(names[0], messages[0])
             case "many":

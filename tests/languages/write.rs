@@ -118,6 +118,11 @@ fn append(store: &Store, lines: &[String], in_flight: &mut InFlight) -> Outcome<
     }
     let id = lines[0][0];
     match lines[0][1] {
+        "flushed" => {
+            let placed = store.append(&messages[0])?;
+            store.flush()?;
+            show(store, id, placed)?;
+        }
         "async" => in_flight.push_back((id.to_owned(), store.append_async(&messages[0])?)),
         "many" => {
             let mut results = Vec::new();

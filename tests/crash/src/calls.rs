@@ -12,12 +12,18 @@ use crate::failure::Result;
 use crate::life::Life;
 use crate::plan::LifePlan;
 
+/// A thread alternates between so many calls without a flush, and so many with one each.
+const IMPORT_CALLS: u64 = 150;
+const FLUSHED_CALLS: u64 = 20;
+
 /// The random calls of one thread.
 #[derive(Debug)]
 pub(crate) struct Calls<'a> {
     bodies: &'a Bodies,
     random: Random,
     next_name: Name,
+    /// Counts the calls, from a random start.
+    step: u64,
     /// Whether appends wait for the sync of a synchronous store.
     waits: bool,
 }
@@ -28,7 +34,9 @@ impl Calls<'_> {
         let choice = self.random.next();
         let topic = if (choice >> 8) & 1 == 0 { TOPICS[0] } else { TOPICS[1] };
         let queue = (choice >> 9) as i32 & (QUEUES - 1);
+        self.step += 1;
         let (call, count) = match choice & 7 {
+            _ if self.step % (IMPORT_CALLS + FLUSHED_CALLS) < FLUSHED_CALLS => ("flushed", 1),
             0 => ("batch", 1 + ((choice >> 3) & 7)),
             1 => ("many", 1 + ((choice >> 3) & 3)),
             2 | 3 => ("async", 1),
@@ -82,7 +90,8 @@ impl Pipes {
             for (thread, path) in (0..life.threads).zip(&self.paths) {
                 let next_name = Name::new(life.number, thread, 0);
                 let random = Random::new(mix(life.seed ^ next_name.0));
-                let calls = Calls { bodies, random, next_name, waits };
+                let step = life.seed % (IMPORT_CALLS + FLUSHED_CALLS);
+                let calls = Calls { bodies, random, next_name, step, waits };
                 // An error means that the writer was killed.
                 scope.spawn(move || fill(path, calls, life.close_after));
             }

@@ -4,14 +4,14 @@
 //! checker loom. There are two layers:
 //!
 //! * `locks/` checks the engine's own locks, on a model of the kernel's waiting and of its clock.
-//! * `models.rs` checks the code that uses locks. It gets loom's locks from `sync.rs`, because
-//!   these have far fewer steps.
+//! * `models.rs` and `zeros.rs` check the code that uses locks. They get loom's locks from
+//!   `sync.rs`, because these have far fewer steps.
 //!
 //! `cairnlog-test-loom [NAME]` explores all models, or those whose name contains NAME. It prints
 //! the number of orders for each.
 //!
 //! `LOOM_MAX_PREEMPTIONS` limits how often the threads are interrupted in one order. Each model has
-//! its default in [`models::ALL`] or [`locks::models::ALL`].
+//! its default in the list `ALL` of its file.
 
 // The models do not use everything in those files.
 #![allow(dead_code, reason = "the engine's files are compiled whole")]
@@ -19,6 +19,8 @@
 #[path = "../../../core/src/log/commit_log/append_lock.rs"]
 mod append_lock;
 mod engine;
+#[path = "../../../core/src/log/commit_log/free_space.rs"]
+mod free_space;
 #[path = "../../../core/src/log/flush/group.rs"]
 mod group;
 mod locks;
@@ -30,6 +32,7 @@ mod slot;
 mod sync;
 #[path = "../../../core/src/runtime/watermark.rs"]
 mod watermark;
+mod zeros;
 
 use std::io::Write;
 use std::process::ExitCode;
@@ -48,7 +51,7 @@ mod types {
 
 fn main() -> ExitCode {
     let wanted = std::env::args().nth(1).unwrap_or_default();
-    let all = locks::models::ALL.iter().chain(models::ALL);
+    let all = locks::models::ALL.iter().chain(models::ALL).chain(zeros::ALL);
     let chosen: Vec<_> = all.filter(|(name, ..)| name.contains(&wanted)).collect();
     if chosen.is_empty() {
         let _ = writeln!(std::io::stderr(), "there is no model {wanted}");

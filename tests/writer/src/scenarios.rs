@@ -38,6 +38,7 @@ impl Scenario {
         Self { name: "transactions", configure: as_it_is, write: transactions },
         Self { name: "several-directories", configure: several_directories, write: plain },
         Self { name: "no-queues", configure: no_queues, write: plain },
+        Self { name: "imports-and-flushes", configure: as_it_is, write: imports_and_flushes },
     ];
 }
 
@@ -95,6 +96,21 @@ fn plain(writer: &mut Writer) -> Outcome<()> {
         .map(|queue_id| OwnedMessage::new("Many_In-One%Call", queue_id % 2, numbers.body(300)))
         .collect();
     writer.put_many(&bare)
+}
+
+/// On a disk, the records alternate between the mapping and writes with zeros ahead.
+fn imports_and_flushes(writer: &mut Writer) -> Outcome<()> {
+    let mut numbers = Numbers(0x5eed_0010);
+    for _ in 0..2 {
+        for _ in 0..300 {
+            writer.put(&OwnedMessage::new("imported", 0, numbers.body(100)))?;
+        }
+        for number in 0..30 {
+            writer.put(&any_message(&mut numbers, number))?;
+            writer.flush()?;
+        }
+    }
+    Ok(())
 }
 
 /// Messages to append to an existing store.

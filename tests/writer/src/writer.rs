@@ -132,6 +132,10 @@ impl Writer {
         self.acknowledge(shared, vec![record], result, items.len() as u64)
     }
 
+    pub(crate) fn flush(&self) -> Outcome<()> {
+        Ok(self.store.flush()?)
+    }
+
     pub(crate) fn close(mut self) -> Outcome<()> {
         self.store.close()?;
         self.out.flush()?;
