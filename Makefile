@@ -471,13 +471,13 @@ install:
 	ffi/install.sh "$(PREFIX)" "$(release)"
 
 # Builds and runs a benchmark. The default is all of bench/suite, in the same rounds as other
-# stores. bench/start.sh lists the others: NAME=quick, build, cluster, failover, outbox, steady or
-# workers.
+# stores. bench/start.sh lists the others: NAME=quick, flushes, build, cluster, failover, outbox,
+# steady or workers.
 bench:
 	bench/start.sh $(NAME)
 
 # Builds or installs the other stores, in target/peers. SLOW_PEERS="" leaves out those in Rust that
-# take long to compile. ROCKSDB=1 adds RocksDB, which takes longer still.
+# take long to compile.
 peers:
 	bench/peers/build.sh
 

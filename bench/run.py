@@ -16,7 +16,7 @@ import subprocess
 import sys
 import types
 
-from suite import PARTS, peers
+from suite import PARTS, costs, device, flushes, peers, wear
 from suite.against import OtherBuild
 from suite.cases import ROOT, Context, measure
 from suite.languages import build_outputs
@@ -139,9 +139,11 @@ def context_of(arguments: argparse.Namespace) -> Context:
     )
 
 
-def require_build(context: Context) -> None:
-    """Ends the program if a build is not complete."""
-    programs = [context.binaries / name for name in ("cairnlog", "cairnlog-bench")]
+def require_build(context: Context, parts: list[types.ModuleType]) -> None:
+    """Ends the program if a build lacks something that the parts need."""
+    programs = [context.binaries / "cairnlog"]
+    if set(parts) - {flushes, costs, wear}:
+        programs.append(context.binaries / "cairnlog-bench")
     for path in (*programs, context.package / "cairnlog" / "_native.abi3.so"):
         if not path.is_file():
             sys.exit(f"{path} does not exist: run make bench NAME=build in that checkout")
@@ -161,11 +163,11 @@ def main() -> None:
     if arguments.sync_us:
         slow_down_syncs(arguments.sync_us, arguments.output.with_name("slow-syncs.so"))
     context, parts = context_of(arguments), chosen(arguments)
-    require_build(context)
+    require_build(context, parts)
     cases = [case for part in parts for case in part.cases(context)]
     other = arguments.against and OtherBuild(arguments.against, context, parts)
     if other:
-        require_build(other.context)
+        require_build(other.context, parts)
         cases = other.add_cases(cases)
     before = os.getloadavg()[0]
     try:
@@ -177,6 +179,8 @@ def main() -> None:
         other.compare(rows, results)
     all_peers = [peer for part in parts for peer in getattr(part, "PEERS", ())]
     remarks = peers.remarks(context, all_peers, results)
+    if flushes in parts or wear in parts:
+        remarks += device.remarks(context.directory)
     machine: dict[str, object] = {"system": platform.system(), "release": platform.release()}
     machine |= {"cpu": cpu(), "pinned_to": context.processor}
     machine["load_average"] = [before, os.getloadavg()[0]]

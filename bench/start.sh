@@ -30,6 +30,13 @@ quick)
     build_everything
     "$python" bench/run.py --quick
     ;;
+flushes)
+    # Measures append and flush beside the system's SQLite and RocksDB, the bytes that a quiet store
+    # writes, and the cost of topics and keys. Compiles no more in Rust than `make build`.
+    make build
+    build_package
+    "$python" bench/run.py --quick --rounds 5 --only flushes costs wear --with sqlite rocksdb file
+    ;;
 build)
     # Only builds what bench/run.py measures: the optimized programs and Python package.
     build_everything
@@ -65,7 +72,8 @@ workers)
     "$venv_python" bench/uneven_jobs.py
     ;;
 *)
-    echo "no benchmark $1; try quick, build, cluster, failover, outbox, steady or workers" >&2
+    echo "no benchmark $1" >&2
+    echo "try quick, flushes, build, cluster, failover, outbox, steady or workers" >&2
     exit 2
     ;;
 esac

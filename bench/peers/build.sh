@@ -8,7 +8,6 @@
 #
 # In Rust, okaywal and raft-engine are always built. SLOW_PEERS in the environment names the others.
 # The default is "fjall walrus rocketmq", which takes 20 minutes of processor time; "" builds none.
-# ROCKSDB=1 adds RocksDB, which compiles for up to an hour.
 set -uo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
@@ -17,21 +16,6 @@ output=$(cd "${1:-$root/target/peers}" && pwd)
 pom=$root/bench/java-peers/pom.xml
 
 features=${SLOW_PEERS-fjall walrus rocketmq}
-if [[ -n ${ROCKSDB:-} ]]; then
-  features+=" rocksdb"
-  # The build of its bindings needs libclang. If the system has none, use the one from the Python
-  # package. It lacks the compiler's headers.
-  if [[ -z ${LIBCLANG_PATH:-} ]] && ! ldconfig -p | grep 'libclang[-.0-9]*\.so' >/dev/null; then
-    if [[ ! -d $output/libclang ]]; then
-      "${PYTHON:-python3}" -m pip install --quiet --root-user-action=ignore --no-deps \
-        --target "$output/libclang" --requirement "$root/bench/peers/requirements.txt"
-    fi
-    export LIBCLANG_PATH=$output/libclang/clang/native
-    headers=$(cc -print-file-name=include)
-    export BINDGEN_EXTRA_CLANG_ARGS="-isystem $headers"
-  fi
-fi
-
 CARGO_TARGET_DIR=$output "${CARGO:-cargo}" build --release --locked \
   --manifest-path "$root/bench/peers/Cargo.toml" --features "$features" ||
   echo "build.sh: the stores in Rust could not be built" >&2

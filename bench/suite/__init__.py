@@ -5,9 +5,25 @@ A module in `PARTS` has two functions. `cases(context)` lists the cases that are
 name. A module that compares cairnlog with other stores lists them in `PEERS`.
 """
 
-from . import appends, behind, celery, jobs, languages, processes, states, streams, tasks
+from . import (
+    appends,
+    behind,
+    celery,
+    costs,
+    flushes,
+    jobs,
+    languages,
+    processes,
+    states,
+    streams,
+    tasks,
+    wear,
+)
 
 PARTS = {
+    "flushes": flushes,
+    "costs": costs,
+    "wear": wear,
     "appends": appends,
     "jobs": jobs,
     "tasks": tasks,

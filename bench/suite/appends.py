@@ -67,7 +67,6 @@ PEERS = {
     Peer("rocketmq", "RocketMQ 5.3.3", "Java"): ASYNC + WAITERS + INFLIGHT,
     peers.CHRONICLE: ASYNC + WAITERS[:1],
     Peer("raft-engine", "raft-engine 0.4.2", "Rust"): ASYNC + WAITERS + BURSTS,
-    Peer("rocksdb", "RocksDB 11.8.1", "Rust"): ASYNC + WAITERS,
     Peer("okaywal", "okaywal 0.3.1", "Rust"): WAITERS + BURSTS,
     Peer("walrus", "walrus-rust 0.2.0", "Rust"): ASYNC + WAITERS,
     Peer("fjall", "fjall 3.1.13", "Rust"): ASYNC + WAITERS,

@@ -12,7 +12,7 @@ Spread = dict[str, float]
 # The latencies in every row of appends.
 LATENCIES = ["p50_ns", "p99_ns", "p999_ns", "p9999_ns", "max_ns"]
 # The units in which a lower value is better.
-COSTS = ("us", "ns", "bytes", "wake-ups/s")
+COSTS = ("us", "ns", "bytes", "written bytes", "wake-ups/s")
 
 
 def spread(values: Sequence[float]) -> Spread:

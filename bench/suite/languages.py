@@ -54,11 +54,12 @@ def place_of_programs() -> pathlib.Path:
 
 
 @functools.cache
-def compiled(binaries: pathlib.Path, source: str) -> list[str]:
-    """Compiles a program in C or Java. Returns the command that runs it."""
+def compiled(binaries: pathlib.Path, source: str, *flags: str) -> list[str]:
+    """Compiles a program in C or Java. Returns the command that runs it. `source` is a name in
+    `bench/languages`, or an absolute path."""
     os.environ["CAIRNLOG_TARGET"] = str(binaries)
     compile_one = build_outputs.c_program if source.endswith(".c") else build_outputs.java_program
-    return compile_one(SOURCES / source, place_of_programs())
+    return compile_one(SOURCES / source, place_of_programs(), *flags)
 
 
 PROGRAMS: dict[str, Callable[[Context], list[str]]] = {

@@ -1,7 +1,7 @@
 """Other stores, which are measured with the same work as cairnlog and in the same rounds.
 
-`bench/peers/build.sh` builds or installs them. If a store is missing or fails, a remark in the
-report says so.
+`bench/peers/build.sh` builds or installs them, except for the system's libraries in C. If a store
+is missing or fails, a remark in the report says so.
 """
 
 from __future__ import annotations
@@ -32,9 +32,11 @@ class Peer:
     word: str
     # The name for people, with the version.
     name: str
-    language: Literal["Rust", "Java", "Python", "Python's standard library"]
+    language: Literal["C", "Rust", "Java", "Python", "Python's standard library"]
     # A program that must be installed.
     server: str = ""
+    # A library that must be installed, by its name for pkg-config.
+    library: str = ""
 
     def why_missing(self, context: Context) -> str | None:
         """The reason why this run cannot measure the store, or None if it can."""
@@ -42,6 +44,8 @@ class Peer:
             return "not chosen"
         if self.server and not shutil.which(self.server):
             return f"missing, because {self.server} is not installed"
+        if self.library and not pkg_config(self.library, "--modversion"):
+            return f"missing, because pkg-config does not find the library {self.library}"
         match self.language:
             case "Rust":
                 is_built = self.word in rust_words(rust_program(context))
@@ -55,6 +59,19 @@ class Peer:
 
 
 CHRONICLE = Peer("chronicle", "Chronicle Queue 5.27ea11", "Java")
+
+
+def pkg_config(library: str, *options: str) -> list[str]:
+    """The words that pkg-config prints. Empty if it or the library is not installed."""
+    if not shutil.which("pkg-config"):
+        return []
+    command = ["pkg-config", *options, library]
+    return subprocess.run(command, capture_output=True, text=True, check=False).stdout.split()
+
+
+def system_library(word: str, name: str, library: str) -> Peer:
+    """A store in C, in the version that the system has."""
+    return Peer(word, " ".join([name, *pkg_config(library, "--modversion")]), "C", library=library)
 
 
 def present(context: Context, peers: Iterable[Peer]) -> list[Peer]:
@@ -94,9 +111,10 @@ def case(peer: Peer, group: str, measure: Callable[[Context], Result]) -> Case:
         except subprocess.TimeoutExpired:
             return {"failure": f"did not end within {syncs.TIMEOUT_SECONDS} s"}
         except subprocess.CalledProcessError as error:
-            lines = error.stderr.strip().splitlines() or [str(error)]
+            errors = error.stderr or ""
+            lines = errors.strip().splitlines() or [str(error)]
             # Python prints the message after the stack, and the other languages before it.
-            return {"failure": lines[-1 if "Traceback" in error.stderr else 0]}
+            return {"failure": lines[-1 if "Traceback" in errors else 0]}
 
     return Case(case_name(peer, group), attempt, group)
 

@@ -5,10 +5,16 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from typing import Any
 
+from . import flushes
 from .cases import ROOT
 from .figures import LATENCIES, Row, Spread
 
-# The main table of this page chooses the rows of the first table here, and gives their limits.
+# The first three tables have the form of those in docs/performance.md.
+FLUSH_HEADER = ["Append, then flush", "Figure", "cairnlog", f"with `{flushes.SYNC_MODE}`"]
+FLUSH_HEADER += [peer.name for peer in flushes.PEERS]
+WEAR_HEADER = ["Work", "Written"]
+COST_HEADER = ["Messages", "Processor time of each", "Range", "Appends", "Closing"]
+# The main table of this page chooses the rows of the next table here, and gives their limits.
 PAGE = ROOT / "bench" / "README.md"
 MAIN_HEADER = ["Work", "cairnlog", "Range", "Fastest other store", "Speed / its speed"]
 MAIN_HEADER += ["Speed / floor", "Speed / growing floor", "What limits it"]
@@ -29,6 +35,8 @@ def scale(value: float, unit: str) -> tuple[float, str]:
     """The divisor that makes a value easy to read, and the word after the number."""
     if unit == "bytes":
         return 1 << 20, " MiB"
+    if unit == "written bytes":
+        return 1, " bytes"
     if unit == "bytes/s":
         return 1e9, " GB"
     if unit in ("us", "ns"):
@@ -66,6 +74,42 @@ def target_text(row: Row) -> str:
     ((kind, value),) = row["target"].items()
     limit = f"{value:g} of the floor" if kind.startswith("ratio") else amount(value, row["unit"])
     return f"{'<=' if kind == 'at_most' else '>='} {limit}, {'met' if row['met'] else 'missed'}"
+
+
+def rows_of(name: str, rows: list[Row]) -> list[Row]:
+    return [row for row in rows if row.get("table") == name]
+
+
+def median_cell(store: Row | None, figure: str, unit: str = "") -> str:
+    """The median of one figure of a store. Empty if the store was not measured."""
+    if store is None:
+        return ""
+    return amount(store[figure]["median"], unit) if figure in store else "not counted"
+
+
+def flush_lines(rows: list[Row]) -> Iterator[list[str]]:
+    """For each work, the rate, the p99 and the device's bytes, with a column for each store."""
+    for row in rows_of("flushes", rows):
+        measured = {peer["name"]: peer for peer in row["peers"]}
+        others = [row["floor"], *(measured.get(peer.name) for peer in flushes.PEERS)]
+        median, ends = reached(row["value"], "")
+        rates = [f"{median} ({ends})", *(median_cell(store, "value") for store in others)]
+        yield [row["title"], "messages a second", *rates]
+        stores = [row, *others]
+        yield ["", "p99", *(median_cell(store, "p99_us", "us") for store in stores)]
+        yield ["", "bytes to the device", *(median_cell(store, "device_bytes") for store in stores)]
+
+
+def wear_lines(rows: list[Row]) -> Iterator[list[str]]:
+    for row in rows_of("wear", rows):
+        yield [row["title"], median_cell(row, "value", row["unit"])]
+
+
+def cost_lines(rows: list[Row]) -> Iterator[list[str]]:
+    for row in rows_of("costs", rows):
+        rate = median_cell(row, "messages_per_second", "messages/s")
+        closing = median_cell(row, "closing_us", "us")
+        yield [row["title"], *reached(row["value"], row["unit"]), rate, closing]
 
 
 def limits() -> dict[str, str]:
@@ -144,6 +188,9 @@ def markdown(machine: dict[str, Any], rows: list[Row], remarks: list[str]) -> st
     pinned = "not pinned" if processor is None else f"pinned to processor {processor}"
     lines = [f"{text} Single threads are {pinned}. Ratios have their quartiles in brackets."]
     tables = [
+        (FLUSH_HEADER, flush_lines),
+        (WEAR_HEADER, wear_lines),
+        (COST_HEADER, cost_lines),
         (MAIN_HEADER, main_lines),
         (AGAINST_HEADER, against_lines),
         (ALL_HEADER, all_lines),

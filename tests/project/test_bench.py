@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import dataclasses
 import itertools
 import json
 import os
@@ -12,12 +13,13 @@ from pathlib import Path
 
 import pytest
 
+import cairnlog
 from harness.build_outputs import CHECKOUT, built
 
 sys.path.insert(0, str(CHECKOUT / "bench"))
 
 import counts
-from suite import cases, figures, jobs, peers, report, syncs
+from suite import cases, device, figures, flushes, jobs, loads, peers, report, syncs, wear
 
 # Replaces the program that runs other stores. One store syncs, one only says so, and one fails and
 # leaves a file behind.
@@ -40,12 +42,16 @@ print(json.dumps(times | rate))
 """
 
 
+def smoke_context(directory: Path, *peer_words: str) -> cases.Context:
+    return cases.Context(*[directory] * 4, frozenset(peer_words), "smoke", 1, 0.1, None, None)
+
+
 def run(directory: Path, *words: str | Path) -> tuple[dict, str]:
     """Runs the benchmarks. Returns the report as JSON and as text."""
     output = directory / "out" / "bench.json"
     command = [sys.executable, CHECKOUT / "bench" / "run.py", "--smoke", "--output", output]
     command += ["--directory", directory / "stores", "--peers", directory / "peers", *words]
-    command += ["--binaries", built("cairnlog-bench").parent]
+    command += ["--binaries", built("cairnlog").parent]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
     assert output.with_suffix(".md").read_text() == done.stdout
@@ -72,7 +78,8 @@ def test_every_case_ends_in_a_row(tmp_path: Path) -> None:
     for name, row in rows.items():
         others = [*row["peers"], *filter(None, [row["floor"]])]
         for spread in (row["value"], *(one[part] for one in others for part in ("value", "speed"))):
-            assert 0 < spread["min"] <= spread["median"] <= spread["max"], row
+            assert 0 <= spread["min"] <= spread["median"] <= spread["max"], row
+            assert spread["min"] > 0 or row.get("title") == wear.IDLE, row
         assert (row["target"] is None) == (row["met"] is None), row
         assert f"| {name} |" in text and all(f"{one['name']} |" in text for one in others)
     work = "durable appends, 1 thread"
@@ -83,7 +90,7 @@ def test_every_case_ends_in_a_row(tmp_path: Path) -> None:
     # The report names the stores that have no results.
     assert f"walrus-rust 0.2.0: {work}: walrus does not feel like it" in made["remarks"]
     missing = " ".join(remark for remark in made["remarks"] if remark.startswith("Missing"))
-    for name in ("RocketMQ 5.3.3", "RocksDB", "huey", "honker", "Redis stream", "LMDB"):
+    for name in ("RocketMQ 5.3.3", "huey", "honker", "Redis stream", "LMDB"):
         assert name in missing
     assert all(remark in text for remark in made["remarks"])
     # With one thread, each synced append needs its own sync. With 512 in flight, several share one.
@@ -97,6 +104,81 @@ def test_every_case_ends_in_a_row(tmp_path: Path) -> None:
         assert counted == [None] * 4
     else:
         assert counted[0] >= 1 > counted[1] > 0 and counted[2:] == [1, 0]
+
+
+def work_in_tables(text: str) -> list[list[str]]:
+    """The first column of each table in Markdown."""
+    tables = [block for block in text.split("\n\n") if block.startswith("|")]
+    return [[line.split("|")[1].strip() for line in table.splitlines()] for table in tables]
+
+
+@pytest.mark.part("bench-smoke")
+def test_the_report_begins_with_append_and_flush(tmp_path: Path) -> None:
+    made, text = run(tmp_path, "--only", "wear", "costs", "flushes")
+    is_counted = device.is_counted(tmp_path)
+    assert is_counted != ("has no block device" in text)
+    *tables, _all_rows = work_in_tables(text)
+    published = work_in_tables((CHECKOUT / "docs" / "performance.md").read_text())
+    assert tables[0] == published[0]
+    assert len(tables) == (3 if is_counted else 2)
+    assert all(table in published for table in tables)
+
+    installed = [
+        peer.name
+        for peer in flushes.PEERS
+        if not peer.library or peers.pkg_config(peer.library, "--modversion")
+    ]
+    for row in report.rows_of("flushes", made["rows"]):
+        assert [peer["name"] for peer in row["peers"]] == installed, made["remarks"]
+    for row, language in zip(made["rows"], ("C", "Python", "Java"), strict=False):
+        assert row["name"] == f"append and flush, 100 bytes, {language}"
+        for store in (row, row["floor"], *row["peers"]):
+            assert store["p99_us"]["min"] > 0
+            # Each flush writes at least a sector. Other programs can only add to the count.
+            assert not is_counted or store["device_bytes"]["min"] >= device.SECTOR_BYTES, store
+    for row in report.rows_of("wear", made["rows"]):
+        assert row["title"] == wear.IDLE or row["value"]["min"] >= wear.TRICKLE.size, row
+    for row in report.rows_of("costs", made["rows"]):
+        assert row["value"]["min"] > 0 and row["closing_us"]["min"] > 0
+
+
+@pytest.mark.part("bench-smoke")
+def test_a_load_appends_the_messages_that_it_names(tmp_path: Path) -> None:
+    context = dataclasses.replace(smoke_context(tmp_path), binaries=built("cairnlog").parent)
+    load = loads.Load(
+        200, threads=2, topics=3, has_key=True, has_tag_and_property=True, max_messages=6
+    )
+    with loads.ready(loads.in_c(context), str(tmp_path / "store"), load) as running:
+        assert running.finish()["messages"] == 12
+    with cairnlog.Store.open_reader(tmp_path / "store") as store:
+        messages = list(store.scan())
+        assert sum(len(message.body) for message in messages[:-12]) == 32_000_000
+        measured = messages[-12:]
+        assert sorted(message.topic for message in measured) == sorted(["t0", "t1", "t2"] * 4)
+        assert len({message.keys[0] for message in measured}) == 12
+        for message in measured:
+            assert len(message.body) == 200
+            assert message.tag == "paid"
+            assert message.properties["region"] == "north"
+
+
+def test_the_report_names_a_missing_library_and_a_missing_device(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("PKG_CONFIG_LIBDIR", str(tmp_path))
+    monkeypatch.delenv("PKG_CONFIG_PATH", raising=False)
+    monkeypatch.setattr(device, "counters", lambda _: tmp_path / "missing")
+    context = smoke_context(tmp_path, "rocksdb", "file")
+    result = {"messages_per_second": 5000, "p99_us": 300, "device_bytes": 0}
+    results = {case.name: [result] for case in flushes.cases(context)}
+    rates, p99, written, *_ = report.flush_lines(flushes.rows(context, results))
+    assert rates[2:] == ["5,000 (5,000 to 5,000)", "5,000", "", "", "5,000"]
+    assert p99[2:] == ["300 us", "300 us", "", "", "300 us"]
+    assert written[2:] == ["not counted", "not counted", "", "", "not counted"]
+    remark = peers.remarks(context, flushes.PEERS, results)[-1]
+    assert remark.startswith("Missing, because pkg-config does not find the library rocksdb")
+    assert "has no block device" in device.remarks(tmp_path)[0]
+    assert wear.cases(context) == []
 
 
 @pytest.mark.part("bench-smoke")
@@ -153,7 +235,7 @@ def test_job_queues_are_compared_with_those_that_survive_the_same(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(peers.Peer, "why_missing", lambda *_: None)
-    context = cases.Context(*[tmp_path] * 4, frozenset(), "smoke", 1, 0.1, None, None)
+    context = smoke_context(tmp_path)
     result = {figure: 1.0 for _, _, figure in jobs.FIGURES}
     rows = jobs.rows(context, {case.name: [result] for case in jobs.cases(context)})
     for row in rows:

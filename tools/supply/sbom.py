@@ -42,7 +42,6 @@ TARGETS = tuple(
 )
 REQUIREMENTS = (
     "python/requirements-dev.txt",
-    "bench/peers/requirements.txt",
     "bench/peers/requirements-python.txt",
     "tools/supply/requirements.txt",
     "tools/supply/requirements-browser.txt",

@@ -6,8 +6,6 @@ mod okaywal;
 mod raft_engine;
 #[cfg(feature = "rocketmq")]
 mod rocketmq;
-#[cfg(feature = "rocksdb")]
-mod rocksdb;
 #[cfg(feature = "walrus")]
 mod walrus;
 
@@ -39,8 +37,6 @@ pub(crate) trait Writer {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub(crate) enum Name {
     RaftEngine,
-    #[cfg(feature = "rocksdb")]
-    Rocksdb,
     Okaywal,
     #[cfg(feature = "walrus")]
     Walrus,
@@ -55,8 +51,6 @@ impl Name {
     pub(crate) const fn describe(self) -> (&'static str, &'static str) {
         match self {
             Self::RaftEngine => ("raft-engine", "0.4.2"),
-            #[cfg(feature = "rocksdb")]
-            Self::Rocksdb => ("RocksDB", "11.8.1"),
             Self::Okaywal => ("okaywal", "0.3.1"),
             #[cfg(feature = "walrus")]
             Self::Walrus => ("walrus-rust", "0.2.0"),
@@ -72,8 +66,6 @@ impl Name {
 pub(crate) fn open(name: Name, directory: &Path, mode: Mode) -> Result<Box<dyn Peer>> {
     match name {
         Name::RaftEngine => raft_engine::open(directory, mode),
-        #[cfg(feature = "rocksdb")]
-        Name::Rocksdb => rocksdb::open(directory, mode),
         Name::Okaywal => okaywal::open(directory, mode),
         #[cfg(feature = "walrus")]
         Name::Walrus => walrus::open(directory, mode),
