@@ -33,6 +33,7 @@ PRESET_STORES = [kept for kept, manifest in CONTENTS.items() if manifest.get("ki
 STEERED_STORES = [kept for kept, manifest in CONTENTS.items() if manifest.get("kind") == "steered"]
 BATCH_STORES = [kept for kept, manifest in CONTENTS.items() if manifest.get("kind") == "batches"]
 HISTORY_STORES = [kept for kept, manifest in CONTENTS.items() if manifest.get("kind") == "history"]
+WORKER_STORES = [kept for kept, manifest in CONTENTS.items() if manifest.get("kind") == "workers"]
 TASK_STORES = [kept for kept, manifest in CONTENTS.items() if "ids" in manifest]
 # A message must become visible within this time on a busy machine, in seconds.
 PATIENCE = 60
@@ -66,7 +67,7 @@ class Copy:
         logs = [str(directory / name) for name in self.manifest.get("log_directories", [])]
         if logs:
             self.options["commit_log_paths"] = ",".join(logs)
-        has_preset = kept in PRESET_STORES + STEERED_STORES + HISTORY_STORES
+        has_preset = kept in PRESET_STORES + STEERED_STORES + HISTORY_STORES + WORKER_STORES
         is_shared = self.options.get("shared") or has_preset
         if is_shared and self.manifest["closed"] == "killed":
             # The leader has left its socket, which an archive cannot hold.
@@ -208,7 +209,7 @@ def go_on(store: Store, manifest: dict[str, Any]) -> None:
 
 def test_there_are_stores_of_each_format() -> None:
     tested = STORES + JOB_STORES + PRESET_STORES + STEERED_STORES + TASK_STORES
-    tested += BATCH_STORES + HISTORY_STORES
+    tested += BATCH_STORES + HISTORY_STORES + WORKER_STORES
     counts = Counter(path.parent.name for path in tested)
     assert counts == {
         "format-1": 7,
@@ -217,6 +218,7 @@ def test_there_are_stores_of_each_format() -> None:
         "format-4": 14,
         "format-4-72ff93a": 16,
         "format-4-a4c7c0d": 20,
+        "format-4-9a6c58a": 25,
     }
 
 
@@ -248,6 +250,9 @@ def test_a_store_opens_whole_and_goes_on(copy: Copy) -> None:
             ends[queue] = max(ends[queue], told["queue_offset"] + told.get("message_count", 1))
         appended = store.append("orders", b"one more", queue_id=2, keys=["more"])
         assert appended.queue_offset == ends["orders", 2]
+        for emptied in manifest.get("emptied_queues", []):
+            placed = store.append(emptied["topic"], b"one more", queue_id=emptied["queue_id"])
+            assert placed.queue_offset == emptied["end"]
     copy.verify()
     with copy.open() as store:
         assert store.recovery_report.clean_stop
@@ -377,6 +382,21 @@ def test_jobs_continue_after_a_replaced_group_a_restore_and_a_reboot(
     for step, minutes in (("waiting", 1), ("due", 5 * 24 * 60)):
         environment = moment(copy, moment_library, minutes, where)
         run_check([FIXTURES / "check_history.py", step], environment)
+        copy.verify(environment)
+
+
+@pytest.mark.parametrize("where", ["same-boot", "next-boot", "copy"])
+@pytest.mark.parametrize("kept", WORKER_STORES, ids=name_of)
+def test_results_snoozes_and_limits_for_keys_continue(
+    kept: Path, where: str, moment_library: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    copy = Copy(kept, tmp_path)
+    monkeypatch.chdir(tmp_path)
+    if where != "copy":
+        copy.pass_for_the_original()
+    for step, minutes in (("waiting", 1), ("due", 2 * 24 * 60)):
+        environment = moment(copy, moment_library, minutes, where)
+        run_check([FIXTURES / "check_workers.py", step], environment)
         copy.verify(environment)
 
 
