@@ -29,6 +29,8 @@ from choice import Choice, Sources
 from definitions import code
 
 EXAMPLES = "python/examples/*.py"
+# These programs need other processes.
+ONLY_CHECKED = ("python/examples/mailer/*.py", "python/examples/webhooks/*.py")
 # The number of test functions for which another pytest is started.
 TESTS_PER_PROCESS = 60
 # A parameter that was added breaks no program, and private names are not for programs.
@@ -59,8 +61,8 @@ def jobs(releases: Sequence[Release], is_full: bool) -> Iterator[tuple[Release, 
         if not (is_full or release.is_newest):
             continue
         yield release, partial(signatures, release)
-        if mailer := files(release.tree, "python/examples/mailer/*.py"):
-            yield release, partial(types, release, mailer)
+        if programs := files(release.tree, *ONLY_CHECKED):
+            yield release, partial(types, release, programs)
     if is_full:
         yield from example_jobs(releases)
         for release in releases:
@@ -130,7 +132,7 @@ def types(release: Release, programs: list[Path]) -> Iterator[Outcome]:
     """Checks the calls of programs that cannot run alone."""
     environment = {"MYPYPATH": ROOT / "python", "MYPY_CACHE_DIR": release.work / "mypy-programs"}
     check: list[Word] = [PYTHON, "-m", "mypy", "--check-untyped-defs", "--follow-imports=silent"]
-    yield outcome("python/examples/mailer", run([*check, *programs], release.work, environment))
+    yield outcome("python/examples", run([*check, *programs], release.work, environment))
 
 
 def pytest(release: Release, settings: str, tests: list[str], name: str) -> Iterator[Outcome]:

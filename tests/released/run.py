@@ -32,6 +32,7 @@ To add a release:
 3. If a test of the release before it has no successor, copy it into the tests of this checkout.
    Then delete the differences that only the tests of that release need.
 4. Add its stores (../fixtures/README.md), and name its commit in ../mixed/versions.py.
+5. Name its protocols in ../mixed/test_later_format.py and in docs/internals/architecture.md.
 """
 
 from __future__ import annotations
@@ -54,7 +55,8 @@ from checkout import BUILT, CORES, WORK, Job, Outcome, Release, leave_out, run
 
 # The newest is first, so that of several equal examples the newest one runs.
 RELEASES = (
-    Release("a4c7c0dcb02de46feee14703409f7160a3a7ce2c", is_newest=True),
+    Release("9a6c58a7be57d157ca4e6060788d92f3b9ca3918", is_newest=True),
+    Release("a4c7c0dcb02de46feee14703409f7160a3a7ce2c"),
     Release("72ff93a9466e68de3e6991d25520be75f4f3076c"),
     Release("6d55f12f741a6c84f1d9d1962ab63248365b25c5"),
     Release("1bf42829d7fba0eb6a7cb89c35fedd2b09d7873a"),
