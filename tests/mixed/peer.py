@@ -73,10 +73,13 @@ class Peer:
     def continue_group(self, old: str, new: str, topic: str) -> None:
         self.store.consumer(new, topic, continues=old, prefetch=0).close()
 
-    def take(self, topic: str) -> tuple[str, int]:
-        """Starts a job of the group with the topic's name. Returns its id and failed attempts."""
+    def take(self, topic: str, **options: Any) -> tuple[str, int]:
+        """Starts a job of the group with the topic's name. Returns its id and failed attempts.
+
+        The first call for a topic opens its consumer, with these options.
+        """
         if topic not in self.consumers:
-            self.consumers[topic] = self.store.consumer(topic, topic, prefetch=0)
+            self.consumers[topic] = self.store.consumer(topic, topic, prefetch=0, **options)
         (delivery,) = self.consumers[topic].poll(1, PATIENCE_SECONDS)
         self.running[delivery.id] = delivery
         return delivery.id, delivery.reconsume_times

@@ -246,45 +246,86 @@ def test_a_group_replaces_another_in_the_other_version(
     assert client.run_ready("mailers", "mails", 2) == ["ready", "retry"]
 
 
-def test_an_append_is_conditional_only_under_a_new_leader(peers: Peers) -> None:
-    old, new = pair(peers, OTHER["new"])
+@each_leader
+def test_a_conditional_append_sees_the_other_version(peers: Peers, first: str) -> None:
+    leader, client = pair(peers, first)
+    leader.append_at("events", "first", 0)
+    with pytest.raises(CallError, match=r"^CONFLICT"):
+        client.append_at("events", "late", 0)
+    client.append_at("events", "second", 1)
+    assert leader.bodies("events") == ["first", "second"]
+
+
+@each_leader
+def test_jobs_of_the_other_version_are_selected_by_key(peers: Peers, first: str) -> None:
+    leader, client = pair(peers, first)
+    for key in ("ada", "bob"):
+        leader.append("mails", key, keys=[key], delay=HOUR)
+    client.with_key("delete_jobs", "mails", "ada")
+    assert leader.scheduled("mails") == ["bob"]
+
+
+@each_leader
+def test_a_group_continues_another_in_the_other_version(peers: Peers, first: str) -> None:
+    leader, client = pair(peers, first)
+    for body, how in (("finished", "acknowledge"), ("retry", "retry_later")):
+        leader.append("mails", body)
+        assert leader.run_ready("north", "mails", 1, how) == [body]
+    leader.append("mails", "ready")
+    client.continue_group("north", "south", "mails")
+
+    leader, client = client, fail_over(peers, leader, client, "kill")
+    for group in ("south", "north"):
+        assert leader.run_ready(group, "mails", 2) == ["ready", "retry"]
+
+
+@each_leader
+@each_ending
+def test_a_result_and_a_snooze_count_in_the_other_version(
+    peers: Peers, first: str, ending: str
+) -> None:
+    leader, client = pair(peers, first)
+    finished = append(leader, "results", "job")
+    assert client.take("results") == (finished, 0)
+    assert client.end(finished, "acknowledge", result=b"sent")
+    snoozed = append(leader, "snoozed", "job")
+    assert client.take("snoozed") == (snoozed, 0)
+    assert client.end(snoozed, "snooze", delay=1)
+
+    leader, client = client, fail_over(peers, leader, client, ending)
+    for process in (leader, client):
+        assert process.result("results", finished) == b"sent"
+    assert client.take("snoozed") == (snoozed, 0)
+
+
+@each_leader
+def test_both_versions_share_the_limit_of_a_key(peers: Peers, first: str) -> None:
+    leader, client = pair(peers, first)
+    running = append(leader, "hooks", "running", keys=["ada"], queue_id=0)
+    waiting = append(leader, "hooks", "waiting", keys=["ada"], queue_id=0)
+    passing = append(leader, "hooks", "passing", keys=["bob"], queue_id=0)
+    assert leader.take("hooks", key_max_in_flight=1) == (running, 0)
+    assert client.take("hooks", key_max_in_flight=1) == (passing, 0)
+    assert leader.end(running, "acknowledge")
+    assert client.take("hooks") == (waiting, 0)
+
+
+def test_later_calls_fail_while_the_leader_lacks_them(peers: Peers) -> None:
+    old = peers.open("0.2.0", **QUEUE)
+    new = peers.open("new")
+    old.append("mails", "ada", keys=["ada"], delay=HOUR)
     with pytest.raises(CallError, match=r"^UNSUPPORTED"):
         new.append_at("events", "refused", 0)
-    old = fail_over(peers, old, new, "close")
-    old.append("events", "first")
-    with pytest.raises(CallError, match=r"^CONFLICT"):
-        new.append_at("events", "late", 0)
-    new.append_at("events", "second", 1)
-    assert old.bodies("events") == ["first", "second"]
-
-
-def test_jobs_are_selected_by_key_only_under_a_new_leader(peers: Peers) -> None:
-    old, new = pair(peers, OTHER["new"])
-    for key in ("ada", "bob"):
-        old.append("mails", key, keys=[key], delay=HOUR)
+    with pytest.raises(CallError, match=r"^UNSUPPORTED"):
+        new.continue_group("north", "south", "mails")
     for call in ("job_page", "retry_jobs", "delete_jobs"):
         with pytest.raises(CallError, match=r"^UNSUPPORTED"):
             new.with_key(call, "mails", "ada")
-    assert old.scheduled("mails") == ["ada", "bob"]
-    old = fail_over(peers, old, new, "close")
-    new.with_key("delete_jobs", "mails", "ada")
-    assert old.scheduled("mails") == ["bob"]
-
-
-def test_a_group_continues_another_only_under_a_new_leader(peers: Peers) -> None:
-    old, new = pair(peers, OTHER["new"])
-    for body, how in (("finished", "acknowledge"), ("retry", "retry_later")):
-        old.append("mails", body)
-        assert old.run_ready("north", "mails", 1, how) == [body]
-    old.append("mails", "ready")
-    with pytest.raises(CallError, match=r"^UNSUPPORTED"):
-        new.continue_group("north", "south", "mails")
+    assert old.scheduled("mails") == ["ada"]
 
     old = fail_over(peers, old, new, "close")
-    new.continue_group("north", "south", "mails")
-    fail_over(peers, new, old, "kill")
-    for group in ("south", "north"):
-        assert old.run_ready(group, "mails", 2) == ["ready", "retry"]
+    new.append_at("events", "first", 0)
+    assert old.bodies("events") == ["first"]
 
 
 @each_leader
@@ -301,7 +342,7 @@ def test_a_series_continues_after_a_run_that_the_other_version_skips(
     assert client.next_run("reports")[1] == pytest.approx(due + HOUR, abs=0.001)
 
 
-def cancel_running_job(worker: Process, operator: Process, call: str, is_told: bool) -> None:
+def cancel_running_job(worker: Process, operator: Process, call: str) -> None:
     topic = worker.version
     job = append(operator, topic, "job")
     assert worker.take(topic) == (job, 0)
@@ -313,7 +354,7 @@ def cancel_running_job(worker: Process, operator: Process, call: str, is_told: b
         assert operator.cancel(topic, job, ready=True) == 0
     else:
         operator.purge_topic(topic)
-    until(lambda: worker.is_cancelled(job) == is_told, f"cancelled is {is_told}")
+    until(lambda: worker.is_cancelled(job), "the worker is told")
     worker.end(job, "acknowledge")
     state = "cancelled" if call == "cancel_job" else "finished"
     until(lambda: operator.job_state(topic, job) == state, f"the job is {state}")
@@ -322,11 +363,9 @@ def cancel_running_job(worker: Process, operator: Process, call: str, is_told: b
 @each_leader
 @pytest.mark.parametrize("call", ["cancel_job", "cancel", "purge_topic"])
 def test_a_running_job_learns_that_it_is_cancelled(peers: Peers, first: str, call: str) -> None:
-    """If the worker or the leader is of the release, only `cancel_job` tells the worker."""
     leader, client = pair(peers, first)
     for worker, operator in ((leader, client), (client, leader)):
-        is_all_new = worker.version == leader.version == "new"
-        cancel_running_job(worker, operator, call, is_told=call == "cancel_job" or is_all_new)
+        cancel_running_job(worker, operator, call)
 
 
 def has_worked(ledger: Ledger, since: int, names: set[str]) -> bool:

@@ -22,8 +22,9 @@ from harness.systems import shared_library
 
 COMMITS = {
     # The last release.
-    "old": "a4c7c0dcb02de46feee14703409f7160a3a7ce2c",
+    "old": "9a6c58a7be57d157ca4e6060788d92f3b9ca3918",
     # The last release that reads no format number, and that reads all retry queues of a cluster.
+    # It is also the leader that lacks the calls of later protocols.
     "0.2.0": "72ff93a9466e68de3e6991d25520be75f4f3076c",
 }
 KEPT = CHECKOUT / "target" / "mixed-versions"
