@@ -265,9 +265,33 @@ pub(crate) struct MessageParts<'a> {
     lists: Option<Box<Lists<'a>>>,
 }
 
+#[derive(Default)]
 struct Lists<'a> {
-    keys: Vec<&'a str>,
-    properties: Vec<(&'a str, &'a str)>,
+    keys: ShortList<&'a str>,
+    properties: ShortList<(&'a str, &'a str)>,
+}
+
+/// A list that allocates no memory for a few items.
+#[derive(Default)]
+struct ShortList<T> {
+    count: usize,
+    few: [T; 4],
+    many: Vec<T>,
+}
+
+impl<T: Copy + Default> ShortList<T> {
+    /// Sets the number of items, and returns them to be filled.
+    fn resize(&mut self, count: usize) -> &mut [T] {
+        self.count = count;
+        self.few.get_mut(..count).unwrap_or_else(|| {
+            self.many.resize(count, T::default());
+            &mut self.many
+        })
+    }
+
+    fn items(&self) -> &[T] {
+        self.few.get(..self.count).unwrap_or(&self.many)
+    }
 }
 
 impl<'a> MessageParts<'a> {
@@ -315,20 +339,19 @@ impl<'a> MessageParts<'a> {
         let pairs = unsafe {
             array::<cairn_property>(source.properties, source.property_count, "message.properties")
         }?;
-        let keys = keys
-            .iter()
+        let mut lists = Box::<Lists<'a>>::default();
+        for (item, key) in lists.keys.resize(keys.len()).iter_mut().zip(keys) {
             // SAFETY: the caller guarantees that each key is readable for its length.
-            .map(|key| unsafe { key.text("a key", ILLEGAL) })
-            .collect::<Result<_>>()?;
-        let mut properties = Vec::with_capacity(pairs.len());
-        for pair in pairs {
+            *item = unsafe { key.text("a key", ILLEGAL) }?;
+        }
+        for (item, pair) in lists.properties.resize(pairs.len()).iter_mut().zip(pairs) {
             // SAFETY: the caller guarantees that this is readable for its length.
             let name = unsafe { pair.name.text("a property's name", ILLEGAL) }?;
             // SAFETY: the caller guarantees that this is readable for its length.
             let value = unsafe { pair.value.text("a property's value", ILLEGAL) }?;
-            properties.push((name, value));
+            *item = (name, value);
         }
-        Ok(Box::new(Lists { keys, properties }))
+        Ok(lists)
     }
 
     /// Calls `take` with the engine's message, which borrows from these parts and from the caller's
@@ -388,7 +411,7 @@ impl<'a> MessageParts<'a> {
             };
         let born_host = source.born_host.socket_address("message.born_host")?;
         let (keys, properties): (&[_], &[_]) = match &self.lists {
-            Some(lists) => (&lists.keys, &lists.properties),
+            Some(lists) => (lists.keys.items(), lists.properties.items()),
             None => (&[], &[]),
         };
         take(&Message {
@@ -458,4 +481,20 @@ pub unsafe extern "C" fn cairn_append_result_message_id(
         // SAFETY: the caller guarantees that this is null or writable for `capacity` bytes.
         unsafe { crate::text::write_text(&id, out_text, capacity) }
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::ShortList;
+
+    #[test]
+    fn a_short_list_takes_any_number_of_items() {
+        for count in 0..10 {
+            let items: Vec<usize> = (1..=count).collect();
+            let mut list = ShortList::default();
+            list.resize(count).copy_from_slice(&items);
+            assert_eq!(list.items(), items);
+            assert_eq!(list.many.capacity() > 0, count > 4);
+        }
+    }
 }

@@ -89,6 +89,11 @@ impl cairn_str {
     pub(crate) unsafe fn text<'a>(self, name: &str, illegal: Status) -> Result<&'a str> {
         // SAFETY: the caller gives the same guarantee.
         let bytes = unsafe { self.bytes(name) }?;
+        // For a short text, this check takes a fraction of the time of the general one.
+        if bytes.is_ascii() {
+            // SAFETY: ASCII is UTF-8.
+            return Ok(unsafe { std::str::from_utf8_unchecked(bytes) });
+        }
         std::str::from_utf8(bytes).map_err(|error| {
             Error::new(illegal, format!("{name} is no UTF-8")).at_offset(error.valid_up_to() as u64)
         })

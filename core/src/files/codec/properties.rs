@@ -401,8 +401,8 @@ fn has(text: &str, byte: u8) -> bool {
 }
 
 #[inline(always)]
-fn has_either(text: &str, bytes: [u8; 2]) -> bool {
-    text.bytes().any(|byte| bytes.contains(&byte))
+fn has_either(text: &str, [one, other]: [u8; 2]) -> bool {
+    has(text, one) || has(text, other)
 }
 
 /// The first position of a byte. Most names and values are so short that a search with vectors
