@@ -74,14 +74,19 @@ impl<'a> At<'a> {
     /// Opens a file of a store. Fails for anything else: does not follow a symbolic link, and does
     /// not wait for a writer if the path is a pipe.
     pub(super) fn open_file(self, flags: OFlags) -> io::Result<File> {
+        self.open_file_and_look(flags).map(|(file, _)| file)
+    }
+
+    /// Opens a file of a store as [`At::open_file`] does, and also returns its metadata.
+    pub(super) fn open_file_and_look(self, flags: OFlags) -> io::Result<(File, Stat)> {
         let foreign = |found: Stat| {
             let kind = FileType::from_raw_mode(found.st_mode);
             (!kind.is_file()).then(|| ForeignEntry::of(self.name(), kind).into())
         };
         let opened = self.open(flags | OFlags::NOFOLLOW | OFlags::NONBLOCK);
-        let opened = opened.and_then(|file| match foreign(fstat(&file)?) {
-            Some(error) => Err(error),
-            None => Ok(file),
+        let opened = opened.and_then(|file| {
+            let found = fstat(&file)?;
+            foreign(found).map_or(Ok((file, found)), Err)
         });
         // For links, pipes and sockets, the system's own error says little.
         opened.map_err(|error| self.look().ok().and_then(foreign).unwrap_or(error))

@@ -192,8 +192,8 @@ impl<T: Locate> Disk for T {
         let path_at = self.path_at(path);
         let at = path_at.at()?;
         let flags = if access == Access::Read { OFlags::RDONLY } else { OFlags::RDWR };
-        let file = at.open_file(flags)?;
-        if access == Access::Write && fstat(&file)?.st_nlink > 1 {
+        let (file, found) = at.open_file_and_look(flags)?;
+        if access == Access::Write && found.st_nlink > 1 {
             return path_at.file(at.unshare(&file)?);
         }
         path_at.file(file)
@@ -212,8 +212,8 @@ impl<T: Locate> Disk for T {
     fn unshare(&self, path: &Path) -> io::Result<bool> {
         let path_at = self.path_at(path);
         let at = path_at.at()?;
-        let file = at.open_file(OFlags::RDWR)?;
-        let is_shared = fstat(&file)?.st_nlink > 1;
+        let (file, found) = at.open_file_and_look(OFlags::RDWR)?;
+        let is_shared = found.st_nlink > 1;
         if is_shared {
             at.unshare(&file)?;
         }

@@ -187,6 +187,9 @@ fn look_at(opened: BorrowedFd<'_>, length: bool) -> io::Result<((u64, u64), u64)
 /// meanwhile. Otherwise the descriptor could get one of them, and whatever a library prints would
 /// go to the file.
 pub(crate) fn avoiding_stdio<T>(open: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
+    if are_standard_streams_open() {
+        return open();
+    }
     // SAFETY: the call only reads flags. For a closed descriptor it returns an error.
     let is_closed = |number| unsafe { libc::fcntl(number, libc::F_GETFD) } == -1;
     let mut busy = Vec::new();
@@ -194,4 +197,13 @@ pub(crate) fn avoiding_stdio<T>(open: impl FnOnce() -> io::Result<T>) -> io::Res
         busy.extend(openat(CWD, "/", Os::UNUSABLE | OFlags::CLOEXEC, Mode::empty()));
     }
     open()
+}
+
+/// Asks for all standard streams with one system call. False if the answer is not certain.
+fn are_standard_streams_open() -> bool {
+    // Without an event, macOS would not look at the descriptor.
+    let mut streams = [0, 1, 2].map(|fd| libc::pollfd { fd, events: libc::POLLIN, revents: 0 });
+    // SAFETY: the array has three entries. The call does not wait, and reads from no stream.
+    let ready = unsafe { libc::poll(streams.as_mut_ptr(), 3, 0) };
+    ready >= 0 && streams.iter().all(|stream| stream.revents & libc::POLLNVAL == 0)
 }
