@@ -114,9 +114,10 @@ impl Dispatching {
     pub(crate) fn shutdown(&self, end: u64) -> Result<()> {
         let dispatched = self.reput.shutdown(end);
         self.flush.stop_and_join();
+        let written = self.index().map_or(Ok(()), |index| index.write_pending());
         let forced = self.flusher.index.as_ref().map(|index| index.force()).transpose();
         let flushed = forced.and_then(|_| self.flusher.flush());
-        dispatched.and(flushed)?;
+        dispatched.and(flushed).and(written)?;
         // A sync may have failed earlier, on another thread.
         self.flusher.queues.sync_failure().map_or(Ok(()), |error| Err(error.clone()))
     }

@@ -10,6 +10,7 @@ use super::impossible::log_of;
 use super::scene::{Scene, snapshot, wait_for_queues};
 use crate::backup::copy::copy_directories;
 use crate::indexes::consume_queue::MAX_SYNCED_ALONE;
+use crate::opening::Environment;
 use crate::{ConsumerOptions, Filter, FlushMode, Message, Store, Topics};
 
 /// Appends one message to each of these queues.
@@ -29,6 +30,72 @@ fn warnings(run: impl FnOnce()) -> usize {
     };
     on_warning(subscriber, run);
     count.load(Ordering::SeqCst)
+}
+
+/// A scene with more queues than open files, in which only the test syncs queues.
+fn scene_with_few_open_files() -> Scene {
+    let mut scene = Scene::new(FlushMode::Async);
+    scene.options.segment_size_bytes = 8 << 20;
+    scene.options.max_open_queue_files = 4;
+    scene.options.flush_consume_queue_interval_ms = 3_600_000;
+    scene
+}
+
+fn open_without_dispatcher(scene: &Scene) -> Store {
+    let environment = Environment { is_manual: true, ..scene.environment() };
+    Store::open_in(scene.path(), &scene.options, &environment).unwrap()
+}
+
+/// Appends so many messages to each of these queues, in turns.
+fn append_in_turns(store: &Store, queues: i32, each: i32) {
+    for number in 0..queues * each {
+        store.append(&Message { queue_id: number % queues, ..Message::new("t", b"x") }).unwrap();
+    }
+}
+
+#[test]
+fn a_dispatcher_that_is_behind_writes_many_units_at_once() {
+    let scene = scene_with_few_open_files();
+    let store = open_without_dispatcher(&scene);
+    fill(&store, 64);
+    // A round takes 256 units for each queue, and no more.
+    for (each, rounds) in [(256, 1), (257, 2)] {
+        append_in_turns(&store, 64, each);
+        scene.disk.forget_calls();
+        store.dispatch_all().unwrap();
+        assert_eq!(scene.disk.count(Call::WriteAt, "consumequeue"), 64 * rounds);
+        assert!(scene.disk.count(Call::Open, "consumequeue") < 64 * rounds);
+    }
+}
+
+#[test]
+fn a_round_continues_after_a_failed_write_and_equals_a_rebuild() {
+    let scene = scene_with_few_open_files();
+    let store = open_without_dispatcher(&scene);
+    append_in_turns(&store, 64, 200);
+    scene.disk.fail(Call::WriteAt, "consumequeue", Hits::Own(30), libc::ENOSPC);
+    store.dispatch_all().unwrap_err();
+    assert_eq!(store.dispatched_offset().get(), 0);
+    store.close().unwrap();
+
+    let queues = scene.path().join("consumequeue");
+    let written = snapshot(&queues);
+    fs::remove_dir_all(&queues).unwrap();
+    scene.disk.forget_calls();
+    scene.open().unwrap().close().unwrap();
+    assert_eq!(scene.disk.count(Call::WriteAt, "consumequeue"), 64);
+    assert!(snapshot(&queues) == written);
+}
+
+#[test]
+fn new_directories_count_towards_a_sync_of_the_file_system() {
+    let scene = scene_with_few_open_files();
+    scene.disk.sync_file_systems();
+    let store = open_without_dispatcher(&scene);
+    fill(&store, 300);
+    store.flush_queues().unwrap();
+    assert_eq!(scene.disk.count(Call::SyncFileSystem, ""), 1);
+    assert_eq!(scene.disk.count(Call::SyncAll, "consumequeue"), 0);
 }
 
 #[test]

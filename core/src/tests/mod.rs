@@ -49,6 +49,7 @@ mod many_queues;
 mod next_offsets;
 mod panics;
 mod parallel_recovery;
+mod pending_keys;
 mod pins;
 mod places;
 mod pool;

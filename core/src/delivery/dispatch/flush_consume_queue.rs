@@ -47,6 +47,9 @@ impl QueueFlusher {
         if self.queues.sync_failure().is_some() {
             return Ok(());
         }
+        if let Some(index) = &self.index {
+            index.write_pending_if_space_is_low();
+        }
         let earlier = self.synced.lock().take();
         self.note(earlier).inspect_err(|_| *self.synced.lock() = earlier)?;
         if self.synced.lock().is_some() {
@@ -54,7 +57,7 @@ impl QueueFlusher {
             // the log might never be durable up to that one, either.
             return Ok(());
         }
-        // `None` if a batch is partly written. The dispatcher wakes this service again after it.
+        // `None` if a round is partly written. The dispatcher wakes this service again after it.
         let Some(snapshot) = self.dispatcher.snapshot() else {
             return Ok(());
         };

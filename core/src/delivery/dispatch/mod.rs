@@ -16,6 +16,7 @@ mod flush_consume_queue;
 mod index_start;
 mod read_ahead;
 mod waiting;
+mod work;
 
 pub(crate) use flush_consume_queue::{QueueFlusher, start_flush_consume_queue};
 pub(crate) use index_start::{first_without_keys, index_start, lost_keys};
@@ -27,7 +28,7 @@ use std::time::Duration;
 
 use crate::delivery::delay::ScheduleMessageService;
 use crate::files::mapped::MappedFileQueue;
-use crate::indexes::consume_queue::{ConsumeQueue, ConsumeQueues, QueueSummary};
+use crate::indexes::consume_queue::{ConsumeQueues, QueueSummary};
 use crate::indexes::index::Index;
 use crate::log::commit_log::TopicTable;
 use crate::options::delay_levels::DueTimes;
@@ -40,7 +41,7 @@ use crate::sys::sync::{Mutex, MutexGuard};
 use crate::sys::{Origin, wall_time};
 use crate::types::names::{SCHEDULE_TOPIC, TIMER_TOPIC};
 use crate::types::status::Status;
-use read_ahead::{DispatchBatch, Reader};
+use work::{ReadAhead, Work};
 
 /// The most records in one batch.
 const MAX_BATCH_RECORDS: usize = 4096;
@@ -92,18 +93,6 @@ pub(crate) struct DispatchSnapshot {
     pub(crate) timestamp_ms: i64,
 }
 
-#[derive(Debug)]
-struct Work {
-    /// The end of the last staged record.
-    position: u64,
-    timestamp_ms: i64,
-    reader: Reader,
-    /// Its units are staged. Its keys are not in the index yet.
-    batch: DispatchBatch,
-    /// The queues with staged units.
-    touched: Vec<Arc<ConsumeQueue>>,
-}
-
 /// Dispatches records; see the module.
 #[derive(Debug)]
 pub(crate) struct Dispatcher {
@@ -133,13 +122,7 @@ impl Dispatcher {
     pub(crate) fn new(parts: DispatchParts, position: u64, timestamp_ms: i64) -> Self {
         let dispatched = Arc::<Watermark>::default();
         dispatched.reset(position);
-        let work = Work {
-            position,
-            timestamp_ms,
-            reader: Reader::default(),
-            batch: DispatchBatch::default(),
-            touched: Vec::new(),
-        };
+        let work = Work::new(position, timestamp_ms);
         Self {
             parts,
             schedule: OnceLock::new(),
@@ -196,7 +179,7 @@ impl Dispatcher {
         self.failures.load(Ordering::Acquire)
     }
 
-    /// The current state. `None` while a batch is partly written.
+    /// The current state. `None` while a round is partly written.
     pub(crate) fn snapshot(&self) -> Option<DispatchSnapshot> {
         let work = self.work.lock();
         let index_end = |index: &Arc<Index>| index.end_offset().unwrap_or(0);
@@ -217,21 +200,15 @@ impl Dispatcher {
     /// Dispatches everything below `limit`.
     pub(crate) fn dispatch_to(&self, limit: u64) -> Result<()> {
         while self.dispatched.get() < limit {
-            self.run(self.work.lock(), limit, None)?;
+            self.run(self.work.lock(), limit, &|| None)?;
         }
         self.parts.queues.warn_of_skipped();
         Ok(())
     }
 
-    /// Dispatches one batch. If an earlier one is partly written, this writes the rest of that
-    /// instead. Uses the batch that was read ahead, if it is the next one. Saves the outcome in
-    /// `blocked` before another thread can dispatch.
-    fn run(
-        &self,
-        mut work: MutexGuard<'_, Work>,
-        limit: u64,
-        ahead: Option<DispatchBatch>,
-    ) -> Result<()> {
+    /// Dispatches one round. If an earlier one is partly written, this writes the rest of that
+    /// instead. Saves the outcome in `blocked` before another thread can dispatch.
+    fn run(&self, mut work: MutexGuard<'_, Work>, limit: u64, ahead: ReadAhead<'_>) -> Result<()> {
         let mut woken = Woken::default();
         let outcome = self.run_locked(&mut work, limit, ahead, &mut woken);
         *self.blocked.lock() = outcome.as_ref().err().map(block);
@@ -251,7 +228,7 @@ impl Dispatcher {
         &self,
         work: &mut Work,
         limit: u64,
-        ahead: Option<DispatchBatch>,
+        ahead: ReadAhead<'_>,
         woken: &mut Woken,
     ) -> Result<()> {
         if work.is_written() {
@@ -271,20 +248,21 @@ impl Dispatcher {
             work.touched.pop();
         }
         if let Some(index) = &self.parts.index {
-            index.put(&work.batch.keys)?;
+            index.add(&work.keys, work.position)?;
         }
-        work.batch.keys.clear();
+        let round = work.finish();
         debug_assert!(
             (self.dispatched.get()..=self.limit().get()).contains(&work.position),
             "records are dispatched in order, up to the limit"
         );
         woken.extend(self.dispatched.advance_quietly(work.position));
-        if work.batch.begin >= work.reader.light_queues_below
-            && let Some(since_ms) = work.batch.oldest_ms.take()
+        if let Some(round) = round
+            && round.begin >= work.reader.light_queues_below
+            && let Some(since_ms) = round.oldest_ms
         {
             let lag_ms = wall_time().unwrap_or_default().0.saturating_sub(since_ms);
             let lag_ns = u64::try_from(lag_ms).unwrap_or(0) * 1_000_000;
-            self.parts.metrics.measured(Measured::DispatchLag, lag_ns, work.batch.records);
+            self.parts.metrics.measured(Measured::DispatchLag, lag_ns, round.records);
         }
         Ok(())
     }
@@ -320,44 +298,6 @@ impl Dispatcher {
                 signal.wait(Some(if is_read { GATHER_FOR_READERS } else { GATHER }));
             }
         }
-    }
-}
-
-impl Work {
-    /// Whether the last batch is completely written.
-    fn is_written(&self) -> bool {
-        self.touched.is_empty() && self.batch.keys.is_empty()
-    }
-
-    /// Stages the units of the next batch. Uses the batch that was read ahead, or reads one.
-    fn stage(
-        &mut self,
-        parts: &DispatchParts,
-        limit: u64,
-        ahead: Option<DispatchBatch>,
-    ) -> Result<()> {
-        match ahead.filter(|ahead| ahead.begin == self.position) {
-            Some(ahead) => self.batch = ahead,
-            None => {
-                let read = self.reader.read(parts, self.position, limit, &mut self.batch);
-                read.inspect_err(|_| self.batch = DispatchBatch::default())?;
-            }
-        }
-        debug_assert!(
-            self.batch.begin == self.position && self.position < self.batch.end,
-            "a batch begins where the last one ended"
-        );
-        let mut begin = 0;
-        for (queue, end) in self.batch.runs.drain(..) {
-            if queue.stage(&self.batch.units[begin..end]) {
-                self.touched.push(queue);
-            }
-            begin = end;
-        }
-        self.batch.units.clear();
-        self.position = self.batch.end;
-        self.timestamp_ms = self.batch.timestamp_ms.unwrap_or(self.timestamp_ms);
-        Ok(())
     }
 }
 
@@ -397,7 +337,7 @@ impl ReputMessageService {
         self.dispatcher.stopping.store(true, Ordering::Release);
         self.dispatcher.limit().interrupt();
         self.thread.stop_and_join();
-        // Waits for a reader that may still be dispatching a batch.
+        // Waits for a reader that may still be dispatching a round.
         drop(self.dispatcher.work.lock());
     }
 

@@ -7,7 +7,7 @@ use super::{DispatchParts, Dispatcher, MAX_BATCH_RECORDS};
 use crate::files::codec::light_queue::light_positions;
 use crate::files::codec::properties::{PROPERTY_KEYS, PROPERTY_TAGS, PROPERTY_UNIQUE_KEY};
 use crate::files::codec::record::{CrcCheck, sys_flag};
-use crate::files::codec::{PropertyIter, QueueKind, RecordView, java_hash};
+use crate::files::codec::{PropertyIter, QueueKind, RecordView, continue_java_hash};
 use crate::indexes::consume_queue::{ConsumeQueue, ConsumeQueues, MAX_INDEX, Unit};
 use crate::indexes::index::{IndexRecord, Keyed};
 use crate::log::commit_log::{LogItem, Walk};
@@ -204,7 +204,7 @@ impl<'a> DispatchedProperties<'a> {
         {
             return due_ms;
         }
-        self.tag.map_or(0, |tag| i64::from(java_hash(&String::from_utf8_lossy(tag))))
+        self.tag.map_or(0, |tag| i64::from(continue_java_hash(0, tag)))
     }
 
     fn add_keys(&self, record: &RecordView<'a>, into: &mut Vec<Keyed>) {
@@ -214,9 +214,9 @@ impl<'a> DispatchedProperties<'a> {
             return;
         }
         let indexed = IndexRecord {
-            topic: record.topic(),
-            unique_key: self.unique_key.map(String::from_utf8_lossy),
-            keys: String::from_utf8_lossy(self.keys.unwrap_or_default()),
+            topic: record.topic_bytes(),
+            unique_key: self.unique_key,
+            keys: self.keys.unwrap_or_default(),
             physical_offset: record.physical_offset().get(),
             store_timestamp_ms: record.store_timestamp_ms(),
         };
@@ -231,7 +231,7 @@ pub(crate) fn index_keys(record: &RecordView<'_>, into: &mut Vec<Keyed>) {
 
 impl Dispatcher {
     /// Dispatches everything below `limit`. If there is much to read, another thread reads ahead.
-    /// After each batch, `progress` gets the position, without any lock. No other thread may
+    /// After each round, `progress` gets the position, without any lock. No other thread may
     /// dispatch meanwhile.
     pub(crate) fn catch_up(&self, limit: u64, mut progress: impl FnMut(u64)) -> Result<()> {
         let from = {
@@ -282,8 +282,8 @@ impl Dispatcher {
     ) -> Result<()> {
         while self.dispatched.get() < limit {
             // If reading ahead failed, `run` reads the batch again and saves the error.
-            let batch = ahead.recv().ok().and_then(Result::ok);
-            self.run(self.work.lock(), limit, batch)?;
+            let next_batch = || ahead.recv().ok().and_then(Result::ok);
+            self.run(self.work.lock(), limit, &next_batch)?;
             progress(self.dispatched.get());
         }
         self.parts.queues.warn_of_skipped();

@@ -159,12 +159,12 @@ impl Dispatcher {
         }
     }
 
-    /// Dispatches one batch, unless the dispatcher is stopping. If this panics, the dispatcher
+    /// Dispatches one round, unless the dispatcher is stopping. If this panics, the dispatcher
     /// thread does the rest.
     fn dispatch_for_thread(&self, limit: u64) -> Result<()> {
         let run = || {
             let work = self.work.lock();
-            if self.is_stopping() { Ok(()) } else { self.run(work, limit, None) }
+            if self.is_stopping() { Ok(()) } else { self.run(work, limit, &|| None) }
         };
         let outcome = catch_panic(run).unwrap_or_else(|message| {
             self.parts.fence.raise_after_panic("a reader that dispatched", &message);

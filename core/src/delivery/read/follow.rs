@@ -82,6 +82,7 @@ impl Follower {
             durable: Default::default(),
             lost: OnceLock::new(),
             accepts_lost_queues: AtomicBool::new(false),
+            recent_keys: Mutex::default(),
             left_over: LeftOver::default(),
             paths,
             log,

@@ -82,7 +82,16 @@ pub(crate) fn read_i16(bytes: &[u8], at: usize) -> Option<i16> {
 /// Java's `String.hashCode`, over UTF-16 code units and with wrapping arithmetic. RocketMQ uses it
 /// for tag codes and key hashes.
 pub(crate) fn java_hash(text: &str) -> i32 {
-    text.encode_utf16().fold(0i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)))
+    continue_java_hash(0, text.as_bytes())
+}
+
+/// Continues a [`java_hash`] with more text. Bytes that are no UTF-8 count as U+FFFD.
+pub(crate) fn continue_java_hash(hash: i32, text: &[u8]) -> i32 {
+    let add = |hash: i32, unit: u16| hash.wrapping_mul(31).wrapping_add(i32::from(unit));
+    if text.is_ascii() {
+        return text.iter().map(|byte| u16::from(*byte)).fold(hash, add);
+    }
+    String::from_utf8_lossy(text).encode_utf16().fold(hash, add)
 }
 
 /// The 64-bit FNV-1a hash (Fowler, Noll and Vo), which is the same on every machine.
@@ -113,7 +122,7 @@ static LEGAL_IN_NAME: [bool; 256] = {
 
 #[cfg(test)]
 mod tests {
-    use super::java_hash;
+    use super::{continue_java_hash, java_hash};
 
     #[test]
     fn hashes_are_java_s() {
@@ -122,5 +131,6 @@ mod tests {
         assert_eq!(java_hash("TopicTest#k1"), 2_746_024);
         // A code point outside the basic plane has two UTF-16 units.
         assert_eq!(java_hash("\u{1F680}"), 0xD83D * 31 + 0xDE80);
+        assert_eq!(continue_java_hash(java_hash("a"), b"b\xFF"), java_hash("ab\u{FFFD}"));
     }
 }

@@ -168,6 +168,11 @@ impl QueueFiles {
             .map_err(|source| Error::io("cannot open", source).at_path(path()))
     }
 
+    /// Whether the file with this unit is open.
+    pub(super) fn is_open(&self, number: u64) -> bool {
+        self.shared.handles.is_open((self.directory.serial, self.start_of(number)))
+    }
+
     pub(super) fn units_in(&self, run: &Run) -> u64 {
         run.bytes.len() as u64 / self.unit_bytes()
     }
@@ -245,9 +250,11 @@ impl QueueFiles {
         Ok(made_file.then_some(&*self.directory.path))
     }
 
-    /// The number of files that were written since the last sync.
-    pub(super) fn unsynced_files(&self) -> usize {
-        self.unsynced.lock().starts.len()
+    /// The number of files that were written since the last sync, and one more for their directory
+    /// if it has a new entry.
+    pub(super) fn needed_syncs(&self) -> usize {
+        let unsynced = self.unsynced.lock();
+        unsynced.starts.len() + usize::from(unsynced.made_file)
     }
 
     /// Forgets what was written, before a sync of the whole file system.

@@ -110,6 +110,10 @@ impl HandleCache {
         self.keep(&mut open, key, file);
     }
 
+    pub(super) fn is_open(&self, key: FileKey) -> bool {
+        self.open.lock().files.contains_key(&key)
+    }
+
     pub(super) fn forget(&self, key: FileKey) {
         self.open.lock().files.remove(&key);
     }
@@ -127,8 +131,8 @@ impl HandleCache {
         }
         let max = self.max_open.min(share(CACHES.get().lock().len()));
         if open.files.len() >= max {
-            // Closes half of the files at once, so that this search is not needed for every file.
-            open.shrink_to(max / 2);
+            // Closes several files at once, so that this search is not needed for every file.
+            open.shrink_to(max - max.div_ceil(8));
         }
         let last_use = open.uses;
         open.files.insert(key, OpenFile { file, last_use });

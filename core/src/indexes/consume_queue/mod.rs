@@ -54,7 +54,7 @@ pub(crate) fn has_queues(disk: &dyn Disk, store_path: &Path) -> bool {
     QueueKind::ALL.iter().any(|kind| disk.has_directory(&store_path.join(kind.directory())))
 }
 
-/// If more files were written, one sync of the whole file system is faster than one for each.
+/// For more files and directories, one sync of the whole file system is faster than one for each.
 pub(crate) const MAX_SYNCED_ALONE: usize = 500;
 
 /// A summary of all queues for the checkpoint. If queues are missing or were exchanged, the next
@@ -428,7 +428,7 @@ impl ConsumeQueues {
         // Syncs each directory with new entries once, and subdirectories before their parents.
         let mut directories = self.unsynced.lock();
         let queues = self.all();
-        let written: usize = queues.iter().map(|queue| queue.files.unsynced_files()).sum();
+        let written: usize = queues.iter().map(|queue| queue.files.needed_syncs()).sum();
         let root = self.store_path.join(QueueKind::Simple.directory());
         if written > MAX_SYNCED_ALONE && self.shared.disk.can_sync_file_system(&root) {
             // The next call syncs what is written from now on.

@@ -230,6 +230,11 @@ impl ConsumeQueue {
         &mut staging.runs[last].bytes
     }
 
+    /// Whether the file for the next unit is open.
+    pub(crate) fn has_open_file(&self) -> bool {
+        self.files.is_open(self.end.load(Ordering::Acquire))
+    }
+
     /// Writes the staged units and makes them readable. If it fails, none of them becomes readable,
     /// and the caller may try again. Returns the tasks that waited for the new messages.
     pub(crate) fn write_staged(&self) -> Result<Woken> {

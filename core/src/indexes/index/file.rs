@@ -16,10 +16,9 @@ use crate::sys::sync::{Mutex, RwLock};
 use crate::types::status::Status;
 
 /// The largest gap between two changed slots that are written in one call. Writing the unchanged
-/// bytes of the gap costs less than another call.
-const MAX_GAP_BYTES: usize = 16 << 10;
-/// The most bytes of slots to write in one call, because readers wait for it.
-const MAX_SPAN_BYTES: usize = 256 << 10;
+/// bytes of the gap costs less than another call. It is less than a page, so that no unchanged page
+/// goes to the device.
+const MAX_GAP_BYTES: usize = (4 << 10) - SLOT_BYTES;
 
 /// A file of the index.
 ///
@@ -73,7 +72,6 @@ pub(super) struct Scratch {
     order: Vec<u64>,
     entries: Vec<u8>,
     slots: Vec<Change>,
-    span: Vec<u8>,
 }
 
 impl IndexFile {
@@ -425,7 +423,7 @@ impl IndexFile {
         header.next = header.next.saturating_add(u32::try_from(keys.len()).unwrap_or(u32::MAX));
         header.end_ms = last.time_ms;
         header.end_offset = last.offset;
-        let slots_written = self.write_slots(&*file, table, scratch);
+        let slots_written = self.write_slots(&*file, table, &scratch.slots);
         let written = slots_written.and_then(|()| self.write(&*file, &header.encode(), 0));
         if let Err(error) = written {
             scratch.slots.iter().for_each(|change| table.set(change.slot, change.before));
@@ -445,6 +443,11 @@ impl IndexFile {
         slots: &mut [u8],
     ) -> Result<()> {
         self.read(file, slots, self.geometry.slot_position(first))?;
+        // This loop has no branch, so it is several times as fast as the one below.
+        let (values, _) = slots.as_chunks();
+        if values.iter().fold(0, |max, value| u32::from_be_bytes(*value).max(max)) < next {
+            return Ok(());
+        }
         for (slot, bytes) in (first..).zip(slots.chunks_exact_mut(SLOT_BYTES)) {
             let value = read_i32(bytes, 0).unwrap_or_default();
             if u32::try_from(value).is_ok_and(|value| value < next) {
@@ -457,31 +460,16 @@ impl IndexFile {
     }
 
     /// Writes the changed slots in order. Also writes the unchanged slots between close ones.
-    fn write_slots(
-        &self,
-        file: &dyn DiskFile,
-        table: &SlotTable,
-        scratch: &mut Scratch,
-    ) -> Result<()> {
-        let Scratch { slots, span, .. } = scratch;
-        let mut rest = slots.as_slice();
-        while let Some(first) = rest.first() {
-            let start = first.slot as usize * SLOT_BYTES;
-            let mut last = first.slot;
-            let mut count = 0;
-            for change in rest {
-                let at = change.slot as usize * SLOT_BYTES;
-                let end = (last as usize + 1) * SLOT_BYTES;
-                if at > end + MAX_GAP_BYTES || at - start >= MAX_SPAN_BYTES {
-                    break;
-                }
-                last = change.slot;
-                count += 1;
-            }
-            table.span(first.slot, last, span);
+    fn write_slots(&self, file: &dyn DiskFile, table: &SlotTable, slots: &[Change]) -> Result<()> {
+        let are_close = |one: &Change, next: &Change| {
+            let gap_bytes = (next.slot - one.slot - 1) as usize * SLOT_BYTES;
+            gap_bytes <= MAX_GAP_BYTES && SlotTable::are_in_one_piece(one.slot, next.slot)
+        };
+        for close in slots.chunk_by(are_close) {
+            let (Some(first), Some(last)) = (close.first(), close.last()) else { continue };
+            let span = table.span(first.slot, last.slot);
             let _readers_wait = self.header.write();
             self.write(file, span, self.geometry.slot_position(first.slot))?;
-            rest = rest.get(count..).unwrap_or_default();
         }
         Ok(())
     }
@@ -496,7 +484,7 @@ impl IndexFile {
         keys: &[Keyed],
         scratch: &mut Scratch,
     ) -> Result<()> {
-        let Scratch { order, entries, slots, .. } = scratch;
+        let Scratch { order, entries, slots } = scratch;
         order.clear();
         let numbered = keys.iter().zip(0u64..);
         order.extend(numbered.map(|(key, index)| {

@@ -1,15 +1,16 @@
 //! The keys of a record that go into the index, and their hashes.
 
-use std::borrow::Cow;
+use crate::files::codec::continue_java_hash;
+use crate::files::codec::properties::split_keys;
 
 /// The fields of a record that the index needs.
 #[derive(Debug, Clone)]
 pub(crate) struct IndexRecord<'a> {
-    pub(crate) topic: Cow<'a, str>,
+    pub(crate) topic: &'a [u8],
     /// The unique key that the producer set. It is indexed before the others.
-    pub(crate) unique_key: Option<Cow<'a, str>>,
+    pub(crate) unique_key: Option<&'a [u8]>,
     /// The other keys as stored in the record: separated by spaces, or empty.
-    pub(crate) keys: Cow<'a, str>,
+    pub(crate) keys: &'a [u8],
     pub(crate) physical_offset: u64,
     pub(crate) store_timestamp_ms: i64,
 }
@@ -26,29 +27,25 @@ pub(crate) struct Keyed {
 impl IndexRecord<'_> {
     /// Adds the record's keys to `into`, in the order in which they go into the file.
     pub(crate) fn keyed(&self, into: &mut Vec<Keyed>) {
-        let unique = self.unique_key.iter().map(AsRef::as_ref);
-        let keys = self.keys.split(' ').filter(|key| !key.is_empty());
-        let topic = hash_on(0, &self.topic);
-        into.extend(unique.chain(keys).map(|key| Keyed {
-            hash: without_sign(hash_on(hash_on(topic, "#"), key)),
-            offset: self.physical_offset,
-            time_ms: self.store_timestamp_ms,
-        }));
+        let prefix = prefix_hash(self.topic);
+        for key in self.unique_key.into_iter().chain(split_keys(self.keys)) {
+            into.push(Keyed {
+                hash: without_sign(continue_java_hash(prefix, key)),
+                offset: self.physical_offset,
+                time_ms: self.store_timestamp_ms,
+            });
+        }
     }
 }
 
 /// The hash of `topic#key`: the absolute value of Java's `String.hashCode`.
-pub(super) fn key_hash(topic: &str, key: &str) -> u32 {
-    without_sign(hash_on(hash_on(hash_on(0, topic), "#"), key))
+pub(crate) fn key_hash(topic: &str, key: &str) -> u32 {
+    without_sign(continue_java_hash(prefix_hash(topic.as_bytes()), key.as_bytes()))
 }
 
-/// Continues a Java `String.hashCode` with more text.
-fn hash_on(hash: i32, text: &str) -> i32 {
-    let add = |hash: i32, unit: u16| hash.wrapping_mul(31).wrapping_add(i32::from(unit));
-    if text.is_ascii() {
-        return text.bytes().map(u16::from).fold(hash, add);
-    }
-    text.encode_utf16().fold(hash, add)
+/// Java's hash of `topic#`.
+fn prefix_hash(topic: &[u8]) -> i32 {
+    continue_java_hash(continue_java_hash(0, topic), b"#")
 }
 
 /// The absolute value. Like in RocketMQ, it is 0 for `i32::MIN`, which has none.
@@ -75,9 +72,9 @@ mod tests {
     #[test]
     fn the_unique_key_comes_first_and_empty_parts_count_for_nothing() {
         let record = IndexRecord {
-            topic: "t".into(),
-            unique_key: Some("u".into()),
-            keys: "  a b  a ".into(),
+            topic: b"t",
+            unique_key: Some(b"u"),
+            keys: b"  a b  a ",
             physical_offset: 9,
             store_timestamp_ms: 5,
         };

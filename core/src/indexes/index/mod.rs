@@ -11,6 +11,7 @@
 //!   bytes when the same records are indexed again.
 //! - The end of the last file tells which keys are in the index. So records can be indexed again
 //!   from any earlier position in the log: keys that are in the index are skipped one by one.
+//! - The newest keys are [`pending`]: they wait in memory, and are written together.
 //!
 //! Entries contain only hashes, and times in whole seconds. So the caller of a query must compare
 //! the topic, key and time of the records that it finds.
@@ -18,14 +19,18 @@
 mod file;
 mod gaps;
 mod geometry;
+mod key_list;
 mod keys;
 mod layout;
 mod name;
+mod pending;
 mod recover;
 mod table;
 
-pub(crate) use keys::{IndexRecord, Keyed};
+pub(crate) use key_list::KeyList;
+pub(crate) use keys::{IndexRecord, Keyed, key_hash};
 pub(crate) use layout::IndexSettings;
+pub(crate) use pending::MAX_PENDING_KEYS;
 pub(crate) use recover::{IndexRepairs, LastStop};
 
 use std::ops::{ControlFlow, Range};
@@ -40,7 +45,6 @@ use crate::sys::disk::{Disk, Entry, IfExists};
 use crate::sys::sync::{Mutex, RwLock};
 use crate::types::status::Status;
 use file::{IndexFile, Scratch, Wanted};
-use keys::key_hash;
 
 /// The directory of the index in the store's root.
 pub(crate) const INDEX_DIRECTORY: &str = "index";
@@ -57,6 +61,8 @@ pub(crate) struct Index {
     /// From the oldest to the newest.
     files: RwLock<Vec<Arc<IndexFile>>>,
     writer: Mutex<Writer>,
+    /// Changes only under the lock of `writer`.
+    pending: RwLock<KeyList>,
     forced: Mutex<Option<i64>>,
     closed: AtomicBool,
 }
@@ -131,6 +137,7 @@ impl Index {
             settings,
             files: RwLock::new(files),
             writer: Mutex::new(writer),
+            pending: RwLock::default(),
             forced: Mutex::new(None),
             closed: AtomicBool::new(false),
         })
@@ -174,7 +181,12 @@ impl Index {
         Ok(())
     }
 
-    /// Adds keys to the index. They must be in the order of the log, with all keys of a record
+    #[cfg(test)]
+    pub(crate) fn put(&self, keys: &[Keyed]) -> Result<()> {
+        self.write_keys(&mut self.writer.lock(), keys)
+    }
+
+    /// Adds keys to the files. They must be in the order of the log, with all keys of a record
     /// together. Keys that are in the index already are skipped. RocketMQ does not index rolled
     /// back transactions, so the caller must leave them out.
     ///
@@ -186,12 +198,14 @@ impl Index {
     /// - [`Status::DiskFull`], [`Status::Io`]: a file could not be written, synced or created.
     /// - [`Status::Fenced`]: an earlier sync of the newest file failed.
     /// - [`Status::Corruption`]: the newest file needs [`Index::plan_repairs`].
-    pub(crate) fn put(&self, keys: &[Keyed]) -> Result<()> {
-        let mut writer = self.writer.lock();
-        let last = self.last_record(&mut writer)?;
+    fn write_keys(&self, writer: &mut Writer, keys: &[Keyed]) -> Result<()> {
+        if keys.is_empty() {
+            return Ok(());
+        }
+        let last = self.last_record(writer)?;
         let mut rest = keys.get(last.map_or(0, |last| known(last, keys))..).unwrap_or_default();
         while !rest.is_empty() {
-            let file = self.file_with_room(&mut writer)?;
+            let file = self.file_with_room(writer)?;
             let (fitting, others) = rest.split_at(rest.len().min(file.room()));
             let Writer { scratch, last, .. } = &mut *writer;
             file.append(&*self.disk, fitting, scratch)?;
@@ -201,7 +215,7 @@ impl Index {
         Ok(())
     }
 
-    /// How many keys of the record at [`Index::end_offset`] are in the index.
+    /// How many keys the files have of their last record.
     pub(crate) fn keys_of_last(&self) -> Result<u32> {
         let last = self.last_record(&mut self.writer.lock())?;
         Ok(last.map_or(0, |last| last.keys))
@@ -266,7 +280,7 @@ impl Index {
             .or_fail("cannot create", &self.directory)
     }
 
-    /// Makes all keys in the index durable. Returns the store time of the newest record in it, if
+    /// Makes all keys in the files durable. Returns the store time of their newest record, if
     /// there is any. The checkpoint may store this time as `indexMsgTimestamp`. A failed sync is
     /// not repeated: all later calls fail.
     pub(crate) fn force(&self) -> Result<Option<i64>> {
@@ -293,8 +307,11 @@ impl Index {
         newest.filter(|header| !header.is_empty()).map(|header| header.begin_ms)
     }
 
-    /// The physical offset of the last record that has a key in the index.
+    /// The physical offset of the last record that has a key in the index, pending or not.
     pub(crate) fn end_offset(&self) -> Option<u64> {
+        if let Some(last) = self.pending.read().keys().last() {
+            return Some(last.offset);
+        }
         let files = self.files.read();
         let mut headers = files.iter().rev().map(|file| file.header());
         headers.find(|header| !header.is_empty()).map(|header| header.end_offset)
@@ -312,15 +329,23 @@ impl Index {
         query: &KeyQuery<'_>,
         mut visit: impl FnMut(u64) -> Result<ControlFlow<()>>,
     ) -> Result<Vec<Range<u64>>> {
+        let hash = key_hash(query.topic, query.key);
+        // Pending keys come first, because they may move to a file meanwhile.
+        let pending = self.pending.read().offsets_of(hash);
+        for offset in &pending {
+            if visit(*offset)?.is_break() {
+                return Ok(Vec::new());
+            }
+        }
         let files = self.files.read().clone();
         // The clock was set back. The newest records have store times from before that, although
         // they may have been stored at any time since. So no upper limit applies.
         let is_ahead = files.iter().any(|file| file.header().end_ms > query.now_ms);
         let mut wanted = Wanted {
-            hash: key_hash(query.topic, query.key),
+            hash,
             begin_ms: query.begin_ms,
             end_ms: if is_ahead { i64::MAX } else { query.end_ms },
-            below: u64::MAX,
+            below: pending.last().copied().unwrap_or(u64::MAX),
             is_broken: false,
         };
         let mut broken = Vec::new();
@@ -346,7 +371,14 @@ impl Index {
     /// files open, either. No key may be added afterwards.
     pub(crate) fn close(&self) {
         self.closed.store(true, Ordering::SeqCst);
-        let _writer = self.writer.lock();
+        let mut writer = self.writer.lock();
+        writer.scratch = Scratch::default();
+        let mut pending = self.pending.write();
+        // A query that is still running needs the keys that could not be written.
+        if pending.keys().is_empty() {
+            *pending = KeyList::default();
+        }
+        drop(pending);
         for file in self.files.read().iter() {
             file.release();
             file.close_reader();

@@ -56,21 +56,18 @@ impl SlotTable {
         }
     }
 
-    /// Copies the slots from `first` to `last`, inclusive. Their pieces must be in memory.
-    pub(super) fn span(&self, first: u32, last: u32, into: &mut Vec<u8>) {
-        into.clear();
-        let first = first as usize * SLOT_BYTES;
-        let end = (last as usize + 1) * SLOT_BYTES;
-        let mut at = first;
-        while at < end {
-            let start = at % PIECE_BYTES;
-            let length = (PIECE_BYTES - start).min(end - at);
-            let piece = self.pieces.get(at / PIECE_BYTES).and_then(|piece| piece.as_deref());
-            into.extend_from_slice(
-                piece.and_then(|bytes| bytes.get(start..start + length)).unwrap_or_default(),
-            );
-            at += length;
-        }
+    /// Whether two slots are in the same piece.
+    pub(super) fn are_in_one_piece(first: u32, last: u32) -> bool {
+        first / PIECE_SLOTS == last / PIECE_SLOTS
+    }
+
+    /// The slots from `first` to `last`, inclusive. They must be in one piece that is in memory.
+    pub(super) fn span(&self, first: u32, last: u32) -> &[u8] {
+        debug_assert!(Self::are_in_one_piece(first, last));
+        let start = (first % PIECE_SLOTS) as usize * SLOT_BYTES;
+        let end = (last % PIECE_SLOTS + 1) as usize * SLOT_BYTES;
+        let piece = self.pieces.get((first / PIECE_SLOTS) as usize);
+        piece.and_then(|piece| piece.as_deref()?.get(start..end)).unwrap_or_default()
     }
 
     #[cfg(test)]

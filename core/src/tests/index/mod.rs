@@ -37,9 +37,9 @@ struct Row {
 impl Row {
     fn record(&self) -> IndexRecord<'_> {
         IndexRecord {
-            topic: self.topic.as_str().into(),
-            unique_key: self.unique_key.as_deref().map(Into::into),
-            keys: self.keys.as_str().into(),
+            topic: self.topic.as_bytes(),
+            unique_key: self.unique_key.as_deref().map(str::as_bytes),
+            keys: self.keys.as_bytes(),
             physical_offset: self.offset,
             store_timestamp_ms: self.time_ms,
         }
