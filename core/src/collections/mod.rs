@@ -9,6 +9,7 @@ mod json;
 mod offset_set;
 mod ordered_map;
 mod ordered_set;
+mod queue_map;
 mod sort;
 
 use std::collections::BTreeMap;
@@ -17,6 +18,7 @@ pub(crate) use json::{json_fields, json_object};
 pub(crate) use offset_set::OffsetSet;
 pub(crate) use ordered_map::OrderedMap;
 pub(crate) use ordered_set::OrderedSet;
+pub(crate) use queue_map::QueueMap;
 pub(crate) use sort::Sort;
 
 /// Replaces `collect`, which would compile a sort for each caller.

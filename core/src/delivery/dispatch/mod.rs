@@ -12,6 +12,7 @@
 //! 5. Prepared and rolled back transactions get into no queue. The keys of a rolled back one are
 //!    not in the index either.
 
+mod batch;
 mod flush_consume_queue;
 mod index_start;
 mod read_ahead;
@@ -43,8 +44,6 @@ use crate::types::names::{SCHEDULE_TOPIC, TIMER_TOPIC};
 use crate::types::status::Status;
 use work::{ReadAhead, Work};
 
-/// The most records in one batch.
-const MAX_BATCH_RECORDS: usize = 4096;
 /// The delay before a failed write is retried.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 /// The time for which the dispatcher gathers appends while no reader is active. If each append woke

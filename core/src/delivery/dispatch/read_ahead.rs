@@ -1,14 +1,14 @@
 //! Reads records for the dispatcher, on the same thread or on another one that reads ahead.
 
-use std::sync::Arc;
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
-use super::{DispatchParts, Dispatcher, MAX_BATCH_RECORDS};
+use super::batch::{DispatchBatch, SeenQueues};
+use super::{DispatchParts, Dispatcher};
 use crate::files::codec::light_queue::light_positions;
 use crate::files::codec::properties::{PROPERTY_KEYS, PROPERTY_TAGS, PROPERTY_UNIQUE_KEY};
 use crate::files::codec::record::{CrcCheck, sys_flag};
 use crate::files::codec::{PropertyIter, QueueKind, RecordView, continue_java_hash};
-use crate::indexes::consume_queue::{ConsumeQueue, ConsumeQueues, MAX_INDEX, Unit};
+use crate::indexes::consume_queue::{MAX_INDEX, Unit};
 use crate::indexes::index::{IndexRecord, Keyed};
 use crate::log::commit_log::{LogItem, Walk};
 use crate::runtime::error::{Error, Result};
@@ -21,73 +21,20 @@ const MAX_BATCHES_AHEAD: usize = 4;
 /// The fewest bytes for which a thread is started to read ahead.
 const LEAST_BYTES_AHEAD: u64 = 8 << 20;
 
-/// The queue units and index keys of some records.
-#[derive(Debug, Default)]
-pub(super) struct DispatchBatch {
-    /// The beginning of the first record.
-    pub(super) begin: u64,
-    /// The end of the last record.
-    pub(super) end: u64,
-    /// The store time of the last record. `None` without a record.
-    pub(super) timestamp_ms: Option<i64>,
-    /// The store time of the first record.
-    pub(super) oldest_ms: Option<i64>,
-    pub(super) records: u64,
-    /// In the order of the log.
-    pub(super) units: Vec<Unit>,
-    /// The queues of the units. Each has those up to this index in `units`. Units that follow each
-    /// other often have the same queue, which is then locked and counted once for them.
-    pub(super) runs: Vec<(Arc<ConsumeQueue>, usize)>,
-    /// In the order of the log.
-    pub(super) keys: Vec<Keyed>,
-}
-
-impl DispatchBatch {
-    /// Adds a unit to a queue, which is created if it is new. Returns false if there can be no such
-    /// queue.
-    #[inline]
-    fn add(
-        &mut self,
-        queues: &ConsumeQueues,
-        topic: &[u8],
-        queue_id: i32,
-        kind: QueueKind,
-        unit: Unit,
-    ) -> bool {
-        let end = self.units.len() + 1;
-        match self.runs.last_mut() {
-            Some((last, last_end))
-                if last.queue_id() == queue_id && last.topic().as_bytes() == topic =>
-            {
-                *last_end = end;
-            }
-            _ => {
-                let topic = std::str::from_utf8(topic).ok();
-                let Some(queue) = topic.and_then(|topic| queues.queue(topic, queue_id, kind))
-                else {
-                    return false;
-                };
-                self.runs.push((queue, end));
-            }
-        }
-        self.units.push(unit);
-        true
-    }
-}
-
 /// Reads records and collects their units and keys.
 #[derive(Debug, Default)]
 pub(super) struct Reader {
     /// Records below this offset also go to their light queues. They were in the log when the store
     /// was opened. Only RocketMQ assigns queue offsets in light queues.
     pub(super) light_queues_below: u64,
+    seen: SeenQueues,
 }
 
 impl Reader {
     /// Reads the next records below `limit` into an empty batch. A damaged record ends the batch.
     /// It is an error only if it is the first record, and is not in its queue yet.
     pub(super) fn read(
-        &self,
+        &mut self,
         parts: &DispatchParts,
         begin: u64,
         limit: u64,
@@ -97,7 +44,7 @@ impl Reader {
         batch.oldest_ms = None;
         batch.records = 0;
         let mut walk = Walk::new(&parts.log, begin, CrcCheck::Skip);
-        for _ in 0..MAX_BATCH_RECORDS {
+        while !batch.is_full() {
             let take = |record: &RecordView<'_>| {
                 (record.end_offset().get() <= limit).then(|| self.take(parts, record, batch))
             };
@@ -126,7 +73,7 @@ impl Reader {
     }
 
     #[inline(always)]
-    fn take(&self, parts: &DispatchParts, record: &RecordView<'_>, batch: &mut DispatchBatch) {
+    fn take(&mut self, parts: &DispatchParts, record: &RecordView<'_>, batch: &mut DispatchBatch) {
         batch.timestamp_ms = Some(record.store_timestamp_ms());
         batch.oldest_ms = batch.oldest_ms.or(batch.timestamp_ms);
         batch.records += 1;
@@ -148,10 +95,9 @@ impl Reader {
             tags_code: properties.tags_code(parts, record),
             store_timestamp_ms: Some(record.store_timestamp_ms()),
         };
-        let topic = record.topic_bytes();
-        let queue_id = record.queue_id();
+        let name = (record.topic_bytes(), record.queue_id());
         if unit.index > MAX_INDEX
-            || !batch.add(&parts.queues, topic, queue_id, record.queue_kind(), unit)
+            || self.seen.add(batch, &parts.queues, name, record.queue_kind(), unit).is_none()
         {
             tracing::warn!(
                 offset = %record.physical_offset(), topic = ?record.topic(), index = unit.index,
@@ -164,8 +110,8 @@ impl Reader {
                 light_positions(record).iter().filter(|position| position.index <= MAX_INDEX)
             {
                 let unit = Unit { index: position.index, messages: 1, ..unit };
-                let topic = position.topic.as_bytes();
-                batch.add(&parts.queues, topic, position.queue_id, QueueKind::Simple, unit);
+                let name = (position.topic.as_bytes(), position.queue_id);
+                self.seen.add(batch, &parts.queues, name, QueueKind::Simple, unit);
             }
         }
     }
@@ -261,7 +207,7 @@ impl Dispatcher {
     }
 
     fn read_ahead(&self, from: u64, limit: u64, sender: &SyncSender<Result<DispatchBatch>>) {
-        let reader = Reader { light_queues_below: limit };
+        let mut reader = Reader { light_queues_below: limit, ..Reader::default() };
         let mut position = from;
         while position < limit {
             let mut batch = DispatchBatch::default();

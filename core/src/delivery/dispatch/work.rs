@@ -7,7 +7,8 @@
 use std::sync::Arc;
 
 use super::DispatchParts;
-use super::read_ahead::{DispatchBatch, Reader};
+use super::batch::DispatchBatch;
+use super::read_ahead::Reader;
 use crate::indexes::consume_queue::ConsumeQueue;
 use crate::indexes::index::{Keyed, MAX_PENDING_KEYS};
 use crate::runtime::error::Result;
@@ -132,15 +133,8 @@ impl Work {
         let empty = Round { begin: batch.begin, oldest_ms: batch.oldest_ms, records: 0, units: 0 };
         let round = self.round.get_or_insert(empty);
         round.records += batch.records;
-        round.units += batch.units.len();
-        let mut begin = 0;
-        for (queue, end) in batch.runs.drain(..) {
-            if queue.stage(&batch.units[begin..end]) {
-                self.touched.push(queue);
-            }
-            begin = end;
-        }
-        batch.units.clear();
+        round.units += batch.unit_count();
+        batch.stage_units(&mut self.touched);
         self.keys.append(&mut batch.keys);
         self.position = batch.end;
         self.timestamp_ms = batch.timestamp_ms.unwrap_or(self.timestamp_ms);

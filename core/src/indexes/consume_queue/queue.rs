@@ -144,7 +144,7 @@ impl ConsumeQueue {
 
     /// Stages units for the next [`ConsumeQueue::write_staged`], in their order. Returns whether
     /// they are the first since the last write.
-    pub(crate) fn stage(&self, units: &[Unit]) -> bool {
+    pub(crate) fn stage<'u>(&self, units: impl IntoIterator<Item = &'u Unit>) -> bool {
         let kind = self.kind();
         let staging = &mut *self.staging.lock();
         let was_empty = staging.end.is_none();

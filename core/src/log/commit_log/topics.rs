@@ -1,10 +1,11 @@
 //! The next queue offset of each queue, and the counters of each topic.
 
 use std::collections::HashMap;
+use std::ops::Deref;
 use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
-use crate::collections::Sort;
+use crate::collections::{QueueMap, Sort};
 use crate::files::codec::QueueKind;
 use crate::files::codec::plain::PlainEnd;
 use crate::indexes::consume_queue::same_directory;
@@ -241,17 +242,25 @@ impl TopicTable {
     }
 }
 
-/// The number of entries of [`RecentQueues`].
-const RECENT_QUEUES: usize = 64;
+/// A cache of the queues that got appends since the store was opened, so that an append does not
+/// have to lock the table. It is used only under the append lock.
+#[derive(Debug, Default)]
+pub(crate) struct RecentQueues(QueueMap<Option<Arc<QueueState>>>);
 
-/// A cache of queues that were used recently, so that an append does not have to look into the
-/// table. It is used only under the append lock.
+/// A queue that was taken out of [`RecentQueues`]. Moving it is cheaper than counting a reference.
 #[derive(Debug)]
-pub(crate) struct RecentQueues([Option<Arc<QueueState>>; RECENT_QUEUES]);
+pub(crate) struct TakenQueue {
+    queue: Arc<QueueState>,
+    /// The number of its entry in the cache.
+    number: usize,
+}
 
-impl Default for RecentQueues {
-    fn default() -> Self {
-        Self([const { None }; RECENT_QUEUES])
+impl Deref for TakenQueue {
+    type Target = QueueState;
+
+    #[inline(always)]
+    fn deref(&self) -> &QueueState {
+        &self.queue
     }
 }
 
@@ -259,34 +268,18 @@ impl RecentQueues {
     /// Takes a queue out of the cache, or from the table if it is not there. The caller must return
     /// it with [`RecentQueues::give_back`], so that the next append finds it in the cache.
     #[inline(always)]
-    pub(crate) fn take(
-        &mut self,
-        table: &TopicTable,
-        topic: &str,
-        queue_id: i32,
-    ) -> Arc<QueueState> {
-        let slot = self.0.get_mut(Self::slot_of(topic, queue_id));
-        match slot.and_then(Option::take) {
-            Some(queue) if queue.queue_id == queue_id && queue.topic_name() == topic => queue,
-            _ => table.queue(topic, queue_id),
-        }
+    pub(crate) fn take(&mut self, table: &TopicTable, topic: &str, queue_id: i32) -> TakenQueue {
+        let number = match self.0.find(topic.as_bytes(), queue_id) {
+            Some(number) => number,
+            None => self.0.insert(topic.as_bytes(), queue_id, None),
+        };
+        let queue = self.0[number].take().unwrap_or_else(|| table.queue(topic, queue_id));
+        TakenQueue { queue, number }
     }
 
     #[inline(always)]
-    pub(crate) fn give_back(&mut self, queue: Arc<QueueState>) {
-        if let Some(slot) = self.0.get_mut(Self::slot_of(queue.topic_name(), queue.queue_id)) {
-            *slot = Some(queue);
-        }
-    }
-
-    /// The index of a queue in the cache: a simple hash of its topic and queue id.
-    #[inline]
-    fn slot_of(topic: &str, queue_id: i32) -> usize {
-        let byte = |byte: Option<&u8>| usize::from(byte.copied().unwrap_or_default());
-        let first = byte(topic.as_bytes().first());
-        let last = byte(topic.as_bytes().last());
-        let name = first.wrapping_mul(7) ^ last.wrapping_mul(3) ^ topic.len();
-        name.wrapping_add(queue_id.unsigned_abs() as usize) % RECENT_QUEUES
+    pub(crate) fn give_back(&mut self, taken: TakenQueue) {
+        self.0[taken.number] = Some(taken.queue);
     }
 }
 
@@ -310,11 +303,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_that_share_a_place_get_each_its_own_queue() {
-        let table = TopicTable::default();
+    fn each_queue_is_looked_up_in_the_table_only_once() {
         let mut recent = RecentQueues::default();
         let names = ["ab", "axb", "acccb", "adb", "a", "b"];
         for round in 0..3 {
+            let table = TopicTable::default();
             for (topic, queue_id) in
                 names.iter().flat_map(|name| (0..130).map(move |id| (*name, id)))
             {
@@ -325,8 +318,5 @@ mod tests {
                 recent.give_back(queue);
             }
         }
-        let places: std::collections::BTreeSet<_> =
-            names.iter().map(|name| RecentQueues::slot_of(name, 0)).collect();
-        assert!(places.len() < names.len(), "no names share a place");
     }
 }
