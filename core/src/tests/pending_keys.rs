@@ -152,6 +152,17 @@ fn recovery_adds_the_keys_that_were_pending() {
 }
 
 #[test]
+fn a_damaged_body_among_pending_keys_does_not_stop_recovery() {
+    const BODY_AT: u64 = 88;
+    let scene = scene();
+    let store = open(&scene);
+    let offsets = trickle(&store, 0..20);
+    let killed = scene.copy();
+    killed.overwrite(offsets[10].get() + BODY_AT, b"y");
+    assert_found(&open(&killed), 11..20);
+}
+
+#[test]
 fn keys_wait_for_at_most_32_mib_of_the_log() {
     let mut scene = scene();
     scene.options.segment_size_bytes = 40 << 20;

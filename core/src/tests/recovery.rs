@@ -297,7 +297,8 @@ fn with_lost_index_file() -> Scene {
     drop(store);
     scene.clock.advance_wall_and_steady(5_000);
     let store = scene.open().unwrap();
-    store.append(&Message::new("t", b"later").keys(&["later"])).unwrap();
+    // A single key would wait in memory, and leave the file as it is.
+    store.append(&Message::new("t", b"later").keys(&["later", "second"])).unwrap();
     wait_for_queues(&store);
     let mut cut = scene.copy();
     cut.boot_id = 2;
