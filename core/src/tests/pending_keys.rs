@@ -5,7 +5,7 @@ use std::ops::Range;
 use super::fault_disk::{Call, Hits};
 use super::scene::{Scene, snapshot};
 use crate::opening::Environment;
-use crate::{FlushMode, Message, PhysicalOffset, ReadableStore, Status, Store};
+use crate::{FlushMode, Message, PhysicalOffset, ReadableStore, Store};
 
 /// So many keys can wait in the store of [`scene`].
 const MAX_PENDING: u64 = 1000;
@@ -195,13 +195,13 @@ fn keys_do_not_wait_on_a_disk_that_is_nearly_full() {
 }
 
 #[test]
-fn a_store_that_cannot_write_its_keys_is_not_closed_cleanly() {
+fn closing_on_a_full_disk_leaves_the_keys_to_the_next_opening() {
     for failing_write in 1..=4 {
         let scene = scene();
         let store = open(&scene);
         trickle(&store, 0..20);
         scene.disk.fail(Call::WriteAt, "/index/", Hits::From(failing_write), libc::ENOSPC);
-        assert_eq!(store.close().unwrap_err().status(), Status::DiskFull);
+        store.close().unwrap();
         assert!(scene.path().join("abort").exists());
         scene.disk.mend();
         assert_found(&open(&scene), 0..20);

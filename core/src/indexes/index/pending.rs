@@ -9,7 +9,8 @@
 //!    from the end of the files, and find all pending keys within [`MAX_PENDING_LOG_BYTES`].
 //! 3. Keys wait only if the newest file has an entry, and room for all of them. So they change
 //!    neither the fingerprint of the files, nor the time from which RocketMQ dispatches again.
-//! 4. No timer writes them, so an idle store writes nothing. Closing writes them.
+//! 4. No timer writes them, so an idle store writes nothing. Closing writes them. On a full disk, it
+//!    leaves them to the next opening.
 
 use super::{Index, Keyed, Writer};
 use crate::runtime::error::Result;
@@ -31,7 +32,7 @@ impl Index {
     /// [`Index::write_keys`].
     pub(crate) fn add(&self, keys: &[Keyed], dispatched: u64) -> Result<()> {
         let mut writer = self.writer.lock();
-        let are_first = self.pending.read().keys().is_empty();
+        let are_first = !self.has_pending();
         if are_first && keys.is_empty() {
             return Ok(());
         }
@@ -52,6 +53,10 @@ impl Index {
         Ok(())
     }
 
+    pub(crate) fn has_pending(&self) -> bool {
+        !self.pending.read().keys().is_empty()
+    }
+
     fn may_wait(&self, dispatched: u64) -> bool {
         let count = self.pending.read().keys().len();
         self.files.read().last().is_some_and(|newest| {
@@ -66,7 +71,7 @@ impl Index {
     /// Writes the pending keys if the disk is nearly full. If that fails, they stay pending, so
     /// that consumers can still finish messages and make room.
     pub(crate) fn write_pending_if_space_is_low(&self) {
-        if self.pending.read().keys().is_empty() {
+        if !self.has_pending() {
             return;
         }
         let needed = LEAST_AVAILABLE_BYTES + self.settings.entry_position(0);
