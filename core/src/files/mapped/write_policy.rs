@@ -7,12 +7,12 @@
 //!
 //! | Between two syncs | Way |
 //! |---|---|
-//! | few records, large ones, or a trickle | *write-through*: one `pwrite` for each append |
-//! | many small records | the mapping, in [small folios](super::small_folios) |
+//! | one record, large ones, or a trickle | *write-through*: one `pwrite` for each append |
+//! | several small records | the mapping, in [small folios](super::small_folios) |
 //! | [`BULK_BYTES`] or more | the mapping, in large folios |
 //!
 //! The folio at the end of the log cannot be replaced, because other processes may have mapped it.
-//! So many small records are written through, too, until the log reaches the small folios.
+//! So several small records are written through, too, until the log reaches the small folios.
 //!
 //! Each way commits the record before its append returns. So the choice affects only the cost, and
 //! threads need no order among the numbers here.
@@ -33,8 +33,6 @@ const STEADY_SYNCS: u32 = 4;
 /// The most quick appends between two syncs that are written through. They take about as long as
 /// the sync of a large folio. Each sync that is missing for [`STEADY_SYNCS`] halves this.
 const MAX_WRITES: u64 = 256;
-/// So many writes cost no more than the page faults that follow a sync.
-const FEW_WRITES: u64 = 4;
 /// From this size on, one write costs less than the page faults of small folios.
 const LARGE_RECORD_BYTES: u64 = 4096;
 /// How long folios count as small. The kernel may evict them, and read them again as large ones.
@@ -183,7 +181,8 @@ impl WritePolicy {
         }
         let preferred_until = match appends {
             _ if are_slow => u64::MAX,
-            ..=FEW_WRITES => total + FEW_WRITES,
+            // One write costs no more than the page fault that follows a sync.
+            ..=1 => total + 1,
             _ => 0,
         };
         self.prefers_writes_until.store(preferred_until, Relaxed);
@@ -305,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn only_many_small_records_are_stored_into_small_folios() {
+    fn only_several_small_records_are_stored_into_small_folios() {
         let mut log = Log::new();
         assert_eq!(log.repeat(100, 200), 100);
         assert_eq!(log.demand(), Demand::SmallFolios { sync_bytes: 20_000 });
