@@ -9,6 +9,7 @@ SPDX-License-Identifier: Apache-2.0
 import statistics
 import subprocess
 import sys
+import time
 from contextlib import contextmanager
 
 import pytest
@@ -93,8 +94,25 @@ def check_shared_store(disk):
         assert 0 < usual_bytes(disk, leader) <= SMALL_FLUSH
 
 
+def bytes_of_timed_sync(disk, store):
+    before = device_bytes(disk)
+    for _ in range(100):
+        appended = store.append("orders", b"x" * 200)
+    deadline = time.monotonic() + 600
+    while store.positions().durable_offset < appended.end_offset:
+        assert time.monotonic() < deadline
+        time.sleep(0.01)
+    return device_bytes(disk) - before
+
+
+def check_timed_sync(disk):
+    with cairnlog.Store.open(disk / "store", flush_interval_ms=100) as store:
+        fill(store)
+        assert any(bytes_of_timed_sync(disk, store) <= 100 * 1500 for _ in range(30))
+
+
 @pytest.mark.parametrize("kind", FILE_SYSTEMS)
-@pytest.mark.parametrize("check", [check_exclusive_store, check_shared_store])
+@pytest.mark.parametrize("check", [check_exclusive_store, check_shared_store, check_timed_sync])
 def test_a_flush_writes_little_more_than_its_messages(tmp_path, capsys, kind, check):
     try:
         with loop_file_system(tmp_path / "disk", kind, 4096):

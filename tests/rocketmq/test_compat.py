@@ -51,7 +51,14 @@ SCENARIOS = (
     "imports-and-flushes",
 )
 # These stores are killed, and then recovered and continued by cairnlog.
-RECOVERED = ("plain", "batch", "sync-flush", "transient-pool", "transactions", "imports-and-flushes")
+RECOVERED = (
+    "plain",
+    "batch",
+    "sync-flush",
+    "transient-pool",
+    "transactions",
+    "imports-and-flushes",
+)
 # The process is killed when a file is full, or after one record in the next file. Each of the files
 # leaves another number of bytes free at its end.
 ROLLOVERS = tuple(f"edges@{('before', 'after')[number % 2]}{number}" for number in range(8))

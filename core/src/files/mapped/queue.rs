@@ -538,8 +538,8 @@ impl MappedFileQueue {
     }
 
     /// Writes zeros into a file ahead of the published position, in pieces. Skips bytes that were
-    /// published in the meantime. During each piece, no thread commits. Returns false if a write has
-    /// failed.
+    /// published in the meantime. During each piece, no thread commits. Returns false if a write
+    /// has failed.
     ///
     /// Without a staging buffer, the caller must hold the append lock, because appends do not use
     /// [`MappedFileQueue::hold_writes`] then.

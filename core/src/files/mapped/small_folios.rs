@@ -1,8 +1,8 @@
 //! Replaces the cached memory ahead of the log's end by folios of one page.
 //! [`WritePolicy`] says when and why.
 //!
-//! This changes no byte of the file, so appends continue meanwhile. The kernel keeps a folio that is
-//! dirty, or that another process has mapped. Such a part does not count as small.
+//! This changes no byte of the file, so appends continue meanwhile. The kernel keeps a folio that
+//! is dirty, or that another process has mapped. Such a part does not count as small.
 
 use std::time::Instant;
 

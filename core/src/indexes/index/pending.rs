@@ -9,8 +9,8 @@
 //!    from the end of the files, and find all pending keys within [`MAX_PENDING_LOG_BYTES`].
 //! 3. Keys wait only if the newest file has an entry, and room for all of them. So they change
 //!    neither the fingerprint of the files, nor the time from which RocketMQ dispatches again.
-//! 4. No timer writes them, so an idle store writes nothing. Closing writes them. On a full disk, it
-//!    leaves them to the next opening.
+//! 4. No timer writes them, so an idle store writes nothing. Closing writes them. On a full disk,
+//!    it leaves them to the next opening.
 
 use super::{Index, Keyed, Writer};
 use crate::runtime::error::Result;

@@ -38,8 +38,8 @@ pub(crate) enum Caller {
 }
 
 impl Caller {
-    /// A caller that blocks at once, for at most this time. A sync on its thread could outlast that,
-    /// unless it is a century or more, which is how a program asks for no limit.
+    /// A caller that blocks at once, for at most this time. A sync on its thread could outlast
+    /// that, unless it is a century or more, which is how a program asks for no limit.
     pub(crate) fn with_timeout(timeout: Duration) -> Self {
         const CENTURY: Duration = Duration::from_secs(100 * 365 * 24 * 3600);
         if timeout >= CENTURY { Self::WaitsHere } else { Self::WaitsLater }
