@@ -13,6 +13,8 @@ fn with_large_files() -> Scene {
     let mut scene = Scene::new(FlushMode::Async);
     scene.options.segment_size_bytes = 16 << 20;
     scene.options.append_record_crc = true;
+    // Otherwise the service that saves offsets would ask for syncs, too.
+    scene.options.consume_queue_enable = false;
     scene.options.page_cache_busy_timeout_ms = u64::from(u32::MAX);
     scene
 }

@@ -339,11 +339,15 @@ impl MappedFile {
         Ok(())
     }
 
+    /// Fails if the file cannot be opened, or has become shorter. A write after its end would
+    /// succeed, and hide the loss.
+    pub(crate) fn check_writable(&self) -> Result<()> {
+        self.check_length(self.handle()?.length().or_fail("cannot write", &self.path)?)
+    }
+
     /// Writes the records at the beginning of a buffer to a range of physical offsets. The caller
-    /// holds the append lock.
+    /// holds the append lock, and has called [`MappedFile::check_writable`].
     pub(crate) fn write_through(&self, buffer: &Region, range: Range<u64>) -> Result<()> {
-        // A write after the end of a shortened file would succeed, and hide the loss.
-        self.check_length(self.handle()?.length().or_fail("cannot write", &self.path)?)?;
         let records = published(buffer, 0..self.index(range.end) - self.index(range.start));
         self.write_records([(range.start, records), (range.end, &[])])?;
         let written = &mut self.modified.lock().written;
@@ -367,8 +371,7 @@ impl MappedFile {
 
     /// Writes `length` zeros at a physical offset.
     pub(super) fn write_zeros(&self, position: u64, length: u64) -> Result<()> {
-        // Zeros at the end of a shortened file would give it its length again.
-        self.check_length(self.handle()?.length().or_fail("cannot write", &self.path)?)?;
+        self.check_writable()?;
         self.unsynced_zeros_end.fetch_max(position + length, Ordering::Relaxed);
         self.handle()?.write_zeros(position - self.start, length).map_err(|source| {
             Error::io("cannot write", source).at_path(&self.path).at_offset(position)

@@ -705,8 +705,10 @@ impl<'p> WriteTarget<'p> {
         }
         let Some(staging) = parts.queue.staging() else {
             return Ok(match parts.queue.write_policy().buffer_for(position, size) {
-                // The mapping also works in a process that has no descriptor left.
-                Some(buffer) if file.handle().is_ok() => Self::Through(file, buffer, position),
+                // The mapping needs no descriptor, and notices by itself if a page is lost.
+                Some(buffer) if file.check_writable().is_ok() => {
+                    Self::Through(file, buffer, position)
+                }
                 _ => Self::Mapping(file),
             });
         };
