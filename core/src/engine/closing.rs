@@ -161,10 +161,6 @@ impl Engine {
             dispatching.shutdown(published)?;
             self.transactions.note(log, dispatching.queues(), config.groups())?;
             config.shutdown()?;
-            if dispatching.index().is_some_and(|index| index.has_pending()) {
-                // The disk has no room for these keys. With `abort`, the next opening adds them.
-                return Ok(());
-            }
         }
         let newest = self.writer.log.last_timestamp_ms();
         self.checkpoint.note_first(log.min_offset());

@@ -114,13 +114,7 @@ impl Dispatching {
     pub(crate) fn shutdown(&self, end: u64) -> Result<()> {
         let dispatched = self.reput.shutdown(end);
         self.flush.stop_and_join();
-        let written = match self.index().map_or(Ok(()), |index| index.write_pending()) {
-            Err(error) if error.status() == Status::DiskFull => {
-                tracing::warn!(%error, "the next opening adds the newest keys to the index");
-                Ok(())
-            }
-            written => written,
-        };
+        let written = self.index().map_or(Ok(()), |index| index.write_pending());
         let forced = self.flusher.index.as_ref().map(|index| index.force()).transpose();
         let flushed = forced.and_then(|_| self.flusher.flush());
         dispatched.and(flushed).and(written)?;

@@ -51,8 +51,8 @@ impl FoundQueues {
     ///
     /// The checkpoint is trusted if the queues match its summary, and the log is undamaged from the
     /// last message in a queue up to the position in the checkpoint. Recovery then reads the log
-    /// only from that position, or from an earlier one if the index lacks files. Otherwise it
-    /// reads the whole log.
+    /// only from that position, or from an earlier one if the index lacks keys. Otherwise it reads
+    /// the whole log.
     pub(crate) fn look(
         files: DerivedFiles<'_>,
         log: &MappedFileQueue,
@@ -70,10 +70,7 @@ impl FoundQueues {
         {
             let from = uses_index.then(|| index_start(&index, log, notes.index_end, start));
             let from = from.transpose()?;
-            // With all its files, the index lacks only keys that were pending. It needs no bodies,
-            // so a damaged one before the checkpoint must not cost the messages after it.
-            let has_all_files = notes.index_files == Some(index.fingerprint(notes.index_end));
-            let walk = match from.filter(|from| *from < start.position && !has_all_files) {
+            let walk = match from.filter(|from| *from < start.position) {
                 Some(position) => WalkStart { position, timestamp_ms: 0 },
                 None => start,
             };
@@ -85,7 +82,7 @@ impl FoundQueues {
                 left_out,
                 walk,
                 start,
-                dispatch_from: from.unwrap_or(start.position),
+                dispatch_from: walk.position,
                 trusted: true,
             });
         }

@@ -297,8 +297,7 @@ fn with_lost_index_file() -> Scene {
     drop(store);
     scene.clock.advance_wall_and_steady(5_000);
     let store = scene.open().unwrap();
-    // A single key would wait in memory, and leave the file as it is.
-    store.append(&Message::new("t", b"later").keys(&["later", "second"])).unwrap();
+    store.append(&Message::new("t", b"later").keys(&["later"])).unwrap();
     wait_for_queues(&store);
     let mut cut = scene.copy();
     cut.boot_id = 2;

@@ -47,9 +47,6 @@ impl QueueFlusher {
         if self.queues.sync_failure().is_some() {
             return Ok(());
         }
-        if let Some(index) = &self.index {
-            index.write_pending_if_space_is_low();
-        }
         let earlier = self.synced.lock().take();
         self.note(earlier).inspect_err(|_| *self.synced.lock() = earlier)?;
         if self.synced.lock().is_some() {

@@ -178,11 +178,13 @@ impl Dispatcher {
         self.failures.load(Ordering::Acquire)
     }
 
-    /// The current state. `None` while a round is partly written.
+    /// Writes the pending keys, and returns the current state. `None` while a round is partly
+    /// written, or if the keys cannot be written. The next round or closing reports that.
     pub(crate) fn snapshot(&self) -> Option<DispatchSnapshot> {
         let work = self.work.lock();
         let index_end = |index: &Arc<Index>| index.end_offset().unwrap_or(0);
-        work.is_written().then(|| DispatchSnapshot {
+        let has_all_keys = || self.parts.index.as_ref().is_none_or(|it| it.write_pending().is_ok());
+        (work.is_written() && has_all_keys()).then(|| DispatchSnapshot {
             index_end: self.parts.index.as_ref().map(index_end),
             position: work.position,
             queues: self.parts.queues.summary(),

@@ -82,7 +82,6 @@ impl Follower {
             durable: Default::default(),
             lost: OnceLock::new(),
             accepts_lost_queues: AtomicBool::new(false),
-            recent_keys: Mutex::default(),
             left_over: LeftOver::default(),
             paths,
             log,

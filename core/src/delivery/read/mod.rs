@@ -8,7 +8,6 @@ mod follow;
 mod gap;
 mod key;
 mod lost_queues;
-mod recent_keys;
 mod remote;
 mod search;
 mod select;
@@ -230,7 +229,6 @@ pub(crate) struct Follower {
     lost: OnceLock<lost_queues::LostQueues>,
     /// Whether the caller takes from the log what the queues lack, so that this is no error.
     accepts_lost_queues: AtomicBool,
-    recent_keys: Mutex<recent_keys::RecentKeys>,
     left_over: durable::LeftOver,
     /// Set in a shared store.
     leader: OnceLock<Weak<dyn LeaderLog>>,

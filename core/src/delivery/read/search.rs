@@ -9,10 +9,9 @@ use std::ops::{ControlFlow, Range};
 use std::path::Path;
 
 use super::key::{KeyKind, has_key};
-use super::{Follower, Reading, Source};
+use super::{Reading, Source};
 use crate::collections::OrderedMap;
 use crate::delivery::dispatch::{index_start, lost_keys};
-use crate::files::codec::RecordView;
 use crate::files::codec::record::CrcCheck;
 use crate::files::mapped::MappedFileQueue;
 use crate::indexes::index::{Index, KeyQuery};
@@ -57,7 +56,6 @@ impl Search<'_> {
             None => reading.queues.topics(),
         };
         let log = &reading.log;
-        let mut found = Found::new();
         let mut unindexed = Vec::new();
         if let Source::Follower(follower) = &reading.source {
             // Read the checkpoint before the index. The index then has everything that the
@@ -67,12 +65,10 @@ impl Search<'_> {
             if topics.is_empty() {
                 unindexed.push(log.min_offset()..log.committed().get());
             } else {
-                let notes = known.and_then(|known| known.notes);
-                let from = end_of_index(index, log, notes)?;
-                unindexed = lost_keys(index, log, notes)?;
-                unindexed.push(self.search_recent(reading, follower, from, &mut found)?);
+                unindexed = lacking(index, log, known.and_then(|known| known.notes))?;
             }
         }
+        let mut found = Found::new();
         for topic in &topics {
             unindexed.extend(self.search_index(reading, index, topic, &mut found)?);
         }
@@ -119,45 +115,14 @@ impl Search<'_> {
         Ok(doubted)
     }
 
-    /// Adds the newest messages from the physical offset `from` on, where the index ends. Returns
-    /// the part of the log that is still to be searched.
-    fn search_recent(
-        &self,
-        reading: &Reading,
-        follower: &Follower,
-        from: u64,
-        found: &mut Found,
-    ) -> Result<Range<u64>> {
-        let end = self.limit.min(reading.log.committed().get());
-        let candidates = follower.recent_keys.lock().find(&reading.log, from..end, self.key)?;
-        let now_ms = reading.clock.wall_ms();
-        for offset in candidates.offsets {
-            if found.len() >= self.max_messages {
-                break;
-            }
-            // Only a wanted message is checked, so that damage in another topic is no error.
-            let mut walk = Walk::new(&reading.log, offset, CrcCheck::Skip);
-            if let Some(message) = walk.next_before(offset + 1)?
-                && self.wants(&message.record(), now_ms)
-                && let Some(checked) = reading.message_at(offset)?
-            {
-                found.insert(offset, checked);
-            }
-        }
-        Ok(candidates.rest)
-    }
-
-    fn wants(&self, record: &RecordView<'_>, now_ms: i64) -> bool {
-        self.topic.is_none_or(|topic| topic.as_bytes() == record.topic_bytes())
-            && has_key(record, &self.query(&record.topic(), now_ms), self.kind)
-    }
-
     fn search_log(&self, reading: &Reading, part: Range<u64>, found: &mut Found) -> Result<()> {
         let now_ms = reading.clock.wall_ms();
         let mut walk = Walk::new(&reading.log, part.start, CrcCheck::Skip);
         while let Some(message) = walk.next_before(part.end)? {
             let record = message.record();
-            if self.wants(&record, now_ms)
+            let is_of = |topic: &str| topic.as_bytes() == record.topic_bytes();
+            if self.topic.is_none_or(is_of)
+                && has_key(&record, &self.query(&record.topic(), now_ms), self.kind)
                 && let Some(checked) = reading.message_at(record.physical_offset().get())?
             {
                 found.insert(record.physical_offset().get(), checked);
@@ -170,8 +135,8 @@ impl Search<'_> {
     }
 }
 
-/// The physical offset from which on keys may not be in the index.
-fn end_of_index(index: &Index, log: &MappedFileQueue, notes: Option<Notes>) -> Result<u64> {
+/// The parts of the log whose keys may not be in the index.
+fn lacking(index: &Index, log: &MappedFileQueue, notes: Option<Notes>) -> Result<Vec<Range<u64>>> {
     let min = log.min_offset();
     let end = log.committed().get();
     let known = index.end_offset().unwrap_or(min);
@@ -183,5 +148,7 @@ fn end_of_index(index: &Index, log: &MappedFileQueue, notes: Option<Notes>) -> R
         }
         None => known,
     };
-    Ok(from.max(min))
+    let mut parts = lost_keys(index, log, notes)?;
+    parts.push(from.max(min)..end);
+    Ok(parts)
 }

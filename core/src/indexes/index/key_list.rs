@@ -7,7 +7,7 @@ const CHAIN_BITS: u32 = 14;
 
 /// A list of keys. As in an index file, they are numbered from 1, and 0 ends a chain.
 #[derive(Debug, Default)]
-pub(crate) struct KeyList {
+pub(super) struct KeyList {
     keys: Vec<Keyed>,
     /// For each key, the number of the one before it in its chain.
     previous: Vec<u32>,
@@ -16,11 +16,11 @@ pub(crate) struct KeyList {
 }
 
 impl KeyList {
-    pub(crate) fn keys(&self) -> &[Keyed] {
+    pub(super) fn keys(&self) -> &[Keyed] {
         &self.keys
     }
 
-    pub(crate) fn extend(&mut self, keys: &[Keyed]) {
+    pub(super) fn extend(&mut self, keys: &[Keyed]) {
         if self.newest.is_empty() && !keys.is_empty() {
             self.newest = vec![0; 1 << CHAIN_BITS];
         }
@@ -33,7 +33,7 @@ impl KeyList {
     }
 
     /// Removes all keys, and keeps the memory.
-    pub(crate) fn clear(&mut self) {
+    pub(super) fn clear(&mut self) {
         for key in self.keys.drain(..) {
             self.newest[chain_of(key.hash)] = 0;
         }
@@ -41,7 +41,7 @@ impl KeyList {
     }
 
     /// The physical offsets of the records with this hash, newest first and none twice.
-    pub(crate) fn offsets_of(&self, hash: u32) -> Vec<u64> {
+    pub(super) fn offsets_of(&self, hash: u32) -> Vec<u64> {
         let mut offsets = Vec::new();
         let mut number = self.newest.get(chain_of(hash)).copied().unwrap_or(0);
         while let Some(index) = (number as usize).checked_sub(1) {

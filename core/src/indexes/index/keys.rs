@@ -39,7 +39,7 @@ impl IndexRecord<'_> {
 }
 
 /// The hash of `topic#key`: the absolute value of Java's `String.hashCode`.
-pub(crate) fn key_hash(topic: &str, key: &str) -> u32 {
+pub(super) fn key_hash(topic: &str, key: &str) -> u32 {
     without_sign(continue_java_hash(prefix_hash(topic.as_bytes()), key.as_bytes()))
 }
 

@@ -11,7 +11,7 @@
 //!   bytes when the same records are indexed again.
 //! - The end of the last file tells which keys are in the index. So records can be indexed again
 //!   from any earlier position in the log: keys that are in the index are skipped one by one.
-//! - The newest keys are [`pending`]: they wait in memory, and are written together.
+//! - Under a heavy load, the newest keys are [`pending`]: they wait, and are written together.
 //!
 //! Entries contain only hashes, and times in whole seconds. So the caller of a query must compare
 //! the topic, key and time of the records that it finds.
@@ -27,8 +27,7 @@ mod pending;
 mod recover;
 mod table;
 
-pub(crate) use key_list::KeyList;
-pub(crate) use keys::{IndexRecord, Keyed, key_hash};
+pub(crate) use keys::{IndexRecord, Keyed};
 pub(crate) use layout::IndexSettings;
 pub(crate) use pending::MAX_PENDING_KEYS;
 pub(crate) use recover::{IndexRepairs, LastStop};
@@ -45,6 +44,8 @@ use crate::sys::disk::{Disk, Entry, IfExists};
 use crate::sys::sync::{Mutex, RwLock};
 use crate::types::status::Status;
 use file::{IndexFile, Scratch, Wanted};
+use key_list::KeyList;
+use keys::key_hash;
 
 /// The directory of the index in the store's root.
 pub(crate) const INDEX_DIRECTORY: &str = "index";

@@ -1,20 +1,19 @@
 //! Pending keys: the newest keys of the index, which are in memory and not in a file yet.
 //!
 //! Each key changes a slot in another page of the file. If it were written at once, it would cost a
-//! system call, and a whole page on the device. So keys wait until there are several for each page.
+//! system call. So under a heavy load, keys wait until there are several for each page.
 //!
 //! 1. Queries of this process find pending keys.
-//! 2. The checkpoint names the last record with a key, also if that key is pending. So readers in
-//!    other processes, and recovery after a kill, see that the files lack keys. They read the log
-//!    from the end of the files, and find all pending keys within [`MAX_PENDING_LOG_BYTES`].
+//! 2. They are written before the checkpoint passes their records. Readers in other processes, and
+//!    recovery after a kill, read the log after the checkpoint in any case.
 //! 3. Keys wait only if the newest file has an entry, and room for all of them. So they change
 //!    neither the fingerprint of the files, nor the time from which RocketMQ dispatches again.
-//! 4. No timer writes them, so an idle store writes nothing. Closing writes them. On a full disk,
-//!    it leaves them to the next opening.
 
 use super::{Index, Keyed, Writer};
 use crate::runtime::error::Result;
 
+/// The load is heavy while the dispatcher adds so many keys at a time.
+const LEAST_KEYS_OF_HEAVY_LOAD: usize = 256;
 /// Keys are written when the log is dispatched this far beyond the last record in the files.
 const MAX_PENDING_LOG_BYTES: u64 = 32 << 20;
 /// The most pending keys, however many slots a file has.
@@ -23,7 +22,7 @@ pub(crate) const MAX_PENDING_KEYS: usize = 1 << 17;
 /// each key.
 const SLOTS_PER_PENDING_KEY: u32 = 64;
 /// Keys wait only while the disk has this much space, beside that for the slots. The files are
-/// sparse, so closing could not write the keys on a full disk.
+/// sparse, so the keys need space when they are written.
 const LEAST_AVAILABLE_BYTES: u64 = 2 * MAX_PENDING_LOG_BYTES;
 
 impl Index {
@@ -32,7 +31,7 @@ impl Index {
     /// [`Index::write_keys`].
     pub(crate) fn add(&self, keys: &[Keyed], dispatched: u64) -> Result<()> {
         let mut writer = self.writer.lock();
-        let are_first = !self.has_pending();
+        let are_first = self.pending.read().keys().is_empty();
         if are_first && keys.is_empty() {
             return Ok(());
         }
@@ -43,18 +42,10 @@ impl Index {
             self.write_keys(&mut writer, known)?;
         }
         self.pending.write().extend(new);
-        if !self.may_wait(dispatched) {
-            return self.write_pending_with(&mut writer);
+        if new.len() >= LEAST_KEYS_OF_HEAVY_LOAD && self.may_wait(dispatched) && self.has_space() {
+            return Ok(());
         }
-        drop(writer);
-        if are_first {
-            self.write_pending_if_space_is_low();
-        }
-        Ok(())
-    }
-
-    pub(crate) fn has_pending(&self) -> bool {
-        !self.pending.read().keys().is_empty()
+        self.write_pending_with(&mut writer)
     }
 
     fn may_wait(&self, dispatched: u64) -> bool {
@@ -68,18 +59,9 @@ impl Index {
         })
     }
 
-    /// Writes the pending keys if the disk is nearly full. If that fails, they stay pending, so
-    /// that consumers can still finish messages and make room.
-    pub(crate) fn write_pending_if_space_is_low(&self) {
-        if !self.has_pending() {
-            return;
-        }
+    fn has_space(&self) -> bool {
         let needed = LEAST_AVAILABLE_BYTES + self.settings.entry_position(0);
-        let usage = self.disk.usage(&self.directory);
-        let has_space = usage.is_ok_and(|usage| usage.available_bytes >= needed);
-        if !has_space && let Err(error) = self.write_pending() {
-            tracing::debug!(%error, "the newest keys are not in an index file yet");
-        }
+        self.disk.usage(&self.directory).is_ok_and(|usage| usage.available_bytes >= needed)
     }
 
     /// Writes the pending keys to the files. After an error, they are still pending.
