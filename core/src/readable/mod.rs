@@ -195,7 +195,8 @@ impl ReadableStore {
         max_bytes: usize,
     ) -> Result<Batch> {
         self.check_has_log("read_log")?;
-        commit_log::read_log(self.log_now()?, from, max_messages, max_bytes, self.crc)
+        let found = commit_log::read_log(self.log_now()?, from, max_messages, max_bytes, self.crc);
+        self.or_closed(found, |batch| !batch.messages().is_empty())
     }
 
     /// Like [`ReadableStore::read_log`], but only shows the records to `see`, until that returns
@@ -217,7 +218,8 @@ impl ReadableStore {
         see: &mut dyn FnMut(RecordView<'_>, Place) -> bool,
     ) -> Result<PhysicalOffset> {
         self.check_has_log("read_log")?;
-        commit_log::visit_log(self.log_now()?, from, self.crc, see)
+        let next = commit_log::visit_log(self.log_now()?, from, self.crc, see);
+        self.or_closed(next, |next| *next > from)
     }
 
     /// Returns an iterator over the messages of the log, from the record at a physical offset on.

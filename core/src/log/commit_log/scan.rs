@@ -49,6 +49,10 @@ fn check_range(queue: &MappedFileQueue, offset: PhysicalOffset) -> Result<()> {
     if (min..=max).contains(&offset.get()) {
         return Ok(());
     }
+    // Another thread may have closed the store, which then forgets its files.
+    if queue.committed().is_closed() {
+        return Err(Error::new(Status::StoreClosed, "the store was closed"));
+    }
     Err(Error::new(Status::OffsetOutOfRange, "the log has no message")
         .at_offset(offset.get())
         .expected(format!("{min} to {max}"), offset))
@@ -446,4 +450,20 @@ pub(crate) fn read_log(
         _ => walk_log(queue, from, crc, take)?,
     };
     Ok(Batch { messages, next_offset })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::sys::disk::OsDisk;
+
+    #[test]
+    fn a_read_that_a_close_overtakes_does_not_call_its_message_missing() {
+        let queue = MappedFileQueue::new(Arc::new(OsDisk), 4096, Vec::new());
+        queue.set_end(200);
+        let status = || read_at(&queue, PhysicalOffset::new(100)).unwrap_err().status();
+        assert_eq!(status(), Status::OffsetOutOfRange);
+        queue.committed().close();
+        assert_eq!(status(), Status::StoreClosed);
+    }
 }
