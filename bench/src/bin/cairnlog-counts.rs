@@ -118,6 +118,8 @@ fn appends(store: &Store, message: &Message<'_>, size: &str) -> Result<()> {
         queue.append(black_box(message))?;
         Ok(())
     };
+    // The first appends after a flush are written through. These rows are those of the mapping.
+    (0..REPETITIONS).try_for_each(|_| append(message))?;
     measure(&format!("append by handle, {size}"), || append(message))?;
     let with_properties = full(message);
     measure(&format!("append by handle, {size}, properties"), || append(&with_properties))?;
@@ -131,7 +133,10 @@ fn appends(store: &Store, message: &Message<'_>, size: &str) -> Result<()> {
         results.clear();
         Ok(store.append_many(black_box(&many), &mut results)?)
     })?;
-    Ok(store.flush()?)
+    measure(&format!("append and flush, {size}"), || {
+        append(message)?;
+        Ok(store.flush()?)
+    })
 }
 
 /// Waits until the threads of the store have no work.
