@@ -317,6 +317,10 @@ model: programs
 damage: programs
 	CAIRNLOG_DAMAGE_SEEDS=$(or $(SEEDS),2000) $(CARGO) test $(all) --test store damage::
 
+# Fills a small disk with SEEDS=1000 random loads, under each rule of retention.
+space: programs
+	CAIRNLOG_SPACE_SEEDS=$(or $(SEEDS),1000) $(CARGO) test $(all) --lib tests::space::
+
 # Compares jobs with a model in SEEDS=2000 random plans, in virtual time. FIRST=... is the first
 # seed. SURVEY=3 goes on after failures, and shrinks 3 of each kind.
 simulation: programs

@@ -131,7 +131,9 @@ pub use delivery::group::{
 };
 #[doc(hidden)]
 pub use delivery::group::{ListenerLoop, OverdueCall, errors_of};
-pub use delivery::read::{AsyncTail, QueueBatch, ReadRequest, Tail, TimeBoundary, WaitFuture};
+pub use delivery::read::{
+    AsyncTail, LostQueueWait, QueueBatch, ReadRequest, Tail, TimeBoundary, WaitFuture,
+};
 pub use delivery::transaction::{
     Transaction, TransactionAnswer, TransactionCheck, TransactionChecker,
 };

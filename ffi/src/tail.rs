@@ -77,7 +77,11 @@ impl cairn_tail {
         let Some((topic, queue_id)) = &self.queue else {
             return Ok(log_range(&store));
         };
-        let range = store.queue_range(topic, *queue_id)?.unwrap_or_default();
+        let range = match store.queue_range(topic, *queue_id) {
+            // The tail waits for such a queue.
+            Err(error) if error.is_of_lost_queue() => Default::default(),
+            range => range?.unwrap_or_default(),
+        };
         Ok((range.start.to_i64(), range.end.to_i64()))
     }
 

@@ -450,6 +450,8 @@ class Tail:
         """Returns the next message if it was read ahead, else None. Does not block."""
     def _arrival(self) -> Wait | None:
         """Returns a wait for the next message, or None if there is more to read. Does not block."""
+    def _awaits_queue(self) -> bool:
+        """Whether the tail waits for a writer that builds its queue again, or can go on by now."""
     def _read_ahead(self) -> None:
         """Reads messages ahead, unless there are some."""
     def __iter__(self) -> Self: ...
@@ -1895,7 +1897,7 @@ class Store(ReadableStore):
         file_reserved_time_hours: _Span | None = ...,
         delete_when: str | None = ...,
         max_total_bytes: _Size | None = ...,
-        when_full: Literal[""] | None = ...,
+        when_full: Literal["delete", "refuse"] | None = ...,
         delete_file_batch_max: _Size | None = ...,
         delete_commit_log_files_interval_ms: _Span | None = ...,
         clean_resource_interval_ms: _Span | None = ...,
@@ -2063,7 +2065,7 @@ class Store(ReadableStore):
           delete_when: The hours of the day, in local time, in which the store deletes files
               that are old enough: 0 to 23, separated by `;`; default 04
           max_total_bytes: The log's size limit, or 0 for none; default 0 B
-          when_full: What happens at `max_total_bytes`; default delete
+          when_full: What happens at `max_total_bytes`; delete or refuse; default delete
           delete_file_batch_max: How many files the store deletes at most each time; at least
               1; default 10
           delete_commit_log_files_interval_ms: The delay between two deletions; default 100 ms

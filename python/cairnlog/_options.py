@@ -128,7 +128,7 @@ class StoreOptions(RocketMqOptions, total=False):
     file_reserved_time_hours: Span | None
     delete_when: str | None
     max_total_bytes: Size | None
-    when_full: Literal[""] | None
+    when_full: Literal["delete", "refuse"] | None
     delete_file_batch_max: Size | None
     delete_commit_log_files_interval_ms: Span | None
     clean_resource_interval_ms: Span | None

@@ -46,7 +46,7 @@ from ._native import (
 )
 from ._pages import all_jobs_in_loop
 from ._waits import end_of, result_in_loop, running_loop, woken
-from .errors import InvalidArgumentError
+from .errors import CorruptionError, InvalidArgumentError
 
 if TYPE_CHECKING:
     from ._arguments import ProgressListener, Seconds
@@ -63,6 +63,9 @@ __all__ = [
     "AsyncStoreReader",
     "AsyncTail",
 ]
+
+# How often a tail looks whether a writer builds its lost queue again.
+_LOST_QUEUE_PAUSE_SECONDS = 0.05
 
 # Appends that are complete. Each has its token, and its result or its error.
 _Group = list[tuple[int, AppendResult | BaseException]]
@@ -595,6 +598,19 @@ class AsyncTail:
 
         Without a timeout there is no limit."""
         end = end_of(timeout)
+        while True:
+            try:
+                return await self._next_until(end)
+            except CorruptionError:
+                has_time = end is None or asyncio.get_running_loop().time() < end
+                tail = self._tail
+                if not has_time or isinstance(tail, Scan):
+                    raise
+                if not await asyncio.to_thread(tail._awaits_queue):
+                    raise
+            await asyncio.sleep(_LOST_QUEUE_PAUSE_SECONDS)
+
+    async def _next_until(self, end: float | None) -> MessageView | None:
         while (found := self._tail._take()) is None:
             arrival = await ask(self._is_here(), self._tail._arrival)
             if arrival is None:

@@ -563,5 +563,10 @@ pub(crate) fn encode_batch<'py>(
     let lists: Vec<_> = messages.iter().map(|message| message.lists()).collect();
     let lent: Vec<_> =
         messages.iter().zip(&lists).map(|(message, lists)| message.lend(lists)).collect();
-    Ok(PyBytes::new(py, &cairnlog::encode_batch(&lent).or_raise(py)?))
+    let items = cairnlog::encode_batch(&lent).or_raise(py)?;
+    // Unlike `PyBytes::new`, this raises MemoryError.
+    PyBytes::new_with(py, items.len(), |bytes| {
+        bytes.copy_from_slice(&items);
+        Ok(())
+    })
 }

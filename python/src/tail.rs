@@ -19,6 +19,8 @@ use crate::wait::{self, Wait, try_lock};
 /// A single message can be larger.
 const READ_AHEAD: usize = 32;
 pub(crate) const READ_AHEAD_BYTES: usize = 1 << 20;
+/// How often a tail looks whether a writer builds its lost queue again.
+const LOST_QUEUE_PAUSE: Duration = Duration::from_millis(50);
 
 /// An iterator over the messages of a queue, or of all queues of a topic, from `Store.tail`. At the
 /// end it waits for more.
@@ -35,6 +37,7 @@ pub(crate) struct Tail {
     /// `None` if the iterator was closed. Not locked while a thread waits for messages.
     cursors: Mutex<Option<Cursors>>,
     store: Py<ReadableStore>,
+    lost_queue: cairnlog::LostQueueWait,
 }
 
 /// The positions of a tail in its queues.
@@ -90,7 +93,12 @@ impl Tail {
                 let list = |is_unlisted| {
                     if is_unlisted { Ok(Vec::new()) } else { opened.queues_of(topic) }
                 };
-                blocking::run(py, || opened.is_unlisted(topic).and_then(list)).or_raise(py)?
+                let listed = || match opened.is_unlisted(topic).and_then(list) {
+                    // The tail waits for such queues.
+                    Err(error) if error.is_of_lost_queue() => Ok(Vec::new()),
+                    listed => listed,
+                };
+                blocking::run(py, listed).or_raise(py)?
             }
         };
         if queues.len() > 1 && from.get() > 0 {
@@ -113,6 +121,7 @@ impl Tail {
             timeout,
             cursors: Mutex::new(Some(cursors)),
             store: store.clone().unbind(),
+            lost_queue: cairnlog::LostQueueWait::default(),
         })
     }
 
@@ -134,7 +143,14 @@ impl Tail {
         let limit = Limit::after(timeout);
         loop {
             let slice = limit.slice();
-            match blocking::run(py, || self.step(opened, slice)).or_raise(py)? {
+            let step = || match self.step(opened, slice) {
+                Err(error) if !slice.is_zero() => self.lost_queue.accept(error).map(|()| {
+                    std::thread::sleep(slice.min(LOST_QUEUE_PAUSE));
+                    Step::More
+                }),
+                step => step,
+            };
+            match blocking::run(py, step).or_raise(py)? {
                 Step::Message(message) => return Ok(Some(message.into())),
                 Step::Closed => return Err(closed(py, "the tail was closed")),
                 Step::More => py.check_signals()?,
@@ -183,6 +199,15 @@ impl Tail {
         })
     }
 
+    fn read_ahead(&self) -> cairnlog::Result<()> {
+        match self.lock().as_mut() {
+            Some(cursors) if cursors.next().is_none() => {
+                self.read(self.store.get().opened(), cursors)
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Reads the next messages of the queues of which none are left. Without a queue id, looks for
     /// new queues first.
     fn read(&self, opened: &StoreHandle, cursors: &mut Cursors) -> cairnlog::Result<()> {
@@ -208,7 +233,7 @@ impl Tail {
             .max_messages(cursor.wanted)
             .max_bytes(READ_AHEAD_BYTES)
             .filter(self.filter.clone());
-        let batch = opened.read(&request)?;
+        let batch = opened.read(&request).inspect_err(|_| cursor.at_end = false)?;
         let next = batch.next_offset();
         cursor.at_end = next <= cursor.position || next >= batch.max_offset().to_i64();
         cursor.position = cursor.position.max(next);
@@ -351,15 +376,14 @@ impl Tail {
         }))
     }
 
+    /// Whether the tail waits for a writer that builds its queue again, or can go on by now.
+    fn _awaits_queue(&self, py: Python<'_>) -> PyResult<bool> {
+        blocking::run(py, || self.read_ahead().or_else(|it| self.lost_queue.accept(it)).is_ok())
+    }
+
     /// Reads messages ahead, unless there are some.
     fn _read_ahead(&self, py: Python<'_>) -> PyResult<()> {
-        let read = || match self.lock().as_mut() {
-            Some(cursors) if cursors.next().is_none() => {
-                self.read(self.store.get().opened(), cursors)
-            }
-            _ => Ok(()),
-        };
-        blocking::run(py, read).or_raise(py)
+        blocking::run(py, || self.read_ahead()).or_raise(py)
     }
 
     fn __iter__(slf: Py<Self>) -> Py<Self> {

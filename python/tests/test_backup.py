@@ -49,3 +49,20 @@ def test_what_cannot_be_written_to_is_named(tmp_path: Path) -> None:
     cairnlog.backup(path, tmp_path / "copy")
     with cairnlog.Store.open(tmp_path / "copy"), pytest.raises(cairnlog.LockedError):
         cairnlog.backup(path, tmp_path / "copy")
+
+
+def test_updates_keep_the_messages_that_the_store_has_lost_since(tmp_path: Path) -> None:
+    path, copy = tmp_path / "store", tmp_path / "copy"
+    with cairnlog.Store.open(path, segment_size_bytes="1M") as store:
+        starts = [store.append("orders", str(number)).physical_offset for number in range(100)]
+        cairnlog.backup(path, copy)
+        starts += [store.append("orders", "new").physical_offset for _ in range(10)]
+    with (path / "commitlog" / f"{0:020}").open("r+b") as log:
+        for first, end in (20, 90), (103, 106):
+            log.seek(starts[first])
+            log.write(bytes(starts[end] - starts[first]))
+    for _ in range(3):
+        cairnlog.backup(path, copy)
+        with cairnlog.Store.open_reader(copy) as reader:
+            assert [int(reader.read_at(at).text()) for at in starts[:100]] == list(range(100))
+            assert reader.read_at(starts[-1]).text() == "new"

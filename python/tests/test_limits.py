@@ -9,6 +9,9 @@ from pathlib import Path
 
 import pytest
 
+import cairnlog
+from conftest import run_program
+
 DESCRIPTORS = """
 import os, resource, cairnlog
 resource.setrlimit(resource.RLIMIT_NOFILE, (256, 256))
@@ -89,3 +92,34 @@ def test_the_limit_of_mappings_is_named(tmp_path: Path) -> None:
     if not limit.exists() or int(limit.read_text()) > 500_000:
         pytest.skip("the mappings of a process cannot be used up here")
     assert "vm.max_map_count" in run(MAPPINGS, tmp_path)
+
+
+HUGE_BATCH = """
+import resource, sys, cairnlog
+store = cairnlog.Store.open(sys.argv[1], segment_size_bytes="8M", shared=sys.argv[2] == "True")
+batch = [cairnlog.Message("t", bytes(1 << 20))] * 600
+used = int(open("/proc/self/statm").read().split()[0]) * resource.getpagesize()
+resource.setrlimit(resource.RLIMIT_AS, (used + (400 << 20),) * 2)
+for call in lambda: store.append_batch("t", batch), lambda: cairnlog.encode_batch(batch):
+    try:
+        call()
+    except cairnlog.Error as error:
+        print(error.status.name)
+"""
+
+
+@pytest.mark.needs_linux("/proc")
+@pytest.mark.parametrize("shared", [False, True])
+def test_a_huge_batch_is_refused_before_it_is_encoded(tmp_path, shared):
+    done = run_program(HUGE_BATCH, tmp_path / "store", shared)
+    assert done.stdout.split() == ["BATCH_ILLEGAL", "OUT_OF_MEMORY"], done.stderr
+
+
+def test_a_refusal_names_the_option_of_its_limit(open_store):
+    store = open_store(segment_size_bytes="64K", max_message_size_bytes="100K")
+    with pytest.raises(cairnlog.Error, match="segment_size_bytes"):
+        store.append("t", bytes(80_000))
+    with pytest.raises(cairnlog.Error, match="max_message_size_bytes"):
+        store.append("t", bytes(200_000))
+    with pytest.raises(cairnlog.Error, match="max_message_size_bytes"):
+        store.append_batch("t", [cairnlog.Message("t", bytes(60_000))] * 2)

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import asyncio
+import shutil
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -10,7 +12,7 @@ import pytest
 import cairnlog
 from cairnlog import ClosedError, OffsetError, ReadOutcome, Store, StoreNotFoundError, StoreReader
 from cairnlog.aio import AsyncStoreReader
-from conftest import LONG
+from conftest import LONG, mapped_files, open_files, settle, wait_until
 
 
 def append(store: Store, body: bytes) -> None:
@@ -116,3 +118,76 @@ def test_with_asyncio(store: Store) -> None:
             await reader.topics()
 
     asyncio.run(main())
+
+
+@pytest.mark.needs_linux("/proc")
+def test_an_idle_reader_lets_go_of_deleted_files(open_store, directory):
+    small = {"consume_queue_file_size_bytes": 40, "max_index_num": 3, "max_hash_slot_num": 3}
+    store = open_store(segment_size_bytes="64K", **small)
+    for _ in range(10):
+        append(store, bytes(20_000))
+    settle(store)
+
+    def deleted():
+        files = mapped_files(directory) + open_files(directory)
+        # A file that was created without a name has a number in its place.
+        return [file for file in files if file.endswith("(deleted)") and "/#" not in file]
+
+    with Store.open_reader(directory) as reader:
+        held = reader.read_at(0)
+        assert len(reader.query_key("t", "7")) == len(list(reader.tail("t", 3, timeout=0))) == 10
+        store.remove_before(store.max_offset)
+        wait_until(lambda: len(deleted()) <= 1)
+        assert held.body == bytes(20_000)
+        del held
+        assert not deleted()
+
+
+def first_of_tail(directory, queue_id, timeout):
+    with Store.open_reader(directory) as reader:
+        return reader.tail("t", queue_id).next_message(timeout).text()
+
+
+def first_of_async_tail(directory, queue_id, timeout):
+    async def follow():
+        async with await AsyncStoreReader.open(directory) as reader:
+            return (await reader.tail("t", queue_id).next_message(timeout)).text()
+
+    return asyncio.run(follow())
+
+
+@pytest.mark.parametrize("follow", [first_of_tail, first_of_async_tail])
+@pytest.mark.parametrize("queue_id", [3, None])
+@pytest.mark.parametrize("loses_all", [True, False])
+def test_a_tail_waits_for_lost_queues(open_store, directory, caplog, follow, queue_id, loses_all):
+    with open_store(consume_queue_file_size_bytes=40) as store:
+        for number in range(5):
+            append(store, b"%d" % number)
+    if loses_all:
+        shutil.rmtree(directory / "consumequeue")
+    else:
+        min((directory / "consumequeue/t/3").iterdir()).unlink()
+    with ThreadPoolExecutor() as pool:
+        first = pool.submit(follow, directory, queue_id, LONG)
+        wait_until(lambda: "a tail waits until a writer" in caplog.text or first.done())
+        for timeout in 0, 0.05:
+            with pytest.raises(cairnlog.CorruptionError):
+                follow(directory, queue_id, timeout)
+        open_store().close()
+        assert first.result() == "0"
+
+
+def test_an_older_copy_of_an_index_file_hides_no_key(open_store, directory):
+    def append_ten():
+        with open_store(max_hash_slot_num=10, max_index_num=16) as store:
+            for _ in range(10):
+                append(store, b"x")
+
+    append_ten()
+    (path,) = (directory / "index").iterdir()
+    older = path.read_bytes()
+    append_ten()
+    path.write_bytes(older)
+    for opening in Store.open_reader, open_store:
+        with opening(directory) as opened:
+            assert len(opened.query_key("t", "7")) == 20

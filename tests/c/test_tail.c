@@ -247,10 +247,42 @@ static void a_forked_child_cannot_follow(const char *directory) {
     close_store(store);
 }
 
+static void *build_queue_again(void *directory) {
+    sleep_ms(200);
+    close_store(open_quick(directory, "lost"));
+    return NULL;
+}
+
+static void a_tail_waits_for_its_lost_queue(char *directory) {
+    cairn_store *store = open_quick(directory, "lost");
+    append_number(store, "t", 0, 7);
+    close_store(store);
+    char path[4096];
+    snprintf(path, sizeof path, "%s/lost/consumequeue/t/0/%020d", directory, 0);
+    CHECK(unlink(path) == 0);
+
+    cairn_error *error = NULL;
+    cairn_store *reader = NULL;
+    snprintf(path, sizeof path, "%s/lost", directory);
+    CHECK_OK(cairn_store_open_reader(cairn_str_from(path), NULL, &reader, &error));
+    cairn_tail *tail = open_tail(reader, "t", 0, NULL);
+    cairn_batch *batch = NULL;
+    CHECK_FAILS(CAIRN_STATUS_CORRUPTION, cairn_tail_next(tail, 1, 20, &batch, &error));
+    pthread_t writer;
+    start(&writer, build_queue_again, directory);
+    batch = next_batch(tail, 1, LONG_MS);
+    CHECK(number_at(batch, 0) == 7);
+    CHECK(pthread_join(writer, NULL) == 0);
+    cairn_batch_free(batch);
+    cairn_tail_free(tail);
+    close_store(reader);
+}
+
 int main(int argc, char **argv) {
     const char *directory = directory_argument(argc, argv);
     a_shared_tail_gives_each_message_once(directory);
     filters_offsets_and_limits(directory);
+    a_tail_waits_for_its_lost_queue(argv[1]);
     for (int round = 0; round < 8; round++) {
         the_end_of_the_store_ends_a_wait(directory, round % 2 == 0, round >= 4);
     }

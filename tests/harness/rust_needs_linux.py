@@ -105,6 +105,13 @@ _TESTS_BY_FEATURE = {
     "a mount in a namespace": (
         "cli/tool/recover::an_empty_log_file_is_not_read",
         "cli/tool/retain::a_full_disk_can_be_freed",
+        *_in(
+            "tests::space",
+            "only_what_the_rule_allows_is_deleted_and_appends_work_again",
+            "reserve::a_reserve_neither_deletes_nor_refuses_and_is_given_back",
+            "reserve::a_reserve_stays_while_an_append_holds_the_lock",
+            "reserve::a_reserve_takes_the_disk_over_no_threshold",
+        ),
     ),
     "a library in ELF format": (
         "ffi/library/abi::the_header_declares_what_the_library_exports",

@@ -137,6 +137,7 @@ TIERS: dict[str, tuple[Part, ...]] = {
         Part("powercut", _PROGRAMS),
         Part("model", _PROGRAMS),
         Part("damage", _PROGRAMS),
+        Part("space", _PROGRAMS),
         Part("crash", _PACKAGE),
         Part("differential", ("programs", "stock-judge"), needs=("stock",)),
         Part("c", _PROGRAMS, size=_ALL),

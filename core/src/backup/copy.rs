@@ -10,11 +10,11 @@ use std::time::SystemTime;
 
 use crate::collections::OrderedMap;
 use crate::files::codec::atomic_batch::{PENDING_AT, pending_head};
-use crate::files::codec::record::CrcCheck;
+use crate::files::codec::record::{CrcCheck, encode_blank};
 use crate::files::mapped::{FoundFile, MappedFileQueue};
 use crate::files::state::{CONFIG_DIRECTORY, ConsumerOffsets, MAX_STATE_FILE_BYTES};
 use crate::indexes::consume_queue::MAX_SYNCED_ALONE;
-use crate::log::commit_log::{Walk, open_listed, paths_of};
+use crate::log::commit_log::{LogItem, Walk, open_listed, paths_of};
 use crate::options::StoreOptions;
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::sys::disk::{Access, Disk, Entry, Held, HeldDisk, IfExists, OsDisk};
@@ -96,7 +96,8 @@ pub(super) struct Damage {
     pub(super) first: Option<Error>,
     /// The physical offset of the file with the first one.
     pub(super) first_file: Option<u64>,
-    pub(super) places: u64,
+    /// The physical offsets of each, up to the next good record.
+    pub(super) places: Vec<Range<u64>>,
 }
 
 impl Damage {
@@ -111,13 +112,42 @@ impl Damage {
                     self.first.get_or_insert(error);
                     self.first_file
                         .get_or_insert(range.start - range.start % log.file_size_bytes());
-                    self.places += 1;
+                    let start = walk.position();
                     walk.skip_damage(range.end);
+                    self.places.push(start..walk.position());
                 }
                 Err(error) => return Err(error),
             }
         }
     }
+}
+
+/// Writes the records and blanks to a damaged place of a copy that its `older` copy has intact.
+pub(super) fn restore_intact(
+    older: &MappedFileQueue,
+    place: Range<u64>,
+    copy: &Path,
+) -> Result<()> {
+    let Some(file) = older.find(place.start) else { return Ok(()) };
+    let path = copy.join(LOG_DIRECTORY).join(format!("{:020}", file.start()));
+    let target = OsDisk.open(&path, Access::Write).or_fail("cannot open", &path)?;
+    let write = |bytes: &[u8], at: u64| {
+        target.write_all_at(bytes, at - file.start()).or_fail("cannot write", &path)
+    };
+    let mut walk = Walk::new(older, place.start, CrcCheck::Verify);
+    while walk.position() < place.end {
+        let at = walk.position();
+        match walk.step() {
+            LogItem::Record(message) => write(message.bytes(), at)?,
+            LogItem::Blank(_, size) => {
+                let mut blank = Vec::new();
+                encode_blank(size, &mut blank);
+                write(&blank, at)?;
+            }
+            LogItem::Free | LogItem::Damaged(_) => walk.skip_damage(place.end),
+        }
+    }
+    target.sync_all().or_fail("cannot sync", &path)
 }
 
 /// Removes the log files of a copy that end at or before a physical offset, oldest first. Never

@@ -133,16 +133,42 @@ impl Destination {
         self.lock = None;
     }
 
+    fn has_other_messages(&self) -> Error {
+        let what = "the directory has messages that the store does not have";
+        Error::new(Status::InvalidArgument, what)
+            .at_path(&self.path)
+            .advise("name another directory, or move this one away")
+    }
+
+    /// The physical offset that the older copy is known to reach.
+    fn durable_offset(&self) -> Result<u64> {
+        let notes = checkpoint::read(&OsDisk, &self.path)?.and_then(|known| known.notes);
+        Ok(notes.map_or(0, |notes| notes.durable_offset))
+    }
+
+    /// Fails if the older copy has an intact record after the `end` of the store's log.
+    pub(super) fn check_ends_by(&self, end: u64) -> Result<()> {
+        let Some(older) = log_of(&self.path)? else { return Ok(()) };
+        match find_record(&older, end.max(older.min_offset())..self.durable_offset()?) {
+            Some(_) => Err(self.has_other_messages()),
+            None => Ok(()),
+        }
+    }
+
+    /// Gives a new copy what the older one has intact of the damaged places.
+    pub(super) fn keep_intact(&self, target: &Target, damaged: &[Range<u64>]) -> Result<()> {
+        let Some(older) = log_of(&self.path)? else { return Ok(()) };
+        damaged
+            .iter()
+            .try_for_each(|it| copy::restore_intact(&older, it.clone(), &target.directory))
+    }
+
     /// Decides where the log is copied to. Refuses a directory with the copy of another log.
     pub(super) fn target(&self, log: &MappedFileQueue) -> Result<Target> {
         if let Some(older) = log_of(&self.path)? {
-            let other = "the directory has messages that the store does not have";
-            let other = Error::new(Status::InvalidArgument, other).at_path(&self.path);
-            let other = other.advise("name another directory, or move this one away");
-            let notes = checkpoint::read(&OsDisk, &self.path)?.and_then(|known| known.notes);
-            match fit(&older, notes.map_or(0, |notes| notes.durable_offset), log)? {
-                Fit::Other => return Err(other),
-                Fit::Unknown(_) if !self.is_known => return Err(other),
+            match fit(&older, self.durable_offset()?, log)? {
+                Fit::Other => return Err(self.has_other_messages()),
+                Fit::Unknown(_) if !self.is_known => return Err(self.has_other_messages()),
                 Fit::Unknown(end) if end < log.min_offset() => {}
                 Fit::Goes(end) | Fit::Unknown(end) => {
                     let directory = self.path.clone();

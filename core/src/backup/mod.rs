@@ -37,6 +37,7 @@ use crate::log::commit_log::{open_listed, paths_of};
 use crate::opening::Environment;
 use crate::options::{DamagePolicy, FlushMode, Preset, RetentionRule, StoreOptions, WhenFull};
 use crate::readable::StoreReader;
+use crate::retention::fit_to_limit;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::paths;
 use crate::store::Store;
@@ -78,7 +79,8 @@ pub struct BackupReport {
 /// If the destination has an older copy of the store, only what is new is copied.
 ///
 /// If a record that it copies is damaged, the copy gets the damaged bytes and all intact messages,
-/// and the call logs a warning. The next call copies the log again from there.
+/// and the call logs a warning. The next call copies the log again from there. A record that is
+/// intact in the older copy stays so.
 ///
 /// If the call fails, or the process is killed, an older copy stays usable. Call again to resume.
 ///
@@ -168,8 +170,9 @@ pub(crate) fn copy_store(
         copied = backup.copy(target, &mut damage, progress);
     }
     if let (Ok(_), Damage { first: Some(first), places, .. }) = (&copied, damage) {
-        let what = "the store is damaged: the backup has the same damage, and all intact messages";
-        tracing::warn!(places, %first, "{what}");
+        let what = "the store is damaged: the backup has the same damage, and all intact messages, \
+                    also those that it has copied before the damage";
+        tracing::warn!(places = places.len(), %first, "{what}");
     }
     copied
 }
@@ -243,13 +246,14 @@ impl Backup<'_> {
             // In the meantime, retention removed log files that the copy still needed.
             target = self.destination.target(&log)?;
         }
+        self.destination.check_ends_by(end)?;
         let from = target.from.unwrap_or(log.min_offset());
         let has_queues = options.consume_queue_enable && has_queues(&OsDisk, store);
         let checkpoint = if target.is_older_copy {
-            Checkpoint {
-                clock: known.clock,
-                ..checkpoint::read(&OsDisk, &target.directory)?.unwrap_or_default()
-            }
+            let own = checkpoint::read(&OsDisk, &target.directory)?.unwrap_or_default();
+            let retention = known.notes.unwrap_or_default().retention;
+            let notes = own.notes.map(|notes| Notes { retention, ..notes });
+            Checkpoint { clock: known.clock, notes, ..own }
         } else {
             known
         };
@@ -268,6 +272,7 @@ impl Backup<'_> {
                     copy::cut_log(copy.path, from);
                 }
             })?;
+        self.destination.keep_intact(&target, &damage.places)?;
         copy::write_state(copy.path, &state)?;
         if end > moves_from && Bookmark::exists(store) {
             let offsets = ConsumerOffsets::load(Arc::new(OsDisk), copy.path)?;
@@ -341,7 +346,7 @@ fn options_of_copy(store: &Path, options: &StoreOptions, has_queues: bool) -> St
         max_total_bytes: 0,
         when_full: WhenFull::Delete,
         is_of_backup: true,
-        ..options.clone()
+        ..fit_to_limit(options)
     }
 }
 

@@ -142,6 +142,7 @@ impl Engine {
         }
         let log_end = self.writer.log.queue().published();
         offsets.note_start(group, topic, log_end, start_from != StartFrom::First);
+        self.note_return(group, topic)?;
         if let Some(replaced) = &replaced {
             offsets.set_successor(&replaced.group, topic, group);
         }

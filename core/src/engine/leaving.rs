@@ -169,7 +169,13 @@ impl Engine {
         self.return_copies(self.moved_jobs(group, topic)?, &must_wait, &mut queues)?;
         let filters = groups.offsets.filters(group, topic);
         let successor = merged.map(str::to_owned);
-        Ok(Departure { group: group.to_owned(), filters, successor, heir: None, queues })
+        Ok(Departure {
+            group: group.to_owned(),
+            filters,
+            successor,
+            queues,
+            ..Departure::default()
+        })
     }
 
     /// Adds the moved jobs and the retries of a group to its leftovers. Appends those to their

@@ -7,7 +7,8 @@
 //! 3. A job that is dead in both stays dead only in the group.
 //! 4. The other one leaves the topic (`leaving.rs`).
 //!
-//! If the other one has left already, the group gets the jobs that it has left waiting.
+//! If the other one has left already, the group gets the jobs that it has left waiting. If the
+//! group has replaced it before, `rollback.rs` decides.
 //!
 //! No step loses a job, so after a failure or a crash the next consumer repeats them.
 
@@ -28,7 +29,7 @@ use crate::types::jobs::JobSet;
 use crate::types::status::Status;
 
 /// The physical offset in the id of a job. The messages of an inner batch share it.
-fn id_of(job: &MessageView) -> u64 {
+pub(super) fn id_of(job: &MessageView) -> u64 {
     Identity::of(&job.record()).id
 }
 
@@ -63,6 +64,7 @@ impl Engine {
         if !is_known(group) || !is_known(other) {
             return Err(unknown());
         }
+        let rollback = self.check_rollback(group, other, topic)?;
         let staying = Peer::new(groups, group.to_owned(), other, topic);
         let leaving = Peer::new(groups, other.to_owned(), group, topic);
 
@@ -87,6 +89,9 @@ impl Engine {
         })?;
         if !missing.is_empty() {
             self.check_can_add(group, topic)?;
+        }
+        if let Some(returned) = rollback {
+            self.end_rollback(other, topic, returned)?;
         }
         self.finish_jobs(group, topic, &|job| {
             let id = id_of(job);

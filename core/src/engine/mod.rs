@@ -21,6 +21,7 @@ mod peer;
 mod purging;
 mod relaying;
 mod results;
+mod rollback;
 mod scheduling;
 mod start;
 mod steering;

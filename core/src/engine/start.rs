@@ -9,15 +9,13 @@ use super::closing::Ending;
 use crate::delivery::delay::{ScheduleMessageService, Scheduled};
 use crate::delivery::group::{Groups, Popped, PoppedSource};
 use crate::delivery::transaction::Transactions;
-use crate::files::mapped::allocate::AllocateMappedFileService;
+use crate::files::allocate::AllocateMappedFileService;
 use crate::files::state::DelayOffsets;
 use crate::log::commit_log::{CommitLog, CommitLogParts, RecordBuilder};
 use crate::log::flush::{Acknowledged, FlushServices, start_checkpoint_service};
 use crate::log::jobs::Endings;
 use crate::log::jobs::{Jobs, JobsParts, Levels};
-use crate::log::writer::{
-    Deduplicator, DiskLimit, KeyGenerator, Partitioner, Writer, has_fast_path,
-};
+use crate::log::writer::{Deduplicator, KeyGenerator, Partitioner, Writer, has_fast_path};
 use crate::opening::{Buffers, Dispatching, Opening, QueueServices, Recovered};
 use crate::options::{FlushMode, RetentionRule, Role, StoreOptions};
 use crate::readable::ReadableStore;
@@ -61,10 +59,10 @@ pub(super) fn start(opening: Opening) -> Result<Engine> {
         let queues =
             QueueServices::start(&recovered, found, offsets, settings, sync, &mut reporter)?;
         // A writer reserves disk space, so the queues must get theirs first.
-        let writer = new_writer(&recovered, log, &rules)?;
+        let writer = new_writer(&recovered, log)?;
         start_with_queues(&recovered, writer, queues, state.delays)?
     } else {
-        start_without_queues(&recovered, new_writer(&recovered, log, &rules)?)?
+        start_without_queues(&recovered, new_writer(&recovered, log)?)?
     };
     let ending = Ending { lock: None, abort, keep_abort, outcome: None };
     let engine = new_engine(&recovered, services, rules, ending)?;
@@ -89,21 +87,9 @@ fn start_log(recovered: &Recovered, buffers: Buffers) -> Result<LogServices> {
 }
 
 /// A writer that knows only the log.
-fn new_writer(
-    recovered: &Recovered,
-    services: LogServices,
-    rules: &RetentionRules,
-) -> Result<Writer> {
-    let Recovered { path, options, log, topics, clock_steps, fence, metrics, plan, .. } = recovered;
+fn new_writer(recovered: &Recovered, services: LogServices) -> Result<Writer> {
+    let Recovered { options, log, topics, clock_steps, fence, metrics, plan, .. } = recovered;
     let clock = &recovered.environment.clock;
-    let disk_limit = DiskLimit {
-        store_path: path.clone(),
-        max_percent: rules.warning_percent,
-        refusing_percent: 0.into(),
-        finishing_end: u64::MAX.into(),
-        max_log_bytes: max_log_bytes(options, log.file_size_bytes()),
-        cleaner: Arc::clone(&recovered.cleaner),
-    };
     let of_records = StoreOptions { store_host: recovered.store_host, ..options.clone() };
     let builder = RecordBuilder::new(&of_records, log.file_size_bytes())?;
     let parts = CommitLogParts {
@@ -123,7 +109,8 @@ fn new_writer(
         origin: Origin::here(),
         closed: AtomicBool::new(false),
         fence: Arc::clone(fence),
-        disk_limit,
+        space: Arc::clone(&recovered.space),
+        max_log_bytes: max_log_bytes(options, log.file_size_bytes()),
         clock: Arc::clone(clock),
         clock_steps: Arc::clone(clock_steps),
         log: commit_log,
@@ -239,6 +226,7 @@ fn new_engine(
     let cleaner = Arc::new(Cleaner::new(CleanerParts {
         writer: Arc::clone(&writer),
         paths: recovered.paths.clone(),
+        checkpoint: Arc::clone(&recovered.checkpoint),
         queues: dispatching.map(|it| Arc::clone(it.flusher())),
         groups: groups.clone(),
         transactions: Arc::clone(&transactions),

@@ -2,13 +2,14 @@
 //!
 //! The file has 4096 bytes. The first 40 bytes are RocketMQ's five fields. RocketMQ does not change
 //! the bytes after 2048, so cairnlog keeps blocks of its own there: [`Notes`], their write limit,
-//! [`HostNote`], the number of the store's format, [`KnownClock`], the files of the index, and
-//! [`LogLocations`]. Each has a checksum.
+//! [`HostNote`], the number of the store's format, [`KnownClock`], the files of the index,
+//! [`LogLocations`] and [`RetentionNote`]. Each has a checksum.
 
 mod format;
 mod host;
 mod index_files;
 mod locations;
+mod retention;
 mod set_clock;
 
 use std::io;
@@ -16,10 +17,10 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use crate::files::allocate::WriteLimit;
 use crate::files::clock::{KeepClock, KnownClock};
 use crate::files::codec::read_i64;
-use crate::files::mapped::allocate::WriteLimit;
-use crate::files::mapped::{MAX_SEGMENT_SIZE_BYTES, MIN_SEGMENT_SIZE_BYTES};
+use crate::files::mapped::{MAX_SEGMENT_SIZE_BYTES, MIN_SEGMENT_SIZE_BYTES, RemovedEnds};
 use crate::indexes::consume_queue::QueueSummary;
 use crate::runtime::error::{OrFail, Result};
 use crate::sys::FINDS_HOLES;
@@ -29,6 +30,7 @@ use crate::types::names::CHECKPOINT_FILE;
 use crate::types::status::Status;
 pub(crate) use host::HostNote;
 pub(crate) use locations::{LogDirectory, LogLocations};
+pub(crate) use retention::RetentionNote;
 
 const CHECKPOINT_BYTES: usize = 4096;
 /// RocketMQ leaves these bytes zero. It may add fields before them.
@@ -46,6 +48,7 @@ const CLOCK_AT: usize = 2176;
 const INDEX_FILES_AT: usize = 2552;
 /// This block has its own sectors, because it changes seldom and the other one every second.
 const LOCATIONS_AT: usize = 2560;
+const RETENTION_AT: usize = CHECKPOINT_BYTES - retention::RETENTION_BYTES;
 const _: () = assert!(HOST_AT + host::HOST_BYTES <= FORMAT_AT);
 const _: () = assert!(FORMAT_AT + format::FORMAT_BYTES <= CLOCK_AT);
 const _: () = assert!(CLOCK_AT + set_clock::CLOCK_BYTES <= INDEX_FILES_AT);
@@ -94,6 +97,7 @@ pub(crate) struct Notes {
     pub(crate) write_limit: Option<u64>,
     /// `None` if a version before 0.3.0 wrote the file.
     pub(crate) host: Option<HostNote>,
+    pub(crate) retention: RetentionNote,
     /// Whether the store is a copy that was never opened. This is not stored. It is derived from
     /// [`LogLocations::identity`], which does not name the checkpoint file of a copy.
     pub(crate) copied: bool,
@@ -109,6 +113,12 @@ pub(crate) struct Checkpoint {
     pub(crate) clock: KnownClock,
     /// `None` also if an older cairnlog wrote the file.
     pub(crate) locations: Option<LogLocations>,
+}
+
+impl Checkpoint {
+    pub(crate) fn removed_ends(&self) -> RemovedEnds {
+        self.notes.unwrap_or_default().retention.removed_ends
+    }
 }
 
 impl StoreCheckpoint {
@@ -349,6 +359,7 @@ fn decode_notes(bytes: &[u8]) -> Option<Notes> {
     let queues = QueueSummary { fingerprint: field(5)?, files: field(7)? };
     let index_end = field(6)?;
     let index_block = bytes.get(INDEX_FILES_AT - NOTES_AT..).unwrap_or_default();
+    let retention_block = bytes.get(RETENTION_AT - NOTES_AT..);
     Some(Notes {
         segment_size_bytes: size,
         durable_offset: field(2)?,
@@ -359,6 +370,7 @@ fn decode_notes(bytes: &[u8]) -> Option<Notes> {
         index_files: index_files::decode(index_block, index_end),
         write_limit: None,
         host: bytes.get(HOST_AT - NOTES_AT..).and_then(HostNote::decode),
+        retention: retention_block.and_then(RetentionNote::decode).unwrap_or_default(),
         copied: false,
     })
 }
@@ -414,7 +426,10 @@ fn encode(
         place(INDEX_FILES_AT, &index_files::encode(fingerprint, notes.index_end));
     }
     if *locations != LogLocations::default() {
-        place(LOCATIONS_AT, &locations.encode(store_path, CHECKPOINT_BYTES - LOCATIONS_AT));
+        place(LOCATIONS_AT, &locations.encode(store_path, RETENTION_AT - LOCATIONS_AT));
+    }
+    if notes.retention != RetentionNote::default() {
+        place(RETENTION_AT, &notes.retention.encode());
     }
     if let Some(limit) = notes.write_limit {
         let block = encode_limit(&bytes, limit);
@@ -446,6 +461,10 @@ mod tests {
                 device: 4,
                 buffers_appends: true,
             }),
+            retention: RetentionNote {
+                removed_ends: RemovedEnds([1, 2]),
+                has_deleted_finished: true,
+            },
             copied: false,
         };
         let clock = KnownClock { boot_id: 5, ..KnownClock::default() };

@@ -4,6 +4,7 @@ use std::path::Path;
 
 use crate::files::clock::LEAST_WARNING_MS;
 use crate::files::lock::{AbortMarker, is_locked};
+use crate::files::space::{Reserves, device_of};
 use crate::log::checkpoint;
 use crate::log::commit_log::paths_of;
 use crate::options::StoreOptions;
@@ -26,7 +27,7 @@ pub struct Condition {
     pub clock_set_by_ms: Option<i64>,
     /// How full the disk is, as the store judges it before it refuses appends.
     pub used_per_cent: u32,
-    /// The free space of this disk.
+    /// The free space of this disk, with what the store has reserved.
     pub available_bytes: u64,
 }
 
@@ -39,10 +40,15 @@ impl Condition {
     ///   [`Status::PermissionDenied`](crate::Status::PermissionDenied): a file cannot be read.
     pub fn read(store: &Path, options: &StoreOptions) -> Result<Self> {
         let fullness = |usage: &DiskUsage| usage.used_percent();
-        let own = OsDisk.usage(store).or_fail("cannot read", store)?;
+        let is_open = is_locked(store);
+        let reserves = if is_open { Reserves::read(&OsDisk, store)? } else { Reserves::default() };
+        let measure = |path: &Path| {
+            OsDisk.usage(path).map(|usage| reserves.count_as_free(usage, device_of(&OsDisk, path)))
+        };
+        let own = measure(store).or_fail("cannot read", store)?;
         // One log directory with space is enough.
         let paths = paths_of(store, options);
-        let logs = paths.writable().iter().filter_map(|path| OsDisk.usage(path).ok());
+        let logs = paths.writable().iter().filter_map(|path| measure(path).ok());
         let usage = logs.min_by_key(fullness).filter(|log| fullness(log) > fullness(&own));
         let usage = usage.unwrap_or(own);
         let clock = checkpoint::read(&OsDisk, store)?.unwrap_or_default().clock;
@@ -50,7 +56,6 @@ impl Condition {
             clock.clock_steps.iter().filter(|step| step.records.start >= clock.boot_began);
         let mut set_by_ms = clock_steps.map(|step| step.by_ms).rev();
         let set_by_ms = set_by_ms.find(|by_ms| by_ms.unsigned_abs() >= LEAST_WARNING_MS);
-        let is_open = is_locked(store);
         Ok(Self {
             is_open,
             has_crashed: !is_open && AbortMarker::exists(&OsDisk, store)?,

@@ -87,7 +87,7 @@ impl LogReader {
         let (path, log, known) = self.parts();
         let index = Index::open(Arc::new(OsDisk), path, IndexSettings::default())?;
         let has_other_files = |notes: &Notes| {
-            notes.index_files.is_some_and(|files| files != index.fingerprint(notes.index_end))
+            notes.index_files.is_some_and(|files| !index.has_files(files, notes.index_end))
         };
         let Some(notes) = known.notes.filter(has_other_files) else { return Ok(None) };
         let mut lost = lost_keys(&index, log, Some(notes))?.first().map(|part| part.start);

@@ -24,6 +24,7 @@ mod queues;
 mod recovered;
 mod store_host;
 
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,12 +38,15 @@ use queues::{DerivedFiles, FoundQueues, raise_next_offsets};
 pub(crate) use recovered::StateFiles;
 pub(crate) use recovered::{Buffers, Environment, Opening, Recovered};
 
-use crate::files::ballast::Ballast;
 use crate::files::clock::{ClockSteps, KeepClock};
 use crate::files::lock::{ABORT_FILE, AbortMarker, LOCK_FILE, LockDeadline, StoreLock, is_locked};
 use crate::files::mapped::{FoundFile, MappedFileQueue, QueuePaths, open_files};
+use crate::files::space::ballast::Ballast;
+use crate::files::space::{SpaceAccount, SpaceSettings, Thresholds};
 use crate::indexes::consume_queue::{DiscardedQueues, has_queues};
-use crate::log::checkpoint::{self, Checkpoint, CheckpointFile, LogLocations, Notes};
+use crate::log::checkpoint::{
+    self, Checkpoint, CheckpointFile, LogDirectory, LogLocations, Notes, RetentionNote,
+};
 use crate::log::commit_log::foreign::check_owner;
 use crate::log::commit_log::last_shutdown::LastShutdown;
 use crate::log::commit_log::presence::{
@@ -50,9 +54,9 @@ use crate::log::commit_log::presence::{
 };
 use crate::log::commit_log::recover::{self, Plan, RecoveryReport};
 use crate::log::commit_log::{TopicTable, check_locations, next_offsets, open_read_only, paths_of};
-use crate::options::{DamagePolicy, Role, StoreOptions};
+use crate::options::{DamagePolicy, RetentionRule, Role, StoreOptions};
 use crate::replication::adopt_options;
-use crate::retention::{new_file_bytes, restore_queue_ends};
+use crate::retention::{new_file_bytes, restore_queue_ends, warn_of_new_retention};
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::runtime::fence::Fence;
 use crate::runtime::metrics::Recorder;
@@ -233,12 +237,23 @@ fn recover(path: &Path, options: &StoreOptions, environment: &Environment) -> Re
     }
     let boot_id = environment.boot_id.unwrap_or(0);
     let before = found.before.notes.unwrap_or_default();
+    let deletes_finished =
+        options.retention_enable && options.retention_rule == RetentionRule::Jobs;
+    if deletes_finished && !before.retention.has_deleted_finished && plan.end > 0 {
+        warn_of_new_retention(path, options);
+    }
+    let retention = RetentionNote {
+        removed_ends: before.retention.removed_ends.before(log.min_offset()),
+        has_deleted_finished: before.retention.has_deleted_finished || deletes_finished,
+    };
+    log.set_removed_ends(retention.removed_ends);
     let mut notes = Notes {
         segment_size_bytes: size,
         durable_offset: plan.end,
         boot_id,
         write_limit: (!FINDS_HOLES).then_some(plan.end),
         host: Some(host),
+        retention,
         ..before
     };
     if found.before.created && queues.uses_index {
@@ -270,6 +285,8 @@ fn recover(path: &Path, options: &StoreOptions, environment: &Environment) -> Re
         keep_abort = has_queues(&**disk, path);
     }
     let metrics = Arc::new(Recorder::new(&**disk, path)?);
+    let space =
+        Arc::new(SpaceAccount::new(path, space_settings(options), &found.paths, &log, &metrics));
     let recovered = Recovered {
         path: path.to_owned(),
         options: options.clone(),
@@ -285,9 +302,21 @@ fn recover(path: &Path, options: &StoreOptions, environment: &Environment) -> Re
         fence: Arc::new(Fence::shown_in(&metrics)),
         metrics,
         starter: Arc::default(),
-        cleaner: Arc::default(),
+        space,
     };
     Ok(Opening { recovered, queues, state, buffers, abort, keep_abort, reporter })
+}
+
+fn space_settings(options: &StoreOptions) -> SpaceSettings {
+    SpaceSettings {
+        thresholds: Thresholds::new(
+            options.disk_max_used_space_ratio,
+            options.disk_space_clean_forcibly_ratio,
+            options.disk_space_warning_ratio,
+        ),
+        keeps_jobs: options.retention_rule == RetentionRule::Jobs,
+        reserve_ahead_bytes: options.reserve_ahead_bytes,
+    }
 }
 
 /// Decides what `open` would do, and changes nothing.
@@ -407,6 +436,9 @@ fn make_directories(
         // If there is a file in its place, or the path cannot be read, creating the directory fails
         // and says so.
         if disk.has_directory(directory) {
+            if made.is_new {
+                sync_entry(disk, &paths::real(directory)).or_fail("cannot sync", directory)?;
+            }
             continue;
         }
         if !options.create_if_missing {
@@ -420,10 +452,22 @@ fn make_directories(
         } else {
             disk.create_directory(directory)
         };
-        let sync = |()| missing.iter().try_for_each(|one| disk.sync_parent(one));
+        let sync = |()| missing.iter().try_for_each(|one| sync_entry(disk, one));
         created.and_then(sync).or_fail("cannot create", directory)?;
     }
     Ok(())
+}
+
+/// Makes a directory durable in its parent. A parent that this process may not read, or that is on
+/// another file system, is left to its owner.
+fn sync_entry(disk: &dyn Disk, directory: &Path) -> io::Result<()> {
+    if LogDirectory::look(disk, directory).is_mounted {
+        return Ok(());
+    }
+    match disk.sync_parent(directory) {
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(()),
+        synced => synced,
+    }
 }
 
 /// Fails if the next append would go to a file in a read-only directory.

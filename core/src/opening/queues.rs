@@ -14,6 +14,7 @@ use crate::log::commit_log::last_shutdown::LastShutdown;
 use crate::log::commit_log::walk_files::WalkStart;
 use crate::log::commit_log::{LogItem, TopicTable, Walk};
 use crate::options::StoreOptions;
+use crate::retention::fit_to_limit;
 use crate::runtime::error::Result;
 use crate::sys::disk::{Access, Disk};
 
@@ -59,10 +60,12 @@ impl FoundQueues {
         notes: Option<Notes>,
     ) -> Result<Self> {
         let DerivedFiles { disk, path, options, access } = files;
+        let options = &fit_to_limit(options);
         let queues = Arc::new(ConsumeQueues::new(Arc::clone(disk), path, options, access));
         let settings =
             IndexSettings { slots: options.max_hash_slot_num, entries: options.max_index_num };
-        let index = Arc::new(Index::open(Arc::clone(disk), path, settings)?);
+        let index = Index::open(Arc::clone(disk), path, settings)?;
+        let index = Arc::new(index.with_size_limit(options.max_total_bytes, settings));
         let uses_index = options.consume_queue_enable && options.message_index_enable;
         if options.consume_queue_enable
             && let Some(notes) = notes
@@ -119,8 +122,12 @@ impl FoundQueues {
             tracing::warn!(from, "an index file is missing, so the index is made again from there");
         }
         // Keys can only be added at the end of the index, so the files after a gap go, too.
-        self.index_repairs =
-            self.index.plan_repairs(lost_from.unwrap_or(log_end).min(log_end), stop)?;
+        let mut kept_end = lost_from.unwrap_or(log_end).min(log_end);
+        if self.uses_index && self.index.needs_smaller_files() {
+            tracing::info!("the index has outgrown max_total_bytes, and gets smaller files");
+            kept_end = 0;
+        }
+        self.index_repairs = self.index.plan_repairs(kept_end, stop)?;
         if self.uses_index
             && self.trusted
             && let Some(notes) = before.notes

@@ -5,34 +5,26 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::queues::FoundQueues;
+use crate::files::allocate::{AllocateMappedFileService, AllocateSettings};
 use crate::files::clock::{Clock, ClockSteps, LEAST_WARNING_MS, SystemClock};
 use crate::files::lock::AbortMarker;
-use crate::files::mapped::allocate::{
-    AllocateMappedFileService, AllocateSettings, LEAST_KEPT_BYTES,
-};
 use crate::files::mapped::{MappedFileQueue, QueuePaths, StagingBuffer, TransientStorePool};
+use crate::files::space::SpaceAccount;
 use crate::files::state::delay_offsets::DelayOffsets;
 use crate::files::state::{ConsumerOffsets, Topics};
 use crate::log::checkpoint::CheckpointFile;
 use crate::log::commit_log::TopicTable;
 use crate::log::commit_log::last_shutdown::LastShutdown;
 use crate::log::commit_log::recover::Plan;
-use crate::options::{FlushMode, RetentionRule, Role, StoreOptions};
+use crate::options::{FlushMode, Role, StoreOptions};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::fence::Fence;
 use crate::runtime::metrics::Recorder;
 use crate::runtime::periodic::Starter;
 use crate::runtime::progress::Reporter;
-use crate::runtime::service::Signal;
 use crate::sys::disk::{Disk, HeldDisk};
 use crate::sys::{HAS_LARGE_FOLIOS, boot_id};
 use crate::types::status::Status;
-
-/// A store reserves at most this many times `reserve_ahead_bytes` in its current log file.
-const MAX_RESERVED_TIMES: u64 = 4;
-/// A job queue may reserve this much in any case, and keeps it when it is closed. On a full disk,
-/// retries need this space until retention can delete a file. It is a log file of the preset.
-const RESERVED_FOR_JOBS: u64 = 16 << 20;
 
 /// The size of the staging buffer, which only synchronous flush uses. It has room for more than is
 /// appended between two syncs.
@@ -86,8 +78,7 @@ pub(crate) struct Recovered {
     pub(crate) fence: Arc<Fence>,
     pub(crate) metrics: Arc<Recorder>,
     pub(crate) starter: Arc<Starter>,
-    /// Asks retention for a pass.
-    pub(crate) cleaner: Arc<Signal>,
+    pub(crate) space: Arc<SpaceAccount>,
 }
 
 impl Recovered {
@@ -100,19 +91,12 @@ impl Recovered {
         {
             log.write_policy().enable(log.published());
         }
-        let max = MAX_RESERVED_TIMES * options.reserve_ahead_bytes;
-        let (max_reserved_bytes, kept_bytes) = match options.retention_rule {
-            RetentionRule::Age => (max, LEAST_KEPT_BYTES),
-            RetentionRule::Jobs => (max.max(RESERVED_FOR_JOBS), RESERVED_FOR_JOBS),
-        };
         let settings = AllocateSettings {
             paths: paths.clone(),
             write_limit: Arc::clone(&self.checkpoint) as _,
             starter: Arc::clone(&self.starter),
-            cleaner: Arc::clone(&self.cleaner),
+            space: Arc::clone(&self.space),
             reserve_ahead_bytes: options.reserve_ahead_bytes,
-            max_reserved_bytes,
-            kept_bytes,
             synced_often: options.flush_mode == FlushMode::Sync,
             warm: options.warm_mapped_file_enable,
             pool: buffers.pool,

@@ -28,6 +28,7 @@ use crate::runtime::progress::{Callback, RecoveryListener, RecoveryProgress};
 use crate::types::status::Status;
 
 mod broker_conf;
+pub(crate) mod choices;
 pub(crate) mod delay_levels;
 mod limits;
 mod modes;
@@ -172,11 +173,12 @@ macro_rules! options {
                 let defaults = Self::default();
                 let values = [$(value::show(stringify!($field), &defaults.$field),)+];
                 let texts: &[(&str, &[&str])] = &[$((stringify!($type), &[$($doc),+]),)+];
-                let rows = Self::NAMES.iter().zip(texts).zip(values);
-                rows.map(|((&(name, rocketmq), &(kind, lines)), default)| {
+                let choices = [$(<$type as choices::Choices>::in_words(),)+];
+                let rows = Self::NAMES.iter().zip(texts).zip(values).zip(choices);
+                rows.map(|(((&(name, rocketmq), &(kind, lines)), default), choices)| {
                     let lines: Vec<_> = lines.iter().map(|line| line.trim()).collect();
                     let text = settings::with_note(name, &lines.join(" "));
-                    let limits = Self::limits(name, kind);
+                    let limits = Self::limits(name).unwrap_or(choices);
                     OptionInfo { name, rocketmq, kind, text, default, limits }
                 })
                 .collect()
@@ -227,7 +229,7 @@ options! {
     /// A store with the preset keeps its settings, also when it is not shared. If an existing store
     /// gets the preset, its files keep their sizes. To remove the preset while other processes have
     /// the store open, name `none` together with `shared`.
-    preset: Preset = Preset::None, "", preset::preset;
+    preset: Preset = Preset::None, "", value::choice;
     /// Lets other processes write to the store and consume from it, too. Each of them must open it
     /// with this option, unless the store has the preset `jobs`.
     ///
@@ -339,17 +341,20 @@ options! {
     /// How threads wait for each other: busy (`spin`), asleep (`mutex`), or first busy and then
     /// asleep (`adaptive`). RocketMQ's switches `useReentrantLockWhenPutMessage` and `useABSLock`
     /// set it, too.
-    append_lock: AppendLockKind = AppendLockKind::Mutex, "", value::append_lock;
+    append_lock: AppendLockKind = AppendLockKind::Mutex, "", value::choice;
     /// If one append blocks the others for longer than this, new appends fail with
     /// `PAGE_CACHE_BUSY`.
     page_cache_busy_timeout_ms: u64 = 1000, "osPageCacheBusyTimeOutMills", value::ms;
     /// Prepares each new log file as a whole and locks it in memory, until six seconds after it is
-    /// full.
+    /// full. The disk must have room for such a reserve.
     warm_mapped_file_enable: bool = false, "warmMapedFileEnable", value::switch;
     /// How much disk space the store reserves for the next messages, so that appends do not wait.
     /// It prepares up to this much memory, too. As a log file fills, the store reserves up to four
     /// times as much. While it gets more than 64 MiB each second, it may reserve the rest of the
     /// file and the next one.
+    ///
+    /// The reserve counts as free space. It takes the disk over none of the three ratios of
+    /// retention, and the store gives it back within a second if other files do.
     ///
     /// Closing the store frees the space. With the retention rule `jobs`, the reserve can grow to
     /// 16 MiB in any case, and up to that much stays. So workers can finish their jobs on a disk
@@ -395,7 +400,7 @@ options! {
     /// How opening treats a damaged record that has good records after it. `refuse` fails with
     /// `CORRUPTION` and changes nothing. `truncate` ends the log at the damage, or before its
     /// marked batch, and keeps the removed bytes in `lost+found/`.
-    damage_policy: DamagePolicy = DamagePolicy::Refuse, "", value::damage_policy;
+    damage_policy: DamagePolicy = DamagePolicy::Refuse, "", value::choice;
     /// Keeps queues; without them there are no reads by queue, groups, delays, transactions or
     /// search by key, and opening after a crash reads the whole log.
     consume_queue_enable: bool = true, "", value::switch;
@@ -502,10 +507,14 @@ options! {
     /// With `jobs`, the file `retention.ballast` holds 256 KiB of the disk back, and also half the
     /// size of the log. With three or more log files, this is the size of one instead. Both are at
     /// most 16 MiB. The store frees this space when the disk is full; another program can then take
-    /// it. Appends that finish jobs leave retention room to copy two log files, and fail with
-    /// `DISK_FULL` until it has freed more. Meanwhile it also copies files that are more than half
-    /// needed. A new group, a reset or a deletion fails if its copies of moved jobs do not fit.
-    retention_rule: RetentionRule = RetentionRule::Age, "", value::retention_rule;
+    /// it.
+    ///
+    /// Appends that finish jobs leave retention the room to move the unfinished ones, and fail with
+    /// `DISK_FULL` until it has freed more. That is at least two log files, or a twentieth of a
+    /// small disk. Meanwhile it also copies files that are more than half needed. If no move can
+    /// free space, these appends get up to three quarters of the room. A new group, a reset or a
+    /// deletion fails if its copies of moved jobs do not fit.
+    retention_rule: RetentionRule = RetentionRule::Age, "", value::choice;
     /// With the rule `jobs`: how long the store keeps the messages that wait for a group.
     keep_unconsumed_hours: u64 = 720, "", value::hours, from 0 to 8_760_000;
     /// With the rule `jobs`: how long the store keeps a dead letter that is not retried or deleted.
@@ -528,6 +537,11 @@ options! {
     /// On the disk, the log can take two log files more than this: the rest of the newest one, and
     /// the next one. Queues and index come on top. Opening warns if the limit cannot hold, because
     /// retention is off or a log file has more than half of it.
+    ///
+    /// In a new store, a file of the index has about an eighth of the limit, and one of a queue a
+    /// hundredth, unless you name their sizes. An existing store keeps the size of its queues. If
+    /// its index takes more than the limit, opening builds it again in smaller files. An open store
+    /// continues with such files until retention deletes the large one.
     max_total_bytes: u64 = 0, "", value::size;
     /// What happens at `max_total_bytes`. With `delete`, retention follows its rule. With `refuse`,
     /// appends fail with `DISK_USAGE_HIGH` until workers have finished the oldest jobs.
@@ -535,7 +549,8 @@ options! {
     /// With `refuse`, `retention_enable` is `true` unless you name it, `retention_rule` is `jobs`,
     /// and `clean_resource_interval_ms` is 1 second by default. So no size or age deletes an
     /// unfinished job. A new group begins with the unfinished jobs, as with the preset. A shared
-    /// store keeps the rule `jobs` until you name another one.
+    /// store keeps the rule `jobs` until you name another one. The first opening that turns on
+    /// retention for an existing log in this way logs a warning.
     ///
     /// The log can always have two files. Dead letters count towards the limit. Retries and appends
     /// that finish jobs are not refused. Each retry is a copy, so while many jobs fail quickly, the
@@ -543,7 +558,7 @@ options! {
     ///
     /// A store without queues has no jobs, so it cannot have `retention_enable` with `refuse`. Free
     /// its log with `remove_before`.
-    when_full: WhenFull = WhenFull::Delete, "", value::when_full;
+    when_full: WhenFull = WhenFull::Delete, "", value::choice;
     /// How many files the store deletes at most each time.
     delete_file_batch_max: u64 = 10, "deleteFileBatchMax", value::positive, from 1;
     /// The delay between two deletions.
@@ -567,9 +582,9 @@ options! {
     /// If the disk is fuller than this, appends and new transactions fail with `DISK_USAGE_HIGH`.
     /// Open transactions can still end. With the rule `jobs`, appends work while 1 GiB is free.
     ///
-    /// The rest of the disk is a reserve for finishing jobs. Retries, dead letters, due jobs,
-    /// cancellations, purges, unchanged series and retention use it. So does an append with the
-    /// property `CAIRN_FINISHES`, with any value. The store does not keep this property.
+    /// The rest of the disk is for finishing jobs. Retries, dead letters, due jobs, cancellations,
+    /// purges, unchanged series and retention use it. So does an append with the property
+    /// `CAIRN_FINISHES`, with any value. The store does not keep this property.
     ///
     /// If the disk has no room for the retry of a listener's job, or for the dead letter of a
     /// poison message, the job is ready again after its `retry_delays` or 10 seconds. This is no
@@ -609,7 +624,7 @@ options! {
     /// transaction or an unexpired unique key. If such a file fills its disk, it stops and says
     /// why. A slave broker begins to delete files a minute after its start, and does not wait for
     /// space. A master keeps files for its slaves only with the retention rule `jobs`.
-    role: Role = Role::None, "", value::role;
+    role: Role = Role::None, "", value::choice;
     /// For a slave: host and port on which its master sends the log, as in `10.0.0.1:10912`.
     /// Without this option, the slave asks its master on `master_address`.
     ha_master_address: String = String::new(), "haMasterAddress", value::text;
@@ -729,7 +744,8 @@ impl StoreOptions {
     ///   `ms`, `s`, `min`, `h` or `d`.
     /// - Switches are `true` or `false`.
     /// - Modes have the names of [`FlushMode`], [`AppendLockKind`], [`DamagePolicy`], [`Preset`],
-    ///   [`RetentionRule`] and [`Role`]. RocketMQ's `ASYNC_FLUSH` and `SYNC_FLUSH` work, too.
+    ///   [`RetentionRule`], [`WhenFull`] and [`Role`]. RocketMQ's `ASYNC_FLUSH` and `SYNC_FLUSH`
+    ///   work, too.
     /// - Several paths are separated by commas.
     ///
     /// Units, switches and modes can be in any case.
@@ -763,17 +779,10 @@ impl StoreOptions {
         }
     }
 
-    /// The limits of an option in words.
-    fn limits(name: &str, kind: &str) -> String {
-        if let Some(limited) = Self::LIMITED.iter().find(|limited| limited.name == name) {
-            return limited.text(|number| value::show(name, &number));
-        }
-        // The type of a mode has its values; the function that reads it names them.
-        let mode =
-            ["FlushMode", "AppendLockKind", "DamagePolicy", "Preset", "RetentionRule", "Role"]
-                .contains(&kind);
-        let refused = Self::default().assign(name, "").and_then(Parsed::err);
-        if mode { refused.unwrap_or_default() } else { String::new() }
+    /// The limits of an option with a number, in words.
+    fn limits(name: &str) -> Option<String> {
+        let limited = Self::LIMITED.iter().find(|limited| limited.name == name)?;
+        Some(limited.text(|number| value::show(name, &number)))
     }
 
     /// Whether [`StoreOptions::set`] accepts a name.

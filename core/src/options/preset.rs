@@ -2,7 +2,6 @@
 
 use std::fmt;
 
-use super::values::Parsed;
 use super::{RetentionRule, Role, StoreOptions, WhenFull};
 
 /// The defaults of a store and its consumers. The store remembers its preset.
@@ -23,14 +22,6 @@ impl fmt::Display for Preset {
             Self::None => "none",
             Self::Jobs => "jobs",
         })
-    }
-}
-
-pub(super) fn preset(text: &str) -> Parsed<Preset> {
-    match text.to_ascii_lowercase().as_str() {
-        "none" => Ok(Preset::None),
-        "jobs" => Ok(Preset::Jobs),
-        _ => Err("none or jobs".to_owned()),
     }
 }
 

@@ -15,15 +15,20 @@ pub(crate) type Settings = OrderedMap<String, String>;
 
 /// The options that were set by name. They do not make options with equal values differ.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Named(OrderedSet<&'static str>);
+pub(crate) struct Named {
+    all: OrderedSet<&'static str>,
+    /// Those that no process of a shared store has named, and that were set to their defaults.
+    defaults: OrderedSet<&'static str>,
+}
 
 impl Named {
     pub(super) fn add(&mut self, name: &'static str) {
-        self.0.insert(name);
+        self.all.insert(name);
+        self.defaults.remove(name);
     }
 
     pub(super) fn has(&self, name: &str) -> bool {
-        self.0.contains(name)
+        self.all.contains(name)
     }
 }
 
@@ -81,6 +86,11 @@ impl StoreOptions {
         named
     }
 
+    /// Whether a program has set this option by name.
+    pub(crate) fn is_named(&self, name: &str) -> bool {
+        self.named.has(name) && !self.named.defaults.contains(name)
+    }
+
     /// The store host, if the program has chosen it.
     pub(crate) fn named_store_host(&self) -> Option<SocketAddr> {
         self.named_settings().contains_key(STORE_HOST).then_some(self.store_host)
@@ -92,8 +102,12 @@ impl StoreOptions {
         let mut options = self.with_settings(&all)?;
         if !settings.contains_key(STORE_HOST) {
             // By default, the store chooses it.
-            options.named.0.remove(STORE_HOST);
+            options.named.all.remove(STORE_HOST);
         }
+        options
+            .named
+            .defaults
+            .extend(NAMES.iter().copied().filter(|it| !settings.contains_key(*it)));
         Ok(options)
     }
 

@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use jiff::{Span, SpanTotal, Unit};
 
-use super::{AppendLockKind, DamagePolicy, FlushMode, RetentionRule, Role, WhenFull};
+pub(crate) use super::choices::choice;
+use super::{FlushMode, Role};
 use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
 
@@ -216,62 +217,17 @@ pub(crate) fn address(text: &str) -> Parsed<SocketAddr> {
     text.parse().map_err(|_| "an IP address and a port, as in 127.0.0.1:10911".to_owned())
 }
 
+/// Also with RocketMQ's names, such as `SYNC_FLUSH`.
 pub(crate) fn flush_mode(text: &str) -> Parsed<FlushMode> {
-    match text.to_ascii_lowercase().as_str() {
-        "async" | "async_flush" => Ok(FlushMode::Async),
-        "sync" | "sync_flush" => Ok(FlushMode::Sync),
-        _ => Err("async or sync".to_owned()),
-    }
-}
-
-pub(crate) fn append_lock(text: &str) -> Parsed<AppendLockKind> {
-    match text.to_ascii_lowercase().as_str() {
-        "spin" => Ok(AppendLockKind::Spin),
-        "mutex" => Ok(AppendLockKind::Mutex),
-        "adaptive" => Ok(AppendLockKind::Adaptive),
-        _ => Err("spin, mutex or adaptive".to_owned()),
-    }
-}
-
-pub(crate) fn damage_policy(text: &str) -> Parsed<DamagePolicy> {
-    match text.to_ascii_lowercase().as_str() {
-        "refuse" => Ok(DamagePolicy::Refuse),
-        "truncate" => Ok(DamagePolicy::Truncate),
-        _ => Err("refuse or truncate".to_owned()),
-    }
-}
-
-pub(crate) fn retention_rule(text: &str) -> Parsed<RetentionRule> {
-    match text.to_ascii_lowercase().as_str() {
-        "age" => Ok(RetentionRule::Age),
-        "jobs" => Ok(RetentionRule::Jobs),
-        _ => Err("age or jobs".to_owned()),
-    }
-}
-
-pub(crate) fn when_full(text: &str) -> Parsed<WhenFull> {
-    match text.to_ascii_lowercase().as_str() {
-        "delete" => Ok(WhenFull::Delete),
-        "refuse" => Ok(WhenFull::Refuse),
-        _ => Err("delete or refuse".to_owned()),
-    }
-}
-
-pub(crate) fn role(text: &str) -> Parsed<Role> {
-    match text.to_ascii_lowercase().as_str() {
-        "none" => Ok(Role::None),
-        "async_master" => Ok(Role::AsyncMaster),
-        "sync_master" => Ok(Role::SyncMaster),
-        "slave" => Ok(Role::Slave),
-        _ => Err("none, async_master, sync_master or slave".to_owned()),
-    }
+    let text = text.to_ascii_lowercase();
+    choice(text.strip_suffix("_flush").unwrap_or(&text))
 }
 
 impl Role {
     /// The role with a name, for an argument in another language.
     #[doc(hidden)]
     pub fn named(name: &str) -> Result<Self> {
-        role(name).map_err(|names| {
+        choice(name).map_err(|names| {
             Error::new(Status::InvalidArgument, "there is no such role").expected(names, name)
         })
     }
@@ -281,7 +237,7 @@ impl FromStr for Role {
     type Err = String;
 
     fn from_str(name: &str) -> Parsed<Self> {
-        role(name)
+        choice(name)
     }
 }
 

@@ -43,7 +43,7 @@ impl ReadableStore {
         let log = self.log_now()?;
         let first = self.min_offset();
         let is_strict = self.options().is_some_and(|options| options.strict_tail);
-        if from.get() > 0 && from < first {
+        if from.get() > 0 && from < first && log.after_last_removed(from.get()).is_none() {
             let has_lost = topic.map_or(Ok(Some(true)), |it| self.has_lost_since(it, from))?;
             let what = match has_lost {
                 Some(true) => Some("retention has removed messages that the tail would return"),
@@ -63,7 +63,7 @@ impl ReadableStore {
     }
 
     /// `None` for a cluster.
-    fn options(&self) -> Option<&StoreOptions> {
+    pub(crate) fn options(&self) -> Option<&StoreOptions> {
         match &self.written_by {
             WrittenBy::ThisProcess(writer) => Some(&writer.options),
             WrittenBy::OtherProcess(_) | WrittenBy::Cluster(_) => self.reader_options.as_deref(),

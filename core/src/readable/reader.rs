@@ -40,13 +40,14 @@ use crate::types::status::Status;
 /// The writer can close the store, crash, and open it again; the reader continues. These things can
 /// happen:
 ///
-/// - Retention removes a file. The reader notices it within one second and can then no longer read
-///   its messages. A [`MessageView`] that you hold stays valid.
+/// - Retention removes a file. The reader notices it within one second, also while it is idle, and
+///   can then no longer read its messages. A [`MessageView`] that you hold stays valid.
 /// - The writer builds lost queues again. Until it is done, a queue ends where the writer is.
 /// - Files of a queue are missing at its front or in the middle. The reader then looks into the
 ///   log. It waits for messages that the log has, until a writer has built the files again. It
 ///   skips only messages that the log does not have. But if the reader has found the queue so and
 ///   no writer has the store open, a call that needs these files fails with [`Status::Corruption`].
+///   A tail first waits for a writer as long as its timeout allows.
 /// - A record is damaged. The calls that need it fail with [`Status::Corruption`]. The log never
 ///   seems to end before the offset up to which it is durable.
 /// - Another directory, such as a backup, takes the place of the store. If its log has everything
@@ -137,7 +138,11 @@ impl StoreReader {
         let spin = std::time::Duration::from_micros(options.reader_spin_us as u64);
         let follower = Follower::new(&path, paths, Arc::clone(&log), followed, keys, spin);
         follower.find_end(before);
+        if log.min_offset() > 0 {
+            follower.read_removed_ends();
+        }
         let follower = Arc::new(follower);
+        follower.begin_watch();
         let source = Source::Follower(Arc::clone(&follower));
         let crc = options.crc_check_on_read();
         let clock = Arc::new(SystemClock);

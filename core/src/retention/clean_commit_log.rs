@@ -27,7 +27,7 @@ pub(crate) fn start_clean_commit_log(
     let interval = Duration::from_millis(options.clean_resource_interval_ms);
     let pause = Duration::from_millis(options.delete_commit_log_files_interval_ms);
     let keeps_jobs = options.retention_rule == RetentionRule::Jobs;
-    cleaner.measure();
+    cleaner.begin();
     let signal = Arc::clone(cleaner.signal());
     let body = move |signal: &Signal| {
         let mut round_at = Instant::now() + interval;

@@ -2,7 +2,6 @@
 
 use std::cell::Cell;
 use std::ops::Range;
-use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
@@ -10,20 +9,20 @@ use super::age::NewestTime;
 use super::claims::Queued;
 use super::copy_forward::{copy_forward, copy_waiting};
 use super::finished::{MoveEstimate, Verdict};
+use super::last_record::note_last_record;
 use super::missed::warn_of_missed;
 use super::moving::Move;
-use super::reserve::{AMPLE_BYTES, Reserve};
+use super::need::NeedEstimate;
 use super::room::{self, HeldFiles};
-use super::{CleanerParts, Pressure, Removal, RemovedFiles};
+use super::{CleanerParts, Removal, RemovedFiles};
 use crate::delivery::read::Follower;
-use crate::files::codec::QueueKind;
 use crate::files::mapped::MappedFile;
+use crate::files::space::{Pressure, SpaceAccount};
 use crate::log::writer::Caller;
 use crate::options::RetentionRule;
 use crate::replication::ask_log_of_master;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::Signal;
-use crate::sys::disk::DiskUsage;
 use crate::sys::sync::Mutex;
 use crate::types::status::Status;
 
@@ -39,6 +38,7 @@ struct CleanerState {
     followed: u64,
     held: HeldFiles,
     estimate: MoveEstimate,
+    need: NeedEstimate,
     /// In a slave: the log of its master, until the slave has copied all of that.
     master_log: Option<Range<u64>>,
     /// The beginning of the file of which it was last said why it stays.
@@ -107,23 +107,20 @@ impl Cleaner {
     pub(crate) fn close(&self) {
         self.closed.store(true, Ordering::Release);
         drop(self.state.lock());
-        self.reserve().inspect(|reserve| reserve.keep_ballast());
+        self.space_for_moves().inspect(|space| space.keep_ballast());
         self.make_room();
     }
 
-    /// Frees the ballast if the disk is completely full, and measures its reserve.
+    /// Frees the ballast if the disk is completely full, and measures the room of retention.
     pub(crate) fn make_room(&self) {
-        if let Some(reserve) = self.reserve() {
-            reserve.ballast().release_if_full();
-            reserve.divide(false);
-        }
+        self.space_for_moves().inspect(|space| space.keep_room());
     }
 
     /// `None` unless the store moves jobs by itself, and may write.
-    fn reserve(&self) -> Option<Reserve<'_>> {
+    fn space_for_moves(&self) -> Option<&SpaceAccount> {
         let CleanerParts { writer, rules, .. } = &self.parts;
         let moves = rules.keeps_jobs && writer.options.retention_enable && !writer.log.is_copy();
-        (moves && writer.fence.cause().is_none()).then_some(Reserve(writer))
+        (moves && writer.fence.cause().is_none()).then_some(&writer.space)
     }
 
     /// Keeps retention from moving messages until the result is dropped. The caller has no other
@@ -191,13 +188,17 @@ impl Cleaner {
             Some(queued) if oldest.end() <= end => self.release_finished(state, queued, oldest),
             _ => Ok(false),
         };
+        self.make_room();
         let removed = self.remove_released(release, is_enough);
         let is_dense = std::mem::take(&mut self.state.lock().is_dense);
-        if let Some(reserve) = self.reserve()
+        if let Some(space) = self.space_for_moves()
             && self.check_open().is_ok()
         {
-            reserve.keep_ballast();
-            reserve.divide(is_dense);
+            space.keep_ballast();
+            self.update_need()?;
+            if is_dense {
+                space.grant_step();
+            }
         }
         removed
     }
@@ -236,7 +237,7 @@ impl Cleaner {
         if file.end() > dispatched.min(log.durable().get()) {
             return Ok(false);
         }
-        let room_bytes = self.reserve().and_then(|reserve| reserve.divide(false));
+        let room_bytes = parts.writer.space.tight_room();
         let verdict = state.estimate.decide(parts, queued, file, dispatched, room_bytes)?;
         state.is_dense = matches!(verdict, Verdict::IsNeeded);
         match verdict {
@@ -252,6 +253,7 @@ impl Cleaner {
         if parts.writer.acknowledged.copies.is_wanted(&(file.start()..file.end())) {
             return Ok(state.keep(file, "a slave has not copied it yet"));
         }
+        parts.writer.space.end_grant();
         // The copies of the last move keep their order only if this one finds them.
         parts.queues.iter().for_each(|queues| _ = queues.dispatcher.refresh());
         let mut moving = Move::new(queued, file);
@@ -292,11 +294,19 @@ impl Cleaner {
                 }
                 Err(error)
                     if error.status() == Status::DiskFull
-                        && Reserve(&self.parts.writer).ballast().release() => {}
+                        && self.parts.writer.space.ballast().release() => {}
                 Err(error) => break Err(error),
             }
         };
         outcome.and(self.follow()).map(|()| removed)
+    }
+
+    /// Measures the disk for the appends before the first round.
+    pub(crate) fn begin(&self) {
+        self.measure();
+        if let Err(error) = self.update_need() {
+            tracing::debug!(%error, "the room that retention needs is unknown until its first pass");
+        }
     }
 
     /// One round of the cleaner's thread. It measures the disk and removes the files that are due,
@@ -312,7 +322,7 @@ impl Cleaner {
 
     /// Wakes the cleaner's thread.
     pub(super) fn signal(&self) -> &Arc<Signal> {
-        &self.parts.writer.disk_limit.cleaner
+        &self.parts.writer.space.cleaner
     }
 
     /// Like [`Self::round`], but nothing holds back the files beyond the size limit.
@@ -399,19 +409,18 @@ impl Cleaner {
         pass: Pass,
     ) -> bool {
         let rules = &self.parts.rules;
-        // Above either limit files are removed at once, so the lower one counts.
-        let at_once = rules.clean_forcibly_percent.min(rules.warning_percent);
+        let thresholds = self.parts.writer.space.thresholds;
         if rules.is_too_much(self.parts.writer.log.queue(), oldest[0].start()) {
             return true;
         }
         if rules.clean_forcibly
-            && pressure.is_above(at_once)
-            && room::helps(&self.parts, &state.held, at_once)
+            && pressure.is_above(thresholds.forcibly)
+            && room::helps(&self.parts, &state.held, thresholds.forcibly)
         {
             return true;
         }
         let any_hour = pressure.is_unknown()
-            || pressure.is_above(rules.max_used_percent.min(at_once))
+            || pressure.is_above(thresholds.any_hour)
             || rules.is_delete_hour(self.parts.writer.clock.local_hour());
         any_hour && self.is_due(state, oldest, pass)
     }
@@ -438,12 +447,17 @@ impl Cleaner {
         if !release(&mut state, &oldest)? {
             return Ok(0);
         }
-        let file = &oldest[0];
+        let [file, _] = oldest;
         let log = self.parts.writer.log.queue();
-        state.held.note(log.disk(), file, || log.remove_first())?;
-        self.follower.get().and_then(Weak::upgrade).inspect(|follower| follower.list_now());
-        tracing::info!(path = %file.path().display(), "a commit log file was removed");
-        Ok(file.size_bytes())
+        note_last_record(&self.parts, &file);
+        let path = file.path().to_owned();
+        state.held.note(&self.parts.writer, file, || {
+            log.remove_first()?;
+            self.follower.get().and_then(Weak::upgrade).inspect(|follower| follower.list_now());
+            Ok(())
+        })?;
+        tracing::info!(path = %path.display(), "a commit log file was removed");
+        Ok(log.file_size_bytes())
     }
 
     /// Syncs the oldest file and the queues of its messages, or returns why the file must stay.
@@ -508,31 +522,18 @@ impl Cleaner {
     }
 
     /// Measures how full the file systems are, and refuses or allows appends accordingly.
-    pub(super) fn measure(&self) -> Pressure {
+    fn measure(&self) -> Pressure {
         self.make_room();
-        let parts = &self.parts;
-        let disk = parts.writer.log.queue().disk();
-        let percent_of = |usage: DiskUsage| match usage.available_bytes {
-            AMPLE_BYTES.. if parts.rules.keeps_jobs => 0,
-            _ => usage.used_percent(),
+        self.parts.writer.space.measure()
+    }
+
+    /// Tells the account of the disk's space how much room the next moves need.
+    fn update_need(&self) -> Result<()> {
+        let (Some(space), Some(queued)) = (self.space_for_moves(), self.parts.queued()) else {
+            return Ok(());
         };
-        let used = |path: &PathBuf| disk.usage(path).map(percent_of).ok();
-        let log_percent = parts.paths.writable().iter().filter_map(used).min();
-        let queues = QueueKind::ALL.into_iter().filter_map(|kind| parts.usage_of_queues(kind));
-        let queues_percent = queues.map(|(usage, _)| percent_of(usage)).max();
-        let pressure = Pressure { log_percent, queues_percent };
-        let full = pressure.is_above(parts.rules.warning_percent);
-        let percent = if full { log_percent.max(queues_percent).unwrap_or(0) } else { 0 };
-        let before = parts.writer.disk_limit.refusing_percent.swap(percent, Ordering::Relaxed);
-        let path = parts.writer.disk_limit.store_path.display();
-        match (before, percent) {
-            (0, 1..) => {
-                let per_cent = percent; // The released name of the field in the log line.
-                tracing::warn!(%path, per_cent, "the file system is too full: appends fail");
-            }
-            (1.., 0) => tracing::info!(%path, "there is space again: appends work"),
-            _ => {}
-        }
-        pressure
+        let mut state = self.state.lock();
+        self.check_open()?;
+        space.update_need(|room_bytes| state.need.find(&self.parts, queued, room_bytes))
     }
 }

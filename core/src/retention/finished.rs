@@ -116,7 +116,7 @@ impl MoveEstimate {
 }
 
 /// The end of the log, and the number of unfinished messages in the queues. Reads no unit.
-fn state_of(queued: Queued<'_>) -> Result<(u64, u64)> {
+pub(super) fn state_of(queued: Queued<'_>) -> Result<(u64, u64)> {
     let end = queued.writer.log.queue().published();
     Ok((end, claims(&queued.claims_before(u64::MAX)?).map(Claim::count).sum()))
 }
@@ -139,7 +139,7 @@ fn has_live(queued: Queued<'_>, end: u64) -> Result<bool> {
 
 /// Adds the messages of a claim, without reading them. So a message counts until its whole file
 /// has expired.
-fn add_live(queued: Queued<'_>, claim: &Claim, live: &mut LiveBytes) -> Result<()> {
+pub(super) fn add_live(queued: Queued<'_>, claim: &Claim, live: &mut LiveBytes) -> Result<()> {
     let log = queued.writer.log.queue();
     let clock_steps = &queued.writer.clock_steps;
     let mut file_end = 0;

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use crate::files::codec::QueueKind;
 use crate::files::mapped::{MAX_SEGMENT_SIZE_BYTES, MIN_SEGMENT_SIZE_BYTES};
 use crate::options::{Preset, RetentionRule, StoreOptions, WhenFull};
 
@@ -13,6 +14,13 @@ const FILES_WITHIN_LIMIT: u64 = 8;
 const LEAST_FILES: u64 = 2;
 /// The size of a log file with the preset `jobs`, unless large messages need more.
 const JOB_FILE_BYTES: u64 = 16 << 20;
+/// A file of the index has one entry for so many bytes of the limit. With its slots, it then takes
+/// about an eighth of it.
+const LIMIT_BYTES_PER_KEY: u64 = 160;
+/// A file of a queue has one unit for so many bytes of the limit. Each queue keeps its last file.
+const LIMIT_BYTES_PER_UNIT: u64 = 2048;
+/// Smaller files of queues and index would save less than their creation costs.
+const LEAST_ENTRIES: u64 = 1000;
 
 /// The size of the log files of a new store, in bytes.
 ///
@@ -38,6 +46,47 @@ pub(crate) fn new_file_bytes(options: &StoreOptions) -> u64 {
     let largest_batch = largest_message * 8;
     let wanted = (max / FILES_WITHIN_LIMIT).max(largest_batch).max(MIN_SEGMENT_SIZE_BYTES);
     wanted.checked_next_power_of_two().map_or(size, |wanted| wanted.min(size))
+}
+
+/// These options, with files of queues and index that fit `max_total_bytes`, unless the program has
+/// chosen their size. Such a file goes only as a whole, like a log file.
+pub(crate) fn fit_to_limit(options: &StoreOptions) -> StoreOptions {
+    let mut fitted = options.clone();
+    let max = options.max_total_bytes;
+    if max == 0 {
+        return fitted;
+    }
+    let mut defaults = StoreOptions { preset: options.preset, ..StoreOptions::default() };
+    defaults.apply_preset();
+    macro_rules! at_most {
+        ($($field:ident = $max:expr;)+) => {$(
+            if options.$field == defaults.$field && !options.is_named(stringify!($field)) {
+                fitted.$field = options.$field.min($max);
+            }
+        )+};
+    }
+    let units = (max / LIMIT_BYTES_PER_UNIT).max(LEAST_ENTRIES);
+    let keys = u32::try_from((max / LIMIT_BYTES_PER_KEY).max(LEAST_ENTRIES)).unwrap_or(u32::MAX);
+    at_most! {
+        consume_queue_file_size_bytes = units * QueueKind::Simple.unit_bytes();
+        batch_consume_queue_file_size_bytes = units * QueueKind::Batch.unit_bytes();
+        max_index_num = keys;
+        max_hash_slot_num = keys.max(fitted.max_index_num) / 4;
+    }
+    fitted
+}
+
+/// Call this when an existing log gets the rule `jobs`. Warns if the program has not asked for it.
+pub(crate) fn warn_of_new_retention(store_path: &Path, options: &StoreOptions) {
+    if options.refuses_until_finished()
+        && options.preset == Preset::None
+        && !options.is_named("retention_enable")
+    {
+        let what = "when_full=refuse turns on retention, which deletes finished jobs, and messages \
+                    without a group after keep_unconsumed_hours: to keep them, name \
+                    retention_enable=false";
+        tracing::warn!(path = %store_path.display(), "{what}");
+    }
 }
 
 /// The size of the log above which appends are refused. 0 if they never are.

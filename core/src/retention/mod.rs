@@ -21,21 +21,23 @@ mod clean_commit_log;
 mod cleaner;
 mod copy_forward;
 mod finished;
+mod last_record;
 mod limit;
 mod missed;
 mod moving;
+mod need;
 mod plan;
 mod queue_ends;
-mod reserve;
 mod room;
 
 pub(crate) use clean_commit_log::start_clean_commit_log;
 pub(crate) use cleaner::Cleaner;
-pub(crate) use limit::{max_log_bytes, new_file_bytes, warn_of_limit};
+pub(crate) use limit::{
+    fit_to_limit, max_log_bytes, new_file_bytes, warn_of_limit, warn_of_new_retention,
+};
 pub(crate) use plan::removable_files;
 pub(crate) use queue_ends::restore_queue_ends;
 
-use std::path::PathBuf;
 use std::sync::Arc;
 
 use age::{Ages, NewestTime};
@@ -46,12 +48,11 @@ use crate::delivery::dispatch::QueueFlusher;
 use crate::delivery::group::Groups;
 use crate::delivery::transaction::Transactions;
 use crate::files::clock::ClockSteps;
-use crate::files::codec::QueueKind;
 use crate::files::mapped::{MappedFile, MappedFileQueue, QueuePaths};
+use crate::log::checkpoint::CheckpointFile;
 use crate::log::writer::Writer;
 use crate::options::{RetentionRule, StoreOptions, delete_hours};
 use crate::runtime::error::Result;
-use crate::sys::disk::DiskUsage;
 
 /// The commit log files that a call removed. Their disk space is free when the program holds no
 /// [`MessageView`](crate::MessageView) into them any more.
@@ -87,6 +88,7 @@ impl Removal {
 pub(crate) struct CleanerParts {
     pub(crate) writer: Arc<Writer>,
     pub(crate) paths: QueuePaths,
+    pub(crate) checkpoint: Arc<CheckpointFile>,
     /// Absent in a store without consume queues.
     pub(crate) queues: Option<Arc<QueueFlusher>>,
     /// Absent in a store without consume queues.
@@ -103,19 +105,6 @@ impl CleanerParts {
         let queues = &self.queues.as_ref()?.queues;
         let groups = self.groups.as_ref()?;
         Some(Queued { writer: &self.writer, queues, groups, rules: &self.rules })
-    }
-
-    /// How full the disk with the queues of a kind is, and a directory on that disk.
-    fn usage_of_queues(&self, kind: QueueKind) -> Option<(DiskUsage, PathBuf)> {
-        let usage =
-            |path: PathBuf| self.writer.log.queue().disk().usage(&path).map(|usage| (usage, path));
-        let found = usage(self.writer.disk_limit.store_path.join(kind.directory()));
-        found
-            .or_else(|error| match error.kind() {
-                std::io::ErrorKind::NotFound => usage(self.writer.disk_limit.store_path.clone()),
-                _ => Err(error),
-            })
-            .ok()
     }
 }
 
@@ -137,9 +126,6 @@ pub(crate) struct RetentionRules {
     has_extra_passes: bool,
     batch_max: u64,
     clean_forcibly: bool,
-    max_used_percent: u32,
-    clean_forcibly_percent: u32,
-    pub(crate) warning_percent: u32,
 }
 
 impl RetentionRules {
@@ -156,9 +142,6 @@ impl RetentionRules {
             has_extra_passes: options.clean_resource_interval_ms <= LONGEST_INTERVAL_MS,
             batch_max: options.delete_file_batch_max,
             clean_forcibly: options.clean_file_forcibly_enable,
-            max_used_percent: options.disk_max_used_space_ratio,
-            clean_forcibly_percent: options.disk_space_clean_forcibly_ratio,
-            warning_percent: options.disk_space_warning_ratio,
         })
     }
 
@@ -186,23 +169,6 @@ impl RetentionRules {
     }
 }
 
-/// How full the file systems are. `None` if that cannot be measured.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Pressure {
-    log_percent: Option<u32>,
-    queues_percent: Option<u32>,
-}
-
-impl Pressure {
-    fn is_above(self, percent: u32) -> bool {
-        self.log_percent.max(self.queues_percent) > Some(percent)
-    }
-
-    fn is_unknown(self) -> bool {
-        self.log_percent.is_none() || self.queues_percent.is_none()
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -220,15 +186,5 @@ mod tests {
         let due = (0..=24).filter(|hour| rules.is_delete_hour(Some(*hour)));
         assert_eq!(due.collect::<Vec<_>>(), [4, 23]);
         assert!(!rules.is_delete_hour(None));
-    }
-
-    #[test]
-    fn the_fuller_file_system_presses() {
-        let pressure = Pressure { log_percent: Some(40), queues_percent: Some(80) };
-        assert!(pressure.is_above(79) && !pressure.is_above(80) && !pressure.is_unknown());
-        let pressure = Pressure { log_percent: Some(91), queues_percent: None };
-        assert!(pressure.is_above(90) && pressure.is_unknown());
-        let pressure = Pressure { log_percent: None, queues_percent: None };
-        assert!(!pressure.is_above(0));
     }
 }

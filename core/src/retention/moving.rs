@@ -3,8 +3,6 @@
 //!
 //! A queue of a retry topic keeps its order: its old jobs move first, and the rest of it with them.
 
-use std::sync::atomic::Ordering;
-
 use super::Removal;
 use super::claims::{Claim, Claimant, ClaimedQueue, Queued, check_all_movable, is_running};
 use crate::collections::{OrderedMap, Sort};
@@ -121,7 +119,7 @@ impl<'a> Move<'a> {
     fn end_for(&self, claim: &Claim) -> Result<u64> {
         if !is_retry_topic(claim.queue.topic())
             || !matches!(claim.claimant, Claimant::Group(_))
-            || self.queued.writer.disk_limit.refusing_percent.load(Ordering::Relaxed) > 0
+            || self.queued.writer.space.is_refusing()
             || claim.units(self.end).next().is_none()
         {
             return Ok(self.end);
@@ -132,7 +130,9 @@ impl<'a> Move<'a> {
             if unit.physical_offset >= self.end {
                 rest_bytes += u64::from(unit.size_bytes);
             }
-            if rest_bytes > REST_BYTES || self.queued.writer.check_reserve(rest_bytes).is_err() {
+            if rest_bytes > REST_BYTES
+                || self.queued.writer.space.check_answers(rest_bytes).is_err()
+            {
                 return Ok(self.end);
             }
         }

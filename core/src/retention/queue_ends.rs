@@ -33,7 +33,7 @@ pub(super) fn save(writer: &Writer) -> Result<u64> {
     // A power failure must not remove messages that they count.
     writer.pending_flush(Caller::WaitsHere)?.wait()?;
     let text = serde_json::json!({ TOPICS: ends }).to_string();
-    let store_path = &writer.disk_limit.store_path;
+    let store_path = &writer.space.store_path;
     state::replace_file(log.shared_disk(), store_path, FILE, text.as_bytes()).map(|()| log_end)
 }
 

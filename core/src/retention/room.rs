@@ -4,13 +4,17 @@
 //! space is not free yet. If a backup has a hard link to the file, the space never becomes free.
 
 use std::ops::Range;
-use std::path::{Path, PathBuf};
 use std::sync::{Arc, Weak};
 
 use super::CleanerParts;
-use crate::files::codec::QueueKind;
 use crate::files::mapped::MappedFile;
+use crate::files::space::device_of;
+use crate::log::writer::Writer;
+use crate::runtime::error::Result;
 use crate::sys::disk::{Disk, DiskUsage};
+
+/// Within this time, a reader in another process lets go of a removed file.
+const READER_RELEASE_MS: u64 = 2000;
 
 /// The disk space that becomes free when a file is removed.
 #[derive(Debug, Clone, Copy)]
@@ -28,34 +32,55 @@ impl Space {
     }
 }
 
-/// The device of a directory. If the directory does not exist yet, that of its parent. It is not
-/// taken from files, because overlay file systems report other devices for them.
-fn device_of(disk: &dyn Disk, directory: &Path) -> u64 {
-    let found = directory.ancestors().take(2).find_map(|path| disk.find(path).ok().flatten());
-    found.map_or(0, |found| found.device)
+/// A removed file whose space is not free yet.
+#[derive(Debug)]
+struct HeldFile {
+    /// This process holds it as long as it has messages of it.
+    file: Weak<MappedFile>,
+    /// Another process may hold it until this time of the monotonic clock.
+    elsewhere_until_ms: u64,
+    space: Space,
 }
 
-/// The removed files whose space is not free yet, because a program still holds messages of them.
+impl HeldFile {
+    fn is_held(&self, now_ms: u64) -> bool {
+        self.file.strong_count() > 0 || now_ms < self.elsewhere_until_ms
+    }
+}
+
 #[derive(Debug, Default)]
-pub(super) struct HeldFiles(Vec<(Weak<MappedFile>, Space)>);
+pub(super) struct HeldFiles(Vec<HeldFile>);
 
 impl HeldFiles {
-    /// Calls `remove`, and adds the file if that succeeds.
-    pub(super) fn note<T, E>(
+    /// Calls `remove`, and adds the file if that has not freed its space.
+    pub(super) fn note(
         &mut self,
-        disk: &dyn Disk,
-        file: &Arc<MappedFile>,
-        remove: impl FnOnce() -> Result<T, E>,
-    ) -> Result<T, E> {
-        let space = Space::of(disk, file);
-        let removed = remove()?;
-        self.0.retain(|(file, _)| file.strong_count() > 0);
-        self.0.push((Arc::downgrade(file), space));
-        Ok(removed)
+        writer: &Writer,
+        file: Arc<MappedFile>,
+        remove: impl FnOnce() -> Result<()>,
+    ) -> Result<()> {
+        let log = writer.log.queue();
+        let space = Space::of(log.disk(), &file);
+        // Appends go on meanwhile, but do not change where the log would fill the disk.
+        let last_offset = || {
+            let disk = writer.space.log_disks().find(|(_, device)| *device == space.device);
+            disk.map(|(usage, _)| log.published().saturating_add(usage.available_bytes))
+        };
+        let expected = last_offset().map(|before| before.saturating_add(space.bytes / 2));
+        remove()?;
+        let mut held = HeldFile { file: Arc::downgrade(&file), elsewhere_until_ms: 0, space };
+        drop(file);
+        let now_ms = writer.clock.monotonic_ms();
+        if last_offset() < expected {
+            held.elsewhere_until_ms = now_ms + READER_RELEASE_MS;
+        }
+        self.0.push(held);
+        self.0.retain(|file| file.is_held(now_ms));
+        Ok(())
     }
 
-    fn spaces(&self) -> impl Iterator<Item = Space> {
-        self.0.iter().filter(|(file, _)| file.strong_count() > 0).map(|(_, space)| *space)
+    fn spaces(&self, now_ms: u64) -> impl Iterator<Item = Space> {
+        self.0.iter().filter(move |file| file.is_held(now_ms)).map(|file| file.space)
     }
 }
 
@@ -65,7 +90,7 @@ impl HeldFiles {
 /// hold would not be enough.
 pub(super) fn helps(parts: &CleanerParts, held: &HeldFiles, percent: u32) -> bool {
     let disk = parts.writer.log.queue().disk();
-    let held: Vec<Space> = held.spaces().collect();
+    let held: Vec<Space> = held.spaces(parts.writer.clock.monotonic_ms()).collect();
     if falls_to(parts, &held, percent) {
         return false;
     }
@@ -79,7 +104,7 @@ pub(super) fn helps(parts: &CleanerParts, held: &HeldFiles, percent: u32) -> boo
         let units = |range: Range<u64>| range.end - range.start;
         let bytes = queues.iter().map(|queue| units(queue.range()) * queue.kind().unit_bytes());
         all.push(Space {
-            device: device_of(disk, &parts.writer.disk_limit.store_path),
+            device: device_of(disk, &parts.writer.space.store_path),
             bytes: bytes.sum(),
         });
     }
@@ -88,24 +113,10 @@ pub(super) fn helps(parts: &CleanerParts, held: &HeldFiles, percent: u32) -> boo
 
 /// Whether at most `percent` of the disks with log and queues is used when these spaces are free.
 fn falls_to(parts: &CleanerParts, freed: &[Space], percent: u32) -> bool {
-    let disk = parts.writer.log.queue().disk();
-    let fits = |usage: DiskUsage, directory: &Path| {
-        let device = device_of(disk, directory);
-        let bytes: u64 =
-            freed.iter().filter(|space| space.device == device).map(|space| space.bytes).sum();
-        let after = DiskUsage {
-            free_bytes: usage.free_bytes.saturating_add(bytes),
-            available_bytes: usage.available_bytes.saturating_add(bytes),
-            ..usage
-        };
-        after.used_percent() <= percent
+    let fits = |(usage, device): (DiskUsage, u64)| {
+        let there = freed.iter().filter(|space| space.device == device);
+        usage.with_freed(there.map(|space| space.bytes).sum()).used_percent() <= percent
     };
-    // One log directory with space is enough. See `Cleaner::measure`.
-    let log = |path: &PathBuf| Some(fits(disk.usage(path).ok()?, path));
-    let queues = |kind: QueueKind| {
-        let (usage, directory) = parts.usage_of_queues(kind)?;
-        Some(fits(usage, &directory))
-    };
-    parts.paths.writable().iter().filter_map(log).max() != Some(false)
-        && QueueKind::ALL.into_iter().filter_map(queues).min() != Some(false)
+    let account = &parts.writer.space;
+    account.log_disks().map(fits).max() != Some(false) && account.queue_disks().all(fits)
 }

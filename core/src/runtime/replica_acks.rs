@@ -167,8 +167,10 @@ impl ReplicaAcks {
     #[cold]
     fn too_few(&self, ready: usize, behind: u64) -> Error {
         let error = if ready < self.needed() {
-            Error::new(Status::NotEnoughReplicas, "there are not enough machines")
-                .expected(format!("{} with this one", self.needed() + 1), ready + 1)
+            Error::new(Status::NotEnoughReplicas, "there are not enough machines").expected(
+                format!("{} with this one (in_sync_replicas)", self.needed() + 1),
+                ready + 1,
+            )
         } else {
             Error::new(Status::NotEnoughReplicas, "the slaves lack too much of the log")
                 .expected(format!("at most {MAX_BEHIND_BYTES} bytes"), behind)

@@ -3,11 +3,15 @@
 use std::sync::Arc;
 
 use super::Store;
+use super::kind::Kind;
 use super::queue_appender::QueueAppender;
 use crate::backend::Appends;
+use crate::files::codec::batch::{encode_batch, encoded_batch_bytes};
+use crate::log::commit_log::check_batch_size;
 use crate::log::commit_log::{check_queue_id, check_topic};
 use crate::log::flush::CompletionSink;
 use crate::log::writer::{AppendFuture, Caller, Pending, Placement};
+use crate::options::StoreOptions;
 use crate::runtime::error::Result;
 use crate::types::message::{EncodedBatch, Message};
 use crate::types::offset::{AppendResult, QueueOffset};
@@ -137,6 +141,23 @@ impl Store {
     /// Those of [`Store::append_batch`]. A failure of the sync shows only in the [`Pending`].
     pub fn begin_append_batch(&self, batch: &EncodedBatch<'_>) -> Result<(AppendResult, Pending)> {
         self.kind.begin_one(Appends::batch(batch), Caller::WaitsLater)
+    }
+
+    /// Like [`encode_batch`], but first fails if the batch is too large for this store.
+    #[doc(hidden)]
+    pub fn encode_batch(&self, messages: &[Message<'_>]) -> Result<Vec<u8>> {
+        let bytes = encoded_batch_bytes(messages);
+        let check =
+            |options: &StoreOptions| check_batch_size(bytes, options.max_message_size_bytes);
+        match &self.kind {
+            Kind::Exclusive(engine) => check(&engine.writer.options)?,
+            // Another process can have raised the limit since.
+            Kind::Shared(_) if self.options().is_some_and(|options| check(options).is_err()) => {
+                check(&Self::options_in_effect(self.path(), &StoreOptions::default())?)?;
+            }
+            Kind::Shared(_) | Kind::Cluster(_) => {}
+        }
+        encode_batch(messages)
     }
 
     /// Appends a message only if it gets this queue offset, so only if no other message was

@@ -49,6 +49,22 @@ impl DiskUsage {
         let whole = percent * usable == used * 100;
         u32::try_from(percent).unwrap_or(100) + u32::from(!whole)
     }
+
+    /// How much more can be used until [`Self::used_percent`] exceeds `percent`. `None` if it does.
+    pub(crate) fn room_below(self, percent: u32) -> Option<u64> {
+        let used = u128::from(self.total_bytes.saturating_sub(self.free_bytes));
+        let allowed = (used + u128::from(self.available_bytes)) * u128::from(percent) / 100;
+        allowed.checked_sub(used).map(|room| u64::try_from(room).unwrap_or(u64::MAX))
+    }
+
+    /// The usage when so many more bytes are free.
+    pub(crate) fn with_freed(self, bytes: u64) -> Self {
+        Self {
+            free_bytes: self.free_bytes.saturating_add(bytes),
+            available_bytes: self.available_bytes.saturating_add(bytes),
+            ..self
+        }
+    }
 }
 
 /// An entry that a store's directory must not have: a symbolic link, which may lead out of the

@@ -20,14 +20,15 @@ use std::io;
 pub(crate) use gate::Gate;
 pub(crate) use system::{
     Connection, Descriptor, FINDS_HOLES, FileLock, HAS_LARGE_FOLIOS, HeldDirectory, LAST_BYTE,
-    LockRefused, MAX_RESERVED_AT_ONCE, Own, ProcessLocal, ProgramSignals, SYNC_COVERS_MAPPINGS,
-    SYNCS_IN_TWO_STEPS, SharedMemory, Socket, StoreSocket, avoiding_stdio, boot_id, boot_time_s,
-    check_file_limit, clone_file, coarse_monotonic_ms, connect, descriptor_limit, errors, exchange,
-    give_back, give_owner_of, guard, has_open, has_socket, is_alive, is_other_byte_locked,
-    is_stopped, is_unfinished_copy, local_time, lock_length, network_file_system, new_memory,
-    not_a_directory, open_directory, ordinary_stack_bytes, peer_process, reached_mapping_limit,
-    readable, receive_files, remove_socket, send_at_once, send_files, socket_pair, steady_ms,
-    stop_reading, sync_file, usable_cores, wall_time, without_signals,
+    LockRefused, MAX_RESERVED_AT_ONCE, NoFork, Own, ProcessLocal, ProgramSignals,
+    SYNC_COVERS_MAPPINGS, SYNCS_IN_TWO_STEPS, SharedMemory, Socket, StoreSocket, avoiding_stdio,
+    boot_id, boot_time_s, check_file_limit, clone_file, coarse_monotonic_ms, connect,
+    descriptor_limit, errors, exchange, give_back, give_owner_of, guard, has_open, has_socket,
+    is_alive, is_other_byte_locked, is_stopped, is_unfinished_copy, local_time, lock_length,
+    network_file_system, new_memory, not_a_directory, open_directory, ordinary_stack_bytes,
+    peer_process, reached_mapping_limit, readable, receive_files, remove_socket, send_at_once,
+    send_files, socket_pair, steady_ms, stop_reading, sync_file, usable_cores, wall_time,
+    without_signals,
 };
 pub use system::{Event, Origin, path_from_bytes};
 use system::{Kernel, Os, Waiters};

@@ -459,3 +459,35 @@ fn a_group_that_was_there_before_gets_what_a_deleted_group_has_left_if_it_names_
         assert!(store.backlogs().unwrap().iter().all(|row| row.counts.unfinished() == 0));
     }
 }
+
+#[test]
+fn a_leftover_option_keeps_a_group_that_has_worked_beside_its_successor() {
+    for bits in 0..8 {
+        let [was_deleted, moves, is_killed] = [1, 2, 4].map(|it| bits & it > 0);
+        let scene = scene();
+        let store = scene.open().unwrap();
+        drop(join(&store, "old", "t"));
+        drop(store.consumer("new", replacing("old")).unwrap());
+        if was_deleted {
+            drop(store.consumer("old", defaults()).unwrap());
+            store.delete_group("old").unwrap();
+        }
+        drop(store.consumer("old", defaults()).unwrap());
+        let both = append(&store, "t", 1, 10);
+        assert_eq!(run(&store, "new", defaults()), both);
+        assert_eq!(run(&store, "old", defaults()), both);
+        let waiting = append(&store, "t", 3, 10);
+        if moves {
+            move_all(&store);
+        }
+        settle(&store);
+        let killed = scene.copy();
+        let reopened = is_killed.then(|| killed.open().unwrap());
+        let store = reopened.as_ref().unwrap_or(&store);
+
+        let (ids, warnings) = warnings_of(|| run(store, "new", replacing("old")));
+        assert!(warnings.iter().any(|it| it.contains("has no effect")), "{bits}: {warnings:?}");
+        assert_eq!(sorted(ids), waiting, "{bits}");
+        assert_eq!(sorted(run(store, "old", defaults())), waiting, "{bits}");
+    }
+}

@@ -65,6 +65,7 @@ mod scene;
 mod series;
 mod signals;
 mod simulation;
+mod space;
 mod staging;
 mod state_crashes;
 mod state_files;

@@ -358,3 +358,20 @@ fn of_two_openings_of_a_new_store_one_succeeds() {
         assert_eq!(bodies(&Store::open(&path, &options).unwrap()).len(), 1);
     }
 }
+
+#[test]
+fn the_first_opening_syncs_the_parent_of_a_directory_that_the_program_has_made() {
+    use super::fault_disk::{Call, Hits};
+    for (errno, opens) in [(0, true), (libc::EACCES, true), (libc::EIO, false)] {
+        let scene = super::scene::Scene::new(crate::FlushMode::Async);
+        let parent = scene.path().parent().unwrap().canonicalize().unwrap();
+        if errno != 0 {
+            scene.disk.fail(Call::SyncDirectory, "", Hits::First, errno);
+        }
+        assert_eq!(scene.open().is_ok(), opens);
+        assert_eq!(scene.disk.calls(Call::SyncDirectory, "")[0], parent);
+        scene.disk.forget_calls();
+        scene.open().unwrap();
+        assert_eq!(scene.disk.calls(Call::SyncDirectory, "").contains(&parent), !opens);
+    }
+}

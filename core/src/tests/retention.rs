@@ -520,3 +520,31 @@ fn removed_dead_letters_are_counted_unless_they_were_tried_again() {
     assert!(warnings[0].contains("group=\"billing\" dead_letters=3"), "{warnings:?}");
     assert!(warnings[1].contains("group=\"mail\" dead_letters=1"), "{warnings:?}");
 }
+
+#[test]
+fn a_scan_from_the_end_of_the_last_removed_message_has_missed_nothing() {
+    for has_queues in [true, false] {
+        let mut scene = scene();
+        scene.options.consume_queue_enable = has_queues;
+        scene.options.strict_tail = true;
+        let store = scene.open().unwrap();
+        let starts = fill(&store, 7, THIRD);
+        let ends: Vec<_> =
+            starts.iter().map(|it| store.read_at(*it).unwrap().end_offset()).collect();
+        let reader = Store::open_reader(scene.path(), &scene.options).unwrap();
+        let mut running = store.scan(ends[5]).unwrap();
+        assert_eq!(store.remove_before(starts[6]).unwrap(), removed(2));
+        assert_eq!(running.next().unwrap().unwrap().physical_offset(), starts[6]);
+        reader.follower.list_now();
+        let killed = scene.copy();
+        let later_reader = Store::open_reader(killed.path(), &scene.options).unwrap();
+        for log in [&*store, &*reader, &*later_reader, &*killed.open().unwrap()] {
+            for begun in [log.scan(ends[5]), log.follow("t", ends[5], crate::Filter::all())] {
+                assert_eq!(begun.unwrap().next().unwrap().unwrap().physical_offset(), starts[6]);
+            }
+            for missed in [ends[2], ends[4]] {
+                assert_eq!(log.scan(missed).unwrap_err().status(), Status::OffsetOutOfRange);
+            }
+        }
+    }
+}

@@ -98,7 +98,10 @@ fn a_full_disk_lets_files_go() {
         let store = scene.open().unwrap();
         fill_files(&store, 5);
         let cleaner = store.cleaner();
-        let round = || cleaner.round(|| true).unwrap().files;
+        let round = || {
+            scene.clock.advance_monotonic(60_000);
+            cleaner.round(|| true).unwrap().files
+        };
         // Up to 75 per cent, retention removes nothing at this hour. Above this it removes expired
         // files, and above 85 per cent any file.
         for (percent, young, expired) in [(75, 0, 0), (76, 0, 1), (85, 0, 1), (86, 1, 1)] {
@@ -142,8 +145,22 @@ fn no_more_files_go_while_removed_ones_are_held() {
     let cleaner = store.cleaner();
     assert_eq!(cleaner.round(|| false).unwrap(), removed(1));
     assert_eq!(cleaner.round(|| false).unwrap(), removed(0));
+    scene.clock.advance_monotonic(60_000);
+    assert_eq!(cleaner.round(|| false).unwrap(), removed(0));
     drop(held);
     assert!(cleaner.round(|| true).unwrap().files > 0, "others took the space");
+}
+
+/// The disk stays full for a moment, as it does while a reader in another process has the file.
+#[test]
+fn readers_get_time_to_let_go_of_a_removed_file() {
+    let mut scene = periodic();
+    scene.options.clean_resource_interval_ms = 3_600_000;
+    let store = scene.open().unwrap();
+    fill_files(&store, 5);
+    scene.disk.fill_to("", 86);
+    assert_eq!(store.cleaner().round(|| false).unwrap(), removed(1));
+    assert_eq!(store.cleaner().round(|| false).unwrap(), removed(0));
 }
 
 /// A backup has hard links to the files, so removing them frees no space.
@@ -255,7 +272,7 @@ fn appends_are_refused_while_the_disk_is_too_full() {
     eventually("refused", || store.append(&message).is_err());
     let error = store.append(&message).unwrap_err();
     assert_eq!(error.status(), Status::DiskUsageHigh);
-    assert!(error.to_string().ends_with("expected at most 90 per cent in use, found 91"));
+    assert!(error.to_string().contains("expected at most 90 per cent in use, found 91"));
     let mut items = Vec::new();
     encode_batch_item(&mut items, 0, b"item", b"").unwrap();
     let batch = EncodedBatch { shared: Message::new("t", b""), items: &items };

@@ -102,8 +102,20 @@ fn python_type(option: &OptionInfo) -> String {
         }
         "u32" | "u64" | "usize" => "Size".to_owned(),
         _ => {
+            assert!(!option.limits.is_empty(), "{} names no values", option.kind);
             let modes = option.limits.replace(" or ", ", ").replace(", ", "\", \"");
             format!("Literal[\"{modes}\"]")
+        }
+    }
+}
+
+#[test]
+fn the_enums_in_java_have_the_values_of_their_options() {
+    for option in StoreOptions::table().iter().filter(|it| python_type(it).starts_with("Literal")) {
+        let path = format!("java/src/main/java/io/cairnlog/{}.java", option.kind);
+        let source = read_to_string(root_directory().join(&path)).expect(&path);
+        for value in option.limits.replace(" or ", ", ").to_uppercase().split(", ") {
+            assert!(source.contains(&format!("\n  {value}")), "{path} lacks {value}");
         }
     }
 }

@@ -269,6 +269,7 @@ const NATIVES: &[Entry] = &[
             tail: TailHandle, scratch: ScratchAddress, capacity: jint, takes_large: jboolean)
     },
     native! { tail_wait(tail: TailHandle, limit_ms: jlong) },
+    native! { tail_is_queue_lost(tail: TailHandle) -> jboolean },
     native! { tail_release(tail: TailHandle) { tail.release() } },
     native! { consumer_open(store: StoreHandle, request: jbyte[]) -> jlong },
     native! {

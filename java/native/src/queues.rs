@@ -200,3 +200,12 @@ pub(crate) fn tail_wait<'local>(
     }
     Ok(())
 }
+
+/// Whether the last read has failed because a writer must build the queue again.
+pub(crate) fn tail_is_queue_lost<'local>(
+    _env: &mut Env<'local>,
+    _class: JClass<'local>,
+    tail: TailHandle,
+) -> Outcome<bool> {
+    Ok(matches!(&tail.lock()?.following, Following::Queue(tail) if tail.is_queue_lost()))
+}

@@ -46,7 +46,7 @@ pub(super) fn append_items(
     let lent: Vec<_> =
         messages.iter().zip(&lists).map(|(message, lists)| message.lend(lists)).collect();
     let shared = lent.iter().try_fold(shared, with_fields_of).or_raise(py)?;
-    append(EncodedBatch { shared, items: &cairnlog::encode_batch(&lent).or_raise(py)? })
+    append(EncodedBatch { shared, items: &store.encode_batch(&lent).or_raise(py)? })
 }
 
 /// Whether an argument is taken as the bytes of a batch, and not as messages.

@@ -53,7 +53,7 @@ pub(super) fn deliver(
     properties: &[u8],
 ) -> Result<AppendResult> {
     writer.check()?;
-    writer.check_reserve(0)?;
+    writer.space.check_answer(record.body().len() as u64)?;
     let (topic, queue_id) = destination(job)?;
     let new_record = writer.builder.due(record, properties, &topic, queue_id)?;
     match writer.write_records(&[new_record], &topic, queue_id, 1) {

@@ -2,8 +2,10 @@
 
 use std::fmt;
 
+use crate::files::space::Need;
+
 /// By about so much a copy is larger than the first record of its job.
-const GROWTH_BYTES: u64 = 200;
+pub(crate) const GROWTH_BYTES: u64 = 200;
 
 /// The bytes in one or more files that are still needed.
 #[derive(Debug, Clone, Copy, Default)]
@@ -20,6 +22,11 @@ pub(crate) struct Live {
 impl Live {
     pub(crate) fn bytes(self) -> u64 {
         self.delayed + self.keys + self.transactions + self.queued
+    }
+
+    /// The bytes of their copies.
+    fn copied_bytes(self) -> u64 {
+        self.bytes() + self.records * GROWTH_BYTES
     }
 }
 
@@ -113,15 +120,31 @@ impl LiveBytes {
         self.sums().zip(1..).find(is_sparse).map(|(_, files)| self.start + files * self.file_bytes)
     }
 
-    /// Where the fewest files end whose removal frees an eighth of a file, if their copies can be
-    /// made with so much room.
+    /// Whether the removal of so many files frees an eighth of one, after their copies.
+    fn frees_room(&self, copied_bytes: u64, files: u64) -> bool {
+        copied_bytes + self.file_bytes / 8 <= files * self.file_bytes
+    }
+
+    /// Where the fewest such files end, if their copies can be made with so much room.
     pub(crate) fn frees_room_before(&self, room_bytes: u64) -> Option<u64> {
-        let copied = self.sums().map(|sum| sum.bytes() + sum.records * GROWTH_BYTES).zip(0..);
+        let copied = self.sums().map(Live::copied_bytes).zip(0..);
         let mut possible =
             copied.take_while(|(bytes, gone)| *bytes <= room_bytes + gone * self.file_bytes);
-        let frees = |(bytes, gone): &(u64, u64)| {
-            bytes + self.file_bytes / 8 <= (gone + 1) * self.file_bytes
-        };
+        let frees = |(bytes, gone): &(u64, u64)| self.frees_room(*bytes, gone + 1);
         possible.find(frees).map(|(_, gone)| self.start + (gone + 1) * self.file_bytes)
+    }
+
+    /// The least room for [`Self::frees_room_before`], once all results and keys have expired. The
+    /// last file must be the newest of the log, which is never removed.
+    pub(crate) fn need(&self) -> Need {
+        let mut bytes = 0;
+        for (sum, gone) in self.sums().zip(0..) {
+            let copied = sum.copied_bytes() - sum.keys;
+            bytes = copied.saturating_sub(gone * self.file_bytes).max(bytes);
+            if gone + 1 < self.files.len() as u64 && self.frees_room(copied, gone + 1) {
+                return Need { bytes, frees_space: true };
+            }
+        }
+        Need { bytes, frees_space: false }
     }
 }

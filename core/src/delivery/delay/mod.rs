@@ -26,7 +26,7 @@ pub(crate) use every::RunContent;
 pub use every::{Schedule, check_local_time_zone};
 pub(crate) use framework::{Framework, framework_of};
 pub(crate) use list::{ScheduleReader, Scheduled};
-pub(crate) use live::LiveBytes;
+pub(crate) use live::{GROWTH_BYTES, LiveBytes};
 pub use query::{DelayQuery, DelayedMessage, DelayedMessages};
 pub(crate) use service::ScheduleMessageService;
 pub(crate) use timer::{

@@ -46,7 +46,8 @@ pub(crate) fn lost_keys(
     notes: Option<Notes>,
 ) -> Result<Vec<Range<u64>>> {
     let notes = notes.filter(|notes| notes.index_files.is_some());
-    let matching = notes.filter(|it| it.index_files == Some(index.fingerprint(it.index_end)));
+    let matching =
+        notes.filter(|it| it.index_files.is_some_and(|files| index.has_files(files, it.index_end)));
     let complete_to = matching.map_or(0, |notes| notes.dispatched_offset).max(log.min_offset());
     let mut lost = Vec::new();
     for gap in index.gaps(notes.is_some()) {

@@ -10,6 +10,7 @@ use crate::delivery::filter::Filter;
 use crate::files::state::consumer_offsets::check_group;
 use crate::log::commit_log::check_topic;
 use crate::options::OptionInfo;
+use crate::options::choices::choices;
 use crate::options::values::{self as value, Parsed};
 use crate::runtime::error::{Error, Result};
 use crate::types::names::group_of_failed;
@@ -160,14 +161,14 @@ consumer_options! {
     /// (`broadcasting`). With `broadcasting` the store keeps no queue offsets, and does not retry.
     ///
     /// With `broadcasting`, the preset `jobs` changes no default of the consumer.
-    mode: ConsumeMode = ConsumeMode::Clustering, mode;
+    mode: ConsumeMode = ConsumeMode::Clustering, value::choice;
     /// Whether the consumer gets several messages of one queue at the same time. With `orderly` it
     /// gets more only when the previous ones are acknowledged.
     ///
     /// An orderly queue counts the failed attempts of a message through a restart, a kill and a
     /// failover. `seek`, `commit_offset` and `delete_group` reset the count. The backoff before a
     /// retry lasts through a failover while its consumer lives.
-    order: ConsumeOrder = ConsumeOrder::Concurrent, order;
+    order: ConsumeOrder = ConsumeOrder::Concurrent, value::choice;
     /// Where the group begins with a topic that it never consumed. `last` skips all messages that
     /// are already there. Later queues of the topic begin with their first message. The preset
     /// `jobs` chooses `first`.
@@ -186,6 +187,10 @@ consumer_options! {
     /// The other group also leaves a topic that both have. The jobs that one of them has finished
     /// then end for both. Joining only logs a warning while the other group has a consumer, or if
     /// the store cannot tell which jobs the groups have skipped.
+    ///
+    /// If this group has replaced the other one before, it does so again only if it has finished no
+    /// job that was appended since the other one returned. Otherwise, and in doubt, both stay, with
+    /// a warning.
     ///
     /// A cluster refuses the option. So do broadcasting consumers, and those of retry and
     /// dead-letter topics.
@@ -544,20 +549,9 @@ fn describe(
     OptionInfo { name, rocketmq: "", kind, text, default, limits }
 }
 
-fn mode(text: &str) -> Parsed<ConsumeMode> {
-    match text.to_ascii_lowercase().as_str() {
-        "clustering" => Ok(ConsumeMode::Clustering),
-        "broadcasting" => Ok(ConsumeMode::Broadcasting),
-        _ => Err("clustering or broadcasting".to_owned()),
-    }
-}
-
-fn order(text: &str) -> Parsed<ConsumeOrder> {
-    match text.to_ascii_lowercase().as_str() {
-        "concurrent" => Ok(ConsumeOrder::Concurrent),
-        "orderly" => Ok(ConsumeOrder::Orderly),
-        _ => Err("concurrent or orderly".to_owned()),
-    }
+choices! {
+    ConsumeMode { Clustering = "clustering", Broadcasting = "broadcasting" }
+    ConsumeOrder { Concurrent = "concurrent", Orderly = "orderly" }
 }
 
 fn start_from(text: &str) -> Parsed<StartFrom> {

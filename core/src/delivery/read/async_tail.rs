@@ -79,7 +79,7 @@ impl AsyncTail {
             if let Some(message) = self.tail.next_read() {
                 return Poll::Ready(Some(Ok(message)));
             }
-            match self.tail.read_on() {
+            match self.tail.read_on().or_else(|error| self.tail.accept(error).map(|()| false)) {
                 Err(error) => return Poll::Ready(Some(Err(error))),
                 Ok(true) => continue,
                 Ok(false) => {}

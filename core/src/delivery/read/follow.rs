@@ -25,6 +25,7 @@ use crate::files::codec::record::{CrcCheck, Parsed, parse};
 use crate::files::mapped::{FoundFile, MappedFile, MappedFileQueue, QueuePaths, list_files};
 use crate::indexes::consume_queue::{ConsumeQueue, ConsumeQueues, ReadableLog};
 use crate::indexes::index::Index;
+use crate::log::checkpoint;
 use crate::log::commit_log::last_shutdown::ends_in_zero;
 use crate::log::commit_log::{FollowLog, find_at};
 use crate::runtime::error::{Error, Result};
@@ -102,6 +103,7 @@ impl Follower {
     /// Ends all waits, and closes the files of queues and index.
     pub(crate) fn close(&self) {
         self.refuse_calls();
+        self.end_watch();
         self.log.committed().close();
         self.queues.close();
         if let Some(index) = &self.index {
@@ -318,6 +320,13 @@ impl Follower {
         self.exchanged.lock().is_none()
     }
 
+    /// Call this after a listing, because the writer notes a removal before it.
+    pub(crate) fn read_removed_ends(&self) {
+        if let Ok(Some(known)) = checkpoint::read(self.log.disk(), &self.store_path) {
+            self.log.set_removed_ends(known.removed_ends());
+        }
+    }
+
     /// Compares the files on disk with the mapped ones. Another directory may have replaced the
     /// store, or a copy may have replaced a file. So this compares the last bytes that were read,
     /// and whether a record follows them.
@@ -352,7 +361,7 @@ impl Follower {
         Ok(if is_copy { Compared::Copy } else { Compared::Same })
     }
 
-    fn take_in_files(&self) -> Result<()> {
+    pub(super) fn take_in_files(&self) -> Result<()> {
         let disk = self.log.disk();
         let found = list_files(disk, &self.paths)?;
         if let Some(first) = found.first()
@@ -391,6 +400,9 @@ impl Follower {
                 Some(known) => Arc::clone(known),
                 None => Arc::new(self.log.open_file(file)?),
             });
+        }
+        if first.start != self.log.min_offset() {
+            self.read_removed_ends();
         }
         self.log.set_files(files);
         // If all known files were removed, the log continues at the first new one.

@@ -107,6 +107,11 @@ impl Reading {
         Ok(follower.find_in_log(queue, index, from)?.is_some())
     }
 
+    /// Whether a wait for a queue offset is over. If the look fails, the next read reports why.
+    pub(super) fn ends_wait(&self, topic: &str, queue_id: i32, index: u64) -> bool {
+        self.brings(topic, queue_id, index).unwrap_or_else(|error| !error.is_of_lost_queue())
+    }
+
     /// Whether reading a queue at a queue offset returns a message or continues after a gap.
     pub(super) fn brings(&self, topic: &str, queue_id: i32, index: u64) -> Result<bool> {
         let Some(queue) = self.queue(topic, queue_id)? else {

@@ -4,7 +4,7 @@
 //! than it is.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::Follower;
 use crate::collections::OrderedMap;
@@ -20,6 +20,36 @@ use crate::types::status::Status;
 
 /// The queue offset of the last message that each such queue lacks, by topic and queue id.
 pub(super) type LostQueues = OrderedMap<(String, i32), u64>;
+
+/// Only the error of a lost queue has this advice.
+const ADVICE: &str = "`cairnlog recover`, or any opening for writing, builds it again";
+
+impl Error {
+    /// Whether the cause is a queue that the next writer builds again.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_of_lost_queue(&self) -> bool {
+        self.0.advice.as_deref() == Some(ADVICE)
+    }
+}
+
+/// Decides after which errors a tail waits, and logs why once.
+#[doc(hidden)]
+#[derive(Debug, Default)]
+pub struct LostQueueWait(AtomicBool);
+
+impl LostQueueWait {
+    /// Returns the error, unless a tail that has time left waits for a writer.
+    pub fn accept(&self, error: Error) -> Result<()> {
+        if !error.is_of_lost_queue() {
+            return Err(error);
+        }
+        if !self.0.swap(true, Ordering::Relaxed) {
+            tracing::warn!(%error, "a tail waits until a writer has built its queue again");
+        }
+        Ok(())
+    }
+}
 
 impl Follower {
     pub(crate) fn accept_lost_queues(&self) {
@@ -44,7 +74,7 @@ impl Follower {
                 let what = format!("a file of queue {queue_id} of {topic} is missing or damaged");
                 return Err(Error::new(Status::Corruption, what)
                     .at_path(&self.store_path)
-                    .advise("`cairnlog recover`, or any opening for writing, builds it again"));
+                    .advise(ADVICE));
             }
         }
         Ok(())

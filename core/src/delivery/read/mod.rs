@@ -15,10 +15,12 @@ mod tail;
 mod tail_poller;
 mod topic;
 mod wait;
+mod watcher;
 
 pub use async_tail::AsyncTail;
 pub(crate) use durable::{DurableHere, DurableThere};
 pub(crate) use key::KeyKind;
+pub use lost_queues::LostQueueWait;
 pub(crate) use remote::{AnyQueues, RemoteQueues};
 pub(crate) use search::Search;
 pub use tail::Tail;
@@ -204,7 +206,7 @@ pub(crate) enum Source {
     Follower(Arc<Follower>),
 }
 
-/// Follows a store that another process writes. It notices changes only when a caller looks.
+/// Follows a store that another process writes. It notices new data only when a caller looks.
 #[derive(Debug)]
 pub(crate) struct Follower {
     paths: QueuePaths,
@@ -717,9 +719,7 @@ impl Reading {
                 }
             }
             Source::Follower(follower) => {
-                // If this fails, the wait ends, and the next read reports the error.
-                let brings = || self.brings(topic, queue_id, offset).unwrap_or(true);
-                follower.wait(deadline, brings)
+                follower.wait(deadline, || self.ends_wait(topic, queue_id, offset))
             }
         }
     }

@@ -4,10 +4,10 @@ use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
-use super::{AnyQueues, QueueBatch, ReadRequest, WaitFuture};
+use super::{AnyQueues, LostQueueWait, QueueBatch, ReadRequest, WaitFuture};
 use crate::delivery::filter::Filter;
 use crate::log::commit_log::MessageView;
-use crate::runtime::error::Result;
+use crate::runtime::error::{Error, Result};
 use crate::types::offset::QueueOffset;
 use crate::types::status::ReadOutcome;
 
@@ -32,6 +32,9 @@ pub struct Tail {
     ahead: VecDeque<MessageView>,
     /// How many the next read asks for.
     wanted: usize,
+    lost_queue: LostQueueWait,
+    /// Whether the last read has failed for a lost queue.
+    is_queue_lost: bool,
 }
 
 impl Tail {
@@ -45,7 +48,17 @@ impl Tail {
         let position = from.to_i64();
         let topic = topic.to_owned();
         let wanted = *READ_AHEAD.start();
-        Self { queues, topic, queue_id, filter, position, ahead: VecDeque::new(), wanted }
+        Self {
+            queues,
+            topic,
+            queue_id,
+            filter,
+            position,
+            ahead: VecDeque::new(),
+            wanted,
+            lost_queue: LostQueueWait::default(),
+            is_queue_lost: false,
+        }
     }
 
     /// The queue offset after the last returned message. A later tail can resume there.
@@ -68,18 +81,35 @@ impl Tail {
     ///
     /// # Errors
     ///
-    /// Those of [`Store::read`](crate::Store::read).
+    /// Those of [`Store::read`](crate::Store::read). If files of the queue are lost, a reader fails
+    /// only when the time has run out without a writer, which builds them again.
     pub fn next_timeout(&mut self, timeout: Duration) -> Result<Option<MessageView>> {
         let deadline = Instant::now().checked_add(timeout);
         loop {
-            if let Some(message) = self.step()? {
-                return Ok(Some(message));
+            match self.step() {
+                Ok(None) => {}
+                Err(error) if deadline.is_none_or(|it| Instant::now() < it) => {
+                    self.accept(error)?
+                }
+                found => return found,
             }
             let position = self.position.cast_unsigned();
             if !self.queues.wait_message(&self.topic, self.queue_id, position, deadline)? {
                 return self.step();
             }
         }
+    }
+
+    /// Whether the last read has failed because a writer must build the queue again.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_queue_lost(&self) -> bool {
+        self.is_queue_lost
+    }
+
+    /// Returns the error of a read, unless the tail waits for the end of its cause.
+    pub(super) fn accept(&self, error: Error) -> Result<()> {
+        self.lost_queue.accept(error)
     }
 
     /// Returns the next message, without waiting.
@@ -105,7 +135,9 @@ impl Tail {
             .max_messages(self.wanted)
             .max_bytes(READ_AHEAD_BYTES)
             .filter(self.filter.clone());
-        let batch = self.queues.read(&request)?;
+        let batch = self.queues.read(&request);
+        self.is_queue_lost = batch.as_ref().is_err_and(Error::is_of_lost_queue);
+        let batch = batch?;
         let moved = batch.next_offset() > self.position;
         match batch.outcome() {
             ReadOutcome::OffsetOverflowOne

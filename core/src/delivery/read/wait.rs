@@ -95,9 +95,7 @@ impl Reading {
             Source::Follower(follower) => {
                 let reading = self.clone();
                 let topic = topic.to_owned();
-                // If this fails, the wait ends, and the next read reports the error.
-                let brings = move || reading.brings(&topic, queue_id, offset).unwrap_or(true);
-                follower.wait_async(brings)
+                follower.wait_async(move || reading.ends_wait(&topic, queue_id, offset))
             }
         }
     }

@@ -132,12 +132,8 @@ pub fn encode_batch(messages: &[Message<'_>]) -> Result<Vec<u8>> {
     let mut items = Vec::new();
     for message in messages {
         check_shared(message, &messages[0])?;
-        let source = PropertySource {
-            tag: message.tag,
-            keys: message.keys,
-            pairs: &own_properties(message),
-            ..PropertySource::raw(&[])
-        };
+        let pairs = own_properties(message);
+        let source = item_properties(message, &pairs);
         source.validate()?;
         let mut properties = Vec::with_capacity(source.length());
         source.encode(&mut properties);
@@ -148,6 +144,24 @@ pub fn encode_batch(messages: &[Message<'_>]) -> Result<Vec<u8>> {
         encode_batch_item(&mut items, message.flag, message.body, &properties)?;
     }
     Ok(items)
+}
+
+/// The bytes of an item beside its body and its properties.
+const ITEM_HEAD_BYTES: usize = 22;
+
+/// The size of what [`encode_batch`] returns.
+pub(crate) fn encoded_batch_bytes(messages: &[Message<'_>]) -> usize {
+    let bytes = |it: &Message<'_>| {
+        ITEM_HEAD_BYTES + it.body.len() + item_properties(it, &own_properties(it)).length()
+    };
+    messages.iter().map(bytes).sum()
+}
+
+fn item_properties<'m>(
+    message: &Message<'m>,
+    pairs: &'m [(&'m str, &'m str)],
+) -> PropertySource<'m> {
+    PropertySource { tag: message.tag, keys: message.keys, pairs, ..PropertySource::raw(&[]) }
 }
 
 /// Refuses settings that a message of a batch cannot have. Also for what the messages share.
@@ -196,6 +210,7 @@ fn delayed() -> Error {
 /// - [`Status::BatchIllegal`]: the item has more than 2^31 - 1 bytes, the properties have more than
 ///   32767, or they ask for a delay. They do so if they have `DELAY` but not `REAL_TOPIC`. A stored
 ///   message has both after its delay.
+/// - [`Status::OutOfMemory`]: the items cannot grow.
 ///
 /// ```
 /// let mut items = Vec::new();
@@ -215,8 +230,12 @@ pub fn encode_batch_item(
         return Err(delayed());
     }
     let too_long = || Error::new(Status::BatchIllegal, "a batch item is too long");
-    let size = i32::try_from(22 + body.len() + properties.len()).map_err(|_| too_long())?;
+    let bytes = ITEM_HEAD_BYTES + body.len() + properties.len();
+    let size = i32::try_from(bytes).map_err(|_| too_long())?;
     let properties_bytes = i16::try_from(properties.len()).map_err(|_| too_long())?;
+    if items.try_reserve(bytes).is_err() {
+        return Err(Error::new(Status::OutOfMemory, "there is no memory for the batch"));
+    }
     items.extend_from_slice(&size.to_be_bytes());
     items.extend_from_slice(&[0; 8]);
     items.extend_from_slice(&flag.to_be_bytes());

@@ -567,6 +567,14 @@ pub(crate) fn zeroed_record_crc(properties: &[u8]) -> Option<&[u8]> {
     if is_zeroed { last.split_last().map(|(_, rest)| rest) } else { None }
 }
 
+/// Whether the properties end with a complete pair that a program can have written.
+pub(crate) fn ends_with_own_pair(properties: &[u8]) -> bool {
+    let Some(pairs) = properties.strip_suffix(&[PROPERTY_SEPARATOR]) else { return false };
+    let last = pairs.rsplit(|byte| *byte == PROPERTY_SEPARATOR).next().unwrap_or_default();
+    let parts: Vec<_> = last.split(|byte| *byte == NAME_VALUE_SEPARATOR).collect();
+    matches!(parts[..], [name, _] if !name.contains(&0) && name != PROPERTY_RECORD_CRC.as_bytes())
+}
+
 /// The properties without the record CRC.
 #[inline(always)]
 pub(crate) fn without_record_crc(properties: &[u8]) -> &[u8] {

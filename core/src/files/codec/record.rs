@@ -3,9 +3,10 @@
 use super::pop::is_pop_retry;
 use super::properties::{
     MAX_PROPERTIES_BYTES, PROPERTY_SEPARATOR, PropertySource, RECORD_CRC_BYTES,
-    appended_record_crc, damaged_record_crc, fill_record_crc_property, zeroed_record_crc,
+    appended_record_crc, damaged_record_crc, ends_with_own_pair, fill_record_crc_property,
+    zeroed_record_crc,
 };
-use super::{Sink, read_i16, read_i32};
+use super::{Sink, read_i16, read_i32, read_i64};
 use crate::files::codec::QueueKind;
 use crate::runtime::error::{Error, Result};
 use crate::sys::crc;
@@ -225,7 +226,7 @@ impl<'a> NewRecord<'a> {
             fields.sys_flag |= sys_flag::STORE_HOST_V6;
         }
         if !fields.record_crc && !fields.properties.is_empty() {
-            // Without a CRC of its own, such a record would be read as damaged.
+            // Without a CRC of its own, such a record could be read as damaged.
             fields.record_crc = fields.properties.ends_as_zeroed_crc();
         }
         let properties_bytes = fields.properties_bytes()?;
@@ -712,11 +713,32 @@ fn has_damaged_crc(bytes: &[u8], layout: &RecordLayout, properties: &[u8]) -> bo
     // must go on after the record, as those of a lost sector do.
     let is_lost = |left: &[u8]| {
         left.iter().filter(|byte| **byte != 0).count() >= LEAST_LEFT_OF_CRC_BYTES
+            && !is_padded_value(bytes, layout, properties)
             || read_i32(bytes, layout.size as usize).is_none_or(|size| size == 0)
                 && properties.last() == Some(&0)
     };
     damaged_record_crc(properties).is_some_and(|stored| stored.is_none_or(is_intact_otherwise))
         || zeroed_record_crc(properties).is_some_and(is_lost)
+}
+
+/// A device loses at least so many bytes, from a multiple of this on.
+const SECTOR_BYTES: usize = 512;
+
+/// Whether properties that end like a record CRC with zeros in it can be intact. Their last pair is
+/// then well-formed, its digits are not the CRC, and its zeros are not those of a lost sector.
+#[cold]
+fn is_padded_value(bytes: &[u8], layout: &RecordLayout, properties: &[u8]) -> bool {
+    let digits = properties.strip_suffix(&[PROPERTY_SEPARATOR]).unwrap_or(properties);
+    let mut crc = [0; RECORD_CRC_BYTES];
+    fill_record_crc_property(crc_with_separator(bytes, layout), &mut crc);
+    let has_crc = digits.last_chunk::<10>() == crc[..RECORD_CRC_BYTES - 1].last_chunk();
+
+    let offset = read_i64(bytes, at::PHYSICAL_OFFSET).unwrap_or(0).cast_unsigned();
+    let in_last_sector = (offset + u64::from(layout.size)) as usize % SECTOR_BYTES;
+    let before = &properties[..properties.len().saturating_sub(in_last_sector)];
+    let has_lost_sector =
+        in_last_sector <= RECORD_CRC_BYTES && before.ends_with(&[0; SECTOR_BYTES]);
+    ends_with_own_pair(properties) && !has_crc && !has_lost_sector
 }
 
 fn verify_crc(bytes: &[u8], layout: &RecordLayout) -> std::result::Result<(), Defect> {

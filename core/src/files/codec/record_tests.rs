@@ -240,6 +240,27 @@ fn zeros_in_a_record_crc_are_damage_and_zeros_in_a_value_are_not() {
 }
 
 #[test]
+fn a_padded_number_is_intact_and_a_lost_sector_is_not() {
+    let with_value = |bytes: usize, record_crc| {
+        let value = "7".repeat(bytes);
+        let properties = PropertySource { pairs: &[("a", &value)], ..PropertySource::raw(&[]) };
+        encoded(&NewRecord::new(RecordFields { properties, record_crc, ..other_fields() }).unwrap())
+    };
+    for (width, digits) in [(21, 10), (24, 8), (24, 10), (700, 10)] {
+        let mut record = with_value(width, false);
+        let end = record.len() - 1;
+        record[end - width..end - digits].fill(0);
+        assert!(parse(&record, 0, CrcCheck::Verify).is_ok(), "{digits} of {width}");
+    }
+    let other_bytes = with_value(1, true).len() - 1;
+    for left in 9..=20 {
+        let mut record = with_value(1024 + left - other_bytes, true);
+        record[512..1024].fill(0);
+        assert!(parse(&record, 0, CrcCheck::Verify).is_err(), "{left} bytes are left");
+    }
+}
+
+#[test]
 fn properties_that_end_as_a_zeroed_record_crc_get_a_real_one() {
     let zeros = [b"a\x01".as_slice(), &[0; 21]].concat();
     let pairs = [("a", "\0\0\0\0\0\0\0\0\0\0\x001234567890")];

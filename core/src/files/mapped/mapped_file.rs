@@ -234,13 +234,24 @@ impl MappedFile {
     }
 
     /// Frees the disk space from the physical offset `start` on, where the file has only zeros.
-    /// Nothing may be written to the file afterwards.
-    pub(super) fn release_from(&self, start: u64) -> Result<()> {
+    /// It must not count as reserved, unless appends have ended.
+    pub(crate) fn release_from(&self, start: u64) -> Result<()> {
         let range = start.saturating_sub(self.start)..self.size_bytes();
         if range.is_empty() {
             return Ok(());
         }
         self.handle()?.release(range).or_fail("cannot free reserved space", &self.path)
+    }
+
+    /// Lets appends wait for new space from the physical offset `end` on. The caller holds the
+    /// append lock.
+    pub(crate) fn unreserve_from(&self, end: u64) {
+        self.reserved.fetch_min(end.saturating_sub(self.start), Ordering::AcqRel);
+    }
+
+    /// The bytes that are reserved in this file after the end of the log.
+    pub(crate) fn reserved_after(&self, log_end: u64) -> u64 {
+        self.reserved_end().saturating_sub(log_end.max(self.start))
     }
 
     /// Treats everything below the physical offset `end` as reserved, because the file contains it
@@ -261,7 +272,7 @@ impl MappedFile {
 
     /// Tries to get a range of physical offsets into small folios. Returns the offset from which
     /// this has worked up to the range's end.
-    pub(super) fn make_folios_small(&self, range: Range<u64>) -> u64 {
+    pub(crate) fn make_folios_small(&self, range: Range<u64>) -> u64 {
         // A file without a descriptor is finished, or gets one with its next write.
         let Some(handle) = self.handle.lock().clone() else { return range.end };
         let indexes = self.index(range.start)..self.index(range.end);

@@ -16,15 +16,13 @@ pub const MIN_SEGMENT_SIZE_BYTES: u64 = 64 * 1024;
 /// The largest size of a commit log file, in bytes. RocketMQ's default.
 pub const MAX_SEGMENT_SIZE_BYTES: u64 = 1 << 30;
 
-pub(crate) mod allocate;
-mod burst;
 mod mapped_file;
 mod queue;
 mod region_writer;
-mod small_folios;
+mod removed_ends;
 mod staging;
 mod transient_pool;
-mod write_policy;
+pub(super) mod write_policy;
 
 pub use mapped_file::Place;
 pub(crate) use mapped_file::{MappedFile, Pin};
@@ -33,5 +31,6 @@ pub(crate) use queue::{
     open_files, start_of,
 };
 pub(crate) use region_writer::{PendingMagic, RegionWriter};
+pub(crate) use removed_ends::RemovedEnds;
 pub(crate) use staging::StagingBuffer;
 pub(crate) use transient_pool::{PoolBuffer, TransientStorePool};

@@ -8,6 +8,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use super::mapped_file::{MappedFile, Pin};
+use super::removed_ends::RemovedEnds;
 use super::staging::StagingBuffer;
 use super::write_policy::WritePolicy;
 use crate::collections::Sort;
@@ -220,6 +221,7 @@ pub(crate) struct MappedFileQueue {
     staging: OnceLock<StagingBuffer>,
     write_policy: WritePolicy,
     syncs: AtomicU64,
+    removed_ends: Mutex<RemovedEnds>,
 }
 
 impl MappedFileQueue {
@@ -236,6 +238,7 @@ impl MappedFileQueue {
             staging: OnceLock::new(),
             write_policy: WritePolicy::default(),
             syncs: AtomicU64::new(0),
+            removed_ends: Mutex::default(),
             files: RwLock::new(files),
         };
         queue.set_end(queue.files.read().last().map_or(0, |last| last.end()));
@@ -459,6 +462,22 @@ impl MappedFileQueue {
     pub(crate) fn removed_up_to(&self, position: u64) -> Option<u64> {
         let first = self.files.read().first()?.start();
         (position < first).then_some(first)
+    }
+
+    pub(crate) fn removed_ends(&self) -> RemovedEnds {
+        *self.removed_ends.lock()
+    }
+
+    /// Call this before the files are taken out of the queue.
+    pub(crate) fn set_removed_ends(&self, ends: RemovedEnds) {
+        *self.removed_ends.lock() = ends;
+    }
+
+    /// The beginning of the log, if `position` is the end of the last record that was removed.
+    pub(crate) fn after_last_removed(&self, position: u64) -> Option<u64> {
+        let first = self.removed_up_to(position)?;
+        (first - position < self.file_size_bytes() && self.removed_ends().has(position))
+            .then_some(first)
     }
 
     /// The two oldest files. `None` if there is only one, because appends go to it.

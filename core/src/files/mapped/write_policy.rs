@@ -8,7 +8,7 @@
 //! | Between two syncs | Way |
 //! |---|---|
 //! | one record, large ones, or a trickle | *write-through*: one `pwrite` for each append |
-//! | several small records | the mapping, in [small folios](super::small_folios) |
+//! | several small records | the mapping, in small folios |
 //! | [`BULK_BYTES`] or more | the mapping, in large folios |
 //!
 //! The folio at the end of the log cannot be replaced, because other processes may have mapped it.
@@ -27,7 +27,7 @@ use crate::sys::region::Region;
 use crate::sys::sync::Mutex;
 
 /// With so much in one sync, large folios cost less than the other ways.
-pub(super) const BULK_BYTES: u64 = 1 << 20;
+pub(crate) const BULK_BYTES: u64 = 1 << 20;
 /// After so many smaller syncs in a row, more of them are likely.
 const STEADY_SYNCS: u32 = 4;
 /// The most quick appends between two syncs that are written through. They take about as long as
@@ -45,7 +45,7 @@ const LEAST_WRITES: u64 = MAX_WRITES >> STEADY_SYNCS;
 
 /// The memory that the next appends need ahead of the log's end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Demand {
+pub(crate) enum Demand {
     /// They are written through.
     Nothing,
     SmallFolios {
@@ -92,7 +92,7 @@ pub(crate) struct WritePolicy {
     small_folios_start: AtomicU64,
     small_folios_end: AtomicU64,
     /// The physical offset at which an append wakes the service that meets the [`Demand`].
-    pub(super) wake_at: AtomicU64,
+    pub(crate) wake_at: AtomicU64,
     /// Has the records of one append until they are written. The append lock protects it.
     buffer: OnceLock<Region>,
     history: Mutex<History>,
@@ -215,7 +215,7 @@ impl WritePolicy {
         self.wake_at.store(0, Relaxed);
     }
 
-    pub(super) fn demand(&self, unsynced_bytes: u64) -> Demand {
+    pub(crate) fn demand(&self, unsynced_bytes: u64) -> Demand {
         let history = self.history.lock();
         if history.wants_small_folios && unsynced_bytes < BULK_BYTES {
             Demand::SmallFolios { sync_bytes: history.sync_bytes }
@@ -231,7 +231,7 @@ impl WritePolicy {
         self.small_folios_start.load(Relaxed)..self.small_folios_end.load(Relaxed)
     }
 
-    pub(super) fn set_small_folios(&self, range: Range<u64>, now: Instant) {
+    pub(crate) fn set_small_folios(&self, range: Range<u64>, now: Instant) {
         self.history.lock().small_folios_expire = Some(now + SMALL_FOLIOS_LAST);
         self.small_folios_start.store(range.start, Relaxed);
         self.small_folios_end.store(range.end, Relaxed);

@@ -16,7 +16,7 @@ use serde_json::{Map, Value};
 pub(crate) use self::delivery_state::DeliveryState;
 use self::delivery_state::DeliveryStateTable;
 use self::leftovers::LeftoverTable;
-pub(crate) use self::leftovers::{Departure, LeftTopic, Leftovers};
+pub(crate) use self::leftovers::{Departure, LeftTopic, Leftovers, Return};
 pub(crate) use self::paused::Paused;
 pub(crate) use self::skips::Skip;
 use self::skips::Skips;

@@ -118,6 +118,10 @@ impl HandleCache {
         self.open.lock().files.remove(&key);
     }
 
+    pub(super) fn forget_all(&self) {
+        self.open.lock().files.clear();
+    }
+
     /// Closes all files. A read that is still running can open its file, but it is not kept open.
     pub(super) fn close(&self) {
         let mut open = self.open.lock();

@@ -504,6 +504,11 @@ impl ConsumeQueues {
         ends.iter().for_each(|end| end.close());
         self.shared.handles.close();
     }
+
+    /// Closes the files of a reader. Its next read opens those that it needs.
+    pub(crate) fn close_files(&self) {
+        self.shared.handles.forget_all();
+    }
 }
 
 /// Whether a topic name can be a directory name. Some topics that RocketMQ allowed pass this check

@@ -1,4 +1,4 @@
-//! Gaps in the index, where a file was removed or is damaged.
+//! Gaps in the index, where a file was removed, is damaged, or is an older copy.
 
 use std::ops::Range;
 
@@ -16,6 +16,13 @@ impl Index {
             }
         }
         crc.finalize()
+    }
+
+    /// Whether the files are those of a [fingerprint](Self::fingerprint). An older copy of a file
+    /// begins at the same record, but is not full although another file follows.
+    pub(crate) fn has_files(&self, fingerprint: u32, end: u64) -> bool {
+        let are_full = self.files.read().iter().rev().skip(1).all(|file| file.room() == 0);
+        are_full && self.fingerprint(end) == fingerprint
     }
 
     /// The parts of the log between the index files, each with the records at both borders, because

@@ -25,6 +25,7 @@ mod layout;
 mod name;
 mod pending;
 mod recover;
+mod size_limit;
 mod table;
 
 pub(crate) use keys::{IndexRecord, Keyed};
@@ -46,6 +47,7 @@ use crate::types::status::Status;
 use file::{IndexFile, Scratch, Wanted};
 use key_list::KeyList;
 use keys::key_hash;
+use size_limit::SizeLimit;
 
 /// The directory of the index in the store's root.
 pub(crate) const INDEX_DIRECTORY: &str = "index";
@@ -59,6 +61,8 @@ pub(crate) struct Index {
     disk: Arc<dyn Disk>,
     directory: PathBuf,
     settings: IndexSettings,
+    /// `None` unless the files are too large for the limit of the store.
+    size_limit: Option<SizeLimit>,
     /// From the oldest to the newest.
     files: RwLock<Vec<Arc<IndexFile>>>,
     writer: Mutex<Writer>,
@@ -77,6 +81,8 @@ struct Writer {
     /// Files without an entry. Nothing in them tells for how many slots and entries they were
     /// created.
     unfinished: Vec<PathBuf>,
+    /// The size of new files, if the index has outgrown its limit.
+    smaller: Option<IndexSettings>,
     scratch: Scratch,
 }
 
@@ -136,6 +142,7 @@ impl Index {
             disk,
             directory,
             settings,
+            size_limit: None,
             files: RwLock::new(files),
             writer: Mutex::new(writer),
             pending: RwLock::default(),
@@ -253,7 +260,7 @@ impl Index {
                 let what = "the header of the index file is damaged";
                 return Err(Error::new(Status::Corruption, what).at_path(newest.path()));
             }
-            if newest.room() > 0 {
+            if newest.room() > 0 && writer.smaller.is_none_or(|it| it == newest.geometry()) {
                 return Ok(newest);
             }
             self.force()?;
@@ -262,7 +269,8 @@ impl Index {
         self.make_directory()?;
         let name = name::next(SystemClock.wall_ms(), writer.newest_name.as_deref());
         let path = self.directory.join(&name);
-        let file = Arc::new(IndexFile::create(&*self.disk, path, self.settings)?);
+        let settings = writer.smaller.unwrap_or(self.settings);
+        let file = Arc::new(IndexFile::create(&*self.disk, path, settings)?);
         writer.newest_name = Some(name);
         let mut files = self.files.write();
         files.push(Arc::clone(&file));
@@ -386,6 +394,11 @@ impl Index {
         }
     }
 
+    /// Closes the files that queries keep open. The next query opens those that it needs.
+    pub(crate) fn close_readers(&self) {
+        self.files.read().iter().for_each(|file| file.close_reader());
+    }
+
     #[cfg(test)]
     pub(crate) fn kept_slot_bytes(&self) -> usize {
         self.files.read().iter().map(|file| file.kept_slot_bytes()).sum()
@@ -404,7 +417,8 @@ impl Index {
     /// Removes files whose records are all below `min_offset`, oldest first, but never the newest
     /// file. A file that cannot be removed stays in the index. Returns the number of removed files.
     pub(crate) fn remove_before(&self, min_offset: u64) -> Result<u64> {
-        let _writer = self.writer.lock();
+        let mut writer = self.writer.lock();
+        self.check_size(&mut writer);
         let mut removed = 0;
         loop {
             let oldest = {

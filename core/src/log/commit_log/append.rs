@@ -9,11 +9,11 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use super::append_lock::{AppendGuard, AppendLock};
 use super::free_space::{FreeSpace, LogEnd};
 use super::topics::{QueueState, RecentQueues, TopicTable};
+use crate::files::allocate::{AllocateMappedFileService, AppendTarget};
 use crate::files::clock::{Clock, WallReading};
 use crate::files::codec::plain::{PlainBody, PlainRecord};
 use crate::files::codec::record::{BLANK_BYTES, LogRecord, NewRecord, Stamp, encode_blank};
 use crate::files::codec::{QueueKind, Sink, read_i32};
-use crate::files::mapped::allocate::{AllocateMappedFileService, AppendTarget};
 use crate::files::mapped::{
     MappedFile, MappedFileQueue, PendingMagic, PoolBuffer, RegionWriter, StagingBuffer, WritesHeld,
 };
@@ -153,9 +153,14 @@ impl CommitLog {
             clock: WallReading::default(),
             recent: RecentQueues::default(),
         };
+        let lock = Arc::new(AppendLock::new(options.append_lock, state));
+        let free_space = Arc::clone(&lock);
+        parts.allocate.set_append_lock(move |work| {
+            free_space.try_write(0..u64::MAX, &mut |free| work(free.start));
+        });
         Self {
             parts,
-            lock: Arc::new(AppendLock::new(options.append_lock, state)),
+            lock,
             busy_timeout_ms: options.page_cache_busy_timeout_ms,
             store_host: options.store_host,
             takes: AtomicU8::new(if options.role == Role::Slave { COPIES } else { APPENDS }),
@@ -193,7 +198,7 @@ impl CommitLog {
             let what = "another append holds the append lock for too long";
             return Err(Error::new(Status::PageCacheBusy, what)
                 .expected(format!("at most {} ms", self.busy_timeout_ms), format!("{held} ms"))
-                .advise("try again"));
+                .advise("try again, or set a larger page_cache_busy_timeout_ms"));
         }
         let state = if self.lock.is_held() { self.wait_for_lock() } else { self.lock.lock() };
         // Check again, because the store may have been closed while this thread waited.

@@ -477,7 +477,7 @@ impl RecordBuilder {
         let size = u64::from(record.size_bytes());
         let max = u64::from(self.max_message_size_bytes) + RECORD_OVERHEAD_BYTES;
         if size > max && self.are_new {
-            return Err(too_large("the record is too large", max, size));
+            return Err(too_large("the record is too large", max, size).advise(RAISE_SIZE));
         }
         self.check_fits(size)
     }
@@ -486,7 +486,8 @@ impl RecordBuilder {
     fn check_fits(&self, size: u64) -> Result<()> {
         let max = self.file_size_bytes - u64::from(BLANK_BYTES);
         if size > max {
-            return Err(too_large("the message does not fit into a commit log file", max, size));
+            return Err(too_large("the message does not fit into a commit log file", max, size)
+                .advise("create the store with a larger segment_size_bytes"));
         }
         Ok(())
     }
@@ -500,7 +501,8 @@ impl RecordBuilder {
         }
         if body.len() as u64 > u64::from(self.max_message_size_bytes) {
             return Err(Error::new(Status::BodyTooLarge, "the body is too large")
-                .expected(format!("at most {} bytes", self.max_message_size_bytes), body.len()));
+                .expected(format!("at most {} bytes", self.max_message_size_bytes), body.len())
+                .advise(RAISE_SIZE));
         }
         Ok(())
     }
@@ -510,11 +512,8 @@ impl RecordBuilder {
         if batch.items.is_empty() {
             return Err(illegal("the batch has no items"));
         }
-        if self.are_new && batch.items.len() as u64 > u64::from(self.max_message_size_bytes) {
-            return Err(illegal("the batch is too large").expected(
-                format!("at most {} bytes", self.max_message_size_bytes),
-                batch.items.len(),
-            ));
+        if self.are_new {
+            check_batch_size(batch.items.len(), self.max_message_size_bytes)?;
         }
         check_sys_flag(&batch.shared)?;
         if batch.shared.sys_flag & sys_flag::TRANSACTION_TYPE != 0 {
@@ -540,6 +539,19 @@ pub(crate) fn properties_of<'m>(message: &Message<'m>, raw: &'m [u8]) -> Propert
         delay_level: message.delay_level,
         ..PropertySource::raw(raw)
     }
+}
+
+/// The advice for a message that is too large.
+pub(crate) const RAISE_SIZE: &str = "set a larger max_message_size_bytes";
+
+/// Fails if the encoded items of a batch have more bytes than `max_message_size_bytes`.
+pub(crate) fn check_batch_size(bytes: usize, max_bytes: u32) -> Result<()> {
+    if bytes as u64 <= u64::from(max_bytes) {
+        return Ok(());
+    }
+    Err(Error::new(Status::BatchIllegal, "the batch is too large")
+        .expected(format!("at most {max_bytes} bytes"), bytes)
+        .advise(RAISE_SIZE))
 }
 
 #[cold]

@@ -20,7 +20,8 @@ pub(crate) mod walk_files;
 
 pub(crate) use append::{CommitLog, CommitLogParts, FindQueue, LockedLog, Publish, QueueByName};
 pub(crate) use build_record::{
-    Delayed, MessageKind, RecordBuilder, check_queue_id, check_topic, properties_of, waits,
+    Delayed, MessageKind, RAISE_SIZE, RecordBuilder, check_batch_size, check_queue_id, check_topic,
+    properties_of, waits,
 };
 pub(crate) use damage::{check_undamaged_at, record_before};
 pub(crate) use free_space::FreeSpace;

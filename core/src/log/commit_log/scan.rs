@@ -136,14 +136,15 @@ pub struct Scan {
     wanted: Option<Wanted>,
 }
 
-/// Begins a scan at the beginning of a record.
+/// Begins a scan at the beginning of a record, or at the end of the last one that was removed.
 pub(crate) fn open_scan(
     queue: &Arc<MappedFileQueue>,
     from: PhysicalOffset,
     crc: CrcCheck,
 ) -> Result<Scan> {
-    check_range(queue, from)?;
-    Ok(Scan::new(queue, from, crc))
+    let continued = |error| queue.after_last_removed(from.get()).ok_or(error);
+    let from = check_range(queue, from).map(|()| from.get()).or_else(continued)?;
+    Ok(Scan::new(queue, PhysicalOffset::new(from), crc))
 }
 
 /// Begins a scan that skips what retention has removed. Unless it `is_strict`, it also skips what
@@ -342,20 +343,22 @@ impl Scan {
     }
 
     /// Finds out why nothing can be read at the position. Returns true at the end of the log, and
-    /// false after it has moved a tail past what retention has removed.
+    /// false after it has moved past what retention has removed.
     fn at_end(&mut self) -> Result<bool> {
         self.follower.as_ref().map_or(Ok(()), |follower| follower.check())?;
         let at = self.cursor.position;
-        match self.queue.removed_up_to(at) {
-            None => self.queue.check_has_file(at).map(|()| true),
-            Some(first) if self.skips_removed => {
-                warn_of_missed(at, first);
-                self.cursor.position = first;
-                self.on_boundary = true;
-                Ok(false)
+        let Some(first) = self.queue.removed_up_to(at) else {
+            return self.queue.check_has_file(at).map(|()| true);
+        };
+        if self.queue.after_last_removed(at) != Some(first) {
+            if !self.skips_removed {
+                return Err(was_removed(at, first));
             }
-            Some(first) => Err(was_removed(at, first)),
+            warn_of_missed(at, first);
         }
+        self.cursor.position = first;
+        self.on_boundary = true;
+        Ok(false)
     }
 }
 
@@ -446,7 +449,7 @@ pub(crate) fn read_log(
         fits
     };
     let next_offset = match max_messages {
-        0 => check_range(queue, from).map(|()| from)?,
+        0 => open_scan(queue, from, crc)?.offset(),
         _ => walk_log(queue, from, crc, take)?,
     };
     Ok(Batch { messages, next_offset })

@@ -94,7 +94,8 @@ impl Writer {
         written: &mut Vec<Range<u64>>,
     ) -> Result<()> {
         self.check()?;
-        self.check_reserve(deliveries.iter().map(|(_, it)| u64::from(it.size_bytes())).sum())?;
+        self.space
+            .check_answers(deliveries.iter().map(|(_, it)| u64::from(it.size_bytes())).sum())?;
         self.jobs()?.note_each(|note| {
             let mut locked = self.log.lock()?;
             let outcome = deliveries.iter().try_for_each(|(topic, record)| {

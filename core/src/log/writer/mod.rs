@@ -39,7 +39,6 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 pub(crate) use deduplicator::{Deduplicator, repeated};
-pub(crate) use disk_limit::DiskLimit;
 pub(crate) use fast_path::has_fast_path;
 pub(crate) use job_options::{Extras, check_message};
 pub use partitioner::ANY_QUEUE;
@@ -54,6 +53,7 @@ use crate::files::codec::batch::key_of_batch;
 use crate::files::codec::inherited::own_properties;
 use crate::files::codec::properties::InnerBatch;
 use crate::files::codec::record::NewRecord;
+use crate::files::space::SpaceAccount;
 use crate::files::state::Topics;
 use crate::log::commit_log::{
     CommitLog, Delayed, FindQueue, MessageKind, Publish, QueueByName, QueueState, RecordBuilder,
@@ -83,7 +83,9 @@ pub(crate) struct Writer {
     pub(crate) origin: Origin,
     pub(crate) closed: AtomicBool,
     pub(crate) fence: Arc<Fence>,
-    pub(crate) disk_limit: DiskLimit,
+    pub(crate) space: Arc<SpaceAccount>,
+    /// While the log is larger, appends are refused. 0 if its size does not matter.
+    pub(crate) max_log_bytes: u64,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) clock_steps: Arc<ClockSteps>,
     pub(crate) log: CommitLog,
@@ -124,7 +126,7 @@ pub(crate) struct Registry {
 
 impl std::fmt::Debug for Writer {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "Writer({})", self.disk_limit.store_path.display())
+        write!(f, "Writer({})", self.space.store_path.display())
     }
 }
 
@@ -147,11 +149,11 @@ impl Writer {
 
     /// Appends a message that was in the store before, for example one that a consumer sends back.
     /// Unlike [`Writer::append`], it does not apply the limits for new messages, and can use the
-    /// reserve of the disk.
+    /// space that these leave.
     pub(crate) fn reappend(&self, message: &Message<'_>) -> Result<AppendResult> {
         self.timed(|| {
             self.check_writable(message)?;
-            self.check_reserve(0)?;
+            self.space.check_answer(message.body.len() as u64)?;
             self.acknowledge_now(self.write_reappended(message)?, message)
         })
     }
@@ -258,7 +260,7 @@ impl Writer {
     fn may_refuse(&self) -> bool {
         self.origin.is_parent()
             || self.is_closed()
-            || self.disk_limit.refusing_percent.load(Ordering::Relaxed) != 0
+            || self.space.may_refuse(0)
             || self.acknowledged.copies.are_needed()
     }
 

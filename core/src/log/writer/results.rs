@@ -2,6 +2,7 @@
 
 use super::Writer;
 use crate::files::codec::properties::{PROPERTY_UNIQUE, PROPERTY_UNIQUE_KEY};
+use crate::log::commit_log::RAISE_SIZE;
 use crate::log::jobs::Table;
 use crate::runtime::error::{Error, Result};
 use crate::types::message::Message;
@@ -16,7 +17,8 @@ impl Writer {
         let max = self.options.max_message_size_bytes;
         if result.len() as u64 > u64::from(max) {
             return Err(Error::new(Status::BodyTooLarge, "the result is too large")
-                .expected(format!("at most {max} bytes"), result.len()));
+                .expected(format!("at most {max} bytes"), result.len())
+                .advise(RAISE_SIZE));
         }
         Ok(())
     }
@@ -43,7 +45,7 @@ impl Writer {
         let result = earlier.as_ref().map_or(result, |earlier| earlier.body());
         let mut last = earlier.as_ref().map(|earlier| earlier.record().append_result());
         for key in missing {
-            self.check_reserve(0)?;
+            self.space.check_answer(result.len() as u64)?;
             last = Some(self.write_result(key, result, (now_ms, ttl_ms))?);
         }
         Ok(last)

@@ -15,20 +15,16 @@ impl Writer {
     /// Fails with [`Status::DiskFull`] unless the disk has room to change so many jobs, and to copy
     /// so many bytes of them. The change of a single job fails by itself.
     pub(crate) fn check_room(&self, jobs: u64, copied_bytes: u64) -> Result<()> {
-        let log = self.log.queue();
-        let Some(file) = log.last() else { return Ok(()) };
-        // A record that does not fit leaves the end of a log file unused.
-        let needed = jobs * BYTES_PER_JOB + copied_bytes + copied_bytes / 4;
-        let reserved = file.reserved_end().saturating_sub(log.published());
-        // With several directories, the next file can go to another disk.
-        if jobs <= 1 || needed <= reserved || self.options.commit_log_paths.len() > 1 {
+        if jobs <= 1 {
             return Ok(());
         }
-        match file.path().parent().and_then(|directory| log.disk().usage(directory).ok()) {
-            Some(usage) if usage.total_bytes > 0 && usage.available_bytes + reserved < needed => {
+        // A record that does not fit leaves the end of a log file unused.
+        let needed = jobs * BYTES_PER_JOB + copied_bytes + copied_bytes / 4;
+        match self.space.log_space() {
+            Some(space) if space.free_bytes < needed => {
                 Err(Error::new(Status::DiskFull, format!("no space is left to change {jobs} jobs"))
-                    .at_path(&self.disk_limit.store_path)
-                    .expected(format!("{needed} free bytes"), usage.available_bytes + reserved)
+                    .at_path(&self.space.store_path)
+                    .expected(format!("{needed} free bytes"), space.free_bytes)
                     .advise("free space, name single jobs, or purge the topic"))
             }
             _ => Ok(()),

@@ -13,7 +13,9 @@ use std::time::Duration;
 pub use histogram::Histogram;
 pub(crate) use minutes::AttemptEnd;
 pub use minutes::JobsInMinute;
-pub(crate) use recorder::{Measured, Recorder, RemoteWriter, is_metrics, read_file, read_minutes};
+pub(crate) use recorder::{
+    Measured, Recorder, RemoteWriter, is_metrics, read_file, read_minutes, read_reserves,
+};
 
 use crate::types::status::Status;
 

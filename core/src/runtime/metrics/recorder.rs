@@ -38,6 +38,8 @@ mod at {
     pub(super) const TAIL_LIMIT: usize = 7;
     /// 1 if the writer counts the jobs of each minute. Versions before 0.4.0 leave it 0.
     pub(super) const HAS_MINUTES: usize = 8;
+    /// The device and the reserved bytes of two log files. Versions before 0.5.0 leave them 0.
+    pub(super) const RESERVES: [[usize; 2]; 2] = [[9, 10], [11, 12]];
     /// The histograms. Each has its highest value, and then its counts.
     pub(super) const HISTOGRAMS: usize = 16;
     /// The jobs of each minute. They fill the end of the file, and an opening keeps them.
@@ -175,6 +177,16 @@ impl Recorder {
         self.words[at::FENCED].store(cause.code().cast_unsigned().into(), Ordering::Relaxed);
     }
 
+    /// Shows other processes the device and the reserved bytes of two log files.
+    pub(crate) fn show_reserves(&self, reserves: [[u64; 2]; 2]) {
+        for (at, value) in at::RESERVES.as_flattened().iter().zip(reserves.as_flattened()) {
+            // A store would make the page dirty, also in an idle store.
+            if self.words[*at].load(Ordering::Relaxed) != *value {
+                self.words[*at].store(*value, Ordering::Relaxed);
+            }
+        }
+    }
+
     /// Lets tails in other processes read only up to this physical offset.
     pub(crate) fn limit_tails(&self, end: u64) {
         self.words[at::TAIL_LIMIT].store(end + 1, Ordering::Release);
@@ -246,6 +258,12 @@ pub(crate) fn is_metrics(content: &[u8]) -> bool {
 /// such file.
 pub(crate) fn read_file(disk: &dyn Disk, store_path: &Path) -> Result<Option<Metrics>> {
     Ok(read_words(disk, store_path)?.map(metrics))
+}
+
+/// Reads what [`Recorder::show_reserves`] shows.
+pub(crate) fn read_reserves(disk: &dyn Disk, store_path: &Path) -> Result<[[u64; 2]; 2]> {
+    let word = read_words(disk, store_path)?;
+    Ok(word.map(|word| at::RESERVES.map(|entry| entry.map(&word))).unwrap_or_default())
 }
 
 /// Reads the jobs of the last minutes. `None` if the last writer of a store has not counted them.

@@ -5,6 +5,7 @@ mod clone;
 mod directory;
 pub(crate) mod errors;
 mod event;
+mod fork_gate;
 pub(crate) mod guard;
 mod handed;
 mod inherited;
@@ -29,6 +30,7 @@ pub(crate) use clone::{clone_file, exchange, give_back};
 pub(crate) use directory::HeldDirectory;
 pub(crate) use event::Descriptor;
 pub use event::Event;
+pub(crate) use fork_gate::NoFork;
 pub(crate) use handed::{SharedMemory, new_memory, receive_files, send_files};
 pub(super) use kernel::{Kernel, Os, Waiters};
 pub(crate) use limits::{

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Range;
 use std::os::unix::fs::FileExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use proptest::prelude::RngExt;
 use proptest::test_runner::TestRng;
@@ -18,6 +18,8 @@ pub(super) enum Kind {
     Zero(u64),
     Shorten,
     Delete,
+    /// An older copy takes its place.
+    PutBack,
 }
 
 #[derive(Debug)]
@@ -32,6 +34,9 @@ pub(super) struct Harm {
 impl Harm {
     /// Harms the log in half of all cases. The other directories and files have equal chances.
     pub(super) fn choose(scene: &Scene, random: &mut TestRng) -> Self {
+        if random.random_ratio(1, 6) {
+            return Self::put_back(scene, random);
+        }
         let mut parts = BTreeMap::<_, Vec<_>>::new();
         for (path, file) in &scene.files {
             let part = parts.entry(path.iter().next().unwrap()).or_default();
@@ -62,10 +67,22 @@ impl Harm {
         harm
     }
 
-    pub(super) fn apply(&self, store: &Path) {
-        let path = store.join(&self.path);
+    /// Chooses one of the files that have changed since their older copy.
+    fn put_back(scene: &Scene, random: &mut TestRng) -> Self {
+        let mut changed = Vec::new();
+        for (path, older) in &scene.earlier_files {
+            if scene.files.get(path).is_some_and(|file| file.used != older.used) {
+                let at = older.used.len() as u64;
+                changed.push(Self { path: path.clone(), at, kind: Kind::PutBack });
+            }
+        }
+        changed.swap_remove(random.random_range(0..changed.len()))
+    }
+
+    pub(super) fn apply(&self, scene: &Scene) {
+        let path = scene.path().join(&self.path);
         let file = std::fs::File::options().read(true).write(true).open(&path).unwrap();
-        let rest = file.metadata().unwrap().len() - self.at;
+        let rest = file.metadata().unwrap().len().saturating_sub(self.at);
         match self.kind {
             Kind::FlipBit(bit) => {
                 let mut byte = [0];
@@ -76,8 +93,17 @@ impl Harm {
                 let zeros = vec![0; usize::try_from(bytes.min(rest)).unwrap()];
                 file.write_all_at(&zeros, self.at).unwrap();
             }
+            Kind::PutBack => scene.earlier_files[&self.path].write(&path),
             Kind::Shorten => file.set_len(self.at).unwrap(),
             Kind::Delete => std::fs::remove_file(path).unwrap(),
+        }
+    }
+
+    /// Flips a bit at a physical offset, if its file is there.
+    pub(super) fn flip_in_log(scene: &Scene, offset: u64) {
+        let path = PathBuf::from(format!("commitlog/{:020}", offset - offset % SEGMENT));
+        if scene.path().join(&path).exists() {
+            Self { path, at: offset % SEGMENT, kind: Kind::FlipBit(0) }.apply(scene);
         }
     }
 
@@ -96,7 +122,7 @@ impl Harm {
         let bytes = match self.kind {
             Kind::FlipBit(_) => 1,
             Kind::Zero(bytes) => bytes,
-            Kind::Shorten | Kind::Delete => SEGMENT,
+            Kind::Shorten | Kind::Delete | Kind::PutBack => SEGMENT,
         };
         Some(file + self.at..file + SEGMENT.min(self.at + bytes))
     }

@@ -1,5 +1,6 @@
-//! Damages, shortens or deletes one file of a closed or killed store. Then it reads in each way and
-//! in each role, and makes a backup. Each answer is right, or is an error that names the damage.
+//! Damages, shortens or deletes one file of a closed or killed store, or puts back an older copy of
+//! it. Then it reads in each way and in each role, makes a backup, and updates an earlier one. Each
+//! answer is right, or is an error that names the damage.
 //!
 //! `CAIRNLOG_SEED` is the first seed, and `CAIRNLOG_DAMAGE_SEEDS` their number. `make damage` runs
 //! many.
@@ -11,7 +12,8 @@ mod scene;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use cairnlog::{Store, backup};
+use cairnlog::{PhysicalOffset, Status, Store, backup};
+use proptest::prelude::RngExt;
 use proptest::test_runner::{RngAlgorithm, TestRng};
 
 use crate::common::wait_until;
@@ -49,11 +51,12 @@ fn try_seed(seed: u64) {
     let harm = Harm::choose(&scene, &mut random);
     let damaged = |role: &str| {
         scene.restore();
-        harm.apply(scene.path());
+        harm.apply(&scene);
         Expected::new(&scene, &harm, format!("seed {seed}, {scene}, {harm}, {role}"))
     };
     try_reader(damaged("reader"), &scene);
     try_backup(damaged("backup"), &scene);
+    try_updates(&damaged("updates"), &scene, &mut random);
     try_exclusive(&damaged("exclusive"), &scene);
     try_shared(&damaged("shared"), &scene);
     if harm.is_in_log() && scene.options.consume_queue_enable {
@@ -94,6 +97,35 @@ fn try_backup(expected: Expected<'_>, scene: &Scene) {
         expected.check_has_intact_messages(&reader);
         if let Some(copy) = expected.answer("open", Store::open(&path, &scene.options)) {
             expected.without_harmed_keys().check_writer(&copy, "g");
+        }
+    }
+}
+
+/// Updates of an earlier backup keep all that it has intact.
+fn try_updates(expected: &Expected<'_>, scene: &Scene, random: &mut TestRng) {
+    let (earlier, later) = scene.originals.split_at(scene.earlier_count);
+    // Only damage among the new records makes an update copy old ones again.
+    let has_new_damage = random.random();
+    if has_new_damage {
+        Harm::flip_in_log(scene, later[0].range.end - 2);
+    }
+    let path = scene.earlier_backup.path();
+    let mut first = 0;
+    for _ in 0..2 {
+        let report = match backup(scene.path(), path, &scene.options) {
+            // The store lacks the last message of the backup.
+            Err(error) if error.status() == Status::InvalidArgument => None,
+            updated => expected.answer("update", updated),
+        };
+        first = report.as_ref().map_or(first, |report| report.min_offset.get());
+        let reader = Store::open_reader(path, &scene.options).unwrap();
+        for original in earlier.iter().filter(|it| it.range.start >= first) {
+            let found = reader.read_at(PhysicalOffset::new(original.range.start));
+            let is_kept = found.is_ok_and(|message| message.bytes() == original.bytes);
+            assert!(is_kept, "{expected}: an update has lost {:?}", original.range);
+        }
+        if report.is_some() && !has_new_damage {
+            expected.check_has_intact_messages(&reader);
         }
     }
 }

@@ -40,10 +40,22 @@ pub(super) struct SavedFile {
     size_bytes: u64,
 }
 
+impl SavedFile {
+    pub(super) fn write(&self, path: &Path) {
+        std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+        let mut file = File::create(path).unwrap();
+        file.write_all(&self.used).and_then(|()| file.set_len(self.size_bytes)).unwrap();
+    }
+}
+
 pub(super) struct Scene {
     pub(super) directory: TempDir,
     /// The files as the writer has left them.
     pub(super) files: BTreeMap<PathBuf, SavedFile>,
+    /// The files at an earlier time, a backup of that time, and the number of messages then.
+    pub(super) earlier_files: BTreeMap<PathBuf, SavedFile>,
+    pub(super) earlier_backup: TempDir,
+    pub(super) earlier_count: usize,
     pub(super) options: StoreOptions,
     pub(super) originals: Vec<Original>,
     pub(super) is_killed: bool,
@@ -73,7 +85,17 @@ impl Scene {
             store.create_topic("orders", 2).unwrap();
             store.commit_offset("billing", "orders", 0, QueueOffset::new(0)).unwrap();
         }
-        for _ in 0..random.random_range(20..50) {
+        for _ in 0..random.random_range(10..25) {
+            append(&store, random, &mut originals);
+        }
+        store.close().unwrap();
+        let mut earlier_files = BTreeMap::new();
+        save(directory.path(), Path::new(""), &mut earlier_files);
+        let earlier_backup = tempfile::tempdir().unwrap();
+        cairnlog::backup(directory.path(), earlier_backup.path(), &options).unwrap();
+        let earlier_count = originals.len();
+        store = Store::open(directory.path(), &options).unwrap();
+        for _ in 0..random.random_range(10..25) {
             append(&store, random, &mut originals);
         }
         store.close().unwrap();
@@ -91,7 +113,18 @@ impl Scene {
         let checkpoint = &files[Path::new("checkpoint")].used;
         let [durable, dispatched] = [DURABLE_AT, DISPATCHED_AT]
             .map(|at| u64::from_be_bytes(*checkpoint[at..].first_chunk().unwrap()));
-        Self { directory, files, options, originals, is_killed, durable, dispatched }
+        Self {
+            directory,
+            files,
+            earlier_files,
+            earlier_backup,
+            earlier_count,
+            options,
+            originals,
+            is_killed,
+            durable,
+            dispatched,
+        }
     }
 
     pub(super) fn path(&self) -> &Path {
@@ -107,12 +140,7 @@ impl Scene {
                 std::fs::remove_file(entry.path()).unwrap();
             }
         }
-        for (name, SavedFile { used, size_bytes }) in &self.files {
-            let path = self.path().join(name);
-            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
-            let mut file = File::create(path).unwrap();
-            file.write_all(used).and_then(|()| file.set_len(*size_bytes)).unwrap();
-        }
+        self.files.iter().for_each(|(name, file)| file.write(&self.path().join(name)));
     }
 }
 

@@ -89,5 +89,5 @@ impl Format {
 }
 
 pub(super) fn disk_and_path(writer: &Writer) -> (&dyn Disk, &Path) {
-    (writer.log.queue().disk(), &writer.disk_limit.store_path)
+    (writer.log.queue().disk(), &writer.space.store_path)
 }

@@ -195,7 +195,7 @@ impl<'a> DeadLetters<'a> {
         })?;
         writer.check_room(count, bytes)?;
         // Log files have unused ends.
-        if count > 1 { writer.check_reserve(bytes + bytes / 4) } else { Ok(()) }
+        if count > 1 { writer.space.check_answers(bytes + bytes / 4) } else { Ok(()) }
     }
 
     /// Deletes dead letters, and returns their number.

@@ -40,6 +40,27 @@ impl Leftovers {
     }
 }
 
+/// The moment at which a group has begun again with a topic that it had left.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Return {
+    pub(crate) log_end: u64,
+    /// The next queue offsets of the topic, by queue id.
+    pub(crate) queue_ends: OrderedMap<i32, u64>,
+    /// Whether its successor has begun to replace it again, and to end the jobs it has finished.
+    pub(crate) is_merging: bool,
+}
+
+impl Return {
+    fn decode(fields: &Value) -> Option<Self> {
+        let (log_end, queue_ends, is_merging) = serde_json::from_value(fields.clone()).ok()?;
+        Some(Self { log_end, queue_ends, is_merging })
+    }
+
+    fn encode(&self) -> Value {
+        json!([self.log_end, self.queue_ends, self.is_merging])
+    }
+}
+
 /// A group that has left a topic.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Departure {
@@ -50,6 +71,10 @@ pub(crate) struct Departure {
     pub(crate) successor: Option<String>,
     /// The group that has taken over the topic after it, without replacing it by name.
     pub(crate) heir: Option<String>,
+    /// The other groups that have replaced it, also at its earlier departures.
+    pub(crate) further_successors: OrderedSet<String>,
+    /// `None` if it has not returned since, or if a version before 0.5.0 has written the file.
+    pub(crate) returned: Option<Return>,
     pub(crate) queues: OrderedMap<i32, Leftovers>,
 }
 
@@ -58,7 +83,13 @@ impl Departure {
         self.queues.values().any(|queue| !queue.waiting.is_empty())
     }
 
+    /// Whether this group has ever replaced it.
+    pub(crate) fn was_replaced_by(&self, group: &str) -> bool {
+        self.successor.as_deref() == Some(group) || self.further_successors.contains(group)
+    }
+
     fn decode(fields: &Value) -> Option<Self> {
+        let names = |names: &Value| serde_json::from_value(names.clone()).ok();
         let queue = |(queue_id, sets): (&String, &Value)| {
             let set = |index: usize| OffsetSet::from_text(sets.get(index)?.as_str()?);
             let leftovers = Leftovers { finished: set(0)?, waiting: set(1)?, taken: set(2)? };
@@ -69,6 +100,8 @@ impl Departure {
             filters: serde_json::from_value(fields.get("filters")?.clone()).ok()?,
             successor: fields.get("successor").and_then(Value::as_str).map(str::to_owned),
             heir: fields.get("heir").and_then(Value::as_str).map(str::to_owned),
+            further_successors: fields.get("furtherSuccessors").and_then(names).unwrap_or_default(),
+            returned: fields.get("returned").and_then(Return::decode),
             queues: fields.get("queues")?.as_object()?.iter().filter_map(queue).collect(),
         })
     }
@@ -83,6 +116,8 @@ impl Departure {
             "filters": self.filters,
             "successor": self.successor,
             "heir": self.heir,
+            "furtherSuccessors": self.further_successors,
+            "returned": self.returned.as_ref().map(Return::encode),
             "queues": json_object(self.queues.iter().map(queue)),
         })
     }
@@ -136,8 +171,12 @@ impl LeftoverTable {
         self.0.get_mut(topic).into_iter().flatten()
     }
 
-    fn add(&mut self, topic: &str, departure: Departure) {
+    fn add(&mut self, topic: &str, mut departure: Departure) {
         let all = self.0.entry(topic.to_owned()).or_default();
+        if let Some(earlier) = all.iter().find(|earlier| earlier.group == departure.group) {
+            let successors = earlier.further_successors.iter().chain(&earlier.successor);
+            departure.further_successors.extend(successors.cloned());
+        }
         all.retain(|earlier| earlier.group != departure.group);
         if all.len() >= MAX_DEPARTURES
             && let Some(oldest) = all.iter().position(|it| !it.has_waiting())
@@ -215,11 +254,23 @@ impl ConsumerOffsets {
         self.0.change(|table| table.leftovers.0.remove(topic).is_some());
     }
 
-    /// Notes that a group replaces one that has left a topic, unless another has done so before.
+    /// Notes that a group replaces one that has left a topic. The first one is its successor.
     pub(crate) fn set_successor(&self, group: &str, topic: &str, successor: &str) {
         self.0.change(|table| {
             let departure = table.leftovers.of_mut(topic).find(|it| it.group == group);
-            departure.map(|it| it.successor.get_or_insert_with(|| successor.to_owned())).is_some()
+            let Some(departure) = departure else { return false };
+            if departure.successor.get_or_insert_with(|| successor.to_owned()) != successor {
+                departure.further_successors.insert(successor.to_owned());
+            }
+            true
+        });
+    }
+
+    /// Does nothing unless the group has left the topic before.
+    pub(crate) fn note_return(&self, group: &str, topic: &str, returned: Return) {
+        self.0.change(|table| {
+            let departure = table.leftovers.of_mut(topic).find(|it| it.group == group);
+            departure.map(|it| it.returned = Some(returned)).is_some()
         });
     }
 

@@ -4,6 +4,7 @@ import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 import java.time.Duration;
 import java.util.Arrays;
+import java.util.function.BooleanSupplier;
 
 /**
  * Moves over messages without allocating an object for each. For one thread at a time, but any
@@ -23,6 +24,7 @@ import java.util.Arrays;
  */
 public final class MessageCursor implements AutoCloseable {
   private final RecordSource source;
+  private final BooleanSupplier reads = this::next;
   private final @Nullable NativeHandle tail;
   private volatile boolean isClosed;
 
@@ -77,8 +79,7 @@ public final class MessageCursor implements AutoCloseable {
    * @return false if the time ran out, or the thread is interrupted
    */
   public boolean next(Duration limit) {
-    boolean waits = Waiting.waits(limit);
-    return next() || waits && source.await(limit, this::next);
+    return source.await(limit, reads);
   }
 
   /**

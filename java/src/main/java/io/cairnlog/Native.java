@@ -4,7 +4,7 @@ package io.cairnlog;
 /** The native methods of the engine. */
 final class Native {
   /** A hash of these methods and the version of their formats. The library must have the same. */
-  static final int ABI_VERSION = 946376238;
+  static final int ABI_VERSION = 796283730;
 
   private Native() {}
 
@@ -112,6 +112,8 @@ final class Native {
   static native void tailCopyRecords(long tail, long scratch, int capacity, boolean takesLarge);
 
   static native void tailWait(long tail, long limitMs);
+
+  static native boolean tailIsQueueLost(long tail);
 
   static native void tailRelease(long tail);
 

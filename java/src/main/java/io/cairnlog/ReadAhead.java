@@ -3,10 +3,12 @@ package io.cairnlog;
 import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
+import java.util.function.BooleanSupplier;
 
 /** The messages that an iterator has read and not yet returned. */
 final class ReadAhead {
   private final RecordSource source;
+  private final BooleanSupplier reads = this::has;
 
   /** The index of the next record of the source. */
   private int at;
@@ -55,8 +57,6 @@ final class ReadAhead {
   }
 
   Optional<MessageView> next(Duration limit) {
-    boolean waits = Waiting.waits(limit);
-    boolean isThere = has() || waits && source.await(limit, this::has);
-    return isThere ? Optional.of(take()) : Optional.empty();
+    return source.await(limit, reads) ? Optional.of(take()) : Optional.empty();
   }
 }

@@ -31,6 +31,9 @@ final class RecordSource {
 
   private long nextOffset;
 
+  /** Whether the last read of {@link #await} has failed for a lost queue. */
+  private boolean isQueueLost;
+
   /** Records that the engine has given, while the heap has no room for them. */
   private @Nullable Scratch filled;
 
@@ -159,16 +162,39 @@ final class RecordSource {
 
   /** Waits until {@code reads} finds a message. Returns false if the time runs out. */
   boolean await(Duration limit, BooleanSupplier reads) {
+    if (!Waiting.waits(limit)) {
+      return reads.getAsBoolean();
+    }
+    if (unlessQueueIsLost(reads)) {
+      return true;
+    }
     Waiting.Slice<Boolean> slice =
-        milliseconds -> {
-          if (tail == null) {
-            store.isReadable(nextOffset, milliseconds);
-          } else {
-            store.callBriefly(opened -> tail.call(pointer -> waitFor(pointer, milliseconds)));
-          }
-          return reads.getAsBoolean() ? true : null;
-        };
-    return Waiting.inSlices(limit, slice) != null;
+        milliseconds -> unlessQueueIsLost(() -> waitAndRead(milliseconds, reads)) ? true : null;
+    // The last read reports a queue that is still lost.
+    return Waiting.inSlices(limit, slice) != null || isQueueLost && reads.getAsBoolean();
+  }
+
+  /** Returns false in place of the failure, if a writer must build the queue again. */
+  private boolean unlessQueueIsLost(BooleanSupplier reads) {
+    isQueueLost = false;
+    try {
+      return reads.getAsBoolean();
+    } catch (CorruptionException failure) {
+      isQueueLost = tail != null && tail.callHere(Native::tailIsQueueLost);
+      if (!isQueueLost) {
+        throw failure;
+      }
+      return false;
+    }
+  }
+
+  private boolean waitAndRead(long milliseconds, BooleanSupplier reads) {
+    if (tail == null) {
+      store.isReadable(nextOffset, milliseconds);
+    } else {
+      store.callBriefly(opened -> tail.call(pointer -> waitFor(pointer, milliseconds)));
+    }
+    return reads.getAsBoolean();
   }
 
   private static Void waitFor(long tail, long milliseconds) {

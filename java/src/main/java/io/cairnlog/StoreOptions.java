@@ -362,7 +362,7 @@ public final class StoreOptions {
 
     /**
      * Prepares each new log file as a whole and locks it in memory, until six seconds after it is
-     * full. Default false.
+     * full. The disk must have room for such a reserve. Default false.
      */
     public Builder warmMappedFileEnable(boolean value) {
       return set("warm_mapped_file_enable", value);
@@ -646,7 +646,7 @@ public final class StoreOptions {
     /**
      * What happens at {@code max_total_bytes}. With {@code delete}, retention follows its rule.
      * With {@code refuse}, appends fail with {@code DISK_USAGE_HIGH} until workers have finished
-     * the oldest jobs. A shared store keeps it. Default delete.
+     * the oldest jobs. A shared store keeps it. Delete or refuse; default delete.
      */
     public Builder whenFull(WhenFull value) {
       return set("when_full", value);

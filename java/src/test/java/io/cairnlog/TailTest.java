@@ -6,6 +6,7 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import java.nio.file.Files;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -30,6 +31,25 @@ class TailTest extends StoreTestCase {
       store.append(Message.builder(TOPIC, ("m" + i).getBytes(UTF_8)).tag(tag).build());
     }
     assertTrue(store.waitDispatched(store.positions().maxOffset(), LONG));
+  }
+
+  @Test
+  void aTailWaitsUntilAWriterBuildsItsLostQueueAgain() throws Exception {
+    try (CairnStore store = openSmall()) {
+      append(store, 0, 3);
+    }
+    Files.delete(directory.resolve("consumequeue/" + TOPIC + "/0/" + "0".repeat(20)));
+    try (StoreReader reader = CairnStore.openReader(directory);
+        MessageTail tail = reader.tail(TOPIC, 0, 0, Filter.all())) {
+      refused(Status.CORRUPTION, tail::hasNext);
+      refused(Status.CORRUPTION, () -> tail.next(Duration.ofMillis(20)));
+      CompletableFuture<Void> writer =
+          CompletableFuture.runAsync(
+              () -> openSmall().close(),
+              CompletableFuture.delayedExecutor(300, TimeUnit.MILLISECONDS));
+      assertEquals("m0", tail.next(LONG).orElseThrow().text());
+      get(writer);
+    }
   }
 
   @Test

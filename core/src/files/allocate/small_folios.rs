@@ -6,8 +6,8 @@
 
 use std::time::Instant;
 
-use super::mapped_file::MappedFile;
-use super::write_policy::WritePolicy;
+use crate::files::mapped::MappedFile;
+use crate::files::mapped::write_policy::WritePolicy;
 
 /// The size of the largest folio with pages of 4 KiB. No folio crosses a multiple of it.
 const LARGEST_FOLIO_BYTES: u64 = 2 << 20;

@@ -1,30 +1,35 @@
 //! `AllocateMappedFileService`: creates the next log file, reserves disk space and takes page
 //! faults ahead of the append position. While the service keeps up, no append waits for any of
-//! these. Twice a second, it also checks that the current file still exists, and runs the
-//! [`Starter`].
+//! these. Twice a second, it also checks that the current file still exists and that the disk has
+//! room for the reserve, and runs the [`Starter`].
+
+mod burst;
+mod reserve;
+mod small_folios;
 
 use std::cmp::Reverse;
 use std::collections::VecDeque;
 use std::ops::Range;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use super::burst::Burst;
-use super::mapped_file::MappedFile;
-use super::queue::{MappedFileQueue, QueuePaths};
-use super::small_folios::SmallFolios;
-use super::transient_pool::{PoolBuffer, TransientStorePool};
-use super::write_policy::{BULK_BYTES, Demand};
+use burst::Burst;
+use reserve::WithoutAppends;
+use small_folios::SmallFolios;
+
+use crate::files::mapped::write_policy::{BULK_BYTES, Demand};
+use crate::files::mapped::{
+    MappedFile, MappedFileQueue, PoolBuffer, QueuePaths, TransientStorePool,
+};
+use crate::files::space::SpaceAccount;
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::runtime::fence::Fence;
 use crate::runtime::periodic::{START_INTERVAL, Starter};
 use crate::runtime::running_time::RunningTime;
 use crate::runtime::service::{ServiceThread, Signal, Wake};
-use crate::sys::MAX_RESERVED_AT_ONCE;
 use crate::sys::disk::IfExists;
-use crate::sys::region::PAGE_BYTES;
 use crate::sys::sync::{Condvar, Mutex, MutexGuard};
 use crate::types::status::Status;
 
@@ -34,12 +39,6 @@ const ALLOCATION_TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 60 } el
 const ALLOCATION_STEP: Duration = Duration::from_millis(100);
 /// How long a finished file stays locked in memory, so that its dirty pages can be flushed.
 const UNLOCK_DELAY: Duration = Duration::from_secs(6);
-/// Before it creates the next file, the service reserves this many times the space that the current
-/// file already uses.
-const RESERVED_BEFORE_A_FILE: u64 = 4;
-/// At least this much stays reserved after the end of a closed log. Readers look there, and on a
-/// full tmpfs they could not read a page without space.
-pub(crate) const LEAST_KEPT_BYTES: u64 = 64 << 10;
 /// Before it creates the next file, the service populates this many times as much memory as usual
 /// for a fast appender.
 const POPULATED_BEFORE_A_FILE: u64 = 4;
@@ -47,9 +46,6 @@ const POPULATED_BEFORE_A_FILE: u64 = 4;
 /// takes as long as the file system's journal does, and a fast appender may fill much of a file in
 /// that time.
 const USED_BEFORE_THE_NEXT: u64 = 8;
-/// The service reserves at most one part in this many of the free space ahead. The other files of
-/// the store need space, too.
-const FREE_SPACE_PARTS: u64 = 4;
 /// How much memory the service populates ahead of a slow appender. It doubles the amount whenever
 /// an appender nearly catches up.
 const LEAST_POPULATED_BYTES: u64 = 1 << 20;
@@ -71,14 +67,8 @@ pub(crate) struct AllocateSettings {
     pub(crate) paths: QueuePaths,
     pub(crate) write_limit: Arc<dyn WriteLimit>,
     pub(crate) starter: Arc<Starter>,
-    /// Woken when an append takes the next file.
-    pub(crate) cleaner: Arc<Signal>,
+    pub(crate) space: Arc<SpaceAccount>,
     pub(crate) reserve_ahead_bytes: u64,
-    /// The most that is reserved ahead in the current file, except in a [`Burst`]. Not less than
-    /// `reserve_ahead_bytes`.
-    pub(crate) max_reserved_bytes: u64,
-    /// How much of that stays reserved when the store is closed.
-    pub(crate) kept_bytes: u64,
     /// Whether every append may be synced at once. If so, the service populates little memory,
     /// because populated pages are dirty and the next sync writes them.
     pub(crate) synced_often: bool,
@@ -142,6 +132,7 @@ struct Allocator {
     changed: Condvar,
     signal: Arc<Signal>,
     small_folios: Mutex<SmallFolios>,
+    without_appends: OnceLock<WithoutAppends>,
     fence: Arc<Fence>,
 }
 
@@ -166,6 +157,7 @@ impl AllocateMappedFileService {
             changed: Condvar::new(),
             signal: Arc::clone(&signal),
             small_folios: Mutex::default(),
+            without_appends: OnceLock::new(),
             fence: Arc::clone(fence),
         });
         let service = Arc::clone(&shared);
@@ -216,7 +208,7 @@ impl AllocateMappedFileService {
         drop(state);
         self.shared.wake_at().store(u64::MAX, Ordering::Relaxed);
         self.shared.signal.wakeup();
-        self.shared.settings.cleaner.wakeup();
+        self.shared.settings.space.cleaner.wakeup();
         Ok(target)
     }
 
@@ -337,6 +329,8 @@ impl Allocator {
             self.unlock_finished(now);
             if now >= check_at {
                 self.check_name();
+                self.give_back();
+                self.settings.space.show_reserves();
                 self.settings.starter.run();
                 check_at = now + START_INTERVAL;
             }
@@ -358,6 +352,7 @@ impl Allocator {
                 }
             }
             self.changed.notify_all();
+            self.settings.space.show_reserves();
         }
         self.check_name();
         self.unlock_finished(Instant::now() + UNLOCK_DELAY);
@@ -423,97 +418,6 @@ impl Allocator {
             self.wake_past(position, mark);
         }
         Ok(())
-    }
-
-    /// Reserves space ahead of `position`, and more if the next file is due. In any case, reserves
-    /// the space up to `wanted`, for which an appender waits.
-    fn reserve(
-        &self,
-        file: &MappedFile,
-        position: u64,
-        wanted: Option<u64>,
-        next_is_due: bool,
-    ) -> Result<()> {
-        // Reserves as much as the file already uses, within limits. The larger a file is, the more
-        // a fast appender uses while the system is slow to reserve space or to create the next
-        // file.
-        let used = position.saturating_sub(file.start());
-        let times = if next_is_due { RESERVED_BEFORE_A_FILE } else { 1 };
-        let AllocateSettings { reserve_ahead_bytes, max_reserved_bytes, .. } = self.settings;
-        let usual = (used * times).clamp(reserve_ahead_bytes, max_reserved_bytes);
-        let mut step = at_once(usual.max(self.for_burst(file)));
-        let wanted_end = wanted.map_or(0, |wanted| wanted.next_multiple_of(PAGE_BYTES));
-        let is_short = |step: u64| {
-            let least = wanted_end.max(position + step / 2);
-            file.reserved_end() < file.end() && (next_is_due || file.reserved_end() < least)
-        };
-        if is_short(step) {
-            step = self.limit_to_free_space(file.path(), step);
-        }
-        if is_short(step) {
-            let target = (position + step).max(wanted_end);
-            self.settings.write_limit.raise(target.min(file.end()))?;
-            let ahead = file.reserve(target);
-            // A nearly full disk may still have room for what the appender needs now.
-            if let (Err(error), Some(wanted)) = (&ahead, wanted)
-                && error.status() == Status::DiskFull
-                && wanted > file.reserved_end()
-            {
-                file.reserve(wanted_end)?;
-            }
-            if wanted.is_some_and(|wanted| wanted > file.reserved_end()) {
-                ahead?;
-            }
-        }
-        self.changed.notify_all();
-        if file.reserved_end() < file.end() {
-            self.wake_past(position, file.reserved_end().saturating_sub(step / 2));
-        }
-        Ok(())
-    }
-
-    /// How much to reserve ahead in a file for the [`Burst`].
-    fn for_burst(&self, file: &MappedFile) -> u64 {
-        let bytes = self.state.lock().burst.reserve_bytes();
-        if bytes > 0 && self.queue.disk().is_in_memory(file.path()) { 0 } else { bytes }
-    }
-
-    /// Counts the space as reserved that the closed store has kept. On a full disk, nothing else
-    /// would find out that it is there.
-    fn take_kept(&self, file: &MappedFile) -> Result<()> {
-        let found = self.queue.disk().find(file.path()).or_fail("cannot look for", file.path())?;
-        let allocated = found.map_or(0, |found| found.allocated_bytes);
-        // The file system may count blocks of its own.
-        let allocated_end = file.start() + allocated / LEAST_KEPT_BYTES * LEAST_KEPT_BYTES;
-        let end = allocated_end.min(self.kept_end()).min(file.end());
-        if end <= file.reserved_end() {
-            return Ok(());
-        }
-        self.settings.write_limit.raise(end)?;
-        file.reserve(end)
-    }
-
-    /// The physical offset up to which a closed store keeps its space. This is the beginning of a
-    /// page on every machine.
-    fn kept_end(&self) -> u64 {
-        (self.queue.published() + self.settings.kept_bytes).next_multiple_of(LEAST_KEPT_BYTES)
-    }
-
-    /// Frees the space of the current file that the closed store does not keep.
-    fn release_reserve(&self, file: &MappedFile) {
-        if let Err(error) = file.release_from(self.kept_end()) {
-            tracing::debug!(%error, "reserved space stays");
-        }
-    }
-
-    /// How much to reserve ahead at this path, if `wanted` bytes are wanted.
-    fn limit_to_free_space(&self, path: &Path, wanted: u64) -> u64 {
-        match self.queue.disk().usage(path) {
-            Ok(found) if found.total_bytes > 0 => {
-                wanted.min(found.available_bytes / FREE_SPACE_PARTS)
-            }
-            _ => wanted,
-        }
     }
 
     /// The memory that appends need in the mapping of a file.
@@ -631,17 +535,11 @@ impl Allocator {
     fn create(&self, path: PathBuf, start: u64) -> Result<MappedFile> {
         let created = self.queue.create_file(path, start);
         let file = created.map_err(|error| self.advise_size(error))?;
-        let reserved = if self.settings.warm {
+        let is_warm = self.settings.warm;
+        let reserved = if is_warm && self.settings.space.max_reserve(&file) >= file.size_bytes() {
             file.reserve(u64::MAX).map_err(|error| self.advise_size(error))
         } else {
-            let ahead = at_once(self.settings.reserve_ahead_bytes.max(self.for_burst(&file)));
-            let ahead = self.limit_to_free_space(file.path(), ahead);
-            let least = start + PAGE_BYTES;
-            match file.reserve(least.max(start.saturating_add(ahead))) {
-                // A quota may allow less than the free space.
-                Err(error) if error.status() == Status::DiskFull => file.reserve(least),
-                other => other,
-            }
+            self.reserve_first(&file)
         };
         match reserved {
             Ok(()) => Ok(file),
@@ -675,12 +573,14 @@ impl Allocator {
         if settings.pool.is_some() && buffer.is_none() {
             if settings.fail_without_buffer {
                 let what = "all buffers of the transient pool are in use";
-                return Err(Error::new(Status::PoolExhausted, what));
+                return Err(Error::new(Status::PoolExhausted, what)
+                    .advise("try again, or set a larger transient_store_pool_size"));
             }
             tracing::warn!(start, "no transient pool buffer is free: appends go to the file");
         }
-        let file = self.create_where_room_is(start)?;
-        if settings.warm {
+        let file = Arc::new(self.create_where_room_is(start)?);
+        settings.space.note_created(&file);
+        if settings.warm && file.reserved_end() == file.end() {
             file.region().populate(0..file.index(file.end()));
             if let Err(error) = file.region().lock() {
                 tracing::warn!(%error, path = %file.path().display(), "cannot lock in memory");
@@ -692,13 +592,8 @@ impl Allocator {
         if let Some(buffer) = &buffer {
             file.attach_buffer(Arc::clone(buffer));
         }
-        self.state.lock().next = Some(AppendTarget { file: Arc::new(file), buffer });
+        self.state.lock().next = Some(AppendTarget { file, buffer });
         self.changed.notify_all();
         Ok(())
     }
-}
-
-/// How much of this space the system can reserve in one call.
-fn at_once(bytes: u64) -> u64 {
-    std::cmp::min(bytes, MAX_RESERVED_AT_ONCE)
 }

@@ -1,0 +1,244 @@
+//! A random mix of imports, keys, results, retries, readers and restarts, in virtual time.
+
+use std::fmt;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::disk::SmallDisk;
+use super::rules::{KEPT_MS, Rule};
+use crate::files::clock::Clock;
+use crate::opening::Environment;
+use crate::tests::fault_disk::TestClock;
+use crate::tests::scene::{Random, with_clock};
+use crate::{
+    ConsumerOptions, Delivery, Message, MessageView, Result, StartFrom, Status, Store,
+    StoreOptions, StoreReader,
+};
+
+/// The disk has room to move so many jobs, also when it refuses new ones.
+const MAX_UNFINISHED: usize = 1000;
+/// The store is stuck if so many hours in a row finish no job and take no new one.
+const MAX_IDLE_HOURS: u32 = 12;
+
+pub(super) struct Job {
+    pub(super) offset: u64,
+    pub(super) stored_ms: i64,
+    has_waited: bool,
+    is_finished: bool,
+}
+
+pub(super) struct Load<'d> {
+    pub(super) disk: &'d SmallDisk,
+    pub(super) rule: Rule,
+    pub(super) options: StoreOptions,
+    pub(super) store: Store,
+    pub(super) jobs: Vec<Job>,
+    seed: u64,
+    random: Random,
+    clock: Arc<TestClock>,
+    /// 0 if jobs have no results.
+    result_bytes: usize,
+    /// So many of ten jobs are retried or snoozed once.
+    waiting_in_ten: usize,
+    reader: Option<StoreReader>,
+    /// A message that the program holds, and its body.
+    held: Option<(MessageView, Vec<u8>)>,
+}
+
+impl fmt::Display for Load<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { seed, rule, result_bytes, waiting_in_ten, store, .. } = self;
+        write!(
+            f,
+            "seed {seed}, {rule:?}, results of {result_bytes}, {waiting_in_ten} in 10 wait, "
+        )?;
+        let log = store.min_offset().get()..store.max_offset().get();
+        let free = self.disk.usage().available_bytes;
+        write!(f, "{} unfinished, log {log:?}, {free} bytes free", self.unfinished())
+    }
+}
+
+fn open(disk: &SmallDisk, options: &StoreOptions, clock: &Arc<TestClock>) -> Store {
+    let environment = Environment { is_manual: true, ..with_clock(clock) };
+    let store = Store::open_in(&disk.store_path(), options, &environment).unwrap();
+    store.cleaner().begin();
+    store
+}
+
+impl<'d> Load<'d> {
+    pub(super) fn new(disk: &'d SmallDisk, seed: u64) -> Self {
+        let mut random = Random::new(seed);
+        let rule = Rule::of_seed(seed);
+        let options = rule.options(&mut random);
+        let clock = Arc::new(TestClock::new());
+        Self {
+            store: open(disk, &options, &clock),
+            result_bytes: [0, 200, 8000, 30_000][random.below(4) as usize],
+            waiting_in_ten: [0, 1, 6][random.below(3) as usize],
+            disk,
+            rule,
+            options,
+            jobs: Vec::new(),
+            seed,
+            random,
+            clock,
+            reader: None,
+            held: None,
+        }
+    }
+
+    pub(super) fn run(mut self) {
+        let lasting_percent = self.random.below(50);
+        // Without this, no space comes back that would hide a stuck store.
+        let foreign_grows = self.random.below(2) == 0;
+        self.disk.set_foreign(lasting_percent);
+        self.work(0);
+        for _ in 0..24 {
+            let amount = 1 + self.random.below(600);
+            match self.random.below(12) {
+                0..4 => self.import(amount),
+                4..7 => self.work(amount),
+                7 if foreign_grows => self.disk.set_foreign(lasting_percent + amount / 6),
+                8 => self.read(),
+                9 if !foreign_grows => self.restart(),
+                10 => self.pass_time(KEPT_MS / 2),
+                _ => self.pass_time(5000),
+            }
+            self.retain();
+        }
+        self.read();
+        self.held = None;
+        self.disk.set_foreign(lasting_percent);
+        self.finish();
+    }
+
+    fn finish(&mut self) {
+        let mut idle_hours = 0;
+        while self.unfinished() > 0 || !self.append(100, 1) {
+            let before = self.unfinished();
+            self.pass_time(KEPT_MS);
+            for _ in 0..4 {
+                self.retain();
+                self.work(u64::MAX);
+            }
+            idle_hours = if self.unfinished() < before { 0 } else { idle_hours + 1 };
+            assert!(idle_hours < MAX_IDLE_HOURS, "{self}: the store is stuck, or jobs are lost");
+        }
+        self.store.dispatch_all().unwrap();
+        let key = format!("0-{}", self.jobs.len() - 1);
+        assert_eq!(self.store.query_key("t", &key, 0, i64::MAX, 9).unwrap().len(), 1, "{self}");
+    }
+
+    fn unfinished(&self) -> usize {
+        self.jobs.iter().filter(|job| !job.is_finished).count()
+    }
+
+    pub(super) fn now_ms(&self) -> i64 {
+        self.clock.wall_ms()
+    }
+
+    fn pass_time(&self, ms: i64) {
+        self.clock.advance_wall_and_steady(ms);
+        self.clock.advance_monotonic(ms.cast_unsigned());
+        self.let_reader_look();
+    }
+
+    /// Does what the reader's thread does in real time.
+    fn let_reader_look(&self) {
+        self.reader.iter().for_each(|reader| reader.follower.list_now());
+    }
+
+    #[track_caller]
+    pub(super) fn unless_full<T>(&self, outcome: Result<T>) -> Option<T> {
+        if let Err(error) = &outcome {
+            let for_space = [Status::DiskFull, Status::DiskUsageHigh, Status::DispatchBlocked];
+            assert!(for_space.contains(&error.status()), "{self}: {error}");
+        }
+        outcome.ok()
+    }
+
+    pub(super) fn settle(&self) {
+        self.let_reader_look();
+        self.store.deliver_due();
+        self.store.flush().unwrap();
+        self.unless_full(self.store.dispatch_all());
+    }
+
+    /// Returns whether the store has taken the job. Its flag is its number.
+    fn append(&mut self, bytes: usize, keys: u64) -> bool {
+        let number = self.jobs.len();
+        let body = vec![number as u8; bytes];
+        let keys: Vec<_> = (0..keys).map(|key| format!("{key}-{number}")).collect();
+        let keys: Vec<_> = keys.iter().map(String::as_str).collect();
+        let message = Message { flag: number as i32, ..Message::new("t", &body).keys(&keys) };
+        let Some(placed) = self.unless_full(self.store.append(&message)) else { return false };
+        self.jobs.push(Job {
+            offset: placed.physical_offset.get(),
+            stored_ms: placed.store_timestamp_ms,
+            has_waited: false,
+            is_finished: !self.rule.keeps_jobs(),
+        });
+        true
+    }
+
+    fn import(&mut self, count: u64) {
+        let bytes = [300, 4000, 14_000][self.random.below(3) as usize];
+        let keys = self.random.below(4);
+        for _ in (self.unfinished()..MAX_UNFINISHED).take(count as usize) {
+            if !self.append(bytes, keys) {
+                return;
+            }
+        }
+    }
+
+    /// Answers jobs until the store has no room for an answer.
+    fn work(&mut self, count: u64) {
+        if !self.rule.keeps_jobs() {
+            return;
+        }
+        self.settle();
+        let mut options = ConsumerOptions::of_topic("t");
+        options.start_from = StartFrom::First;
+        options.result_ttl_ms = KEPT_MS.cast_unsigned();
+        let Some(consumer) = self.unless_full(self.store.consumer("g", options)) else { return };
+        for _ in 0..count {
+            let polled = self.unless_full(consumer.poll(1, Duration::ZERO));
+            let Some(delivery) = polled.and_then(|mut all| all.pop()) else { return };
+            let answered = self.answer(&delivery, || consumer.acknowledge(&delivery));
+            if self.unless_full(answered).is_none() {
+                return;
+            }
+        }
+    }
+
+    fn answer(&mut self, delivery: &Delivery, acknowledge: impl Fn() -> bool) -> Result<()> {
+        let number = delivery.message().flag() as usize;
+        assert!(!self.jobs[number].is_finished, "{self}: job {number} runs again");
+        let job = &mut self.jobs[number];
+        if number % 10 < self.waiting_in_ten && !job.has_waited {
+            let wait = if number % 20 < 10 { Delivery::retry_after } else { Delivery::snooze };
+            job.has_waited = wait(delivery, Duration::from_secs(1))?;
+        } else if self.result_bytes > 0 {
+            job.is_finished = delivery.acknowledge_with_result(&vec![1; self.result_bytes])?;
+        } else {
+            job.is_finished = acknowledge();
+        }
+        Ok(())
+    }
+
+    /// Checks the message that is held, and holds the oldest one in its place.
+    fn read(&mut self) {
+        if let Some((message, body)) = self.held.take() {
+            assert!(message.body() == body, "{self}: a message has changed while it was held");
+        }
+        let reader = Store::open_reader(self.store.path(), &self.options).unwrap();
+        let oldest = reader.scan(reader.min_offset()).unwrap().next().transpose().unwrap();
+        self.held = oldest.map(|message| (message.clone(), message.body().to_vec()));
+        self.reader = Some(reader);
+    }
+
+    fn restart(&mut self) {
+        self.unless_full(self.store.close());
+        self.store = open(self.disk, &self.options, &self.clock);
+    }
+}

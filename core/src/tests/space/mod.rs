@@ -1,0 +1,31 @@
+//! Stores on a small disk of their own, beside a foreign file that grows.
+//!
+//! `CAIRNLOG_SEED` is the first seed of the random loads, and `CAIRNLOG_SPACE_SEEDS` their number.
+//! `make space` runs many.
+
+mod disk;
+mod load;
+mod reserve;
+mod rules;
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+use disk::SmallDisk;
+use load::Load;
+
+const SEED: &str = "CAIRNLOG_SEED";
+const SEEDS: &str = "CAIRNLOG_SPACE_SEEDS";
+
+#[test]
+fn only_what_the_rule_allows_is_deleted_and_appends_work_again() {
+    let Some(disk) = SmallDisk::mount(16 << 20) else { return };
+    let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
+    let first = number(SEED).unwrap_or(1);
+    let has_failed = |seed: &u64| {
+        let outcome = catch_unwind(AssertUnwindSafe(|| Load::new(&disk, *seed).run()));
+        disk.clear();
+        outcome.is_err()
+    };
+    let failed: Vec<_> = (first..first + number(SEEDS).unwrap_or(12)).filter(has_failed).collect();
+    assert!(failed.is_empty(), "seeds {failed:?} failed; repeat one with {SEED}=... {SEEDS}=1");
+}

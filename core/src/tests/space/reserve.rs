@@ -1,0 +1,62 @@
+//! The reserve after the end of the log counts as free, and is given back.
+
+use super::disk::SmallDisk;
+use crate::tests::retention::settle;
+use crate::tests::scene::{bodies, eventually, fill};
+use crate::{Condition, Store, StoreOptions};
+
+const MIB: u64 = 1 << 20;
+
+fn options() -> StoreOptions {
+    StoreOptions {
+        segment_size_bytes: 16 * MIB,
+        retention_enable: true,
+        clean_resource_interval_ms: 3_600_000,
+        ..StoreOptions::default()
+    }
+}
+
+#[test]
+fn a_reserve_takes_the_disk_over_no_threshold() {
+    let Some(disk) = SmallDisk::mount(100 * MIB) else { return };
+    for threshold in [75, 85, 90] {
+        disk.set_foreign(threshold - 2);
+        let store = Store::open(disk.store_path(), &options()).unwrap();
+        fill(&store, 10, 100_000);
+        assert!(u64::from(disk.usage().used_percent()) <= threshold);
+        drop(store);
+        disk.clear();
+    }
+}
+
+#[test]
+fn a_reserve_neither_deletes_nor_refuses_and_is_given_back() {
+    let Some(disk) = SmallDisk::mount(100 * MIB) else { return };
+    let store = Store::open(disk.store_path(), &options()).unwrap();
+    fill(&store, 20, 1_000_000);
+    settle(&store);
+    eventually("the next file has space", || disk.reserved_bytes(&store) > 18 * MIB);
+    let shown = || Condition::read(store.path(), &options()).unwrap().used_per_cent;
+    eventually("other processes count it as free", || shown() <= 21);
+    disk.set_foreign(58);
+    assert_eq!(store.cleaner().round(|| false).unwrap().files, 0);
+    fill(&store, 1, 100);
+    eventually("the reserve shrinks", || disk.reserved_bytes(&store) < 12 * MIB);
+    fill(&store, 8, 1_000_000);
+    assert_eq!(bodies(&store).len(), 29);
+}
+
+#[test]
+fn a_reserve_stays_while_an_append_holds_the_lock() {
+    let Some(disk) = SmallDisk::mount(100 * MIB) else { return };
+    let store = Store::open(disk.store_path(), &options()).unwrap();
+    fill(&store, 1, 100);
+    let before = disk.reserved_bytes(&store);
+    let engine = store.engine();
+    let locked = engine.writer.log.lock().unwrap();
+    disk.set_foreign(80);
+    std::thread::sleep(std::time::Duration::from_millis(1100));
+    assert_eq!(disk.reserved_bytes(&store), before);
+    drop(locked);
+    eventually("the reserve shrinks", || disk.usage().used_percent() <= 85);
+}
