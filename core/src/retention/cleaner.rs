@@ -190,15 +190,11 @@ impl Cleaner {
         };
         self.make_room();
         let removed = self.remove_released(release, is_enough);
-        let is_dense = std::mem::take(&mut self.state.lock().is_dense);
         if let Some(space) = self.space_for_moves()
             && self.check_open().is_ok()
         {
             space.keep_ballast();
             self.update_need()?;
-            if is_dense {
-                space.grant_step();
-            }
         }
         removed
     }
@@ -527,13 +523,19 @@ impl Cleaner {
         self.parts.writer.space.measure()
     }
 
-    /// Tells the account of the disk's space how much room the next moves need.
+    /// Tells the account of the disk's space how much room the next moves need, and whether they
+    /// must wait until more jobs are finished.
     fn update_need(&self) -> Result<()> {
         let (Some(space), Some(queued)) = (self.space_for_moves(), self.parts.queued()) else {
             return Ok(());
         };
         let mut state = self.state.lock();
         self.check_open()?;
-        space.update_need(|room_bytes| state.need.find(&self.parts, queued, room_bytes))
+        let coming_bytes = state.held.coming_bytes(self.parts.writer.clock.monotonic_ms());
+        space.update_need(coming_bytes, |room| state.need.find(&self.parts, queued, room))?;
+        if std::mem::take(&mut state.is_dense) && coming_bytes == 0 {
+            space.grant_step();
+        }
+        Ok(())
     }
 }

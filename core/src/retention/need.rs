@@ -33,7 +33,7 @@ impl NeedEstimate {
         let state @ (log_end, unfinished) = state_of(queued)?;
         let rough = oldest.size_bytes() + unfinished * GROWTH_BYTES;
         if room_bytes > SAFE_TIMES * rough {
-            return Ok(Need { bytes: rough, frees_space: false });
+            return Ok(Need { bytes: rough, spans_files: true, frees_space: false });
         }
         let seen = (oldest.start(), state);
         let files = (log_end - oldest.start()).div_ceil(oldest.size_bytes());

@@ -79,6 +79,12 @@ impl HeldFiles {
         Ok(())
     }
 
+    /// The space that readers in other processes may be about to free.
+    pub(super) fn coming_bytes(&self, now_ms: u64) -> u64 {
+        let coming = self.0.iter().filter(|file| now_ms < file.elsewhere_until_ms);
+        coming.map(|file| file.space.bytes).sum()
+    }
+
     fn spaces(&self, now_ms: u64) -> impl Iterator<Item = Space> {
         self.0.iter().filter(move |file| file.is_held(now_ms)).map(|file| file.space)
     }

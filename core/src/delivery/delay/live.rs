@@ -142,9 +142,9 @@ impl LiveBytes {
             let copied = sum.copied_bytes() - sum.keys;
             bytes = copied.saturating_sub(gone * self.file_bytes).max(bytes);
             if gone + 1 < self.files.len() as u64 && self.frees_room(copied, gone + 1) {
-                return Need { bytes, frees_space: true };
+                return Need { bytes, spans_files: gone > 0, frees_space: true };
             }
         }
-        Need { bytes, frees_space: false }
+        Need { bytes, spans_files: self.files.len() > 1, frees_space: false }
     }
 }

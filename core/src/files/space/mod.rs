@@ -157,7 +157,7 @@ impl SpaceAccount {
 
     /// Measures how full the file systems are, and refuses or allows appends accordingly.
     pub(crate) fn measure(&self) -> Pressure {
-        let room = self.room.lock();
+        let mut room = self.room.lock();
         let percent_of = |(usage, _): (DiskUsage, u64)| match usage.available_bytes {
             AMPLE_BYTES.. if self.keeps_jobs => 0,
             _ => usage.used_percent(),
@@ -169,7 +169,7 @@ impl SpaceAccount {
         let is_full = pressure.is_above(self.thresholds.refusal);
         let percent = if is_full { pressure.percent() } else { 0 };
         let before = self.refusing_percent.swap(percent, Ordering::Relaxed);
-        self.plan_next_check(&room);
+        self.plan_next_check(&mut room);
         drop(room);
         let path = self.store_path.display();
         match (before, percent) {

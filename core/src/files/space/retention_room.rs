@@ -31,6 +31,8 @@ const BALLAST_STEP: u64 = 1 << 20;
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Need {
     pub(crate) bytes: u64,
+    /// Whether the move spans several files. A running job may hold the first after its removal.
+    pub(crate) spans_files: bool,
     /// Whether the move is known to free space, at the latest when the results have expired.
     pub(crate) frees_space: bool,
 }
@@ -47,6 +49,8 @@ struct Grant {
 #[derive(Debug, Default)]
 pub(super) struct RetentionRoom {
     need: Need,
+    /// Whether the room is too small for the move, and so of more use to the answers.
+    is_out_of_reach: bool,
     grant: Option<Grant>,
 }
 
@@ -82,6 +86,10 @@ impl SpaceAccount {
         self.log.file_size_bytes().min(MAX_COPY_BYTES)
     }
 
+    fn step_bytes(&self) -> u64 {
+        self.copy_bytes() / 4
+    }
+
     /// Lets the ballast grow and shrink with the log.
     pub(crate) fn keep_ballast(&self) {
         let ballast = self.ballast();
@@ -106,12 +114,12 @@ impl SpaceAccount {
     pub(crate) fn keep_room(&self) {
         self.keeps_room.store(true, Ordering::Relaxed);
         self.ballast().release_if_full();
-        self.plan_next_check(&self.room.lock());
+        self.plan_next_check(&mut self.room.lock());
     }
 
     /// Measures the disk, and frees the ballast if little else is left. `None` if retention needs
     /// no room, or the free space is unknown.
-    fn divide(&self, state: &RetentionRoom) -> Option<Division> {
+    fn divide(&self, state: &mut RetentionRoom) -> Option<Division> {
         let space = self.keeps_room.load(Ordering::Relaxed).then(|| self.log_space())??;
         let copy_bytes = self.copy_bytes();
         let free = space.free_bytes.saturating_sub(STATE_BYTES);
@@ -122,11 +130,15 @@ impl SpaceAccount {
             LEAST_FILES.. => (2 * copy_bytes).min(space.usage.total_bytes / PARTS_OF_DISK),
             _ => 0,
         };
-        // Queues, index and job table grow for the copies, and for answers that are in the log.
-        let for_move = match state.need.bytes {
-            _ if usual == 0 => 0,
-            0 => 0,
-            bytes => bytes + bytes / 4 + usual / 8,
+        // Space that has come back is divided anew.
+        state.is_out_of_reach &= room < state.need.bytes;
+        state.grant.take_if(|grant| room > grant.step_floor + 2 * self.step_bytes());
+        let Need { bytes, spans_files, .. } = state.need;
+        let for_move = if usual == 0 || bytes == 0 || state.is_out_of_reach {
+            0
+        } else {
+            // Queues, index and job table grow for the copies, and for answers that are in the log.
+            bytes + bytes / 4 + usual / 8 + u64::from(spans_files) * copy_bytes
         };
         if held > 0 && room < usual.max(held) + copy_bytes {
             self.ballast().release();
@@ -143,10 +155,14 @@ impl SpaceAccount {
     }
 
     /// Lets appends use half of what they may without a look at the disk. Other files grow, too.
-    pub(super) fn plan_next_check(&self, state: &RetentionRoom) {
+    pub(super) fn plan_next_check(&self, state: &mut RetentionRoom) {
         let end = match self.divide(state) {
             _ if self.is_refusing() => 0,
-            None => u64::MAX,
+            // A burst must leave the queues room, because only dispatched files can be removed.
+            None => self.log_space().map_or(u64::MAX, |LogSpace { usage, log_end, .. }| {
+                let below_refusal = usage.room_below(self.thresholds.refusal).unwrap_or(0);
+                log_end + below_refusal.midpoint(usage.available_bytes)
+            }),
             Some(Division { space: LogSpace { usage, log_end, .. }, room, floor, .. }) => {
                 let below_refusal = usage.room_below(self.thresholds.refusal).unwrap_or(0);
                 let for_new = below_refusal.max(usage.available_bytes.saturating_sub(AMPLE_BYTES));
@@ -157,37 +173,42 @@ impl SpaceAccount {
     }
 
     /// Calls `find` with the room that is left, unless that is ample, and keeps what retention
-    /// needs of it. Room that is too small for the move is of more use to the answers.
-    pub(crate) fn update_need(&self, find: impl FnOnce(u64) -> Result<Need>) -> Result<()> {
-        let room = self.divide(&self.room.lock()).map(|it| it.room);
+    /// needs of it. Readers are about to free `coming_bytes`.
+    pub(crate) fn update_need(
+        &self,
+        coming_bytes: u64,
+        find: impl FnOnce(u64) -> Result<Need>,
+    ) -> Result<()> {
+        let room = self.divide(&mut self.room.lock()).map(|it| it.room);
         let need = room.filter(|room| *room < AMPLE_BYTES).map(find).transpose()?;
         let mut state = self.room.lock();
-        state.need = need.filter(|need| Some(need.bytes) <= room).unwrap_or_default();
-        self.plan_next_check(&state);
+        state.need = need.unwrap_or_default();
+        state.is_out_of_reach = room.is_some_and(|room| room + coming_bytes < state.need.bytes);
+        self.plan_next_check(&mut state);
         Ok(())
     }
 
     /// How much retention can copy, if answers wait for it or soon will.
     pub(crate) fn tight_room(&self) -> Option<u64> {
-        self.divide(&self.room.lock()).filter(|it| it.room < it.tight).map(|it| it.room)
+        self.divide(&mut self.room.lock()).filter(|it| it.room < it.tight).map(|it| it.room)
     }
 
-    /// Gives answers the next step of the room, because retention can free nothing.
+    /// Gives answers the next step of the room, because retention can free nothing now.
     pub(crate) fn grant_step(&self) {
         let mut state = self.room.lock();
-        let division = self.divide(&state).filter(|it| it.room < it.tight);
+        let division = self.divide(&mut state).filter(|it| it.room < it.tight);
         state.grant = division.map(|Division { room, floor, .. }| Grant {
-            step_floor: room.saturating_sub(self.copy_bytes() / 4),
+            step_floor: room.saturating_sub(self.step_bytes()),
             last_floor: state.grant.map_or(room.min(floor) / 4, |first| first.last_floor),
         });
-        self.plan_next_check(&state);
+        self.plan_next_check(&mut state);
     }
 
     /// Takes the room back, because retention is about to remove a file.
     pub(crate) fn end_grant(&self) {
         let mut state = self.room.lock();
         if state.grant.take().is_some() {
-            self.plan_next_check(&state);
+            self.plan_next_check(&mut state);
         }
     }
 
@@ -209,12 +230,12 @@ impl SpaceAccount {
         if !self.may_refuse(bytes) {
             return Ok(());
         }
-        let state = self.room.lock();
-        if !self.divide(&state).is_none_or(fits) {
+        let mut state = self.room.lock();
+        if !self.divide(&mut state).is_none_or(fits) {
             return Err(self.refuse(Status::DiskFull));
         }
         if !self.is_refusing() {
-            self.plan_next_check(&state);
+            self.plan_next_check(&mut state);
         }
         Ok(())
     }
@@ -222,13 +243,14 @@ impl SpaceAccount {
     /// A backlog may fill the disk up to its threshold, unless a move would free space.
     pub(super) fn check_new_job(&self, bytes: u64) -> Result<()> {
         let mut state = self.room.lock();
-        if self.divide(&state).is_none_or(|it| it.room.saturating_sub(bytes) >= it.needed) {
+        if self.divide(&mut state).is_none_or(|it| it.room.saturating_sub(bytes) >= it.needed) {
             return Ok(());
         }
         if state.need.frees_space && state.need.bytes > 0 {
             return Err(self.refuse(Status::DiskUsageHigh));
         }
         state.need = Need::default();
+        self.cleaner.wakeup();
         Ok(())
     }
 

@@ -162,6 +162,7 @@ impl<'d> Load<'d> {
         self.store.deliver_due();
         self.store.flush().unwrap();
         self.unless_full(self.store.dispatch_all());
+        self.unless_full(self.store.save_jobs());
     }
 
     /// Returns whether the store has taken the job. Its flag is its number.
