@@ -66,3 +66,21 @@ def test_updates_keep_the_messages_that_the_store_has_lost_since(tmp_path: Path)
         with cairnlog.Store.open_reader(copy) as reader:
             assert [int(reader.read_at(at).text()) for at in starts[:100]] == list(range(100))
             assert reader.read_at(starts[-1]).text() == "new"
+
+
+def test_an_update_after_a_repair_sets_the_cut_messages_aside(tmp_path: Path) -> None:
+    path, copy = tmp_path / "store", tmp_path / "copy"
+    with cairnlog.Store.open(path, segment_size_bytes="64K") as store:
+        ends = [store.append("orders", body).end_offset for body in ("kept", "damaged", "<cut>")]
+    with (path / "commitlog" / f"{0:020}").open("r+b") as log:
+        log.seek(ends[0] + 90)
+        log.write(b"?")
+    cairnlog.backup(path, copy)
+    (path / "checkpoint").unlink()
+    with cairnlog.Store.open(path, damage_policy="truncate") as store:
+        store.append("orders", "new")
+    for _ in range(2):
+        cairnlog.backup(path, copy)
+        assert bodies(copy) == [b"kept", b"new"]
+        (dropped,) = (copy / "backup-dropped").iterdir()
+        assert b"<cut>" in dropped.read_bytes()

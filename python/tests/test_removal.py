@@ -346,3 +346,28 @@ def test_a_store_that_was_killed_in_a_batch_opens_on_a_full_disk(tmp_path: Path)
 def test_a_refused_opening_keeps_the_ballast(tmp_path: Path) -> None:
     before, after = on_a_small_disk(tmp_path, FLOOD + REFUSED_WITH_BALLAST)
     assert before == after != "0"
+
+
+HELD_BY_A_RUNNING_JOB = """
+import shutil
+store = cairnlog.Store.open("store", segment_size_bytes="4M")
+worker = store.consumer("g", "t")
+for _ in range(45):
+    store.append("t", "x" * 100_000)
+(job,) = worker.poll(1, 120)
+body = job.message.body
+store.remove_before(store.max_offset)
+flood()
+with contextlib.suppress(cairnlog.Error):
+    while True:
+        store.append("t", bytes(100_000))
+try:
+    job.acknowledge(result=bytes(3_000_000))
+except cairnlog.Error:
+    print(shutil.disk_usage(".").free > 2_500_000, bytes(body) == b"x" * 100_000)
+"""
+
+
+@pytest.mark.needs_linux("a mount in a namespace")
+def test_a_job_that_waits_for_space_frees_that_of_its_deleted_file(tmp_path: Path) -> None:
+    assert on_a_small_disk(tmp_path, FLOOD + HELD_BY_A_RUNNING_JOB) == ["True", "True"]

@@ -65,7 +65,7 @@ def test_an_open_store_leaves_an_index_file_that_outgrows_the_limit(open_store, 
     assert store.query_key("t", key_of(3999)) and store.query_key("t", key_of(4000))
     if is_opened_again:
         store.close()
-        assert open_store(**SMALL).query_key("t", key_of(3999))
+        assert open_store(max_total_bytes=LIMIT, **SMALL).query_key("t", key_of(3999))
     else:
         append(store, range(4001, 8000))
         store.remove_expired()

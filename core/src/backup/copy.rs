@@ -216,6 +216,16 @@ pub(super) fn timer(store: &Path, copy: &Path) -> Result<u64> {
     Ok(bytes)
 }
 
+/// Copies a file durably to a path in a directory that may be new.
+pub(super) fn set_aside(source: &Path, directory: &Path, path: &Path) -> Result<()> {
+    let created = OsDisk.create_inside(directory).and_then(|()| OsDisk.sync_parent(directory));
+    created.or_fail("cannot create", directory)?;
+    remove_file(path)?;
+    Copier { disk: &OsDisk, syncs_all: false, synced: 0, shares_blocks: true }
+        .file(source, path)?;
+    OsDisk.sync_directory(directory).or_fail("cannot sync", directory)
+}
+
 /// Does the work of [`directories`]. `disk` has the copy.
 pub(crate) fn copy_directories(
     disk: &dyn Disk,

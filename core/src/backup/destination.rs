@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `backup-of` | the path of the store |
 //! | `backup-damage` | the physical offset of the first log file that was copied with damage |
+//! | `backup-dropped/` | log files with messages that a repair has cut from the store |
 //! | `backup-unfinished/` | a new copy, until it is complete |
 //! | everything else | a store |
 
@@ -35,6 +36,7 @@ use crate::types::names::{
 use crate::types::status::Status;
 
 const DAMAGE_FILE: &str = "backup-damage";
+const DROPPED_DIRECTORY: &str = "backup-dropped";
 const TIMER: [&str; 3] = [TIMER_WHEEL_FILE, TIMER_LOG_DIRECTORY, JOB_TABLE_DIRECTORY];
 /// Names that may be in a directory that counts as empty. A volume or an earlier call may have
 /// created them.
@@ -161,6 +163,31 @@ impl Destination {
         damaged
             .iter()
             .try_for_each(|it| copy::restore_intact(&older, it.clone(), &target.directory))
+    }
+
+    /// Keeps those log files of the older copy that have an intact record which the new one lacks.
+    /// Both are the same before the physical offset `from`.
+    pub(super) fn set_aside_dropped(&self, target: &Target, from: u64) -> Result<()> {
+        let older = if target.is_older_copy { None } else { log_of(&self.path)? };
+        let Some((older, new)) = older.zip(log_of(&target.directory)?) else { return Ok(()) };
+        let end = self.durable_offset()?;
+        let mut walk = Walk::new(&older, from, CrcCheck::Verify);
+        while let Some(message) = walk.next_good_before(end)? {
+            let there = new.pin(message.physical_offset().get());
+            if there.is_some_and(|pin| pin.bytes().starts_with(message.bytes())) {
+                continue;
+            }
+            let file = message.file();
+            let directory = self.path.join(DROPPED_DIRECTORY);
+            let path =
+                directory.join(format!("{:020}.{}", file.start(), message.store_timestamp_ms()));
+            copy::set_aside(file.path(), &directory, &path)?;
+            let what =
+                "the store no longer has some messages of the backup, so it keeps their file";
+            tracing::warn!(path = %path.display(), "{what}");
+            walk = Walk::new(&older, file.end(), CrcCheck::Verify);
+        }
+        Ok(())
     }
 
     /// Decides where the log is copied to. Refuses a directory with the copy of another log.

@@ -246,8 +246,10 @@ impl Backup<'_> {
             // In the meantime, retention removed log files that the copy still needed.
             target = self.destination.target(&log)?;
         }
-        self.destination.check_ends_by(end)?;
         let from = target.from.unwrap_or(log.min_offset());
+        if target.is_older_copy || end < from {
+            self.destination.check_ends_by(end)?;
+        }
         let has_queues = options.consume_queue_enable && has_queues(&OsDisk, store);
         let checkpoint = if target.is_older_copy {
             let own = checkpoint::read(&OsDisk, &target.directory)?.unwrap_or_default();
@@ -298,6 +300,7 @@ impl Backup<'_> {
         if damage.first.is_some() {
             self.destination.note_damaged_from(damage.first_file)?;
         }
+        self.destination.set_aside_dropped(&target, from)?;
         self.destination.install(&target)?;
         if damage.first.is_none() {
             self.destination.note_damaged_from(None)?;

@@ -26,8 +26,8 @@ impl Engine {
         Ok(())
     }
 
-    /// Fails if `group` has replaced `other` before, unless that has returned in a rollback. Returns
-    /// this return then. The caller keeps retention from moving jobs.
+    /// Fails if `group` has replaced `other` in a topic before, unless that has returned in a
+    /// rollback. Returns this return then. The caller keeps retention from moving jobs.
     pub(super) fn check_rollback(
         &self,
         group: &str,
@@ -35,19 +35,40 @@ impl Engine {
         topic: &str,
     ) -> Result<Option<Return>> {
         let offsets = &self.all_groups()?.offsets;
-        let departure = offsets.departure(other, topic).filter(|it| it.was_replaced_by(group));
-        let Some(departure) = departure else { return Ok(None) };
-        let returned = departure.returned.unwrap_or_else(|| Return {
-            log_end: offsets.start(other, topic).unwrap_or_default().log_end,
-            ..Return::default()
-        });
-        if !returned.is_merging && self.may_have_finished_since(group, other, topic, &returned)? {
-            let what = "this group has replaced the other one before, and may have worked beside \
-                        it since its return";
-            return Err(Error::new(Status::Unsupported, what)
-                .advise("remove the option, or delete the other group if no worker runs it"));
+        let Some(in_topic) = self.return_after(group, other, topic)? else { return Ok(None) };
+        // Groups that work side by side also do so in a topic that has had no job since.
+        let mut topics = OrderedSet::from_iter(offsets.begun(group));
+        topics.insert(topic.to_owned());
+        for common in &topics {
+            if offsets.consumes(other, common)
+                && let Some(returned) = self.return_after(group, other, common)?
+                && !returned.is_merging
+                && self.may_have_finished_since(group, other, common, &returned)?
+            {
+                let what = "this group has replaced the other one before, and may have worked \
+                            beside it since its return";
+                return Err(Error::new(Status::Unsupported, what)
+                    .advise("remove the option, or delete the other group if no worker runs it"));
+            }
         }
-        Ok(Some(returned))
+        Ok(Some(in_topic))
+    }
+
+    /// When `other` has returned to a topic. `None` unless `group` has replaced it there.
+    fn return_after(&self, group: &str, other: &str, topic: &str) -> Result<Option<Return>> {
+        let groups = self.all_groups()?;
+        // Earlier versions note only the end of the log. The queues had at least their present
+        // beginnings then, unless retention has passed it.
+        let from_start = || {
+            let log_end = groups.offsets.start(other, topic).unwrap_or_default().log_end;
+            let is_in_log = log_end >= self.writer.log.queue().min_offset();
+            let ranges = groups.ranges_of(&self.writer, topic).into_iter().filter(|_| is_in_log);
+            let queue_ends = ranges.map(|(id, range)| (id, range.start.get())).collect();
+            Return { log_end, queue_ends, is_merging: false }
+        };
+        let departure = groups.offsets.departure(other, topic);
+        let replaced = departure.filter(|it| it.was_replaced_by(group));
+        Ok(replaced.map(|it| it.returned.unwrap_or_else(from_start)))
     }
 
     /// Saves the decision, because the merge itself finishes jobs, and a crash may interrupt it.
@@ -90,12 +111,11 @@ impl Engine {
                 if came_at(&job) >= returned.log_end
                     && itself.wants(&job)
                     && !unfinished.contains(&id_of(&job))
-                    && !self.writer.jobs()?.with(|table| table.is_revoked(&job.record()))?
                 {
                     return Ok(true);
                 }
             }
         }
-        Ok(!deleted_part.is_empty() && deleted > moved)
+        Ok(deleted > moved)
     }
 }

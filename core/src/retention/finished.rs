@@ -108,7 +108,10 @@ impl MoveEstimate {
             };
             let took_ms = parts.writer.clock.monotonic_ms().saturating_sub(now_ms);
             let longest_ms = live.total().bytes() / file.size_bytes() * PAUSE_PER_LIVE_FILE_MS;
-            self.next_ms = now_ms + longest_ms.min(took_ms * PAUSE_PER_LOOK)..now_ms + longest_ms;
+            let shortest_ms = longest_ms.min(took_ms * PAUSE_PER_LOOK);
+            // Workers that wait for space get it soon after results have expired.
+            let longest_ms = if room_bytes.is_some() { shortest_ms } else { longest_ms };
+            self.next_ms = now_ms + shortest_ms..now_ms + longest_ms;
             self.seen = state;
             return Ok(verdict);
         }

@@ -42,7 +42,7 @@ impl NeedEstimate {
         {
             let queues = queued.claims_before(live.end())?;
             claims(&queues).try_for_each(|claim| add_live(queued, claim, &mut live))?;
-            *self = Self { seen, need: live.need() };
+            *self = Self { seen, need: live.need(room_bytes) };
         }
         Ok(self.need)
     }

@@ -207,6 +207,21 @@ impl Region {
         self.guard.is_some() && map_zeros(self.base.addr().get(), self.length, self.access)
     }
 
+    /// Puts a private copy of the first `length` bytes in the place of a mapped file.
+    ///
+    /// # Safety
+    ///
+    /// - No byte of the region changes any more, and those after `length` have no meaning.
+    pub(crate) unsafe fn copy_to_memory(&self, length: usize) -> io::Result<()> {
+        let Owner::Mapping(mapping) = &self.owner else { return Ok(()) };
+        // SAFETY: the caller guarantees that the bytes do not change.
+        let bytes = unsafe { self.slice(0..length.min(self.length)) };
+        let mut copy = MmapOptions::new().len(self.length).map_anon()?;
+        copy[..bytes.len()].copy_from_slice(bytes);
+        // SAFETY: the copy has all bytes with a meaning.
+        unsafe { Os::replace_mapping(mapping, copy) }
+    }
+
     /// Locks the region in memory.
     pub(crate) fn lock(&self) -> io::Result<()> {
         match &self.owner {

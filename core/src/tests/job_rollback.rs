@@ -491,3 +491,29 @@ fn a_leftover_option_keeps_a_group_that_has_worked_beside_its_successor() {
         assert_eq!(sorted(run(store, "old", defaults())), waiting, "{bits}");
     }
 }
+
+#[test]
+fn groups_that_work_side_by_side_stay_in_a_quiet_topic_and_after_a_purge() {
+    let of_both = |mut options: ConsumerOptions| {
+        options.subscriptions.insert("quiet".to_owned(), crate::Filter::all());
+        options
+    };
+    for purges in [false, true] {
+        let scene = scene();
+        let store = scene.open().unwrap();
+        for (group, options) in
+            [("old", defaults()), ("new", replacing("old")), ("old", defaults())]
+        {
+            drop(store.consumer(group, of_both(options)).unwrap());
+        }
+        let both = append(&store, "t", 1, 10);
+        assert_eq!(run(&store, "new", of_both(defaults())), both);
+        assert_eq!(run(&store, "old", of_both(defaults())), both);
+        if purges {
+            store.purge_topic("t").unwrap();
+        }
+        let waiting = append(&store, "quiet", 1, 10);
+        assert_eq!(run(&store, "new", of_both(replacing("old"))), waiting);
+        assert_eq!(run(&store, "old", of_both(defaults())), waiting, "{purges}");
+    }
+}

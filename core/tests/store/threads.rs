@@ -72,11 +72,11 @@ fn no_tail_poller_is_left_behind() {
     let reader = Store::open_reader(directory.path(), &options).unwrap();
     let wait = |queue_id| reader.wait_message_async("t", queue_id, QueueOffset::new(0)).unwrap();
     let waits: Vec<_> = (0..100).map(wait).collect();
-    assert_eq!(threads_when(|count| count > 0), ["cairn-tail-poll"]);
+    assert_eq!(threads_when(|count| count > 1), ["cairn-watch", "cairn-tail-poll"]);
     drop(waits);
-    assert_eq!(threads_when(|count| count == 0), Vec::<String>::new());
+    assert_eq!(threads_when(|count| count == 1), ["cairn-watch"]);
     let waits: Vec<_> = (0..100).map(wait).collect();
-    assert_eq!(threads_when(|count| count > 0), ["cairn-tail-poll"]);
+    assert_eq!(threads_when(|count| count > 1), ["cairn-watch", "cairn-tail-poll"]);
     reader.close();
     drop((waits, reader));
     let maps = std::fs::read_to_string("/proc/self/maps").unwrap();

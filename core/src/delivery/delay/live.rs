@@ -134,17 +134,24 @@ impl LiveBytes {
         possible.find(frees).map(|(_, gone)| self.start + (gone + 1) * self.file_bytes)
     }
 
-    /// The least room for [`Self::frees_room_before`], once all results and keys have expired. The
-    /// last file must be the newest of the log, which is never removed.
-    pub(crate) fn need(&self) -> Need {
-        let mut bytes = 0;
+    /// The room for the copies, once all results and keys have expired. If `room_bytes` allows it,
+    /// this is for as many files as free space, and otherwise for the fewest. The last file must be
+    /// the newest of the log, which is never removed.
+    pub(crate) fn need(&self, room_bytes: u64) -> Need {
+        let mut need = Need::default();
+        let mut freeing = None;
         for (sum, gone) in self.sums().zip(0..) {
             let copied = sum.copied_bytes() - sum.keys;
-            bytes = copied.saturating_sub(gone * self.file_bytes).max(bytes);
-            if gone + 1 < self.files.len() as u64 && self.frees_room(copied, gone + 1) {
-                return Need { bytes, spans_files: gone > 0, frees_space: true };
+            let bytes = copied.saturating_sub(gone * self.file_bytes);
+            need.bytes = need.bytes.max(bytes);
+            need.spans_files |= gone > 0 && bytes > 0;
+            if gone + 1 < self.files.len() as u64
+                && self.frees_room(copied, gone + 1)
+                && (freeing.is_none() || need.bytes <= room_bytes)
+            {
+                freeing = Some(Need { frees_space: true, ..need });
             }
         }
-        Need { bytes, spans_files: self.files.len() > 1, frees_space: false }
+        freeing.unwrap_or(need)
     }
 }

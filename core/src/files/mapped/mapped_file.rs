@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use super::detach::Detachment;
 use super::region_writer::{FETCH_MOST_BYTES, published};
 use super::staging::StagingBuffer;
 use super::transient_pool::PoolBuffer;
@@ -61,6 +62,7 @@ pub(crate) struct MappedFile {
     /// The physical offset at which the zeros end that no sync of a range has covered. 0 if none.
     unsynced_zeros_end: AtomicU64,
     modified: Mutex<Modified>,
+    detachment: Detachment,
 }
 
 impl MappedFile {
@@ -127,6 +129,7 @@ impl MappedFile {
             reserved: AtomicU64::new(0),
             unsynced_zeros_end: AtomicU64::new(0),
             modified: Mutex::default(),
+            detachment: Detachment::new(),
         }
     }
 
@@ -211,6 +214,12 @@ impl MappedFile {
             }
             Err(error) => Err(error),
         }
+    }
+
+    /// If the file was removed, [frees its disk space](super::detach). A record begins at
+    /// `position`.
+    pub(crate) fn detach_if_removed(&self, position: u64) {
+        self.detachment.run(&*self.disk, self, position);
     }
 
     /// Closes the descriptor. [`MappedFile::handle`] opens it again if necessary.

@@ -16,6 +16,7 @@ pub const MIN_SEGMENT_SIZE_BYTES: u64 = 64 * 1024;
 /// The largest size of a commit log file, in bytes. RocketMQ's default.
 pub const MAX_SEGMENT_SIZE_BYTES: u64 = 1 << 30;
 
+mod detach;
 mod mapped_file;
 mod queue;
 mod region_writer;

@@ -5,7 +5,6 @@
 //! retention has removed the large one. A broker needs one size, so an opening builds the whole
 //! index again instead.
 
-use super::file::IndexFile;
 use super::{Index, IndexSettings, Writer};
 
 #[derive(Debug, Clone, Copy)]
@@ -17,7 +16,8 @@ pub(super) struct SizeLimit {
 impl Index {
     /// New files get the `fitting` size once the index takes more than `max_bytes`. 0 is no limit.
     pub(crate) fn with_size_limit(self, max_bytes: u64, fitting: IndexSettings) -> Self {
-        let is_too_large = self.settings.file_bytes() > fitting.file_bytes();
+        let largest = self.files.read().iter().map(|file| file.geometry().file_bytes()).max();
+        let is_too_large = largest > Some(fitting.file_bytes());
         let size_limit =
             (max_bytes > 0 && is_too_large).then_some(SizeLimit { max_bytes, fitting });
         Self { size_limit, ..self }
@@ -37,11 +37,6 @@ impl Index {
     pub(crate) fn needs_smaller_files(&self) -> bool {
         let mut writer = self.writer.lock();
         self.check_size(&mut writer);
-        let was_left = |file: &IndexFile| {
-            !file.is_damaged()
-                && file.room() > 0
-                && file.geometry().file_bytes() > self.settings.file_bytes()
-        };
-        writer.smaller.is_some() || self.files.read().iter().any(|file| was_left(file))
+        writer.smaller.is_some()
     }
 }

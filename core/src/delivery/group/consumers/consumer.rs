@@ -163,7 +163,7 @@ impl Consumer {
     /// Those of [`Store::append`](crate::Store::append): the message cannot be appended to the
     /// retry or dead-letter topic. It stays unacknowledged.
     pub fn retry_later(&self, delivery: &Delivery) -> Result<bool> {
-        self.member.retry_later(delivery).map(|was_held| delivery.note_end(was_held))
+        delivery.note_answer(self.member.retry_later(delivery))
     }
 
     /// Like [`Consumer::retry_later`], for the messages of one call of a listener. If a message

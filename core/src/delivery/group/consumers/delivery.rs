@@ -182,7 +182,17 @@ impl Delivery {
 
     fn end(&self, call: impl FnOnce(&dyn DeliveryOwner) -> Result<bool>) -> Result<bool> {
         let consumer = self.route.receiver.consumer.upgrade();
-        consumer.map_or(Ok(false), |consumer| call(&*consumer)).map(|it| self.note_end(it))
+        self.note_answer(consumer.map_or(Ok(false), |consumer| call(&*consumer)))
+    }
+
+    /// Takes the outcome of an answer that needs disk space.
+    pub(super) fn note_answer(&self, answered: Result<bool>) -> Result<bool> {
+        let is_for_space =
+            |it: &Error| [Status::DiskFull, Status::DispatchBlocked].contains(&it.status());
+        if answered.as_ref().is_err_and(is_for_space) {
+            self.message.file().detach_if_removed(self.message.physical_offset().get());
+        }
+        answered.map(|was_held| self.note_end(was_held))
     }
 
     /// Extends the visibility timeout of the message to this time from now. This replaces the time

@@ -175,6 +175,20 @@ impl Kernel for Linux {
         Ok(mapping)
     }
 
+    unsafe fn replace_mapping(mapping: &MmapRaw, mut copy: MmapMut) -> io::Result<()> {
+        let from = copy.as_mut_ptr().cast();
+        let to = mapping.as_mut_ptr().cast::<libc::c_void>();
+        // Through the C library, `rustix::mm::mremap_fixed` passes a wrong flag.
+        let flags = libc::MREMAP_MAYMOVE | libc::MREMAP_FIXED;
+        // SAFETY: both are whole mappings, and the caller guarantees that no reader sees a change.
+        if unsafe { libc::mremap(from, copy.len(), mapping.len(), flags, to) } == libc::MAP_FAILED {
+            return Err(io::Error::last_os_error());
+        }
+        // Its pages now belong to `mapping`.
+        std::mem::forget(copy);
+        Ok(())
+    }
+
     fn lock_on_fault(mapping: &MmapRaw) -> io::Result<()> {
         let address = mapping.as_mut_ptr().cast();
         let on_fault = rustix::mm::MlockFlags::ONFAULT;

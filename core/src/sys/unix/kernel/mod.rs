@@ -23,7 +23,7 @@ use std::time::Duration;
 pub(in crate::sys) use linux::{Linux as Os, Waiters};
 #[cfg(any(target_os = "macos", cairnlog_portable))]
 pub(in crate::sys) use macos::{MacOs as Os, Waiters};
-use memmap2::MmapRaw;
+use memmap2::{MmapMut, MmapRaw};
 use rustix::fs::OFlags;
 use rustix::net::{RecvFlags, SendFlags};
 
@@ -97,6 +97,15 @@ pub(in crate::sys) trait Kernel {
         map: &dyn Fn(usize) -> io::Result<MmapRaw>,
     ) -> io::Result<MmapRaw> {
         map(length)
+    }
+    /// Puts private memory in the place of a mapping of the same length, in one step.
+    ///
+    /// # Safety
+    ///
+    /// - Both have the same bytes wherever the mapping is read, and nothing writes to it any more.
+    #[allow(unsafe_code, reason = "other threads may be reading the mapping")]
+    unsafe fn replace_mapping(_mapping: &MmapRaw, _copy: MmapMut) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
     }
     /// Locks each page of a mapping when it is first touched.
     fn lock_on_fault(_mapping: &MmapRaw) -> io::Result<()> {

@@ -1,0 +1,51 @@
+//! Frees the disk space of a removed log file although this process holds messages of it.
+//!
+//! A job that waits for room to store its answer holds its file, and the room may have to come from
+//! just that file. So the process takes a copy in memory, at the same address.
+#![allow(unsafe_code, reason = "replaces a mapping that other threads may be reading")]
+
+use std::sync::Once;
+
+use super::MappedFile;
+use crate::files::codec::record::{BLANK_BYTES, CrcCheck, Parsed, parse};
+use crate::sys::disk::Disk;
+
+/// A larger file is not worth its memory.
+const MAX_DETACHED_BYTES: u64 = 64 << 20;
+
+#[derive(Debug)]
+pub(super) struct Detachment(Once);
+
+impl Detachment {
+    pub(super) const fn new() -> Self {
+        Self(Once::new())
+    }
+
+    /// A record of the file begins at `position`.
+    pub(super) fn run(&self, disk: &dyn Disk, file: &MappedFile, position: u64) {
+        if file.size_bytes() > MAX_DETACHED_BYTES || !matches!(disk.find(file.path()), Ok(None)) {
+            return;
+        }
+        let mut outcome = Ok(());
+        self.0.call_once(|| {
+            if let Some(blank) = find_blank(file, position) {
+                let length = file.index(blank) + BLANK_BYTES as usize;
+                // SAFETY: a file that has its blank never changes, and has no record after it.
+                outcome = unsafe { file.region().copy_to_memory(length) };
+            }
+        });
+        if let Err(error) = outcome {
+            tracing::debug!(%error, "a removed log file keeps its space while a job holds it");
+        }
+    }
+}
+
+/// Follows the records from `position` on. `None` if the file has no blank, or is damaged.
+fn find_blank(file: &MappedFile, mut position: u64) -> Option<u64> {
+    loop {
+        match parse(file.stored_at(position)?, position, CrcCheck::Skip).ok()? {
+            Parsed::Record(layout) => position += u64::from(layout.size),
+            Parsed::Blank(_) => return Some(position),
+        }
+    }
+}
