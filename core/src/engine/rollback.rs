@@ -99,6 +99,9 @@ impl Engine {
             moved += u64::from(deleted_part.contains(&came_at(job)));
             Ok(())
         })?;
+        // So is a cancelled job. But a purge also revokes the finished ones.
+        let jobs = self.writer.jobs()?;
+        let was_purged = jobs.last_purge(topic)? > Some(returned.log_end);
         let mut deleted = 0;
         for (queue_id, range) in groups.ranges_of(&self.writer, topic) {
             let first = returned.queue_ends.get(&queue_id).copied().unwrap_or(0);
@@ -111,6 +114,7 @@ impl Engine {
                 if came_at(&job) >= returned.log_end
                     && itself.wants(&job)
                     && !unfinished.contains(&id_of(&job))
+                    && (was_purged || !jobs.is_revoked(&job.record())?)
                 {
                     return Ok(true);
                 }

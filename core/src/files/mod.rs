@@ -1,4 +1,4 @@
-//! The bytes of records, mapped files, disk space, the lock, the clock and the state files of a store.
+//! The bytes of records, mapped files, disk space, the lock, the clock and the state files.
 
 pub(crate) mod allocate;
 pub(crate) mod clock;

@@ -301,7 +301,7 @@ impl Cleaner {
     pub(crate) fn begin(&self) {
         self.measure();
         if let Err(error) = self.update_need() {
-            tracing::debug!(%error, "the room that retention needs is unknown until its first pass");
+            tracing::debug!(%error, "the room that retention needs is not known yet");
         }
     }
 

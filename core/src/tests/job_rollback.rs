@@ -517,3 +517,16 @@ fn groups_that_work_side_by_side_stay_in_a_quiet_topic_and_after_a_purge() {
         assert_eq!(run(&store, "old", of_both(defaults())), waiting, "{purges}");
     }
 }
+
+#[test]
+fn a_job_that_is_cancelled_during_a_rollback_does_not_prevent_its_end() {
+    let scene = scene();
+    let store = scene.open().unwrap();
+    for (group, options) in [("old", defaults()), ("new", replacing("old")), ("old", defaults())] {
+        drop(store.consumer(group, options).unwrap());
+    }
+    let ids = append(&store, "t", 2, 10);
+    assert!(store.cancel_job(&ids[0]).unwrap());
+    assert_eq!(run(&store, "old", defaults()), ids[1..]);
+    assert_eq!(run(&store, "new", replacing("old")), [""; 0]);
+}

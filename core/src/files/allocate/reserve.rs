@@ -7,6 +7,7 @@ use std::sync::atomic::Ordering;
 
 use super::{AllocateMappedFileService, Allocator};
 use crate::files::mapped::MappedFile;
+use crate::files::mapped::write_policy::LARGE_FOLIO_BYTES;
 use crate::files::space::LEAST_KEPT_BYTES;
 use crate::runtime::error::{OrFail, Result};
 use crate::sys::MAX_RESERVED_AT_ONCE;
@@ -20,8 +21,6 @@ const RESERVED_BEFORE_A_FILE: u64 = 4;
 const MAX_RESERVED_TIMES: u64 = 4;
 /// A file system in memory locks the file while it takes the pages. It gets steps of this size.
 const MEMORY_STEP_BYTES: u64 = 1 << 20;
-/// A store through the mapping needs space for its whole folio, which has at most this size.
-const LARGE_FOLIO_BYTES: u64 = 2 << 20;
 
 /// Gets the end of the log, with the records that are not published yet.
 type AtLogEnd<'a> = &'a mut dyn FnMut(u64);
@@ -36,6 +35,13 @@ impl fmt::Debug for WithoutAppends {
 }
 
 impl AllocateMappedFileService {
+    /// Like [`Self::wait_reserved`], up to the end of a folio.
+    #[cold]
+    pub(crate) fn wait_for_folios(&self, file: &MappedFile, end: u64) -> Result<()> {
+        let end = file.start() + (end - file.start()).next_multiple_of(LARGE_FOLIO_BYTES);
+        self.wait_reserved(file, end.min(file.end()))
+    }
+
     /// Lets the service give space back. `try_locked` calls its argument under the append lock. It
     /// must not wait for that lock, because an append that holds it may wait for the service.
     pub(crate) fn set_append_lock(
@@ -70,6 +76,7 @@ impl Allocator {
             let least = wanted_end.max(position + step / 2);
             file.reserved_end() < file.end() && (next_is_due || file.reserved_end() < least)
         };
+        self.limit_mapping(file);
         if is_short(step) {
             step = step.min(space.max_reserve(file));
         }
@@ -87,12 +94,22 @@ impl Allocator {
             if wanted.is_some_and(|wanted| wanted > file.reserved_end()) {
                 ahead?;
             }
+            self.limit_mapping(file);
         }
         self.changed.notify_all();
         if file.reserved_end() < file.end() {
             self.wake_past(position, file.reserved_end().saturating_sub(step / 2));
         }
         Ok(())
+    }
+
+    /// On a nearly full disk, lets appends map only the folios that the current file has reserved.
+    fn limit_mapping(&self, file: &MappedFile) {
+        let policy = self.queue.write_policy();
+        let is_needed = policy.is_enabled() && self.settings.space.is_nearly_full(file);
+        let end = file.reserved_end();
+        let in_last = if end < file.end() { (end - file.start()) % LARGE_FOLIO_BYTES } else { 0 };
+        policy.limit_mapping(is_needed.then_some(end - in_last));
     }
 
     fn reserve_beside_appends(&self, file: &MappedFile, end: u64) -> Result<()> {
@@ -171,6 +188,11 @@ impl Allocator {
             if let Err(error) = released {
                 tracing::debug!(%error, "reserved space stays");
             }
+        }
+        if let [_, Some(current)] = &files
+            && current.reserved_end() < current.end()
+        {
+            self.limit_mapping(current);
         }
     }
 

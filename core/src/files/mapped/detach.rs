@@ -4,34 +4,25 @@
 //! just that file. So the process takes a copy in memory, at the same address.
 #![allow(unsafe_code, reason = "replaces a mapping that other threads may be reading")]
 
-use std::sync::Once;
-
 use super::MappedFile;
 use crate::files::codec::record::{BLANK_BYTES, CrcCheck, Parsed, parse};
-use crate::sys::disk::Disk;
 
 /// A larger file is not worth its memory.
 const MAX_DETACHED_BYTES: u64 = 64 << 20;
 
-#[derive(Debug)]
-pub(super) struct Detachment(Once);
-
-impl Detachment {
-    pub(super) const fn new() -> Self {
-        Self(Once::new())
-    }
-
+impl MappedFile {
     /// A record of the file begins at `position`.
-    pub(super) fn run(&self, disk: &dyn Disk, file: &MappedFile, position: u64) {
-        if file.size_bytes() > MAX_DETACHED_BYTES || !matches!(disk.find(file.path()), Ok(None)) {
+    pub(crate) fn detach_if_removed(&self, position: u64) {
+        let is_removed = matches!(self.disk.find(self.path()), Ok(None));
+        if !is_removed || self.size_bytes() > MAX_DETACHED_BYTES {
             return;
         }
         let mut outcome = Ok(());
-        self.0.call_once(|| {
-            if let Some(blank) = find_blank(file, position) {
-                let length = file.index(blank) + BLANK_BYTES as usize;
+        self.detachment.call_once(|| {
+            if let Some(blank) = find_blank(self, position) {
+                let length = self.index(blank) + BLANK_BYTES as usize;
                 // SAFETY: a file that has its blank never changes, and has no record after it.
-                outcome = unsafe { file.region().copy_to_memory(length) };
+                outcome = unsafe { self.region().copy_to_memory(length) };
             }
         });
         if let Err(error) = outcome {

@@ -3,10 +3,9 @@
 use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use std::time::{Duration, Instant};
 
-use super::detach::Detachment;
 use super::region_writer::{FETCH_MOST_BYTES, published};
 use super::staging::StagingBuffer;
 use super::transient_pool::PoolBuffer;
@@ -42,7 +41,7 @@ struct Modified {
 #[derive(Debug)]
 #[repr(align(128))]
 pub(crate) struct MappedFile {
-    disk: Arc<dyn Disk>,
+    pub(super) disk: Arc<dyn Disk>,
     path: PathBuf,
     /// No other mapping of this process has had it.
     number: u64,
@@ -62,7 +61,7 @@ pub(crate) struct MappedFile {
     /// The physical offset at which the zeros end that no sync of a range has covered. 0 if none.
     unsynced_zeros_end: AtomicU64,
     modified: Mutex<Modified>,
-    detachment: Detachment,
+    pub(super) detachment: Once,
 }
 
 impl MappedFile {
@@ -129,7 +128,7 @@ impl MappedFile {
             reserved: AtomicU64::new(0),
             unsynced_zeros_end: AtomicU64::new(0),
             modified: Mutex::default(),
-            detachment: Detachment::new(),
+            detachment: Once::new(),
         }
     }
 
@@ -214,12 +213,6 @@ impl MappedFile {
             }
             Err(error) => Err(error),
         }
-    }
-
-    /// If the file was removed, [frees its disk space](super::detach). A record begins at
-    /// `position`.
-    pub(crate) fn detach_if_removed(&self, position: u64) {
-        self.detachment.run(&*self.disk, self, position);
     }
 
     /// Closes the descriptor. [`MappedFile::handle`] opens it again if necessary.

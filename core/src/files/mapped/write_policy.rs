@@ -14,6 +14,10 @@
 //! The folio at the end of the log cannot be replaced, because other processes may have mapped it.
 //! So several small records are written through, too, until the log reaches the small folios.
 //!
+//! A store through the mapping also needs disk space for its whole folio, and is a memory fault
+//! without it. So on a nearly full disk, records in a folio that is reserved only in part are
+//! written through.
+//!
 //! Each way commits the record before its append returns. So the choice affects only the cost, and
 //! threads need no order among the numbers here.
 
@@ -26,6 +30,8 @@ use std::time::{Duration, Instant};
 use crate::sys::region::Region;
 use crate::sys::sync::Mutex;
 
+/// The size of the largest folio.
+pub(crate) const LARGE_FOLIO_BYTES: u64 = 2 << 20;
 /// With so much in one sync, large folios cost less than the other ways.
 pub(crate) const BULK_BYTES: u64 = 1 << 20;
 /// After so many smaller syncs in a row, more of them are likely.
@@ -89,6 +95,8 @@ pub(crate) struct WritePolicy {
     allows_writes_until: AtomicU64,
     /// Until there are so many appends, they are written through even to small folios.
     prefers_writes_until: AtomicU64,
+    /// Records that end at or after this physical offset must avoid the mapping. 0 if none must.
+    unbacked_from: AtomicU64,
     small_folios_start: AtomicU64,
     small_folios_end: AtomicU64,
     /// The physical offset at which an append wakes the service that meets the [`Demand`].
@@ -119,17 +127,38 @@ impl WritePolicy {
     /// mapping. The caller holds the append lock.
     #[inline(always)]
     pub(crate) fn buffer_for(&self, position: u64, size: u64) -> Option<&Region> {
-        if self.writes_end.load(Relaxed) == 0 {
+        if self.writes_end.load(Relaxed) | self.unbacked_from.load(Relaxed) == 0 {
             None
         } else {
             self.choose(position, size, Instant::now)
         }
     }
 
+    /// Keeps appends from the mapping after a physical offset. `None` allows all of it.
+    pub(crate) fn limit_mapping(&self, end: Option<u64>) {
+        self.unbacked_from.store(end.map_or(0, |end| end + 1), Relaxed);
+    }
+
+    fn avoids_mapping(&self, end: u64) -> bool {
+        (1..=end).contains(&self.unbacked_from.load(Relaxed))
+    }
+
+    /// Whether bytes must wait for the space of their last folio, because the buffer is too small.
+    #[inline(always)]
+    pub(crate) fn needs_whole_folios(&self, position: u64, size: u64) -> bool {
+        size > BULK_BYTES && self.avoids_mapping(position + size)
+    }
+
     #[inline(never)]
     fn choose(&self, position: u64, size: u64, now: impl Fn() -> Instant) -> Option<&Region> {
         let appends = self.appends.load(Relaxed);
         let end = position + size;
+        if self.avoids_mapping(end) {
+            return self.buffer.get().filter(|_| size <= BULK_BYTES);
+        }
+        if self.writes_end.load(Relaxed) == 0 {
+            return None;
+        }
         let is_allowed =
             appends < self.allows_writes_until.load(Relaxed) || self.renew_if_slow(appends, now());
         if !is_allowed || end > self.writes_end.load(Relaxed) {
@@ -344,6 +373,17 @@ mod tests {
         assert_eq!(log.repeat(100, 200), 0);
         log.now += SMALL_FOLIOS_LAST;
         assert_eq!(log.repeat(100, 200), 100);
+    }
+
+    #[test]
+    fn even_an_import_avoids_a_folio_that_the_disk_may_have_no_space_for() {
+        let mut log = Log::new();
+        log.append(10_000, 200);
+        log.policy.limit_mapping(Some(log.end + 1000));
+        assert_eq!(log.append(1000, 200), 995);
+        assert!(log.policy.needs_whole_folios(log.end, BULK_BYTES + 1));
+        log.policy.limit_mapping(None);
+        assert_eq!(log.append(1000, 200), 0);
     }
 
     #[test]

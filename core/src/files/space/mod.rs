@@ -4,7 +4,7 @@
 //! |---|---|---|
 //! | the *reserve* after the end of the log | free | [`reserves`] |
 //! | the *ballast* of a job queue | used, but retention has it | [`ballast`] |
-//! | the *room of retention* for its copies | free, but appends do not get it | [`retention_room`] |
+//! | the *room of retention* for its copies | free, but not for appends | [`retention_room`] |
 
 pub(crate) mod ballast;
 mod reserves;
@@ -30,6 +30,10 @@ use crate::types::status::Status;
 
 /// With this much free space, the disk of a job queue is not too full, however large it is.
 const AMPLE_BYTES: u64 = 1 << 30;
+/// The most of a log file that retention usually keeps room for. It is a log file of the preset.
+const MAX_COPY_BYTES: u64 = 16 << 20;
+/// That room is at most one of so many parts of a disk. That is half of what new jobs leave.
+const PARTS_OF_DISK: u64 = 20;
 
 /// How full a disk may be, in per cent.
 #[derive(Debug, Clone, Copy)]

@@ -14,14 +14,10 @@ use std::sync::atomic::Ordering;
 
 use super::ballast::{Ballast, STATE_BYTES};
 use super::reserves::LogSpace;
-use super::{AMPLE_BYTES, SpaceAccount};
+use super::{AMPLE_BYTES, MAX_COPY_BYTES, PARTS_OF_DISK, SpaceAccount};
 use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
 
-/// The most of a log file that the usual room counts. It is a log file of the preset.
-pub(super) const MAX_COPY_BYTES: u64 = 16 << 20;
-/// The usual room is at most one of so many parts of a disk. That is half of what new jobs leave.
-pub(super) const PARTS_OF_DISK: u64 = 20;
 /// A log with fewer files has little to free.
 const LEAST_FILES: u64 = 3;
 /// The ballast of such a log has half its size, and changes in these steps.

@@ -225,9 +225,11 @@ impl CommitLog {
         let mut locked =
             LockedLog { log: self, state: self.lock.try_lock()?, unpublished_ms: None };
         let size = body.max_record_bytes();
+        let policy = self.parts.queue.write_policy();
         if self.check_open().is_err()
             || !locked.has_room(size)
-            || self.parts.queue.write_policy().buffer_for(locked.state.position, size).is_some()
+            || policy.needs_whole_folios(locked.state.position, size)
+            || policy.buffer_for(locked.state.position, size).is_some()
         {
             return None;
         }
@@ -709,7 +711,11 @@ impl<'p> WriteTarget<'p> {
             return Ok(Self::Pool(file, buffer));
         }
         let Some(staging) = parts.queue.staging() else {
-            return Ok(match parts.queue.write_policy().buffer_for(position, size) {
+            let policy = parts.queue.write_policy();
+            if policy.needs_whole_folios(position, size) {
+                parts.allocate.wait_for_folios(file, position + size)?;
+            }
+            return Ok(match policy.buffer_for(position, size) {
                 // The mapping needs no descriptor, and notices by itself if a page is lost.
                 Some(buffer) if file.check_writable().is_ok() => {
                     Self::Through(file, buffer, position)
