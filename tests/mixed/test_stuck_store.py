@@ -38,6 +38,7 @@ cd disk
 PYTHONPATH="$2" "$0" -c "$1" 3
 PYTHONPATH="$3" "$0" -c "$1" 120
 "$4" handover store
+find . -name broker.conf -exec cat {} +
 """
 
 

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use crate::files::codec::record::BLANK_BYTES;
 use crate::files::space::Need;
 
 /// By about so much a copy is larger than the first record of its job.
@@ -17,6 +18,11 @@ pub(crate) struct Live {
     queued: u64,
     /// The number of delayed and queued messages.
     records: u64,
+    /// In one file, the size of the largest record, as far as it is known.
+    largest: u64,
+    /// In a sum, the ends of files that were too short for the next record. Copies leave such ends,
+    /// too, so moving them frees nothing.
+    padding: u64,
 }
 
 impl Live {
@@ -72,11 +78,15 @@ impl LiveBytes {
         self.add(offset, |live| {
             live.delayed += bytes;
             live.records += records;
+            live.largest = live.largest.max(bytes / records.max(1));
         });
     }
 
     pub(super) fn add_key(&mut self, offset: u64, bytes: u64) {
-        self.add(offset, |live| live.keys += bytes);
+        self.add(offset, |live| {
+            live.keys += bytes;
+            live.largest = live.largest.max(bytes);
+        });
     }
 
     pub(crate) fn add_transaction(&mut self, offset: u64, bytes: u32) {
@@ -87,12 +97,18 @@ impl LiveBytes {
         self.add(offset, |live| {
             live.queued += u64::from(bytes);
             live.records += 1;
+            live.largest = live.largest.max(bytes.into());
         });
     }
 
     /// The sums for the first file, the first two files, and so on.
     fn sums(&self) -> impl Iterator<Item = Live> {
-        self.files.iter().scan(Live::default(), |sum, file| {
+        let largest_of_next = self.files.iter().skip(1).map(|next| next.largest).chain([0]);
+        self.files.iter().zip(largest_of_next).scan(Live::default(), |sum, (file, next)| {
+            let rest = self.file_bytes.saturating_sub(file.bytes());
+            if rest < file.largest.max(next) + u64::from(BLANK_BYTES) {
+                sum.padding += rest;
+            }
             sum.delayed += file.delayed;
             sum.keys += file.keys;
             sum.transactions += file.transactions;
@@ -127,10 +143,11 @@ impl LiveBytes {
 
     /// Where the fewest such files end, if their copies can be made with so much room.
     pub(crate) fn frees_room_before(&self, room_bytes: u64) -> Option<u64> {
-        let copied = self.sums().map(Live::copied_bytes).zip(0..);
-        let mut possible =
-            copied.take_while(|(bytes, gone)| *bytes <= room_bytes + gone * self.file_bytes);
-        let frees = |(bytes, gone): &(u64, u64)| self.frees_room(*bytes, gone + 1);
+        let fits =
+            |(sum, gone): &(Live, u64)| sum.copied_bytes() <= room_bytes + gone * self.file_bytes;
+        let frees =
+            |(sum, gone): &(Live, u64)| self.frees_room(sum.copied_bytes() + sum.padding, gone + 1);
+        let mut possible = self.sums().zip(0..).take_while(fits);
         possible.find(frees).map(|(_, gone)| self.start + (gone + 1) * self.file_bytes)
     }
 
@@ -146,12 +163,30 @@ impl LiveBytes {
             need.bytes = need.bytes.max(bytes);
             need.spans_files |= gone > 0 && bytes > 0;
             if gone + 1 < self.files.len() as u64
-                && self.frees_room(copied, gone + 1)
+                && self.frees_room(copied + sum.padding, gone + 1)
                 && (freeing.is_none() || need.bytes <= room_bytes)
             {
                 freeing = Some(Need { frees_space: true, ..need });
             }
         }
         freeing.unwrap_or(need)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_unused_ends_of_full_files_are_no_space_to_free() {
+        let with_jobs = |counts: [u64; 4]| {
+            let mut live = LiveBytes::new(0, 100_000, counts.len());
+            for (file, count) in (0..).zip(counts) {
+                (0..count).for_each(|_| live.add_queued(file * 100_000, 30_000));
+            }
+            (live.frees_room_before(200_000), live.need(200_000).frees_space)
+        };
+        assert_eq!(with_jobs([3, 3, 3, 3]), (None, false));
+        assert_eq!(with_jobs([3, 2, 3, 3]), (Some(200_000), true));
     }
 }

@@ -585,6 +585,8 @@ impl Allocator {
             if let Err(error) = file.region().lock() {
                 tracing::warn!(%error, path = %file.path().display(), "cannot lock in memory");
             }
+        } else if settings.warm {
+            tracing::warn!(path = %file.path().display(), "the disk is too full to warm the file");
         } else if buffer.is_none() && self.demand() == Demand::LargeFolios {
             let first = (start + LEAST_POPULATED_BYTES).min(file.reserved_end());
             file.region().populate(0..file.index(first));
