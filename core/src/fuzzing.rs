@@ -4,16 +4,16 @@
 use std::net::SocketAddr;
 
 pub use crate::cluster::answered;
+use crate::commit_log::properties_of;
 use crate::files::codec::batch::BatchItems;
 use crate::files::codec::properties::{with_number, without_record_crc};
 use crate::files::codec::record::{
     CrcCheck, LogRecord, NewRecord, Parsed, RecordFields, Stamp, parse,
 };
 use crate::files::codec::{PropertyIter, RecordView};
-pub use crate::files::state::{StateKind, state_round_trip};
-use crate::log::commit_log::properties_of;
 pub use crate::replication::copied;
 use crate::runtime::error::Result;
+pub use crate::state::{StateKind, state_round_trip};
 use crate::types::message::Message;
 use crate::types::offset::host::EncodedHost;
 

@@ -75,8 +75,7 @@
 //!
 //! Later versions can add options, statuses and outcomes. So that your program still compiles:
 //!
-//! - Begin with `StoreOptions::default()` or [`ConsumerOptions::of_topic`], and set fields. A
-//!   struct literal does not compile.
+//! - Begin with `StoreOptions::default()` or [`ConsumerOptions::of_topic`], and set fields.
 //! - Begin with [`Message::new`] and `PushOptions::default()`.
 //! - Give each `match` on a [`Status`] or a [`ReadOutcome`] an arm for `_`.
 #![deny(unsafe_code)]
@@ -93,35 +92,42 @@ mod backend;
 mod backup;
 #[cfg_attr(not(feature = "cluster"), path = "cluster/absent.rs")]
 mod cluster;
-mod collections;
 mod delivery;
 mod engine;
-mod files;
 #[cfg(feature = "fuzzing")]
 #[doc(hidden)]
 pub mod fuzzing;
 mod indexes;
-mod log;
+mod job_types;
+mod jobs;
+mod log_reader;
 mod opening;
-mod options;
 mod outbox;
 mod protocol;
 mod readable;
 mod replication;
 mod retention;
-mod runtime;
 mod shared;
+mod state;
 mod store;
-mod sys;
 #[cfg(test)]
 mod tests;
-mod types;
+mod writer;
 
+// The layers of the log, which the modules above name like their own.
+use cairnlog_log::{
+    append, checkpoint, collections, commit_log, files, filter, flush, options, read, removal,
+    runtime, sys, types,
+};
+
+pub use append::{ANY_QUEUE, AppendFuture, Pending};
 pub use backup::{BackupReport, backup, backup_with_progress};
+pub use checkpoint::StoreCheckpoint;
+pub use commit_log::recover::RecoveryReport;
+pub use commit_log::{Batch, MessageView, Scan};
 #[doc(hidden)]
 pub use delivery::delay::check_local_time_zone;
 pub use delivery::delay::{DelayQuery, DelayedMessage, DelayedMessages, Schedule};
-pub use delivery::filter::Filter;
 #[doc(hidden)]
 pub use delivery::group::backlog::{FilterBacklog, GroupFilter, is_of_program};
 pub use delivery::group::{
@@ -150,12 +156,15 @@ pub use files::codec::{PropertyIter, QueueKind, RecordView};
 #[doc(hidden)]
 pub use files::mapped::Place;
 pub use files::mapped::{MAX_SEGMENT_SIZE_BYTES, MIN_SEGMENT_SIZE_BYTES};
-pub use files::state::{ConsumerOffsets, DelayOffsets, TopicConfig, Topics};
-pub use log::checkpoint::StoreCheckpoint;
-pub use log::commit_log::recover::RecoveryReport;
-pub use log::commit_log::{Batch, Entries, LogEntry, LogFile, LogReader, MessageView, Scan};
-pub use log::flush::{Completion, CompletionSink};
-pub use log::writer::{ANY_QUEUE, AppendFuture, Pending};
+pub use filter::Filter;
+pub use flush::{Completion, CompletionSink};
+#[doc(hidden)]
+pub use job_types::handover::Difference;
+pub use job_types::jobs::{
+    Backlog, GroupBacklog, JobError, JobSet, JobState, SeriesInfo, WorkerInfo,
+};
+pub use job_types::metrics::OutboxMetrics;
+pub use log_reader::{Entries, LogEntry, LogFile, LogReader};
 #[doc(hidden)]
 pub use opening::Condition;
 pub use options::{
@@ -168,23 +177,21 @@ pub use outbox::{Dialect, Outbox, Relay, Row, SqlValue, Statement};
 #[doc(hidden)]
 pub use protocol::remoting::{attach_slave, broker_settings};
 pub use readable::{ReadableStore, StoreReader};
+pub use removal::RemovedFiles;
 #[doc(hidden)]
 pub use replication::{BrokerSettings, HiddenProgress};
 pub use replication::{ReplicationPeer, ReplicationStatus};
-pub use retention::RemovedFiles;
 pub use runtime::error::{Error, Result};
 #[doc(hidden)]
 pub use runtime::metrics::JobsInMinute;
-pub use runtime::metrics::{Histogram, Metrics, OutboxMetrics};
+pub use runtime::metrics::{Histogram, Metrics};
 pub use runtime::progress::RecoveryProgress;
+pub use state::{ConsumerOffsets, DelayOffsets, TopicConfig, Topics};
 #[doc(hidden)]
 pub use store::{Following, MessageCheck, StoreHandle, StoreHandle as Opened};
 pub use store::{PolledResult, QueueAppender, ResultWait, Store};
 #[doc(hidden)]
 pub use sys::{Event, Origin, path_from_bytes};
-#[doc(hidden)]
-pub use types::handover::Difference;
-pub use types::jobs::{Backlog, GroupBacklog, JobError, JobSet, JobState, SeriesInfo, WorkerInfo};
 pub use types::message::{Due, EncodedBatch, Message};
 pub use types::offset::{AppendResult, PhysicalOffset, QueueOffset, decode_offset_message_id};
 pub use types::stats::{APPEND_LATENCY_BOUNDS_MS, StoreStats, TopicStats};

@@ -131,6 +131,7 @@ fn required_offset(queue_offset: i64) -> Result<QueueOffset> {
 /// due the first time. If the second, minute or hour begins with `*`, the job follows the real time
 /// instead. The call fails if the machine does not know the time zone, which needs the system's
 /// package `tzdata`.
+#[cfg(not(cairnlog_lite))]
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_store_every(

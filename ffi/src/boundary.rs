@@ -268,3 +268,6 @@ fn report_panics() {
         }));
     });
 }
+
+#[cfg(panic = "abort")]
+compile_error!("cairnlog turns panics into CAIRN_STATUS_INTERNAL and needs panic = \"unwind\"");

@@ -60,30 +60,6 @@ pub unsafe extern "C" fn cairn_store_create_priority_topic(
     })
 }
 
-/// Looks up the end of a queue.
-///
-/// `*out_offset` is the queue offset of the next message that is appended to it; 0 for an unknown
-/// queue.
-#[unsafe(no_mangle)]
-#[must_use]
-pub unsafe extern "C" fn cairn_store_next_queue_offset(
-    store: *const cairn_store,
-    topic: cairn_str,
-    queue_id: i32,
-    out_offset: *mut i64,
-    out_error: *mut *mut cairn_error,
-) -> cairn_status {
-    boundary!(out_error, {
-        let out_offset = require!(out out_offset);
-        let store = require!(store);
-        let topic = text!(topic, TopicIllegal);
-        let _inside = store.fence.enter();
-        let result = store.writer()?.next_queue_offset(topic, queue_id);
-        out_offset.set(result.to_i64());
-        Ok(())
-    })
-}
-
 /// Removes all jobs of a topic, for all groups: scheduled, ready and recurring ones, retries and
 /// dead letters. Their unique keys are free again. Running jobs finish, but are not retried.
 ///
@@ -961,36 +937,6 @@ pub unsafe extern "C" fn cairn_store_remove_consumed(
     })
 }
 
-/// Deletes the log files that end at or before a physical offset. Otherwise like
-/// `cairn_store_remove_expired`.
-///
-/// This call also deletes unfinished jobs, whatever the retention rule is.
-///
-/// `offset` is a physical offset. `*out_files` is the number of deleted log files. `*out_bytes` is
-/// the size of the deleted log files, in bytes. The pointers can be NULL. Gives
-/// `CAIRN_STATUS_OFFSET_OUT_OF_RANGE` if the offset is after the end of the log.
-#[unsafe(no_mangle)]
-#[must_use]
-pub unsafe extern "C" fn cairn_store_remove_before(
-    store: *mut cairn_store,
-    offset: i64,
-    out_files: *mut u64,
-    out_bytes: *mut u64,
-    out_error: *mut *mut cairn_error,
-) -> cairn_status {
-    boundary!(out_error, {
-        let out_files = optional!(out out_files);
-        let out_bytes = optional!(out out_bytes);
-        let store = require!(store);
-        let offset = arguments::physical_offset(offset, "offset")?;
-        let _inside = store.fence.enter_write()?;
-        let result = store.writer()?.remove_before(offset)?;
-        out_files.inspect(|out| out.set(result.files));
-        out_bytes.inspect(|out| out.set(result.bytes));
-        Ok(())
-    })
-}
-
 /// Tells why new messages do not get into the queues or the key index. No message is lost: the
 /// store tries again every second.
 ///
@@ -1005,22 +951,5 @@ pub unsafe extern "C" fn cairn_store_check_dispatch(
         let store = require!(store);
         let _inside = store.fence.enter_write()?;
         store.writer()?.dispatch_error().map_or(Ok(()), Err)
-    })
-}
-
-/// Tells why the store is fenced: it then refuses writes until it is opened again. A shared store
-/// opens itself again, so it is fenced only for a moment.
-///
-/// Gives the failure of a write or a sync, or `CAIRN_STATUS_OK` if the store is not fenced.
-#[unsafe(no_mangle)]
-#[must_use]
-pub unsafe extern "C" fn cairn_store_failure(
-    store: *const cairn_store,
-    out_error: *mut *mut cairn_error,
-) -> cairn_status {
-    boundary!(out_error, {
-        let store = require!(store);
-        let _inside = store.fence.enter_write()?;
-        store.writer()?.failure().map_or(Ok(()), Err)
     })
 }

@@ -9,6 +9,7 @@ use crate::arguments::{invalid, null_argument, physical_offset, queue_offset, wa
 use crate::boundary;
 use crate::error::cairn_error;
 use crate::fence::Fence;
+#[cfg(not(cairnlog_lite))]
 use crate::filter::cairn_filter;
 use crate::read::cairn_message_view;
 use crate::sanitizer::Order;
@@ -135,6 +136,7 @@ pub unsafe extern "C" fn cairn_cursor_open(
 
 /// Makes a cursor over all queues of a topic. Arguments, messages and errors are those of
 /// `cairn_tail_open_topic`, so `from_offset` is a physical offset.
+#[cfg(not(cairnlog_lite))]
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_cursor_open_topic(
@@ -159,6 +161,7 @@ pub unsafe extern "C" fn cairn_cursor_open_topic(
 
 /// Makes a cursor over one queue. Arguments, messages and errors are those of `cairn_tail_open`, so
 /// `from_offset` is a queue offset.
+#[cfg(not(cairnlog_lite))]
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_cursor_open_queue(
@@ -219,10 +222,15 @@ pub unsafe extern "C" fn cairn_cursor_next(
         }
         cursor.read(max_messages, wait_limit(timeout_ms))?;
         for (index, message) in (0..max_messages).zip(&cursor.messages) {
-            let mut fields = cairn_cursor_message::from(message);
-            if let Following::Queue(tail) = &cursor.following {
-                fields.queue_offset = tail.offset_of(message).to_i64();
-            }
+            let fields = cairn_cursor_message::from(message);
+            #[cfg(not(cairnlog_lite))]
+            let fields = match &cursor.following {
+                Following::Queue(tail) => cairn_cursor_message {
+                    queue_offset: tail.offset_of(message).to_i64(),
+                    ..fields
+                },
+                Following::Topic(_) => fields,
+            };
             // SAFETY: the caller guarantees that the array has room for `max_messages` elements.
             unsafe { out_messages.wrapping_add(index).write(fields) };
         }

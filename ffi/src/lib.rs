@@ -14,9 +14,6 @@
 #![allow(non_camel_case_types, reason = "the names of types are those of the C header")]
 #![allow(clippy::missing_safety_doc, reason = "one comment has the rules for all pointers")]
 
-#[cfg(panic = "abort")]
-compile_error!("cairnlog turns panics into CAIRN_STATUS_INTERNAL and needs panic = \"unwind\"");
-
 #[macro_use]
 mod boundary;
 
@@ -66,6 +63,8 @@ pub mod groups;
 
 // Control of topics, jobs, groups and old files
 
+pub mod log_calls;
+
 pub mod calls;
 
 pub mod jobs;
@@ -75,6 +74,8 @@ pub mod job_results;
 pub mod lists;
 
 pub mod results;
+
+pub mod log_results;
 
 // Transactions
 
@@ -122,6 +123,7 @@ pub mod callbacks;
 
 mod arguments;
 mod cancellation;
+mod delivered;
 mod fence;
 mod open_struct;
 /// cbindgen:ignore

@@ -144,6 +144,7 @@ pub unsafe extern "C" fn cairn_metrics_free(metrics: *mut cairn_metrics) {
 /// Prometheus, as the gauges `cairnlog_jobs`, `cairnlog_oldest_ready_job_seconds` and
 /// `cairnlog_paused`. You can add the text to that of `cairn_metrics_text`. `name` becomes the
 /// label `store`. Free the text with `cairn_bytes_free`.
+#[cfg(not(cairnlog_lite))]
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_store_backlogs_text(

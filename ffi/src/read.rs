@@ -1,18 +1,21 @@
 //! Reads messages. A batch has views that point into the mapped log files.
 
 use std::ffi::c_char;
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::Arc;
 use std::time::Instant;
 
 use engine::{
-    Batch, ConsumeOrder, Consumer, Delivery, MessageView, PROPERTY_KEYS, PROPERTY_TAGS,
-    PhysicalOffset, PropertyIter, Result, StoreHandle,
+    Batch, MessageView, PROPERTY_KEYS, PROPERTY_TAGS, PhysicalOffset, PropertyIter, Result,
+    StoreHandle,
 };
+#[cfg(not(cairnlog_lite))]
+use engine::{Consumer, Delivery};
 
 use crate::arguments::{invalid, physical_offset, wait_limit};
 use crate::boundary;
+#[cfg(not(cairnlog_lite))]
+use crate::delivered::{Delivered, Recipient};
 use crate::error::cairn_error;
-use crate::fence::Fence;
 use crate::open_struct::{self, OpenStruct};
 use crate::sanitizer::{self, Order};
 use crate::status::{cairn_read_outcome, cairn_status};
@@ -41,45 +44,11 @@ enum Messages {
     One(MessageView),
     Many(Vec<MessageView>),
     /// Messages that a consumer received.
+    #[cfg(not(cairnlog_lite))]
     Delivered(Vec<Delivered>, Recipient),
 }
 
-/// The consumer that received the messages of a batch.
-pub(crate) struct Recipient {
-    /// `None` for a callback, which has no consumer object.
-    pub(crate) consumer: Option<Weak<Consumer>>,
-    /// The fence of its store.
-    pub(crate) fence: Fence,
-    pub(crate) order: ConsumeOrder,
-}
-
-/// A message that a consumer received, with the texts that C gets as pointers.
-pub(crate) struct Delivered {
-    pub(crate) delivery: Delivery,
-    /// The topic to which the message was first appended.
-    pub(crate) topic: String,
-    id: OnceLock<String>,
-}
-
-impl Delivered {
-    fn new(delivery: Delivery) -> Self {
-        Self { topic: delivery.topic(), delivery, id: OnceLock::new() }
-    }
-
-    /// The id that each attempt of the message has. It is made when a program first asks for it.
-    pub(crate) fn id(&self) -> &str {
-        self.id.get_or_init(|| self.delivery.id())
-    }
-
-    /// What orders the work on this message with the work before and after it.
-    fn order(&self, recipient: &Recipient) -> Order<'_> {
-        if recipient.order == ConsumeOrder::Orderly {
-            return Order::Queue(&self.topic, self.delivery.message().record().queue_id());
-        }
-        Order::Job(self.id())
-    }
-}
-
+#[cfg(not(cairnlog_lite))]
 impl cairn_batch {
     /// Messages from a queue. `range` has its first queue offset and its end.
     pub(crate) fn of_queue(
@@ -146,11 +115,14 @@ impl cairn_batch {
             _ => None,
         }
     }
+}
 
+impl cairn_batch {
     fn len(&self) -> usize {
         match &self.messages {
             Messages::One(_) => 1,
             Messages::Many(messages) => messages.len(),
+            #[cfg(not(cairnlog_lite))]
             Messages::Delivered(deliveries, _) => deliveries.len(),
         }
     }
@@ -159,6 +131,7 @@ impl cairn_batch {
         match &self.messages {
             Messages::One(message) => (index == 0).then_some(message),
             Messages::Many(messages) => messages.get(index),
+            #[cfg(not(cairnlog_lite))]
             Messages::Delivered(deliveries, _) => {
                 deliveries.get(index).map(|given| given.delivery.message())
             }
@@ -437,7 +410,9 @@ pub unsafe extern "C" fn cairn_batch_get(
         let message = batch
             .message(index)
             .ok_or_else(|| invalid(format!("the batch has no message {index}")))?;
+        #[cfg_attr(cairnlog_lite, expect(unused_mut, reason = "it has no consumers"))]
         let mut view = cairn_message_view::from(message);
+        #[cfg(not(cairnlog_lite))]
         if let Some(given) = batch.delivered(index) {
             // Attempts that left the message in its queue are not in the record.
             view.reconsume_times = given.delivery.reconsume_times();

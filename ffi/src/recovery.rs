@@ -5,8 +5,8 @@ use engine::{RecoveryReport, Store};
 use crate::arguments::path_of;
 use crate::boundary;
 use crate::error::cairn_error;
+use crate::log_results::cairn_recovery_report;
 use crate::options::cairn_options;
-use crate::results::cairn_recovery_report;
 use crate::status::cairn_status;
 use crate::text::cairn_str;
 

@@ -5,7 +5,7 @@ use engine::StoreStats;
 use crate::arguments::invalid;
 use crate::boundary;
 use crate::error::cairn_error;
-use crate::results::{CAIRN_LATENCY_CLASSES, cairn_store_stats, cairn_topic_stats};
+use crate::log_results::{CAIRN_LATENCY_CLASSES, cairn_store_stats, cairn_topic_stats};
 use crate::status::cairn_status;
 use crate::store::cairn_store;
 

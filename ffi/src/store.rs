@@ -245,6 +245,9 @@ fn positions_of(store: &Store) -> cairn_positions {
         max_offset,
         committed_offset,
         durable_offset,
+        #[cfg(cairnlog_lite)]
+        dispatched_offset: min_offset,
+        #[cfg(not(cairnlog_lite))]
         dispatched_offset: store.dispatched_offset().to_i64(),
     }
 }

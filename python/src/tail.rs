@@ -376,7 +376,7 @@ impl Tail {
         }))
     }
 
-    /// Whether the tail waits for a writer that builds its queue again, or can go on by now.
+    /// Whether the tail waits for a writer that builds its queue again, or can continue by now.
     fn _awaits_queue(&self, py: Python<'_>) -> PyResult<bool> {
         blocking::run(py, || self.read_ahead().or_else(|it| self.lost_queue.accept(it)).is_ok())
     }

@@ -48,7 +48,7 @@ PUBLIC_NAMES = {
     "docs/java.md": ("java/src/main/",),
     "docs/c.md": ("include/",),
     "docs/cpp.md": ("include/",),
-    "docs/rust.md": ("core/src/store/", "core/src/types/", "core/src/delivery/", "core/src/read"),
+    "docs/rust.md": ("core/src/store/", "core/log/src/types/", "core/src/delivery/", "core/src/read"),
 }
 NAMES_OF_OTHERS = {
     "daemon",
@@ -142,7 +142,7 @@ def test_snippets_are_parts_of_programs_that_are_tested(page: str) -> None:
 def test_named_calls_exist(page: str) -> None:
     """Checks the names of functions and arguments, and all names with an underscore."""
     # A page also names options, and the functions of its examples.
-    starts = (*PUBLIC_NAMES[page], "core/src/options/", "core/src/delivery/group/options.rs")
+    starts = (*PUBLIC_NAMES[page], "core/log/src/options/", "core/src/delivery/group/options.rs")
     sources = [(CHECKOUT / name).read_text() for name in FILES if name.startswith(starts)]
     sources += [block.text for block in blocks(page)]
     known = set(re.findall(r"\w+", " ".join(sources)))

@@ -192,6 +192,8 @@ class Record:
     #: a `/` have no names. A flag with a `?` is there only if it is set.
     python_shows: str = ""
     java_shows: str = ""
+    #: Whether the log alone has it, and so the small C library.
+    is_of_log: bool = False
 
     def shown(self, names: str) -> list[Field]:
         by_name = {one.name: one for one in self.own_fields}
@@ -468,3 +470,5 @@ class Call:
     c_name: str = ""
     #: False if the C function drops the result.
     has_result_in_c: bool = True
+    #: Whether the log alone has it, and so the small C library.
+    is_of_log: bool = False

@@ -108,6 +108,7 @@ CALLS = [
         OFFSET,
         "the queue offset of the next message that is appended to it; 0 for an unknown queue",
         can_fail=False,
+        is_of_log=True,
     ),
     Call(
         "purge_topic",
@@ -529,6 +530,7 @@ CALLS = [
         errors={"OFFSET_OUT_OF_RANGE": "the offset is after the end of the log"},
         writes=True,
         is_slow=True,
+        is_of_log=True,
     ),
     # The state of the store
     Call(
@@ -569,5 +571,6 @@ CALLS = [
         "the failure of a write or a sync, or {none} if the store is not fenced",
         can_fail=False,
         is_python_property=True,
+        is_of_log=True,
     ),
 ]

@@ -23,8 +23,15 @@ def write(files: Files) -> None:
         "use crate::jobs::cairn_job_state;\n"
         "use crate::open_struct::OpenStruct;\n"
         "use crate::text::cairn_str;\n\n"
+        + "\n".join(struct(it) for it in structs if not it.is_of_log),
+    )
+    files["ffi/src/log_results.rs"] = rust(
+        "The structs of results that the small library has, too.",
+        "use crate::open_struct::OpenStruct;\n"
+        "use crate::text::cairn_str;\n\n"
         "/// The number of elements in `append_latency_counts`.\n"
-        "pub const CAIRN_LATENCY_CLASSES: usize = 13;\n\n" + "\n".join(map(struct, structs)),
+        "pub const CAIRN_LATENCY_CLASSES: usize = 13;\n\n"
+        + "\n".join(struct(it) for it in structs if it.is_of_log),
     )
     lists = "\n".join(list_object(it) for it in RECORDS if it.c_list)
     files["ffi/src/lists.rs"] = rust(
@@ -36,7 +43,16 @@ def write(files: Files) -> None:
         "use crate::status::cairn_status;\n"
         "use crate::text::cairn_str;\n\n" + lists,
     )
-    functions = "\n".join(map(function, C_CALLS))
+    files["ffi/src/log_calls.rs"] = rust(
+        "The functions with texts and numbers that the small library has, too.",
+        "use crate::arguments;\n"
+        "use crate::error::cairn_error;\n"
+        "use crate::status::cairn_status;\n"
+        "use crate::store::cairn_store;\n"
+        "use crate::text::cairn_str;\n\n"
+        + "\n".join(function(it) for it in C_CALLS if it.is_of_log),
+    )
+    functions = "\n".join(function(it) for it in C_CALLS if not it.is_of_log)
     files["ffi/src/calls.rs"] = rust(
         "The functions of a store that take texts and numbers.",
         "use crate::arguments;\n"

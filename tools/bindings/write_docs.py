@@ -12,8 +12,9 @@ from collections.abc import Iterable, Sequence
 
 from layout import ROOT, Files, replace_part
 
-STATUSES = "core/src/types/status.rs"
-METRICS = "core/src/runtime/metrics/prometheus.rs"
+STATUSES = "core/log/src/types/status.rs"
+METRICS = "core/log/src/runtime/metrics/prometheus.rs"
+JOB_METRICS = "core/src/job_types/metrics.rs"
 GROUP_OF_STATUSES = re.compile(r"/// \| (\d+)(?: to (\d+))? \| (.*) \|")
 STATUS = re.compile(r'((?: */// .*\n)+) *\w+ = (\d+), "(\w+)";')
 # A call that writes the help of a metric. Its first argument is a text or the variable `name`.
@@ -26,7 +27,9 @@ STATE = re.compile(r'state=\\"(\w+)\\"|Job(?:State|Set)::(\w+)')
 def write(files: Files) -> None:
     replace_part(files, "docs/reference/statuses.md", statuses(), source=STATUSES)
     for number, owner in enumerate(("GroupBacklog", "Metrics", "OutboxMetrics")):
-        replace_part(files, "docs/reference/metrics.md", metrics(owner), number, source=METRICS)
+        source = METRICS if owner == "Metrics" else JOB_METRICS
+        rows = metrics(source, owner)
+        replace_part(files, "docs/reference/metrics.md", rows, number, source="to_prometheus")
 
 
 def table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
@@ -53,9 +56,9 @@ def statuses() -> str:
     return "\n" + "".join(sections)
 
 
-def metrics(owner: str) -> str:
+def metrics(source_file: str, owner: str) -> str:
     """The table of the metrics that `to_prometheus` of a type writes."""
-    _, _, rest = (ROOT / METRICS).read_text().partition(f"\nimpl {owner} {{\n")
+    _, _, rest = (ROOT / source_file).read_text().partition(f"\nimpl {owner} {{\n")
     source, _, _ = rest.partition("\n}\n")
     calls = list(METRIC.finditer(source))
     # All metrics of a type have the same labels, except that only some have a state.

@@ -1,7 +1,7 @@
 //! The messages of one append.
 
-use crate::log::commit_log::waits;
-use crate::log::writer::Placement;
+use crate::append::Placement;
+use crate::commit_log::waits;
 use crate::types::message::{EncodedBatch, Message};
 
 /// Messages to append, as the calls of [`Store`](crate::Store) take them.

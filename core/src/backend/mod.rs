@@ -16,25 +16,24 @@ pub(crate) use appends::Appends;
 pub(crate) use outbox_row::{OutboxRow, Relayed, RowJob, encode_options, is_of_row};
 pub(crate) use sent_row::{Progress, SentRow};
 
+use crate::append::{Caller, Pending};
+use crate::commit_log::recover::RecoveryReport;
 use crate::delivery::delay::{DelayQuery, DelayedMessages, Recurrence};
 use crate::delivery::group::{Consumer, ConsumerOptions, GroupProgress, JobInfo, JobPage};
 use crate::delivery::read::WaitFuture;
 use crate::delivery::transaction::{Transaction, TransactionChecker};
-use crate::log::commit_log::recover::RecoveryReport;
-use crate::log::flush::CompletionSink;
-use crate::log::writer::{Caller, Pending};
+use crate::flush::CompletionSink;
+use crate::job_types::jobs::{GroupBacklog, JobQuery, JobState, SeriesInfo, WorkerInfo};
 use crate::options::{Preset, Role};
 use crate::readable::ReadableStore;
+use crate::removal::RemovedFiles;
 use crate::replication::{BrokerSettings, ReplicationStatus};
-use crate::retention::RemovedFiles;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::metrics::Metrics;
 use crate::runtime::watermark::Watermark;
-use crate::types::jobs::{GroupBacklog, JobQuery, JobState, SeriesInfo, WorkerInfo};
 use crate::types::message::Message;
 use crate::types::offset::{AppendResult, PhysicalOffset, QueueOffset};
 use crate::types::stats::StoreStats;
-use crate::types::status::Status;
 
 /// An open store of any kind.
 pub(crate) trait Backend:
@@ -239,19 +238,4 @@ pub(crate) struct Positions {
     /// Everything before this is in the queues and in the key index. In a store without queues,
     /// the beginning of the log.
     pub(crate) dispatched: PhysicalOffset,
-}
-
-/// Fails if a physical offset is after the end of the log.
-pub(crate) fn check_within(offset: PhysicalOffset, log_end: u64) -> Result<()> {
-    if offset.get() <= log_end {
-        return Ok(());
-    }
-    let what = format!("the log ends at {log_end}: there is nothing");
-    Err(Error::new(Status::OffsetOutOfRange, what).at_offset(offset.get()))
-}
-
-/// The error of [`Waiting::wait_durable`] when its time is over.
-pub(crate) fn not_durable_in_time(end: PhysicalOffset) -> Error {
-    let what = "the time ran out before the log was durable";
-    Error::new(Status::WaitTimeout, what).at_offset(end.get())
 }

@@ -4,15 +4,15 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use serde_json::{Map, Value, json};
 
+use crate::append::ANY_QUEUE;
 use crate::collections::{json_fields, json_object};
 use crate::files::clock::{Clock, SystemClock};
 use crate::files::codec::inherited::own_properties;
 use crate::files::codec::properties::{PROPERTY_DELAY, PROPERTY_EXPIRES, PROPERTY_OUTBOX_ID};
-use crate::log::jobs::Rule;
-use crate::log::writer::ANY_QUEUE;
+use crate::job_types::row_id::RowId;
+use crate::jobs::Rule;
 use crate::runtime::error::{Error, Result};
 use crate::types::message::{DEBOUNCE, Due, Message, UNTIL_FINISHED, milliseconds};
-use crate::types::row_id::RowId;
 use crate::types::status::Status;
 
 /// The columns of a row. Any program can have written them.

@@ -9,17 +9,20 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use crate::collections::OrderedMap;
+use crate::commit_log::{LogItem, Walk, open_listed, paths_of};
 use crate::files::codec::atomic_batch::{PENDING_AT, pending_head};
 use crate::files::codec::record::{CrcCheck, encode_blank};
+use crate::files::config::file::MAX_STATE_FILE_BYTES;
 use crate::files::mapped::{FoundFile, MappedFileQueue};
-use crate::files::state::{CONFIG_DIRECTORY, ConsumerOffsets, MAX_STATE_FILE_BYTES};
 use crate::indexes::consume_queue::MAX_SYNCED_ALONE;
-use crate::log::commit_log::{LogItem, Walk, open_listed, paths_of};
 use crate::options::StoreOptions;
 use crate::runtime::error::{Error, OrFail, Result};
+use crate::state::ConsumerOffsets;
 use crate::sys::disk::{Access, Disk, Entry, Held, HeldDisk, IfExists, OsDisk};
 use crate::sys::{Own, SYNCS_IN_TWO_STEPS, clone_file, give_back, sync_file};
-use crate::types::names::{JOB_TABLE_DIRECTORY, TIMER_LOG_DIRECTORY, TIMER_WHEEL_FILE};
+use crate::types::names::{
+    CONFIG_DIRECTORY, JOB_TABLE_DIRECTORY, TIMER_LOG_DIRECTORY, TIMER_WHEEL_FILE,
+};
 use crate::types::status::Status;
 
 /// The directory of the log in a copy.

@@ -17,21 +17,20 @@ use std::path::{Path, PathBuf};
 
 use super::copy::LOG_DIRECTORY;
 use super::{DERIVED, copy};
+use crate::checkpoint;
+use crate::commit_log::next_offsets::TOPIC_QUEUE_TABLE_FILE;
+use crate::commit_log::{LogItem, Walk, find_record, open_listed, paths_of};
 use crate::files::codec::record::CrcCheck;
 use crate::files::lock::{ABORT_FILE, AbortMarker, LOCK_FILE, StoreLock};
 use crate::files::mapped::{MappedFileQueue, is_left_by_system, start_of};
-use crate::files::state::CONFIG_DIRECTORY;
-use crate::log::checkpoint;
-use crate::log::commit_log::next_offsets::TOPIC_QUEUE_TABLE_FILE;
-use crate::log::commit_log::{LogItem, Walk, find_record, open_listed, paths_of};
 use crate::options::StoreOptions;
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::runtime::paths;
 use crate::sys::disk::{Disk, IfExists, OsDisk, missing_directories};
 use crate::sys::{exchange, give_owner_of};
 use crate::types::names::{
-    BACKUP_SOURCE_FILE, BACKUP_UNFINISHED_DIRECTORY as UNFINISHED, JOB_TABLE_DIRECTORY,
-    TIMER_LOG_DIRECTORY, TIMER_WHEEL_FILE,
+    BACKUP_SOURCE_FILE, BACKUP_UNFINISHED_DIRECTORY as UNFINISHED, CONFIG_DIRECTORY,
+    JOB_TABLE_DIRECTORY, TIMER_LOG_DIRECTORY, TIMER_WHEEL_FILE,
 };
 use crate::types::status::Status;
 

@@ -23,23 +23,23 @@ use std::time::{Duration, Instant};
 use copy::Damage;
 use destination::{Destination, Target};
 
+use crate::checkpoint::{
+    self, Checkpoint, CheckpointFile, Notes, StoreCheckpoint, UNTRUSTED_CACHE,
+};
+use crate::commit_log::presence::has_queues;
+use crate::commit_log::{open_listed, paths_of};
 use crate::delivery::delay::DelayQuery;
 use crate::delivery::group::moves::Bookmark;
 use crate::files::clock::KnownClock;
 use crate::files::lock::AbortMarker;
 use crate::files::mapped::{MappedFileQueue, QueuePaths};
-use crate::files::state::ConsumerOffsets;
-use crate::indexes::consume_queue::has_queues;
-use crate::log::checkpoint::{
-    self, Checkpoint, CheckpointFile, Notes, StoreCheckpoint, UNTRUSTED_CACHE,
-};
-use crate::log::commit_log::{open_listed, paths_of};
 use crate::opening::Environment;
 use crate::options::{DamagePolicy, FlushMode, Preset, RetentionRule, StoreOptions, WhenFull};
 use crate::readable::StoreReader;
 use crate::retention::fit_to_limit;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::paths;
+use crate::state::ConsumerOffsets;
 use crate::store::Store;
 use crate::sys::disk::{Disk, OsDisk};
 use crate::types::offset::PhysicalOffset;

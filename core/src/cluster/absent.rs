@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::backend::Backend;
-use crate::log::flush::CompletionSink;
+use crate::flush::CompletionSink;
 use crate::options::StoreOptions;
 use crate::runtime::error::{Error, Result};
 use crate::types::message::Message;

@@ -6,8 +6,8 @@ use std::time::Instant;
 
 use super::client::{BrokerLog, Peer, SYNC_WITHIN};
 use super::producer::Producer;
-use crate::log::flush::FlushGroups;
-use crate::log::writer::Pending;
+use crate::append::Pending;
+use crate::flush::FlushGroups;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{Signal, Wake};
 use crate::types::status::Status;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::address::Address;
 use super::backend::Cluster;
 use crate::backend::Backend;
-use crate::log::flush::CompletionSink;
+use crate::flush::CompletionSink;
 use crate::options::StoreOptions;
 use crate::runtime::error::Result;
 use crate::types::message::Message;

@@ -15,9 +15,9 @@ use crate::collections::{OrderedMap, OrderedSet};
 use crate::delivery::group::{GroupProgress, StartFrom, has_failed_jobs_of};
 use crate::delivery::read::{QueueBatch, ReadRequest, RemoteQueues, TimeBoundary};
 use crate::files::codec::pop::pop_origin;
+use crate::job_types::jobs::{Backlog, GroupBacklog};
 use crate::protocol::remoting::Request;
 use crate::runtime::error::Result;
-use crate::types::jobs::{Backlog, GroupBacklog};
 use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, SYSTEM_GROUP_PREFIX, retry_topics};
 use crate::types::offset::QueueOffset;
 

@@ -13,9 +13,9 @@ use super::client::{
 };
 use super::producer::Producer;
 use crate::collections::{OrderedMap, Sort};
+use crate::commit_log::{MessageView, check_queue_id, check_topic};
 use crate::delivery::read::{QueueBatch, ReadRequest, RemoteQueues, TimeBoundary};
 use crate::files::codec::properties::PROPERTY_UNIQUE_KEY;
-use crate::log::commit_log::{MessageView, check_queue_id, check_topic};
 use crate::protocol::remoting::Request;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{Signal, Wake};

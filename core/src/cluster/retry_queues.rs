@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use super::client::{BrokerLock, Client, KeySet, Peer};
 use crate::collections::OrderedSet;
-use crate::log::commit_log::check_topic;
+use crate::commit_log::check_topic;
 use crate::runtime::error::{Error, Result};
 use crate::types::names::cluster_retry_topic;
 use crate::types::status::Status;

@@ -2,7 +2,6 @@
 
 pub(crate) mod delay;
 pub(crate) mod dispatch;
-pub(crate) mod filter;
 pub(crate) mod group;
 pub(crate) mod read;
 pub(crate) mod transaction;

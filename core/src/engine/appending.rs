@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use super::Engine;
+use crate::append::{Caller, Pending};
 use crate::backend::{Appending, Appends};
+use crate::commit_log::check_topic;
 use crate::delivery::group::Groups;
-use crate::log::commit_log::check_topic;
-use crate::log::flush::CompletionSink;
-use crate::log::writer::{Caller, Pending};
+use crate::flush::CompletionSink;
 use crate::runtime::error::{Error, Result};
 use crate::types::message::Message;
 use crate::types::offset::{AppendResult, QueueOffset};
@@ -47,7 +47,7 @@ impl Engine {
     }
 
     fn check_new_topic(&self, topic: &str, count: u32, of: &str) -> Result<&Groups> {
-        self.writer.log.check_open()?;
+        self.writer.commit_log.check_open()?;
         let groups = self.all_groups()?;
         check_topic(topic)?;
         if !(1..=MAX_QUEUES).contains(&count) {
@@ -97,8 +97,7 @@ impl Appending for Engine {
     }
 
     fn next_queue_offset(&self, topic: &str, queue_id: i32) -> QueueOffset {
-        let queue = self.writer.topics.find(topic, queue_id);
-        QueueOffset::new(queue.map_or(0, |queue| queue.next_offset()))
+        self.writer.log.next_queue_offset(topic, queue_id)
     }
 
     fn create_topic(&self, topic: &str, queue_count: u32) -> Result<()> {

@@ -4,17 +4,17 @@ use std::sync::Arc;
 
 use super::{Change, Engine};
 use crate::backend::Consuming;
+use crate::commit_log::{check_queue_id, check_topic};
 use crate::delivery::group::backlog::{JobSource, MAX_COUNTS};
 use crate::delivery::group::moves::MovedJobs;
 use crate::delivery::group::retries::dead_letters::{DeadLetters, Which};
 use crate::delivery::group::{
     Consumer, ConsumerOptions, GroupProgress, LocalConsumer, Origin, StartFrom,
 };
-use crate::files::state::consumer_offsets::check_group;
-use crate::log::commit_log::{check_queue_id, check_topic};
-use crate::log::jobs::ANY_JOB;
+use crate::job_types::jobs::GroupBacklog;
+use crate::jobs::ANY_JOB;
 use crate::runtime::error::{Error, Result};
-use crate::types::jobs::GroupBacklog;
+use crate::state::consumer_offsets::check_group;
 use crate::types::offset::QueueOffset;
 use crate::types::status::Status;
 
@@ -26,7 +26,7 @@ impl Engine {
         options: ConsumerOptions,
         origin: Origin,
     ) -> Result<LocalConsumer> {
-        self.writer.log.check_open()?;
+        self.writer.commit_log.check_open()?;
         let reading = self.readable.reading_now()?.clone();
         let dispatcher = Arc::clone(&self.dispatching()?.dispatcher);
         let writer = Arc::clone(&self.writer);
@@ -127,7 +127,7 @@ impl Consuming for Engine {
         offset: QueueOffset,
     ) -> Result<()> {
         let groups = self.all_groups()?;
-        self.writer.log.check_open()?;
+        self.writer.commit_log.check_open()?;
         check_group(group)?;
         check_topic(topic)?;
         check_queue_id(queue_id)?;
@@ -172,7 +172,7 @@ impl Consuming for Engine {
     }
 
     fn delete_group(&self, group: &str) -> Result<bool> {
-        self.writer.log.check_open()?;
+        self.writer.commit_log.check_open()?;
         self.forget_group(group)
     }
 

@@ -9,14 +9,14 @@ use super::Engine;
 use super::leaving::add_unfinished;
 use super::peer::is_single;
 use crate::collections::{OrderedMap, OrderedSet};
-use crate::delivery::filter::Filter;
+use crate::commit_log::MessageView;
 use crate::delivery::group::backlog::{Selection, Snapshot};
 use crate::delivery::group::moves::record::was_there;
 use crate::delivery::group::moves::{MovedJobs, read_to_move};
-use crate::files::state::consumer_offsets::{Departure, Leftovers};
-use crate::log::commit_log::MessageView;
-use crate::log::jobs::{Identity, Table};
+use crate::filter::Filter;
+use crate::jobs::{Identity, Table};
 use crate::runtime::error::Result;
+use crate::state::consumer_offsets::{Departure, Leftovers};
 use crate::types::offset::PhysicalOffset;
 
 /// A moved job or a retry that its topic no longer has.
@@ -103,7 +103,8 @@ impl Engine {
             let finished_before = own.queues.remove(&queue_id).unwrap_or_default().finished;
             let passed = queue.finished.difference(&finished_before);
             for offset in passed.runs_in(range.start.get()..range.end.get()).flatten() {
-                let job = groups.message_at(self.writer.log.queue(), topic, queue_id, offset);
+                let job =
+                    groups.message_at(self.writer.commit_log.queue(), topic, queue_id, offset);
                 if job.is_some_and(|job| !filters.iter().any(|filter| filter.matches(&job))) {
                     queue.finished.remove(offset..offset + 1);
                 }

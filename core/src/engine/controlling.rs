@@ -5,17 +5,15 @@
 use super::Engine;
 use crate::backend::Controlling;
 use crate::collections::OrderedSet;
+use crate::commit_log::{MessageView, check_topic, find_at};
 use crate::delivery::delay::{self, Cancellation, SeriesBy};
 use crate::delivery::group::{Groups, MessageState};
 use crate::files::codec::RecordView;
-use crate::files::state::ConsumerOffsets;
-use crate::files::state::consumer_offsets::check_group;
-use crate::log::commit_log::{MessageView, check_topic, find_at};
-use crate::log::jobs::{
-    GroupStates, Identity, JobProperties, RecordState, Revocation, Table, check_id,
-};
+use crate::job_types::jobs::JobState;
+use crate::jobs::{GroupStates, Identity, JobProperties, RecordState, Revocation, Table, check_id};
 use crate::runtime::error::{Error, Result};
-use crate::types::jobs::JobState;
+use crate::state::ConsumerOffsets;
+use crate::state::consumer_offsets::check_group;
 use crate::types::message::Message;
 use crate::types::names::{SCHEDULE_TOPIC, TIMER_TOPIC, retry_topics};
 use crate::types::offset::PhysicalOffset;
@@ -86,7 +84,7 @@ impl Engine {
     /// Fails if an operator cannot change the jobs of this store. A full disk does not refuse that.
     pub(super) fn check_steering(&self) -> Result<()> {
         self.writer.check_writable(&Message::new(TIMER_TOPIC, b"0"))?;
-        self.writer.log.check_open()?;
+        self.writer.commit_log.check_open()?;
         self.check_has_jobs()?;
         self.cleaner.make_room();
         Ok(())
@@ -122,7 +120,7 @@ impl Engine {
     fn revoke(&self, call: Cancellation<'_>, ids: &OrderedSet<u64>, stops: bool) -> Result<u64> {
         let writer = &self.writer;
         let jobs = writer.jobs()?;
-        let end = writer.log.queue().published();
+        let end = writer.commit_log.queue().published();
         let mut count = 0;
         writer.with_jobs(|table, now_ms| {
             self.check_room_to_cancel(table, call.topic, ids)?;
@@ -146,7 +144,7 @@ impl Engine {
             }
             Ok(())
         })?;
-        if self.writer.log.queue().published() > end {
+        if self.writer.commit_log.queue().published() > end {
             self.flush()?;
             // An orderly queue can have waited for these jobs.
             self.dispatching()?.dispatcher.interrupt();
@@ -187,7 +185,7 @@ impl Engine {
     fn find_delivered(&self, record: PhysicalOffset, job: u64) -> Result<Option<MessageView>> {
         self.writer.check_readable()?;
         let jobs = self.writer.jobs()?;
-        match find_at(self.writer.log.queue(), record.get()) {
+        match find_at(self.writer.commit_log.queue(), record.get()) {
             None => jobs.with(|table| table.delivered(record, job)),
             found => Ok(found),
         }
@@ -202,7 +200,7 @@ impl Engine {
         }
         // The table comes first. A job that leaves it meanwhile is then in the index.
         let timed = self.writer.jobs()?.with(|table| table.with_key(None, key))?;
-        let log = self.writer.log.queue();
+        let log = self.writer.commit_log.queue();
         let mut found: Vec<_> = timed.iter().filter_map(|job| find_at(log, job.offset)).collect();
         self.dispatch_appended()?;
         let groups = self.all_groups()?.consumers_of(topic).into_iter();

@@ -6,9 +6,9 @@
 use super::Engine;
 use super::peer::is_single;
 use super::steering::Change;
+use crate::commit_log::{MessageView, read_at};
 use crate::delivery::group::moves::{queue_offsets, return_to_topic};
 use crate::delivery::group::retries::dead_letters::Which;
-use crate::log::commit_log::{MessageView, read_at};
 use crate::runtime::error::Result;
 use crate::types::names::DEAD_LETTER_TOPIC_PREFIX;
 
@@ -51,7 +51,7 @@ impl Engine {
         let source = self.job_source()?;
         for of_topic in jobs.chunk_by(|one, next| one.0 == next.0) {
             let topic = of_topic.first().map_or("", |(topic, _)| topic);
-            groups.expect_copies(topic, None, writer.log.queue().published())?;
+            groups.expect_copies(topic, None, writer.commit_log.queue().published())?;
             for (_, letter) in of_topic {
                 let record = source.jobs.with(|table| {
                     if let Some(it) =

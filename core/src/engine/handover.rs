@@ -12,9 +12,9 @@ use crate::files::codec::handover::{
     MOVED_ATTRIBUTE, MovedNote, TimerNote, key_of_all_series, key_of_job, key_of_series,
 };
 use crate::files::codec::properties::PROPERTY_JOB;
-use crate::log::jobs::{Job, JobProperties, Rule};
+use crate::job_types::handover::Difference;
+use crate::jobs::{Job, JobProperties, Rule};
 use crate::runtime::error::Result;
-use crate::types::handover::Difference;
 use crate::types::names::{TIMER_TOPIC, group_of_failed, is_retry_topic};
 use crate::types::offset::PhysicalOffset;
 

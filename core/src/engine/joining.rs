@@ -12,12 +12,12 @@
 use super::Engine;
 use super::leaving::Successor;
 use crate::collections::OffsetSet;
-use crate::delivery::filter::Filter;
 use crate::delivery::group::backlog::Positions;
 use crate::delivery::group::{ConsumeMode, ConsumeOrder, ConsumerOptions, StartFrom};
-use crate::files::state::consumer_offsets::Departure;
+use crate::filter::Filter;
 use crate::options::Preset;
 use crate::runtime::error::Result;
+use crate::state::consumer_offsets::Departure;
 use crate::types::names::{RETRY_TOPIC_PREFIX, group_of_failed};
 use crate::types::offset::QueueOffset;
 
@@ -46,7 +46,7 @@ impl Engine {
             || !options.continues.is_empty()
             || topics().any(|topic| offsets.has_left(group, topic));
         if options.mode == ConsumeMode::Broadcasting
-            || self.writer.log.is_copy()
+            || self.writer.commit_log.is_copy()
             || !self.keeps_jobs() && !has_predecessor
             || !topics().any(|topic| is_new(topic) || becomes_orderly(topic) || is_merged(topic))
         {
@@ -78,7 +78,7 @@ impl Engine {
         }
         // This comes first, because jobs that get their turn back are done in their topic.
         self.take_leftovers(group, options)?;
-        if self.keeps_jobs() && self.writer.log.queue().min_offset() > 0 {
+        if self.keeps_jobs() && self.writer.commit_log.queue().min_offset() > 0 {
             for topic in topics().filter(|topic| becomes_orderly(topic) && !is_new(topic)) {
                 self.moved_jobs(group, topic)?.restore_order()?;
             }
@@ -140,7 +140,7 @@ impl Engine {
             self.cleaner.make_room();
             self.moved_jobs(group, topic)?.adopt(since_ms, None, predecessor.as_ref())?;
         }
-        let log_end = self.writer.log.queue().published();
+        let log_end = self.writer.commit_log.queue().published();
         offsets.note_start(group, topic, log_end, start_from != StartFrom::First);
         self.note_return(group, topic)?;
         if let Some(replaced) = &replaced {
@@ -202,7 +202,7 @@ impl Engine {
     pub(super) fn take_leftovers(&self, group: &str, options: &ConsumerOptions) -> Result<()> {
         let groups = &**self.all_groups()?;
         let offsets = &groups.offsets;
-        let log = self.writer.log.queue();
+        let log = self.writer.commit_log.queue();
         let mut has_changed = false;
         for (topic, own_filter) in &options.subscriptions {
             if options.mode == ConsumeMode::Broadcasting

@@ -13,17 +13,17 @@ use super::peer::{Peer, is_single};
 use super::steering::Change;
 use crate::backend::Steering;
 use crate::collections::{OffsetSet, OrderedMap};
+use crate::commit_log::{MessageView, check_topic};
 use crate::delivery::delay::deliver_now;
 use crate::delivery::group::MessageState;
 use crate::delivery::group::backlog::{Positions, Selection};
 use crate::delivery::group::moves::record::is_copy_of_delivered;
 use crate::delivery::group::moves::{MovedJobs, queue_offsets, read_to_move, return_to_topic};
-use crate::files::state::consumer_offsets::{Departure, Leftovers, check_group};
-use crate::log::commit_log::{MessageView, check_topic};
-use crate::log::jobs::Table;
+use crate::job_types::jobs::{JobQuery, JobSet};
+use crate::jobs::Table;
 use crate::options::RetentionRule;
 use crate::runtime::error::Result;
-use crate::types::jobs::{JobQuery, JobSet};
+use crate::state::consumer_offsets::{Departure, Leftovers, check_group};
 use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, group_of_failed};
 use crate::types::offset::AppendResult;
 
@@ -229,7 +229,7 @@ impl Engine {
             return Ok(());
         }
         moved.check_room(returning.len(), bytes)?;
-        groups.expect_copies(topic, Some(group), writer.log.queue().published())?;
+        groups.expect_copies(topic, Some(group), writer.commit_log.queue().published())?;
         for record in returning {
             if let Some(copy) = read_to_move(writer, record)?
                 && let Some(appended) = return_job(moved, &copy)?

@@ -4,9 +4,9 @@ use super::Engine;
 use crate::backend::Listing;
 use crate::delivery::group::backlog::{JobSource, Located, LocatedPage, Selection, until_read};
 use crate::delivery::group::{JobInfo, JobPage};
-use crate::files::state::consumer_offsets::check_group;
+use crate::job_types::jobs::{JobQuery, SeriesInfo, WorkerInfo};
 use crate::runtime::error::Result;
-use crate::types::jobs::{JobQuery, SeriesInfo, WorkerInfo};
+use crate::state::consumer_offsets::check_group;
 
 impl Engine {
     /// The jobs, with due times that fit the clock as it is now.
@@ -52,6 +52,6 @@ impl Listing for Engine {
 
     fn workers(&self, group: &str) -> Result<Vec<WorkerInfo>> {
         let groups = self.all_groups()?;
-        check_group(group).map(|()| groups.workers(group, self.writer.log.queue()))
+        check_group(group).map(|()| groups.workers(group, self.writer.commit_log.queue()))
     }
 }

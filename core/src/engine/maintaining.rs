@@ -1,13 +1,14 @@
 //! Removes old files on request, and makes a slave the master.
 
 use super::Engine;
-use crate::backend::{Consuming, Maintaining, check_within};
+use crate::append::check_within;
+use crate::backend::{Consuming, Maintaining};
 use crate::collections::OrderedMap;
 use crate::delivery::read::ReadRequest;
 use crate::opening::StateFiles;
 use crate::options::{Preset, RetentionRule, Role};
+use crate::removal::RemovedFiles;
 use crate::replication::{BrokerSettings, ReplicationStatus};
-use crate::retention::RemovedFiles;
 use crate::runtime::error::Result;
 use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, SYSTEM_GROUP_PREFIX, is_store_topic};
 use crate::types::offset::{PhysicalOffset, QueueOffset};
@@ -39,7 +40,7 @@ impl Maintaining for Engine {
 
     fn remove_before(&self, offset: PhysicalOffset) -> Result<RemovedFiles> {
         self.writer.check()?;
-        check_within(offset, self.writer.log.queue().published())?;
+        check_within(offset, self.writer.commit_log.queue().published())?;
         self.prepare_removal()?;
         self.cleaner.remove_before(offset.get())
     }
@@ -64,7 +65,7 @@ impl Engine {
         self.flush()?;
         self.cleaner.make_room();
         if let Some(queues) = &self.queues {
-            let end = self.writer.log.queue().durable().get();
+            let end = self.writer.commit_log.queue().durable().get();
             // On a full disk, the queues may have no room. The files before that can go.
             if let Err(error) = queues.dispatching.dispatcher.dispatch_to(end) {
                 tracing::warn!(%error, "log files stay whose messages are not in their queues");
@@ -135,10 +136,10 @@ impl Engine {
 
     /// Loads what opening loads in a master: the state that the copied log and files describe.
     fn load_copied(&self) -> Result<()> {
-        let log = self.writer.log.queue();
+        let log = self.writer.commit_log.queue();
         let dispatching = self.dispatching()?;
         dispatching.dispatcher.dispatch_to(log.committed().get())?;
-        self.writer.jobs()?.end_copying(self.writer.log.last_timestamp_ms());
+        self.writer.jobs()?.end_copying(self.writer.commit_log.last_timestamp_ms());
         let groups = self.all_groups()?;
         groups.fit_offsets();
         let unknown_retries = groups.unknown_retries(Role::AsyncMaster, false);
@@ -146,7 +147,7 @@ impl Engine {
         groups.end_failed_originals(self.writer.jobs()?, &unknown_retries);
         groups.follow_pauses();
         groups.persist()?;
-        self.writer.partitioner.load(groups.topics());
+        self.writer.load_queue_counts(groups.topics());
         self.transactions.load(log, dispatching.queues(), groups)
     }
 

@@ -18,14 +18,14 @@ use super::leaving::Successor;
 use super::peer::Peer;
 use super::steering::Change;
 use crate::collections::{OffsetSet, OrderedMap, OrderedSet};
+use crate::commit_log::MessageView;
 use crate::delivery::group::backlog::{Positions, Selection, Snapshot};
 use crate::delivery::group::moves::queue_offsets;
 use crate::delivery::group::moves::record::is_retry;
-use crate::files::state::consumer_offsets::Start;
-use crate::log::commit_log::MessageView;
-use crate::log::jobs::Identity;
+use crate::job_types::jobs::JobSet;
+use crate::jobs::Identity;
 use crate::runtime::error::{Error, Result};
-use crate::types::jobs::JobSet;
+use crate::state::consumer_offsets::Start;
 use crate::types::status::Status;
 
 /// The physical offset in the id of a job. The messages of an inner batch share it.
@@ -119,7 +119,8 @@ impl Engine {
             let done = OffsetSet::from_iter(groups.consumed(group, topic, queue_id).done);
             let mut taken = OffsetSet::default();
             for offset in left.waiting.runs().flatten().filter(|offset| done.contains(*offset)) {
-                let job = groups.message_at(self.writer.log.queue(), topic, queue_id, offset);
+                let job =
+                    groups.message_at(self.writer.commit_log.queue(), topic, queue_id, offset);
                 if let Some(job) = job.filter(|job| !taken.contains(offset) && is_wanted(job)) {
                     taken.insert(queue_offsets(&job.record().append_result()));
                     missing.push(CopiedJob::of(&job));

@@ -33,54 +33,46 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use closing::Ending;
+use cairnlog_log::Log;
 pub(crate) use steering::Change;
 
 use crate::backend::Backend;
+use crate::commit_log::recover::RecoveryReport;
 use crate::delivery::delay::ScheduleMessageService;
 use crate::delivery::group::Groups;
 use crate::delivery::transaction::Transactions;
 use crate::indexes::consume_queue::without_queues;
-use crate::log::checkpoint::CheckpointFile;
-use crate::log::commit_log::recover::RecoveryReport;
-use crate::log::writer::Writer;
-use crate::opening::{self, Dispatching, Environment, QueueServices};
+use crate::opening::{Dispatching, Environment, QueueServices};
 use crate::options::StoreOptions;
 use crate::readable::ReadableStore;
 use crate::replication::Replication;
 use crate::retention::Cleaner;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::metrics::Metrics;
-use crate::runtime::periodic::PeriodicService;
 use crate::runtime::service::ServiceThread;
 use crate::sys::sync::Mutex;
 use crate::types::stats::StoreStats;
+use crate::writer::Writer;
 
 /// The files of a store, open for writing. Its owner must close it.
 pub(crate) struct Engine {
     pub(crate) writer: Arc<Writer>,
     readable: ReadableStore,
-    report: RecoveryReport,
     replication: Arc<Replication>,
     /// `None` if `consume_queue_enable` is off.
     queues: Option<QueueServices>,
     delays: Option<Arc<ScheduleMessageService>>,
-    /// `None` if `consume_queue_enable` is on. Then [`Dispatching`] updates the checkpoint.
-    checkpoint_service: Option<PeriodicService>,
     pub(crate) cleaner: Arc<Cleaner>,
     /// `None` if `retention_enable` is off.
     retention_thread: Option<ServiceThread>,
     transactions: Arc<Transactions>,
-    checkpoint: Arc<CheckpointFile>,
     /// Covers the look-up of rows of outboxes, and their appends.
     relaying: Mutex<()>,
-    /// `close` locks this until it is done. So a second call waits for the outcome of the first.
-    ending: Mutex<Ending>,
 }
 
 impl fmt::Debug for Engine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let end = self.writer.log.queue().published();
+        let end = self.writer.commit_log.queue().published();
         write!(f, "{}, {end}", self.readable.path().display())
     }
 }
@@ -94,15 +86,7 @@ impl Engine {
         environment: &Environment,
         when_locked: impl FnOnce() -> Result<U>,
     ) -> Result<Self> {
-        let (engine, lock) = opening::open(path, options, environment, when_locked, start::start)?;
-        let fence = Arc::downgrade(&engine.writer.fence);
-        lock.on_lost(move |cause| {
-            if let Some(fence) = fence.upgrade() {
-                fence.raise(&Error::io("the store has lost its files", cause));
-            }
-        });
-        engine.ending.lock().lock = Some(lock);
-        Ok(engine)
+        Log::open_with(path, options, environment, when_locked, start::start, |it| &it.writer.log)
     }
 
     /// Fails if the store cannot be read, or has no queues.
@@ -126,7 +110,7 @@ impl Backend for Engine {
     }
 
     fn recovery_report(&self) -> &RecoveryReport {
-        &self.report
+        self.writer.log.recovery_report()
     }
 
     fn is_written_here(&self) -> bool {
@@ -138,13 +122,11 @@ impl Backend for Engine {
     }
 
     fn failure(&self) -> Option<Error> {
-        self.writer.fence.cause().cloned()
+        self.writer.log.failure()
     }
 
     fn stats(&self) -> StoreStats {
-        let syncs = self.writer.log.queue().syncs();
-        let refused = self.writer.metrics.refused_count();
-        let mut stats = self.writer.counters.read(refused, syncs, self.writer.topics.stats());
+        let mut stats = self.writer.log.stats();
         if let Some(delays) = &self.delays {
             let counts = delays.counts();
             stats.delayed_delivered = counts.delivered;
@@ -154,7 +136,7 @@ impl Backend for Engine {
     }
 
     fn metrics(&self) -> Metrics {
-        self.writer.metrics.read()
+        self.writer.log.metrics()
     }
 
     fn finish_listeners(&self, grace: Duration) {

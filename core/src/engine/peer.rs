@@ -4,15 +4,15 @@
 //! its skips, its filters and the records of the job decide. In doubt, it has not got the job, and
 //! the job stays.
 
-use crate::delivery::filter::Filter;
+use crate::commit_log::MessageView;
 use crate::delivery::group::Groups;
 use crate::delivery::group::backlog::JobSource;
 use crate::delivery::group::moves::record::{came_at, was_there};
 use crate::files::codec::QueueKind;
-use crate::files::state::consumer_offsets::{Skip, Start};
-use crate::log::commit_log::MessageView;
-use crate::log::jobs::{Identity, Table};
+use crate::filter::Filter;
+use crate::jobs::{Identity, Table};
 use crate::runtime::error::Result;
+use crate::state::consumer_offsets::{Skip, Start};
 
 /// Whether a record can stand for one job. The other messages of an inner batch can be finished.
 pub(super) fn is_single(record: &MessageView) -> bool {

@@ -9,9 +9,9 @@ use std::iter::once;
 use super::Engine;
 use super::leaving::Successor;
 use crate::collections::{OrderedMap, OrderedSet};
+use crate::commit_log::find_at;
 use crate::delivery::group::Groups;
-use crate::log::commit_log::find_at;
-use crate::log::jobs::Revocation;
+use crate::jobs::Revocation;
 use crate::runtime::error::{Error, Result};
 use crate::types::names::{
     CHECK_MAX_TIME_TOPIC, CLUSTER_RETRY_PREFIX, DEAD_LETTER_TOPIC_PREFIX, HALF_TOPIC,
@@ -76,9 +76,9 @@ impl Engine {
         let mut revocation = Revocation::new(topic);
         writer.jobs()?.begin_revocation();
         // Under the append lock, the ends of the queues fit the end of the log.
-        let locked = writer.log.lock()?;
+        let locked = writer.commit_log.lock()?;
         let mut ends = OrderedMap::from_iter(writer.topics.next_offsets(topic));
-        revocation.before = writer.log.queue().published();
+        revocation.before = writer.commit_log.queue().published();
         drop(locked);
         ends.retain(|_, end| *end > 0);
         revocation.queued = ends.iter().map(|(queue_id, end)| (*queue_id, 0, *end)).collect();
@@ -119,7 +119,7 @@ impl Engine {
             let next = groups.with_queue(group, topic, queue_id, |queue| queue.next());
             for unit in queue.units(next.max(range.start)..range.end) {
                 let unit = unit?;
-                if let Some(message) = find_at(self.writer.log.queue(), unit.physical_offset)
+                if let Some(message) = find_at(self.writer.commit_log.queue(), unit.physical_offset)
                     && jobs.is_revoked(&message.record())?
                 {
                     let offsets = unit.index..unit.index + 1;
@@ -166,7 +166,7 @@ impl Engine {
         let groups = self.all_groups()?;
         let _paused = self.cleaner.pause_moves();
         let mut topics = Vec::new();
-        let can_leave = !groups.has_members(group) && !self.writer.log.is_copy();
+        let can_leave = !groups.has_members(group) && !self.writer.commit_log.is_copy();
         if can_leave && self.keeps_jobs() {
             let committed = groups.offsets.queues_of(group).into_iter().map(|(topic, ..)| topic);
             topics.extend(committed.chain(groups.offsets.begun(group)).collect::<OrderedSet<_>>());
@@ -207,7 +207,7 @@ impl Engine {
     fn has_own_retries(&self, groups: &Groups, group: &str) -> Result<bool> {
         let topics = retry_topics(group);
         let mut readers = topics.iter().flat_map(|topic| groups.consumers_of(topic));
-        if self.writer.log.is_copy() || readers.any(|reader| reader != group) {
+        if self.writer.commit_log.is_copy() || readers.any(|reader| reader != group) {
             return Ok(false);
         }
         let waiting = self.waiting_retries(group)?;

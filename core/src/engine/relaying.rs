@@ -13,11 +13,11 @@ use super::Engine;
 use crate::backend::{OutboxRow, Relayed, Relaying, RowJob, SentRow, Waiting};
 use crate::collections::OrderedSet;
 use crate::files::codec::properties::PROPERTY_OUTBOX;
-use crate::log::jobs::{OutboxNote, RelayedRow};
+use crate::job_types::row_id::RowId;
+use crate::jobs::{OutboxNote, RelayedRow};
 use crate::runtime::error::{Error, Result};
 use crate::types::message::Message;
 use crate::types::offset::PhysicalOffset;
-use crate::types::row_id::RowId;
 use crate::types::status::Status;
 
 impl Relaying for Engine {
@@ -35,11 +35,11 @@ impl Relaying for Engine {
         let outbox = RandomState::new().hash_one(self.writer.clock.wall_ms()) >> 11;
         let note = OutboxNote { outbox, ..OutboxNote::default() };
         self.writer.with_jobs(|_, now_ms| self.writer.write_outbox_note(&note, now_ms))?;
-        self.make_safe(self.writer.log.queue().published()).map(|()| outbox.to_string())
+        self.make_safe(self.writer.commit_log.queue().published()).map(|()| outbox.to_string())
     }
 
     fn has_outbox(&self, outbox: &str) -> Result<bool> {
-        self.writer.check().and(self.writer.log.check_open()).and(self.check_has_jobs())?;
+        self.writer.check().and(self.writer.commit_log.check_open()).and(self.check_has_jobs())?;
         let Ok(number) = outbox.parse() else { return Ok(false) };
         self.writer.jobs()?.with(|table| table.has_outbox(number))
     }
@@ -49,7 +49,7 @@ impl Relaying for Engine {
     }
 
     fn outbox_mark(&self, outbox: &str) -> Result<u64> {
-        self.outbox_number(outbox).map(|_| self.writer.log.queue().min_offset())
+        self.outbox_number(outbox).map(|_| self.writer.commit_log.queue().min_offset())
     }
 
     fn append_rows(&self, outbox: &str, mark: u64, rows: Vec<OutboxRow<'_>>) -> Result<Relayed> {
@@ -79,7 +79,7 @@ impl Engine {
         rows: Vec<OutboxRow<'_>>,
     ) -> Result<Relayed> {
         let number = self.outbox_number(outbox)?;
-        let log = self.writer.log.queue();
+        let log = self.writer.commit_log.queue();
         let mut relayed = Relayed::default();
         let mut jobs = Vec::new();
         for (index, row) in rows.into_iter().enumerate() {
@@ -112,7 +112,7 @@ impl Engine {
         rows: Vec<OutboxRow<'_>>,
     ) -> Result<Relayed> {
         let outbox = self.outbox_number(name)?;
-        let log = self.writer.log.queue();
+        let log = self.writer.commit_log.queue();
         let mut relayed = Relayed::default();
         if let Some(confirmed) = deleted_before.filter(|offset| *offset <= log.published()) {
             self.writer.with_jobs(|table, now_ms| {

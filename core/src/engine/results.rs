@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use super::Engine;
 use crate::backend::{ResultLookup, Results};
+use crate::commit_log::{MessageView, read_at};
 use crate::delivery::group::{first_id, time_to_live};
 use crate::files::codec::properties::PROPERTY_ERROR;
-use crate::files::state::consumer_offsets::check_group;
-use crate::log::commit_log::{MessageView, read_at};
-use crate::log::jobs::{Identity, RecordState, Table, check_id, result_key};
+use crate::job_types::jobs::JobState;
+use crate::jobs::{Identity, RecordState, Table, check_id, result_key};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::watermark::Watermark;
-use crate::types::jobs::JobState;
+use crate::state::consumer_offsets::check_group;
 use crate::types::status::Status;
 
 /// No event names a job that a filter skips, or that retention deletes. So a caller also looks
@@ -52,7 +52,7 @@ impl Engine {
                 };
             // In a sync store, no caller gets a result that a power failure can replace.
             self.sync_for_readers(record.end_offset().get())?;
-            let log = self.writer.log.queue();
+            let log = self.writer.commit_log.queue();
             match read_at(log, record.physical_offset()) {
                 // Retention has just appended it again.
                 Err(_) if record.physical_offset().get() < log.min_offset() => {}
@@ -162,7 +162,7 @@ impl Engine {
             _ => {
                 let most = if table.is_revoked(&message.record())? {
                     LOOK_AGAIN_IF_CANCELLED
-                } else if self.writer.log.is_copy() {
+                } else if self.writer.commit_log.is_copy() {
                     LOOK_AGAIN_IN_SLAVE
                 } else {
                     LOOK_AGAIN

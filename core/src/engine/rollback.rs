@@ -11,8 +11,8 @@ use super::peer::Peer;
 use crate::collections::OrderedSet;
 use crate::delivery::group::backlog::Snapshot;
 use crate::delivery::group::moves::record::came_at;
-use crate::files::state::consumer_offsets::Return;
 use crate::runtime::error::{Error, Result};
+use crate::state::consumer_offsets::Return;
 use crate::types::status::Status;
 
 impl Engine {
@@ -21,7 +21,7 @@ impl Engine {
         let groups = self.all_groups()?;
         let ranges = groups.ranges_of(&self.writer, topic).into_iter();
         let queue_ends = ranges.map(|(queue_id, range)| (queue_id, range.end.get())).collect();
-        let log_end = self.writer.log.queue().published();
+        let log_end = self.writer.commit_log.queue().published();
         groups.offsets.note_return(group, topic, Return { log_end, queue_ends, is_merging: false });
         Ok(())
     }
@@ -61,7 +61,7 @@ impl Engine {
         // beginnings then, unless retention has passed it.
         let from_start = || {
             let log_end = groups.offsets.start(other, topic).unwrap_or_default().log_end;
-            let is_in_log = log_end >= self.writer.log.queue().min_offset();
+            let is_in_log = log_end >= self.writer.commit_log.queue().min_offset();
             let ranges = groups.ranges_of(&self.writer, topic).into_iter().filter(|_| is_in_log);
             let queue_ends = ranges.map(|(id, range)| (id, range.start.get())).collect();
             Return { log_end, queue_ends, is_merging: false }
@@ -86,7 +86,7 @@ impl Engine {
         returned: &Return,
     ) -> Result<bool> {
         let groups = &**self.all_groups()?;
-        let log = self.writer.log.queue();
+        let log = self.writer.commit_log.queue();
         let deleted_part = returned.log_end..log.min_offset();
         let itself = Peer::new(groups, group.to_owned(), other, topic);
         let positions = Snapshot::take(&self.writer, groups, group, topic)?;

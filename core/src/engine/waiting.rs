@@ -4,25 +4,24 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::Engine;
-use crate::backend::{Positions, Waiting, check_within, not_durable_in_time};
+use crate::append::{Caller, Pending};
+use crate::backend::{Positions, Waiting};
 use crate::delivery::read::WaitFuture;
-use crate::log::flush::Acknowledged;
-use crate::log::writer::{Caller, Pending};
 use crate::runtime::error::{Error, Result};
 use crate::types::offset::PhysicalOffset;
 
 impl Engine {
     /// Syncs everything that was appended before the call.
     pub(crate) fn flush(&self) -> Result<()> {
-        self.writer.pending_flush(Caller::WaitsHere)?.wait()
+        self.writer.log.flush()
     }
 
     /// Makes everything readable that was appended before the call, and returns its end.
     pub(crate) fn commit_log(&self) -> u64 {
-        let log = self.writer.log.queue();
+        let log = self.writer.commit_log.queue();
         if log.committed().get() < log.published() {
             // If the commit fails, it fences the store.
-            let _ = self.writer.log.commit();
+            let _ = self.writer.commit_log.commit();
         }
         log.committed().get()
     }
@@ -31,7 +30,7 @@ impl Engine {
     /// dispatches only what is durable.
     pub(crate) fn sync_for_readers(&self, end: u64) -> Result<()> {
         let is_held_back = self.writer.syncs_appends() && !self.writer.options.read_uncommitted;
-        if is_held_back && self.writer.log.queue().durable().get() < end {
+        if is_held_back && self.writer.commit_log.queue().durable().get() < end {
             self.flush()?;
         }
         Ok(())
@@ -46,7 +45,7 @@ impl Engine {
 
 impl Waiting for Engine {
     fn positions(&self) -> Positions {
-        let log = self.writer.log.queue();
+        let log = self.writer.commit_log.queue();
         let queues = self.queues.as_ref();
         let dispatched = queues.map(|queues| queues.dispatching.dispatcher.dispatched().get());
         // The positions follow each other, so the last one is read first.
@@ -61,20 +60,11 @@ impl Waiting for Engine {
     }
 
     fn wait_durable(&self, end: PhysicalOffset, timeout: Duration) -> Result<()> {
-        let waited = self.begin_wait_durable(end, Caller::with_timeout(timeout))?.wait_for(timeout);
-        waited.unwrap_or_else(|| Err(not_durable_in_time(end)))
+        self.writer.log.wait_durable(end, timeout)
     }
 
     fn begin_wait_durable(&self, end: PhysicalOffset, caller: Caller) -> Result<Pending> {
-        let writer = &self.writer;
-        writer.check_readable()?;
-        let acknowledged = Acknowledged { waits_for_sync: true, ..writer.acknowledged.clone() };
-        if end.get() <= acknowledged.get() {
-            return Ok(Pending::done());
-        }
-        writer.fence.check()?;
-        check_within(end, writer.log.queue().published())?;
-        Ok(Pending::of_flush(writer, end.get(), acknowledged.copies, caller))
+        self.writer.begin_wait_durable(end, caller)
     }
 
     fn dispatch_error(&self) -> Option<Error> {

@@ -2,11 +2,11 @@
 
 use std::path::Path;
 
+use crate::checkpoint;
+use crate::commit_log::paths_of;
 use crate::files::clock::LEAST_WARNING_MS;
 use crate::files::lock::{AbortMarker, is_locked};
 use crate::files::space::{Reserves, device_of};
-use crate::log::checkpoint;
-use crate::log::commit_log::paths_of;
 use crate::options::StoreOptions;
 use crate::runtime::error::{OrFail, Result};
 use crate::runtime::metrics::{self, JobsInMinute, Metrics};

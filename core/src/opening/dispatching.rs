@@ -4,8 +4,8 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use super::Recovered;
 use super::queues::FoundQueues;
-use super::recovered::Recovered;
 use crate::delivery::dispatch::{
     DispatchLimit, DispatchParts, Dispatcher, QueueFlusher, ReputMessageService,
     start_flush_consume_queue,

@@ -3,15 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::Recovered;
 use super::dispatching::Dispatching;
 use super::queues::{FoundQueues, raise_next_offsets};
-use super::recovered::Recovered;
 use crate::delivery::group::moves::UnknownRetries;
 use crate::delivery::group::{ConfigService, Groups, LogSync};
-use crate::files::state::{ConsumerOffsets, Topics};
-use crate::log::flush::FlushService;
+use crate::flush::FlushService;
 use crate::runtime::error::Result;
 use crate::runtime::progress::Reporter;
+use crate::state::{ConsumerOffsets, Topics};
 
 #[derive(Debug)]
 pub(crate) struct QueueServices {

@@ -1,32 +1,21 @@
 //! The files that are built from the log: consume queues and key index. Finds out up to where they
 //! are complete.
 
-use std::path::Path;
 use std::sync::Arc;
 
+use cairnlog_log::opening::FoundLog;
+
+use crate::checkpoint::{Checkpoint, Notes};
+use crate::commit_log::last_shutdown::LastShutdown;
+use crate::commit_log::walk_files::WalkStart;
+use crate::commit_log::{LogItem, TopicTable, Walk};
 use crate::delivery::dispatch::{index_start, lost_keys};
 use crate::files::codec::record::CrcCheck;
 use crate::files::mapped::MappedFileQueue;
 use crate::indexes::consume_queue::{ConsumeQueues, DiscardedQueues};
 use crate::indexes::index::{Index, IndexRepairs, IndexSettings, LastStop};
-use crate::log::checkpoint::{Checkpoint, Notes};
-use crate::log::commit_log::last_shutdown::LastShutdown;
-use crate::log::commit_log::walk_files::WalkStart;
-use crate::log::commit_log::{LogItem, TopicTable, Walk};
-use crate::options::StoreOptions;
 use crate::retention::fit_to_limit;
 use crate::runtime::error::Result;
-use crate::sys::disk::{Access, Disk};
-
-/// What is needed to open the queues and the index.
-#[derive(Clone, Copy)]
-pub(crate) struct DerivedFiles<'a> {
-    pub(crate) disk: &'a Arc<dyn Disk>,
-    /// The directory of the store.
-    pub(crate) path: &'a Path,
-    pub(crate) options: &'a StoreOptions,
-    pub(crate) access: Access,
-}
 
 /// The queues and the index as they are before `open` changes anything.
 pub(crate) struct FoundQueues {
@@ -54,12 +43,8 @@ impl FoundQueues {
     /// last message in a queue up to the position in the checkpoint. Recovery then reads the log
     /// only from that position, or from an earlier one if the index lacks keys. Otherwise it reads
     /// the whole log.
-    pub(crate) fn look(
-        files: DerivedFiles<'_>,
-        log: &MappedFileQueue,
-        notes: Option<Notes>,
-    ) -> Result<Self> {
-        let DerivedFiles { disk, path, options, access } = files;
+    pub(crate) fn look(found: FoundLog<'_>, notes: Option<Notes>) -> Result<Self> {
+        let FoundLog { disk, path, options, access, log, .. } = found;
         let options = &fit_to_limit(options);
         let queues = Arc::new(ConsumeQueues::new(Arc::clone(disk), path, options, access));
         let settings =

@@ -17,11 +17,11 @@ use state::{State, random};
 
 use crate::backend::encode_options;
 use crate::files::clock::{Clock, SystemClock};
+use crate::job_types::metrics::OutboxMetrics;
+use crate::job_types::row_id::RowId;
 use crate::runtime::error::{Error, Result};
-use crate::runtime::metrics::OutboxMetrics;
 use crate::store::Store;
 use crate::types::message::Message;
-use crate::types::row_id::RowId;
 
 /// The properties that a relay and a wait add to a job have at most this many bytes.
 const ADDED_BYTES: usize = 400;

@@ -11,7 +11,7 @@ use on_cluster::OnCluster;
 use super::sql::{LeftOut, Row, SqlValue, Statement, wrong_rows};
 use super::state::State;
 use crate::backend::{OutboxRow, Relayed};
-use crate::log::commit_log::check_topic;
+use crate::commit_log::check_topic;
 use crate::runtime::error::Result;
 use crate::store::Store;
 

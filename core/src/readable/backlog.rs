@@ -3,15 +3,16 @@
 use std::sync::Arc;
 
 use super::StoreReader;
+use crate::commit_log::MessageView;
 use crate::delivery::group::backlog::{JobSource, MAX_COUNTS, SavedPositions};
 use crate::delivery::group::retries::dead_letters::DeadLetters;
 use crate::files::lock::is_locked;
-use crate::files::state::{ConsumerOffsets, Topics};
-use crate::log::commit_log::{LogReader, MessageView};
+use crate::job_types::jobs::{Backlog, GroupBacklog};
+use crate::log_reader::LogReader;
 use crate::opening::schedule_of;
 use crate::options::RetentionRule;
 use crate::runtime::error::{Error, Result};
-use crate::types::jobs::{Backlog, GroupBacklog};
+use crate::state::{ConsumerOffsets, Topics};
 use crate::types::status::Status;
 
 impl StoreReader {

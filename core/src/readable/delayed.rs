@@ -5,15 +5,16 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use super::{ReadableStore, StoreReader, WrittenBy};
+use crate::checkpoint::StoreCheckpoint;
+use crate::commit_log::{MessageView, read_at};
 use crate::delivery::delay::{
     DelayQuery, DelayedMessage, DelayedMessages, ScheduleReader, Scheduled,
 };
 use crate::files::codec::properties::{
     PROPERTY_EVERY, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC,
 };
-use crate::log::checkpoint::StoreCheckpoint;
-use crate::log::commit_log::{LogReader, MessageView, read_at};
-use crate::log::jobs::Jobs;
+use crate::jobs::Jobs;
+use crate::log_reader::LogReader;
 use crate::opening::schedule_of;
 use crate::runtime::error::Result;
 use crate::types::names::{SCHEDULE_TOPIC, TIMER_TOPIC};

@@ -1,10 +1,10 @@
 //! Shows the filters of groups and counts their jobs, from the files alone.
 
 use super::StoreReader;
-use crate::delivery::filter::Filter;
 use crate::delivery::group::backlog::{FilterBacklog, GroupFilter, SavedPositions, Selection};
+use crate::filter::Filter;
+use crate::job_types::jobs::JobSet;
 use crate::runtime::error::Result;
-use crate::types::jobs::JobSet;
 
 impl StoreReader {
     /// The filters that the groups of a job queue have had, sorted by group and topic.

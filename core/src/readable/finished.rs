@@ -2,8 +2,8 @@
 
 use super::ReadableStore;
 use crate::delivery::read::ReadRequest;
-use crate::files::state::ConsumerOffsets;
 use crate::runtime::error::Result;
+use crate::state::ConsumerOffsets;
 use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, is_store_topic};
 use crate::types::offset::{PhysicalOffset, QueueOffset};
 

@@ -3,16 +3,17 @@
 
 use super::{ReadableStore, WrittenBy};
 use crate::collections::{OrderedMap, Sort};
+use crate::commit_log::MessageView;
 use crate::delivery::read::KeyKind;
-use crate::files::state::ConsumerOffsets;
-use crate::log::commit_log::{LogReader, MessageView};
-use crate::log::jobs::{Identity, Jobs};
+use crate::job_types::row_id::RowId;
+use crate::jobs::{Identity, Jobs};
+use crate::log_reader::LogReader;
 use crate::opening::schedule_of;
 use crate::options::RetentionRule;
 use crate::runtime::error::Result;
+use crate::state::ConsumerOffsets;
 use crate::types::names::{SCHEDULE_TOPIC, TIMER_TOPIC, group_of_failed, topics_of_failed};
 use crate::types::offset::decode_offset_message_id;
-use crate::types::row_id::RowId;
 
 impl ReadableStore {
     /// The newest record of the job with an id, if the first one is deleted, or if the id is that

@@ -6,10 +6,10 @@ use super::StoreReader;
 use crate::collections::{OrderedMap, OrderedSet};
 use crate::delivery::group::backlog::Selection;
 use crate::delivery::group::{JobInfo, JobPage, has_failed_jobs_of};
-use crate::files::state::consumer_offsets::check_group;
-use crate::log::jobs::result_key;
+use crate::job_types::jobs::{JobQuery, JobSet, SeriesInfo, WorkerInfo};
+use crate::jobs::result_key;
 use crate::runtime::error::Result;
-use crate::types::jobs::{JobQuery, JobSet, SeriesInfo, WorkerInfo};
+use crate::state::consumer_offsets::check_group;
 
 impl StoreReader {
     /// Lists a part of a group's jobs; see [`Store::job_page`](crate::Store::job_page). The states

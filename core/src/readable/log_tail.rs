@@ -4,11 +4,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::{ReadableStore, WrittenBy};
-use crate::delivery::filter::Filter;
-use crate::delivery::read::{DurableHere, DurableThere, WaitFuture};
-use crate::log::checkpoint;
-use crate::log::commit_log::{FollowLog, Scan, check_topic, open_tail, warn_of_missed};
+use crate::checkpoint;
+use crate::commit_log::{FollowLog, Scan, check_topic, open_tail, warn_of_missed};
+use crate::delivery::read::WaitFuture;
+use crate::filter::Filter;
 use crate::options::StoreOptions;
+use crate::read::{DurableHere, DurableThere};
 use crate::runtime::error::{Error, Result};
 use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
@@ -39,8 +40,8 @@ impl ReadableStore {
     /// `topic`. Without one, each removed record is a missed one.
     #[doc(hidden)]
     pub fn tail_log(&self, topic: Option<&str>, from: PhysicalOffset) -> Result<Scan> {
-        self.check_has_log("scan")?;
-        let log = self.log_now()?;
+        let readable = self.log_for("scan")?;
+        let log = readable.files_now()?;
         let first = self.min_offset();
         let is_strict = self.options().is_some_and(|options| options.strict_tail);
         if from.get() > 0 && from < first && log.after_last_removed(from.get()).is_none() {
@@ -59,7 +60,7 @@ impl ReadableStore {
                 warn_of_missed(from.get(), first.get());
             }
         }
-        Ok(open_tail(log, from, self.crc, is_strict)?.following(self.end_for_tails()))
+        Ok(open_tail(log, from, readable.crc, is_strict)?.following(self.end_for_tails()))
     }
 
     /// `None` for a cluster.
@@ -113,7 +114,8 @@ impl ReadableStore {
             WrittenBy::ThisProcess(_) | WrittenBy::Cluster(_) => self.wait_readable_async(offset),
             WrittenBy::OtherProcess(follower) => {
                 follower.look();
-                DurableThere(Arc::clone(follower)).wait_past_async(offset.get())
+                let end = DurableThere(Arc::clone(&follower.of_log));
+                follower.wait_async(move || end.is_past(offset.get()))
             }
         }
     }
@@ -125,7 +127,9 @@ impl ReadableStore {
                 Some(Arc::new(DurableHere(Arc::clone(self.log.durable()))))
             }
             WrittenBy::ThisProcess(_) | WrittenBy::Cluster(_) => None,
-            WrittenBy::OtherProcess(follower) => Some(Arc::new(DurableThere(Arc::clone(follower)))),
+            WrittenBy::OtherProcess(follower) => {
+                Some(Arc::new(DurableThere(Arc::clone(&follower.of_log))))
+            }
         }
     }
 }

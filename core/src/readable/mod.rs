@@ -19,29 +19,26 @@ pub(crate) use delayed::listed;
 pub use reader::StoreReader;
 
 use crate::collections::Sort;
-use crate::delivery::filter::Filter;
+use crate::commit_log::{Batch, FollowLog, MessageView, Scan, check_queue_id, check_topic};
 use crate::delivery::read::{
     AnyQueues, Follower, KeyKind, QueueBatch, ReadRequest, Reading, RemoteQueues, Search, Source,
     Tail, TimeBoundary, WaitFuture,
 };
 use crate::files::clock::{Clock, SystemClock};
 use crate::files::codec::RecordView;
-use crate::files::codec::record::CrcCheck;
 use crate::files::mapped::{MappedFileQueue, Place};
-use crate::files::state::Topics;
+use crate::filter::Filter;
 use crate::indexes::consume_queue::{ConsumeQueues, without_queues};
-use crate::log::commit_log::{
-    self, Batch, FollowLog, MessageView, Scan, check_queue_id, check_topic,
-};
-use crate::log::jobs::Identity;
-use crate::log::writer::Writer;
+use crate::jobs::Identity;
 use crate::opening::Dispatching;
 use crate::options::StoreOptions;
-use crate::runtime::error::{Error, Result, unsupported};
+use crate::read::ReadableLog;
+use crate::runtime::error::{Result, unsupported};
+use crate::state::Topics;
 use crate::sys::disk::OsDisk;
 use crate::types::names::TIMER_TOPIC;
 use crate::types::offset::{PhysicalOffset, QueueOffset};
-use crate::types::status::Status;
+use crate::writer::Writer;
 
 /// The methods that read. [`Store`](crate::Store) and [`StoreReader`] both have them.
 ///
@@ -59,7 +56,8 @@ use crate::types::status::Status;
 pub struct ReadableStore {
     path: PathBuf,
     pub(crate) log: Arc<MappedFileQueue>,
-    crc: CrcCheck,
+    /// `None` on a cluster.
+    local: Option<ReadableLog>,
     /// `None` if `consume_queue_enable` is off.
     reading: Option<Reading>,
     written_by: WrittenBy,
@@ -82,7 +80,7 @@ impl ReadableStore {
         writer: &Arc<Writer>,
         dispatching: Option<&Dispatching>,
     ) -> Self {
-        let log = Arc::clone(writer.log.queue());
+        let log = Arc::clone(writer.commit_log.queue());
         let crc = writer.options.crc_check_on_read();
         let reading = dispatching.map(|dispatching| Reading {
             log: Arc::clone(&log),
@@ -93,7 +91,8 @@ impl ReadableStore {
             clock: Arc::clone(&writer.clock),
         });
         let written_by = WrittenBy::ThisProcess(Arc::clone(writer));
-        Self { path, log, crc, reading, written_by, reader_options: None }
+        let local = Some(ReadableLog::clone(&writer.log));
+        Self { path, log, local, reading, written_by, reader_options: None }
     }
 
     /// For a store that another process can write.
@@ -104,23 +103,16 @@ impl ReadableStore {
         options: Arc<StoreOptions>,
     ) -> Self {
         let log = Arc::clone(&reading.log);
-        let crc = reading.crc;
+        let local = Some(ReadableLog::of_follower(&follower.of_log, reading.crc));
         let written_by = WrittenBy::OtherProcess(follower);
-        Self { path, log, crc, reading: Some(reading), written_by, reader_options: Some(options) }
+        Self { path, log, local, reading: Some(reading), written_by, reader_options: Some(options) }
     }
 
     /// For a cluster, which has no files here. Its log is always empty.
     pub(crate) fn of_cluster(address: PathBuf, queues: Arc<dyn RemoteQueues>) -> Self {
         let log = Arc::new(MappedFileQueue::new(Arc::new(OsDisk), 0, Vec::new()));
         let written_by = WrittenBy::Cluster(queues);
-        Self {
-            path: address,
-            log,
-            crc: CrcCheck::Verify,
-            reading: None,
-            written_by,
-            reader_options: None,
-        }
+        Self { path: address, log, local: None, reading: None, written_by, reader_options: None }
     }
 
     /// The directory of the store, or the address of its cluster.
@@ -149,20 +141,14 @@ impl ReadableStore {
     /// The physical offset at which the log begins. A reader looks for it at most every 10 ms.
     #[must_use]
     pub fn min_offset(&self) -> PhysicalOffset {
-        if let WrittenBy::OtherProcess(follower) = &self.written_by {
-            follower.look_at_files();
-        }
-        PhysicalOffset::new(self.log.min_offset())
+        self.local.as_ref().map_or(PhysicalOffset::new(0), ReadableLog::min_offset)
     }
 
     /// The physical offset after the last byte that was appended. For a [`StoreReader`], after the
     /// last byte that can be read.
     #[must_use]
     pub fn max_offset(&self) -> PhysicalOffset {
-        if let WrittenBy::OtherProcess(follower) = &self.written_by {
-            follower.look();
-        }
-        PhysicalOffset::new(self.log.published())
+        self.local.as_ref().map_or(PhysicalOffset::new(0), ReadableLog::max_offset)
     }
 
     /// Reads the message whose record begins at a physical offset. Always verifies its CRC.
@@ -173,8 +159,7 @@ impl ReadableStore {
     /// - [`Status::NotARecord`]: no record begins there.
     /// - [`Status::Corruption`]: the record is damaged.
     pub fn read_at(&self, offset: PhysicalOffset) -> Result<MessageView> {
-        self.check_has_log("read_at")?;
-        commit_log::read_at(self.log_now()?, offset)
+        self.log_for("read_at")?.read_at(offset)
     }
 
     /// Reads messages in log order, from the record at a physical offset on.
@@ -194,9 +179,7 @@ impl ReadableStore {
         max_messages: usize,
         max_bytes: usize,
     ) -> Result<Batch> {
-        self.check_has_log("read_log")?;
-        let found = commit_log::read_log(self.log_now()?, from, max_messages, max_bytes, self.crc);
-        self.or_closed(found, |batch| !batch.messages().is_empty())
+        self.log_for("read_log")?.read_log(from, max_messages, max_bytes)
     }
 
     /// Like [`ReadableStore::read_log`], but only shows the records to `see`, until that returns
@@ -208,18 +191,7 @@ impl ReadableStore {
         from: PhysicalOffset,
         mut see: impl FnMut(RecordView<'_>, Place) -> bool,
     ) -> Result<PhysicalOffset> {
-        self.visit_log_with(from, &mut see)
-    }
-
-    /// This is not generic, so that the checks of a record are compiled into its loop.
-    fn visit_log_with(
-        &self,
-        from: PhysicalOffset,
-        see: &mut dyn FnMut(RecordView<'_>, Place) -> bool,
-    ) -> Result<PhysicalOffset> {
-        self.check_has_log("read_log")?;
-        let next = commit_log::visit_log(self.log_now()?, from, self.crc, see);
-        self.or_closed(next, |next| *next > from)
+        self.log_for("read_log")?.visit_log(from, &mut see)
     }
 
     /// Returns an iterator over the messages of the log, from the record at a physical offset on.
@@ -233,12 +205,7 @@ impl ReadableStore {
     ///
     /// - [`Status::OffsetOutOfRange`]: the physical offset is outside the readable log.
     pub fn scan(&self, from: PhysicalOffset) -> Result<Scan> {
-        self.check_has_log("scan")?;
-        let scan = commit_log::open_scan(self.log_now()?, from, self.crc)?;
-        Ok(scan.following(match &self.written_by {
-            WrittenBy::ThisProcess(_) | WrittenBy::Cluster(_) => None,
-            WrittenBy::OtherProcess(follower) => Some(Arc::clone(follower) as _),
-        }))
+        self.log_for("scan")?.scan(from)
     }
 
     /// Like [`Self::scan`], but 0 stands for the oldest message.
@@ -248,14 +215,13 @@ impl ReadableStore {
     /// Those of [`Self::scan`].
     #[doc(hidden)]
     pub fn scan_from(&self, from: PhysicalOffset) -> Result<Scan> {
-        self.scan(if from.get() == 0 { self.min_offset() } else { from })
+        self.log_for("scan")?.scan_from(from)
     }
 
     /// Like [`Self::scan_from`], for the messages that consumers of a topic see.
     #[doc(hidden)]
     pub fn scan_topic(&self, topic: &str, from: PhysicalOffset) -> Result<Scan> {
-        check_topic(topic)?;
-        Ok(self.scan_from(from)?.select(Some(topic), Filter::all()))
+        self.log_for("scan")?.scan_topic(topic, from)
     }
 
     /// Waits until the byte at a physical offset can be read. Returns false if the time ran out or
@@ -265,18 +231,7 @@ impl ReadableStore {
     ///
     /// Only those of every method of [`ReadableStore`].
     pub fn wait_readable(&self, offset: PhysicalOffset, timeout: Duration) -> Result<bool> {
-        self.check_has_log("wait_readable")?;
-        self.check()?;
-        let deadline = Instant::now().checked_add(timeout);
-        Ok(match &self.written_by {
-            WrittenBy::ThisProcess(_) | WrittenBy::Cluster(_) => {
-                self.log.committed().wait_past(offset.get(), deadline)
-            }
-            WrittenBy::OtherProcess(follower) => {
-                follower.look();
-                follower.wait_past(offset.get(), deadline)
-            }
-        })
+        self.log_for("wait_readable")?.wait_readable(offset, timeout)
     }
 
     /// Returns a future that waits as [`ReadableStore::wait_readable`] does. In a `Store` it
@@ -286,7 +241,7 @@ impl ReadableStore {
     ///
     /// - [`Status::OutOfMemory`]: the thread cannot be started.
     pub fn wait_readable_async(&self, offset: PhysicalOffset) -> Result<WaitFuture> {
-        self.check_has_log("wait_readable")?;
+        self.log_for("wait_readable")?;
         self.check()?;
         match &self.written_by {
             WrittenBy::ThisProcess(_) | WrittenBy::Cluster(_) => {
@@ -637,28 +592,20 @@ impl ReadableStore {
     /// Fails if the store or reader was closed, or belongs to the parent process.
     pub(crate) fn check(&self) -> Result<()> {
         match &self.written_by {
-            WrittenBy::ThisProcess(store) => store.check_readable(),
-            WrittenBy::OtherProcess(follower) if follower.is_closed() => {
-                let what = if follower.has_leader() { "store" } else { "reader" };
-                Err(Error::new(Status::StoreClosed, format!("the {what} was closed")))
-            }
-            WrittenBy::OtherProcess(_) => Ok(()),
             WrittenBy::Cluster(queues) => queues.check(),
+            _ => self.local.as_ref().map_or(Ok(()), ReadableLog::check),
         }
+    }
+
+    /// The log, for a call that a cluster does not have.
+    #[inline]
+    fn log_for(&self, call: &str) -> Result<&ReadableLog> {
+        self.local.as_ref().ok_or_else(|| self.check().err().unwrap_or_else(|| unsupported(call)))
     }
 
     fn remote(&self) -> Option<AnyQueues> {
         let WrittenBy::Cluster(queues) = &self.written_by else { return None };
         Some(AnyQueues::Remote(Arc::clone(queues)))
-    }
-
-    /// Fails for a cluster, which has no single log.
-    #[inline]
-    fn check_has_log(&self, call: &str) -> Result<()> {
-        match &self.written_by {
-            WrittenBy::Cluster(queues) => queues.check().and(Err(unsupported(call))),
-            _ => Ok(()),
-        }
     }
 
     /// While the store closes, its log and its queues may be gone already. So a read that did not
@@ -674,13 +621,10 @@ impl ReadableStore {
     /// reader can continue.
     #[inline(always)]
     fn log_now(&self) -> Result<&Arc<MappedFileQueue>> {
-        self.check()?;
-        if let WrittenBy::OtherProcess(follower) = &self.written_by {
-            follower.look();
-            FollowLog::check(&**follower)?;
-            self.log.check_behind_end()?;
+        match &self.local {
+            Some(local) => local.files_now(),
+            None => self.check().map(|()| &self.log),
         }
-        Ok(&self.log)
     }
 
     /// Like `log_now`, for a method that uses queues.

@@ -6,24 +6,22 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::ReadableStore;
+use crate::checkpoint;
+use crate::commit_log::{MessageView, paths_of};
 use crate::delivery::read::{Follower, KeyKind, Reading, Source};
 use crate::files::clock::{Clock, SystemClock};
-use crate::files::lock::{AbortMarker, is_locked};
+use crate::files::lock::is_locked;
 use crate::files::mapped::MappedFile;
 use crate::indexes::consume_queue::ConsumeQueues;
 use crate::indexes::index::{Index, IndexSettings};
-use crate::log::checkpoint;
-use crate::log::commit_log::last_shutdown::LastShutdown;
-use crate::log::commit_log::presence::{has_store, not_found};
-use crate::log::commit_log::{LogFile, MessageView, open_log, paths_of};
+use crate::log_reader::LogFile;
 use crate::options::{RetentionRule, StoreOptions};
+use crate::read::LogFollower;
 use crate::replication::ReplicationStatus;
 use crate::retention::removable_files;
 use crate::runtime::error::{Error, Result};
-use crate::runtime::metrics::{self, Metrics};
-use crate::runtime::paths;
+use crate::runtime::metrics::Metrics;
 use crate::sys::disk::{Access, Disk, OsDisk};
-use crate::sys::guard;
 use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
 
@@ -109,21 +107,9 @@ impl StoreReader {
     }
 
     fn open_on(disk: Arc<dyn Disk>, path: &Path, options: &StoreOptions) -> Result<Self> {
-        options.validate()?;
-        guard::install_if(options.sigbus_guard_enable);
-        let path = paths::absolute(path)?;
-        let (known, found, log) = open_log(&disk, &path, options)?;
-        let before = LastShutdown {
-            created: found.is_empty(),
-            clean_stop: !AbortMarker::exists(&*disk, &path)?,
-            notes: known.notes,
-            boot_id: crate::sys::boot_id(),
-        };
-        if found.is_empty() && !has_store(&*disk, &path) {
-            return Err(not_found(&path));
-        }
-        let paths = paths_of(&path, options);
-        let log = Arc::new(log);
+        let of_log = LogFollower::open(&disk, path, options)?;
+        let path = of_log.store_path.clone();
+        let log = Arc::clone(&of_log.log);
         let queues = ConsumeQueues::new(Arc::clone(&disk), &path, options, Access::Read);
         let queues = Arc::new(queues);
         let settings =
@@ -133,16 +119,7 @@ impl StoreReader {
         } else {
             None
         };
-        let followed = Arc::clone(&queues);
-        let keys = index.clone();
-        let spin = std::time::Duration::from_micros(options.reader_spin_us as u64);
-        let follower = Follower::new(&path, paths, Arc::clone(&log), followed, keys, spin);
-        follower.find_end(before);
-        if log.min_offset() > 0 {
-            follower.read_removed_ends();
-        }
-        let follower = Arc::new(follower);
-        follower.begin_watch();
+        let follower = Arc::new(Follower::new(of_log, &queues, index.as_ref()));
         let source = Source::Follower(Arc::clone(&follower));
         let crc = options.crc_check_on_read();
         let clock = Arc::new(SystemClock);
@@ -151,7 +128,7 @@ impl StoreReader {
         let readable =
             ReadableStore::of_follower(path, Arc::clone(&follower), reading, Arc::clone(&options));
         let clock = Arc::new(SystemClock);
-        Ok(Self { readable, follower, options, clock, boot_id: before.boot_id })
+        Ok(Self { readable, follower, options, clock, boot_id: crate::sys::boot_id() })
     }
 
     /// Finds the message with an id in any topic, as [`ReadableStore::find_by_message_id`] does in
@@ -180,7 +157,7 @@ impl StoreReader {
     ///
     /// [`Store::metrics`]: crate::Store::metrics
     pub fn metrics(&self) -> Result<Option<Metrics>> {
-        if is_locked(self.path()) { metrics::read_file(&OsDisk, self.path()) } else { Ok(None) }
+        self.follower.metrics()
     }
 
     /// The replication of the process that has the store open; see [`Store::replication_status`],

@@ -3,10 +3,10 @@
 use std::ops::Range;
 
 use super::incoming::{Piece, for_each_record};
+use crate::commit_log::Walk;
 use crate::files::codec::RecordView;
 use crate::files::codec::record::{CrcCheck, Parsed, parse};
 use crate::files::mapped::MappedFileQueue;
-use crate::log::commit_log::Walk;
 
 /// Where the last record before `end` begins, or the blank after it. `from` is the beginning of a
 /// record before that.

@@ -13,7 +13,7 @@ use super::own_log::ask_log;
 use super::parts::{GROUPS_FILE, ReplicationParts};
 use crate::collections::OrderedMap;
 use crate::delivery::delay::take_timer_state;
-use crate::files::state;
+use crate::files::config;
 use crate::protocol::remoting::{Request, ask};
 use crate::runtime::error::Result;
 use crate::sys::sync::Mutex;
@@ -51,7 +51,7 @@ impl Following {
         }
         self.take_positions(parts)?;
         let groups = parts.groups()?;
-        let own_end = parts.writer.log.queue().published();
+        let own_end = parts.writer.commit_log.queue().published();
         let offsets = ask(Request::GroupOffsets)?;
         // Newer positions would replace these for ever in a slave that always lags.
         if self.positions.lock().is_none() {
@@ -60,7 +60,7 @@ impl Following {
             *self.positions.lock() = Some((answers, own_end..log_end));
             self.take_positions(parts)?;
         }
-        if self.positions.lock().is_some() && parts.writer.log.is_copy() {
+        if self.positions.lock().is_some() && parts.writer.commit_log.is_copy() {
             // A group without positions would begin at the end of its topics.
             groups.offsets.begin_like(&offsets);
             groups.changed();
@@ -71,13 +71,13 @@ impl Following {
     /// Takes over the positions that wait, if the log has come far enough.
     pub(super) fn take_positions(&self, parts: &ReplicationParts) -> Result<()> {
         let mut positions = self.positions.lock();
-        let end = parts.writer.log.queue().published();
+        let end = parts.writer.commit_log.queue().published();
         let Some((answers, read_within)) = positions.take_if(|(_, it)| it.end <= end) else {
             return Ok(());
         };
         answers.into_iter().try_for_each(|(request, answer)| self.take(parts, request, answer))?;
         let groups = parts.groups()?;
-        if parts.writer.log.is_copy() {
+        if parts.writer.commit_log.is_copy() {
             groups.offsets.set_replay_from(Some(read_within.start));
             groups.changed();
         }
@@ -88,15 +88,15 @@ impl Following {
         let groups = parts.groups()?;
         let (disk, path) = parts.disk_and_path();
         let mut taken = self.taken.lock();
-        if taken.get(&(request as i64)) == Some(&answer) || !parts.writer.log.is_copy() {
+        if taken.get(&(request as i64)) == Some(&answer) || !parts.writer.commit_log.is_copy() {
             return Ok(());
         }
         match request {
             Request::Topics => groups.topics().replace(&answer)?,
             Request::GroupOffsets => groups.offsets.replace(&answer)?,
-            Request::DelayOffsets => state::replace_file(disk, path, DELAYS_FILE, &answer)?,
+            Request::DelayOffsets => config::replace_file(disk, path, DELAYS_FILE, &answer)?,
             Request::Timer => take_timer_state(&**disk, path, &answer)?,
-            _ => state::replace_file(disk, path, GROUPS_FILE, &answer)?,
+            _ => config::replace_file(disk, path, GROUPS_FILE, &answer)?,
         }
         groups.changed();
         taken.insert(request as i64, answer);

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use super::lag::Lag;
 use super::status::ReplicationPeer;
 use crate::files::mapped::MappedFileQueue;
-use crate::log::flush::Completions;
+use crate::flush::Completions;
 use crate::protocol::link::{Link, receive_report, send_frame};
 use crate::protocol::listener::{Listener, Socket};
 use crate::runtime::error::{Error, Result};

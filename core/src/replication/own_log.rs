@@ -6,13 +6,14 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use super::incoming::{Piece, for_each_record};
+use crate::append::Caller;
+use crate::commit_log::walk_files::count_in_queue;
 use crate::delivery::dispatch::Dispatcher;
 use crate::files::mapped::MappedFileQueue;
-use crate::log::commit_log::walk_files::count_in_queue;
-use crate::log::writer::{Caller, Writer};
 use crate::protocol::remoting::{Request, ask, info_address};
 use crate::runtime::error::Result;
 use crate::types::status::Status;
+use crate::writer::Writer;
 
 /// Why retention may not help a slave with a full disk.
 const FULL_DISK: &str = "if this lasts, a delayed message or an open transaction waits in the \
@@ -26,7 +27,7 @@ pub(crate) struct OwnLog {
 
 impl OwnLog {
     pub(crate) fn files(&self) -> &Arc<MappedFileQueue> {
-        self.writer.log.queue()
+        self.writer.commit_log.queue()
     }
 
     /// The first physical offset that the master has. Only an empty store asks.
@@ -44,9 +45,9 @@ impl OwnLog {
 
     /// Lets an empty log begin at a physical offset.
     pub(super) fn begin_at(&self, first: u64) -> Result<()> {
-        if first > self.writer.log.queue().published() {
+        if first > self.writer.commit_log.queue().published() {
             self.dispatcher.begin_at(first);
-            self.writer.log.lock_for_copy()?.begin_at(first);
+            self.writer.commit_log.lock_for_copy()?.begin_at(first);
         }
         Ok(())
     }
@@ -63,8 +64,11 @@ impl OwnLog {
             });
             self.writer.topics.check_directories()?;
         }
-        let written =
-            self.writer.log.lock_for_copy()?.write_copy(piece.bytes(), range.clone(), newest_ms);
+        let written = self.writer.commit_log.lock_for_copy()?.write_copy(
+            piece.bytes(),
+            range.clone(),
+            newest_ms,
+        );
         written.map_err(|error| match error.status() {
             Status::DiskFull if self.writer.options.retention_enable => error.advise(FULL_DISK),
             _ => error,

@@ -10,13 +10,14 @@ use super::own_log::OwnLog;
 use crate::delivery::delay::timer_state;
 use crate::delivery::dispatch::Dispatcher;
 use crate::delivery::group::Groups;
-use crate::files::state::{self, ConsumerOffsets, DelayOffsets};
+use crate::files::config;
 use crate::indexes::consume_queue::without_queues;
-use crate::log::writer::Writer;
 use crate::options::{FlushMode, Preset, RetentionRule, StoreOptions};
 use crate::protocol::remoting::Request;
 use crate::runtime::error::Result;
+use crate::state::{ConsumerOffsets, DelayOffsets};
 use crate::sys::disk::Disk;
+use crate::writer::Writer;
 
 pub(super) const GROUPS_FILE: &str = "subscriptionGroup.json";
 
@@ -57,7 +58,7 @@ pub struct HiddenProgress {
 
 impl ReplicationParts {
     pub(super) fn disk_and_path(&self) -> (&Arc<dyn Disk>, &Path) {
-        (self.writer.log.queue().shared_disk(), &self.path)
+        (self.writer.commit_log.queue().shared_disk(), &self.path)
     }
 
     fn queues(&self) -> Result<&(Arc<Dispatcher>, Arc<Groups>)> {
@@ -71,7 +72,7 @@ impl ReplicationParts {
 
     pub(crate) fn of_master(&self) -> MasterParts {
         MasterParts {
-            log: Arc::clone(self.writer.log.queue()),
+            log: Arc::clone(self.writer.commit_log.queue()),
             copies: Arc::clone(&self.writer.acknowledged.copies),
             completions: Arc::clone(&self.writer.flush.completions),
             commits_groups: self.writer.options.flush_mode == FlushMode::Sync,
@@ -93,19 +94,19 @@ impl ReplicationParts {
                 groups.collect();
                 let offsets = groups.offsets.to_json()?;
                 // The end of the log that the slave asks for next must cover what these rely on.
-                self.writer.log.commit()?;
+                self.writer.commit_log.commit()?;
                 offsets
             }
             Request::DelayOffsets => DelayOffsets::load(Arc::clone(disk), path)?.to_json()?,
             Request::Timer => timer_state(&**disk, path)?,
             Request::Groups => {
                 // A damaged file must not stop a slave, which then gets the defaults.
-                let known = state::read_file(disk, path, GROUPS_FILE).unwrap_or_default();
+                let known = config::read_file(disk, path, GROUPS_FILE).unwrap_or_default();
                 self.subscription_groups(known)?.into_bytes()
             }
             Request::Configuration => self.configuration().into_bytes(),
             Request::State => {
-                let log = self.writer.log.queue();
+                let log = self.writer.commit_log.queue();
                 let table = json!({
                     "commitLogMinOffset": log.min_offset().to_string(),
                     "commitLogMaxOffset": log.committed().get().to_string(),
@@ -138,7 +139,7 @@ impl ReplicationParts {
             }
         };
         Ok(BrokerSettings {
-            groups: self.subscription_groups(state::read_file(disk, path, GROUPS_FILE)?)?,
+            groups: self.subscription_groups(config::read_file(disk, path, GROUPS_FILE)?)?,
             has_light_offsets: ConsumerOffsets::are_in_light_file(&**disk, path),
             progress: groups.names().into_iter().map(progress).collect(),
         })
@@ -158,7 +159,7 @@ impl ReplicationParts {
             "{of_jobs}brokerRole=ASYNC_MASTER\nhaListenPort={ha_listen_port}\n\
              mappedFileSizeCommitLog={}\n\
              messageDelayLevel={message_delay_level}\nenabledAppendPropCRC={append_record_crc}\n",
-            self.writer.log.queue().file_size_bytes()
+            self.writer.commit_log.queue().file_size_bytes()
         )
     }
 

@@ -11,7 +11,7 @@ use super::parts::ReplicationParts;
 use super::slave::Slave;
 use super::status::ReplicationStatus;
 use super::stock_slave::{self, StockSlave};
-use crate::log::writer::Caller;
+use crate::append::Caller;
 use crate::options::Role;
 use crate::protocol::listener::panicked;
 use crate::protocol::remoting::{Answering, Command, Request, info_address};
@@ -143,7 +143,7 @@ impl Replication {
     }
 
     pub(crate) fn status(&self) -> ReplicationStatus {
-        let end = self.parts.writer.log.queue().published();
+        let end = self.parts.writer.commit_log.queue().published();
         let mut status = ReplicationStatus::alone(*self.role.lock(), PhysicalOffset::new(end));
         if let Some(Serving { master, .. }) = &*self.master.lock() {
             status.address = master.address().to_string();
@@ -172,7 +172,7 @@ impl Replication {
             return Err(Error::new(Status::InvalidArgument, "the new role must be a master's")
                 .expected("async_master or sync_master", role.name()));
         }
-        let was_slave = writer.log.is_copy();
+        let was_slave = writer.commit_log.is_copy();
         if was_slave {
             self.stop_copying();
             writer.pending_flush(Caller::WaitsHere)?.wait()?;
@@ -187,7 +187,7 @@ impl Replication {
         writer.acknowledged.copies.need(writer.options.needed_slaves(role));
         *self.role.lock() = role;
         if was_slave {
-            writer.log.take_appends();
+            writer.commit_log.take_appends();
             deliver()?;
         }
         let path = self.parts.path.display();

@@ -2,10 +2,10 @@
 
 use std::time::UNIX_EPOCH;
 
+use crate::commit_log::{LogItem, Walk, find_at};
 use crate::files::clock::ClockSteps;
 use crate::files::codec::record::CrcCheck;
 use crate::files::mapped::{MappedFile, MappedFileQueue};
-use crate::log::commit_log::{LogItem, Walk, find_at};
 
 /// Decides which messages and files are old.
 #[derive(Debug, Clone, Copy)]

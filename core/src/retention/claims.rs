@@ -5,17 +5,18 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::{Removal, RetentionRules};
+use super::RetentionRules;
 use crate::collections::OffsetSet;
 use crate::delivery::group::Groups;
-use crate::files::state::RetryQueue;
 use crate::indexes::consume_queue::{ConsumeQueue, ConsumeQueues, Unit};
-use crate::log::writer::Writer;
+use crate::removal::Removal;
 use crate::runtime::error::Result;
+use crate::state::RetryQueue;
 use crate::types::names::{
     DEAD_LETTER_TOPIC_PREFIX, LIGHT_QUEUE_PREFIX, RETRY_TOPIC_PREFIX, group_of_retries,
     is_store_topic,
 };
+use crate::writer::Writer;
 
 /// For whom the store keeps messages.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -2,24 +2,24 @@
 
 use std::cell::Cell;
 use std::ops::Range;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
+use super::CleanerParts;
 use super::age::NewestTime;
 use super::claims::Queued;
 use super::copy_forward::{copy_forward, copy_waiting};
 use super::finished::{MoveEstimate, Verdict};
-use super::last_record::note_last_record;
 use super::missed::warn_of_missed;
 use super::moving::Move;
 use super::need::NeedEstimate;
 use super::room::{self, HeldFiles};
-use super::{CleanerParts, Removal, RemovedFiles};
+use crate::append::Caller;
 use crate::delivery::read::Follower;
 use crate::files::mapped::MappedFile;
 use crate::files::space::{Pressure, SpaceAccount};
-use crate::log::writer::Caller;
 use crate::options::RetentionRule;
+use crate::removal::{Removal, RemovedFiles};
 use crate::replication::ask_log_of_master;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::Signal;
@@ -41,21 +41,8 @@ struct CleanerState {
     need: NeedEstimate,
     /// In a slave: the log of its master, until the slave has copied all of that.
     master_log: Option<Range<u64>>,
-    /// The beginning of the file of which it was last said why it stays.
-    stays: Option<u64>,
     /// Whether the oldest file stays because copying would free too little.
     is_dense: bool,
-}
-
-impl CleanerState {
-    /// Logs once why a file stays. Returns false.
-    fn keep(&mut self, file: &MappedFile, reason: &str) -> bool {
-        if self.stays.replace(file.start()) != Some(file.start()) {
-            let what = "a log file that is due stays, with all after it";
-            tracing::warn!(path = %file.path().display(), "{what}: {reason}");
-        }
-        false
-    }
 }
 
 /// Removes old log files of one store.
@@ -65,8 +52,6 @@ pub(crate) struct Cleaner {
     closed: AtomicBool,
     /// The end of the log when the store was opened.
     opened_at: u64,
-    /// Without consume queues, the saved ends of the queues count the log up to here.
-    ends_saved_at: AtomicU64,
     /// In a shared store, this process has a second mapping of each file.
     follower: OnceLock<Weak<Follower>>,
 }
@@ -88,8 +73,7 @@ impl Cleaner {
     /// Call this before a group can begin.
     pub(crate) fn new(parts: CleanerParts) -> Self {
         Self {
-            opened_at: parts.writer.log.queue().published(),
-            ends_saved_at: AtomicU64::new(0),
+            opened_at: parts.writer.commit_log.queue().published(),
             parts,
             state: Mutex::default(),
             closed: AtomicBool::new(false),
@@ -119,7 +103,8 @@ impl Cleaner {
     /// `None` unless the store moves jobs by itself, and may write.
     fn space_for_moves(&self) -> Option<&SpaceAccount> {
         let CleanerParts { writer, rules, .. } = &self.parts;
-        let moves = rules.keeps_jobs && writer.options.retention_enable && !writer.log.is_copy();
+        let moves =
+            rules.keeps_jobs && writer.options.retention_enable && !writer.commit_log.is_copy();
         (moves && writer.fence.cause().is_none()).then_some(&writer.space)
     }
 
@@ -172,7 +157,7 @@ impl Cleaner {
             let copy = || copy_forward(&self.parts, &oldest[0], |later| wanted(state, later));
             match self.prepare(&oldest[0])?.and_then(copy)? {
                 Removal::Allowed => Ok(true),
-                Removal::Blocked(reason) => Ok(state.keep(&oldest[0], &reason)),
+                Removal::Blocked(reason) => Ok(self.keep(&oldest[0], &reason)),
             }
         };
         self.remove_released(release, is_enough)
@@ -203,7 +188,7 @@ impl Cleaner {
     /// copies that the master made for that. Otherwise 0.
     fn released_by_master(&self) -> u64 {
         let writer = &self.parts.writer;
-        let log = self.parts.writer.log.queue();
+        let log = self.parts.writer.commit_log.queue();
         if log.first_two().is_none() {
             return 0;
         }
@@ -228,7 +213,7 @@ impl Cleaner {
         file: &MappedFile,
     ) -> Result<bool> {
         let parts = &self.parts;
-        let log = self.parts.writer.log.queue();
+        let log = self.parts.writer.commit_log.queue();
         let dispatched = parts.queues.as_ref().map_or(0, |it| it.dispatcher.dispatched().get());
         if file.end() > dispatched.min(log.durable().get()) {
             return Ok(false);
@@ -238,16 +223,16 @@ impl Cleaner {
         state.is_dense = matches!(verdict, Verdict::IsNeeded);
         match verdict {
             Verdict::Goes => {}
-            Verdict::IsPinned(reason) => return Ok(state.keep(file, &reason)),
+            Verdict::IsPinned(reason) => return Ok(self.keep(file, &reason)),
             Verdict::IsNeeded if parts.rules.is_too_much(log, file.start()) => {
                 let reason = "the log is larger than max_total_bytes, but its jobs are unfinished, \
                               or their results are still kept";
-                return Ok(state.keep(file, reason));
+                return Ok(self.keep(file, reason));
             }
             Verdict::IsNeeded => return Ok(false),
         }
         if parts.writer.acknowledged.copies.is_wanted(&(file.start()..file.end())) {
-            return Ok(state.keep(file, "a slave has not copied it yet"));
+            return Ok(self.keep(file, "a slave has not copied it yet"));
         }
         parts.writer.space.end_grant();
         // The copies of the last move keep their order only if this one finds them.
@@ -263,7 +248,7 @@ impl Cleaner {
         state.estimate.forget();
         match removal {
             Removal::Allowed => Ok(false),
-            Removal::Blocked(reason) => Ok(state.keep(file, &reason)),
+            Removal::Blocked(reason) => Ok(self.keep(file, &reason)),
         }
     }
 
@@ -277,7 +262,7 @@ impl Cleaner {
         self.check_open()?;
         let mut removed = RemovedFiles::default();
         // Copies can make further files due. They are left to the next call, so that this one ends.
-        let end = self.parts.writer.log.queue().published();
+        let end = self.parts.writer.commit_log.queue().published();
         let outcome = loop {
             match self.remove_oldest(|state, oldest| release(state, oldest, end)) {
                 Ok(0) => break Ok(()),
@@ -325,8 +310,8 @@ impl Cleaner {
     pub(super) fn extra_pass(&self, pause: impl Fn() -> bool) -> Result<RemovedFiles> {
         let writer = &self.parts.writer;
         // The new file is in the log only when its first append is done.
-        writer.log.wait_for_append();
-        if writer.log.queue().first_two().is_none() || self.follows_master() {
+        writer.commit_log.wait_for_append();
+        if writer.commit_log.queue().first_two().is_none() || self.follows_master() {
             return Ok(RemovedFiles::default());
         }
         if writer.is_log_full() {
@@ -338,8 +323,8 @@ impl Cleaner {
     /// Like [`Self::extra_pass`], without pauses. It reads little unless it can remove a file.
     pub(crate) fn closing_pass(&self) -> Result<RemovedFiles> {
         let CleanerParts { writer, groups, rules, .. } = &self.parts;
-        let log = writer.log.queue();
-        if !rules.has_extra_passes || log.first_two().is_none() || writer.log.is_copy() {
+        let log = writer.commit_log.queue();
+        if !rules.has_extra_passes || log.first_two().is_none() || writer.commit_log.is_copy() {
             return Ok(RemovedFiles::default());
         }
         if rules.keeps_jobs {
@@ -356,12 +341,12 @@ impl Cleaner {
 
     /// Whether this is a slave that asks its master which files to remove.
     fn follows_master(&self) -> bool {
-        self.parts.rules.keeps_jobs && self.parts.writer.log.is_copy()
+        self.parts.rules.keeps_jobs && self.parts.writer.commit_log.is_copy()
     }
 
     fn pass(&self, pass: Pass, pause: &dyn Fn() -> bool) -> Result<RemovedFiles> {
         let CleanerParts { writer, rules, .. } = &self.parts;
-        let log = writer.log.queue();
+        let log = writer.commit_log.queue();
         let pressure = Cell::new(self.measure());
         let is_enough = |removed: RemovedFiles| {
             pressure.set(self.measure());
@@ -383,7 +368,7 @@ impl Cleaner {
     /// Syncs and dispatches the log, unless all files but the newest are durable and dispatched.
     fn catch_up(&self) -> Result<()> {
         let CleanerParts { writer, queues, .. } = &self.parts;
-        let log = writer.log.queue();
+        let log = writer.commit_log.queue();
         let end = log.last().map_or(0, |newest| newest.start());
         if log.durable().get() < end {
             writer.pending_flush(Caller::WaitsHere)?.wait()?;
@@ -406,7 +391,7 @@ impl Cleaner {
     ) -> bool {
         let rules = &self.parts.rules;
         let thresholds = self.parts.writer.space.thresholds;
-        if rules.is_too_much(self.parts.writer.log.queue(), oldest[0].start()) {
+        if rules.is_too_much(self.parts.writer.commit_log.queue(), oldest[0].start()) {
             return true;
         }
         if rules.clean_forcibly
@@ -423,7 +408,7 @@ impl Cleaner {
 
     fn is_due(&self, state: &mut CleanerState, [oldest, next]: &Oldest, pass: Pass) -> bool {
         let writer = &self.parts.writer;
-        let log = writer.log.queue();
+        let log = writer.commit_log.queue();
         let is_too_long = pass == Pass::Closing && oldest.size_bytes() > MAX_READ_AT_CLOSING_BYTES;
         let stop = || is_too_long || self.closed.load(Ordering::Acquire);
         let newest = &mut state.newest;
@@ -437,45 +422,36 @@ impl Cleaner {
     ) -> Result<u64> {
         let mut state = self.state.lock();
         self.check_open()?;
-        let Some(oldest) = self.parts.writer.log.queue().first_two() else {
+        let Some(oldest) = self.parts.writer.commit_log.queue().first_two() else {
             return Ok(0);
         };
         if !release(&mut state, &oldest)? {
             return Ok(0);
         }
         let [file, _] = oldest;
-        let log = self.parts.writer.log.queue();
-        note_last_record(&self.parts, &file);
-        let path = file.path().to_owned();
-        state.held.note(&self.parts.writer, file, || {
-            log.remove_first()?;
+        let bytes = file.size_bytes();
+        state.held.note(&self.parts.writer, file, |file| {
+            self.parts.writer.log.remover.remove(file)?;
             self.follower.get().and_then(Weak::upgrade).inspect(|follower| follower.list_now());
             Ok(())
         })?;
-        tracing::info!(path = %path.display(), "a commit log file was removed");
-        Ok(log.file_size_bytes())
+        Ok(bytes)
+    }
+
+    /// Logs once why a file stays. Returns false.
+    fn keep(&self, file: &MappedFile, reason: &str) -> bool {
+        self.parts.writer.log.remover.warn_of_kept(file, reason);
+        false
     }
 
     /// Syncs the oldest file and the queues of its messages, or returns why the file must stay.
     fn prepare(&self, file: &MappedFile) -> Result<Removal> {
-        let CleanerParts { writer, paths, queues, .. } = &self.parts;
-        if !paths.is_writable(file.path()) {
-            return Ok(Removal::Blocked("its directory is read-only".to_owned()));
-        }
-        if file.end() > queues.as_ref().map_or(writer.log.queue().durable().get(), |it| it.noted())
-        {
+        let CleanerParts { writer, queues, .. } = &self.parts;
+        if file.end() > queues.as_ref().map_or(writer.log.durable_offset().get(), |it| it.noted()) {
             self.catch_up()?;
         }
-        if file.end() > writer.log.queue().durable().get() {
-            return Ok(Removal::Blocked("it is not synced yet".to_owned()));
-        }
-        if queues.is_none() && file.end() > self.ends_saved_at.load(Ordering::Relaxed) {
-            match super::queue_ends::save(writer) {
-                Ok(log_end) => self.ends_saved_at.store(log_end, Ordering::Relaxed),
-                // Only removing files can make room. The next file tries again.
-                Err(error) if error.status() == Status::DiskFull => {}
-                Err(error) => return Err(error),
-            }
+        if let blocked @ Removal::Blocked(_) = writer.log.remover.prepare(file)? {
+            return Ok(blocked);
         }
         if let Some(queues) = queues.as_ref().filter(|queues| file.end() > queues.noted()) {
             queues.flush()?;
@@ -497,7 +473,7 @@ impl Cleaner {
     /// Removes the units that point to messages before the first one of the log.
     fn follow(&self) -> Result<()> {
         let mut state = self.state.lock();
-        let log_min = self.parts.writer.log.queue().min_offset();
+        let log_min = self.parts.writer.commit_log.queue().min_offset();
         if log_min == state.followed || self.check_open().is_err() {
             return Ok(());
         }

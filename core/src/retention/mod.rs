@@ -21,22 +21,17 @@ mod clean_commit_log;
 mod cleaner;
 mod copy_forward;
 mod finished;
-mod last_record;
 mod limit;
 mod missed;
 mod moving;
 mod need;
 mod plan;
-mod queue_ends;
 mod room;
 
 pub(crate) use clean_commit_log::start_clean_commit_log;
 pub(crate) use cleaner::Cleaner;
-pub(crate) use limit::{
-    fit_to_limit, max_log_bytes, new_file_bytes, warn_of_limit, warn_of_new_retention,
-};
+pub(crate) use limit::{fit_to_limit, warn_of_new_retention};
 pub(crate) use plan::removable_files;
-pub(crate) use queue_ends::restore_queue_ends;
 
 use std::sync::Arc;
 
@@ -48,47 +43,14 @@ use crate::delivery::dispatch::QueueFlusher;
 use crate::delivery::group::Groups;
 use crate::delivery::transaction::Transactions;
 use crate::files::clock::ClockSteps;
-use crate::files::mapped::{MappedFile, MappedFileQueue, QueuePaths};
-use crate::log::checkpoint::CheckpointFile;
-use crate::log::writer::Writer;
+use crate::files::mapped::{MappedFile, MappedFileQueue};
 use crate::options::{RetentionRule, StoreOptions, delete_hours};
 use crate::runtime::error::Result;
-
-/// The commit log files that a call removed. Their disk space is free when the program holds no
-/// [`MessageView`](crate::MessageView) into them any more.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct RemovedFiles {
-    /// The number of files.
-    pub files: u64,
-    /// Their size in bytes.
-    pub bytes: u64,
-}
-
-/// The result of one step that prepares a log file for its removal.
-#[derive(Debug)]
-#[must_use]
-enum Removal {
-    /// This step has no objection.
-    Allowed,
-    /// The file must stay, for this reason.
-    Blocked(String),
-}
-
-impl Removal {
-    /// Runs the next step, unless the file must stay.
-    fn and_then(self, next: impl FnOnce() -> Result<Self>) -> Result<Self> {
-        match self {
-            Self::Allowed => next(),
-            Self::Blocked(_) => Ok(self),
-        }
-    }
-}
+use crate::writer::Writer;
 
 /// The parts of the store that the cleaner uses.
 pub(crate) struct CleanerParts {
     pub(crate) writer: Arc<Writer>,
-    pub(crate) paths: QueuePaths,
-    pub(crate) checkpoint: Arc<CheckpointFile>,
     /// Absent in a store without consume queues.
     pub(crate) queues: Option<Arc<QueueFlusher>>,
     /// Absent in a store without consume queues.

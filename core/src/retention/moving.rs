@@ -3,17 +3,17 @@
 //!
 //! A queue of a retry topic keeps its order: its old jobs move first, and the rest of it with them.
 
-use super::Removal;
 use super::claims::{Claim, Claimant, ClaimedQueue, Queued, check_all_movable, is_running};
+use crate::append::Caller;
 use crate::collections::{OrderedMap, Sort};
+use crate::commit_log::MessageView;
 use crate::delivery::group::MessageState;
 use crate::delivery::group::moves::record::first_stored_ms;
 use crate::delivery::group::moves::{Bookmark, append_to_own_queue, queue_offsets, read_to_move};
 use crate::files::clock::{ClockSteps, HeldClock};
 use crate::files::mapped::MappedFile;
 use crate::indexes::consume_queue::Unit;
-use crate::log::commit_log::MessageView;
-use crate::log::writer::Caller;
+use crate::removal::Removal;
 use crate::runtime::error::Result;
 use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, is_retry_topic};
 use crate::types::offset::{AppendResult, PhysicalOffset};
@@ -180,7 +180,7 @@ impl<'a> Move<'a> {
             if items.iter().any(|(_, message)| message.is_some()) {
                 self.note()?;
                 if !matches!(claim.claimant, Claimant::Group(_)) {
-                    let log_end = writer.log.queue().published();
+                    let log_end = writer.commit_log.queue().published();
                     unless_full(groups.expect_copies(topic, claim.claimant.group(), log_end))?;
                 }
             }
@@ -331,7 +331,7 @@ impl<'a> Move<'a> {
         if self.is_noted {
             return Ok(());
         }
-        let log = self.queued.writer.log.queue();
+        let log = self.queued.writer.commit_log.queue();
         // A record begins there, also after a power failure has cut the log.
         let copies_from = log.published() / log.file_size_bytes() * log.file_size_bytes();
         Bookmark { moved_before: self.end, copies_from }.save(self.queued.queues)?;

@@ -9,9 +9,9 @@ use std::sync::{Arc, Weak};
 use super::CleanerParts;
 use crate::files::mapped::MappedFile;
 use crate::files::space::device_of;
-use crate::log::writer::Writer;
 use crate::runtime::error::Result;
 use crate::sys::disk::{Disk, DiskUsage};
+use crate::writer::Writer;
 
 /// Within this time, a reader in another process lets go of a removed file.
 const READER_RELEASE_MS: u64 = 2000;
@@ -57,17 +57,17 @@ impl HeldFiles {
         &mut self,
         writer: &Writer,
         file: Arc<MappedFile>,
-        remove: impl FnOnce() -> Result<()>,
+        remove: impl FnOnce(&MappedFile) -> Result<()>,
     ) -> Result<()> {
-        let log = writer.log.queue();
+        let log = writer.commit_log.queue();
         let space = Space::of(log.disk(), &file);
-        // Appends go on meanwhile, but do not change where the log would fill the disk.
+        // Appends continue meanwhile, but do not change where the log would fill the disk.
         let last_offset = || {
             let disk = writer.space.log_disks().find(|(_, device)| *device == space.device);
             disk.map(|(usage, _)| log.published().saturating_add(usage.available_bytes))
         };
         let expected = last_offset().map(|before| before.saturating_add(space.bytes / 2));
-        remove()?;
+        remove(&file)?;
         let mut held = HeldFile { file: Arc::downgrade(&file), elsewhere_until_ms: 0, space };
         drop(file);
         let now_ms = writer.clock.monotonic_ms();
@@ -95,12 +95,12 @@ impl HeldFiles {
 /// The file is removed only if removing files can help, and if the space that removed files still
 /// hold would not be enough.
 pub(super) fn helps(parts: &CleanerParts, held: &HeldFiles, percent: u32) -> bool {
-    let disk = parts.writer.log.queue().disk();
+    let disk = parts.writer.commit_log.queue().disk();
     let held: Vec<Space> = held.spaces(parts.writer.clock.monotonic_ms()).collect();
     if falls_to(parts, &held, percent) {
         return false;
     }
-    let mut files = parts.writer.log.queue().files();
+    let mut files = parts.writer.commit_log.queue().files();
     // The newest file is never removed.
     files.pop();
     let mut all = held;

@@ -6,24 +6,23 @@
 //!
 //! Until a program has shared the store, the settings that commands name are [temporary].
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::temporary::{self, Command};
 use crate::backend::Backend;
+use crate::commit_log::absolute_paths;
 use crate::engine::Engine;
-use crate::files::state::CONFIG_DIRECTORY;
-use crate::log::commit_log::absolute_paths;
 use crate::opening::Environment;
-use crate::options::{Preset, RetentionRule, Settings, StoreOptions, decode_text};
+use crate::options::stored::{PRESET, parse, path_in, read_text, stored_preset};
+use crate::options::{Preset, RetentionRule, Settings, StoreOptions};
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::sys::disk::{Disk, OsDisk};
 use crate::sys::remove_socket;
 use crate::sys::sync::Mutex;
+use crate::types::names::CONFIG_DIRECTORY;
 use crate::types::status::Status;
 
-const FILE: &str = "settings.json";
-const PRESET: &str = "preset";
 /// Says that a program has shared the store, also if it has named no setting.
 const SHARED: &str = "shared";
 /// The settings that decide which messages the retention rule `age` deletes.
@@ -36,14 +35,9 @@ const OF_RETENTION: [&str; 7] = [
     "disk_max_used_space_ratio",
     "disk_space_clean_forcibly_ratio",
 ];
-const MAX_FILE_BYTES: usize = 1 << 20;
 /// How often the leader notes its position. After a crash, the next leader reads only the log after
 /// it. With a longer interval, leaders that die young would leave more and more to read.
 const NOTE_EVERY_MS: u64 = 100;
-
-fn path_in(store: &Path) -> PathBuf {
-    store.join(CONFIG_DIRECTORY).join(FILE)
-}
 
 /// The settings that a store has. Empty if there is no store.
 pub(super) fn read(store: &Path) -> Result<Settings> {
@@ -74,40 +68,6 @@ pub(crate) enum Opener {
     Program,
     /// It shares a store only so that other processes can run beside it.
     Command,
-}
-
-fn read_text(disk: &dyn Disk, store: &Path) -> Result<Option<String>> {
-    use std::io::ErrorKind::{NotADirectory, NotFound};
-    let path = path_in(store);
-    match disk.read_whole(&path, MAX_FILE_BYTES) {
-        Err(error) if matches!(error.kind(), NotFound | NotADirectory) => Ok(None),
-        bytes => Ok(Some(decode_text(&bytes.or_fail("cannot read", &path)?).to_string())),
-    }
-}
-
-fn parse(text: &str, store: &Path) -> Result<Settings> {
-    let damaged = |why: &dyn std::fmt::Display| {
-        Error::new(Status::Corruption, format!("the settings of the store cannot be read: {why}"))
-            .at_path(path_in(store))
-            .advise("correct the file, or remove it and name the settings again")
-    };
-    let text = text.trim_start_matches('\u{feff}');
-    let values: serde_json::Map<_, _> = serde_json::from_str(text).map_err(|why| damaged(&why))?;
-    let as_text = |(name, value): (String, serde_json::Value)| {
-        (name, value.as_str().map_or_else(|| value.to_string(), str::to_owned))
-    };
-    let settings = values.into_iter().map(as_text).collect();
-    StoreOptions::default().with_settings(&settings).map_err(|why| damaged(&why))?;
-    Ok(settings)
-}
-
-/// The preset that a store remembers. An exclusive store without one needs no settings, so their
-/// damage does not matter there.
-fn stored_preset(disk: &dyn Disk, store: &Path) -> Result<Preset> {
-    let Some(text) = read_text(disk, store)?.filter(|text| text.contains(PRESET)) else {
-        return Ok(Preset::None);
-    };
-    Ok(StoreOptions::default().with_settings(&parse(&text, store)?)?.preset)
 }
 
 /// The preset with which these options open a store. If the settings cannot be read, opening

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use super::Store;
 use super::kind::Kind;
 use super::queue_appender::QueueAppender;
+use crate::append::{AppendFuture, Caller, Pending, Placement};
 use crate::backend::Appends;
+use crate::commit_log::check_batch_size;
+use crate::commit_log::{check_queue_id, check_topic};
 use crate::files::codec::batch::{encode_batch, encoded_batch_bytes};
-use crate::log::commit_log::check_batch_size;
-use crate::log::commit_log::{check_queue_id, check_topic};
-use crate::log::flush::CompletionSink;
-use crate::log::writer::{AppendFuture, Caller, Pending, Placement};
+use crate::flush::CompletionSink;
 use crate::options::StoreOptions;
 use crate::runtime::error::Result;
 use crate::types::message::{EncodedBatch, Message};
@@ -320,7 +320,7 @@ impl Store {
         self.check()?;
         check_topic(topic)?;
         check_queue_id(queue_id)?;
-        Ok(QueueAppender::new(&self.kind, topic, queue_id))
+        QueueAppender::new(&self.kind, topic, queue_id)
     }
 
     /// Gives a topic a fixed number of queues, so that all members of a consumer group get

@@ -1,8 +1,8 @@
 //! The counts of a group's jobs, and its dead letters.
 
 use super::Store;
+use crate::job_types::jobs::{Backlog, GroupBacklog};
 use crate::runtime::error::Result;
-use crate::types::jobs::{Backlog, GroupBacklog};
 #[cfg(doc)]
 use crate::types::status::Status;
 

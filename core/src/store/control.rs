@@ -1,8 +1,8 @@
 //! Finds and revokes jobs in any state.
 
 use super::Store;
+use crate::job_types::jobs::JobState;
 use crate::runtime::error::Result;
-use crate::types::jobs::JobState;
 #[cfg(doc)]
 use crate::types::status::Status;
 

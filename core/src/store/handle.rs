@@ -4,15 +4,16 @@ use std::ops::Deref;
 use std::time::Duration;
 
 use super::Store;
+use crate::commit_log::{MessageView, Scan};
 use crate::delivery::delay::{DelayQuery, DelayedMessages};
-use crate::delivery::filter::Filter;
 use crate::delivery::read::Tail;
-use crate::log::commit_log::{MessageView, Scan};
+use crate::filter::Filter;
 use crate::readable::{ReadableStore, StoreReader};
 use crate::replication::ReplicationStatus;
-use crate::runtime::error::{Error, Result};
+use crate::runtime::error::{Result, read_only};
 use crate::runtime::metrics::Metrics;
 use crate::types::offset::PhysicalOffset;
+#[cfg(doc)]
 use crate::types::status::Status;
 
 /// A store that is open for appending and reading, or for reading only.
@@ -80,10 +81,7 @@ impl Following {
         timeout: Duration,
     ) -> Result<()> {
         if let Self::Topic(scan) = self {
-            scan.refill(messages, max)?;
-            if !messages.is_empty() || timeout.is_zero() {
-                return Ok(());
-            }
+            return scan.refill_within(messages, max, timeout);
         }
         messages.clear();
         messages.extend(self.next_within(timeout)?);
@@ -131,9 +129,7 @@ impl StoreHandle {
     pub fn writer(&self) -> Result<&Store> {
         match self {
             Self::Store(store) => Ok(store),
-            Self::Reader(_) => {
-                Err(Error::new(Status::ReadOnly, "the store is open for reading only"))
-            }
+            Self::Reader(_) => Err(read_only()),
         }
     }
 

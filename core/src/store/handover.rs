@@ -2,8 +2,8 @@
 
 use super::{Kind, Store};
 use crate::engine::Engine;
+use crate::job_types::handover::Difference;
 use crate::runtime::error::{Error, Result};
-use crate::types::handover::Difference;
 use crate::types::status::Status;
 
 impl Store {

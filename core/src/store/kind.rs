@@ -2,16 +2,17 @@
 
 use std::sync::Arc;
 
+use crate::append::{Caller, Pending};
 use crate::backend::{Appends, Backend};
 use crate::cluster::ClusterHandle;
 use crate::engine::Engine;
-use crate::log::flush::CompletionSink;
-use crate::log::writer::{Caller, Pending, Writer};
+use crate::flush::CompletionSink;
 use crate::runtime::error::{Error, Result};
 use crate::shared::SharedHandle;
 use crate::types::message::Message;
 use crate::types::offset::AppendResult;
 use crate::types::status::Status;
+use crate::writer::Writer;
 
 #[derive(Clone)]
 pub(super) enum Kind {

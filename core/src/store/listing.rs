@@ -2,9 +2,9 @@
 
 use super::{Store, StoreHandle};
 use crate::delivery::group::{JobInfo, JobPage};
+use crate::job_types::jobs::{Backlog, GroupBacklog, JobQuery, JobSet, SeriesInfo, WorkerInfo};
 use crate::readable::StoreReader;
 use crate::runtime::error::Result;
-use crate::types::jobs::{Backlog, GroupBacklog, JobQuery, JobSet, SeriesInfo, WorkerInfo};
 #[cfg(doc)]
 use crate::types::status::Status;
 

@@ -2,14 +2,15 @@
 
 use std::path::Path;
 
-use crate::files::state::Topics;
-use crate::log::commit_log::{LogReader, RecordBuilder};
-use crate::log::writer::{check_message, priorities_of};
+use crate::commit_log::RecordBuilder;
+use crate::log_reader::LogReader;
 use crate::options::StoreOptions;
-use crate::retention::new_file_bytes;
+use crate::options::size_limit::new_file_bytes;
 use crate::runtime::error::Result;
 use crate::runtime::paths;
+use crate::state::Topics;
 use crate::types::message::Message;
+use crate::writer::{check_message, priorities_of};
 
 /// Checks messages as an append does, without opening or creating their store.
 #[derive(Debug)]

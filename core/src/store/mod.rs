@@ -32,13 +32,13 @@ pub use message_check::MessageCheck;
 pub use queue_appender::QueueAppender;
 pub use results::{PolledResult, ResultWait};
 
+use crate::append::{Caller, Pending};
 use crate::backend::Backend;
+use crate::checkpoint::check_format;
 use crate::cluster::ClusterHandle;
+use crate::commit_log::recover::RecoveryReport;
 use crate::engine::Engine;
-use crate::log::checkpoint::check_format;
-use crate::log::commit_log::recover::RecoveryReport;
-use crate::log::writer::{Caller, Pending};
-use crate::opening::{self, Environment};
+use crate::opening::{EngineFiles, Environment};
 use crate::options::{Preset, StoreOptions};
 use crate::readable::{ReadableStore, StoreReader};
 use crate::runtime::error::{Error, Result};
@@ -368,7 +368,7 @@ impl Store {
     /// - [`Status::Io`], [`Status::PermissionDenied`], [`Status::OutOfMemory`],
     ///   [`Status::TooManyOpenFiles`]: a file cannot be read or mapped.
     pub fn plan_recovery(path: impl AsRef<Path>, options: &StoreOptions) -> Result<RecoveryReport> {
-        opening::plan(path.as_ref(), options)
+        cairnlog_log::opening::plan::<EngineFiles>(path.as_ref(), options)
     }
 
     /// The findings and actions of recovery in [`Store::open`].

@@ -5,9 +5,9 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::Store;
-use crate::delivery::filter::Filter;
+use crate::commit_log::{Batch, MessageView, Scan};
 use crate::delivery::read::{QueueBatch, ReadRequest, Tail, TimeBoundary, WaitFuture};
-use crate::log::commit_log::{Batch, MessageView, Scan};
+use crate::filter::Filter;
 use crate::readable::{ReadableStore, StoreReader};
 use crate::runtime::error::Result;
 use crate::types::offset::{PhysicalOffset, QueueOffset};

@@ -2,10 +2,11 @@
 
 use std::sync::Arc;
 
+use cairnlog_log::QueueAppender as LogQueue;
+
 use super::kind::Kind;
-use crate::log::commit_log::QueueState;
-use crate::log::flush::CompletionSink;
-use crate::log::writer::{AppendFuture, Caller, Pending, Writer};
+use crate::append::{AppendFuture, Caller, Pending};
+use crate::flush::CompletionSink;
 use crate::runtime::error::Result;
 use crate::types::message::Message;
 use crate::types::offset::AppendResult;
@@ -20,10 +21,7 @@ pub struct QueueAppender(PreparedQueue);
 #[derive(Clone)]
 enum PreparedQueue {
     /// A queue of an exclusive store.
-    Direct {
-        writer: Arc<Writer>,
-        queue: Arc<QueueState>,
-    },
+    Direct(LogQueue),
     Named {
         store: Kind,
         topic: String,
@@ -38,23 +36,22 @@ impl std::fmt::Debug for QueueAppender {
 }
 
 impl QueueAppender {
-    pub(super) fn new(store: &Kind, topic: &str, queue_id: i32) -> Self {
-        Self(match store {
-            Kind::Exclusive(engine) => PreparedQueue::Direct {
-                writer: Arc::clone(&engine.writer),
-                queue: engine.writer.topics.queue(topic, queue_id),
-            },
+    pub(super) fn new(store: &Kind, topic: &str, queue_id: i32) -> Result<Self> {
+        Ok(Self(match store {
+            Kind::Exclusive(engine) => {
+                PreparedQueue::Direct(engine.writer.log.queue(topic, queue_id)?)
+            }
             Kind::Shared(_) | Kind::Cluster(_) => {
                 PreparedQueue::Named { store: store.clone(), topic: topic.to_owned(), queue_id }
             }
-        })
+        }))
     }
 
     /// The topic.
     #[must_use]
     pub fn topic(&self) -> &str {
         match &self.0 {
-            PreparedQueue::Direct { queue, .. } => queue.topic_name(),
+            PreparedQueue::Direct(queue) => queue.topic(),
             PreparedQueue::Named { topic, .. } => topic,
         }
     }
@@ -63,7 +60,7 @@ impl QueueAppender {
     #[must_use]
     pub fn queue_id(&self) -> i32 {
         match &self.0 {
-            PreparedQueue::Direct { queue, .. } => queue.queue_id,
+            PreparedQueue::Direct(queue) => queue.queue_id(),
             PreparedQueue::Named { queue_id, .. } => *queue_id,
         }
     }
@@ -72,11 +69,11 @@ impl QueueAppender {
     fn append_with<T>(
         &self,
         message: &Message<'_>,
-        direct: impl FnOnce(&Writer, &QueueState, &Message<'_>) -> Result<T>,
+        direct: impl FnOnce(&LogQueue, &Message<'_>) -> Result<T>,
         named: impl FnOnce(&Kind, &Message<'_>) -> Result<T>,
     ) -> Result<T> {
         match &self.0 {
-            PreparedQueue::Direct { writer, queue } => direct(writer, queue, message),
+            PreparedQueue::Direct(queue) => direct(queue, message),
             PreparedQueue::Named { store, topic, queue_id } => {
                 named(store, &Message { topic, queue_id: *queue_id, ..*message })
             }
@@ -89,11 +86,7 @@ impl QueueAppender {
     ///
     /// Those of [`Store::append`](crate::Store::append).
     pub fn append(&self, message: &Message<'_>) -> Result<AppendResult> {
-        let direct = |writer: &Writer, queue: &QueueState, message: &Message<'_>| {
-            let append = || writer.acknowledge_now(writer.write_to_queue(message, queue)?, message);
-            writer.fast_path_or(message, Some(queue), |appended| appended, append)
-        };
-        self.append_with(message, direct, Kind::append)
+        self.append_with(message, LogQueue::append, Kind::append)
     }
 
     /// Appends a message to this queue without waiting for its sync. To wait, use the returned
@@ -104,7 +97,7 @@ impl QueueAppender {
     /// Those of [`Store::append`](crate::Store::append). A failure of the sync shows only in the
     /// [`Pending`].
     pub fn begin_append(&self, message: &Message<'_>) -> Result<(AppendResult, Pending)> {
-        self.append_with(message, begin, |store, message| {
+        self.append_with(message, LogQueue::begin_append, |store, message| {
             store.begin_append(message, Caller::WaitsLater)
         })
     }
@@ -113,7 +106,7 @@ impl QueueAppender {
     /// [`Store::begin_append_and_wait`](crate::Store::begin_append_and_wait).
     #[doc(hidden)]
     pub fn begin_append_and_wait(&self, message: &Message<'_>) -> Result<(AppendResult, Pending)> {
-        self.append_with(message, begin, |store, message| {
+        self.append_with(message, LogQueue::begin_append, |store, message| {
             store.begin_append(message, Caller::WaitsHere)
         })
     }
@@ -140,13 +133,11 @@ impl QueueAppender {
         sink: &Arc<dyn CompletionSink>,
         token: u64,
     ) -> Result<AppendResult> {
-        let direct = |writer: &Writer, queue: &QueueState, message: &Message<'_>| {
-            writer.start_completions()?;
-            let write = || writer.write_to_queue(message, queue);
-            let appended = writer.fast_path_or(message, Some(queue), |appended| appended, write)?;
-            writer.submit(appended, message, sink, token)
-        };
-        self.append_with(message, direct, |store, message| store.submit(message, sink, token))
+        self.append_with(
+            message,
+            |queue, message| queue.append_to_sink(message, sink, token),
+            |store, message| store.submit(message, sink, token),
+        )
     }
 
     /// Like [`Store::submit`](crate::Store::submit), for this queue.
@@ -171,20 +162,10 @@ impl QueueAppender {
         token: u64,
     ) -> Result<Option<AppendResult>> {
         match &self.0 {
-            PreparedQueue::Direct { .. } => self.append_to_sink(message, sink, token).map(Some),
+            PreparedQueue::Direct(_) => self.append_to_sink(message, sink, token).map(Some),
             PreparedQueue::Named { store, topic, queue_id } => {
                 store.send(&Message { topic, queue_id: *queue_id, ..*message }, sink, token)
             }
         }
     }
-}
-
-fn begin(
-    writer: &Writer,
-    queue: &QueueState,
-    message: &Message<'_>,
-) -> Result<(AppendResult, Pending)> {
-    let append = || writer.acknowledge_later(writer.write_to_queue(message, queue)?, message);
-    let done = |appended| (appended, Pending::done());
-    writer.fast_path_or(message, Some(queue), done, append)
 }

@@ -1,7 +1,7 @@
 //! Removing old files on request.
 
 use super::Store;
-use crate::retention::RemovedFiles;
+use crate::removal::RemovedFiles;
 use crate::runtime::error::Result;
 use crate::types::offset::PhysicalOffset;
 #[cfg(doc)]

@@ -1,8 +1,8 @@
 //! Pauses groups, runs jobs before their time, and retries or deletes the jobs of one topic.
 
 use super::Store;
+use crate::job_types::jobs::{JobQuery, JobSet};
 use crate::runtime::error::Result;
-use crate::types::jobs::{JobQuery, JobSet};
 #[cfg(doc)]
 use crate::types::status::Status;
 

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use super::Store;
-use crate::delivery::filter::Filter;
+use crate::append::{Caller, Pending};
 use crate::delivery::read::{AsyncTail, WaitFuture};
-use crate::log::writer::{Caller, Pending};
+use crate::filter::Filter;
 use crate::runtime::error::{Error, Result};
 use crate::types::offset::{PhysicalOffset, QueueOffset};
 #[cfg(doc)]

@@ -4,7 +4,7 @@ use std::path::Path;
 
 use super::fault_disk::{Call, Hits};
 use super::scene::{SEGMENT, Scene, bodies, fill, wait_for_queues};
-use crate::log::checkpoint::StoreCheckpoint;
+use crate::checkpoint::StoreCheckpoint;
 use crate::{FlushMode, Message, QueueOffset, Status, Store, StoreOptions};
 
 /// F13. RocketMQ's shutdown flushes at most ten files, or only one, and then counts as clean.

@@ -33,8 +33,7 @@ fn arrived(store: &Store) -> Vec<Vec<u8>> {
 /// Returns the stored offset of a delay level.
 fn stored(scene: &Scene, level: i32) -> Option<u64> {
     let disk = std::sync::Arc::new(crate::sys::disk::OsDisk);
-    let offsets =
-        crate::files::state::delay_offsets::DelayOffsets::load(disk, scene.path()).unwrap();
+    let offsets = crate::state::delay_offsets::DelayOffsets::load(disk, scene.path()).unwrap();
     offsets.get(level).map(|offset| offset.get())
 }
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::PATIENCE;
 use super::scene::{SEGMENT, Scene, fill, wait_for_queues};
+use crate::commit_log::RECORDS_READ;
 use crate::delivery::group::{Deliveries, Retry};
-use crate::log::commit_log::RECORDS_READ;
 use crate::{
     Consumer, ConsumerOptions, DelayQuery, Delivery, FlushMode, JobState, Message, PhysicalOffset,
     StartFrom, Store,

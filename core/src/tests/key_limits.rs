@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::scene::{Scene, wait_for_queues};
-use crate::log::commit_log::RECORDS_READ;
+use crate::commit_log::RECORDS_READ;
 use crate::{ConsumerOptions, FlushMode, Message, StartFrom};
 
 #[test]

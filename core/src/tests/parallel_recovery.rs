@@ -7,13 +7,13 @@ use std::time::Duration;
 
 use super::fault_disk::{Call, Hits};
 use super::scene::{Random, SEGMENT, Scene, fill, snapshot, wait_for_queues};
+use crate::checkpoint::Notes;
+use crate::commit_log::last_shutdown::{LastShutdown, is_torn};
+use crate::commit_log::recover::plan_with;
+use crate::commit_log::walk_files::{WalkStart, count_in_queue};
+use crate::commit_log::{LogItem, TopicTable, Walk, open_read_only, paths_of};
 use crate::files::codec::record::CrcCheck;
 use crate::files::mapped::list_files;
-use crate::log::checkpoint::Notes;
-use crate::log::commit_log::last_shutdown::{LastShutdown, is_torn};
-use crate::log::commit_log::recover::plan_with;
-use crate::log::commit_log::walk_files::{WalkStart, count_in_queue};
-use crate::log::commit_log::{LogItem, TopicTable, Walk, open_read_only, paths_of};
 use crate::runtime::progress::Reporter;
 use crate::sys::disk::OsDisk;
 use crate::{

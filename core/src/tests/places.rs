@@ -375,3 +375,26 @@ fn the_first_opening_syncs_the_parent_of_a_directory_that_the_program_has_made()
         assert_eq!(scene.disk.calls(Call::SyncDirectory, "").contains(&parent), !opens);
     }
 }
+
+#[test]
+fn no_way_of_opening_leads_from_a_copy_to_the_original() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = directory.path().join("store");
+    let copy = directory.path().join("copy");
+    let text = format!(
+        "storePathRootDir={0}\nstorePathCommitLog={0}/commitlog\nmappedFileSizeCommitLog=65536",
+        store.display()
+    );
+    let (options, _) = StoreOptions::from_properties(&text).unwrap();
+    Store::open(&store, &options).unwrap().close().unwrap();
+    let errors = [
+        Store::open(&copy, &options).map(|_| ()).unwrap_err(),
+        Store::open_reader(&copy, &options).map(|_| ()).unwrap_err(),
+        Store::plan_recovery(&copy, &options).map(|_| ()).unwrap_err(),
+        LogReader::open_with(&copy, &options).map(|_| ()).unwrap_err(),
+    ];
+    for error in errors {
+        assert_eq!(error.status(), Status::InvalidArgument, "{error}");
+    }
+    assert!(!copy.exists());
+}

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use super::PATIENCE;
 use super::fault_disk::{FaultDisk, TestClock};
 use crate::backup::copy::copy_directories;
-use crate::log::checkpoint::{self, Notes};
+use crate::checkpoint::{self, Notes};
 use crate::opening::Environment;
 use crate::sys::disk::OsDisk;
 use crate::{FlushMode, Message, PhysicalOffset, Result, Store, StoreOptions};

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use serde_json::{Value, json};
 
 use crate::files::codec::QueueKind;
-use crate::files::state::consumer_offsets::check_group;
-use crate::files::state::delay_offsets::DelayOffsets;
+use crate::state::consumer_offsets::check_group;
+use crate::state::delay_offsets::DelayOffsets;
 use crate::sys::disk::OsDisk;
 use crate::{ConsumerOffsets, QueueOffset, Status, Topics};
 

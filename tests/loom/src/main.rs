@@ -16,21 +16,21 @@
 // The models do not use everything in those files.
 #![allow(dead_code, reason = "the engine's files are compiled whole")]
 
-#[path = "../../../core/src/log/commit_log/append_lock.rs"]
+#[path = "../../../core/log/src/commit_log/append_lock.rs"]
 mod append_lock;
 mod engine;
-#[path = "../../../core/src/log/commit_log/free_space.rs"]
+#[path = "../../../core/log/src/commit_log/free_space.rs"]
 mod free_space;
-#[path = "../../../core/src/log/flush/group.rs"]
+#[path = "../../../core/log/src/flush/group.rs"]
 mod group;
 mod locks;
 mod models;
-#[path = "../../../core/src/runtime/service.rs"]
+#[path = "../../../core/log/src/runtime/service.rs"]
 mod service;
-#[path = "../../../core/src/sys/slot.rs"]
+#[path = "../../../core/log/src/sys/slot.rs"]
 mod slot;
 mod sync;
-#[path = "../../../core/src/runtime/watermark.rs"]
+#[path = "../../../core/log/src/runtime/watermark.rs"]
 mod watermark;
 mod zeros;
 

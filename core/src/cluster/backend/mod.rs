@@ -20,15 +20,15 @@ use super::rows::Rows;
 use super::series::Series;
 use super::timer::{Timers, is_run_of};
 use super::transactions::Transactions;
+use crate::append::{Caller, Pending, Placement};
 use crate::backend::{Appending, Appends, Backend, Scheduling, Transacting};
+use crate::commit_log::MessageView;
+use crate::commit_log::recover::RecoveryReport;
 use crate::delivery::delay::{DelayQuery, DelayedMessages, Recurrence};
 use crate::delivery::group::Member;
 use crate::delivery::read::RemoteQueues;
 use crate::delivery::transaction::{Transaction, TransactionChecker};
-use crate::log::commit_log::MessageView;
-use crate::log::commit_log::recover::RecoveryReport;
-use crate::log::flush::CompletionSink;
-use crate::log::writer::{Caller, Pending, Placement};
+use crate::flush::CompletionSink;
 use crate::options::StoreOptions;
 use crate::readable::ReadableStore;
 use crate::runtime::error::{Error, Result, unsupported};
@@ -121,8 +121,12 @@ impl Backend for Cluster {
     }
 
     fn metrics(&self) -> Metrics {
-        let StoreStats { messages, bytes, refused, .. } = self.producer.stats();
-        Metrics { messages, bytes, refused, ..Metrics::default() }
+        let stats = self.producer.stats();
+        let mut metrics = Metrics::default();
+        metrics.messages = stats.messages;
+        metrics.bytes = stats.bytes;
+        metrics.refused = stats.refused;
+        metrics
     }
 
     fn finish_listeners(&self, grace: Duration) {

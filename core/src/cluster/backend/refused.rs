@@ -6,12 +6,12 @@ use std::time::Duration;
 use super::Cluster;
 use crate::backend::{Controlling, Listing, Maintaining, ResultLookup, Results, Steering};
 use crate::delivery::group::{JobInfo, JobPage};
+use crate::job_types::jobs::{JobQuery, JobState, SeriesInfo, WorkerInfo};
 use crate::options::{Preset, Role};
+use crate::removal::RemovedFiles;
 use crate::replication::{BrokerSettings, ReplicationStatus};
-use crate::retention::RemovedFiles;
 use crate::runtime::error::{Result, unsupported};
 use crate::runtime::watermark::Watermark;
-use crate::types::jobs::{JobQuery, JobState, SeriesInfo, WorkerInfo};
 use crate::types::offset::PhysicalOffset;
 
 impl Cluster {

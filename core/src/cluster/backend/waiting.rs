@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::Cluster;
+use crate::append::{Caller, Pending};
 use crate::backend::{Positions, Waiting};
 use crate::delivery::read::WaitFuture;
-use crate::log::writer::{Caller, Pending};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::watermark::Watermark;
 use crate::types::offset::PhysicalOffset;

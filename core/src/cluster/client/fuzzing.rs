@@ -1,7 +1,7 @@
 //! Reads what a broker sends without a connection, for the fuzz targets.
 
 use super::{Answer, ConnectionId, Records};
-use crate::log::commit_log::MessageView;
+use crate::commit_log::MessageView;
 use crate::protocol::remoting::{Request, receive};
 use crate::replication::Sent;
 

@@ -43,7 +43,6 @@ use tls::Tls;
 
 use super::address::Address;
 use crate::collections::OrderedMap;
-use crate::log::writer::KeyGenerator;
 use crate::options::{FlushMode, StoreOptions};
 use crate::protocol::remoting::Request;
 use crate::runtime::error::{Error, Result};
@@ -52,6 +51,7 @@ use crate::runtime::watermark::Watermark;
 use crate::sys::sync::{Mutex, RwLock};
 use crate::sys::{Origin, wall_time};
 use crate::types::status::Status;
+use crate::writer::KeyGenerator;
 
 /// After this, the answers of the other name servers count alone.
 const NAME_SERVER_TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 60 } else { 3 });

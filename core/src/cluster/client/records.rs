@@ -1,9 +1,9 @@
 //! The records in the body of an answer. They have the form that they have in the log.
 
+use crate::commit_log::MessageView;
 use crate::files::codec::record::{self, CrcCheck, Parsed, RecordLayout, at, masked_crc, sys_flag};
 use crate::files::codec::{RecordView, read_i64};
 use crate::files::mapped::Pin;
-use crate::log::commit_log::MessageView;
 use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
 

@@ -12,10 +12,10 @@ use serde_json::{Map, Value, json};
 use sha1::Sha1;
 
 use crate::collections::OrderedMap;
-use crate::files::state::parse_json;
 use crate::options::{Secret, StoreOptions};
 use crate::protocol::remoting::{Command, Request, VERSION};
 use crate::runtime::error::{Error, Result};
+use crate::state::parse_json;
 use crate::types::status::Status;
 
 /// The codes of RocketMQ's answers.

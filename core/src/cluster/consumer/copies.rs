@@ -15,15 +15,15 @@ use crate::cluster::producer::{Producer, Target};
 use crate::cluster::queues::Queues;
 use crate::cluster::retry_queues::RetryQueues;
 use crate::cluster::warnings::WarningLimit;
+use crate::commit_log::MessageView;
 use crate::delivery::group::moves::record::{is_copy_of_delivered, is_retry};
 use crate::delivery::group::{CopyLog, Outcome, Retry, first_topic};
 use crate::files::codec::properties::{
     PROPERTY_ATTEMPTS, PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_REAL_TOPIC, PROPERTY_RETRY_TOPIC,
     PROPERTY_SUBSCRIBED, PROPERTY_UNIQUE_KEY,
 };
-use crate::files::state::RetryQueue;
-use crate::log::commit_log::MessageView;
 use crate::runtime::error::{Error, Result};
+use crate::state::RetryQueue;
 use crate::types::message::{Due, Message};
 use crate::types::names::{RETRY_TOPIC_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC, cluster_retry_topic};
 use crate::types::offset::{AppendResult, PhysicalOffset};

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use crate::cluster::client::Peer;
 use crate::collections::{OrderedMap, OrderedSet};
+use crate::commit_log::MessageView;
 use crate::delivery::group::{Failure, Reason, Window};
-use crate::log::commit_log::MessageView;
 use crate::runtime::error::Error;
 
 /// The revive queue in the handle of a message from an orderly queue.

@@ -47,10 +47,10 @@ use crate::delivery::group::{
 };
 use crate::delivery::read::WaitFuture;
 use crate::files::clock::{Clock, SystemClock};
-use crate::files::state::consumer_offsets::check_group;
 use crate::runtime::error::{Error, Result, unsupported};
 use crate::runtime::service::{ServiceThread, Signal};
 use crate::runtime::watermark::Watermark;
+use crate::state::consumer_offsets::check_group;
 use crate::sys::sync::Mutex;
 use crate::types::names::RETRY_TOPIC_PREFIX;
 use crate::types::offset::QueueOffset;

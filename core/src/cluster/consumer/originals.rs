@@ -4,10 +4,10 @@
 
 use super::Session;
 use crate::cluster::client::{Peer, Records, is_unanswered};
+use crate::commit_log::MessageView;
 use crate::delivery::read::{ReadRequest, RemoteQueues, TimeBoundary};
 use crate::files::codec::pop::pop_origin;
 use crate::files::codec::properties::{PROPERTY_ATTEMPTS, PROPERTY_UNIQUE_KEY};
-use crate::log::commit_log::MessageView;
 use crate::runtime::error::Result;
 
 /// A directory stores a message at most so long after it was born, unless it has a delay.

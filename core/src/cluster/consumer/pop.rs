@@ -9,6 +9,7 @@ use super::leases::{Ending, Handle, Job, Lease, Leases, State};
 use super::sources::{Content, LOOK_EVERY, Source};
 use super::turns::Popped;
 use crate::cluster::client::{Answer, Call, Records, code, is_unanswered, now_ms};
+use crate::commit_log::MessageView;
 use crate::delivery::group::moves::record::is_retry;
 use crate::delivery::group::{Delivery, Failure, Outcome, Rate, Reason, Receipt, Receiver};
 use crate::files::codec::RecordView;
@@ -17,7 +18,6 @@ use crate::files::codec::properties::{
     PROPERTY_ATTEMPTS, PROPERTY_DELIVERED, PROPERTY_EXPIRES, PROPERTY_ORIGIN_GROUP,
     PROPERTY_POP_HANDLE,
 };
-use crate::log::commit_log::MessageView;
 use crate::protocol::remoting::Request;
 use crate::runtime::error::{Error, Result};
 use crate::types::names::RETRY_TOPIC_PREFIX;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::log::flush::{Completion, CompletionSink};
+use crate::flush::{Completion, CompletionSink};
 use crate::runtime::error::Result;
 use crate::runtime::service::{OnDemandThread, ServiceThread, Signal, Wake, catch_panic};
 use crate::sys::sync::Mutex;

@@ -33,7 +33,7 @@ pub(super) use target::Target;
 use super::client::{Client, ConnectionId, Peer, Slot};
 use crate::collections::OrderedMap;
 use crate::files::codec::batch::key_of_batch;
-use crate::log::flush::CompletionSink;
+use crate::flush::CompletionSink;
 use crate::runtime::error::{Error, Result};
 use crate::sys::sync::{Condvar, Mutex};
 use crate::types::message::{EncodedBatch, Message};

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use crate::cluster::client::{Call, Client, Queue, now_ms};
+use crate::commit_log::{RecordBuilder, check_topic, properties_of, waits};
 use crate::files::clock::{Clock, SystemClock};
 use crate::files::codec::batch::{BatchItems, encode_batch_item};
 use crate::files::codec::inherited::own_properties;
@@ -14,7 +15,6 @@ use crate::files::codec::properties::{
     PROPERTY_UNIQUE_KEY, PropertyIter, PropertySource,
 };
 use crate::files::codec::record::sys_flag;
-use crate::log::commit_log::{RecordBuilder, check_topic, properties_of, waits};
 use crate::options::delay_levels::{DEFAULT_DELAY_LEVELS, DelayLevels};
 use crate::protocol::remoting::Request;
 use crate::runtime::error::{Error, Result, unsupported};

@@ -2,10 +2,10 @@
 
 use std::sync::atomic::Ordering;
 
+use crate::append::ANY_QUEUE;
 use crate::cluster::client::{Client, Queue, Route};
+use crate::commit_log::{check_queue_id, check_topic};
 use crate::files::codec::java_hash;
-use crate::log::commit_log::{check_queue_id, check_topic};
-use crate::log::writer::ANY_QUEUE;
 use crate::runtime::error::{Error, Result};
 use crate::types::message::Message;
 use crate::types::status::Status;

@@ -9,8 +9,8 @@ use crate::cluster::client::{BrokerLog, Client, ConnectionId, Peer, SYNC_WITHIN,
 use crate::cluster::queues::Queues;
 use crate::cluster::warnings::WarningLimit;
 use crate::collections::Sort;
+use crate::commit_log::MessageView;
 use crate::files::codec::properties::PROPERTY_OUTBOX_ID;
-use crate::log::commit_log::MessageView;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{Signal, Wake};
 use crate::sys::sync::Mutex;

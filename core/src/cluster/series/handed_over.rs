@@ -17,9 +17,9 @@ use super::table::{Table, group_of};
 use crate::cluster::client::{Peer, now_ms, unless_denied};
 use crate::cluster::timer::{Timers, Wanted, is_cancellation, is_run_of, unique_key_of};
 use crate::collections::OrderedMap;
+use crate::commit_log::MessageView;
 use crate::delivery::read::RemoteQueues;
 use crate::files::codec::handover::{TimerNote, key_of_all_series, key_of_series};
-use crate::log::commit_log::MessageView;
 use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
 

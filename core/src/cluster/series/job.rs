@@ -7,6 +7,7 @@ use base64::prelude::BASE64_STANDARD;
 use serde_json::{Value, json};
 use sha1::{Digest, Sha1};
 
+use crate::append::ANY_QUEUE;
 use crate::cluster::producer::is_of_record;
 use crate::collections::Sort;
 use crate::delivery::delay::{Framework, Recurrence, RunContent, framework_of};
@@ -16,7 +17,6 @@ use crate::files::codec::properties::{
     PROPERTY_DELIVER_MS, PROPERTY_DEQUEUED, PROPERTY_EVERY, PROPERTY_EXPIRES,
     PROPERTY_OWN_PRIORITY, PROPERTY_PRIORITY, PROPERTY_REAL_TOPIC, PROPERTY_UNIQUE_KEY,
 };
-use crate::log::writer::ANY_QUEUE;
 use crate::runtime::error::Result;
 use crate::types::message::{Message, milliseconds};
 

@@ -16,14 +16,14 @@ use super::client::{Call, Client, Peer, code, now_ms};
 use super::producer::End;
 use super::queues::Queues;
 use crate::collections::{OrderedMap, Sort};
+use crate::commit_log::MessageView;
 use crate::delivery::delay::{DelayedMessage, DelayedMessages};
 use crate::files::codec::handover::{TimerNote, key_of_job};
 use crate::files::codec::properties::{
     PROPERTY_CALLER_KEY, PROPERTY_CANCELS, PROPERTY_DELIVER_MS, PROPERTY_DUE, PROPERTY_JOB,
     PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_TIMER_DELAY_MS, PROPERTY_UNIQUE_KEY,
 };
-use crate::log::commit_log::MessageView;
-use crate::log::jobs::JobProperties;
+use crate::jobs::JobProperties;
 use crate::protocol::remoting::Request;
 use crate::runtime::error::Result;
 use crate::types::names::TIMER_TOPIC;

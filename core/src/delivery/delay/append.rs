@@ -3,20 +3,20 @@
 
 use std::borrow::Cow;
 
+use crate::commit_log::{MessageView, check_queue_id, check_topic};
 use crate::files::codec::RecordView;
 use crate::files::codec::batch::encode_batch_item;
 use crate::files::codec::properties::{
     PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, without_sender,
 };
 use crate::files::codec::record::{NewRecord, RecordFields};
-use crate::log::commit_log::{MessageView, check_queue_id, check_topic};
-use crate::log::jobs::JobProperties;
-use crate::log::writer::Writer;
+use crate::jobs::JobProperties;
 use crate::runtime::error::{Error, Result};
 use crate::types::message::{EncodedBatch, Message};
 use crate::types::names::{HALF_TOPIC, SCHEDULE_TOPIC, TIMER_TOPIC};
 use crate::types::offset::AppendResult;
 use crate::types::status::Status;
+use crate::writer::Writer;
 
 /// The topic and the queue id to which a waiting message goes.
 pub(crate) fn real_queue(message: &MessageView) -> Result<(String, i32)> {

@@ -21,7 +21,7 @@ pub use self::zone::check_local_time_zone;
 use self::zone::{local_zone, zone_named};
 use crate::files::codec::RecordView;
 use crate::files::codec::properties::{PROPERTY_EVERY, PROPERTY_RULE};
-use crate::log::jobs::Rule;
+use crate::jobs::Rule;
 use crate::options::parse_duration;
 use crate::runtime::error::{Error, Result};
 use crate::types::message::{Message, milliseconds};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::query::{DelayQuery, DelayedList};
 use super::timer;
 use crate::files::clock::ClockSteps;
-use crate::log::jobs::Jobs;
+use crate::jobs::Jobs;
 use crate::runtime::error::Result;
 
 /// Knows which jobs wait for their time.

@@ -1,5 +1,5 @@
 //! Scheduled jobs. They wait in the topic of the timer, or in the queue of a delay level, and the
-//! [job table](crate::log::jobs) has a row for each. When a job is due, a copy is appended to the
+//! [job table](crate::jobs) has a row for each. When a job is due, a copy is appended to the
 //! queue that it is meant for.
 //!
 //! 1. The store looks at a delay only when a caller appends a message. The delivered copy keeps its

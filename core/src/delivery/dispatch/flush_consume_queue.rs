@@ -6,11 +6,11 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use super::{DispatchSnapshot, Dispatcher};
+use crate::checkpoint::CheckpointFile;
 use crate::files::mapped::MappedFileQueue;
 use crate::indexes::consume_queue::ConsumeQueues;
 use crate::indexes::index::Index;
-use crate::log::checkpoint::CheckpointFile;
-use crate::log::jobs::Jobs;
+use crate::jobs::Jobs;
 use crate::runtime::error::Result;
 use crate::runtime::periodic::{Period, PeriodicService, Starter};
 use crate::runtime::service::Signal;

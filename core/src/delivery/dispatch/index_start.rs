@@ -3,12 +3,12 @@
 use std::ops::Range;
 
 use super::read_ahead::index_keys;
+use crate::checkpoint::Notes;
+use crate::commit_log::walk_files::WalkStart;
+use crate::commit_log::{Walk, find_at};
 use crate::files::codec::record::CrcCheck;
 use crate::files::mapped::MappedFileQueue;
 use crate::indexes::index::Index;
-use crate::log::checkpoint::Notes;
-use crate::log::commit_log::walk_files::WalkStart;
-use crate::log::commit_log::{Walk, find_at};
 use crate::runtime::error::Result;
 
 /// The position from which the log must be added to the index. If the index has all keys up to

@@ -27,11 +27,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use crate::checkpoint::QueueSummary;
+use crate::commit_log::TopicTable;
 use crate::delivery::delay::ScheduleMessageService;
 use crate::files::mapped::MappedFileQueue;
-use crate::indexes::consume_queue::{ConsumeQueues, QueueSummary};
+use crate::indexes::consume_queue::ConsumeQueues;
 use crate::indexes::index::Index;
-use crate::log::commit_log::TopicTable;
 use crate::options::delay_levels::DueTimes;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::fence::Fence;

@@ -4,13 +4,13 @@ use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
 use super::batch::{DispatchBatch, SeenQueues};
 use super::{DispatchParts, Dispatcher};
+use crate::commit_log::{LogItem, Walk};
 use crate::files::codec::light_queue::light_positions;
 use crate::files::codec::properties::{PROPERTY_KEYS, PROPERTY_TAGS, PROPERTY_UNIQUE_KEY};
 use crate::files::codec::record::{CrcCheck, sys_flag};
-use crate::files::codec::{PropertyIter, QueueKind, RecordView, continue_java_hash};
-use crate::indexes::consume_queue::{MAX_INDEX, Unit};
+use crate::files::codec::{MAX_INDEX, PropertyIter, QueueKind, RecordView, continue_java_hash};
+use crate::indexes::consume_queue::Unit;
 use crate::indexes::index::{IndexRecord, Keyed};
-use crate::log::commit_log::{LogItem, Walk};
 use crate::runtime::error::{Error, Result};
 use crate::sys::{usable_cores, without_signals};
 use crate::types::names::SCHEDULE_TOPIC;

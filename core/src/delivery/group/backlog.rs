@@ -34,15 +34,15 @@ use super::retries::retry::{
     first_topic, has_failed_jobs_of, is_of_failed_messages, topics_with_jobs,
 };
 use crate::collections::{OffsetSet, OrderedMap, OrderedSet};
+use crate::commit_log::{MessageView, check_topic, find_at};
 use crate::files::codec::properties::{PROPERTY_REAL_TOPIC, PROPERTY_RESULT};
 use crate::files::mapped::MappedFileQueue;
-use crate::files::state::Topics;
-use crate::files::state::consumer_offsets::check_group;
 use crate::indexes::consume_queue::ConsumeQueues;
-use crate::log::commit_log::{MessageView, check_topic, find_at};
-use crate::log::jobs::{Job, Jobs};
+use crate::job_types::jobs::{Backlog, GroupBacklog};
+use crate::jobs::{Job, Jobs};
 use crate::runtime::error::Result;
-use crate::types::jobs::{Backlog, GroupBacklog};
+use crate::state::Topics;
+use crate::state::consumer_offsets::check_group;
 use crate::types::names::{
     CHECK_MAX_TIME_TOPIC, DEAD_LETTER_TOPIC_PREFIX, LIGHT_QUEUE_PREFIX, SCHEDULE_TOPIC,
     SYSTEM_TOPIC_PREFIX, group_of_retries,

@@ -6,13 +6,13 @@ use std::time::Duration;
 
 use super::rules::rate::Rate;
 use crate::collections::OrderedSet;
-use crate::delivery::filter::Filter;
-use crate::files::state::consumer_offsets::check_group;
-use crate::log::commit_log::check_topic;
+use crate::commit_log::check_topic;
+use crate::filter::Filter;
 use crate::options::OptionInfo;
 use crate::options::choices::choices;
 use crate::options::values::{self as value, Parsed};
 use crate::runtime::error::{Error, Result};
+use crate::state::consumer_offsets::check_group;
 use crate::types::names::group_of_failed;
 use crate::types::status::Status;
 

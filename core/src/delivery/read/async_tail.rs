@@ -7,7 +7,7 @@ use std::task::{Context, Poll};
 use futures_core::Stream;
 
 use super::{Tail, WaitFuture};
-use crate::log::commit_log::MessageView;
+use crate::commit_log::MessageView;
 use crate::runtime::error::Result;
 use crate::types::offset::QueueOffset;
 

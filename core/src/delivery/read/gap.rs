@@ -10,10 +10,11 @@ use std::ops::Range;
 use std::sync::atomic::Ordering;
 
 use super::{Follower, Reading, Source};
+use crate::checkpoint;
+use crate::commit_log::Walk;
+use crate::files::codec::MAX_INDEX;
 use crate::files::codec::record::CrcCheck;
-use crate::indexes::consume_queue::{ConsumeQueue, DecodedUnit, MAX_INDEX, Units};
-use crate::log::checkpoint;
-use crate::log::commit_log::Walk;
+use crate::indexes::consume_queue::{ConsumeQueue, DecodedUnit, Units};
 use crate::runtime::error::Result;
 use crate::sys::sync::Mutex;
 

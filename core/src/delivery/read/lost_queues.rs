@@ -7,31 +7,20 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::Follower;
+use crate::checkpoint;
 use crate::collections::OrderedMap;
+use crate::commit_log::Walk;
+use crate::files::codec::MAX_INDEX;
 use crate::files::codec::record::CrcCheck;
 use crate::files::lock::is_locked;
-use crate::indexes::consume_queue::{ConsumeQueues, MAX_INDEX};
-use crate::log::checkpoint;
-use crate::log::commit_log::Walk;
+use crate::indexes::consume_queue::ConsumeQueues;
 use crate::options::StoreOptions;
-use crate::runtime::error::{Error, Result};
+use crate::runtime::error::{ADVICE_FOR_LOST_QUEUE, Error, Result};
 use crate::sys::disk::Access;
 use crate::types::status::Status;
 
 /// The queue offset of the last message that each such queue lacks, by topic and queue id.
 pub(super) type LostQueues = OrderedMap<(String, i32), u64>;
-
-/// Only the error of a lost queue has this advice.
-const ADVICE: &str = "`cairnlog recover`, or any opening for writing, builds it again";
-
-impl Error {
-    /// Whether the cause is a queue that the next writer builds again.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_of_lost_queue(&self) -> bool {
-        self.0.advice.as_deref() == Some(ADVICE)
-    }
-}
 
 /// Decides after which errors a tail waits, and logs why once.
 #[doc(hidden)]
@@ -74,7 +63,7 @@ impl Follower {
                 let what = format!("a file of queue {queue_id} of {topic} is missing or damaged");
                 return Err(Error::new(Status::Corruption, what)
                     .at_path(&self.store_path)
-                    .advise(ADVICE));
+                    .advise(ADVICE_FOR_LOST_QUEUE));
             }
         }
         Ok(())

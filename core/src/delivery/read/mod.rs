@@ -2,23 +2,18 @@
 //! record.
 
 mod async_tail;
-mod durable;
-mod end;
 mod follow;
 mod gap;
 mod key;
 mod lost_queues;
 mod remote;
 mod search;
-mod select;
 mod tail;
 mod tail_poller;
 mod topic;
 mod wait;
-mod watcher;
 
 pub use async_tail::AsyncTail;
-pub(crate) use durable::{DurableHere, DurableThere};
 pub(crate) use key::KeyKind;
 pub use lost_queues::LostQueueWait;
 pub(crate) use remote::{AnyQueues, RemoteQueues};
@@ -27,28 +22,26 @@ pub use tail::Tail;
 pub use wait::WaitFuture;
 pub(crate) use wait::poll_any;
 
-use std::path::PathBuf;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock, Weak};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use gap::QueueGaps;
 use tail_poller::TailPoller;
 
+use crate::commit_log::{MessageView, check_pages, check_undamaged_at, defect_at};
 use crate::delivery::dispatch::Dispatcher;
-use crate::delivery::filter::Filter;
 use crate::files::clock::Clock;
 use crate::files::codec::record::{CrcCheck, Parsed, RecordLayout, parse, parse_usual};
 use crate::files::codec::{QueueKind, RecordView};
-use crate::files::mapped::{MappedFileQueue, Pin, QueuePaths};
+use crate::files::mapped::{MappedFileQueue, Pin};
+use crate::filter::Filter;
 use crate::indexes::consume_queue::{
     ConsumeQueue, ConsumeQueues, DecodedUnit, Unit, Units, partition_point,
 };
 use crate::indexes::index::Index;
-use crate::log::commit_log::{MessageView, check_pages, check_undamaged_at, defect_at};
+use crate::read::{KnownEnds, LogFollower};
 use crate::runtime::error::{Error, Result};
-use crate::runtime::metrics::RemoteWriter;
-use crate::sys::sync::Mutex;
 use crate::types::offset::{QueueOffset, decode_offset_message_id};
 use crate::types::status::{ReadOutcome, Status};
 
@@ -206,47 +199,26 @@ pub(crate) enum Source {
     Follower(Arc<Follower>),
 }
 
-/// Follows a store that another process writes. It notices new data only when a caller looks.
+/// Follows the log, the queues and the index of a store that another process writes.
 #[derive(Debug)]
 pub(crate) struct Follower {
-    paths: QueuePaths,
-    log: Arc<MappedFileQueue>,
+    pub(crate) of_log: Arc<LogFollower>,
     queues: Arc<ConsumeQueues>,
     index: Option<Arc<Index>>,
-    /// The time when the log's files were last listed. A thread holds this lock while it looks.
-    listed: Mutex<Instant>,
     lacking: QueueGaps,
-    /// How long a wait for the log looks without a pause, before it sleeps.
-    spin: Duration,
-    /// The position of the last such wait, and when it stops spinning.
-    spinning: Mutex<Option<(u64, Instant)>>,
     poller: TailPoller,
-    /// The time since which the files on disk belong to another log.
-    exchanged: Mutex<Option<Instant>>,
-    store_path: PathBuf,
-    /// Tells of new messages. `None` until a wait has found it.
-    writer: Mutex<Option<Arc<RemoteWriter>>>,
-    durable: end::KnownDurable,
     /// Not set until a call needs to know where a queue ends.
     lost: OnceLock<lost_queues::LostQueues>,
     /// Whether the caller takes from the log what the queues lack, so that this is no error.
     accepts_lost_queues: AtomicBool,
-    left_over: durable::LeftOver,
     /// Set in a shared store.
     leader: OnceLock<Weak<dyn LeaderLog>>,
-    /// The reason why the log can no longer be followed.
-    failure: OnceLock<Error>,
-    closed: AtomicBool,
 }
 
 /// The leader of a shared store, which a reader can ask.
-pub(crate) trait LeaderLog: std::fmt::Debug + Send + Sync {
+pub(crate) trait LeaderLog: KnownEnds {
     /// Reads through the engine if this process leads, which needs no look at the files.
     fn read_here(&self, request: &ReadRequest<'_>) -> Option<QueueBatch>;
-    /// The log extends at least to this physical offset.
-    fn known_end(&self) -> u64;
-    /// The log is durable at least up to this physical offset, at which a record ends.
-    fn known_durable(&self) -> u64;
     /// The queues have at least the messages before this physical offset.
     fn dispatched(&self) -> u64;
     /// Brings all messages into their queues. Returns false if one cannot be written there.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use super::{QueueBatch, ReadRequest, Reading, TimeBoundary, WaitFuture, poll_any};
-use crate::log::commit_log::MessageView;
+use crate::commit_log::MessageView;
 use crate::runtime::error::Result;
 use crate::runtime::watermark::Watermark;
 use crate::types::offset::QueueOffset;

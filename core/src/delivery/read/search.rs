@@ -10,14 +10,14 @@ use std::path::Path;
 
 use super::key::{KeyKind, has_key};
 use super::{Reading, Source};
+use crate::checkpoint::{self, Notes};
 use crate::collections::OrderedMap;
+use crate::commit_log::walk_files::WalkStart;
+use crate::commit_log::{MessageView, Walk};
 use crate::delivery::dispatch::{index_start, lost_keys};
 use crate::files::codec::record::CrcCheck;
 use crate::files::mapped::MappedFileQueue;
 use crate::indexes::index::{Index, KeyQuery};
-use crate::log::checkpoint::{self, Notes};
-use crate::log::commit_log::walk_files::WalkStart;
-use crate::log::commit_log::{MessageView, Walk};
 use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
 

@@ -5,8 +5,8 @@ use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
 use super::{AnyQueues, LostQueueWait, QueueBatch, ReadRequest, WaitFuture};
-use crate::delivery::filter::Filter;
-use crate::log::commit_log::MessageView;
+use crate::commit_log::MessageView;
+use crate::filter::Filter;
 use crate::runtime::error::{Error, Result};
 use crate::types::offset::QueueOffset;
 use crate::types::status::ReadOutcome;

@@ -10,17 +10,14 @@ use std::time::{Duration, Instant};
 
 use super::Follower;
 use super::wait::WaitFuture;
-use crate::log::commit_log::FollowLog;
+use crate::commit_log::FollowLog;
+use crate::read::{LEAST_PAUSE, MAX_PAUSE};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::watermark::Watermark;
 use crate::sys::sync::{Condvar, Mutex};
 use crate::sys::without_signals;
 use crate::types::status::Status;
 
-/// The polling interval after the log has grown.
-pub(super) const LEAST_PAUSE: Duration = Duration::from_micros(200);
-/// The polling interval after the log has not grown for a while.
-pub(super) const MAX_PAUSE: Duration = Duration::from_millis(50);
 /// The thread rests at least this many times as long as it looks.
 const REST: u32 = 4;
 

@@ -14,14 +14,14 @@ use std::time::Duration;
 
 use super::half_messages::{OpenHalves, QUEUE_ID, name_beginning};
 use super::{EndedBy, Transactions};
+use crate::commit_log::MessageView;
 use crate::delivery::delay::real_queue;
 use crate::files::codec::RecordView;
 use crate::files::codec::properties::{
     PROPERTY_TRANSACTION_CHECK_TIMES, PROPERTY_UNIQUE_KEY, with_number, without_sender,
 };
 use crate::files::codec::record::{NewRecord, RecordFields};
-use crate::log::commit_log::MessageView;
-use crate::log::flush::store_closed;
+use crate::flush::store_closed;
 use crate::runtime::error::Result;
 use crate::runtime::service::{OnDemandThread, ServiceThread, Signal, Wake, catch_panic};
 use crate::sys::sync::Mutex;
@@ -356,7 +356,7 @@ impl Transactions {
         // Set this first, so that a check that fails is not retried at once.
         open.ask_at_ms = now_ms.saturating_add(self.interval_ms);
         let half = PhysicalOffset::new(offset);
-        if offset < self.writer.log.queue().min_offset() {
+        if offset < self.writer.commit_log.queue().min_offset() {
             if let Some((_, open)) = halves.take(offset) {
                 open.set_discarded(true);
                 halves.forget_former(&open);

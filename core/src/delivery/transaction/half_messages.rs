@@ -12,6 +12,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::Transactions;
 use crate::collections::OrderedMap;
+use crate::commit_log::{self, MessageView};
 use crate::delivery::group::Groups;
 use crate::files::codec::RecordView;
 use crate::files::codec::properties::{
@@ -20,7 +21,6 @@ use crate::files::codec::properties::{
 };
 use crate::files::mapped::MappedFileQueue;
 use crate::indexes::consume_queue::{ConsumeQueues, Unit};
-use crate::log::commit_log::{self, MessageView};
 use crate::runtime::error::Result;
 use crate::types::names::{HALF_TOPIC, OP_TOPIC};
 use crate::types::offset::{PhysicalOffset, QueueOffset};
@@ -197,7 +197,7 @@ impl Transactions {
         queues: &ConsumeQueues,
         groups: &Groups,
     ) -> Result<bool> {
-        let log = self.writer.log.queue();
+        let log = self.writer.commit_log.queue();
         let open = self.find_open(log, queues, groups)?;
         let before = open.iter().map(|found| found.offset).filter(|offset| *offset < end);
         let mut halves =

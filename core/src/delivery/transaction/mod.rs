@@ -18,13 +18,12 @@ pub use checks::{TransactionAnswer, TransactionCheck, TransactionChecker};
 use half_messages::{ENDED_TAG, OpenHalf, OpenHalves, QUEUE_ID};
 
 pub(crate) use self::half_messages::beginning;
+use crate::commit_log::{self, MessageView, check_topic};
 use crate::delivery::delay::real_queue;
 use crate::files::codec::QueueKind;
 use crate::files::codec::inherited::own_properties;
 use crate::files::codec::properties::without_sender;
 use crate::files::codec::properties::{PROPERTY_CHECK_IMMUNITY_TIME, PROPERTY_UNIQUE_KEY};
-use crate::log::commit_log::{self, MessageView, check_topic};
-use crate::log::writer::Writer;
 use crate::options::delay_levels::{with_begin, without_own_delay};
 use crate::runtime::error::{Error, Result};
 use crate::sys::sync::Mutex;
@@ -32,6 +31,7 @@ use crate::types::message::Message;
 use crate::types::names::{HALF_TOPIC, OP_TOPIC, SCHEDULE_TOPIC};
 use crate::types::offset::{AppendResult, PhysicalOffset};
 use crate::types::status::Status;
+use crate::writer::Writer;
 
 /// The open transactions of a store.
 pub(crate) struct Transactions {
@@ -305,9 +305,9 @@ impl Transactions {
     /// Reads the half message at a physical offset, also if it is not committed to the page cache
     /// yet.
     fn read_half(&self, half: PhysicalOffset) -> Result<MessageView> {
-        let queue = self.writer.log.queue();
+        let queue = self.writer.commit_log.queue();
         if queue.committed().get() <= half.get() {
-            self.writer.log.commit()?;
+            self.writer.commit_log.commit()?;
         }
         commit_log::read_at(queue, half)
     }

@@ -6,10 +6,11 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use super::{for_each_queue, list};
+use crate::commit_log::dledger::refuse_dledger;
 use crate::files::codec::QueueKind;
-use crate::files::state::CONFIG_DIRECTORY;
 use crate::runtime::error::{Error, OrFail, Result};
-use crate::sys::disk::{Access, Disk, IfExists};
+use crate::sys::disk::{Disk, IfExists};
+use crate::types::names::CONFIG_DIRECTORY;
 use crate::types::status::Status;
 
 /// Every RocksDB database has this file.
@@ -55,41 +56,6 @@ fn offset_database(disk: &dyn Disk, store_path: &Path) -> Result<Option<PathBuf>
         }
     }
     Ok(None)
-}
-
-/// The directory with the log of a DLedger group. By default it is `dledger-<member>/data`.
-fn dledger_log(disk: &dyn Disk, store_path: &Path) -> Option<PathBuf> {
-    // Other entries may be links or pipes of other programs, so this needs only names.
-    let names = disk.names(store_path).unwrap_or_default().into_iter();
-    let members = names.filter(|name| name.as_encoded_bytes().starts_with(b"dledger-"));
-    let mut logs = members.map(|member| store_path.join(member).join("data"));
-    logs.find(|log| disk.list(log).is_ok_and(|files| !files.is_empty()))
-}
-
-/// Fails if the log of a store is that of a DLedger group. `first` is the first log file that the
-/// options name, and the physical offset at which it begins.
-pub(crate) fn refuse_dledger(
-    disk: &dyn Disk,
-    store_path: &Path,
-    first: Option<(&Path, u64)>,
-) -> Result<()> {
-    let log = match first {
-        Some((path, start)) => is_of_dledger(disk, path, start).then(|| path.to_owned()),
-        None => dledger_log(disk, store_path),
-    };
-    let Some(log) = log else { return Ok(()) };
-    let what = "the log is that of a DLedger group, which cairnlog cannot use";
-    let error = Error::new(Status::ForeignFile, what).at_path(log);
-    Err(error.advise("consume its messages from RocketMQ's broker"))
-}
-
-/// Whether a log file begins with an entry of DLedger. This has a type (1 or 2), its size, its
-/// index and term, and its position. A record of RocketMQ begins with its size, which is larger.
-fn is_of_dledger(disk: &dyn Disk, path: &Path, start: u64) -> bool {
-    let mut head = [0; 32];
-    let read = disk.open(path, Access::Read).and_then(|file| file.read_full_at(&mut head, 0));
-    let position = head.last_chunk().copied().map(u64::from_be_bytes);
-    read.is_ok() && matches!(head[..4], [0, 0, 0, 1 | 2]) && position == Some(start)
 }
 
 /// Fails if the store is one of these. If cairnlog wrote to it, the store would get a second log or

@@ -6,14 +6,15 @@ use std::sync::atomic::Ordering;
 use super::queue::Followed;
 use super::{
     ConsumeQueue, ConsumeQueues, FoundQueue, QueueDirectory, elsewhere, for_each_queue, look_at,
-    names_a_directory, queues_in, same_directory,
+    names_a_directory, queues_in,
 };
+use crate::commit_log::same_directory;
 use crate::files::codec::QueueKind;
 use crate::runtime::error::Result;
 use crate::types::status::Status;
 
 /// The readable range of that store's log.
-pub(crate) trait ReadableLog {
+pub(crate) trait FollowedLog {
     /// The physical offset at which the log begins.
     fn min(&self) -> u64;
     /// Looks for new records, and returns the physical offset at which the log ends.
@@ -33,7 +34,7 @@ impl ConsumeQueues {
         topic: &str,
         queue_id: i32,
         anew: bool,
-        log: &dyn ReadableLog,
+        log: &dyn FollowedLog,
     ) -> Result<Option<Arc<ConsumeQueue>>> {
         if !names_a_directory(topic) || queue_id < 0 {
             return Ok(None);
@@ -73,7 +74,7 @@ impl ConsumeQueues {
     fn owner_in_other_case(
         &self,
         queue: &ConsumeQueue,
-        log: &dyn ReadableLog,
+        log: &dyn FollowedLog,
     ) -> Result<Option<String>> {
         let topic = queue.topic();
         let root = self.store_path.join(queue.kind().directory());
@@ -85,7 +86,7 @@ impl ConsumeQueues {
     }
 
     /// Looks for new queues.
-    pub(crate) fn follow_all(&self, log: &dyn ReadableLog) -> Result<()> {
+    pub(crate) fn follow_all(&self, log: &dyn FollowedLog) -> Result<()> {
         for kind in QueueKind::ALL {
             let root = self.store_path.join(kind.directory());
             for_each_queue(
@@ -108,7 +109,7 @@ impl ConsumeQueues {
     }
 
     /// Looks for new queues of one topic.
-    pub(crate) fn follow_topic(&self, topic: &str, log: &dyn ReadableLog) -> Result<()> {
+    pub(crate) fn follow_topic(&self, topic: &str, log: &dyn FollowedLog) -> Result<()> {
         if names_a_directory(topic) {
             for kind in QueueKind::ALL {
                 let path = self.store_path.join(kind.directory()).join(topic);

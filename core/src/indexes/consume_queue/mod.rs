@@ -31,15 +31,15 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-pub(crate) use elsewhere::refuse_dledger;
 use files::{QueueDirectory, QueueFilesContext};
-pub(crate) use follow::ReadableLog;
+pub(crate) use follow::FollowedLog;
 use handles::HandleCache;
 pub(crate) use queue::ConsumeQueue;
-pub(crate) use unit::{DecodedUnit, MAX_BATCH_MESSAGES, MAX_INDEX, Unit, Units, partition_point};
+pub(crate) use unit::{DecodedUnit, Unit, Units, partition_point};
 
+use crate::checkpoint::QueueSummary;
 use crate::collections::{OrderedMap, OrderedSet, Sort};
-use crate::files::codec::QueueKind;
+use crate::files::codec::{MAX_INDEX, QueueKind};
 use crate::files::mapped::start_of;
 use crate::options::StoreOptions;
 use crate::runtime::error::{Error, OrFail, Result};
@@ -50,22 +50,8 @@ use crate::sys::sync::{Mutex, RwLock};
 use crate::types::offset::QueueOffset;
 use crate::types::status::Status;
 
-pub(crate) fn has_queues(disk: &dyn Disk, store_path: &Path) -> bool {
-    QueueKind::ALL.iter().any(|kind| disk.has_directory(&store_path.join(kind.directory())))
-}
-
 /// For more files and directories, one sync of the whole file system is faster than one for each.
 pub(crate) const MAX_SYNCED_ALONE: usize = 500;
-
-/// A summary of all queues for the checkpoint. If queues are missing or were exchanged, the next
-/// open notices it by this.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(crate) struct QueueSummary {
-    /// The sum of [`ConsumeQueue::fingerprint`].
-    pub(crate) fingerprint: u64,
-    /// The number of files that begin before the end of their queue.
-    pub(crate) files: u64,
-}
 
 /// Queue directories that [`ConsumeQueues::load`] did not use.
 #[derive(Debug, Default)]
@@ -118,10 +104,7 @@ impl Table {
     }
 
     fn file_bytes(&mut self, kind: QueueKind) -> &mut u64 {
-        match kind {
-            QueueKind::Simple => &mut self.file_bytes,
-            QueueKind::Batch => &mut self.batch_file_bytes,
-        }
+        if kind == QueueKind::Simple { &mut self.file_bytes } else { &mut self.batch_file_bytes }
     }
 
     #[inline]
@@ -516,16 +499,6 @@ impl ConsumeQueues {
 fn names_a_directory(topic: &str) -> bool {
     let special = topic.is_empty() || topic == "." || topic == "..";
     !special && topic.len() <= 255 && !topic.contains(['/', '\\', '\0'])
-}
-
-/// The error for a topic whose queues would get the directory of another topic's queues.
-pub(crate) fn same_directory(topic: &str, other: &str) -> Error {
-    let what = format!(
-        "this file system ignores letter case, so the topics {other:?} and {topic:?} would share a \
-         directory"
-    );
-    Error::new(Status::TopicIllegal, what)
-        .advise("choose another name, or move the store to another file system")
 }
 
 /// Calls `visit` with the topic, id and directory of every queue of the wanted topics.

@@ -10,8 +10,8 @@ pub(super) use follow::Followed;
 
 use super::FoundQueue;
 use super::files::{QueueFiles, QueueFilesContext, Run};
-use super::unit::{DecodedUnit, MAX_BATCH_MESSAGES, Unit, Units, partition_point, put_filler};
-use crate::files::codec::{QueueKind, fnv_1a};
+use super::unit::{DecodedUnit, Unit, Units, partition_point, put_filler};
+use crate::files::codec::{MAX_BATCH_MESSAGES, QueueKind, fnv_1a};
 use crate::runtime::error::Result;
 use crate::runtime::watermark::{Watermark, Woken};
 use crate::sys::sync::Mutex;
@@ -184,9 +184,10 @@ impl ConsumeQueue {
                 format!("{topic} queue {queue_id}: expected {end_index}, found {}", unit.index)
             });
         }
-        let (number, units, messages) = match kind {
-            QueueKind::Simple => (unit.index, u64::from(unit.messages), unit.messages),
-            QueueKind::Batch => (end, 1, unit.messages.min(MAX_BATCH_MESSAGES)),
+        let (number, units, messages) = if kind == QueueKind::Simple {
+            (unit.index, u64::from(unit.messages), unit.messages)
+        } else {
+            (end, 1, unit.messages.min(MAX_BATCH_MESSAGES))
         };
         // Fills the rest of a file that exists, but creates no file that would have only fillers.
         let begun = self.files.first_beside(end);
@@ -334,18 +335,18 @@ impl ConsumeQueue {
     /// The number of the unit that contains `index`, or of the next unit if none does.
     #[inline]
     fn number_of(&self, index: u64, end: u64) -> Result<u64> {
-        match self.kind() {
-            QueueKind::Simple => Ok(index),
-            QueueKind::Batch => partition_point(self.files.first()..end, |number| {
-                let unit = match self.files.unit(number)?.unit() {
-                    // The file is missing: retention removed it from the front of the queue, or
-                    // another program deleted it.
-                    None => self.files.unit_before(number)?,
-                    found => found,
-                };
-                Ok(unit.is_none_or(|unit| unit.index_end() <= index))
-            }),
+        if self.kind() == QueueKind::Simple {
+            return Ok(index);
         }
+        partition_point(self.files.first()..end, |number| {
+            let unit = match self.files.unit(number)?.unit() {
+                // The file is missing: retention removed it from the front of the queue, or
+                // another program deleted it.
+                None => self.files.unit_before(number)?,
+                found => found,
+            };
+            Ok(unit.is_none_or(|unit| unit.index_end() <= index))
+        })
     }
 
     /// The first index of the unit with this number. After the last unit, this is the queue's end.
@@ -411,9 +412,10 @@ impl ConsumeQueue {
         let last = self.last_unit()?;
         let last_offset = last.map_or(NOWHERE, |last| last.physical_offset);
         self.last_offset.store(last_offset, Ordering::Relaxed);
-        let max = match self.kind() {
-            QueueKind::Batch => last.map_or(0, |last| last.index_end()),
-            QueueKind::Simple => end,
+        let max = if self.kind() == QueueKind::Batch {
+            last.map_or(0, |last| last.index_end())
+        } else {
+            end
         };
         self.max.reset(max);
         self.min.store(0, Ordering::Release);

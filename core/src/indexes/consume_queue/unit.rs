@@ -2,17 +2,10 @@
 
 use std::ops::Range;
 
-use crate::files::codec::{BATCH_UNIT_BYTES, QueueKind, read_i16, read_i32, read_i64};
+use crate::files::codec::{BATCH_UNIT_BYTES, MAX_INDEX, QueueKind, read_i16, read_i32, read_i64};
 
 /// The size field of a filler unit, which takes the place of an index without a message.
 const FILLER_SIZE: u32 = i32::MAX.cast_unsigned();
-/// The most messages that the unit of a batch can count.
-pub(crate) const MAX_BATCH_MESSAGES: u32 = 32_767;
-const _: () = assert!(MAX_BATCH_MESSAGES == i16::MAX as u32);
-/// The highest index that is accepted. No queue gets this long: that would take twenty years at a
-/// hundred million messages a second. No store ever assigned a higher index, and the byte position
-/// of its unit might not fit into an `i64`.
-pub(crate) const MAX_INDEX: u64 = 1 << 56;
 const _: () = assert!(MAX_INDEX < i64::MAX as u64 / BATCH_UNIT_BYTES);
 /// The value in a batch unit for a topic that is not compacted.
 const NOT_COMPACTED: i32 = -1;
@@ -110,10 +103,8 @@ pub(crate) fn decode(kind: QueueKind, number: u64, bytes: &[u8]) -> DecodedUnit 
     let (Ok(physical_offset), Ok(size_bytes)) = (u64::try_from(offset), u32::try_from(size)) else {
         return DecodedUnit::Free;
     };
-    let batch = match kind {
-        QueueKind::Simple => Some((number, 1, None)),
-        QueueKind::Batch => decode_batch(bytes),
-    };
+    let batch =
+        if kind == QueueKind::Simple { Some((number, 1, None)) } else { decode_batch(bytes) };
     match (batch, physical_offset, size_bytes) {
         (None, ..) | (_, _, 0) => DecodedUnit::Free,
         (_, 0, FILLER_SIZE) => DecodedUnit::Filler,

@@ -43,14 +43,12 @@ use crate::files::clock::{Clock, SystemClock};
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::sys::disk::{Disk, Entry, IfExists};
 use crate::sys::sync::{Mutex, RwLock};
+use crate::types::names::INDEX_DIRECTORY;
 use crate::types::status::Status;
 use file::{IndexFile, Scratch, Wanted};
 use key_list::KeyList;
 use keys::key_hash;
 use size_limit::SizeLimit;
-
-/// The directory of the index in the store's root.
-pub(crate) const INDEX_DIRECTORY: &str = "index";
 
 /// The number of newest files that stay open after a query. Each query opens older files again.
 const MAX_OPEN_FILES: usize = 64;

@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Shared;
+use crate::append::{Caller, Pending, Placement};
 use crate::backend::{Appending, Appends};
 use crate::collections::OrderedMap;
 use crate::files::codec::batch::items_after;
-use crate::log::flush::{CompletionSink, PendingCompletion};
-use crate::log::writer::{Caller, Pending, Placement, Writer};
+use crate::flush::{CompletionSink, PendingCompletion};
 use crate::readable::StoreReader;
 use crate::runtime::error::{Error, Result};
 use crate::shared::election::is_of_resignation;
@@ -19,6 +19,7 @@ use crate::shared::transport::{
 use crate::types::message::Message;
 use crate::types::offset::{AppendResult, QueueOffset};
 use crate::types::status::Status;
+use crate::writer::Writer;
 
 /// The most messages of one call that the leader gathers with those of other clients. Storing more
 /// would keep the others waiting.

@@ -7,11 +7,11 @@ use super::steering::{or_repeat, remove};
 use crate::backend::Consuming;
 use crate::delivery::group::{Consumer, ConsumerOptions, GroupProgress};
 use crate::engine::Change;
+use crate::job_types::jobs::GroupBacklog;
 use crate::runtime::error::Result;
 use crate::shared::election::Asking;
 use crate::shared::leader::calls::{Calls, Outcome};
 use crate::shared::transport::Limit;
-use crate::types::jobs::GroupBacklog;
 use crate::types::offset::QueueOffset;
 use crate::types::status::Status;
 

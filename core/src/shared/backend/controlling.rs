@@ -3,11 +3,11 @@
 use super::Shared;
 use super::steering::or_repeat;
 use crate::backend::Controlling;
+use crate::job_types::jobs::JobState;
 use crate::runtime::error::Result;
 use crate::shared::election::Asking;
 use crate::shared::leader::calls::{Calls, Outcome};
 use crate::shared::transport::{Limit, Sender};
-use crate::types::jobs::JobState;
 use crate::types::status::Status;
 
 impl Shared {

@@ -2,12 +2,12 @@
 
 use super::Shared;
 use crate::backend::Listing;
+use crate::commit_log::MessageView;
 use crate::delivery::group::backlog::until_read;
 use crate::delivery::group::{JobInfo, JobPage};
-use crate::log::commit_log::MessageView;
+use crate::job_types::jobs::{JobQuery, SeriesInfo, WorkerInfo};
 use crate::runtime::error::Result;
 use crate::shared::leader::calls::Calls;
-use crate::types::jobs::{JobQuery, SeriesInfo, WorkerInfo};
 use crate::types::offset::PhysicalOffset;
 
 impl Shared {

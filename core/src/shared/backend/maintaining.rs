@@ -3,8 +3,8 @@
 use super::Shared;
 use crate::backend::Maintaining;
 use crate::options::{Preset, Role, StoreOptions};
+use crate::removal::RemovedFiles;
 use crate::replication::{BrokerSettings, ReplicationStatus};
-use crate::retention::RemovedFiles;
 use crate::runtime::error::{Error, Result};
 use crate::shared::election::Asking;
 use crate::shared::leader::calls::{Calls, Outcome};

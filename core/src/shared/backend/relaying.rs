@@ -4,14 +4,14 @@ use std::sync::Arc;
 
 use super::Shared;
 use crate::backend::{OutboxRow, Relayed, Relaying, SentRow};
+use crate::commit_log::RecordBuilder;
 use crate::files::clock::{Clock, SystemClock};
-use crate::log::commit_log::RecordBuilder;
-use crate::log::writer::check_message;
 use crate::runtime::error::{Error, Result};
 use crate::shared::leader::calls::Calls;
 use crate::shared::transport::{Limit, MessageBytes};
 use crate::types::message::Message;
 use crate::types::status::Status;
+use crate::writer::check_message;
 
 impl Relaying for Shared {
     /// The caller is inside a transaction, so a leader that stalls would hold up its database. So

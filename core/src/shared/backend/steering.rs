@@ -3,10 +3,10 @@
 use super::Shared;
 use crate::backend::Steering;
 use crate::engine::Change;
+use crate::job_types::jobs::JobQuery;
 use crate::runtime::error::Result;
 use crate::shared::leader::calls::{Calls, Outcome};
 use crate::shared::transport::{Limit, Sender};
-use crate::types::jobs::JobQuery;
 use crate::types::status::Status;
 
 /// The result of a call that completes a lost one. A leader of an earlier version has no such

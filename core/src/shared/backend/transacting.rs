@@ -4,12 +4,12 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use super::Shared;
+use crate::append::Caller;
 use crate::backend::{Appending, Appends, Transacting};
 use crate::delivery::transaction::{EndTransactions, Transaction, TransactionChecker, beginning};
 use crate::files::codec::RecordView;
 use crate::files::codec::record::sys_flag;
-use crate::log::flush::store_closed;
-use crate::log::writer::Caller;
+use crate::flush::store_closed;
 use crate::runtime::error::{Error, Result};
 use crate::shared::leader::calls::{Calls, Outcome};
 use crate::shared::transport::{Limit, malformed};

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use super::Shared;
-use crate::backend::{Positions, Waiting, check_within, not_durable_in_time};
+use crate::append::{Caller, Pending, check_within, not_durable_in_time};
+use crate::backend::{Positions, Waiting};
 use crate::delivery::read::WaitFuture;
-use crate::log::writer::{Caller, Pending};
 use crate::runtime::error::{Error, Result};
 use crate::shared::election::is_of_resignation;
 use crate::shared::leader::calls::Calls;

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::log::jobs::{ANY_JOB, Endings};
+use crate::jobs::{ANY_JOB, Endings};
 use crate::runtime::error::Result;
 use crate::runtime::service::{OnDemandThread, ServiceThread, Signal, Wake};
 use crate::runtime::watermark::Watermark;

@@ -5,10 +5,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use crate::backend::{Backend, Positions, Waiting};
+use crate::commit_log::MessageView;
 use crate::delivery::read::{LeaderLog, QueueBatch, ReadRequest, WaitFuture};
 use crate::files::codec::RecordView;
-use crate::log::commit_log::MessageView;
 use crate::options::FlushMode;
+use crate::read::KnownEnds;
 use crate::readable::StoreReader;
 use crate::runtime::error::{Error, Result};
 use crate::shared::election::Election;
@@ -224,11 +225,7 @@ impl LogView {
     }
 }
 
-impl LeaderLog for LogView {
-    fn read_here(&self, request: &ReadRequest<'_>) -> Option<QueueBatch> {
-        self.election.service()?.engine.readable().read(request).ok()
-    }
-
+impl KnownEnds for LogView {
     fn known_end(&self) -> u64 {
         match self.election.service() {
             Some(service) => service.engine.commit_log(),
@@ -241,6 +238,12 @@ impl LeaderLog for LogView {
             Some(service) => service.engine.positions().durable.get(),
             None => self.durable.load(Ordering::Relaxed),
         }
+    }
+}
+
+impl LeaderLog for LogView {
+    fn read_here(&self, request: &ReadRequest<'_>) -> Option<QueueBatch> {
+        self.election.service()?.engine.readable().read(request).ok()
     }
 
     fn dispatched(&self) -> u64 {

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::log_view::LogView;
-use crate::log::flush::{Completion, FlushGroups, PendingCompletion, store_closed, sync_too_late};
-use crate::log::writer::Pending;
+use crate::append::Pending;
+use crate::flush::{Completion, FlushGroups, PendingCompletion, store_closed, sync_too_late};
 use crate::runtime::error::Result;
 use crate::runtime::service::{OnDemandThread, ServiceThread, Signal, Wake};
 use crate::shared::transport::Limit;

@@ -21,10 +21,10 @@ use crate::delivery::group::backlog::{Located, LocatedPage};
 use crate::delivery::group::{Failure, GroupProgress, Reason, Receipt};
 use crate::delivery::transaction::{CountedCheck, TransactionAnswer};
 use crate::engine::Change;
-use crate::retention::RemovedFiles;
+use crate::job_types::jobs::{GroupBacklog, JobQuery, JobSet, JobState, SeriesInfo, WorkerInfo};
+use crate::removal::RemovedFiles;
 use crate::runtime::error::{Error, Result};
 use crate::shared::transport::{Fields, Frame, MessageBytes, Sender, Wire, malformed};
-use crate::types::jobs::{GroupBacklog, JobQuery, JobSet, JobState, SeriesInfo, WorkerInfo};
 use crate::types::offset::{AppendResult, PhysicalOffset, QueueOffset};
 use crate::types::stats::StoreStats;
 
@@ -36,7 +36,7 @@ pub(crate) const ATTACH: u8 = 2;
 pub(crate) const NOTICE: u8 = 3;
 /// Asks for the memory in which a consumer gets [offers](crate::shared::offer).
 pub(crate) const OFFERS: u8 = 6;
-/// Like [`APPEND`], with a [`Placement`](crate::log::writer::Placement).
+/// Like [`APPEND`], with a [`Placement`](crate::writer::Placement).
 pub(crate) const APPEND_PLACED: u8 = 131;
 
 /// What became of a call that is not simply repeated.

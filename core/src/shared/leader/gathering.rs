@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use super::calls::APPEND;
 use super::service::Service;
+use crate::append::{Caller, Pending};
 use crate::backend::{Appending, Appends, Waiting};
-use crate::log::writer::{Caller, Pending};
 use crate::runtime::error::{Error, Result};
 use crate::shared::transport::{
     AnswerWhen, Appended, Fields, Gather, GathererWaker, malformed, with_appends,
@@ -50,7 +50,7 @@ impl Service {
         if own.gatherer.get().is_some_and(GathererWaker::wake) {
             let timeout = Duration::from_millis(writer.options.sync_flush_timeout_ms);
             let until = Instant::now() + WAIT_FOR_GATHERER.min(timeout);
-            writer.log.queue().durable().wait_past(last.end_offset().get() - 1, Some(until));
+            writer.commit_log.queue().durable().wait_past(last.end_offset().get() - 1, Some(until));
         }
         // Only this decides whether the messages are durable. Usually it has nothing left to do.
         (Pending::of_append(writer, last, caller), written)

@@ -7,13 +7,14 @@ use std::time::{Duration, Instant};
 
 use super::members::ClientMembers;
 use super::offers::Pause;
+use crate::append::{Caller, Pending};
 use crate::backend::{
     Appending, Appends, Backend, Consuming, Positions, Relaying, Scheduling, Waiting,
 };
 use crate::delivery::delay::{Cancellation, DelayQuery, Recurrence};
 use crate::delivery::group::backlog::LocatedPage;
 use crate::engine::{Change, Engine};
-use crate::log::writer::{Caller, Pending};
+use crate::job_types::jobs::{GroupBacklog, JobQuery, JobSet};
 use crate::options::Settings;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::Signal;
@@ -23,7 +24,6 @@ use crate::shared::transport::{
     AnswerWhen, Appended, GathererWaker, MessageBytes, Sender, milliseconds,
 };
 use crate::sys::sync::Mutex;
-use crate::types::jobs::{GroupBacklog, JobQuery, JobSet};
 use crate::types::offset::{AppendResult, PhysicalOffset, QueueOffset};
 use crate::types::stats::StoreStats;
 
@@ -115,7 +115,7 @@ impl Service {
         self
     }
 
-    /// See [`Endings::since`](crate::log::jobs::Endings::since).
+    /// See [`Endings::since`](crate::jobs::Endings::since).
     pub(crate) fn endings(&self, count: u64, wait_ms: u64) -> Result<(u64, Vec<u64>)> {
         let deadline = Instant::now() + Duration::from_millis(wait_ms.min(u32::MAX.into()));
         Ok(self.engine.writer.endings.since(count, deadline))
@@ -156,11 +156,11 @@ impl Service {
         }
         let wanted = self.own.of_leader(&merged)?;
         let used = &self.engine.writer.options;
-        let host = self.engine.writer.log.store_host();
+        let host = self.engine.writer.commit_log.store_host();
         let changes_settings = wanted.settings() != used.settings()
             || wanted.named_store_host().is_some_and(|named| named != host);
         if merged != *stored {
-            match settings::write(self.engine.writer.log.queue().disk(), path, &merged) {
+            match settings::write(self.engine.writer.commit_log.queue().disk(), path, &merged) {
                 Err(error) if changes_settings => return Err(error),
                 // A process must be able to join on a full disk, so that it can free it.
                 Err(error) => tracing::warn!(%error, "the next leader may not have these settings"),

@@ -8,8 +8,8 @@ use super::gathering::Gathering;
 use super::service::Service;
 use super::serving::Serving;
 use crate::backend::Backend;
+use crate::checkpoint::check_format;
 use crate::engine::Engine;
-use crate::log::checkpoint::check_format;
 use crate::opening::Environment;
 use crate::options::Settings;
 use crate::runtime::error::{Error, OrFail, Result};
@@ -121,7 +121,7 @@ fn store_named(engine: &Engine, own: &OwnOptions, stored: Settings) -> Settings 
     let path = engine.readable().path();
     let merged = settings::merged(&stored, &named);
     settings::log_changes(path, &stored, &named, std::process::id());
-    let disk = engine.writer.log.queue().disk();
+    let disk = engine.writer.commit_log.queue().disk();
     match (merged != stored).then(|| settings::write(disk, path, &merged)) {
         // A store on a full disk must open, so that files can be deleted.
         Some(Err(error)) => tracing::warn!(%error, "the next leader may not have these settings"),

@@ -3,11 +3,11 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use super::wire::{Fields, Frame, Wire, choices, malformed, structs};
+use crate::append::Placement;
 use crate::backend::Appends;
 use crate::files::codec::RecordView;
 use crate::files::codec::batch::key_of_batch;
 use crate::files::codec::properties::PROPERTY_SENDER;
-use crate::log::writer::Placement;
 use crate::runtime::error::{Error, Result};
 use crate::types::message::{Due, EncodedBatch, Message, milliseconds};
 use crate::types::offset::AppendResult;

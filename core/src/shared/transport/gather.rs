@@ -16,7 +16,7 @@ use super::appends::Appended;
 use super::link::{Inbox, Link};
 use super::ring::{Ring, Slot};
 use super::wire::{Fields, Frame, malformed};
-use crate::log::flush::store_closed;
+use crate::flush::store_closed;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{ServiceThread, Signal};
 use crate::sys::sync::Mutex;

@@ -11,7 +11,7 @@ use super::leader_wait::{LeaderWait, Limit, Stalls};
 use super::link::Link;
 use super::wire::{Frame, Wire};
 use crate::files::lock::LockWait;
-use crate::log::flush::store_closed;
+use crate::flush::store_closed;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::progress::Callback;
 use crate::sys::sync::Mutex;

@@ -5,16 +5,16 @@ use std::time::Duration;
 use super::milliseconds;
 use super::wire::{Fields, Frame, Wire, choices, structs};
 use crate::backend::{OutboxRow, Positions, Relayed, ResultLookup};
-use crate::delivery::filter::Filter;
 use crate::delivery::group::backlog::{Located, LocatedPage};
 use crate::delivery::group::{ConsumerOptions, Failure, GroupProgress, Reason, Receipt};
 use crate::delivery::transaction::{CountedCheck, TransactionAnswer};
 use crate::engine::Change;
-use crate::retention::RemovedFiles;
-use crate::runtime::error::Result;
-use crate::types::jobs::{
+use crate::filter::Filter;
+use crate::job_types::jobs::{
     Backlog, GroupBacklog, JobError, JobQuery, JobSet, JobState, SeriesInfo, WorkerInfo,
 };
+use crate::removal::RemovedFiles;
+use crate::runtime::error::Result;
 use crate::types::offset::AppendResult;
 use crate::types::stats::{StoreStats, TopicStats};
 

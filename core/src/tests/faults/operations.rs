@@ -92,6 +92,7 @@ fn quick() -> Scene {
 fn without_queues() -> Scene {
     let mut scene = asynchronous();
     scene.options.consume_queue_enable = false;
+    scene.options.save_offsets_every_bytes = 4096;
     scene
 }
 

@@ -62,7 +62,7 @@ fn marked_synced() -> StoreOptions {
 }
 
 fn without_queues() -> StoreOptions {
-    StoreOptions { consume_queue_enable: false, ..unsynced() }
+    StoreOptions { consume_queue_enable: false, save_offsets_every_bytes: 4096, ..unsynced() }
 }
 
 /// An index file is full after some messages.

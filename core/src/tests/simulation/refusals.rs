@@ -8,7 +8,7 @@ use super::plan::{FILLER_TOPIC, GROUPS, KEYS, SUBSCRIPTIONS, Set, TOPICS};
 use super::run::Run;
 use crate::delivery::delay::Cancellation;
 use crate::engine::Change;
-use crate::types::jobs::JobQuery;
+use crate::job_types::jobs::JobQuery;
 use crate::{Message, PROPERTY_FINISHES, Result, Store};
 
 /// It gets a group and a topic.

@@ -6,8 +6,8 @@ use super::model::{Attempt, Id, Job, State, Wait};
 use super::plan::{KEYS, Kind, Repeat, Series, Span, TAGS};
 use super::run::Run;
 use super::time::Window;
+use crate::commit_log::RECORDS_READ;
 use crate::files::clock::Clock;
-use crate::log::commit_log::RECORDS_READ;
 use crate::{AppendResult, Message};
 
 /// The TTL of the runs of a series that has one.

@@ -1,11 +1,11 @@
 //! The engine's own locks, on a model of the machine. This module replaces the engine's
 //! `sys/sync/mod.rs`.
 
-#[path = "../../../../core/src/sys/sync/condvar.rs"]
+#[path = "../../../../core/log/src/sys/sync/condvar.rs"]
 mod condvar;
-#[path = "../../../../core/src/sys/sync/mutex.rs"]
+#[path = "../../../../core/log/src/sys/sync/mutex.rs"]
 mod mutex;
-#[path = "../../../../core/src/sys/sync/rw_lock.rs"]
+#[path = "../../../../core/log/src/sys/sync/rw_lock.rs"]
 mod rw_lock;
 
 mod atomic;

@@ -8,15 +8,15 @@
 use std::borrow::Cow;
 
 use super::with_delivery_changes;
+use crate::commit_log::{MessageView, read_at};
 use crate::delivery::delay::append::destination;
 use crate::files::codec::RecordView;
 use crate::files::codec::properties::with_values;
 use crate::files::codec::record::NewRecord;
-use crate::log::commit_log::{MessageView, read_at};
-use crate::log::jobs::{Job, JobProperties, OwnDelivery, Table};
-use crate::log::writer::Writer;
+use crate::jobs::{Job, JobProperties, OwnDelivery, Table};
 use crate::runtime::error::Result;
 use crate::types::offset::PhysicalOffset;
+use crate::writer::Writer;
 
 /// The waiting records of a batch have at most this size, unless it is only one. So other threads
 /// that append do not wait long.
@@ -37,7 +37,7 @@ pub(super) fn split(mut jobs: &[Job]) -> impl Iterator<Item = &[Job]> {
 /// Delivers the first jobs of a batch, and returns their number. Stops before the run of a series,
 /// and before a job whose delivery fails.
 pub(super) fn deliver(writer: &Writer, table: &mut Table, jobs: &[Job]) -> Result<usize> {
-    let read = |job: &Job| read_at(writer.log.queue(), PhysicalOffset::new(job.offset)).ok();
+    let read = |job: &Job| read_at(writer.commit_log.queue(), PhysicalOffset::new(job.offset)).ok();
     let messages = collect_while(jobs.iter().map(read));
     let prepare = |(job, message)| Delivery::new(writer, table, job, message);
     let deliveries = collect_while(jobs.iter().copied().zip(&messages).map(prepare));

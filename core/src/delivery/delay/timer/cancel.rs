@@ -1,11 +1,11 @@
 //! Cancels jobs that wait for their time.
 
 use crate::collections::Sort;
-use crate::log::commit_log::{MessageView, find_at};
-use crate::log::jobs::{Identity, Job, JobProperties, Table};
-use crate::log::writer::Writer;
+use crate::commit_log::{MessageView, find_at};
+use crate::jobs::{Identity, Job, JobProperties, Table};
 use crate::runtime::error::Result;
 use crate::types::names::{SCHEDULE_TOPIC, TIMER_TOPIC, is_retry_topic};
+use crate::writer::Writer;
 
 /// The runs whose ids stand for their series.
 #[derive(Debug, Clone, Copy)]
@@ -45,7 +45,7 @@ pub(crate) fn cancel(
     named.extend(with_id(writer, table, topic, key, series_by)?);
     // A series can be older than its next run.
     let is_run = |job: Job| {
-        let message = find_at(writer.log.queue(), job.offset);
+        let message = find_at(writer.commit_log.queue(), job.offset);
         message.is_some_and(|it| JobProperties::of(&it.record()).every.is_some())
     };
     let mut found = Vec::new();
@@ -74,7 +74,7 @@ fn with_id(
     let Some((host, offset)) = table.decode_id(id)? else { return Ok(Vec::new()) };
     let waiting = table.with_id(offset.get())?.into_iter();
     let mut records: Vec<_> =
-        waiting.filter_map(|job| find_at(writer.log.queue(), job.offset)).collect();
+        waiting.filter_map(|job| find_at(writer.commit_log.queue(), job.offset)).collect();
     if let SeriesBy::AnyRun = series_by {
         records.extend(table.records_of(offset.get())?);
     }

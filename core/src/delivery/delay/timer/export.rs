@@ -4,10 +4,10 @@
 use std::fmt;
 use std::path::Path;
 
-use crate::log::jobs::Table;
-use crate::log::writer::Writer;
+use crate::jobs::Table;
 use crate::runtime::error::Result;
 use crate::sys::disk::Disk;
+use crate::writer::Writer;
 
 /// The time until the next check whether the log is durable up to a snapshot.
 const DURABLE_AFTER_MS: u64 = 1000;
@@ -66,7 +66,7 @@ impl Export {
             self.staged =
                 writer.with_jobs(|table, now_ms| (format.stage)(writer, table, now_ms))?;
         }
-        let durable = writer.log.queue().durable().get();
+        let durable = writer.commit_log.queue().durable().get();
         match self.staged.take_if(|staged| staged.position <= durable) {
             Some(Staged { pause_ms, write, .. }) => {
                 write(writer).map(|()| Some(interval_ms.max(pause_ms)))
@@ -89,5 +89,5 @@ impl Format {
 }
 
 pub(super) fn disk_and_path(writer: &Writer) -> (&dyn Disk, &Path) {
-    (writer.log.queue().disk(), &writer.space.store_path)
+    (writer.commit_log.queue().disk(), &writer.space.store_path)
 }

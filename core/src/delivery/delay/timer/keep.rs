@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use super::{JOBS_PER_TURN, is_too_long, moved_times, with_room};
+use crate::commit_log::{MessageView, read_at};
 use crate::delivery::delay::LiveBytes;
 use crate::delivery::delay::append::append_again;
 use crate::files::clock::HeldClock;
@@ -11,13 +12,12 @@ use crate::files::codec::properties::{
     PROPERTY_BEGIN, PROPERTY_EARLIER_BOOT, PROPERTY_ENDS, PROPERTY_JOB, PROPERTY_OWN_DELAY,
     PROPERTY_ROLLED, with_values,
 };
-use crate::log::commit_log::{MessageView, read_at};
-use crate::log::jobs::{FILE_NOTE, Job, JobProperties, KEYS_NOTE, OutboxNote, Table};
-use crate::log::writer::Writer;
+use crate::jobs::{FILE_NOTE, Job, JobProperties, KEYS_NOTE, OutboxNote, Table};
 use crate::options::delay_levels::{encode_own_delay, with_begin};
 use crate::runtime::error::Result;
 use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
+use crate::writer::Writer;
 
 /// What an outbox or one of its rows takes in a note, about.
 const OUTBOX_BYTES: u64 = 64;
@@ -113,7 +113,7 @@ fn keep_results(writer: &Writer, end: u64) -> Result<()> {
 
 /// A damaged record could not be used either, so it must not keep its file.
 fn read_unless_damaged(writer: &Writer, offset: PhysicalOffset) -> Result<Option<MessageView>> {
-    match read_at(writer.log.queue(), offset) {
+    match read_at(writer.commit_log.queue(), offset) {
         Err(error) if [Status::Corruption, Status::NotARecord].contains(&error.status()) => {
             tracing::error!(%error, "a damaged delayed message or result is removed with its file");
             Ok(None)

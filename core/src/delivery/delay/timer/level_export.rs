@@ -4,11 +4,11 @@
 use std::sync::Arc;
 
 use super::export::{Format, Staged};
-use crate::files::state::DelayOffsets;
-use crate::log::jobs::{Table, level_of};
-use crate::log::writer::Writer;
+use crate::jobs::{Table, level_of};
 use crate::runtime::error::Result;
+use crate::state::DelayOffsets;
 use crate::types::names::SCHEDULE_TOPIC;
+use crate::writer::Writer;
 
 /// An open store writes the file less often if many jobs wait.
 const JOBS_PER_MS: u64 = 1000;
@@ -26,7 +26,7 @@ fn stage(writer: &Writer, table: &mut Table, _now_ms: i64) -> Result<Option<Stag
     let ends = writer.topics.next_offsets(SCHEDULE_TOPIC);
     writer.jobs()?.read_new_records(table)?;
     let summary = &table.summary;
-    let log_min = writer.log.queue().min_offset();
+    let log_min = writer.commit_log.queue().min_offset();
     let position = summary.position;
     if offsets.log_end().is_some_and(|end| (summary.level_change..=position).contains(&end)) {
         return Ok(None);

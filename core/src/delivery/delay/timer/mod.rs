@@ -25,15 +25,14 @@ pub(crate) use timer_export::{take_timer_state, timer_state};
 use super::ScheduleCounts;
 use super::append::deliver;
 use super::query::{DelayQuery, DelayedList};
+use crate::commit_log::read_at;
 use crate::files::codec::RecordView;
 use crate::files::codec::properties::table::properties_that_are;
 use crate::files::codec::properties::{
     PROPERTY_DELIVER_MS, PROPERTY_DUE, PROPERTY_EXPIRES, PROPERTY_JOB, PROPERTY_SENDER,
     PROPERTY_UNIQUE_KEY, with_values,
 };
-use crate::log::commit_log::read_at;
-use crate::log::jobs::{Job, JobProperties, Table};
-use crate::log::writer::Writer;
+use crate::jobs::{Job, JobProperties, Table};
 use crate::options::RetentionRule;
 use crate::options::delay_levels::timer_interval;
 use crate::runtime::error::{Error, Result};
@@ -41,6 +40,7 @@ use crate::sys::sync::Mutex;
 use crate::types::names::SCHEDULE_TOPIC;
 use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
+use crate::writer::Writer;
 
 /// The number of jobs that are appended before others get the lock of the table.
 const JOBS_PER_TURN: usize = 256;
@@ -150,7 +150,7 @@ fn can_be_cured(error: &Error) -> bool {
 /// its end, and nothing is appended any more.
 pub(super) fn close(writer: &Writer) -> Result<()> {
     writer.jobs()?.close(|table| {
-        if writer.log.is_copy() {
+        if writer.commit_log.is_copy() {
             return Ok(());
         }
         let clock = writer.clock_steps.hold();
@@ -171,7 +171,7 @@ fn deliver_job(
     now_ms: i64,
     sender: Option<&str>,
 ) -> Result<bool> {
-    let message = read_at(writer.log.queue(), PhysicalOffset::new(job.offset))?;
+    let message = read_at(writer.commit_log.queue(), PhysicalOffset::new(job.offset))?;
     let record = message.record();
     let properties = JobProperties::of(&record);
     series::append_next_run(writer, table, job, &record, now_ms)?;

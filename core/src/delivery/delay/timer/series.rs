@@ -7,19 +7,19 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use super::{deliver_job, moved_times, with_room};
 use crate::collections::Sort;
+use crate::commit_log::find_at;
 use crate::delivery::delay::every::Recurrence;
 use crate::files::codec::RecordView;
 use crate::files::codec::inherited::own_properties;
 use crate::files::codec::properties::table::properties_that_are;
 use crate::files::codec::properties::{PROPERTY_ENDS, PROPERTY_SENDER, PROPERTY_UNIQUE_KEY};
 use crate::files::codec::record::{NewRecord, RecordFields};
-use crate::log::commit_log::find_at;
-use crate::log::jobs::{Job, JobProperties, Rule, Table};
-use crate::log::writer::{Extras, Writer, repeated};
+use crate::jobs::{Job, JobProperties, Rule, Table};
 use crate::runtime::error::Result;
 use crate::types::message::{Due, Message};
 use crate::types::names::TIMER_TOPIC;
 use crate::types::offset::AppendResult;
+use crate::writer::{Extras, Writer, repeated};
 
 /// Begins or replaces the series of a topic and a key, unless it has this schedule and message.
 /// Returns the position of its waiting run. Does not wait for a sync.
@@ -68,7 +68,7 @@ fn runs_of(
     let mut runs = table.of_series(message.topic, key)?;
     runs.order_by(|job| job.due_ms);
     runs.retain(|job| {
-        let found = find_at(writer.log.queue(), job.offset);
+        let found = find_at(writer.commit_log.queue(), job.offset);
         let found = found.filter(|found| recurrence.has_made(&found.record(), message));
         found.map(|found| same = Some(repeated(&found.record()))).is_none()
     });

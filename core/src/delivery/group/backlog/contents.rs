@@ -4,11 +4,11 @@ use std::ops::Range;
 
 use super::JobSource;
 use crate::collections::OrderedMap;
+use crate::commit_log::{LogItem, MessageView, Walk, find_at, read_at};
 use crate::delivery::group::retries::retry::is_of_failed_messages;
 use crate::files::codec::RecordView;
 use crate::files::codec::record::CrcCheck;
 use crate::indexes::consume_queue::ConsumeQueue;
-use crate::log::commit_log::{LogItem, MessageView, Walk, find_at, read_at};
 use crate::runtime::error::Result;
 use crate::types::offset::PhysicalOffset;
 

@@ -2,10 +2,10 @@
 
 use super::{JobSource, Positions, Selection};
 use crate::collections::OffsetSet;
-use crate::delivery::filter::Filter;
+use crate::commit_log::MessageView;
 use crate::delivery::group::Groups;
 use crate::delivery::group::moves::record::is_retry;
-use crate::log::commit_log::MessageView;
+use crate::filter::Filter;
 use crate::runtime::error::Result;
 use crate::types::names::is_retry_topic;
 

@@ -2,12 +2,12 @@
 //!
 //! A leader finds jobs, and its client reads their records from its own view of the files.
 
+use crate::commit_log::MessageView;
 use crate::delivery::group::retries::errors::{self, errors_of};
 use crate::files::codec::properties::{PROPERTY_ERROR, PROPERTY_EVERY};
-use crate::log::commit_log::MessageView;
-use crate::log::jobs::Identity;
+use crate::job_types::jobs::{JobError, JobState};
+use crate::jobs::Identity;
 use crate::runtime::error::Result;
-use crate::types::jobs::{JobError, JobState};
 use crate::types::offset::PhysicalOffset;
 
 /// A job in one group.

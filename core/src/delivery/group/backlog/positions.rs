@@ -8,9 +8,9 @@ use crate::delivery::group::rules::history::saved_count;
 use crate::delivery::group::rules::position::Attempts;
 use crate::delivery::group::{Groups, has_failed_jobs_of};
 use crate::files::codec::RecordView;
-use crate::files::state::ConsumerOffsets;
-use crate::log::jobs::GroupStates;
-use crate::types::jobs::JobState;
+use crate::job_types::jobs::JobState;
+use crate::jobs::GroupStates;
+use crate::state::ConsumerOffsets;
 use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, SYSTEM_GROUP_PREFIX, topics_of_failed};
 
 /// The position of a group in one queue. The lists have queue offsets, and are sorted.

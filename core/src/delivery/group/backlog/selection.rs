@@ -6,17 +6,17 @@ use std::str::FromStr;
 
 use super::{Contents, JobSource, Positions, without};
 use crate::collections::OffsetSet;
+use crate::commit_log::{MessageView, check_topic, find_at};
 use crate::delivery::group::Groups;
 use crate::delivery::group::moves::queue_offsets;
 use crate::delivery::group::moves::record::was_there;
 use crate::delivery::group::retries::retry::{
     first_topic, has_failed_jobs_of, snoozes_of, topics_with_jobs,
 };
-use crate::files::state::consumer_offsets::check_group;
-use crate::log::commit_log::{MessageView, check_topic, find_at};
-use crate::log::jobs::{Job, Table};
+use crate::job_types::jobs::{JobQuery, JobSet};
+use crate::jobs::{Job, Table};
 use crate::runtime::error::{Error, Result};
-use crate::types::jobs::{JobQuery, JobSet};
+use crate::state::consumer_offsets::check_group;
 use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, group_of_retries};
 use crate::types::status::Status;
 

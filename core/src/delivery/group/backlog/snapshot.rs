@@ -6,14 +6,14 @@
 use super::positions::Consumed;
 use super::{JobSource, Positions, Selection};
 use crate::collections::{OffsetSet, OrderedMap};
+use crate::commit_log::MessageView;
 use crate::delivery::group::Groups;
 use crate::delivery::group::retries::retry::topics_with_jobs;
 use crate::delivery::group::rules::position::Attempts;
-use crate::files::state::ConsumerOffsets;
-use crate::log::commit_log::MessageView;
-use crate::log::writer::Writer;
+use crate::job_types::jobs::JobSet;
 use crate::runtime::error::Result;
-use crate::types::jobs::JobSet;
+use crate::state::ConsumerOffsets;
+use crate::writer::Writer;
 
 /// The messages that a group had finished in a topic and in its retry topics. Running jobs count as
 /// ready.

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::causes::chain;
 use crate::collections::OrderedMap;
+use crate::commit_log::MessageView;
 use crate::delivery::group::moves::record::is_copy_of_delivered;
 use crate::delivery::group::options::MAX_PAUSE_MS;
 use crate::delivery::group::retries::backoff::Failure;
@@ -12,8 +13,7 @@ use crate::delivery::group::retries::errors::{MAX_ERROR_BYTES, Reason};
 use crate::delivery::group::retries::retry::{first_id, first_topic};
 use crate::delivery::group::rules::state::{Address, QueueKey};
 use crate::files::codec::properties::PROPERTY_OUTBOX_ID;
-use crate::log::commit_log::MessageView;
-use crate::log::jobs::Identity;
+use crate::jobs::Identity;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::Signal;
 use crate::sys::sync::Mutex;

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::membership::{Membership, PAUSE_AFTER_ERROR, offset_in};
-use crate::delivery::filter::Filter;
+use crate::commit_log::MessageView;
 use crate::delivery::group::consumers::delivery::{Delivery, DeliveryOwner, Receipt};
 use crate::delivery::group::options::{ConsumeMode, ConsumeOrder};
 use crate::delivery::group::retries::backoff::{Failure, Outcome};
@@ -12,11 +12,11 @@ use crate::delivery::group::retries::errors::Reason;
 use crate::delivery::group::retries::retry::Retry;
 use crate::delivery::group::rules::history::TIMED_OUT;
 use crate::delivery::group::rules::state::Address;
-use crate::log::commit_log::MessageView;
-use crate::log::jobs::Identity;
+use crate::filter::Filter;
+use crate::job_types::jobs::JobError;
+use crate::jobs::Identity;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::metrics::AttemptEnd;
-use crate::types::jobs::JobError;
 use crate::types::status::Status;
 
 /// How long a message is postponed if its backoff has no delay of its own.
@@ -134,7 +134,7 @@ impl Membership {
     ) -> Result<()> {
         let mut wanted = vec![job.clone()];
         self.writer.drop_revoked(&self.group.name, &mut wanted, |_| true)?;
-        let log_end = Some(self.writer.log.queue().published());
+        let log_end = Some(self.writer.commit_log.queue().published());
         let earlier = self.group.state.lock().change(queue_index, |position| {
             position.note_pending_retry(offset, log_end);
             position.errors_of(offset).to_vec()

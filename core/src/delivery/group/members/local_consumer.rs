@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 
 use super::isolation::CrashLimit;
 use super::membership::{Membership, PAUSE_AFTER_ERROR};
+use crate::commit_log::{MessageView, read_at};
 use crate::delivery::dispatch::Dispatcher;
-use crate::delivery::filter::Filter;
 use crate::delivery::group::consumers::consumer::Member;
 use crate::delivery::group::consumers::delivery::{Delivery, DeliveryOwner, Receipt, Receiver};
 use crate::delivery::group::consumers::interrupts::Interrupts;
@@ -20,8 +20,7 @@ use crate::delivery::group::rules::history::Cause;
 use crate::delivery::group::rules::keys::KeyLimits;
 use crate::delivery::group::rules::state::{Awaited, Joining, Next, Purpose};
 use crate::delivery::read::{Reading, WaitFuture};
-use crate::log::commit_log::{MessageView, read_at};
-use crate::log::writer::Writer;
+use crate::filter::Filter;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::metrics::AttemptEnd;
 use crate::runtime::service::{ServiceThread, Signal, Wake};
@@ -29,6 +28,7 @@ use crate::runtime::watermark::Watermark;
 use crate::sys::sync::Mutex;
 use crate::types::offset::{PhysicalOffset, QueueOffset};
 use crate::types::status::Status;
+use crate::writer::Writer;
 
 /// For so long, a poll waits for a thread that reads one of its queues, also after its timeout.
 /// Otherwise it would find nothing in a busy group, although messages are ready.

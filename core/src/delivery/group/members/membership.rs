@@ -5,8 +5,8 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use crate::collections::OrderedMap;
+use crate::commit_log::MessageView;
 use crate::delivery::dispatch::Dispatcher;
-use crate::delivery::filter::Filter;
 use crate::delivery::group::consumers::delivery::{Delivery, DeliveryRoute, Receiver};
 use crate::delivery::group::moves::record::is_retry;
 use crate::delivery::group::moves::{Missed, drop_repeats};
@@ -22,9 +22,8 @@ use crate::delivery::read::{QueueBatch, ReadRequest, Reading};
 use crate::files::clock::Clock;
 use crate::files::codec::RecordView;
 use crate::files::codec::properties::PROPERTY_EXPIRES;
-use crate::log::commit_log::MessageView;
-use crate::log::jobs::Identity;
-use crate::log::writer::Writer;
+use crate::filter::Filter;
+use crate::jobs::Identity;
 use crate::runtime::error::Result;
 use crate::runtime::metrics::{AttemptEnd, Measured};
 use crate::runtime::service::Signal;
@@ -32,6 +31,7 @@ use crate::sys::sync::{Mutex, MutexGuard};
 use crate::types::names::is_retry_topic;
 use crate::types::offset::QueueOffset;
 use crate::types::status::ReadOutcome;
+use crate::writer::Writer;
 
 /// The backoff after a queue could not be read, or a message could not be appended to the retry
 /// topic.

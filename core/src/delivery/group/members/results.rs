@@ -2,7 +2,7 @@
 
 use super::membership::Membership;
 use crate::delivery::group::consumers::delivery::Receipt;
-use crate::log::jobs::result_key;
+use crate::jobs::result_key;
 use crate::runtime::error::Result;
 use crate::runtime::metrics::AttemptEnd;
 

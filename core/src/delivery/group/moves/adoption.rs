@@ -5,25 +5,25 @@ use super::lookup::MovedJob;
 use super::record::{first_queue_offset, is_copy_in_own_queue, is_moved_unfailed};
 use super::repeats::queue_offsets;
 use crate::collections::Sort;
+use crate::commit_log::{MessageView, find_at, read_at};
 use crate::delivery::dispatch::Dispatcher;
 use crate::delivery::group::backlog::{JobSource, Selection};
 use crate::delivery::group::registry::groups::Groups;
 use crate::delivery::group::retries::retry::Retry;
 use crate::delivery::group::rules::position::MessageState;
-use crate::files::state::RetryQueue;
-use crate::files::state::consumer_offsets::{Departure, Start};
-use crate::log::commit_log::{MessageView, find_at, read_at};
-use crate::log::writer::Writer;
+use crate::job_types::jobs::JobSet;
 use crate::options::RetentionRule;
 use crate::runtime::error::Result;
-use crate::types::jobs::JobSet;
+use crate::state::RetryQueue;
+use crate::state::consumer_offsets::{Departure, Start};
 use crate::types::names::{RETRY_TOPIC_PREFIX, group_of_failed};
 use crate::types::offset::{PhysicalOffset, QueueOffset};
 use crate::types::status::Status;
+use crate::writer::Writer;
 
 /// Reads a message, and checks its CRC. `None` if it is damaged, or if its file has just gone.
 pub(crate) fn read_to_move(writer: &Writer, offset: PhysicalOffset) -> Result<Option<MessageView>> {
-    let log = writer.log.queue();
+    let log = writer.commit_log.queue();
     match read_at(log, offset) {
         Err(_) if offset.get() < log.min_offset() => Ok(None),
         Err(error) if [Status::Corruption, Status::NotARecord].contains(&error.status()) => {
@@ -56,7 +56,7 @@ pub(crate) struct MovedJobs<'a> {
 
 impl MovedJobs<'_> {
     fn source(&self) -> Result<JobSource<'_>> {
-        let log = self.writer.log.queue();
+        let log = self.writer.commit_log.queue();
         let queues = &self.groups.queues;
         let jobs = self.writer.jobs()?;
         let dispatched = self.dispatcher.dispatched().get();
@@ -110,7 +110,7 @@ impl MovedJobs<'_> {
         let Self { writer, groups, group, topic, .. } = *self;
         let mut jobs = self.source()?.moved_for_others(&groups, group, topic, predecessor)?;
         let is_of_queue = |job: &MovedJob| {
-            let copy = || find_at(writer.log.queue(), job.copy.get());
+            let copy = || find_at(writer.commit_log.queue(), job.copy.get());
             of_queue.is_none_or(|id| copy().is_some_and(|copy| self.queue_id_of(&copy) == id))
         };
         jobs.retain(|job| job.stored_ms >= since_ms && is_of_queue(job));
@@ -218,13 +218,13 @@ impl MovedJobs<'_> {
         let first = groups.queues.find(topic, queue_id).map_or(0, |queue| queue.range().start);
         let start = groups.offsets.start(group, topic);
         let keeps_jobs = writer.options.retention_rule == RetentionRule::Jobs;
-        if !keeps_jobs && start.is_none() || writer.log.is_copy() {
+        if !keeps_jobs && start.is_none() || writer.commit_log.is_copy() {
             return Ok(());
         }
         let offset = offset.get();
         let next = groups.offset(group, topic, queue_id);
         let next = next.map(QueueOffset::get);
-        let log_end = writer.log.queue().published();
+        let log_end = writer.commit_log.queue().published();
         if !keeps_jobs {
             if offset > next.unwrap_or(first) {
                 groups.offsets.note_skipped(group, topic, log_end);

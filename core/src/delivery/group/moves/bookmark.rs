@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use crate::files::state;
+use crate::files::config;
 use crate::indexes::consume_queue::ConsumeQueues;
 use crate::runtime::error::Result;
 use crate::sys::disk::Disk;
+use crate::types::names::CONFIG_DIRECTORY;
 
 const FILE: &str = "retention.json";
 const MOVED_BEFORE: &str = "movedBefore";
@@ -32,7 +33,7 @@ impl Bookmark {
 
     /// The last move in the store at a path.
     pub(crate) fn read_in(disk: &Arc<dyn Disk>, path: &Path) -> Option<Self> {
-        let fields = state::read_file(disk, path, FILE).inspect_err(|error| {
+        let fields = config::read_file(disk, path, FILE).inspect_err(|error| {
             tracing::warn!(%error, "messages that retention was moving may be delivered twice");
         });
         let fields = fields.ok()?;
@@ -42,7 +43,7 @@ impl Bookmark {
 
     /// Whether a store has ever moved a message.
     pub(crate) fn exists(store_path: &Path) -> bool {
-        store_path.join(state::CONFIG_DIRECTORY).join(FILE).exists()
+        store_path.join(CONFIG_DIRECTORY).join(FILE).exists()
     }
 
     /// The bookmark that covers this move and another one.
@@ -62,6 +63,6 @@ impl Bookmark {
         }
         let (disk, path) = queues.disk_and_path();
         let fields = json!({ MOVED_BEFORE: both.moved_before, COPIES_FROM: both.copies_from });
-        state::replace_file(disk, path, FILE, fields.to_string().as_bytes())
+        config::replace_file(disk, path, FILE, fields.to_string().as_bytes())
     }
 }

@@ -5,6 +5,7 @@
 //! (`recovery.rs`), and so does a client whose leader has died during a retry.
 
 use super::record::{is_copy_in_own_queue, named_original};
+use crate::commit_log::{LogItem, MessageView, Walk, find_at};
 use crate::delivery::group::retries::retry::{first_id, snoozes_of};
 use crate::files::codec::RecordView;
 use crate::files::codec::properties::{
@@ -12,7 +13,6 @@ use crate::files::codec::properties::{
 };
 use crate::files::codec::record::CrcCheck;
 use crate::files::mapped::MappedFileQueue;
-use crate::log::commit_log::{LogItem, MessageView, Walk, find_at};
 use crate::types::names::{group_of_failed, is_retry_topic};
 
 /// A message whose retry or dead letter was being appended. Such a copy has RocketMQ's form, and

@@ -5,21 +5,21 @@ use std::ops::Range;
 
 use super::record::{first_queue_offset, is_moved_unfailed};
 use crate::collections::Sort;
+use crate::commit_log::MessageView;
 use crate::delivery::group::backlog::{
     Consumed, Contents, JobSource, Positions, Selection, without,
 };
 use crate::delivery::group::rules::position::Attempts;
 use crate::files::codec::properties::{PROPERTY_MOVED, PROPERTY_STORED};
-use crate::files::state::consumer_offsets::Departure;
-use crate::files::state::{ConsumerOffsets, RetryQueue};
-use crate::log::commit_log::MessageView;
-use crate::log::jobs::{Identity, Table};
-use crate::log::writer::Writer;
+use crate::job_types::jobs::JobSet;
+use crate::jobs::{Identity, Table};
 use crate::options::RetentionRule;
 use crate::runtime::error::Result;
-use crate::types::jobs::JobSet;
+use crate::state::consumer_offsets::Departure;
+use crate::state::{ConsumerOffsets, RetryQueue};
 use crate::types::names::RETRY_TOPIC_PREFIX;
 use crate::types::offset::PhysicalOffset;
+use crate::writer::Writer;
 
 /// The copy of a job in the retry topic of one group.
 #[derive(Debug, Clone, Copy)]

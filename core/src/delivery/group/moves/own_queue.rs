@@ -1,6 +1,7 @@
 //! Appends a message again to its own queue, with its id and the time of its first record.
 
 use super::record::{first_queue_offset, first_stored_ms, ttl_end};
+use crate::commit_log::MessageView;
 use crate::delivery::group::first_id;
 use crate::files::clock::HeldClock;
 use crate::files::codec::batch::encode_batch_item;
@@ -11,12 +12,11 @@ use crate::files::codec::properties::{
 };
 use crate::files::codec::record::{NewRecord, RecordFields, sys_flag};
 use crate::files::codec::{PropertyIter, QueueKind};
-use crate::log::commit_log::MessageView;
-use crate::log::writer::Writer;
 use crate::runtime::error::Result;
 use crate::types::message::{EncodedBatch, Message};
 use crate::types::offset::AppendResult;
 use crate::types::status::Status;
+use crate::writer::Writer;
 
 /// The first queue offset of a retry, which has lost its turn. No message has this one.
 const NO_OFFSET: u64 = u64::MAX;

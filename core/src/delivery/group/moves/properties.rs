@@ -3,13 +3,13 @@
 //! `is_in_first_topic` is false for an original in a retry or dead-letter topic.
 
 use super::record::{first_queue_offset, is_copy_of_delivered, is_moved_unfailed};
+use crate::commit_log::MessageView;
 use crate::delivery::group::retries::retry::transition::{Deliveries, Transition};
 use crate::files::codec::properties::{
     PROPERTY_DELIVERED, PROPERTY_EXPIRES, PROPERTY_FIRST_OFFSET, PROPERTY_MOVED, PROPERTY_REPLACES,
     PROPERTY_STORED,
 };
-use crate::log::commit_log::MessageView;
-use crate::log::jobs::Identity;
+use crate::jobs::Identity;
 
 pub(in crate::delivery::group) fn properties_of_move(
     original: &MessageView,

@@ -4,12 +4,12 @@
 
 use std::borrow::Cow;
 
+use crate::commit_log::MessageView;
 use crate::files::codec::properties::{
     PROPERTY_DELIVERED, PROPERTY_EXPIRES, PROPERTY_FIRST_OFFSET, PROPERTY_MOVED, PROPERTY_REPLACES,
     PROPERTY_STORED, PROPERTY_TTL_END,
 };
-use crate::log::commit_log::MessageView;
-use crate::log::jobs::Identity;
+use crate::jobs::Identity;
 use crate::types::names::is_retry_topic;
 
 /// Since when the job in a record has been in a queue, also if retention has moved it.

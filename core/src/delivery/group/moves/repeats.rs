@@ -5,10 +5,10 @@ use std::ops::Range;
 
 use super::record::{first_queue_offset, is_copy_in_own_queue};
 use crate::collections::OffsetSet;
+use crate::commit_log::MessageView;
 use crate::delivery::group::registry::groups::Groups;
-use crate::files::state::consumer_offsets::Start;
-use crate::log::commit_log::MessageView;
 use crate::runtime::error::Result;
+use crate::state::consumer_offsets::Start;
 use crate::types::names::group_of_failed;
 use crate::types::offset::{AppendResult, PhysicalOffset};
 

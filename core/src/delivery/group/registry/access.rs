@@ -4,15 +4,15 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use super::groups::{Group, Groups};
+use crate::commit_log::MessageView;
 use crate::delivery::group::retries::retry::{Deliveries, Retry};
 use crate::delivery::group::rules::history::existed_before;
 use crate::delivery::group::rules::position::{Attempts, MessageState, Position};
 use crate::delivery::group::rules::state::{GroupState, QueueKey};
-use crate::log::commit_log::MessageView;
-use crate::log::writer::Writer;
 use crate::runtime::error::Result;
 use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, RETRY_TOPIC_PREFIX};
 use crate::types::offset::{AppendResult, QueueOffset};
+use crate::writer::Writer;
 
 /// A message in its first delivery can move after this time. Most end before.
 const MOVABLE_AFTER: Duration = Duration::from_secs(5);
@@ -219,7 +219,7 @@ impl QueueAccess<'_> {
         offset: u64,
         append: impl FnOnce(&mut Self) -> Result<T>,
     ) -> Result<T> {
-        let log_end = writer.log.queue().published();
+        let log_end = writer.commit_log.queue().published();
         let had_changed = self.has_changed;
         self.change(|position| position.note_pending_retry(offset, Some(log_end)));
         let appended = append(self).inspect(|_| self.finish(offset..offset + 1));

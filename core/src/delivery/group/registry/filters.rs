@@ -1,8 +1,8 @@
 //! The filters that a group has had in a job queue. Jobs wait for each of them.
 
 use super::groups::Groups;
-use crate::delivery::filter::Filter;
 use crate::delivery::group::rules::state::GroupState;
+use crate::filter::Filter;
 use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
 

@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 
 use super::pauses::Pauses;
 use crate::collections::OrderedMap;
-use crate::delivery::filter::Filter;
 use crate::delivery::group::members::isolation::Process;
 use crate::delivery::group::options::{ConsumeMode, ConsumerOptions, StartFrom};
 use crate::delivery::group::rules::position::{MemberId, Position};
@@ -18,22 +17,23 @@ use crate::delivery::group::rules::state::{ChangedPosition, GroupState, Joining,
 use crate::delivery::read::{Reading, TimeBoundary};
 use crate::files::codec::pop::pop_retry_topics;
 use crate::files::mapped::MappedFileQueue;
-use crate::files::state::consumer_offsets::{LiveOffsets, Skip};
-use crate::files::state::{ConsumerOffsets, Topics};
+use crate::filter::Filter;
+use crate::flush::FlushService;
 use crate::indexes::consume_queue::{ConsumeQueue, ConsumeQueues};
-use crate::log::flush::FlushService;
-use crate::log::writer::{Registry, Writer};
 use crate::options::RetentionRule;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::periodic::{Period, PeriodicService, Starter};
 use crate::runtime::service::Signal;
 use crate::runtime::watermark::Watermark;
+use crate::state::consumer_offsets::{LiveOffsets, Skip};
+use crate::state::{ConsumerOffsets, Topics};
 use crate::sys::sync::{Condvar, Mutex, RwLock};
 use crate::types::names::{
     LIGHT_QUEUE_PREFIX, RETRY_TOPIC_PREFIX, group_of_failed, is_retry_topic, retry_topics,
 };
 use crate::types::offset::QueueOffset;
 use crate::types::status::Status;
+use crate::writer::{Registry, Writer};
 
 /// One group, shared by its members.
 #[derive(Debug)]
@@ -391,7 +391,7 @@ impl Groups {
                 if self.offsets.add_filter(group, topic, filter.identity()) {
                     has_changed = true;
                     if !earlier.is_empty() && !earlier.contains(&Filter::all().identity()) {
-                        let offsets = 0..writer.log.queue().published();
+                        let offsets = 0..writer.commit_log.queue().published();
                         let skip = Skip { offsets, except: earlier, key: None };
                         self.offsets.note_skip(group, topic, skip);
                     }

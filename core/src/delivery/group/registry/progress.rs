@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use super::groups::GroupProgress;
 use crate::collections::{OrderedMap, OrderedSet};
-use crate::files::state::ConsumerOffsets;
+use crate::state::ConsumerOffsets;
 use crate::types::names::{RETRY_TOPIC_PREFIX, retry_topics};
 use crate::types::offset::QueueOffset;
 

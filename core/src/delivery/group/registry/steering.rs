@@ -4,13 +4,13 @@ use std::time::Instant;
 
 use super::groups::{Active, Groups};
 use crate::collections::Sort;
+use crate::commit_log::{MessageView, find_at};
 use crate::delivery::group::retries::retry::first_id;
 use crate::delivery::group::rules::state::QueueKey;
 use crate::files::mapped::MappedFileQueue;
-use crate::files::state::consumer_offsets::LeftTopic;
-use crate::log::commit_log::{MessageView, find_at};
+use crate::job_types::jobs::WorkerInfo;
 use crate::runtime::error::{Error, Result};
-use crate::types::jobs::WorkerInfo;
+use crate::state::consumer_offsets::LeftTopic;
 use crate::types::status::Status;
 
 impl Groups {

@@ -7,18 +7,18 @@
 
 use super::retry::{Retry, first_id, first_topic};
 use crate::collections::OrderedSet;
+use crate::commit_log::{MessageView, read_at};
 use crate::delivery::group::backlog::{Contents, JobSource, Positions, without};
 use crate::delivery::group::moves::record::was_there;
 use crate::delivery::group::{Groups, MessageState};
-use crate::files::state::consumer_offsets::check_group;
-use crate::log::commit_log::{MessageView, read_at};
-use crate::log::jobs::{Identity, JobProperties};
-use crate::log::writer::Writer;
+use crate::job_types::row_id::RowId;
+use crate::jobs::{Identity, JobProperties};
 use crate::options::RetentionRule;
 use crate::runtime::error::{Error, Result};
+use crate::state::consumer_offsets::check_group;
 use crate::types::names::DEAD_LETTER_TOPIC_PREFIX;
-use crate::types::row_id::RowId;
 use crate::types::status::Status;
+use crate::writer::Writer;
 
 /// The length of the shortest message id.
 const ID_DIGITS: usize = 32;

@@ -1,11 +1,11 @@
 //! The errors of a job's last attempts. Each retry and dead letter has them all in a property, so
 //! they outlast the earlier records of the job.
 
+use crate::commit_log::MessageView;
 use crate::files::codec::properties::{
     NAME_VALUE_SEPARATOR, PROPERTY_ERROR, PROPERTY_ERRORS, PROPERTY_SEPARATOR,
 };
-use crate::log::commit_log::MessageView;
-use crate::types::jobs::JobError;
+use crate::job_types::jobs::JobError;
 
 /// The most bytes that are kept of the newest error, of its traceback, and of an earlier error.
 pub(in crate::delivery::group) const MAX_ERROR_BYTES: usize = 1024;

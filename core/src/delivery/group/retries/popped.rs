@@ -15,19 +15,19 @@ use serde_json::{Value, json};
 
 use super::retry::Retry;
 use crate::collections::{OrderedMap, OrderedSet};
+use crate::commit_log::{MessageView, find_at};
 use crate::delivery::group::Groups;
 use crate::files::codec::RecordView;
 use crate::files::codec::pop::pop_retry_topics;
 use crate::files::codec::properties::PROPERTY_REAL_QUEUE_ID;
 use crate::files::mapped::MappedFileQueue;
-use crate::files::state::{ConsumerOffsets, Topics};
 use crate::indexes::consume_queue::ConsumeQueues;
-use crate::log::commit_log::{MessageView, find_at};
-use crate::log::writer::Writer;
 use crate::runtime::error::Result;
+use crate::state::{ConsumerOffsets, Topics};
 use crate::types::message::Message;
 use crate::types::names::RETRY_TOPIC_PREFIX;
 use crate::types::offset::QueueOffset;
+use crate::writer::Writer;
 
 /// How the topics with checkpoints begin, and the group whose offsets say how far they are done.
 const REVIVE_TOPIC_PREFIX: &str = "rmq_sys_REVIVE_LOG_";

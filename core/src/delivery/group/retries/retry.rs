@@ -15,6 +15,7 @@ use self::properties::CopyProperties;
 pub(crate) use self::transition::Deliveries;
 use self::transition::{Transition, Wait};
 use super::backoff::{DEFAULT_MAX_RETRIES, FIRST_LEVEL, Outcome};
+use crate::commit_log::MessageView;
 use crate::delivery::group::moves::record::{is_copy_of_delivered, is_retry};
 use crate::files::codec::batch::{BatchItem, BatchItems};
 use crate::files::codec::pop::{pop_origin, pop_retry_topics};
@@ -25,11 +26,9 @@ use crate::files::codec::properties::{
 };
 use crate::files::codec::record::sys_flag;
 use crate::files::codec::{QueueKind, RecordView};
-use crate::files::state::RetryQueue;
-use crate::log::commit_log::MessageView;
-use crate::log::writer::Writer;
+use crate::job_types::jobs::JobError;
 use crate::runtime::error::{Error, Result};
-use crate::types::jobs::JobError;
+use crate::state::RetryQueue;
 use crate::types::message::Message;
 use crate::types::names::{
     DEAD_LETTER_TOPIC_PREFIX, RETRY_TOPIC_PREFIX, cluster_retry_topic, group_of_failed,
@@ -37,6 +36,7 @@ use crate::types::names::{
 };
 use crate::types::offset::AppendResult;
 use crate::types::status::Status;
+use crate::writer::Writer;
 
 /// The bits of the system flag that do not describe the message, but how this record of it was
 /// stored. A copy has its own.
@@ -357,12 +357,10 @@ impl<'m> Original<'m> {
 /// no such batch.
 fn items_of(message: &MessageView) -> Vec<BatchItem<'_>> {
     let whole = BatchItem { flag: message.flag(), body: message.body(), properties: &[] };
-    match message.record().queue_kind() {
-        QueueKind::Simple => vec![whole],
-        QueueKind::Batch => {
-            BatchItems::new(message.body()).collect::<Result<_>>().unwrap_or(vec![whole])
-        }
+    if message.record().queue_kind() == QueueKind::Simple {
+        return vec![whole];
     }
+    BatchItems::new(message.body()).collect::<Result<_>>().unwrap_or(vec![whole])
 }
 
 fn is_too_long(error: &Error) -> bool {

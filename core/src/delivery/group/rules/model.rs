@@ -12,10 +12,10 @@ use proptest::prelude::*;
 use self::stall::Polls;
 use super::position::{DeliveryLease, MemberId, Position, PriorAttempts, Read};
 use super::state::{ChangedPosition, GroupState, Joining, Next, Purpose, Step, Turn};
-use crate::delivery::filter::Filter;
 use crate::delivery::group::options::ConsumeOrder;
-use crate::files::state::consumer_offsets::DeliveryState;
+use crate::filter::Filter;
 use crate::runtime::error::Error;
+use crate::state::consumer_offsets::DeliveryState;
 use crate::types::status::Status;
 
 const TOPIC: &str = "t";

@@ -34,9 +34,9 @@ use super::history::{Cause, Crashes, History};
 use super::keys::KeyPlace;
 use crate::collections::{OffsetSet, OrderedMap, OrderedSet, b_tree_of};
 use crate::delivery::group::members::isolation::Admission;
-use crate::files::state::consumer_offsets::DeliveryState;
-use crate::files::state::{Counts, LivePosition, PendingRetry, Slot};
-use crate::types::jobs::JobError;
+use crate::job_types::jobs::JobError;
+use crate::state::consumer_offsets::DeliveryState;
+use crate::state::{Counts, LivePosition, PendingRetry, Slot};
 
 /// A member of a group, in the order of joining.
 pub(in crate::delivery::group) type MemberId = u64;

@@ -40,14 +40,14 @@ use super::keys::{KeyLimits, KeyPlaces};
 use super::position::{DeliveryLease, InterestId, MemberId, Position};
 use super::rate::Rate;
 use crate::collections::{OrderedMap, OrderedSet, Sort};
-use crate::delivery::filter::Filter;
 use crate::delivery::group::MessageState;
 use crate::delivery::group::members::isolation::{Admission, CrashLimit, Refusal};
 use crate::delivery::group::members::limits::Limits;
 use crate::delivery::group::options::ConsumeOrder;
-use crate::files::state::RetryQueue;
-use crate::files::state::consumer_offsets::{DeliveryState, Paused};
+use crate::filter::Filter;
 use crate::runtime::error::Error;
+use crate::state::RetryQueue;
+use crate::state::consumer_offsets::{DeliveryState, Paused};
 use crate::types::names::is_retry_topic;
 
 /// How long messages wait after the only member that wants them has left. A new worker can take its

@@ -52,7 +52,7 @@ impl ConsumeQueue {
             let max = match (self.kind(), decoded) {
                 (QueueKind::Batch, DecodedUnit::Unit(unit)) => unit.index_end(),
                 (QueueKind::Batch, _) => return Ok(Followed::GoesOn),
-                (QueueKind::Simple, _) => last + 1,
+                _ => last + 1,
             };
             self.end.fetch_max(last + 1, Ordering::AcqRel);
             self.max.advance(max);

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use super::ClientConsumer;
 use crate::delivery::group::{ConsumeMode, ConsumerOptions, Member, Receipt, StartFrom};
-use crate::log::flush::store_closed;
+use crate::flush::store_closed;
 use crate::runtime::error::{Error, Result};
 use crate::shared::client::held::{Held, key_of};
 use crate::shared::client::prefetch::Prefetch;

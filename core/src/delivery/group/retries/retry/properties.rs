@@ -4,6 +4,7 @@ use std::borrow::Cow;
 
 use super::transition::{Transition, Wait};
 use super::{Original, first_id, snoozes_of};
+use crate::commit_log::MessageView;
 use crate::delivery::group::moves::properties::{can_expire, properties_of_move};
 use crate::delivery::group::moves::record::ttl_end;
 use crate::delivery::group::retries::errors::{self, errors_of};
@@ -15,7 +16,6 @@ use crate::files::codec::properties::{
     PROPERTY_RETRY_TOPIC, PROPERTY_SNOOZES, PROPERTY_STORED, PROPERTY_TTL_END, PROPERTY_UNIQUE,
     PROPERTY_UNIQUE_KEY, PropertyIter,
 };
-use crate::log::commit_log::MessageView;
 use crate::types::message::Due;
 
 /// If a copy is too long, it loses these properties, in this order. [`PROPERTY_DELAY`] stands for

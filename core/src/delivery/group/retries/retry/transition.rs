@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::types::jobs::JobError;
+use crate::job_types::jobs::JobError;
 use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, RETRY_TOPIC_PREFIX};
 
 /// Why a group appends a copy of a message. `errors` are those of the attempts that have failed

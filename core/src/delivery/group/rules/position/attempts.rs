@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use super::{MemberId, Position, last_of};
 use crate::delivery::group::retries::errors;
-use crate::types::jobs::JobError;
+use crate::job_types::jobs::JobError;
 
 #[derive(Debug, Default)]
 pub(crate) struct Attempts {

@@ -4,7 +4,7 @@
 use std::ops::Range;
 
 use super::{MessageState, Position};
-use crate::files::state::Counts;
+use crate::state::Counts;
 
 /// The most runs of neighbouring messages that are remembered for each reason.
 const MAX_RUNS: usize = 256;

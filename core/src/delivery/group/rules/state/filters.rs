@@ -4,9 +4,9 @@ use std::ops::Range;
 use std::time::Instant;
 
 use super::{Address, GroupState, OTHERS};
-use crate::delivery::filter::Filter;
+use crate::commit_log::MessageView;
 use crate::delivery::group::rules::position::MemberId;
-use crate::log::commit_log::MessageView;
+use crate::filter::Filter;
 
 impl GroupState {
     /// Keeps the messages of a topic that one of these filters wants, until a member takes them.

@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use super::{GroupState, Queue, QueueKey};
 use crate::delivery::group::rules::position::{MemberId, Position};
-use crate::files::state::consumer_offsets::Paused;
+use crate::state::consumer_offsets::Paused;
 use crate::types::names::is_retry_topic;
 
 /// A member: its process, its topics, and the queues and offsets of its unacknowledged messages.

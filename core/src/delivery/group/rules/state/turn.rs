@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use super::{GroupState, Level, Member, QueueKey, Step};
-use crate::delivery::filter::Filter;
 use crate::delivery::group::members::isolation::{Admission, Refusal};
 use crate::delivery::group::options::ConsumeOrder;
 use crate::delivery::group::rules::position::{
     InterestId, MemberId, Position, PriorAttempts, Read,
 };
+use crate::filter::Filter;
 use crate::runtime::error::Error;
 
 /// Why a member reads.

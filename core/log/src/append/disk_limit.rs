@@ -1,0 +1,44 @@
+//! Refuses appends while the disk is too full for them, or the log has reached its limit.
+
+use super::Appender;
+use crate::files::codec::properties::PROPERTY_FINISHES;
+use crate::runtime::error::{Error, Result};
+use crate::types::message::Message;
+use crate::types::status::Status;
+
+impl Appender {
+    /// Fails with [`Status::DiskUsageHigh`] while the file system or the log is too full for a
+    /// message of the program.
+    #[inline(always)]
+    pub(super) fn check_disk(&self, message: &Message<'_>) -> Result<()> {
+        if self.max_log_bytes == 0 && !self.space.may_refuse(message.body.len() as u64) {
+            return Ok(());
+        }
+        self.check_limits(message)
+    }
+
+    /// Whether the log has reached the limit at which it refuses appends.
+    pub fn is_log_full(&self) -> bool {
+        let max = self.max_log_bytes;
+        let log = self.commit_log.queue();
+        max > 0 && log.published().saturating_sub(log.min_offset()) > max
+    }
+
+    #[cold]
+    fn check_limits(&self, message: &Message<'_>) -> Result<()> {
+        let bytes = message.body.len() as u64;
+        if message.properties.iter().any(|(name, _)| *name == PROPERTY_FINISHES) {
+            return self.space.check_answer(bytes);
+        }
+        self.space.check_new(bytes)?;
+        if !self.is_log_full() {
+            return Ok(());
+        }
+        self.space.cleaner.wakeup();
+        let what = format!("the log has reached its limit of {} bytes", self.max_log_bytes);
+        Err(Error::new(Status::DiskUsageHigh, what).at_path(&self.space.store_path).advise(
+            "finish the oldest jobs, retry or delete dead letters, let slaves catch up, keep \
+             results for less time, or set a larger max_total_bytes",
+        ))
+    }
+}

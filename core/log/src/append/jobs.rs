@@ -1,0 +1,65 @@
+//! The one place where an append can leave the log: the engine takes over a message that has a
+//! delay, a TTL, a priority or a unique key.
+
+use std::sync::Arc;
+
+use super::Appender;
+use crate::commit_log::RecordBuilder;
+use crate::files::codec::inherited::own_properties;
+use crate::flush::store_closed;
+use crate::runtime::error::{Result, needs_engine};
+use crate::types::message::Message;
+use crate::types::names::{SCHEDULE_TOPIC, TIMER_TOPIC};
+use crate::types::offset::AppendResult;
+
+/// Writes the records of jobs, through the same [`Appender`].
+pub trait JobWriter: Send + Sync {
+    /// Writes a message that may be a job. Its topic and queue id are checked.
+    fn write_job(&self, builder: &RecordBuilder, message: Message<'_>) -> Result<AppendResult>;
+
+    /// Calls `write`, whose records go to a topic in which jobs wait.
+    fn note_waiting(&self, write: &dyn Fn() -> Result<AppendResult>) -> Result<AppendResult>;
+}
+
+impl Appender {
+    fn job_writer(&self) -> Result<Option<Arc<dyn JobWriter>>> {
+        self.job_writer.get().map(|writer| writer.upgrade().ok_or_else(store_closed)).transpose()
+    }
+
+    /// Writes a message that may be a job, or have properties that were copied from one. The caller
+    /// has checked `topic` and `queue_id`.
+    #[cold]
+    pub(super) fn write_possible_job(
+        &self,
+        builder: &RecordBuilder,
+        message: &Message<'_>,
+        topic: &str,
+        queue_id: i32,
+    ) -> Result<AppendResult> {
+        let properties =
+            if builder.are_new() { own_properties(message) } else { message.properties.to_vec() };
+        let message = Message { topic, queue_id, properties: &properties, ..*message };
+        if let Some(writer) = self.job_writer()? {
+            return writer.write_job(builder, message);
+        }
+        if message.has_job_options() || builder.level(&message, topic)? > 0 {
+            return Err(needs_engine("a delay, deliver_at, expires, priority or unique_key"));
+        }
+        self.write_now(builder, &message, topic, queue_id)
+    }
+
+    /// Calls `write`, and tells the engine if jobs wait in this topic.
+    #[inline(always)]
+    pub(super) fn noting_waiting(
+        &self,
+        topic: &str,
+        write: impl Fn() -> Result<AppendResult>,
+    ) -> Result<AppendResult> {
+        if [TIMER_TOPIC, SCHEDULE_TOPIC].contains(&topic)
+            && let Some(writer) = self.job_writer()?
+        {
+            return writer.note_waiting(&write);
+        }
+        write()
+    }
+}

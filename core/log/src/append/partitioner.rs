@@ -1,0 +1,111 @@
+//! Topics with a fixed number of queues. The store chooses the queue of a message that names none.
+
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+
+use super::Appender;
+use crate::commit_log::check_queue_id;
+use crate::files::codec::java_hash;
+use crate::runtime::error::{Error, Result};
+use crate::sys::sync::RwLock;
+use crate::types::message::Message;
+use crate::types::status::Status;
+
+/// As the queue id of a [`Message`]: the store chooses the queue.
+///
+/// Messages with the same first key get to the same queue, and all others take turns. A batch
+/// without keys of its own has the first key of its messages, if all have the same one. A topic
+/// without a fixed number of queues has all these messages in queue 0; see `Store::create_topic`.
+pub const ANY_QUEUE: i32 = -1;
+
+/// What a call says about the place of its batch, beside the queue id and the keys of the batch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Placement {
+    /// Whether the first key of the messages chooses the queue, if all have the same one.
+    pub follows_key: bool,
+    /// The queue offset that the first message must get.
+    pub queue_offset: Option<u64>,
+}
+
+impl Placement {
+    pub const BY_KEY: Self = Self { follows_key: true, queue_offset: None };
+    pub const IN_TURN: Self = Self { follows_key: false, queue_offset: None };
+
+    pub const fn at(queue_offset: u64) -> Self {
+        Self { follows_key: true, queue_offset: Some(queue_offset) }
+    }
+}
+
+/// The topics with a fixed number of queues.
+#[derive(Debug, Default)]
+pub struct Partitioner {
+    /// False while there is no such topic. Then appends do not look for theirs.
+    is_used: AtomicBool,
+    topics: RwLock<HashMap<String, Turns>>,
+}
+
+#[derive(Debug)]
+struct Turns {
+    queue_count: u32,
+    next: AtomicU32,
+}
+
+impl Partitioner {
+    pub fn set(&self, topic: String, queue_count: u32) {
+        let turns = Turns { queue_count: queue_count.max(1), next: AtomicU32::new(0) };
+        self.topics.write().insert(topic, turns);
+        self.is_used.store(true, Ordering::Release);
+    }
+
+    /// Leaves the messages of a topic in queue 0 from now on.
+    pub fn end(&self, topic: &str) {
+        self.topics.write().remove(topic);
+    }
+
+    /// The queue of a message, if it is legal and needs no choice.
+    #[inline(always)]
+    pub(super) fn known(&self, message: &Message<'_>) -> Option<i32> {
+        match message.queue_id {
+            ANY_QUEUE => (!self.is_used.load(Ordering::Acquire)).then_some(0),
+            queue_id => (queue_id >= 0).then_some(queue_id),
+        }
+    }
+
+    /// Fails if the message would go to whichever queue has its turn.
+    pub(super) fn check_has_queue(&self, message: &Message<'_>) -> Result<()> {
+        let has_several =
+            || self.topics.read().get(message.topic).is_some_and(|it| it.queue_count > 1);
+        if message.queue_id == ANY_QUEUE && message.keys.is_empty() && has_several() {
+            let what =
+                "the topic has several queues: a conditional append needs a queue id or a key";
+            return Err(Error::new(Status::InvalidArgument, what));
+        }
+        Ok(())
+    }
+
+    fn choose(&self, message: &Message<'_>) -> i32 {
+        let topics = self.topics.read();
+        let Some(turns) = topics.get(message.topic) else {
+            return 0;
+        };
+        let number = match message.keys.first() {
+            Some(key) => java_hash(key).unsigned_abs(),
+            None => turns.next.fetch_add(1, Ordering::Relaxed),
+        };
+        (number % turns.queue_count).cast_signed()
+    }
+}
+
+impl Appender {
+    /// The queue of a message.
+    #[inline(always)]
+    pub fn queue_id_of(&self, message: &Message<'_>) -> Result<i32> {
+        if let Some(queue_id) = self.partitioner.known(message) {
+            return Ok(queue_id);
+        }
+        if message.queue_id == ANY_QUEUE {
+            return Ok(self.partitioner.choose(message));
+        }
+        check_queue_id(message.queue_id).map(|()| message.queue_id)
+    }
+}

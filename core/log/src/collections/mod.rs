@@ -1,0 +1,29 @@
+//! Maps and sorting that cost the compiler little.
+//!
+//! The compiler makes a copy of generic code for each type that uses it. A copy of the standard
+//! library's B-tree or sort is so large that together they would be a third of the engine. So the
+//! engine uses this module, with two exceptions for the B-tree: public signatures, and long-lived
+//! maps that grow with the number of messages.
+
+mod json;
+mod offset_set;
+mod ordered_map;
+mod ordered_set;
+mod queue_map;
+mod sort;
+
+use std::collections::BTreeMap;
+
+pub use json::{json_fields, json_object};
+pub use offset_set::OffsetSet;
+pub use ordered_map::OrderedMap;
+pub use ordered_set::OrderedSet;
+pub use queue_map::QueueMap;
+pub use sort::Sort;
+
+/// Replaces `collect`, which would compile a sort for each caller.
+pub fn b_tree_of<K: Ord, V>(entries: impl Iterator<Item = (K, V)>) -> BTreeMap<K, V> {
+    let mut map = BTreeMap::new();
+    map.extend(entries);
+    map
+}

@@ -1,0 +1,195 @@
+//! A message in the log, which pins its log file.
+
+use std::borrow::Cow;
+use std::net::SocketAddr;
+
+use crate::files::codec::record::RecordLayout;
+use crate::files::codec::{PropertyIter, RecordView};
+use crate::files::mapped::{MappedFile, Pin, Place};
+use crate::runtime::error::Result;
+use crate::types::offset::{PhysicalOffset, QueueOffset};
+
+#[cfg(any(test, feature = "test-hooks"))]
+thread_local! {
+    /// How many records this thread has read from a log.
+    pub static RECORDS_READ: std::cell::Cell<u64> = const { std::cell::Cell::new(0) };
+}
+
+/// A message in the log, read without copying it.
+///
+/// Its bytes stay readable while the view exists, also after the store was closed or retention
+/// removed the file, because the view pins its log file. Cloning is cheap, and a view can go to any
+/// thread.
+#[derive(Debug, Clone)]
+pub struct MessageView {
+    pin: Pin,
+    layout: RecordLayout,
+}
+
+macro_rules! delegate {
+    ($($(#[doc = $doc:literal])+ $name:ident -> $type:ty;)+) => {
+        $(
+            $(#[doc = $doc])+
+            #[must_use]
+            #[inline]
+            pub fn $name(&self) -> $type {
+                self.record().$name()
+            }
+        )+
+    };
+}
+
+impl MessageView {
+    #[inline(always)]
+    #[doc(hidden)]
+    pub fn new(pin: Pin, layout: RecordLayout) -> Self {
+        #[cfg(any(test, feature = "test-hooks"))]
+        RECORDS_READ.set(RECORDS_READ.get() + 1);
+        Self { pin, layout }
+    }
+
+    /// Like [`MessageView::new`], with a pin of its own.
+    #[inline(always)]
+    pub(super) fn holding(pin: &Pin, layout: RecordLayout) -> Self {
+        Self::new(pin.clone(), layout)
+    }
+
+    /// Makes this the view of another record. Within one file, that needs no atomic operation.
+    #[inline(always)]
+    pub(super) fn move_to(&mut self, pin: &Pin, layout: RecordLayout) {
+        #[cfg(any(test, feature = "test-hooks"))]
+        RECORDS_READ.set(RECORDS_READ.get() + 1);
+        self.pin.move_to(pin);
+        self.layout = layout;
+    }
+
+    /// The log file that contains the record.
+    #[doc(hidden)]
+    pub fn file(&self) -> &MappedFile {
+        self.pin.file()
+    }
+
+    /// The queue offset of the message in the queue from which it was read. In a light queue, that
+    /// is not the queue offset in its record.
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub fn offset_as_read_from(&self, topic: &str, queue_id: i32) -> QueueOffset {
+        self.record().queue_offset_in(topic, queue_id).unwrap_or_else(|| self.queue_offset())
+    }
+
+    /// Where the record is in memory.
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub fn place(&self) -> Place {
+        self.pin.place()
+    }
+
+    /// The address and the length of the whole mapping. Only records that were read may be used.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn mapping(&self) -> (*mut u8, usize) {
+        let region = self.file().region();
+        (region.base().as_ptr(), region.len())
+    }
+
+    /// Whether only views keep the bytes: their file is deleted, or they have come from a broker.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_file_deleted(&self) -> bool {
+        matches!(self.file().path().try_exists(), Ok(false))
+    }
+
+    /// The record, whose fields borrow from this view.
+    #[must_use]
+    #[inline]
+    pub fn record(&self) -> RecordView<'_> {
+        view(&self.pin, self.layout)
+    }
+
+    delegate! {
+        /// The whole record as it is in the log.
+        bytes -> &[u8];
+        /// The size of the record, in bytes.
+        size_bytes -> u32;
+        /// The magic number: 0xDAA320A7 (V1) or 0xDAA320AB (V2), as the signed number of the file
+        /// format.
+        magic -> i32;
+        /// The CRC-32 of the body, as stored. Its top bit is 0.
+        body_crc -> u32;
+        /// The queue of the topic.
+        queue_id -> i32;
+        /// The number that the program gave to the message.
+        flag -> i32;
+        /// The queue offset: the index of the message in its queue.
+        queue_offset -> QueueOffset;
+        /// The physical offset at which the record begins.
+        physical_offset -> PhysicalOffset;
+        /// The physical offset after the last byte of the record.
+        end_offset -> PhysicalOffset;
+        /// RocketMQ's system flag; see [`Message::sys_flag`](crate::Message::sys_flag).
+        sys_flag -> i32;
+        /// When the producer created the message, in milliseconds since the Unix epoch.
+        born_timestamp_ms -> i64;
+        /// The address of the producer.
+        born_host -> SocketAddr;
+        /// When the store appended the message, in milliseconds since the Unix epoch.
+        store_timestamp_ms -> i64;
+        /// The address of the store.
+        store_host -> SocketAddr;
+        /// The number of failed attempts that the message had when it was appended.
+        reconsume_times -> i32;
+        /// For a committed transaction, the physical offset of its half message. Else 0.
+        prepared_transaction_offset -> i64;
+        /// The body as it is stored. [`MessageView::content`] decompresses it.
+        body -> &[u8];
+        /// The topic. Bytes that are not UTF-8 are replaced.
+        topic -> Cow<'_, str>;
+        /// The topic as it is in the record.
+        topic_bytes -> &[u8];
+        /// The encoded properties, with the CRC of the record.
+        properties_raw -> &[u8];
+        /// The encoded properties, without the CRC of the record.
+        own_properties_raw -> &[u8];
+        /// The properties in stored order, to append a message with the same ones. Some are left
+        /// out: see [`RecordView::properties`].
+        properties -> PropertyIter<'_>;
+        /// The tag.
+        tag -> Option<Cow<'_, str>>;
+        /// The keys.
+        keys -> Vec<Cow<'_, str>>;
+        /// RocketMQ's `offsetMsgId`: store address and physical offset in hexadecimal digits.
+        offset_message_id -> String;
+    }
+
+    /// The body without the compression of RocketMQ's clients; see [`RecordView::content`].
+    ///
+    /// # Errors
+    ///
+    /// Those of [`RecordView::content`].
+    pub fn content(&self) -> Result<Cow<'_, [u8]>> {
+        self.record().content()
+    }
+
+    /// The content as text; see [`RecordView::text`].
+    ///
+    /// # Errors
+    ///
+    /// Those of [`RecordView::content`].
+    pub fn text(&self) -> Result<Cow<'_, str>> {
+        self.record().text()
+    }
+
+    /// The value of a property. Bytes that are not UTF-8 are replaced.
+    #[must_use]
+    pub fn property(&self, name: &str) -> Option<Cow<'_, str>> {
+        self.record().property(name)
+    }
+}
+
+/// The record at the beginning of a pin.
+#[inline(always)]
+pub(crate) fn view(pin: &Pin, layout: RecordLayout) -> RecordView<'_> {
+    RecordView::new(pin.bytes(), layout)
+}

@@ -1,0 +1,47 @@
+//! The commit log: appends records under one lock, reads them, and recovers the log when a store is
+//! opened.
+
+mod append;
+mod append_lock;
+mod build_record;
+mod damage;
+pub mod dledger;
+pub mod foreign;
+mod free_space;
+pub mod last_shutdown;
+mod message_view;
+pub mod next_offsets;
+pub mod presence;
+mod read_only;
+pub mod recover;
+mod scan;
+mod topics;
+mod walk;
+pub mod walk_files;
+
+pub use append::QueueByName;
+pub(crate) use append::{BetweenAppends, FindQueue, LockedLog};
+pub use append::{CommitLog, CommitLogParts, Publish};
+pub use build_record::Delayed;
+pub(crate) use build_record::MessageKind;
+pub use build_record::{
+    RAISE_SIZE, RecordBuilder, check_batch_size, check_queue_id, check_topic, properties_of, waits,
+};
+pub use damage::check_undamaged_at;
+pub(crate) use damage::record_before;
+pub(crate) use free_space::FreeSpace;
+pub use message_view::MessageView;
+#[cfg(any(test, feature = "test-hooks"))]
+pub use message_view::RECORDS_READ;
+
+pub use presence::{absolute_paths, paths_of};
+pub(crate) use read_only::check_locations;
+pub use read_only::{open_listed, open_log, open_read_only};
+pub use scan::{Batch, Scan};
+pub use scan::{FollowLog, open_tail, read_at, warn_of_missed};
+pub(crate) use scan::{open_scan, read_log, visit_log};
+pub use topics::same_directory;
+pub use topics::{QueueState, TopicTable};
+pub use walk::{
+    LogItem, Walk, check_pages, damage_at, defect_at, find_at, find_record, used_range,
+};

@@ -1,0 +1,528 @@
+//! Recovery: finds the end of the log and the next queue offset of each queue, and repairs the part
+//! after the end.
+//!
+//! Recovery reads the log from its first record, or from a later one if everything before is known
+//! to be good and dispatched. Several threads read at once ([`super::walk_files`]). After the last
+//! good record there must be only zeros. If there are other bytes, one of these things happened:
+//!
+//! - A crash cut the last record short (a *torn tail*). Recovery copies its bytes to `lost+found/`
+//!   if there is room, and zeroes them in the log.
+//! - A crash cut a batch short. Its first record is then pending, or its last good record has the
+//!   batch mark ([`atomic_batch`](crate::files::codec::atomic_batch)). Recovery cuts the log before
+//!   the batch, as for a torn tail. After a kill, a pending batch gets no copy.
+//! - A record is damaged, and good records follow it. The store then does not open, unless
+//!   `damage_policy` allows recovery to cut the log there, or before the record's marked batch.
+//! - A power failure left holes. This can happen only after the part of the log that was known to
+//!   be durable, and only if the machine may have been rebooted since. Recovery then cuts the log
+//!   as for a torn tail.
+//!
+//! A failed sync can leave holes, too, and so can copying a store while it is open. So both are
+//! treated like a power failure. After a failed sync, recovery also writes the part of the log
+//! again that was not known to be durable.
+
+use std::io::ErrorKind;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use super::damage::record_before;
+use super::last_shutdown::{LastShutdown, PROPERTIES_LENGTH_BYTES};
+use super::message_view::MessageView;
+use super::topics::TopicTable;
+use super::walk::{damage_at, data_ranges, find_record, used_range};
+use super::walk_files::{WalkStart, Walked, count_in_queue, useful_threads, walk_files};
+use crate::files::codec::atomic_batch::SIZE_AND_MAGIC_BYTES;
+use crate::files::codec::read_i32;
+use crate::files::codec::record::CrcCheck;
+use crate::files::mapped::MappedFileQueue;
+use crate::files::space::ballast::STATE_BYTES;
+use crate::options::{DamagePolicy, StoreOptions};
+use crate::runtime::error::{Error, OrFail, Result};
+use crate::runtime::progress::Reporter;
+use crate::sys::disk::{Access, Disk, DiskFile, IfExists};
+use crate::types::offset::PhysicalOffset;
+use crate::types::status::Status;
+
+const TARGET: &str = "cairnlog::log::commit_log::recover";
+
+/// How many bytes [`write_again`] writes at a time.
+const WRITTEN_AT_ONCE: usize = 1 << 20;
+
+/// The directory of the store for bytes that were cut off the log.
+pub const LOST_AND_FOUND: &str = "lost+found";
+/// Used instead if the store may not write there. In the root directory of a volume, `lost+found`
+/// belongs to the file system, and only the administrator may enter it.
+const LOST_AND_FOUND_OF_ROOT: &str = "lost+found.log";
+
+/// The size of a page. Programs that copy files read whole pages.
+const PAGE_BYTES: u64 = 4096;
+
+/// The findings and actions of recovery, when a store was opened.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RecoveryReport {
+    /// Whether there was no log file before.
+    pub created: bool,
+    /// Whether the store had been closed. False after a crash.
+    pub clean_stop: bool,
+    /// The number of commit log files.
+    pub files: u64,
+    /// The physical offset at which the check of the log began. All records before it were known to
+    /// be good and, in a store with queues, dispatched.
+    pub walked_from: PhysicalOffset,
+    /// The number of records that were checked.
+    pub records: u64,
+    /// The physical offset at which the log begins.
+    pub min_offset: PhysicalOffset,
+    /// The physical offset at which the log ends. The next record begins there.
+    pub end_offset: PhysicalOffset,
+    /// The damage at the end of the log, if there are bytes after it, or if the store is a copy
+    /// that was made while the store was open and lacks the newest messages.
+    pub damage: Option<String>,
+    /// How many bytes after the end were copied to `lost+found/` and then zeroed. A batch that a
+    /// kill has interrupted gets no copy. Neither does a part of a record if the disk is full.
+    pub bytes_set_aside: u64,
+    /// The file with these bytes.
+    pub set_aside: Option<PathBuf>,
+    /// How many log files after the end were removed.
+    pub files_removed: u64,
+    /// How long the recovery took.
+    pub duration: Duration,
+}
+
+impl RecoveryReport {
+    /// For a store that another process has open.
+    #[doc(hidden)]
+    pub fn of_open(min_offset: PhysicalOffset, end_offset: PhysicalOffset) -> Self {
+        Self {
+            created: false,
+            clean_stop: true,
+            files: 0,
+            walked_from: end_offset,
+            records: 0,
+            min_offset,
+            end_offset,
+            damage: None,
+            bytes_set_aside: 0,
+            set_aside: None,
+            files_removed: 0,
+            duration: Duration::ZERO,
+        }
+    }
+}
+
+/// The decisions of recovery, before it changes anything.
+#[derive(Debug)]
+pub struct Plan {
+    /// The physical offset at which the log ends.
+    pub end: u64,
+    /// The store time of the newest record.
+    pub last_timestamp_ms: i64,
+    /// The range after the end with bytes that are not zero.
+    tail: Option<Range<u64>>,
+    copy: CopyOfTail,
+    /// Whether the log loses more than the unfinished write that a kill can leave.
+    pub(crate) loses_records: bool,
+    pub report: RecoveryReport,
+}
+
+/// Whether recovery copies the bytes after the end of the log to `lost+found/`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum CopyOfTail {
+    /// They are a write that a kill has interrupted, and no append has returned for them.
+    None,
+    /// They are a part of a record or of a batch, which can be of use only for a diagnosis.
+    IfRoom,
+    /// They can have messages that were acknowledged.
+    Must,
+}
+
+impl Plan {
+    /// Whether it cuts the log inside a marked batch, because it did not read its beginning.
+    pub(crate) fn cuts_batch(&self, queue: &MappedFileQueue) -> bool {
+        let is_continued = |last: MessageView| {
+            last.end_offset().get() == self.end && last.record().has_batch_mark()
+        };
+        self.report.damage.is_some()
+            && self.report.walked_from.get() == self.end
+            && record_before(queue, self.end).is_some_and(is_continued)
+    }
+}
+
+/// Reads the log and decides how to recover it. Changes only `topics`.
+pub fn plan(
+    queue: &MappedFileQueue,
+    options: &StoreOptions,
+    before: LastShutdown,
+    start: WalkStart,
+    topics: &TopicTable,
+    reporter: &mut Reporter,
+) -> Result<Plan> {
+    plan_with(useful_threads(), queue, options, before, start, topics, reporter)
+}
+
+/// Does the work of [`plan`] with this number of threads.
+pub fn plan_with(
+    threads: usize,
+    queue: &MappedFileQueue,
+    options: &StoreOptions,
+    before: LastShutdown,
+    start: WalkStart,
+    topics: &TopicTable,
+    reporter: &mut Reporter,
+) -> Result<Plan> {
+    let started = Instant::now();
+    let crc = if options.check_crc_on_recover { CrcCheck::Verify } else { CrcCheck::Skip };
+    let Walked { mut records, mut last_timestamp_ms, end, damage, open_batch } =
+        walk_files(queue, before, start, crc, threads, topics, reporter)?;
+    let tail = used_range(queue, end, before.notes)?;
+    let missing = before.notes.map(|notes| notes.durable_offset).filter(|durable| *durable > end);
+    let damage = match (&tail, missing) {
+        (Some(tail), _) => Some(damage.unwrap_or_else(|| free_space_is_used(queue, end, tail))),
+        (None, Some(durable)) => Some(durable_is_missing(queue, end, durable)),
+        (None, None) => None,
+    };
+    let is_pending = tail.is_some()
+        && (before.may_be_torn_at(end) || before.is_copy_of_open())
+        && queue.is_pending_at(end);
+    if let Some(error) = &damage
+        && options.damage_policy == DamagePolicy::Refuse
+        && !is_pending
+        && !before.may_have_holes_at(end)
+    {
+        let tail_end = tail.as_ref().map_or(end, |tail| tail.end);
+        let next = find_record(queue, end + 1..tail_end);
+        let refused = if before.is_copy_of_open() {
+            next.is_some_and(|next| !is_gap_of_copy(queue, end..next, tail_end))
+        } else {
+            missing.is_some() || next.is_some()
+        };
+        if refused {
+            let advice = "`cairnlog recover --truncate`, or opening with damage_policy = truncate, \
+                          cuts the log here and keeps the rest in lost+found";
+            return Err(error.clone().advise(advice));
+        }
+    }
+    let is_more_than_torn =
+        |tail: &Range<u64>| before.clean_stop || has_whole_record(queue, end..tail.end);
+    let loses_records =
+        missing.is_some() || !is_pending && tail.as_ref().is_some_and(is_more_than_torn);
+    let copy = if is_pending {
+        if before.has_acknowledged_only_whole_writes() {
+            CopyOfTail::None
+        } else {
+            CopyOfTail::Must
+        }
+    } else if loses_records {
+        CopyOfTail::Must
+    } else {
+        CopyOfTail::IfRoom
+    };
+    let batch_start = open_batch.first().map(|first| first.physical_offset().get());
+    let batch_start = batch_start.filter(|start| before.may_be_torn_at(*start) || damage.is_some());
+    let kept = if batch_start.is_none() { &open_batch[..] } else { &[] };
+    for message in kept {
+        records += 1;
+        last_timestamp_ms = last_timestamp_ms.max(message.store_timestamp_ms());
+        count_in_queue(&message.record(), topics);
+    }
+    let (end, tail, damage) = match batch_start.or(is_pending.then_some(end)) {
+        Some(start) => {
+            let torn = || damage_in_log(queue, start, "a batch was written in part");
+            let error = if before.may_be_torn_at(start) || is_pending { None } else { damage };
+            (
+                start,
+                Some(start..tail.map_or(end, |tail| tail.end)),
+                Some(error.unwrap_or_else(torn)),
+            )
+        }
+        None => (end, tail, damage),
+    };
+    let damage = damage.map(|error| match missing {
+        Some(durable) if before.is_copy_of_open() => copy_lacks_end(end, durable),
+        _ => error.to_string(),
+    });
+    let files = queue.files();
+    for file in &files {
+        file.check(file.start()..file.end())?;
+    }
+    let report = RecoveryReport {
+        created: before.created,
+        clean_stop: before.clean_stop,
+        files: files.len() as u64,
+        walked_from: PhysicalOffset::new(start.position),
+        records,
+        min_offset: PhysicalOffset::new(queue.min_offset()),
+        end_offset: PhysicalOffset::new(end),
+        damage,
+        bytes_set_aside: match (&tail, copy) {
+            (None, _) | (_, CopyOfTail::None) => 0,
+            (Some(tail), _) => tail.end - end,
+        },
+        set_aside: None,
+        files_removed: files.iter().filter(|file| file.start() > end).count() as u64,
+        duration: started.elapsed(),
+    };
+    Ok(Plan { end, last_timestamp_ms, tail, copy, loses_records, report })
+}
+
+/// Whether the used bytes after the end of the log have a record that was written to its end. The
+/// first one is damaged.
+fn has_whole_record(queue: &MappedFileQueue, tail: Range<u64>) -> bool {
+    let size = queue.pin(tail.start).and_then(|pin| read_i32(pin.bytes(), 0)).unwrap_or(0);
+    // A record without properties ends with their length, which is zero.
+    let written = tail.end - tail.start + PROPERTIES_LENGTH_BYTES as u64;
+    size != 0 && i64::from(size) <= written.cast_signed()
+        || find_record(queue, tail.start + 1..tail.end).is_some()
+}
+
+/// Whether the gap between the last record and the next one comes from copying the log file while
+/// records were appended.
+///
+/// The program that made the copy read a page that ended with free space. When it read the next
+/// page, the writer had filled both. So the gap begins inside a page and has zeros up to the end of
+/// that page. After that comes the end of the record that began in the gap. Only the newest file
+/// can have such a gap.
+fn is_gap_of_copy(queue: &MappedFileQueue, gap: Range<u64>, tail_end: u64) -> bool {
+    let page_end = gap.start.next_multiple_of(PAGE_BYTES);
+    let is_newest = queue.find(gap.start).is_some_and(|file| tail_end <= file.end());
+    let bytes = queue.pin(gap.start);
+    let within = |from: u64, to: u64| {
+        let range =
+            usize::try_from(from - gap.start).ok()?..usize::try_from(to - gap.start).ok()?;
+        bytes.as_ref()?.bytes().get(range)
+    };
+    is_newest
+        && page_end > gap.start
+        && page_end < gap.end
+        && within(gap.start, page_end).is_some_and(|free| free.iter().all(|byte| *byte == 0))
+        && within(page_end, gap.end).is_some_and(|rest| rest.iter().any(|byte| *byte != 0))
+}
+
+fn damage_in_log(queue: &MappedFileQueue, offset: u64, what: &'static str) -> Error {
+    match queue.find(offset) {
+        Some(file) => damage_at(&file, offset, what),
+        None => Error::new(Status::Corruption, what).at_offset(offset),
+    }
+}
+
+fn free_space_is_used(queue: &MappedFileQueue, end: u64, tail: &Range<u64>) -> Error {
+    let error = damage_in_log(queue, end, "there are bytes after the end of the log");
+    error.expected("zeros", format!("bytes up to {}", tail.end))
+}
+
+/// The error for a log that ends before an offset up to which it was durable.
+pub fn durable_is_missing(queue: &MappedFileQueue, end: u64, durable: u64) -> Error {
+    let error = damage_in_log(queue, end, "durable records are missing");
+    error.expected(format!("records up to {durable}"), "none")
+}
+
+/// The text for a copy whose checkpoint was copied after its log, so that the log lacks its end.
+pub fn copy_lacks_end(end: u64, durable: u64) -> String {
+    format!(
+        "this is a copy that was made while the store was open: the log ends at {end}, and the \
+         checkpoint was copied when the log was durable up to {durable}"
+    )
+}
+
+/// Carries out the plan: copies the bytes after the end of the log to `lost+found/`, zeroes them,
+/// removes the files after the end, and syncs everything.
+pub fn apply(
+    plan: &mut Plan,
+    before: LastShutdown,
+    queue: &MappedFileQueue,
+    store_path: &Path,
+) -> Result<()> {
+    let started = Instant::now();
+    if let Some(tail) = plan.tail.clone() {
+        let range = plan.end..tail.end;
+        plan.report.set_aside = match plan.copy {
+            CopyOfTail::None => None,
+            CopyOfTail::IfRoom => set_aside_if_room(queue, store_path, range.clone())?,
+            CopyOfTail::Must => Some(set_aside(queue, store_path, range.clone())?),
+        };
+        let used = data_ranges(queue, range.start)?;
+        // A pending magic goes last. Without it, the records after it would look like damage to the
+        // next recovery.
+        let pending = if queue.is_pending_at(plan.end) { SIZE_AND_MAGIC_BYTES as u64 } else { 0 };
+        let mut rest = plan.end + pending..range.end;
+        if plan.report.set_aside.is_none() {
+            plan.report.bytes_set_aside = 0;
+            // If a sync fails, only the last byte tells the next recovery what to zero again.
+            rest.end = (range.end - 1).max(rest.start);
+        }
+        zero(queue, used.iter().map(|data| data.start.max(rest.start)..data.end.min(rest.end)))?;
+        zero(queue, std::iter::once(rest.end..range.end))?;
+        zero(queue, std::iter::once(plan.end..rest.start))?;
+    } else if !plan.report.clean_stop && before.cache_may_differ() {
+        // An earlier recovery may have zeroed these bytes, but only in the page cache. So zero them
+        // again.
+        let size = size_set_aside(queue.disk(), store_path, plan.end)?;
+        zero(queue, std::iter::once(plan.end..plan.end.saturating_add(size)))?;
+    }
+    while queue.last().is_some_and(|last| last.start() > plan.end) {
+        queue.remove_last()?;
+    }
+    // Programs that copy files do not sync them.
+    let copied = before.notes.is_some_and(|notes| notes.copied);
+    if !plan.report.clean_stop || copied {
+        let durable = before.notes.map_or(0, |notes| notes.durable_offset);
+        let mut doubtful = durable.max(queue.min_offset())..plan.end;
+        if !plan.report.clean_stop && before.cache_may_differ() {
+            write_again(queue, doubtful.clone())?;
+        }
+        if copied {
+            doubtful.start = queue.min_offset();
+        }
+        // Sync the records that survived the crash, because they can be in the page cache only.
+        // Leave out files without such records, because a failed sync must not be retried on the
+        // same pages.
+        for file in queue.files() {
+            let start = doubtful.start.max(file.start());
+            let end = doubtful.end.min(file.end());
+            if start < end {
+                file.sync(start..end)?;
+            }
+            file.release_handle();
+        }
+    }
+    queue.set_end(plan.end);
+    if let Some(last) = queue.last() {
+        last.assume_reserved(plan.end);
+    }
+    plan.report.duration += started.elapsed();
+    Ok(())
+}
+
+/// Writes a range of the log again, unchanged, so that the next sync writes it to the disk. After a
+/// failed sync, the kernel takes its pages for clean. Another sync would skip them and succeed.
+fn write_again(queue: &MappedFileQueue, range: Range<u64>) -> Result<()> {
+    let mut position = range.start;
+    // Copy the bytes first, because they come from a mapping of the file that is written.
+    let mut copy = Vec::new();
+    while position < range.end {
+        let Some(pin) = queue.pin(position) else {
+            break;
+        };
+        let length = usize::try_from(range.end - position).unwrap_or(usize::MAX);
+        let bytes = pin.bytes().get(..length.min(WRITTEN_AT_ONCE)).unwrap_or(pin.bytes());
+        copy.clear();
+        copy.extend_from_slice(bytes);
+        let file = pin.file();
+        file.handle()?.write_all_at(&copy, position - file.start()).map_err(|source| {
+            Error::io("cannot write", source).at_path(file.path()).at_offset(position)
+        })?;
+        position += copy.len() as u64;
+    }
+    Ok(())
+}
+
+/// Like [`set_aside`], but makes no copy if that would take the room which the store needs to open.
+fn set_aside_if_room(
+    queue: &MappedFileQueue,
+    store_path: &Path,
+    range: Range<u64>,
+) -> Result<Option<PathBuf>> {
+    let needed_bytes = range.end - range.start + STATE_BYTES;
+    let usage = queue.disk().usage(store_path);
+    if usage.is_ok_and(|usage| usage.total_bytes > 0 && usage.available_bytes < needed_bytes) {
+        return Ok(None);
+    }
+    match set_aside(queue, store_path, range) {
+        // A quota may allow less than the free space.
+        Err(error) if error.status() == Status::DiskFull => Ok(None),
+        copied => copied.map(Some),
+    }
+}
+
+/// Copies a range of the log to a new file in `lost+found/`. Returns its path.
+fn set_aside(queue: &MappedFileQueue, store_path: &Path, range: Range<u64>) -> Result<PathBuf> {
+    let disk = queue.disk();
+    let failed = "cannot copy the bytes after the end of the log";
+    let create = |name| {
+        let directory = store_path.join(name);
+        disk.create_directory(&directory)
+            .and_then(|()| disk.sync_directory(store_path))
+            .or_fail(failed, &directory)?;
+        create_unused(disk, &directory, range.start)
+    };
+    let (path, file) = match create(LOST_AND_FOUND) {
+        Err(error) if error.status() == Status::PermissionDenied => create(LOST_AND_FOUND_OF_ROOT)?,
+        other => other?,
+    };
+    let copy = || {
+        let mut position = range.start;
+        while let Some(pin) = queue.pin(position).and_then(|pin| pin.before(range.end)) {
+            file.write_all_at(pin.bytes(), position - range.start)?;
+            position += pin.bytes().len() as u64;
+        }
+        file.sync_all().and_then(|()| disk.sync_parent(&path))
+    };
+    copy().or_fail(failed, &path).inspect_err(|_| {
+        // The log still has the bytes, and this part of a copy would keep the disk full.
+        let _ = disk.remove(&path);
+    })?;
+    tracing::warn!(
+        target: TARGET,
+        path = %path.display(), from = range.start, bytes = range.end - range.start,
+        "bytes after the end of the log were copied to lost+found"
+    );
+    Ok(path)
+}
+
+fn create_unused(
+    disk: &dyn Disk,
+    directory: &Path,
+    offset: u64,
+) -> Result<(PathBuf, Box<dyn DiskFile>)> {
+    let mut attempt = 0u32;
+    loop {
+        let path = directory.join(format!("{}{attempt}", aside_prefix(offset)));
+        match disk.create(&path, 0) {
+            Ok(file) => return Ok((path, file)),
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => attempt += 1,
+            Err(error) => return Err(Error::io("cannot create", error).at_path(&path)),
+        }
+    }
+}
+
+/// How many bytes from `start` on an earlier recovery copied to `lost+found/`. 0 if none.
+fn size_set_aside(disk: &dyn Disk, store_path: &Path, start: u64) -> Result<u64> {
+    let prefix = aside_prefix(start);
+    let mut size_bytes = 0;
+    for directory in [LOST_AND_FOUND, LOST_AND_FOUND_OF_ROOT].map(|name| store_path.join(name)) {
+        let entries = match disk.list(&directory).if_exists() {
+            // The store never had access to this directory, so it has no bytes of the log.
+            Err(error) if error.kind() == ErrorKind::PermissionDenied => continue,
+            found => found.or_fail("cannot list", &directory)?.unwrap_or_default(),
+        };
+        let of_start = entries.iter().filter(|entry| {
+            entry.is_file && entry.name.to_str().is_some_and(|name| name.starts_with(&prefix))
+        });
+        size_bytes = of_start.map(|entry| entry.size_bytes).max().unwrap_or(0).max(size_bytes);
+    }
+    Ok(size_bytes)
+}
+
+/// The beginning of the name of a file with the bytes of the log from `start` on.
+fn aside_prefix(start: u64) -> String {
+    format!("commitlog-{start:020}.")
+}
+
+/// Zeroes ranges of the log, and syncs them.
+fn zero(queue: &MappedFileQueue, ranges: impl Iterator<Item = Range<u64>>) -> Result<()> {
+    for range in ranges.filter(|range| !range.is_empty()) {
+        let Some(file) = queue.find(range.start) else {
+            continue;
+        };
+        let begin = range.start - file.start();
+        let end = range.end.min(file.end()) - file.start();
+        let handle = queue.disk().open(file.path(), Access::Write);
+        handle
+            .and_then(|handle| {
+                handle.write_zeros(begin, end - begin)?;
+                handle.sync_all()
+            })
+            .or_fail("cannot zero", file.path())?;
+    }
+    Ok(())
+}

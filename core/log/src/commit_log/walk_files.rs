@@ -1,0 +1,323 @@
+//! Reads the files of a log with several threads.
+//!
+//! Each file begins with a record, and no record continues in the next file. So each file can be
+//! read on its own. The results are merged in the order of the files, up to the first file that is
+//! not good to its end. Results of later files are dropped. So the outcome does not depend on the
+//! number of threads.
+
+use std::ops::Range;
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::time::Duration;
+
+use super::last_shutdown::{LastShutdown, is_torn};
+use super::message_view::MessageView;
+use super::topics::TopicTable;
+use super::walk::{LogItem, Walk, damage_at};
+use crate::collections::OrderedMap;
+use crate::files::codec::record::CrcCheck;
+use crate::files::codec::{MAX_INDEX, RecordView};
+use crate::files::mapped::MappedFileQueue;
+use crate::runtime::error::{Error, Result};
+use crate::runtime::progress::Reporter;
+use crate::runtime::service::catch_panic;
+use crate::sys::sync::{Condvar, Mutex};
+use crate::sys::without_signals;
+use crate::types::status::{RecoveryPhase, Status};
+
+const TARGET: &str = "cairnlog::log::commit_log::walk_files";
+
+/// The limit for threads, also on machines with more processors.
+const MAX_THREADS: usize = 8;
+/// After this many bytes, a thread checks whether it is still needed, and reports its progress.
+const LOOK_AFTER_BYTES: u64 = 1 << 20;
+/// While the opening thread waits for the others, it reports their progress this often.
+const LOOK_AFTER: Duration = Duration::from_millis(50);
+
+/// The physical offset at which a walk begins, and the store time of the record before it.
+#[derive(Debug, Clone, Copy)]
+pub struct WalkStart {
+    pub position: u64,
+    pub timestamp_ms: i64,
+}
+
+/// The result of reading the log or a part of it.
+#[derive(Debug)]
+pub(super) struct Walked {
+    /// The number of records before `end`, without those of the open batch.
+    pub(super) records: u64,
+    /// The store time of the newest record.
+    pub(super) last_timestamp_ms: i64,
+    /// The physical offset after the last record.
+    pub(super) end: u64,
+    /// The damage at `end`, if there is any.
+    pub(super) damage: Option<Error>,
+    /// The last records before `end`, if they begin a marked batch that lacks its end. They are not
+    /// counted in their queue.
+    pub(super) open_batch: Vec<MessageView>,
+}
+
+impl Walked {
+    fn nothing(end: u64, last_timestamp_ms: i64) -> Self {
+        Self { records: 0, last_timestamp_ms, end, damage: None, open_batch: Vec::new() }
+    }
+}
+
+pub(super) fn useful_threads() -> usize {
+    crate::sys::usable_cores().min(MAX_THREADS)
+}
+
+/// Reads the log from `start` to its last record, and counts the messages of each queue in
+/// `topics`. The calling thread is one of the `threads`.
+pub(super) fn walk_files(
+    queue: &MappedFileQueue,
+    before: LastShutdown,
+    start: WalkStart,
+    crc: CrcCheck,
+    threads: usize,
+    topics: &TopicTable,
+    reporter: &mut Reporter,
+) -> Result<Walked> {
+    // The empty files at the end are left out, because on a full tmpfs they cannot be read.
+    let used_end = queue.last_used().map_or(0, |last| last.end()).max(start.position);
+    reporter.begin(RecoveryPhase::Log, used_end - start.position);
+    let behind = |file: Range<u64>| file.start.max(start.position)..file.end;
+    let files = queue.files();
+    let files = files.iter().filter(|file| file.end() > start.position && file.start() < used_end);
+    let files: Vec<_> = files.map(|file| behind(file.start()..file.end())).collect();
+    let walked = Walked::nothing(start.position, start.timestamp_ms);
+    let threads = threads.clamp(1, files.len().max(1));
+    let walks = FileWalks {
+        queue,
+        before,
+        crc,
+        max_ahead: 2 * threads,
+        cut: AtomicUsize::new(files.len()),
+        files,
+        topics,
+        bytes: AtomicU64::new(0),
+        state: Mutex::new(WalkProgress {
+            next: 0,
+            merged: 0,
+            ahead: OrderedMap::new(),
+            walked: Ok(walked),
+        }),
+        changed: Condvar::new(),
+    };
+    std::thread::scope(|scope| {
+        for _ in 1..threads {
+            let thread = std::thread::Builder::new().name("cairn-recover".to_owned());
+            if let Err(error) =
+                without_signals(|| thread.spawn_scoped(scope, || walks.work(&mut |_| {})))
+            {
+                tracing::warn!(target: TARGET, %error, "fewer threads check the log");
+                break;
+            }
+        }
+        walks.work(&mut |bytes| reporter.look(bytes));
+    });
+    let walked = walks.state.into_inner().walked?;
+    reporter.end(walked.end - start.position);
+    Ok(walked)
+}
+
+/// The result of one file.
+#[derive(Debug)]
+struct Part {
+    walked: Walked,
+    topics: TopicTable,
+}
+
+impl Part {
+    /// Counts a record that stays in the log.
+    #[inline]
+    fn keep(&mut self, message: &MessageView) {
+        let record = message.record();
+        let walked = &mut self.walked;
+        walked.records += 1;
+        walked.last_timestamp_ms = record.store_timestamp_ms().max(walked.last_timestamp_ms);
+        count_in_queue(&record, &self.topics);
+    }
+
+    /// Counts the records of a batch, and takes them out of the list.
+    fn keep_all(&mut self, batch: &mut Vec<MessageView>) {
+        batch.drain(..).for_each(|message| self.keep(&message));
+    }
+}
+
+#[derive(Debug)]
+struct FileWalks<'q> {
+    queue: &'q MappedFileQueue,
+    before: LastShutdown,
+    crc: CrcCheck,
+    /// The part of each file that must be read.
+    files: Vec<Range<u64>>,
+    /// How many files can be read before an earlier one is done. Their results stay in memory until
+    /// then.
+    max_ahead: usize,
+    /// The first file that is known not to be good to its end. Later files do not matter.
+    cut: AtomicUsize,
+    topics: &'q TopicTable,
+    bytes: AtomicU64,
+    state: Mutex<WalkProgress>,
+    changed: Condvar,
+}
+
+#[derive(Debug)]
+struct WalkProgress {
+    /// The next file to read.
+    next: usize,
+    /// How many files were merged.
+    merged: usize,
+    /// The results of later files, which are not merged yet.
+    ahead: OrderedMap<usize, Result<Part>>,
+    walked: Result<Walked>,
+}
+
+/// The next task of a thread.
+enum Task {
+    Walk(usize),
+    Wait,
+    End,
+}
+
+impl FileWalks<'_> {
+    /// Reads files until all files that matter are merged.
+    fn work(&self, look: &mut dyn FnMut(u64)) {
+        loop {
+            let mut state = self.state.lock();
+            match self.task(&mut state) {
+                Task::End => return,
+                Task::Wait => {
+                    self.changed.wait_for(&mut state, LOOK_AFTER);
+                    drop(state);
+                    look(self.bytes.load(Ordering::Relaxed));
+                }
+                Task::Walk(number) => {
+                    drop(state);
+                    let walked = catch_panic(|| self.walk_file(number, look));
+                    let part = walked.unwrap_or_else(|message| {
+                        let what = format!("walking the log panicked: {message}");
+                        Err(Error::new(Status::Internal, what))
+                    });
+                    self.put(number, part);
+                }
+            }
+        }
+    }
+
+    fn task(&self, state: &mut WalkProgress) -> Task {
+        let last = self.files.len().min(self.cut.load(Ordering::Relaxed).saturating_add(1));
+        if state.merged >= last {
+            return Task::End;
+        }
+        if state.next >= last || state.next >= state.merged + self.max_ahead {
+            return Task::Wait;
+        }
+        state.next += 1;
+        Task::Walk(state.next - 1)
+    }
+
+    /// Reads one file to its last record.
+    fn walk_file(&self, number: usize, look: &mut dyn FnMut(u64)) -> Result<Part> {
+        let file = self.files.get(number).cloned().unwrap_or_default();
+        let mut part =
+            Part { walked: Walked::nothing(file.start, i64::MIN), topics: TopicTable::default() };
+        let mut walk = Walk::new(self.queue, file.start, self.crc);
+        // The records of a batch count when anything follows them, also if that is not their end:
+        // RocketMQ continues after a part of a batch.
+        let mut open_batch = Vec::new();
+        let mut looked = file.start;
+        let mut damage = None;
+        let mut torn_at = None;
+        while walk.position() < file.end {
+            let at = walk.position();
+            match walk.step() {
+                LogItem::Record(message) => {
+                    let record = message.record();
+                    if is_torn(&record, &self.before, self.queue, at..walk.position())? {
+                        torn_at = Some(at);
+                        damage =
+                            Some(damage_at(message.file(), at, "the record was written in part"));
+                        break;
+                    }
+                    if record.has_batch_mark() {
+                        open_batch.push(message);
+                    } else {
+                        if !open_batch.is_empty() {
+                            part.keep_all(&mut open_batch);
+                        }
+                        part.keep(&message);
+                    }
+                }
+                LogItem::Blank(..) => part.keep_all(&mut open_batch),
+                LogItem::Free => break,
+                // Bytes that cannot be read are not damage, because nothing is known about them.
+                LogItem::Damaged(error) if error.status() != Status::Corruption => {
+                    return Err(error);
+                }
+                LogItem::Damaged(error) => {
+                    damage = Some(error);
+                    break;
+                }
+            }
+            let since = walk.position() - looked;
+            if since >= LOOK_AFTER_BYTES || walk.position() == file.end {
+                looked = walk.position();
+                look(self.bytes.fetch_add(since, Ordering::Relaxed) + since);
+                if self.cut.load(Ordering::Relaxed) < number {
+                    break;
+                }
+            }
+        }
+        part.walked.end = torn_at.unwrap_or(walk.position());
+        part.walked.damage = damage;
+        part.walked.open_batch = open_batch;
+        Ok(part)
+    }
+
+    /// Adds the result of a file, and merges all results that are next in order.
+    fn put(&self, number: usize, part: Result<Part>) {
+        let end = self.files.get(number).map(|file| file.end);
+        let is_whole = |it: &Walked| Some(it.end) == end && it.open_batch.is_empty();
+        let whole = part.as_ref().is_ok_and(|part| is_whole(&part.walked));
+        if !whole {
+            self.cut.fetch_min(number, Ordering::Relaxed);
+        }
+        let mut state = self.state.lock();
+        state.ahead.insert(number, part);
+        let state = &mut *state;
+        while state.merged <= self.cut.load(Ordering::Relaxed)
+            && let Some(part) = state.ahead.remove(&state.merged)
+        {
+            state.merged += 1;
+            match (part, &mut state.walked) {
+                (Ok(part), Ok(walked)) => {
+                    self.topics.take_in(part.topics);
+                    walked.records += part.walked.records;
+                    walked.last_timestamp_ms =
+                        walked.last_timestamp_ms.max(part.walked.last_timestamp_ms);
+                    walked.end = part.walked.end;
+                    walked.damage = part.walked.damage;
+                    walked.open_batch = part.walked.open_batch;
+                }
+                (Err(error), walked) => *walked = Err(error),
+                (Ok(_), Err(_)) => {}
+            }
+        }
+        self.changed.notify_all();
+    }
+}
+
+/// Makes sure that the next message of a queue gets a queue offset after this record. The first
+/// record of a topic decides the kind of its queues.
+pub fn count_in_queue(record: &RecordView<'_>, topics: &TopicTable) {
+    if !record.is_queued() || record.queue_offset().get() > MAX_INDEX {
+        return;
+    }
+    let next = record.queue_offset().get().saturating_add(u64::from(record.message_count()));
+    let queue = topics.queue(&record.topic(), record.queue_id());
+    if queue.topic.is_new() {
+        queue.topic.set_kind(record.queue_kind());
+    }
+    queue.raise_next_offset(next);
+}

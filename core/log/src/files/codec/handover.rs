@@ -1,0 +1,86 @@
+//! The notes that `handover` leaves in the timer's topic for the clients of a cluster. They have
+//! what only the job table and the groups of a directory know.
+
+use serde_json::{Value, json};
+
+use super::RecordView;
+use super::properties::PROPERTY_NOTE;
+use crate::types::names::TIMER_TOPIC;
+
+/// The value of [`PROPERTY_NOTE`] in these notes.
+pub const HANDOVER_NOTE: &str = "handover";
+/// The attribute of a topic with the physical offset of its first [`MovedNote`].
+pub const MOVED_ATTRIBUTE: &str = "cairnlog.moved";
+/// A key has at most so many characters of a name. So a reader must compare the job that it finds.
+const MAX_NAME_CHARS: usize = 256;
+
+/// The key of the [`TimerNote`] for a job with this id, unique key or debounce key.
+pub fn key_of_job(topic: &str, name: &str) -> String {
+    key_of("job", topic, name)
+}
+
+/// The key of the [`TimerNote`] for the next run of a series.
+pub fn key_of_series(topic: &str, series: &str) -> String {
+    key_of("series", topic, series)
+}
+
+/// The key that the notes for all series of a topic have.
+pub fn key_of_all_series(topic: &str) -> String {
+    key_of("series", topic, "")
+}
+
+fn key_of(kind: &str, topic: &str, name: &str) -> String {
+    let name: String = name.chars().filter(|it| *it > ' ').take(MAX_NAME_CHARS).collect();
+    format!("cairnlog:{kind}:{topic}:{name}")
+}
+
+/// Names a job that waited in the timer.
+#[derive(Debug, PartialEq, Eq)]
+pub struct TimerNote {
+    /// The `UNIQ_KEY` of its records in the timer.
+    pub broker_key: String,
+    /// The key of the series whose next run it was.
+    pub series: Option<String>,
+}
+
+impl TimerNote {
+    pub fn encode(&self) -> Vec<u8> {
+        json!([self.broker_key, self.series]).to_string().into_bytes()
+    }
+
+    pub fn decode(record: &RecordView<'_>) -> Option<Self> {
+        let fields = fields_of(record)?;
+        let broker_key = fields[0].as_str()?.to_owned();
+        Some(Self { broker_key, series: fields[1].as_str().map(str::to_owned) })
+    }
+}
+
+/// Lists jobs that retention has moved out of a topic. The numbers are physical offsets.
+#[derive(Debug)]
+pub struct MovedNote {
+    /// One record of each job, the oldest job first.
+    pub records: Vec<u64>,
+    /// The note with the next jobs. It is earlier in the log.
+    pub next: Option<u64>,
+}
+
+impl MovedNote {
+    /// So many fit into the smallest log file.
+    pub const MAX_RECORDS: usize = 256;
+
+    pub fn encode(&self) -> Vec<u8> {
+        json!([self.records, self.next]).to_string().into_bytes()
+    }
+
+    pub fn decode(record: &RecordView<'_>) -> Option<Self> {
+        let fields = fields_of(record)?;
+        let records = fields[0].as_array()?.iter().map(Value::as_u64).collect::<Option<_>>()?;
+        let next = fields[1].as_u64().filter(|next| *next < record.physical_offset().get());
+        Some(Self { records, next })
+    }
+}
+
+fn fields_of(record: &RecordView<'_>) -> Option<Value> {
+    let is_note = record.topic() == TIMER_TOPIC && record.property(PROPERTY_NOTE)? == HANDOVER_NOTE;
+    is_note.then(|| serde_json::from_slice(record.body()).ok())?
+}

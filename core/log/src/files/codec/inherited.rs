@@ -1,0 +1,40 @@
+//! Properties that a message has only because a program copied them from another one.
+//!
+//! A program passes on the properties of a job, for a trace id say. The new message must get
+//! neither the identity, nor the expiry, nor the attempts of that job.
+
+use super::properties::table::properties_that_are;
+use super::properties::{PROPERTY_DUE, PROPERTY_JOB, PROPERTY_RULE, PROPERTY_UNIQUE};
+use crate::types::message::Message;
+use crate::types::names::{HALF_TOPIC, SCHEDULE_TOPIC, TIMER_TOPIC};
+
+/// Whether [`own_properties`] may leave one out.
+#[inline(always)]
+pub(crate) fn may_inherit(message: &Message<'_>) -> bool {
+    message.properties.iter().any(|(name, _)| name.starts_with("CAIRN_") || *name == PROPERTY_DUE)
+}
+
+/// The properties of a message, without those that the store has given to another one.
+///
+/// A message with a born time and a born host is the copy of a record from another store, and so is
+/// one to a topic in which messages wait. It loses only what names a place in that store.
+pub fn own_properties<'m>(message: &Message<'m>) -> Vec<(&'m str, &'m str)> {
+    if !may_inherit(message) {
+        return message.properties.to_vec();
+    }
+    let is_record = message.born_timestamp_ms.is_some() && message.born_host.is_some()
+        || [TIMER_TOPIC, SCHEDULE_TOPIC, HALF_TOPIC].contains(&message.topic);
+    let has = |wanted| message.properties.iter().any(|(name, _)| *name == wanted);
+    let is_of_job =
+        [PROPERTY_DUE, PROPERTY_UNIQUE, PROPERTY_JOB, PROPERTY_RULE].into_iter().any(has);
+    let is_own = |name: &str| match name {
+        _ if properties_that_are!(NotAppended).contains(&name) => false,
+        PROPERTY_UNIQUE => message.topic == TIMER_TOPIC,
+        PROPERTY_RULE => [TIMER_TOPIC, SCHEDULE_TOPIC].contains(&message.topic),
+        _ if is_record => true,
+        _ if properties_that_are!(NotInherited).contains(&name) => false,
+        _ if properties_that_are!(NotInheritedFromJob).contains(&name) => !is_of_job,
+        _ => !properties_that_are!(OfTheTimer).contains(&name),
+    };
+    message.properties.iter().copied().filter(|(name, _)| is_own(name)).collect()
+}

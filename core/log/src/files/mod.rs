@@ -1,0 +1,9 @@
+//! The bytes of records, mapped files, disk space, the lock, the clock and the files in `config/`.
+
+pub mod allocate;
+pub mod clock;
+pub mod codec;
+pub mod config;
+pub mod lock;
+pub mod mapped;
+pub mod space;

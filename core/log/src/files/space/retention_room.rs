@@ -1,0 +1,260 @@
+//! Divides the last space of a disk under the rule `jobs`.
+//!
+//! The *answer* to a job, such as a retry or a result, first needs space. It frees space only when
+//! its file goes, and before that retention must copy the unfinished jobs out of all older files.
+//!
+//! 1. Answers leave retention the *usual* room, which is that of two files. While that is all there
+//!    is, it also copies files that are more than half live.
+//! 2. They never take the room that retention has found to [need](Need).
+//! 3. If retention can free nothing, answers get the usual room in steps, but not its last quarter.
+//!
+//! The ballast keeps the room for one file from other programs.
+
+use std::sync::atomic::Ordering;
+
+use super::ballast::{Ballast, STATE_BYTES};
+use super::reserves::LogSpace;
+use super::{AMPLE_BYTES, MAX_COPY_BYTES, PARTS_OF_DISK, SpaceAccount};
+use crate::runtime::error::{Error, Result};
+use crate::types::status::Status;
+
+const TARGET: &str = "cairnlog::files::space::retention_room";
+
+/// A log with fewer files has little to free.
+const LEAST_FILES: u64 = 3;
+/// The ballast of such a log has half its size, and changes in these steps.
+const BALLAST_STEP: u64 = 1 << 20;
+
+/// The room that retention needs to move the unfinished jobs.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Need {
+    pub bytes: u64,
+    /// Whether the move spans several files. A running job may hold the first after its removal.
+    pub spans_files: bool,
+    /// Whether the move is known to free space, at the latest when the results have expired.
+    pub frees_space: bool,
+}
+
+/// A part of the usual room that answers have got.
+#[derive(Debug, Clone, Copy)]
+struct Grant {
+    /// Answers leave this much until the next step.
+    step_floor: u64,
+    /// They leave this much after all steps.
+    last_floor: u64,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct RetentionRoom {
+    need: Need,
+    /// Whether the room is too small for the move, and so of more use to the answers.
+    is_out_of_reach: bool,
+    grant: Option<Grant>,
+}
+
+/// The space of the disk at one moment, in bytes.
+#[derive(Debug, Clone, Copy)]
+struct Division {
+    space: LogSpace,
+    /// What retention could use, with the ballast.
+    room: u64,
+    /// With no more room than this, retention copies all that frees a little.
+    tight: u64,
+    /// No answer begins with less room.
+    floor: u64,
+    /// No answer ends with less room.
+    needed: u64,
+}
+
+impl SpaceAccount {
+    pub fn ballast(&self) -> Ballast<'_> {
+        Ballast(self.log.disk(), &self.store_path)
+    }
+
+    fn log_bytes(&self) -> u64 {
+        self.log.published().saturating_sub(self.log.min_offset())
+    }
+
+    /// The number of log files after so many more bytes.
+    fn files_with(&self, bytes: u64) -> u64 {
+        self.log_bytes().saturating_add(bytes).div_ceil(self.log.file_size_bytes())
+    }
+
+    fn copy_bytes(&self) -> u64 {
+        self.log.file_size_bytes().min(MAX_COPY_BYTES)
+    }
+
+    fn step_bytes(&self) -> u64 {
+        self.copy_bytes() / 4
+    }
+
+    /// Lets the ballast grow and shrink with the log.
+    pub fn keep_ballast(&self) {
+        let ballast = self.ballast();
+        let files = self.files_with(0);
+        let was_large = ballast.bytes() >= STATE_BYTES + self.copy_bytes();
+        let more_bytes = if files >= LEAST_FILES || files > 1 && was_large {
+            self.copy_bytes()
+        } else {
+            // Nothing is copied, but retries take space in the log, the queues and the index.
+            (self.log_bytes() / 2 / BALLAST_STEP * BALLAST_STEP).min(self.copy_bytes())
+        };
+        let mut resized = ballast.resize(STATE_BYTES + more_bytes);
+        if more_bytes > 0 && ballast.bytes() == 0 {
+            resized = ballast.resize(STATE_BYTES);
+        }
+        if let Err(error) = resized {
+            tracing::debug!(target: TARGET, %error, "no space is held back for a full disk");
+        }
+    }
+
+    /// From now on, appends leave retention its room. Frees the ballast if the disk is full.
+    pub fn keep_room(&self) {
+        self.keeps_room.store(true, Ordering::Relaxed);
+        self.ballast().release_if_full();
+        self.plan_next_check(&mut self.room.lock());
+    }
+
+    /// Measures the disk, and frees the ballast if little else is left. `None` if retention needs
+    /// no room, or the free space is unknown.
+    fn divide(&self, state: &mut RetentionRoom) -> Option<Division> {
+        let space = self.keeps_room.load(Ordering::Relaxed).then(|| self.log_space())??;
+        let copy_bytes = self.copy_bytes();
+        let free = space.free_bytes.saturating_sub(STATE_BYTES);
+        let held = self.ballast().bytes().saturating_sub(STATE_BYTES);
+        let room = free + held;
+        let usual = match self.files_with(free) {
+            // Copies are larger than their originals, and the first files can be all live.
+            LEAST_FILES.. => (2 * copy_bytes).min(space.usage.total_bytes / PARTS_OF_DISK),
+            _ => 0,
+        };
+        // Space that has come back is divided anew.
+        state.is_out_of_reach &= room < state.need.bytes;
+        state.grant.take_if(|grant| room > grant.step_floor + 2 * self.step_bytes());
+        let Need { bytes, spans_files, .. } = state.need;
+        let for_move = if usual == 0 || bytes == 0 || state.is_out_of_reach {
+            0
+        } else {
+            // Queues, index and job table grow for the copies, and for answers that are in the log.
+            bytes + bytes / 4 + usual / 8 + u64::from(spans_files) * copy_bytes
+        };
+        if held > 0 && room < usual.max(held) + copy_bytes {
+            self.ballast().release();
+        }
+        let tight = usual.max(for_move) + copy_bytes;
+        let (floor, needed) = match state.grant {
+            None => (usual, for_move),
+            Some(Grant { step_floor, last_floor }) => {
+                let for_move = if state.need.frees_space { for_move } else { 0 };
+                (step_floor.min(usual), last_floor.max(for_move))
+            }
+        };
+        Some(Division { space, room, tight, floor: floor.max(needed), needed })
+    }
+
+    /// Lets appends use half of what they may without a look at the disk. Other files grow, too.
+    pub(super) fn plan_next_check(&self, state: &mut RetentionRoom) {
+        let end = match self.divide(state) {
+            _ if self.is_refusing() => 0,
+            // A burst must leave the queues room, because only dispatched files can be removed.
+            None => self.log_space().map_or(u64::MAX, |LogSpace { usage, log_end, .. }| {
+                let below_refusal = usage.room_below(self.thresholds.refusal).unwrap_or(0);
+                log_end + below_refusal.midpoint(usage.available_bytes)
+            }),
+            Some(Division { space: LogSpace { usage, log_end, .. }, room, floor, .. }) => {
+                let below_refusal = usage.room_below(self.thresholds.refusal).unwrap_or(0);
+                let for_new = below_refusal.max(usage.available_bytes.saturating_sub(AMPLE_BYTES));
+                log_end + for_new.min(room.saturating_sub(floor)) / 2
+            }
+        };
+        self.unchecked_end.store(end, Ordering::Relaxed);
+    }
+
+    /// Calls `find` with the room that is left, unless that is ample, and keeps what retention
+    /// needs of it. Readers are about to free `coming_bytes`.
+    pub fn update_need(
+        &self,
+        coming_bytes: u64,
+        find: impl FnOnce(u64) -> Result<Need>,
+    ) -> Result<()> {
+        let room = self.divide(&mut self.room.lock()).map(|it| it.room);
+        let need = room.filter(|room| *room < AMPLE_BYTES).map(find).transpose()?;
+        let mut state = self.room.lock();
+        state.need = need.unwrap_or_default();
+        state.is_out_of_reach = room.is_some_and(|room| room + coming_bytes < state.need.bytes);
+        self.plan_next_check(&mut state);
+        Ok(())
+    }
+
+    /// How much retention can copy, if answers wait for it or soon will.
+    pub fn tight_room(&self) -> Option<u64> {
+        self.divide(&mut self.room.lock()).filter(|it| it.room < it.tight).map(|it| it.room)
+    }
+
+    /// Gives answers the next step of the room, because retention can free nothing now.
+    pub fn grant_step(&self) {
+        let mut state = self.room.lock();
+        let division = self.divide(&mut state).filter(|it| it.room < it.tight);
+        state.grant = division.map(|Division { room, floor, .. }| Grant {
+            step_floor: room.saturating_sub(self.step_bytes()),
+            last_floor: state.grant.map_or(room.min(floor) / 4, |first| first.last_floor),
+        });
+        self.plan_next_check(&mut state);
+    }
+
+    /// Takes the room back, because retention is about to remove a file.
+    pub fn end_grant(&self) {
+        let mut state = self.room.lock();
+        if state.grant.take().is_some() {
+            self.plan_next_check(&mut state);
+        }
+    }
+
+    /// Fails with [`Status::DiskFull`] if one answer of this size would take the room of retention.
+    pub fn check_answer(&self, bytes: u64) -> Result<()> {
+        // A record that does not fit leaves the rest of its file unused.
+        let file_bytes = self.log.file_size_bytes();
+        let rest = file_bytes - self.log.published() % file_bytes;
+        let bytes = if bytes > rest { bytes + rest } else { bytes };
+        self.check(bytes, |it| it.room > it.floor && it.room.saturating_sub(bytes) >= it.needed)
+    }
+
+    /// Like [`Self::check_answer`], for many records with so many bytes together.
+    pub fn check_answers(&self, bytes: u64) -> Result<()> {
+        self.check(bytes, |it| it.room.saturating_sub(bytes) > it.floor)
+    }
+
+    fn check(&self, bytes: u64, fits: impl Fn(Division) -> bool) -> Result<()> {
+        if !self.may_refuse(bytes) {
+            return Ok(());
+        }
+        let mut state = self.room.lock();
+        if !self.divide(&mut state).is_none_or(fits) {
+            return Err(self.refuse(Status::DiskFull));
+        }
+        if !self.is_refusing() {
+            self.plan_next_check(&mut state);
+        }
+        Ok(())
+    }
+
+    /// A backlog may fill the disk up to its threshold, unless a move would free space.
+    pub(super) fn check_new_job(&self, bytes: u64) -> Result<()> {
+        let mut state = self.room.lock();
+        if self.divide(&mut state).is_none_or(|it| it.room.saturating_sub(bytes) >= it.needed) {
+            return Ok(());
+        }
+        if state.need.frees_space && state.need.bytes > 0 {
+            return Err(self.refuse(Status::DiskUsageHigh));
+        }
+        state.need = Need::default();
+        self.cleaner.wakeup();
+        Ok(())
+    }
+
+    fn refuse(&self, status: Status) -> Error {
+        self.cleaner.wakeup();
+        let what = "no space is left on the disk, except what retention needs to free more";
+        Error::new(status, what).at_path(&self.store_path)
+    }
+}

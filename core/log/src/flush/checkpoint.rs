@@ -1,0 +1,28 @@
+//! `CheckpointService`: saves in the checkpoint how far the log is durable. It runs in a store
+//! without consume queues. With them, `FlushConsumeQueueService` does this.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::checkpoint::CheckpointFile;
+use crate::files::mapped::MappedFileQueue;
+use crate::runtime::error::Result;
+use crate::runtime::periodic::{Period, PeriodicService, Starter};
+use crate::runtime::service::Signal;
+
+/// Starts the service. It updates the checkpoint about `interval` after `signal` was woken.
+///
+/// If it panics, the next recovery only writes more of the log again.
+pub fn start_checkpoint_service(
+    log: Arc<MappedFileQueue>,
+    checkpoint: Arc<CheckpointFile>,
+    interval: Duration,
+    signal: Arc<Signal>,
+    starter: &Starter,
+) -> Result<PeriodicService> {
+    let failure = "the checkpoint cannot be written";
+    let period = Period { name: "cairn-notes", signal, interval, failure };
+    PeriodicService::start(period, starter, move |_| {
+        checkpoint.note_durable(log.durable().get()).map(|()| false)
+    })
+}

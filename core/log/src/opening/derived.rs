@@ -1,0 +1,104 @@
+//! The files that are built from the log, such as the engine's queues. They must be recovered
+//! together with it.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use crate::checkpoint::{Checkpoint, Notes, StoreCheckpoint};
+use crate::commit_log::TopicTable;
+use crate::commit_log::dledger::refuse_dledger;
+use crate::commit_log::last_shutdown::LastShutdown;
+use crate::commit_log::presence::has_queues;
+use crate::commit_log::walk_files::WalkStart;
+use crate::files::mapped::MappedFileQueue;
+use crate::options::stored::stored_preset;
+use crate::options::{Preset, StoreOptions};
+use crate::runtime::error::{Result, needs_engine};
+use crate::sys::disk::{Access, Disk};
+use crate::types::names::INDEX_DIRECTORY;
+
+/// A store as it is before its opening changes anything.
+#[derive(Clone, Copy)]
+pub struct FoundLog<'a> {
+    pub disk: &'a Arc<dyn Disk>,
+    /// The directory of the store.
+    pub path: &'a Path,
+    pub options: &'a StoreOptions,
+    /// [`Access::Read`] if the recovery is only planned.
+    pub access: Access,
+    pub log: &'a MappedFileQueue,
+    pub checkpoint: &'a Checkpoint,
+    pub before: LastShutdown,
+}
+
+/// An opening calls these functions in their order. Only the last one may change a file.
+pub trait DerivedFiles: Sized {
+    /// The options with which the store is opened. It is not locked yet. `file_bytes` is the size of
+    /// its log files, if it has any.
+    fn options_in_effect(
+        disk: &dyn Disk,
+        path: &Path,
+        options: &StoreOptions,
+        file_bytes: Option<u64>,
+    ) -> Result<StoreOptions>;
+
+    /// Looks at the files, and returns from where on they need the log to be read. Without the
+    /// `notes` of the checkpoint, that is its beginning.
+    fn look(found: FoundLog<'_>, notes: Option<Notes>) -> Result<(Self, WalkStart)>;
+
+    /// Plans for a log that ends at `log_end`. Returns false if the whole log must be read for it.
+    fn plan(&mut self, _found: FoundLog<'_>, _log_end: u64) -> Result<bool> {
+        Ok(true)
+    }
+
+    /// Reads all else that can fail an opening. Adds the queue offsets that only these files know.
+    fn load(&mut self, _found: FoundLog<'_>, _log_end: u64, _topics: &TopicTable) -> Result<()> {
+        Ok(())
+    }
+
+    /// Fits the files to the log, which is cut now, and completes the checkpoint of this opening.
+    fn repair(
+        &self,
+        _found: FoundLog<'_>,
+        _log_end: u64,
+        _fields: &mut StoreCheckpoint,
+        _notes: &mut Notes,
+    ) -> Result<()> {
+        Ok(())
+    }
+}
+
+/// For a log without the engine. It refuses a store with derived files, because it could not fit
+/// them to a log that recovery has cut.
+pub(crate) struct NoDerivedFiles;
+
+impl DerivedFiles for NoDerivedFiles {
+    fn options_in_effect(
+        disk: &dyn Disk,
+        path: &Path,
+        options: &StoreOptions,
+        _file_bytes: Option<u64>,
+    ) -> Result<StoreOptions> {
+        check_has_only_log(disk, path).map(|()| options.clone())
+    }
+
+    fn look(found: FoundLog<'_>, _notes: Option<Notes>) -> Result<(Self, WalkStart)> {
+        if found.access == Access::Write {
+            check_has_only_log(&**found.disk, found.path)?;
+        }
+        Ok((Self, WalkStart { position: found.log.min_offset(), timestamp_ms: 0 }))
+    }
+}
+
+fn check_has_only_log(disk: &dyn Disk, store: &Path) -> Result<()> {
+    refuse_dledger(disk, store, None)?;
+    if has_queues(disk, store) || disk.has_directory(&store.join(INDEX_DIRECTORY)) {
+        return Err(
+            needs_engine("writing to a store that has queues or a key index").at_path(store)
+        );
+    }
+    if stored_preset(disk, store)? == Preset::Jobs {
+        return Err(needs_engine("writing to a store with the preset jobs").at_path(store));
+    }
+    Ok(())
+}

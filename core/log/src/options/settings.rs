@@ -1,0 +1,168 @@
+//! The options that a shared store keeps for all its processes, and other options of sharing.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+use super::{RetentionRule, StoreOptions};
+use crate::collections::{OrderedMap, OrderedSet};
+use crate::runtime::error::Result;
+use crate::runtime::progress::Callback;
+
+const STORE_HOST: &str = "store_host";
+
+/// Names of options, and their values as text.
+pub type Settings = OrderedMap<String, String>;
+
+/// The options that were set by name. They do not make options with equal values differ.
+#[derive(Debug, Clone, Default)]
+pub struct Named {
+    all: OrderedSet<&'static str>,
+    /// Those that no process of a shared store has named, and that were set to their defaults.
+    defaults: OrderedSet<&'static str>,
+}
+
+impl Named {
+    pub(super) fn add(&mut self, name: &'static str) {
+        self.all.insert(name);
+        self.defaults.remove(name);
+    }
+
+    pub(super) fn has(&self, name: &str) -> bool {
+        self.all.contains(name)
+    }
+}
+
+impl PartialEq for Named {
+    fn eq(&self, _: &Self) -> bool {
+        true
+    }
+}
+
+macro_rules! settings {
+    ($($field:ident)+) => {
+        const NAMES: &[&str] = &[$(stringify!($field)),+];
+
+        impl StoreOptions {
+            /// The values of all settings.
+            #[doc(hidden)]
+            pub fn settings(&self) -> Settings {
+                Settings::from([$((stringify!($field).to_owned(), self.$field.to_string())),+])
+            }
+        }
+    };
+}
+
+settings! {
+    preset max_message_size_bytes append_record_crc append_batch_mark store_host
+    consume_queue_enable consume_queue_file_size_bytes batch_consume_queue_file_size_bytes
+    message_index_enable max_hash_slot_num max_index_num
+    message_delay_level dedup_window_ms
+    transaction_timeout_ms transaction_check_max transaction_check_interval_ms
+    retention_rule keep_unconsumed_hours keep_dead_letters_hours
+    retention_enable file_reserved_time_hours delete_when max_total_bytes when_full
+    delete_file_batch_max delete_commit_log_files_interval_ms clean_resource_interval_ms
+    clean_file_forcibly_enable disk_max_used_space_ratio disk_space_clean_forcibly_ratio
+    disk_space_warning_ratio
+}
+
+/// The text of an option, whose first paragraph also says whether it is a setting.
+pub(super) fn with_note(name: &str, text: &str) -> String {
+    let is_noted = NAMES.contains(&name) && name != "preset";
+    let note = if is_noted { " A shared store keeps it." } else { "" };
+    let (summary, rest) = text.split_at(text.find("  ").unwrap_or(text.len()));
+    format!("{summary}{note}{rest}")
+}
+
+impl StoreOptions {
+    /// The settings that the program has chosen: those set by name, and those that differ from
+    /// their default.
+    #[doc(hidden)]
+    pub fn named_settings(&self) -> Settings {
+        let defaults = Self::default().settings();
+        let mut named = self.settings();
+        named.retain(|name, value| self.named.has(name) || defaults.get(name) != Some(value));
+        if self.refuses_until_finished() {
+            // A leader before 0.4.0 ignores `when_full`, and must not delete by size.
+            named.entry("retention_rule".to_owned()).or_insert(RetentionRule::Jobs.to_string());
+        }
+        named
+    }
+
+    /// Whether a program has set this option by name.
+    #[doc(hidden)]
+    pub fn is_named(&self, name: &str) -> bool {
+        self.named.has(name) && !self.named.defaults.contains(name)
+    }
+
+    /// The store host, if the program has chosen it.
+    #[doc(hidden)]
+    pub fn named_store_host(&self) -> Option<SocketAddr> {
+        self.named_settings().contains_key(STORE_HOST).then_some(self.store_host)
+    }
+
+    /// Like [`Self::with_settings`], but all other settings get their defaults.
+    #[doc(hidden)]
+    pub fn with_only_settings(&self, settings: &Settings) -> Result<Self> {
+        let all = Self::default().with_settings(settings)?.settings();
+        let mut options = self.with_settings(&all)?;
+        if !settings.contains_key(STORE_HOST) {
+            // By default, the store chooses it.
+            options.named.all.remove(STORE_HOST);
+        }
+        options
+            .named
+            .defaults
+            .extend(NAMES.iter().copied().filter(|it| !settings.contains_key(*it)));
+        Ok(options)
+    }
+
+    /// These options with other settings, and with the defaults of their preset. Ignores names that
+    /// only later versions know.
+    #[doc(hidden)]
+    pub fn with_settings(&self, settings: &Settings) -> Result<Self> {
+        let mut options = self.clone();
+        for (name, value) in settings.iter().filter(|(name, _)| NAMES.contains(&name.as_str())) {
+            options.set(name, value)?;
+        }
+        options.apply_preset();
+        options.validate()?;
+        Ok(options)
+    }
+
+    /// For a command that does one thing to a store. It changes no setting of a shared store. While
+    /// it is alone there, the store neither delivers delayed messages nor deletes old files.
+    #[doc(hidden)]
+    pub fn for_maintenance(&mut self) {
+        self.is_maintenance = true;
+    }
+
+    /// Lets a program end calls that wait for a stalled leader, for example after Ctrl-C. Such a
+    /// call asks `goes_on` ten times a second, on its own thread. So do threads of the store.
+    #[doc(hidden)]
+    pub fn wait_for_leader_while(&mut self, goes_on: impl Fn() -> bool + Send + Sync + 'static) {
+        self.leader_wait = Callback(Some(Arc::new(goes_on)));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_setting_is_read_as_it_was_written() {
+        let defaults = StoreOptions::default();
+        assert!(defaults.named_settings().is_empty());
+        let read = defaults.with_settings(&defaults.settings()).unwrap();
+        assert_eq!(read, defaults);
+        assert_eq!(read.named_settings().len(), NAMES.len());
+    }
+
+    #[test]
+    fn a_setting_is_named_by_its_value_or_by_either_name() {
+        let mut options = StoreOptions { dedup_window_ms: 5, ..StoreOptions::default() };
+        options.set("fileReservedTime", "72").unwrap();
+        options.set("flush_mode", "sync").unwrap();
+        let named: Vec<_> = options.named_settings().into_keys().collect();
+        assert_eq!(named, ["dedup_window_ms", "file_reserved_time_hours"]);
+    }
+}

@@ -1,0 +1,117 @@
+//! Keeps a follower from taking damage for the end of the log.
+//!
+//! The readable end is never before an offset up to which the log is known to be durable. A read
+//! before that end finds a record, or fails.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use super::LogFollower;
+use super::follow::{LIST_SOON, Stop};
+use crate::checkpoint;
+use crate::commit_log::last_shutdown::LastShutdown;
+use crate::commit_log::{find_at, find_record, record_before, used_range};
+use crate::files::lock::is_locked;
+use crate::sys::sync::Mutex;
+
+/// How far before the position in the checkpoint a new reader looks for a record.
+const SEARCHED_BYTES: u64 = 64 * 1024;
+
+/// The end of a record before which no crash can cut the log.
+#[derive(Debug, Default)]
+pub(super) struct KnownDurable {
+    offset: AtomicU64,
+    /// When the checkpoint was last read for it.
+    read_at: Mutex<Option<Instant>>,
+}
+
+impl KnownDurable {
+    pub(super) fn get(&self) -> u64 {
+        self.offset.load(Ordering::Relaxed)
+    }
+
+    fn raise(&self, offset: u64) {
+        self.offset.fetch_max(offset, Ordering::Relaxed);
+    }
+}
+
+impl LogFollower {
+    /// Walks to the end of the log, from a record near the durable offset. Without such a record,
+    /// it walks from the newest file that has one, because a file always begins with a record.
+    pub fn find_end(&self, before: LastShutdown) {
+        let log = &self.log;
+        let noted = before.notes.map_or(0, |notes| notes.durable_offset);
+        let newest = log.last_used().map_or_else(|| log.min_offset(), |file| file.start());
+        let near = find_record(log, noted.saturating_sub(SEARCHED_BYTES).max(newest)..noted);
+        log.set_end(near.unwrap_or(newest));
+        // The checkpoint of a copy of an open store can be ahead of its log.
+        let mut known = if before.is_copy_of_open() { 0 } else { noted };
+        let mut listed = self.listed.lock();
+        loop {
+            self.durable.raise(known);
+            let stop = self.walk_to_durable(&mut listed);
+            let next = self.record_after_damage(stop, before);
+            let Some(next) = next.filter(|next| *next > known) else { return };
+            // A writer may have completed the record meanwhile.
+            let again = self.walk(&mut listed, known);
+            if again.position != stop.position || log.is_pending_at(stop.position) {
+                return;
+            }
+            known = next;
+        }
+    }
+
+    /// Where the log continues, if a walk has stopped at damage that the checkpoint does not prove.
+    /// As in recovery, a later record proves it, unless a crash can have left a hole.
+    fn record_after_damage(&self, stop: Stop, before: LastShutdown) -> Option<u64> {
+        let Stop { position, has_size } = stop;
+        let log = self.log.with_all_readable();
+        let noted = before.notes.map_or(0, |notes| notes.durable_offset);
+        if position < noted {
+            return find_record(&log, position + 1..noted).or(has_size.then_some(noted));
+        }
+        let is_noted = before.clean_stop && before.notes.is_some();
+        if before.may_have_holes_at(position)
+            || !has_size && (is_noted || log.is_pending_at(position) || is_locked(&self.store_path))
+        {
+            return None;
+        }
+        let used = used_range(&log, position, before.notes).ok()??;
+        let next = find_at(&log, find_record(&log, position + 1..used.end)?)?;
+        // RocketMQ leaves the records that its recovery has cut off, and overwrites them later.
+        let newest_ms = record_before(&log, position).map(|last| last.store_timestamp_ms());
+        (newest_ms <= Some(next.store_timestamp_ms())).then(|| next.physical_offset().get())
+    }
+
+    /// Finds out how far the log is durable now, and moves the readable end there.
+    #[cold]
+    pub(super) fn pass_damage(&self, listed: &mut Instant) {
+        let mut durable = self.leader().map_or(0, |leader| leader.known_durable());
+        let mut read_at = self.durable.read_at.lock();
+        if read_at.is_none_or(|at| at.elapsed() >= LIST_SOON) {
+            *read_at = Some(Instant::now());
+            let known = checkpoint::read(self.log.disk(), &self.store_path).ok().flatten();
+            // The log of a copy may still be on its way.
+            let notes = known.and_then(|known| known.notes).filter(|notes| !notes.copied);
+            durable = durable.max(notes.map_or(0, |notes| notes.durable_offset));
+        }
+        drop(read_at);
+        // The listing shows whether the checkpoint belongs to this log.
+        if durable > self.log.committed().get() && self.list(listed, Duration::ZERO) {
+            self.durable.raise(durable);
+            self.walk_to_durable(listed);
+        }
+    }
+
+    /// Walks to the end of the log. If it cannot read all that is durable, it continues after that.
+    /// The files must have been listed after the durable offset was read.
+    fn walk_to_durable(&self, listed: &mut Instant) -> Stop {
+        let durable = self.durable.get();
+        let stop = self.walk(listed, durable);
+        if self.log.committed().get() >= durable {
+            return stop;
+        }
+        self.log.follow_to(durable);
+        self.walk(listed, durable)
+    }
+}

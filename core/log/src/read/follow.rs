@@ -1,0 +1,420 @@
+//! Follows a store that another process writes: finds the end of its log, and its files.
+//!
+//! The bytes after the end of the log are zero, and a writer stores the size of a record last. So
+//! the word at the end shows in memory whether there is a new record. The records of a batch become
+//! readable together ([`atomic_batch`](crate::files::codec::atomic_batch)). A waiting thread looks
+//! at it at intervals that double while the log does not grow. Through the file `metrics`, the
+//! writer wakes it earlier. Directories are listed when the end reaches the end of the last known
+//! file, and about once per second. If the log was removed or replaced for three seconds, all calls
+//! fail. A copy of the same log, such as a restored backup, is followed. After a crash of the
+//! writer, everything that was read stays. Only if the next writer cuts the log (`damage_policy`),
+//! the reader may find damage, and must be opened again. [`super::end`] keeps damage from ending
+//! the log.
+
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::{Duration, Instant};
+
+use super::durable::LeftOver;
+use super::{KnownEnds, LogFollower};
+use crate::checkpoint;
+use crate::commit_log::last_shutdown::{LastShutdown, ends_in_zero};
+use crate::commit_log::presence::{has_store, not_found};
+use crate::commit_log::{FollowLog, open_log, paths_of};
+use crate::files::codec::RecordView;
+use crate::files::codec::record::{CrcCheck, Parsed, parse};
+use crate::files::lock::{AbortMarker, is_locked};
+use crate::files::mapped::{FoundFile, MappedFile, list_files};
+use crate::options::StoreOptions;
+use crate::runtime::error::{Error, Result};
+use crate::runtime::metrics::{Metrics, RemoteWriter};
+use crate::runtime::{metrics, paths};
+use crate::sys::disk::{Access, Disk, OsDisk};
+use crate::sys::guard;
+use crate::sys::sync::Mutex;
+use crate::types::status::Status;
+
+const TARGET: &str = "cairnlog::delivery::read::follow";
+
+/// The least time between two listings of a directory, while the next file is missing or a caller
+/// asks for the beginning of the log.
+pub(super) const LIST_SOON: Duration = Duration::from_millis(10);
+/// The least time between two listings of a directory, while there are records to read.
+const LIST_LATER: Duration = Duration::from_secs(1);
+
+/// The polling interval after the log has grown.
+pub const LEAST_PAUSE: Duration = Duration::from_micros(200);
+
+/// The polling interval after the log has not grown for a while.
+pub const MAX_PAUSE: Duration = Duration::from_millis(50);
+
+/// How long the files on disk may belong to another log, for example while a backup is being copied
+/// to their place.
+const PATIENCE: Duration = Duration::from_secs(3);
+/// How many of the last readable bytes are compared to tell one log from another.
+const COMPARED_BYTES: u64 = 4096;
+
+/// Where a walk to the end of the log has found no complete record.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Stop {
+    pub(super) position: u64,
+    /// Whether a record begins there that is not pending. It is being written, or is damaged.
+    pub(super) has_size: bool,
+}
+
+/// How the files on disk compare with the followed ones.
+enum Compared {
+    Same,
+    /// Other files, which have everything that was read so far. New records are only in them.
+    Copy,
+    Other,
+}
+
+impl LogFollower {
+    /// Maps the log of a store, and finds its end.
+    pub fn open(disk: &Arc<dyn Disk>, path: &Path, options: &StoreOptions) -> Result<Arc<Self>> {
+        options.validate()?;
+        guard::install_if(options.sigbus_guard_enable);
+        let path = paths::absolute(path)?;
+        let (known, found, log) = open_log(disk, &path, options)?;
+        let before = LastShutdown {
+            created: found.is_empty(),
+            clean_stop: !AbortMarker::exists(&**disk, &path)?,
+            notes: known.notes,
+            boot_id: crate::sys::boot_id(),
+        };
+        if found.is_empty() && !has_store(&**disk, &path) {
+            return Err(not_found(&path));
+        }
+        let follower = Self {
+            paths: paths_of(&path, options),
+            store_path: path,
+            log: Arc::new(log),
+            writer: Mutex::default(),
+            durable: Default::default(),
+            left_over: LeftOver::default(),
+            listed: Mutex::new(Instant::now()),
+            spin: Duration::from_micros(options.reader_spin_us as u64),
+            spinning: Mutex::default(),
+            exchanged: Mutex::default(),
+            leader: OnceLock::new(),
+            failure: OnceLock::new(),
+            closed: AtomicBool::new(false),
+        };
+        follower.find_end(before);
+        if follower.log.min_offset() > 0 {
+            follower.read_removed_ends();
+        }
+        Ok(Arc::new(follower))
+    }
+
+    /// The metrics of the process that writes. `None` if there is none.
+    pub fn metrics(&self) -> Result<Option<Metrics>> {
+        let path = &self.store_path;
+        if is_locked(path) { metrics::read_file(&OsDisk, path) } else { Ok(None) }
+    }
+
+    /// Ends all waits.
+    pub fn close(&self) {
+        self.refuse_calls();
+        self.end_watch();
+        self.log.committed().close();
+    }
+
+    /// The part of [`LogFollower::close`] that takes no lock, for a copy in a forked child.
+    pub fn refuse_calls(&self) {
+        self.closed.store(true, Ordering::Release);
+    }
+
+    pub fn is_closed(&self) -> bool {
+        self.closed.load(Ordering::Acquire)
+    }
+
+    /// From now on, a read finds every message whose append has returned.
+    pub fn set_leader(&self, leader: Weak<dyn KnownEnds>) {
+        let _ = self.leader.set(leader);
+    }
+
+    pub fn has_leader(&self) -> bool {
+        self.leader.get().is_some()
+    }
+
+    pub(super) fn leader(&self) -> Option<Arc<dyn KnownEnds>> {
+        self.leader.get().and_then(Weak::upgrade)
+    }
+
+    /// Lists the files, unless that was done a moment ago.
+    pub fn look_at_files(&self) {
+        let mut listed = self.listed.lock();
+        self.list(&mut listed, LIST_SOON);
+    }
+
+    /// Unmaps all files of a follower that is closed.
+    pub fn forget_files(&self) {
+        let _listed = self.listed.lock();
+        self.log.clear();
+        self.writer.lock().take();
+    }
+
+    /// Lists the files now.
+    pub fn list_now(&self) {
+        let mut listed = self.listed.lock();
+        self.list(&mut listed, Duration::ZERO);
+    }
+
+    /// The writer, if it tells this process of new messages.
+    pub fn writer(&self) -> Option<Arc<RemoteWriter>> {
+        let mut writer = self.writer.lock();
+        if writer.is_none() {
+            *writer = RemoteWriter::find(self.log.disk(), &self.store_path).map(Arc::new);
+        }
+        writer.clone()
+    }
+
+    /// Looks until `there` is true: when the writer tells of new messages, and at intervals that
+    /// double while the log does not grow. False if the deadline passes or the reader is closed
+    /// first.
+    pub fn wait(&self, deadline: Option<Instant>, there: impl Fn() -> bool) -> bool {
+        let mut pause = LEAST_PAUSE;
+        let mut end = self.log.committed().get();
+        let writer = self.writer();
+        loop {
+            // This comes first, so that no message is missed that comes after the look.
+            let signals = writer.as_ref().map(|writer| (writer, writer.signals()));
+            if there() {
+                return true;
+            }
+            let now = Instant::now();
+            if self.is_closed() || deadline.is_some_and(|deadline| deadline <= now) {
+                return false;
+            }
+            let left = deadline.map_or(MAX_PAUSE, |deadline| deadline - now);
+            match signals {
+                Some((writer, seen)) => writer.wait(seen, pause.min(left)),
+                None => std::thread::sleep(pause.min(left)),
+            }
+            self.look();
+            let before = std::mem::replace(&mut end, self.log.committed().get());
+            pause = if before < end { LEAST_PAUSE } else { MAX_PAUSE.min(pause * 2) };
+        }
+    }
+
+    /// Waits until `there` is true. Spins first, for the time that is left to `position`.
+    pub(crate) fn spin_and_wait(
+        &self,
+        position: u64,
+        deadline: Option<Instant>,
+        there: impl Fn() -> bool,
+    ) -> bool {
+        if !self.spin.is_zero() {
+            // A binding waits in slices, which share one time to spin.
+            let mut last = self.spinning.lock();
+            let (_, end) = match *last {
+                Some(known) if known.0 == position => known,
+                _ => *last.insert((position, Instant::now() + self.spin)),
+            };
+            drop(last);
+            let end = deadline.map_or(end, |deadline| deadline.min(end));
+            while !there() && !self.is_closed() && Instant::now() < end {
+                std::hint::spin_loop();
+                self.look();
+            }
+        }
+        self.wait(deadline, there)
+    }
+
+    /// Moves the readable end past the records that were stored after it. Stops before a marked
+    /// batch that lacks its end, because recovery will remove it. The log is known to keep
+    /// everything before `kept`.
+    pub(super) fn walk(&self, listed: &mut Instant, kept: u64) -> Stop {
+        let mut end = self.log.committed().get();
+        loop {
+            // The next writer may remove a file without a record and create it again. So such a
+            // file is mapped again until it has one.
+            let at_file = end.is_multiple_of(self.log.file_size_bytes());
+            if at_file && self.log.size_stored_at(end) == 0 {
+                self.list(listed, LIST_SOON);
+                end = end.max(self.log.committed().get());
+            }
+            let Some(file) = self.log.find(end) else {
+                return Stop { position: end, has_size: false };
+            };
+            if file.size_stored_at(end) == 0 {
+                return Stop { position: end, has_size: false };
+            }
+            let before = end;
+            let mut position = end;
+            while let Some((next, is_continued)) = self.behind(&file, position) {
+                position = next;
+                if !is_continued || next <= kept {
+                    end = next;
+                }
+            }
+            if end > before {
+                self.log.follow_to(end);
+            }
+            if end < file.end() {
+                let has_size = file.size_stored_at(position) != 0 && !file.is_pending_at(position);
+                return Stop { position, has_size };
+            }
+        }
+    }
+
+    /// The end of the record or blank at a position, and whether it has the batch mark. `None` if
+    /// the file has no complete one there.
+    fn behind(&self, file: &MappedFile, position: u64) -> Option<(u64, bool)> {
+        let bytes = file.stored_at(position)?;
+        let end = position + bytes.len() as u64;
+        // If a writer stores the size last, the whole record is there. RocketMQ and writers that
+        // copy a buffer to the file do not. Their record is complete if another one follows. If
+        // none follows, the CRC must be right. It may cover only the body, so the bytes after the
+        // body must not end in zeros.
+        let last = if end < file.end() {
+            file.size_stored_at(end) == 0
+        } else {
+            self.log.size_stored_at(end) == 0
+        };
+        let crc = if last { CrcCheck::Verify } else { CrcCheck::Skip };
+        match parse(bytes, position, crc) {
+            Ok(Parsed::Record(layout)) if layout.size as usize == bytes.len() => {
+                let record = RecordView::new(bytes, layout);
+                (!last || !ends_in_zero(&record)).then(|| (end, record.has_batch_mark()))
+            }
+            Ok(Parsed::Blank(_)) => (end == file.end()).then_some((end, false)),
+            _ => None,
+        }
+    }
+
+    /// Updates the known files, if the last listing is older than `interval`. If the files cannot
+    /// be listed or mapped at the moment, or belong to another log, the known ones stay. Returns
+    /// whether it has updated them.
+    pub(super) fn list(&self, listed: &mut Instant, interval: Duration) -> bool {
+        if listed.elapsed() < interval || self.is_closed() {
+            return false;
+        }
+        *listed = Instant::now();
+        if let Err(error) = self.take_in_files() {
+            tracing::debug!(target: TARGET, %error, "the log's files could not be looked at");
+            return false;
+        }
+        self.exchanged.lock().is_none()
+    }
+
+    /// Call this after a listing, because the writer notes a removal before it.
+    pub(crate) fn read_removed_ends(&self) {
+        if let Ok(Some(known)) = checkpoint::read(self.log.disk(), &self.store_path) {
+            self.log.set_removed_ends(known.removed_ends());
+        }
+    }
+
+    /// Compares the files on disk with the mapped ones. Another directory may have replaced the
+    /// store, or a copy may have replaced a file. So this compares the last bytes that were read,
+    /// and whether a record follows them.
+    fn compare(&self, found: &[FoundFile]) -> Result<Compared> {
+        let size = self.log.file_size_bytes();
+        let end = self.log.committed().get();
+        if found.iter().any(|file| file.size_bytes != size) {
+            return Ok(Compared::Other);
+        }
+        let Some(known) = end.checked_sub(1).and_then(|last| self.log.find(last)) else {
+            return Ok(Compared::Same);
+        };
+        let start = known.start();
+        let Some(file) = found.iter().find(|file| file.start == start) else {
+            // Retention may have removed it.
+            let removed = found.first().is_some_and(|first| first.start > start);
+            return Ok(if removed { Compared::Same } else { Compared::Other });
+        };
+        let from = end.saturating_sub(COMPARED_BYTES).max(start);
+        let mut bytes = vec![0; usize::try_from(end - from).unwrap_or(0) + size_of::<u32>()];
+        let opened = self.log.disk().open(&file.path, Access::Read);
+        let read = opened.and_then(|opened| opened.read_full_at(&mut bytes, from - start));
+        read.map_err(|source| Error::io("cannot read", source).at_path(&file.path))?;
+        let (last, next) = bytes.split_at(bytes.len() - size_of::<u32>());
+        if self.log.pin(from).is_none_or(|pin| !pin.bytes().starts_with(last)) {
+            return Ok(Compared::Other);
+        }
+        let follows = next.iter().any(|byte| *byte != 0) && end < known.end();
+        // The mapped file is read second, so that a record that is stored meanwhile is in both. If
+        // only the mapped file has data here, a crash left it, and the files count as the same.
+        let is_copy = follows && self.log.size_stored_at(end).to_be_bytes() != next;
+        Ok(if is_copy { Compared::Copy } else { Compared::Same })
+    }
+
+    pub(super) fn take_in_files(&self) -> Result<()> {
+        let disk = self.log.disk();
+        let found = list_files(disk, &self.paths)?;
+        if let Some(first) = found.first()
+            && self.log.last().is_none()
+        {
+            // The reader was opened before the log had a file.
+            self.log.set_file_size(first.size_bytes);
+        }
+        let compared = self.compare(&found)?;
+        let mut exchanged = self.exchanged.lock();
+        if matches!(compared, Compared::Other) {
+            if exchanged.get_or_insert_with(Instant::now).elapsed() > PATIENCE {
+                let what = "the log that the reader follows was removed or replaced";
+                let directory = self.paths.writable().first().cloned().unwrap_or_default();
+                let error = Error::new(Status::Corruption, what).at_path(directory);
+                let _ = self.failure.set(error.advise("open the reader again"));
+            }
+            return Ok(());
+        }
+        *exchanged = None;
+        drop(exchanged);
+        let Some(first) = found.first() else {
+            return Ok(());
+        };
+        let is_copy = matches!(compared, Compared::Copy);
+        if is_copy {
+            self.writer.lock().take();
+        }
+        let known = self.log.files();
+        let end = self.log.committed().get();
+        let mut files = Vec::with_capacity(found.len());
+        for file in &found {
+            let is_same = |known: &Arc<MappedFile>| known.start() == file.start && file.start < end;
+            let same = known.iter().find(|known| !is_copy && is_same(known));
+            files.push(match same {
+                Some(known) => Arc::clone(known),
+                None => Arc::new(self.log.open_file(file)?),
+            });
+        }
+        if first.start != self.log.min_offset() {
+            self.read_removed_ends();
+        }
+        self.log.set_files(files);
+        // If all known files were removed, the log continues at the first new one.
+        self.log.follow_to(first.start);
+        Ok(())
+    }
+}
+
+impl FollowLog for LogFollower {
+    fn look(&self) {
+        let known_end = self.leader().map_or(0, |leader| leader.known_end());
+        let kept = known_end.max(self.durable.get());
+        let mut listed = self.listed.lock();
+        let has_listed = self.list(&mut listed, LIST_LATER);
+        let mut stop = self.walk(&mut listed, kept);
+        if self.log.committed().get() < known_end {
+            // The rest is in a file that this process has not seen yet.
+            self.list(&mut listed, Duration::ZERO);
+            stop = self.walk(&mut listed, kept);
+        }
+        if has_listed || stop.has_size || stop.position < kept {
+            self.pass_damage(&mut listed);
+        }
+    }
+
+    fn wait_past(&self, position: u64, deadline: Option<Instant>) -> bool {
+        let there = || self.log.committed().get() > position || self.check().is_err();
+        self.spin_and_wait(position, deadline, there)
+    }
+
+    fn check(&self) -> Result<()> {
+        self.failure.get().map_or(Ok(()), |error| Err(error.clone()))
+    }
+}

@@ -1,0 +1,57 @@
+//! Reads the log, which this process writes or another one. `commit_log/scan.rs` has the iterator.
+
+mod durable;
+mod end;
+mod follow;
+mod read_only_log;
+mod readable_log;
+mod watcher;
+
+use std::path::PathBuf;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::{Duration, Instant};
+
+pub use durable::{DurableHere, DurableThere};
+pub use follow::{LEAST_PAUSE, MAX_PAUSE};
+pub use read_only_log::ReadOnlyLog;
+pub use readable_log::ReadableLog;
+
+use crate::files::mapped::{MappedFileQueue, QueuePaths};
+use crate::runtime::error::Error;
+use crate::runtime::metrics::RemoteWriter;
+use crate::sys::sync::Mutex;
+
+/// Follows a log that another process writes. It notices new data only when a caller looks.
+#[derive(Debug)]
+pub struct LogFollower {
+    paths: QueuePaths,
+    pub log: Arc<MappedFileQueue>,
+    /// The time when the log's files were last listed. A thread holds this lock while it looks.
+    listed: Mutex<Instant>,
+    /// How long a wait for the log looks without a pause, before it sleeps.
+    spin: Duration,
+    /// The position of the last such wait, and when it stops spinning.
+    spinning: Mutex<Option<(u64, Instant)>>,
+    /// The time since which the files on disk belong to another log.
+    exchanged: Mutex<Option<Instant>>,
+    pub store_path: PathBuf,
+    /// Tells of new messages. `None` until a wait has found it.
+    writer: Mutex<Option<Arc<RemoteWriter>>>,
+    durable: end::KnownDurable,
+    left_over: durable::LeftOver,
+    /// Set in a shared store.
+    leader: OnceLock<Weak<dyn KnownEnds>>,
+    /// The reason why the log can no longer be followed.
+    failure: OnceLock<Error>,
+    closed: AtomicBool,
+}
+
+/// What the leader of a shared store has told about its log.
+pub trait KnownEnds: std::fmt::Debug + Send + Sync {
+    /// The log extends at least to this physical offset.
+    fn known_end(&self) -> u64;
+
+    /// The log is durable at least up to this physical offset, at which a record ends.
+    fn known_durable(&self) -> u64;
+}

@@ -1,0 +1,53 @@
+//! A log that is open for reading only.
+
+use std::ops::Deref;
+use std::path::Path;
+use std::sync::Arc;
+
+use super::{LogFollower, ReadableLog};
+use crate::options::StoreOptions;
+use crate::runtime::error::Result;
+use crate::runtime::metrics::Metrics;
+use crate::sys::disk::OsDisk;
+
+/// A log that another process may be writing, from [`Log::open_reader`](crate::Log::open_reader).
+/// It takes no lock, changes nothing, and sees new messages.
+#[derive(Debug)]
+pub struct ReadOnlyLog {
+    readable: ReadableLog,
+    follower: Arc<LogFollower>,
+}
+
+impl ReadOnlyLog {
+    pub(crate) fn open(path: &Path, options: &StoreOptions) -> Result<Self> {
+        let follower = LogFollower::open(&(Arc::new(OsDisk) as _), path, options)?;
+        follower.begin_watch(Box::new(|| ()));
+        let readable = ReadableLog::of_follower(&follower, options.crc_check_on_read());
+        Ok(Self { readable, follower })
+    }
+
+    /// The metrics of the process that writes. `None` if there is none. Fails if their file cannot
+    /// be read.
+    pub fn metrics(&self) -> Result<Option<Metrics>> {
+        self.follower.metrics()
+    }
+
+    /// Ends all waits, and lets later reads fail. Dropping the reader does this, too.
+    pub fn close(&self) {
+        self.follower.close();
+    }
+}
+
+impl Deref for ReadOnlyLog {
+    type Target = ReadableLog;
+
+    fn deref(&self) -> &ReadableLog {
+        &self.readable
+    }
+}
+
+impl Drop for ReadOnlyLog {
+    fn drop(&mut self) {
+        self.close();
+    }
+}

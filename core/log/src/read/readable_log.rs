@@ -1,0 +1,219 @@
+//! The public methods that read the log.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use super::LogFollower;
+use crate::append::Appender;
+use crate::commit_log::{self, Batch, FollowLog, MessageView, Scan, check_topic};
+use crate::files::codec::RecordView;
+use crate::files::codec::record::CrcCheck;
+use crate::files::mapped::{MappedFileQueue, Place};
+use crate::filter::Filter;
+use crate::runtime::error::{Error, Result};
+use crate::types::offset::PhysicalOffset;
+use crate::types::status::Status;
+
+/// The methods that read. [`Log`](crate::Log) and [`ReadOnlyLog`](crate::ReadOnlyLog) have them
+/// through `Deref`.
+#[derive(Debug, Clone)]
+pub struct ReadableLog {
+    files: Arc<MappedFileQueue>,
+    #[doc(hidden)]
+    pub crc: CrcCheck,
+    written_by: WrittenBy,
+}
+
+#[derive(Debug, Clone)]
+enum WrittenBy {
+    ThisProcess(Arc<Appender>),
+    OtherProcess(Arc<LogFollower>),
+}
+
+impl ReadableLog {
+    pub(crate) fn of_appender(appender: &Arc<Appender>) -> Self {
+        Self {
+            files: Arc::clone(appender.commit_log.queue()),
+            crc: appender.options.crc_check_on_read(),
+            written_by: WrittenBy::ThisProcess(Arc::clone(appender)),
+        }
+    }
+
+    #[doc(hidden)]
+    pub fn of_follower(follower: &Arc<LogFollower>, crc: CrcCheck) -> Self {
+        let files = Arc::clone(&follower.log);
+        Self { files, crc, written_by: WrittenBy::OtherProcess(Arc::clone(follower)) }
+    }
+
+    /// The size of each commit log file, in bytes.
+    #[must_use]
+    pub fn segment_size_bytes(&self) -> u64 {
+        self.files.file_size_bytes()
+    }
+
+    /// Whether the store or the reader was closed.
+    #[must_use]
+    #[inline]
+    pub fn is_closed(&self) -> bool {
+        match &self.written_by {
+            WrittenBy::ThisProcess(appender) => appender.is_closed(),
+            WrittenBy::OtherProcess(follower) => follower.is_closed(),
+        }
+    }
+
+    /// The physical offset at which the log begins. A reader looks for it at most every 10 ms.
+    #[must_use]
+    pub fn min_offset(&self) -> PhysicalOffset {
+        if let WrittenBy::OtherProcess(follower) = &self.written_by {
+            follower.look_at_files();
+        }
+        PhysicalOffset::new(self.files.min_offset())
+    }
+
+    /// The physical offset after the last byte that was appended. For a [`StoreReader`], after the
+    /// last byte that can be read.
+    #[must_use]
+    pub fn max_offset(&self) -> PhysicalOffset {
+        if let WrittenBy::OtherProcess(follower) = &self.written_by {
+            follower.look();
+        }
+        PhysicalOffset::new(self.files.published())
+    }
+
+    /// Reads the message whose record begins at a physical offset. Always verifies its CRC.
+    ///
+    /// # Errors
+    ///
+    /// - [`Status::OffsetOutOfRange`]: the physical offset is outside the readable log.
+    /// - [`Status::NotARecord`]: no record begins there.
+    /// - [`Status::Corruption`]: the record is damaged.
+    pub fn read_at(&self, offset: PhysicalOffset) -> Result<MessageView> {
+        commit_log::read_at(self.files_now()?, offset)
+    }
+
+    /// Reads messages in log order, from the record at a physical offset on.
+    ///
+    /// Returns at most `max_messages`, and at most `max_bytes` of records, but always the first
+    /// message. At the end of the log the batch is empty. If a record after the first is damaged,
+    /// the call returns the messages before it, and the next call fails.
+    ///
+    /// # Errors
+    ///
+    /// - [`Status::OffsetOutOfRange`]: the physical offset is outside the readable log.
+    /// - [`Status::NotARecord`]: no record begins there.
+    /// - [`Status::Corruption`]: the first record is damaged.
+    pub fn read_log(
+        &self,
+        from: PhysicalOffset,
+        max_messages: usize,
+        max_bytes: usize,
+    ) -> Result<Batch> {
+        let found =
+            commit_log::read_log(self.files_now()?, from, max_messages, max_bytes, self.crc);
+        self.or_closed(found, |batch| !batch.messages().is_empty())
+    }
+
+    /// This is not generic, so that the checks of a record are compiled into its loop.
+    #[doc(hidden)]
+    pub fn visit_log(
+        &self,
+        from: PhysicalOffset,
+        see: &mut dyn FnMut(RecordView<'_>, Place) -> bool,
+    ) -> Result<PhysicalOffset> {
+        let next = commit_log::visit_log(self.files_now()?, from, self.crc, see);
+        self.or_closed(next, |next| *next > from)
+    }
+
+    /// Returns an iterator over the messages of the log, from the record at a physical offset on.
+    /// It also returns messages that are appended later, and can wait for them.
+    ///
+    /// A delayed message is returned when it is appended, and again when it is due. That of a
+    /// transaction is returned when the transaction begins, at each question to the checker, and
+    /// when it is committed. Messages that the store writes for itself are returned, too.
+    ///
+    /// # Errors
+    ///
+    /// - [`Status::OffsetOutOfRange`]: the physical offset is outside the readable log.
+    pub fn scan(&self, from: PhysicalOffset) -> Result<Scan> {
+        let scan = commit_log::open_scan(self.files_now()?, from, self.crc)?;
+        Ok(scan.following(match &self.written_by {
+            WrittenBy::ThisProcess(_) => None,
+            WrittenBy::OtherProcess(follower) => Some(Arc::clone(follower) as _),
+        }))
+    }
+
+    /// Like [`Self::scan`], but 0 stands for the oldest message.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Self::scan`].
+    #[doc(hidden)]
+    pub fn scan_from(&self, from: PhysicalOffset) -> Result<Scan> {
+        self.scan(if from.get() == 0 { self.min_offset() } else { from })
+    }
+
+    /// Like [`Self::scan_from`], for the messages that consumers of a topic see.
+    #[doc(hidden)]
+    pub fn scan_topic(&self, topic: &str, from: PhysicalOffset) -> Result<Scan> {
+        check_topic(topic)?;
+        Ok(self.scan_from(from)?.select(Some(topic), Filter::all()))
+    }
+
+    /// Waits until the byte at a physical offset can be read. Returns false if the time ran out or
+    /// the store or reader was closed meanwhile.
+    ///
+    /// # Errors
+    ///
+    /// Only those of every method of [`ReadableLog`].
+    pub fn wait_readable(&self, offset: PhysicalOffset, timeout: Duration) -> Result<bool> {
+        self.check()?;
+        let deadline = Instant::now().checked_add(timeout);
+        Ok(match &self.written_by {
+            WrittenBy::ThisProcess(_) => self.files.committed().wait_past(offset.get(), deadline),
+            WrittenBy::OtherProcess(follower) => {
+                follower.look();
+                follower.wait_past(offset.get(), deadline)
+            }
+        })
+    }
+
+    /// Fails if the store or reader was closed, or belongs to the parent process.
+    #[doc(hidden)]
+    pub fn check(&self) -> Result<()> {
+        match &self.written_by {
+            WrittenBy::ThisProcess(appender) => appender.check_readable(),
+            WrittenBy::OtherProcess(follower) if follower.is_closed() => {
+                let what = if follower.has_leader() { "store" } else { "reader" };
+                Err(Error::new(Status::StoreClosed, format!("the {what} was closed")))
+            }
+            WrittenBy::OtherProcess(_) => Ok(()),
+        }
+    }
+
+    /// While the store closes, its log and its queues may be gone already. So a read that did not
+    /// find what it looked for fails with the close, if there was one.
+    pub(crate) fn or_closed<T>(
+        &self,
+        found: Result<T>,
+        is_there: impl FnOnce(&T) -> bool,
+    ) -> Result<T> {
+        if !found.as_ref().is_ok_and(is_there) {
+            self.check()?;
+        }
+        found
+    }
+
+    /// The log. If another process writes it, looks for new messages first, and checks that the
+    /// reader can continue.
+    #[inline(always)]
+    #[doc(hidden)]
+    pub fn files_now(&self) -> Result<&Arc<MappedFileQueue>> {
+        self.check()?;
+        if let WrittenBy::OtherProcess(follower) = &self.written_by {
+            follower.look();
+            FollowLog::check(&**follower)?;
+            self.files.check_behind_end()?;
+        }
+        Ok(&self.files)
+    }
+}

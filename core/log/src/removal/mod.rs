@@ -1,0 +1,110 @@
+//! Removes the beginning of the log: only whole files, the oldest first, and never the newest. So
+//! the files that are left are always a complete log.
+
+mod last_record;
+mod queue_ends;
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+pub(crate) use queue_ends::restore_queue_ends;
+
+use crate::append::Appender;
+use crate::checkpoint::CheckpointFile;
+use crate::files::mapped::{MappedFile, QueuePaths};
+use crate::runtime::error::Result;
+use crate::types::status::Status;
+
+const TARGET: &str = "cairnlog::retention::cleaner";
+
+/// The commit log files that a call removed. Their disk space is free when the program holds no
+/// [`MessageView`](crate::MessageView) into them any more.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct RemovedFiles {
+    /// The number of files.
+    pub files: u64,
+    /// Their size in bytes.
+    pub bytes: u64,
+}
+
+/// The result of one step that prepares a log file for its removal.
+#[derive(Debug)]
+#[must_use]
+pub enum Removal {
+    /// This step has no objection.
+    Allowed,
+    /// The file must stay, for this reason.
+    Blocked(String),
+}
+
+impl Removal {
+    /// Runs the next step, unless the file must stay.
+    pub fn and_then(self, next: impl FnOnce() -> Result<Self>) -> Result<Self> {
+        match self {
+            Self::Allowed => next(),
+            Self::Blocked(_) => Ok(self),
+        }
+    }
+}
+
+/// The steps of a removal. Only one thread at a time may take them.
+#[derive(Debug)]
+pub struct Remover {
+    appender: Arc<Appender>,
+    paths: QueuePaths,
+    checkpoint: Arc<CheckpointFile>,
+    /// Without consume queues, the saved ends of the queues count the log up to here.
+    ends_saved_at: AtomicU64,
+    /// The end of the file of which it was last said why it stays.
+    warned_at: AtomicU64,
+}
+
+impl Remover {
+    pub fn new(
+        appender: Arc<Appender>,
+        paths: QueuePaths,
+        checkpoint: Arc<CheckpointFile>,
+    ) -> Self {
+        Self { appender, paths, checkpoint, ends_saved_at: 0.into(), warned_at: 0.into() }
+    }
+
+    /// Saves what only the oldest file knows, or returns why it must stay.
+    pub fn prepare(&self, oldest: &MappedFile) -> Result<Removal> {
+        let Self { appender, ends_saved_at, .. } = self;
+        if !self.paths.is_writable(oldest.path()) {
+            return Ok(Removal::Blocked("its directory is read-only".to_owned()));
+        }
+        if oldest.end() > appender.commit_log.queue().durable().get() {
+            return Ok(Removal::Blocked("it is not synced yet".to_owned()));
+        }
+        if !appender.options.consume_queue_enable
+            && oldest.end() > ends_saved_at.load(Ordering::Relaxed)
+        {
+            match queue_ends::save(appender) {
+                Ok(log_end) => ends_saved_at.store(log_end, Ordering::Relaxed),
+                // Only removing files can make room. The next file tries again.
+                Err(error) if error.status() == Status::DiskFull => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(Removal::Allowed)
+    }
+
+    /// Removes the oldest file, which [`Self::prepare`] has allowed.
+    pub fn remove(&self, oldest: &MappedFile) -> Result<()> {
+        let log = self.appender.commit_log.queue();
+        last_record::note_last_record(log, &self.checkpoint, oldest);
+        log.remove_first()?;
+        let path = oldest.path().display();
+        tracing::info!(target: TARGET, %path, "a commit log file was removed");
+        Ok(())
+    }
+
+    /// Logs once why a file stays.
+    pub fn warn_of_kept(&self, file: &MappedFile, reason: &str) {
+        if self.warned_at.swap(file.end(), Ordering::Relaxed) != file.end() {
+            let what = "a log file that is due stays, with all after it";
+            tracing::warn!(target: TARGET, path = %file.path().display(), "{what}: {reason}");
+        }
+    }
+}

@@ -1,0 +1,12 @@
+//! What every service needs: errors, threads, metrics, and positions to wait for.
+
+pub mod error;
+pub mod fence;
+pub mod metrics;
+pub mod paths;
+pub mod periodic;
+pub mod progress;
+pub mod replica_acks;
+pub mod running_time;
+pub mod service;
+pub mod watermark;

@@ -1,0 +1,30 @@
+//! Calls that help to copy a store, and that only some file systems support: cloning a file,
+//! exchanging two names in one step, and freeing the space of zeros.
+
+use std::io;
+use std::ops::Range;
+use std::path::Path;
+
+use rustix::fs::{CWD, OFlags, RenameFlags, renameat_with};
+
+use super::at::At;
+use super::{Kernel, Os};
+
+/// Makes `target` share the blocks of `source` until one of them is written to. Returns false if
+/// the file system cannot do that.
+pub fn clone_file(source: &Path, target: &Path) -> bool {
+    let from = At::named(source).open_file(OFlags::RDONLY);
+    let to = At::named(target).open_file(OFlags::RDWR);
+    from.is_ok_and(|from| to.is_ok_and(|to| Os::clone_file(&from, &to)))
+}
+
+pub fn exchange(one: &Path, other: &Path) -> io::Result<()> {
+    Ok(renameat_with(CWD, one, CWD, other, RenameFlags::EXCHANGE)?)
+}
+
+/// Frees the disk space of a range that contains only zeros.
+pub fn give_back(path: &Path, range: Range<u64>) -> io::Result<()> {
+    let file = At::named(path).open_file(OFlags::RDWR)?;
+    Os::punch_hole(&file, range)?;
+    Os::sync(&file, true)
+}

@@ -1,0 +1,102 @@
+//! Recovers queues, index and state files together with the log.
+
+use std::path::Path;
+
+use cairnlog_log::opening::{DerivedFiles, FoundLog};
+
+use super::queues::{FoundQueues, raise_next_offsets};
+use super::state_files::StateFiles;
+use crate::checkpoint::{Notes, StoreCheckpoint};
+use crate::commit_log::TopicTable;
+use crate::commit_log::walk_files::WalkStart;
+use crate::files::lock::LOCK_FILE;
+use crate::indexes::consume_queue::DiscardedQueues;
+use crate::options::{RetentionRule, Role, StoreOptions};
+use crate::replication::adopt_options;
+use crate::retention::warn_of_new_retention;
+use crate::runtime::error::Result;
+use crate::sys::disk::Disk;
+
+/// The files that the engine keeps beside the log.
+pub(crate) struct EngineFiles {
+    pub(crate) queues: FoundQueues,
+    pub(crate) state: StateFiles,
+    /// If `consume_queue_enable` is off: the queues of which no message is left in the log.
+    pub(crate) emptied: DiscardedQueues,
+}
+
+impl DerivedFiles for EngineFiles {
+    fn options_in_effect(
+        _disk: &dyn Disk,
+        _path: &Path,
+        options: &StoreOptions,
+        file_bytes: Option<u64>,
+    ) -> Result<StoreOptions> {
+        match options.role {
+            Role::Slave => adopt_options(options, file_bytes),
+            _ => Ok(options.clone()),
+        }
+    }
+
+    fn look(found: FoundLog<'_>, notes: Option<Notes>) -> Result<(Self, WalkStart)> {
+        let queues = FoundQueues::look(found, notes)?;
+        let start = queues.walk;
+        Ok((Self { queues, state: Default::default(), emptied: Default::default() }, start))
+    }
+
+    fn plan(&mut self, found: FoundLog<'_>, log_end: u64) -> Result<bool> {
+        let queues = &mut self.queues;
+        queues.plan_index(found.log, log_end, found.checkpoint, found.before)?;
+        let can_dispatch = || found.options.is_of_backup || queues.can_dispatch(found.log);
+        Ok(queues.are_within(log_end) && can_dispatch())
+    }
+
+    fn load(&mut self, found: FoundLog<'_>, log_end: u64, topics: &TopicTable) -> Result<()> {
+        let FoundLog { disk, path, options, log, .. } = found;
+        let queues = &self.queues.queues;
+        if !options.consume_queue_enable {
+            self.emptied.empty = queues.load(log.min_offset(), log_end)?.empty;
+        }
+        raise_next_offsets(queues, topics);
+        if options.consume_queue_enable && disk.ignores_case(&path.join(LOCK_FILE)) {
+            topics.ignore_case().map_err(|error| error.at_path(path))?;
+        }
+        self.state = StateFiles::load(disk, path, options)?;
+        Ok(())
+    }
+
+    fn repair(
+        &self,
+        found: FoundLog<'_>,
+        log_end: u64,
+        fields: &mut StoreCheckpoint,
+        notes: &mut Notes,
+    ) -> Result<()> {
+        let FoundLog { path, options, before, .. } = found;
+        let queues = &self.queues;
+        queues.index.repair(&queues.index_repairs)?;
+        if let Some((offsets, _)) = &self.state.groups
+            && before.may_have_lost_writes()
+        {
+            offsets.note_untracked(log_end);
+            offsets.persist()?;
+        }
+        if options.retention_enable && options.retention_rule == RetentionRule::Jobs {
+            if !notes.retention.has_deleted_finished && log_end > 0 {
+                warn_of_new_retention(path, options);
+            }
+            notes.retention.has_deleted_finished = true;
+        }
+        if before.created && queues.uses_index {
+            notes.index_files = Some(queues.index.fingerprint(notes.index_end));
+        }
+        if options.consume_queue_enable && !queues.trusted {
+            // The queues are about to be built again. If the process crashes meanwhile, the next
+            // opening must not trust them either.
+            fields.logics_msg_timestamp_ms = 0;
+            notes.dispatched_offset = queues.start.position;
+            notes.queues = queues.queues.summary();
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,75 @@
+//! Writes the records in which delayed messages wait.
+
+use std::slice;
+use std::sync::Weak;
+
+use super::{Schedule, Writer};
+use crate::commit_log::{Delayed, Publish, QueueByName, RecordBuilder};
+use crate::files::codec::QueueKind;
+use crate::files::codec::record::NewRecord;
+use crate::options::delay_levels::with_begin;
+use crate::runtime::error::Result;
+use crate::types::message::Message;
+use crate::types::names::SCHEDULE_TOPIC;
+use crate::types::offset::AppendResult;
+
+impl Writer {
+    /// Writes a message with a delay level, whose delay begins now.
+    pub(super) fn write_level_from_now(
+        &self,
+        builder: &RecordBuilder,
+        message: &Message<'_>,
+        topic: &str,
+        real_queue_id: i32,
+        level: u32,
+    ) -> Result<AppendResult> {
+        let clock = self.clock_steps.hold();
+        self.write_level(builder, message, topic, real_queue_id, level, clock.now_ms)
+    }
+
+    /// Writes a message with a delay level. `now_ms` is from `ClockSteps::hold`, whose guard the
+    /// caller keeps during this call.
+    pub(super) fn write_level(
+        &self,
+        builder: &RecordBuilder,
+        message: &Message<'_>,
+        topic: &str,
+        real_queue_id: i32,
+        level: u32,
+        now_ms: i64,
+    ) -> Result<AppendResult> {
+        let own_delay = with_begin(builder.own_delay(level), self.begin_of_delay(now_ms));
+        let Delayed { record: new_record, queue_id } =
+            builder.delayed(message, topic, real_queue_id, level, &own_delay)?;
+        let queue = self.by_name(SCHEDULE_TOPIC, queue_id);
+        self.for_jobs(|| self.write_waiting(&new_record, queue, topic, real_queue_id))
+    }
+
+    /// The present time, if the next record will get a later store time because the clock was set
+    /// back. The record of a delay level must then say when its delay begins.
+    pub(crate) fn begin_of_delay(&self, now_ms: i64) -> Option<i64> {
+        (self.commit_log.last_timestamp_ms() > self.clock.wall_ms()).then_some(now_ms)
+    }
+
+    /// Writes the record of a delayed message to the queue where it waits. The message already
+    /// counts as one of its real topic: a topic with inner batches refuses it, and a new topic
+    /// takes no inner batches after it. Fails if no thread can be started to deliver it.
+    pub(super) fn write_waiting(
+        &self,
+        new_record: &NewRecord<'_>,
+        queue: QueueByName<'_>,
+        topic: &str,
+        real_queue_id: i32,
+    ) -> Result<AppendResult> {
+        self.schedule.get().and_then(Weak::upgrade).map_or(Ok(()), Schedule::start_thread)?;
+        let real = self.topics.queue(topic, real_queue_id);
+        let mut locked = self.commit_log.lock()?;
+        real.topic.check_kind(QueueKind::Simple)?;
+        let new_records = slice::from_ref(new_record);
+        let appended = locked.find_queue_and_write(new_records, queue, 1, Publish::AtOnce)?;
+        real.topic.set_kind(QueueKind::Simple);
+        drop(locked);
+        self.register_queue(topic, real_queue_id);
+        Ok(appended)
+    }
+}

@@ -1,0 +1,270 @@
+//! The job table for those who append: with the right time, and with the records that only the
+//! store itself writes to the timer's topic.
+
+use std::ops::Range;
+use std::slice;
+
+use super::Writer;
+use crate::commit_log::{MessageView, Publish, find_at};
+use crate::files::clock::HeldClock;
+use crate::files::codec::handover::HANDOVER_NOTE;
+use crate::files::codec::properties::{
+    PROPERTY_CALLER_KEY, PROPERTY_CANCELS, PROPERTY_DUE, PROPERTY_ENDS, PROPERTY_JOB,
+    PROPERTY_NOTE, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_SENDER,
+    PROPERTY_UNIQUE_KEY,
+};
+use crate::files::codec::record::{LogRecord, NewRecord};
+use crate::indexes::consume_queue::without_queues;
+use crate::jobs::{
+    ANY_JOB, CLOCK_NOTE, FILE_NOTE, Identity, Job, JobProperties, Jobs, OUTBOX_NOTE, OutboxNote,
+    REVOCATION_NOTE, Revocation, SECOND_MARKER, Table,
+};
+use crate::options::delay_levels::timer_interval;
+use crate::runtime::error::Result;
+use crate::types::message::Message;
+use crate::types::names::TIMER_TOPIC;
+use crate::types::offset::AppendResult;
+
+const TARGET: &str = "cairnlog::log::writer::jobs";
+
+impl Writer {
+    /// Fails in a store without queues.
+    pub(crate) fn jobs(&self) -> Result<&Jobs> {
+        self.jobs.as_deref().ok_or_else(without_queues)
+    }
+
+    /// Calls `work` with the job table and the present time. The due times in the table, and those
+    /// that `work` appends, are by the same clock as this time, even if the clock is set.
+    pub(crate) fn with_jobs<T>(
+        &self,
+        mut work: impl FnMut(&mut Table, i64) -> Result<T>,
+    ) -> Result<T> {
+        self.with_jobs_and_clock(|table, clock| work(table, clock.now_ms))
+    }
+
+    /// Like [`Self::with_jobs`], but `work` gets the clock itself.
+    pub(crate) fn with_jobs_and_clock<T>(
+        &self,
+        mut work: impl FnMut(&mut Table, &HeldClock<'_>) -> Result<T>,
+    ) -> Result<T> {
+        let jobs = self.jobs()?;
+        jobs.with(|table| {
+            let clock = self.clock_steps.hold();
+            if table.lacks(clock.clock_steps()) && !self.commit_log.is_copy() {
+                jobs.read_new_records(table)?;
+                if let Some(note) = table.missing_steps(clock.clock_steps())? {
+                    self.write_note(CLOCK_NOTE, &note, clock.now_ms)?;
+                    jobs.read_new_records(table)?;
+                }
+            }
+            if !self.commit_log.is_copy() {
+                table.limit_waits(&clock)?;
+            }
+            work(table, &clock)
+        })
+    }
+
+    /// Calls `write`, whose records concern the job table.
+    pub(crate) fn for_jobs(
+        &self,
+        write: impl FnOnce() -> Result<AppendResult>,
+    ) -> Result<AppendResult> {
+        match &self.jobs {
+            Some(jobs) => jobs.note(write),
+            None => write(),
+        }
+    }
+
+    /// Calls `write`, which appends a retry, a dead letter or a moved job to a queue.
+    pub(crate) fn for_later_record(
+        &self,
+        write: impl FnOnce() -> Result<AppendResult>,
+    ) -> Result<AppendResult> {
+        match &self.jobs {
+            Some(jobs) => jobs.note_later(write),
+            None => write(),
+        }
+    }
+
+    /// Writes the deliveries of jobs, each to its topic, which the caller has checked. Takes the
+    /// append lock once, and publishes them together. Stops at the first failure, and adds
+    /// where each is in the log to `written`. The caller then calls
+    /// [`Self::after_async_append`].
+    pub(crate) fn write_deliveries(
+        &self,
+        deliveries: &[(&str, NewRecord<'_>)],
+        written: &mut Vec<Range<u64>>,
+    ) -> Result<()> {
+        self.check()?;
+        self.space
+            .check_answers(deliveries.iter().map(|(_, it)| u64::from(it.size_bytes())).sum())?;
+        self.jobs()?.note_each(|note| {
+            let mut locked = self.commit_log.lock()?;
+            let outcome = deliveries.iter().try_for_each(|(topic, record)| {
+                let queue = self.by_name(topic, record.fields().queue_id);
+                let records = slice::from_ref(record);
+                let appended = locked.find_queue_and_write(records, queue, 1, Publish::Later)?;
+                note(&appended);
+                written.push(appended.physical_offset.get()..appended.end_offset().get());
+                Ok(())
+            });
+            locked.publish();
+            outcome
+        })
+    }
+
+    /// Makes sure that a rebuild of the table reads a record in a topic of the program, however old
+    /// it is by then. A rebuild reads all files with a record of the timer.
+    pub(crate) fn keep_file_in_rebuilds(
+        &self,
+        table: &mut Table,
+        appended: AppendResult,
+        now_ms: i64,
+    ) -> Result<()> {
+        self.jobs()?.read_new_records(table)?;
+        let file_of = |offset| offset / self.commit_log.queue().file_size_bytes();
+        match table.summary.newest.map(|newest| file_of(newest.offset)) {
+            Some(file) if file >= file_of(appended.physical_offset.get()) => Ok(()),
+            _ => self.write_note(FILE_NOTE, b"[]", now_ms),
+        }
+    }
+
+    /// Writes a note for the job table. To a broker it is a marker that cancels nothing.
+    pub(crate) fn write_note(&self, kind: &str, body: &[u8], now_ms: i64) -> Result<()> {
+        self.write_note_with(Message::new(TIMER_TOPIC, body), kind, now_ms).map(drop)
+    }
+
+    /// Writes a note for the clients of a cluster, which find it by its keys.
+    pub(crate) fn write_handover_note(&self, keys: &[String], body: &[u8]) -> Result<AppendResult> {
+        let keys: Vec<_> = keys.iter().map(String::as_str).collect();
+        let note = Message::new(TIMER_TOPIC, body).keys(&keys);
+        self.write_note_with(note, HANDOVER_NOTE, self.clock.wall_ms())
+    }
+
+    fn write_note_with(&self, note: Message<'_>, kind: &str, now_ms: i64) -> Result<AppendResult> {
+        let due = timer_interval(now_ms).to_string();
+        let mut properties = vec![
+            (PROPERTY_NOTE, kind),
+            (PROPERTY_DUE, &*due),
+            (PROPERTY_CANCELS, PROPERTY_NOTE),
+            (PROPERTY_REAL_TOPIC, TIMER_TOPIC),
+            (PROPERTY_REAL_QUEUE_ID, "0"),
+        ];
+        properties.extend(note.properties);
+        self.write_to_timer(&note.properties(&properties))
+    }
+
+    pub(crate) fn write_outbox_note(&self, note: &OutboxNote, now_ms: i64) -> Result<()> {
+        note.encode().iter().try_for_each(|body| self.write_note(OUTBOX_NOTE, body, now_ms))
+    }
+
+    /// Writes the note of a revocation, with the mark of `sender`.
+    pub(crate) fn write_revocation(
+        &self,
+        sender: Option<&str>,
+        revocation: &Revocation,
+        now_ms: i64,
+    ) -> Result<()> {
+        let file_bytes = self.commit_log.queue().file_size_bytes();
+        let own = revocation.properties(file_bytes);
+        let mut properties: Vec<_> = own.iter().map(|(name, value)| (*name, &**value)).collect();
+        properties.extend(sender.map(|sender| (PROPERTY_SENDER, sender)));
+        let body = revocation.encode(file_bytes);
+        let note = Message::new(TIMER_TOPIC, &body).properties(&properties);
+        self.write_note_with(note, REVOCATION_NOTE, now_ms)?;
+        match revocation.ids[..] {
+            [job] => self.endings.note(|| job),
+            _ => self.endings.note(|| ANY_JOB),
+        }
+        Ok(())
+    }
+
+    /// Removes the revoked jobs from those that a group is about to deliver or to retry. The caller
+    /// has no lock of a group. Those that it `would_run` are recorded as cancelled.
+    pub(crate) fn drop_revoked(
+        &self,
+        group: &str,
+        messages: &mut Vec<MessageView>,
+        would_run: impl Fn(&MessageView) -> bool,
+    ) -> Result<()> {
+        let jobs = self.jobs()?;
+        for message in
+            jobs.take_revoked(messages, MessageView::record)?.into_iter().filter(would_run)
+        {
+            let noted = jobs.with(|table| match table.note_of_drop(group, &message.record())? {
+                Some(note) if !self.commit_log.is_copy() => {
+                    self.write_revocation(None, &note, self.clock.wall_ms())
+                }
+                _ => Ok(()),
+            });
+            // A full disk must not keep the group from its other jobs.
+            if let Err(error) = noted {
+                tracing::debug!(target: TARGET, %error, group, "a cancelled job is shown as finished");
+            }
+        }
+        Ok(())
+    }
+
+    /// Cancels a job that waits. In the timer it gets two markers, because brokers 5.3 and 5.4 look
+    /// for different ones. Brokers have none for a delay level, so such a job is revoked. The
+    /// records get the mark of `sender`.
+    pub(crate) fn write_cancellation(
+        &self,
+        table: &Table,
+        job: Job,
+        sender: Option<&str>,
+    ) -> Result<()> {
+        let Some(message) = find_at(self.commit_log.queue(), job.offset) else { return Ok(()) };
+        let record = message.record();
+        let waiting = JobProperties::of(&record);
+        if job.is_level {
+            let mut revocation = Revocation::new(&waiting.topic());
+            revocation.ids = vec![table.first_offset(&job)?, job.offset];
+            revocation.ids.dedup();
+            let key = if waiting.rule.is_none() { waiting.unique_key() } else { None };
+            revocation.key = key.map(|key| String::from_utf8_lossy(key).into_owned());
+            return self.write_revocation(sender, &revocation, self.clock.wall_ms());
+        }
+        let topic = waiting.topic();
+        let id = table.id_of(job, &record, &waiting)?;
+        let key = waiting.broker_key.map_or_else(|| id.as_str().into(), String::from_utf8_lossy);
+        let unique_key = waiting.unique.and(waiting.caller_key).map(String::from_utf8_lossy);
+        let due = waiting.out_ms.unwrap_or(0).to_string();
+        let ends = job.offset.to_string();
+        let queue_id = record.property(PROPERTY_REAL_QUEUE_ID).unwrap_or("0".into());
+        // RocketMQ 5.3 looks for topic and key, later versions for the key.
+        for (flag, cancelled) in [(0, &*key), (SECOND_MARKER, &*format!("{topic}+{key}"))] {
+            let mut properties = vec![
+                (PROPERTY_DUE, &*due),
+                (PROPERTY_CANCELS, cancelled),
+                (PROPERTY_UNIQUE_KEY, &*key),
+                (PROPERTY_REAL_TOPIC, &*topic),
+                (PROPERTY_REAL_QUEUE_ID, &*queue_id),
+                (PROPERTY_ENDS, &*ends),
+            ];
+            if flag == 0
+                && let Some(unique_key) = unique_key.as_deref()
+            {
+                properties.extend([(PROPERTY_CALLER_KEY, unique_key), (PROPERTY_JOB, &*id)]);
+            }
+            properties.extend(sender.map(|sender| (PROPERTY_SENDER, sender)));
+            properties.retain(|(_, value)| !value.is_empty());
+            let marker = Message::new(TIMER_TOPIC, b"0").properties(&properties);
+            let written = self.write_to_timer(&Message { flag, ..marker }).map(drop);
+            if flag == SECOND_MARKER {
+                return self.after_change(written);
+            }
+            written?;
+            self.endings.note(|| Identity::of(&record).id);
+        }
+        Ok(())
+    }
+
+    /// Writes a marker or a note. Does not wait for its sync.
+    fn write_to_timer(&self, message: &Message<'_>) -> Result<AppendResult> {
+        self.check()?;
+        let builder = self.builder.for_reappend();
+        let appended = self.write_now(&builder, message, TIMER_TOPIC, 0)?;
+        self.after_async_append().map(|()| appended)
+    }
+}

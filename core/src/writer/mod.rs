@@ -1,0 +1,120 @@
+//! The engine's way into the log. The [`Appender`] of the log writes each message. This module adds
+//! the steps of jobs, which `job_options.rs` begins, and the records that the store itself writes.
+
+mod deduplicator;
+mod delays;
+mod job_options;
+mod jobs;
+mod queues;
+mod results;
+mod rules;
+mod steering;
+mod unique_key;
+
+use std::ops::Deref;
+use std::sync::{Arc, OnceLock, Weak};
+
+use cairnlog_log::Log;
+
+pub(crate) use deduplicator::{Deduplicator, repeated};
+pub(crate) use job_options::{Extras, check_message};
+pub(crate) use queues::priorities_of;
+pub(crate) use unique_key::KeyGenerator;
+
+use crate::append::{Appender, JobWriter};
+use crate::commit_log::{RecordBuilder, check_topic};
+use crate::jobs::{Endings, Jobs};
+use crate::runtime::error::Result;
+use crate::runtime::service::Signal;
+use crate::state::Topics;
+use crate::types::message::Message;
+use crate::types::offset::AppendResult;
+
+/// The log, with what its queues and jobs need at an append. All services of a store share it.
+pub(crate) struct Writer {
+    pub(crate) log: Log,
+    /// Finds the earlier message with the same unique key.
+    pub(crate) deduplicator: Deduplicator,
+    pub(crate) keys: KeyGenerator,
+    /// The job table. `None` in a store without queues.
+    pub(crate) jobs: Option<Arc<Jobs>>,
+    pub(crate) endings: Endings,
+    /// Set if the store delivers delayed messages.
+    pub(crate) schedule: OnceLock<Weak<dyn Schedule>>,
+    /// `None` in a store without queues.
+    pub(crate) registry: Option<Registry>,
+}
+
+/// The service that delivers delayed messages.
+pub(crate) trait Schedule: Send + Sync {
+    /// Starts its thread, unless that runs.
+    fn start_thread(self: Arc<Self>) -> Result<()>;
+}
+
+/// The file `config/topics.json`. RocketMQ serves only the topics in it.
+#[derive(Debug)]
+pub(crate) struct Registry {
+    pub(crate) topics: Arc<Topics>,
+    /// Wakes the service that saves the file.
+    pub(crate) changed: Arc<Signal>,
+}
+
+impl std::fmt::Debug for Writer {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "Writer({})", self.space.store_path.display())
+    }
+}
+
+impl Deref for Writer {
+    type Target = Appender;
+
+    #[inline(always)]
+    fn deref(&self) -> &Appender {
+        &self.log.appender
+    }
+}
+
+impl JobWriter for Writer {
+    fn write_job(&self, builder: &RecordBuilder, message: Message<'_>) -> Result<AppendResult> {
+        self.write_without_inherited(builder, message)
+    }
+
+    fn note_waiting(&self, write: &dyn Fn() -> Result<AppendResult>) -> Result<AppendResult> {
+        self.for_jobs(write)
+    }
+}
+
+impl Writer {
+    /// From now on, the log passes jobs to this writer.
+    pub(crate) fn attach(self) -> Arc<Self> {
+        let writer = Arc::new(self);
+        writer.job_writer.get_or_init(|| Arc::downgrade(&writer) as _);
+        writer
+    }
+
+    /// Appends a message that was in the store before, for example one that a consumer sends back.
+    /// Unlike [`Appender::append`], it does not apply the limits for new messages, and can use the
+    /// space that these leave.
+    pub(crate) fn reappend(&self, message: &Message<'_>) -> Result<AppendResult> {
+        self.timed(|| {
+            self.check_writable(message)?;
+            self.space.check_answer(message.body.len() as u64)?;
+            self.acknowledge_now(self.write_reappended(message)?, message)
+        })
+    }
+
+    /// Appends a copy that retention makes, without the limits for new messages. Does not wait for
+    /// its sync.
+    pub(crate) fn write_moved(&self, message: &Message<'_>) -> Result<AppendResult> {
+        self.check()?;
+        let appended = self.write_reappended(message)?;
+        self.after_async_append().map(|()| appended)
+    }
+
+    fn write_reappended(&self, message: &Message<'_>) -> Result<AppendResult> {
+        check_topic(message.topic)?;
+        let builder = self.builder.for_reappend();
+        let queue_id = self.queue_id_of(message)?;
+        self.write_without_inherited(&builder, Message { queue_id, ..*message })
+    }
+}

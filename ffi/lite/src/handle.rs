@@ -1,0 +1,68 @@
+//! The log behind a handle of C.
+
+use std::ops::Deref;
+use std::time::Duration;
+
+use cairnlog_log::runtime::error::read_only;
+use cairnlog_log::{Log, MessageView, Metrics, ReadOnlyLog, ReadableLog, Result, Scan};
+
+#[expect(clippy::large_enum_variant, reason = "each is alone in its allocation")]
+pub(crate) enum StoreHandle {
+    Store(Log),
+    Reader(ReadOnlyLog),
+}
+
+impl Deref for StoreHandle {
+    type Target = ReadableLog;
+
+    fn deref(&self) -> &ReadableLog {
+        match self {
+            Self::Store(log) => log,
+            Self::Reader(reader) => reader,
+        }
+    }
+}
+
+impl StoreHandle {
+    pub(crate) fn writer(&self) -> Result<&Log> {
+        let Self::Store(log) = self else { return Err(read_only()) };
+        Ok(log)
+    }
+
+    pub(crate) fn metrics(&self) -> Result<Option<Metrics>> {
+        match self {
+            Self::Store(log) => Ok(Some(log.metrics())),
+            Self::Reader(reader) => reader.metrics(),
+        }
+    }
+
+    pub(crate) fn close(&self) -> Result<()> {
+        match self {
+            Self::Store(log) => log.close()?,
+            Self::Reader(reader) => reader.close(),
+        }
+        Ok(())
+    }
+}
+
+/// What a cursor reads. The engine can also follow a queue.
+pub(crate) enum Following {
+    Topic(Scan),
+}
+
+impl Following {
+    pub(crate) fn offset(&self) -> i64 {
+        let Self::Topic(scan) = self;
+        scan.offset().to_i64()
+    }
+
+    pub(crate) fn refill(
+        &mut self,
+        messages: &mut Vec<MessageView>,
+        max: usize,
+        timeout: Duration,
+    ) -> Result<()> {
+        let Self::Topic(scan) = self;
+        scan.refill_within(messages, max, timeout)
+    }
+}
