@@ -43,7 +43,7 @@ pytest = $(in_network) $(venv)/bin/python -m pytest -q tests --part $(part)
 # missing Python. Builds for users and measurements keep the settings of their caller.
 defined_start := $(PYTHON) -I tests/harness/defined_start.py
 SHELL := $(if $(shell command -v $(PYTHON) 2>/dev/null),$(defined_start) )/bin/sh
-build install clean growth bench: SHELL := /bin/sh
+build install install-lite clean growth bench: SHELL := /bin/sh
 
 # The optimized tool `cairnlog` and libraries for C, Java and Python, in target/release.
 build:
@@ -120,7 +120,7 @@ languages: python-package
 
 # --- Parts of `make check` ------------------------------------------------------------------------
 
-# Runs the tests and examples of the C ABI in C and C++. ALL=1 also runs them as C17 under
+# Runs the tests and examples of both C libraries. ALL=1 also runs them as C17 under
 # AddressSanitizer, and tries the static library and clang. The example of a key-value store is
 # killed KILLS=20 times, and with ALL=1 1000 times.
 c: programs
@@ -218,6 +218,7 @@ without-cluster: bare = $(CARGO_TARGET_DIR)/without-cluster
 without-cluster:
 	CARGO_TARGET_DIR=$(bare) RUSTFLAGS=-Dwarnings $(CARGO) build --locked --no-default-features \
 		--config profile.dev.package.cairnlog.opt-level=0 \
+		--config profile.dev.package.cairnlog-log.opt-level=0 \
 		-p cairnlog-cli -p cairnlog-ffi -p cairnlog-jni -p cairnlog-python
 	rm -rf $(bare)/store
 	echo job | $(bare)/debug/cairnlog append $(bare)/store -t jobs --preset jobs
@@ -338,11 +339,12 @@ powercut: programs
 # Lets every call of every operation fail, once, twice and for ever, with every error. Then lets the
 # system fail: full disks, limits, removed directories. ROUNDS=5 tries 5 failures at each call.
 # ALL=1 tries everything. Writes target/faults.json.
-faults: programs
+faults: python-package
 	CAIRNLOG_FAULTS_REPORT=$(CURDIR)/target/faults.json \
 		$(if $(ALL),CAIRNLOG_FAULTS_ALL=1,CAIRNLOG_FAULTS_ROUNDS=$(or $(ROUNDS),1)) \
 		$(CARGO) test $(all) --lib tests::faults
 	$(test_module) faults.faults $(if $(ALL),--all)
+	$(pytest)
 
 # Like `rust`, but on the disk and with LeakSanitizer, which finds objects that nothing points to.
 # Writes target/leaks.json.
@@ -405,7 +407,7 @@ sbom: python-package
 # Checks the code with raw memory under miri. Memory of the process replaces the mappings. Needs a
 # nightly compiler with miri and rust-src. TESTS=... runs other tests.
 miri = CARGO_TARGET_DIR=$(CARGO_TARGET_DIR)/miri PROPTEST_CASES=4 \
-	MIRIFLAGS=-Zmiri-disable-isolation $(CARGO) +nightly miri test --locked -p cairnlog --lib --
+	MIRIFLAGS=-Zmiri-disable-isolation $(CARGO) +nightly miri test --locked -p cairnlog-log --lib --
 miri:
 	$(miri) $(or $(TESTS),mapped::region mapped::staging codec::properties flush::group)
 
@@ -473,6 +475,11 @@ dist:
 install:
 	$(CARGO) build --release --locked -p cairnlog-ffi $(CARGO_FLAGS)
 	ffi/install.sh "$(PREFIX)" "$(release)"
+
+# Like `install`, for the small C library, which has only the log.
+install-lite:
+	$(CARGO) build --release --locked -p cairnlog-lite
+	ffi/install.sh "$(PREFIX)" "$(release)" cairnlog-lite
 
 # Builds and runs a benchmark. The default is all of bench/suite, in the same rounds as other
 # stores. bench/start.sh lists the others: NAME=quick, flushes, build, cluster, failover, outbox,

@@ -75,7 +75,8 @@
 //!
 //! Later versions can add options, statuses and outcomes. So that your program still compiles:
 //!
-//! - Begin with `StoreOptions::default()` or [`ConsumerOptions::of_topic`], and set fields.
+//! - Begin with `StoreOptions::default()` or [`ConsumerOptions::of_topic`], and set fields. A
+//!   struct literal does not compile.
 //! - Begin with [`Message::new`] and `PushOptions::default()`.
 //! - Give each `match` on a [`Status`] or a [`ReadOutcome`] an arm for `_`.
 #![deny(unsafe_code)]

@@ -11,7 +11,8 @@
 # headers.
 #
 # Without it, the example key_value.c is killed KILLS=20 times, and some programs run under
-# ThreadSanitizer with the library as it is.
+# ThreadSanitizer with the library as it is. Those that need only the log also run with the small
+# library, for which ONLY_LOG is defined.
 #
 # BUILD_DIR holds the shared and the static library. The default is target/release, or target/debug
 # if there is no release build.
@@ -238,6 +239,29 @@ plain() {
         "$work/stores/kills" "${KILLS:-20}"
 }
 
+# Runs the programs that need only the log with the small library, as it is installed.
+# The options must be split into words.
+# shellcheck disable=SC2086
+lite() {
+    step install-lite ffi/install.sh "$work/lite" "$build" cairnlog-lite
+    flags="-DONLY_LOG $warnings $include"
+    small="-L$work/lite/lib -lcairnlog-lite -Wl,-rpath,$work/lite/lib -pthread"
+    for file in async cancel cursor progress shortened store structs; do
+        source=tests/c/test_$file.c
+        compile_and_run $source lite cc -std=c11 $posix $flags $source $small
+    done
+    for file in cursor errors key_value quickstart replay; do
+        source=ffi/examples/$file.c
+        compile_and_run $source lite cc -std=c11 $posix $flags $source $small
+    done
+    source=tests/c/log_classes.cc
+    compile_and_run $source lite c++ -std=c++17 $flags $source $small
+    step jobs-do-not-link sh -c "cc -std=c11 $posix $flags ffi/examples/first_job.c $small \
+        -o $work/first_job-lite 2>&1 | grep cairn_push_consumer_start"
+    step kill-key_value-lite "$python" tests/c/kill_key_value.py "$work/key_value-lite" \
+        "$work/stores/kills" "${KILLS:-20}"
+}
+
 # The options must be split into words.
 # shellcheck disable=SC2086
 variants() {
@@ -264,6 +288,7 @@ elif [ -n "$form" ]; then
     variants
 else
     plain
+    lite
 fi
 echo "c: $passed passed, $failed failed"
 [ "$failed" -eq 0 ]

@@ -37,17 +37,17 @@ def calls_library(library: Path) -> Path:
     return library
 
 
-def c_program(source: Path, folder: Path, *flags: str) -> list[str]:
+def c_program(source: Path, folder: Path, *flags: str, library: str = "cairnlog") -> list[str]:
     """Compiles a program in C or C++ that uses the library. Returns the command that runs it."""
-    library = built(shared_library("cairnlog"))
-    for name in (library.name, SONAME):
+    file = built(shared_library(library.replace("-", "_")))
+    for name in (shared_library(library), SONAME.replace("cairnlog", library)):
         # macOS kills a program whose library was overwritten in place.
         (folder / name).unlink(missing_ok=True)
-        shutil.copy(library, folder / name)
+        shutil.copy(file, folder / name)
     program = folder / source.stem
     compiler = ["c++", "-std=c++17"] if source.suffix == ".cc" else ["cc", "-std=c11"]
     command = [*compiler, "-O2", "-Wall", "-Wextra", "-Werror", f"-I{CHECKOUT / 'include'}"]
-    command += ["-o", str(program), str(source), f"-L{folder}", "-lcairnlog", "-pthread"]
+    command += ["-o", str(program), str(source), f"-L{folder}", f"-l{library}", "-pthread"]
     subprocess.run([*command, *flags, f"-Wl,-rpath,{folder}"], check=True)
     return [str(program)]
 

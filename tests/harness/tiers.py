@@ -133,7 +133,7 @@ TIERS: dict[str, tuple[Part, ...]] = {
         Part("celery-oldest", _PACKAGE),
         Part("loom"),
         Part("without-cluster"),
-        Part("faults", _PROGRAMS, on_disk=True),
+        Part("faults", _PACKAGE, on_disk=True),
         Part("powercut", _PROGRAMS),
         Part("model", _PROGRAMS),
         Part("damage", _PROGRAMS),

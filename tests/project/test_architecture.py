@@ -6,16 +6,21 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
+import pytest
+
 ROOT = Path(__file__).resolve().parents[2]
 ENGINE = ROOT / "core" / "src"
+LOG = ROOT / "core" / "log" / "src"
 # They use everything: the list of public names, tests, and the entry points of fuzzing.
 OUTSIDE = {"lib", "tests", "fuzzing"}
 
+in_both_crates = pytest.mark.parametrize("crate", [LOG, ENGINE], ids=["log", "engine"])
 
-def layers() -> dict[str, list[str]]:
+
+def layers(crate: Path = ENGINE) -> dict[str, list[str]]:
     """Returns the folders in the order of the table, each with the modules that it names."""
     page = (ROOT / "docs" / "internals" / "architecture.md").read_text()
-    table = page.partition("| In `core/src/` |")[2].partition("\n\n")[0]
+    table = page.partition(f"| In `{crate.relative_to(ROOT)}/` |")[2].partition("\n\n")[0]
     rows = (line.split("|") for line in table.splitlines()[2:])
     return {row[1].strip(" `"): re.findall(r"`(\w+)`", row[2]) for row in rows}
 
@@ -33,25 +38,27 @@ def sources(crate: Path = ENGINE) -> Iterator[tuple[str, Path, str]]:
         yield module, path, re.sub(r"//.*", "", code)
 
 
-def uses() -> set[tuple[str, str, str]]:
+def uses(crate: Path) -> set[tuple[str, str, str]]:
     """Returns each use of another module: the module, the used one, and the file."""
     return {
-        (module, used, str(path.relative_to(ENGINE)))
-        for module, path, code in sources()
+        (module, used, str(path.relative_to(crate)))
+        for module, path, code in sources(crate)
         for used in re.findall(r"\bcrate::(\w+)", code)
         if used != module
     }
 
 
-def test_the_table_has_every_module_once() -> None:
-    assert sorted(layers()) == sorted({module for module, _, _ in sources()})
+@in_both_crates
+def test_the_table_has_every_module_once(crate: Path) -> None:
+    assert sorted(layers(crate)) == sorted({module for module, _, _ in sources(crate)})
 
 
-def test_no_module_uses_one_below_it() -> None:
-    order = list(layers())
+@in_both_crates
+def test_no_module_uses_one_below_it(crate: Path) -> None:
+    order = [*(name for name in layers(LOG) if name not in layers(crate)), *layers(crate)]
     wrong = [
         f"{path}: `{module}` uses `{used}`"
-        for module, used, path in sorted(uses())
+        for module, used, path in sorted(uses(crate))
         if used not in order or order.index(used) > order.index(module)
     ]
     assert wrong == []
@@ -65,18 +72,27 @@ def test_the_engine_knows_nothing_of_sharing() -> None:
             assert not re.search(r"\bshared::|Socket|_socket\b|UnixStream", code), path
 
 
-def test_no_module_of_a_folder_uses_a_later_one() -> None:
+@in_both_crates
+def test_no_module_of_a_folder_uses_a_later_one(crate: Path) -> None:
     wrong = []
-    for folder, path, code in sources():
-        order, parts = layers()[folder], path.relative_to(ENGINE).with_suffix("").parts
+    for folder, path, code in sources(crate):
+        order, parts = layers(crate)[folder], path.relative_to(crate).with_suffix("").parts
         if not order or parts[1] == "mod":
             continue
         # From a file, so many steps lead up to its folder.
         up = "super::" * (len(parts) - 1 - (parts[-1] == "mod"))
         used = set(re.findall(rf"(?:crate::{folder}::|(?<!::){up})(\w+)", code))
         later = used.intersection(order[order.index(parts[1]) + 1 :])
-        wrong += [f"{path.relative_to(ENGINE)} uses `{name}`" for name in sorted(later)]
+        wrong += [f"{path.relative_to(crate)} uses `{name}`" for name in sorted(later)]
     assert wrong == []
+
+
+def test_the_diagnostics_of_the_log_have_targets_of_cairnlog() -> None:
+    """Programs filter by these. The default would begin with the name of the crate."""
+    for _, path, code in sources(LOG):
+        calls = re.findall(r"tracing::\w+!\(\s*([^,]*)", code)
+        assert set(calls) <= {"target: TARGET"}, path
+        assert not calls or 'const TARGET: &str = "cairnlog::' in code, path
 
 
 # They use `std::fs` itself, for files and directories that are not inside an open store.
@@ -99,8 +115,9 @@ PAST_THE_DISK = {
 def test_files_are_used_through_the_disk() -> None:
     """An open store finds its files through `Disk`, even after its directory was moved."""
     found = {
-        str(path.relative_to(ENGINE))
-        for module, path, code in sources()
+        str(path.relative_to(crate))
+        for crate in (LOG, ENGINE)
+        for module, path, code in sources(crate)
         if module != "sys" and re.search(r"\bfs::|std::fs\b", code)
     }
     assert found == PAST_THE_DISK
@@ -110,7 +127,7 @@ def test_only_sys_names_an_operating_system() -> None:
     names = r"target_os|cfg\(unix|_portable|os::(unix|fd)|Unix[SL]|libc::(?!atexit)|rustix|/proc"
     found = [
         f"{path.relative_to(ROOT)}: {name[0]}"
-        for crate in ("core", "cli", "ffi", "python", "java/native")
+        for crate in ("core/log", "core", "cli", "ffi", "python", "java/native")
         for module, path, code in sources(ROOT / crate / "src")
         if module != "sys" and (name := re.search(names, code))
     ]

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
-CRATES = ["core/src", "cli/src", "ffi/src", "java/native/src", "python/src"]
+CRATES = ["core/log/src", "core/src", "cli/src", "ffi/src", "java/native/src", "python/src"]
 PATH = r"(?:crate|super|self)(?:::\w+)+"
 USE = r"(?m)^ *(?:pub(?:\(\w+\))? )?use ([^;]+);"
 

@@ -48,7 +48,7 @@ PUBLIC_NAMES = {
     "docs/java.md": ("java/src/main/",),
     "docs/c.md": ("include/",),
     "docs/cpp.md": ("include/",),
-    "docs/rust.md": ("core/src/store/", "core/log/src/types/", "core/src/delivery/", "core/src/read"),
+    "docs/rust.md": ("core/src/store/", "core/log/src/", "core/src/delivery/", "core/src/read"),
 }
 NAMES_OF_OTHERS = {
     "daemon",

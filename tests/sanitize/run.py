@@ -36,7 +36,7 @@ ROOT = HERE.parents[1]
 TARGET = Path(os.environ.get("CARGO_TARGET_DIR", ROOT / "target")).resolve() / "sanitize"
 TRIPLE = f"{platform.machine()}-unknown-linux-gnu"
 # One command builds all of them, because cargo compiles the engine again for another choice.
-PACKAGES = ("cairnlog", "cairnlog-ffi", "cairnlog-cli", "cairnlog-python")
+PACKAGES = ("cairnlog", "cairnlog-log", "cairnlog-ffi", "cairnlog-cli", "cairnlog-python")
 # These tests check the header's text, exported symbols and an installation, and not memory.
 NOT_RUN = "ffi/library/"
 # ThreadSanitizer needs mappings for itself, and ends a process that has none left.

@@ -243,16 +243,18 @@ def tool(platform: Platform, texts: dict[str, str]) -> None:
 
 
 def libraries(platform: Platform, texts: dict[str, str]) -> Path:
-    """Packs the C library. Returns the library for Java."""
-    built = cargo(platform, "cairnlog-ffi", "cairnlog-jni")
+    """Packs both C libraries. Returns the library for Java."""
+    built = cargo(platform, "cairnlog-ffi", "cairnlog-lite", "cairnlog-jni")
     suffix = "dylib" if platform.is_macos else "so"
     for_java = built / f"libcairnlog_jni.{suffix}"
-    platform.strip(built / f"libcairnlog.{suffix}", for_java)
-    directory = WORK / "c" / platform.name
-    run("ffi/install.sh", directory, built)
-    write(texts, directory / "share" / "doc" / "cairnlog")
-    shutil.copy(ROOT / "ffi" / "cmake" / "CMakeLists.txt", directory)
-    archive(f"cairnlog-c-{VERSION}-{platform.name}", directory)
+    platform.strip(built / f"libcairnlog.{suffix}", built / f"libcairnlog_lite.{suffix}", for_java)
+    fetched = (ROOT / "ffi" / "cmake" / "CMakeLists.txt").read_text()
+    for library, package in (("cairnlog", "cairnlog-c"), ("cairnlog-lite", "cairnlog-lite")):
+        directory = WORK / "c" / library / platform.name
+        run("ffi/install.sh", directory, built, library)
+        write(texts, directory / "share" / "doc" / library)
+        write({"CMakeLists.txt": fetched.replace("@NAME@", library)}, directory)
+        archive(f"{package}-{VERSION}-{platform.name}", directory)
     return for_java
 
 

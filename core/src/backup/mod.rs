@@ -148,7 +148,7 @@ pub(crate) fn copy_store(
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<BackupReport> {
     let started = Instant::now();
-    let without_index = StoreOptions { message_index_enable: false, ..options.clone() };
+    let without_index = options.clone().with(|it| it.message_index_enable = false);
     let reader = Store::open_reader(store, &without_index)?;
     let store = &paths::real(store);
     let paths = paths_of(store, options);
@@ -331,26 +331,25 @@ fn options_of_copy(store: &Path, options: &StoreOptions, has_queues: bool) -> St
     // New files of queues and index get the sizes of the store's preset.
     let of_preset = Store::options_in_effect(store, options).ok();
     let options = of_preset.as_ref().filter(|it| it.preset != Preset::None).unwrap_or(options);
-    StoreOptions {
-        create_if_missing: false,
-        shared: false,
-        commit_log_paths: Vec::new(),
-        read_only_commit_log_paths: Vec::new(),
-        flush_mode: FlushMode::Async,
-        transient_store_pool_enable: false,
-        warm_mapped_file_enable: false,
-        reserve_ahead_bytes: 1 << 20,
-        damage_policy: DamagePolicy::Refuse,
-        consume_queue_enable: has_queues,
-        schedule_enable: false,
-        retention_enable: false,
-        preset: Preset::None,
-        retention_rule: RetentionRule::Age,
-        max_total_bytes: 0,
-        when_full: WhenFull::Delete,
-        is_of_backup: true,
-        ..fit_to_limit(options)
-    }
+    fit_to_limit(options).with(|it| {
+        it.create_if_missing = false;
+        it.shared = false;
+        it.commit_log_paths = Vec::new();
+        it.read_only_commit_log_paths = Vec::new();
+        it.flush_mode = FlushMode::Async;
+        it.transient_store_pool_enable = false;
+        it.warm_mapped_file_enable = false;
+        it.reserve_ahead_bytes = 1 << 20;
+        it.damage_policy = DamagePolicy::Refuse;
+        it.consume_queue_enable = has_queues;
+        it.schedule_enable = false;
+        it.retention_enable = false;
+        it.preset = Preset::None;
+        it.retention_rule = RetentionRule::Age;
+        it.max_total_bytes = 0;
+        it.when_full = WhenFull::Delete;
+        it.is_of_backup = true;
+    })
 }
 
 /// A copy that is being written. Until it is finished, it looks like a store after a power failure.

@@ -146,7 +146,7 @@ mod tests {
     #[test]
     fn a_count_begins_again_if_the_writer_has_begun_a_log_file() {
         let directory = tempfile::tempdir().unwrap();
-        let options = StoreOptions { segment_size_bytes: 64 << 10, ..StoreOptions::default() };
+        let options = StoreOptions::default().with(|it| it.segment_size_bytes = 64 << 10);
         let store = Store::open(directory.path(), &options).unwrap();
         let job = Message::new("mails", &[1; 40_000]);
         store.append(&job).unwrap();

@@ -327,7 +327,7 @@ fn a_promoted_slave_goes_on_where_the_timer_of_its_master_was() {
     let mut master = Machine::new(Role::None);
     let slave = Machine::new(Role::Slave);
     master.store.close().unwrap();
-    let quiet = StoreOptions { schedule_enable: false, ..options(Role::None) };
+    let quiet = options(Role::None).with(|it| it.schedule_enable = false);
     master.store = Store::open(master.directory.path(), &quiet).unwrap();
     let now_ms = SystemClock.wall_ms();
     for (body, due_ms) in [("done", now_ms - 60_000), ("waits", now_ms + 1000)] {
@@ -440,7 +440,7 @@ fn an_append_that_waits_for_slaves_fails_without_them() {
     .unwrap();
 
     master.store.close().unwrap();
-    let impatient = StoreOptions { replica_timeout_ms: 50, ..options(Role::SyncMaster) };
+    let impatient = options(Role::SyncMaster).with(|it| it.replica_timeout_ms = 50);
     master.store = Store::open(master.directory.path(), &impatient).unwrap();
     // This slave reports its end, and then nothing more.
     let (silent, other) = UnixStream::pair().unwrap();

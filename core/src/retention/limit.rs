@@ -23,7 +23,7 @@ pub(crate) fn fit_to_limit(options: &StoreOptions) -> StoreOptions {
     if max == 0 {
         return fitted;
     }
-    let mut defaults = StoreOptions { preset: options.preset, ..StoreOptions::default() };
+    let mut defaults = StoreOptions::default().with(|it| it.preset = options.preset);
     defaults.apply_preset();
     macro_rules! at_most {
         ($($field:ident = $max:expr;)+) => {$(

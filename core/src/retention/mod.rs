@@ -143,7 +143,7 @@ mod tests {
         for wrong in ["24", "-1", "4,5", "noon"] {
             assert_eq!(delete_hours(wrong).unwrap_err().status(), crate::Status::InvalidArgument);
         }
-        let options = StoreOptions { delete_when: "4;23".to_owned(), ..StoreOptions::default() };
+        let options = StoreOptions::default().with(|it| it.delete_when = "4;23".to_owned());
         let rules = RetentionRules::new(&options).unwrap();
         let due = (0..=24).filter(|hour| rules.is_delete_hour(Some(*hour)));
         assert_eq!(due.collect::<Vec<_>>(), [4, 23]);

@@ -185,7 +185,7 @@ pub(super) fn warn_of_inherited_retention(store: &Path, given: &StoreOptions, us
     if !used.retention_enable || used.retention_rule == RetentionRule::Jobs {
         return;
     }
-    let mut given = StoreOptions { preset: used.preset, ..given.clone() };
+    let mut given = given.clone().with(|it| it.preset = used.preset);
     given.apply_preset();
     let given = given.settings();
     let used = used.settings();
@@ -221,7 +221,10 @@ pub(crate) fn options_without_sharing(
     }
     let own = OwnOptions::new(options, options.named_settings());
     let in_effect = own.in_effect(&read(store)?)?;
-    Ok(StoreOptions { lock_timeout_ms: options.lock_timeout_ms, shared: false, ..in_effect })
+    Ok(in_effect.with(|it| {
+        it.lock_timeout_ms = options.lock_timeout_ms;
+        it.shared = false;
+    }))
 }
 
 /// What one process asks of the store.
@@ -239,11 +242,10 @@ pub(super) struct OwnOptions {
 impl OwnOptions {
     pub(super) fn new(options: &StoreOptions, named: Settings) -> Self {
         // The working directory can change before the next failover.
-        let given = StoreOptions {
-            commit_log_paths: absolute_paths(&options.commit_log_paths),
-            read_only_commit_log_paths: absolute_paths(&options.read_only_commit_log_paths),
-            ..options.clone()
-        };
+        let given = options.clone().with(|it| {
+            it.commit_log_paths = absolute_paths(&options.commit_log_paths);
+            it.read_only_commit_log_paths = absolute_paths(&options.read_only_commit_log_paths);
+        });
         let named = Mutex::new(named);
         let serves_workers = AtomicBool::new(false);
         Self { given, named, command: None, serves_workers }

@@ -184,12 +184,11 @@ fn held(directory: &Path) -> Vec<String> {
 #[test]
 fn a_closed_store_that_is_still_referred_to_holds_no_file() {
     let directory = tempfile::tempdir().unwrap();
-    let mut options = StoreOptions {
-        segment_size_bytes: SEGMENT,
-        max_hash_slot_num: 10,
-        max_index_num: 10,
-        ..StoreOptions::default()
-    };
+    let mut options = StoreOptions::default().with(|it| {
+        it.segment_size_bytes = SEGMENT;
+        it.max_hash_slot_num = 10;
+        it.max_index_num = 10;
+    });
     for mode in [FlushMode::Async, FlushMode::Sync] {
         options.flush_mode = mode;
         let store = Store::open(directory.path(), &options).unwrap();

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::fault_disk::{Call, Hits};
 use super::scene::{SEGMENT, Scene, wait_for_queues};
-use crate::{DelayQuery, FlushMode, Message, MessageView, Store, StoreOptions};
+use crate::{DelayQuery, FlushMode, Message, MessageView, Store};
 
 const SECOND: Duration = Duration::from_secs(1);
 const TOPICS: [&str; 2] = ["orders", "mails"];
@@ -126,6 +126,6 @@ fn a_rebuild_takes_each_due_time_from_the_unit_of_its_record() {
     let expected = due_times(&store);
     store.close().unwrap();
     std::fs::remove_dir_all(scene.path().join("jobtable")).unwrap();
-    scene.options = StoreOptions { message_delay_level: "1h".to_owned(), ..scene.options };
+    scene.options = scene.options.with(|it| it.message_delay_level = "1h".to_owned());
     assert_eq!(due_times(&scene.open().unwrap()), expected);
 }

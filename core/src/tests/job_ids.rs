@@ -23,7 +23,7 @@ fn append(store: &Store, message: Message<'_>) -> String {
 }
 
 fn job_queue() -> StoreOptions {
-    let mut options = StoreOptions { segment_size_bytes: SEGMENT, ..StoreOptions::default() };
+    let mut options = StoreOptions::default().with(|it| it.segment_size_bytes = SEGMENT);
     options.set("preset", "jobs").unwrap();
     options
 }

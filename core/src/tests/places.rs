@@ -22,14 +22,13 @@ impl TestDirectory {
 
     /// Options for small files, with the log in these directories.
     fn options(&self, log: &[&str]) -> StoreOptions {
-        StoreOptions {
-            segment_size_bytes: SEGMENT,
-            consume_queue_file_size_bytes: 20_000,
-            max_hash_slot_num: 100,
-            max_index_num: 1000,
-            commit_log_paths: log.iter().map(|name| self.at(name)).collect(),
-            ..StoreOptions::default()
-        }
+        StoreOptions::default().with(|it| {
+            it.segment_size_bytes = SEGMENT;
+            it.consume_queue_file_size_bytes = 20_000;
+            it.max_hash_slot_num = 100;
+            it.max_index_num = 1000;
+            it.commit_log_paths = log.iter().map(|name| self.at(name)).collect();
+        })
     }
 
     /// Makes a closed store with messages of 20,000 bytes. A log file has room for three.

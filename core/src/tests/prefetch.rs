@@ -30,7 +30,7 @@ impl Workers {
     fn with_jobs(count: u64) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let clock = Arc::new(TestClock::new());
-        let options = StoreOptions { preset: Preset::Jobs, ..StoreOptions::default() };
+        let options = StoreOptions::default().with(|it| it.preset = Preset::Jobs);
         let [leader, client] = [(); 2]
             .map(|()| Store::open_shared(directory.path(), &options, with_clock(&clock)).unwrap());
         let workers = Self { client, leader, clock, directory };
@@ -291,7 +291,7 @@ fn after_a_failover_a_worker_keeps_its_job_and_repeats_none() {
     let workers = Workers::with_jobs(200);
     let (busy, job) = workers.busy_consumer(&[]);
     workers.leader.close().unwrap();
-    let options = StoreOptions { shared: true, ..StoreOptions::default() };
+    let options = StoreOptions::default().with(|it| it.shared = true);
     let late = Store::open_shared(workers.directory.path(), &options, with_clock(&workers.clock));
     let counts = late.as_ref().unwrap().backlog("g", "jobs").unwrap();
     assert_eq!((counts.ready, counts.running), (199 - number(&job), 1));

@@ -29,23 +29,22 @@ pub(super) struct Scene {
 
 impl Scene {
     pub(super) fn new(mode: FlushMode) -> Self {
-        let options = StoreOptions {
-            segment_size_bytes: SEGMENT,
-            flush_mode: mode,
+        let options = StoreOptions::default().with(|it| {
+            it.segment_size_bytes = SEGMENT;
+            it.flush_mode = mode;
             // The store flushes and commits only if a test asks for it.
-            flush_interval_ms: 3_600_000,
-            commit_interval_ms: 3_600_000,
-            wake_commit_when_append: false,
+            it.flush_interval_ms = 3_600_000;
+            it.commit_interval_ms = 3_600_000;
+            it.wake_commit_when_append = false;
             // Appends do not time out on a slow machine.
-            sync_flush_timeout_ms: PATIENCE.as_millis() as u64,
+            it.sync_flush_timeout_ms = PATIENCE.as_millis() as u64;
             // Small files make it fast to copy and compare directories.
-            consume_queue_file_size_bytes: 20_000,
-            max_hash_slot_num: 100,
-            max_index_num: 1000,
+            it.consume_queue_file_size_bytes = 20_000;
+            it.max_hash_slot_num = 100;
+            it.max_index_num = 1000;
             // RocketMQ's records have no such CRC, so recovery must find torn records without it.
-            append_record_crc: false,
-            ..StoreOptions::default()
-        };
+            it.append_record_crc = false;
+        });
         let directory = Arc::new(tempfile::tempdir().unwrap());
         Self {
             disk: FaultDisk::keeping(&directory),
@@ -88,7 +87,7 @@ impl Scene {
     /// Opens the store with the option `shared`, on the clock of the scene and on the real disk.
     /// Drop the store before the scene.
     pub(super) fn open_shared(&self) -> Store {
-        let options = StoreOptions { shared: true, ..self.options.clone() };
+        let options = self.options.clone().with(|it| it.shared = true);
         Store::open_shared(self.path(), &options, with_clock(&self.clock)).unwrap()
     }
 

@@ -366,10 +366,8 @@ fn the_separator_in_a_topic_does_not_hide_its_group() {
 #[test]
 fn a_damaged_state_file_refuses_opening_before_anything_is_changed() {
     let directory = tempfile::tempdir().unwrap();
-    let options = crate::StoreOptions {
-        segment_size_bytes: crate::MIN_SEGMENT_SIZE_BYTES,
-        ..crate::StoreOptions::default()
-    };
+    let options = crate::StoreOptions::default()
+        .with(|it| it.segment_size_bytes = crate::MIN_SEGMENT_SIZE_BYTES);
     let store = crate::Store::open(directory.path(), &options).unwrap();
     let placed = store.append(&crate::Message::new("orders", b"20 pears")).unwrap();
     store.close().unwrap();

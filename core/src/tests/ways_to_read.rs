@@ -29,7 +29,7 @@ struct Processes {
 
 impl Processes {
     fn open(scene: &Scene, shared: bool) -> Self {
-        let options = StoreOptions { shared, ..scene.options.clone() };
+        let options = scene.options.clone().with(|it| it.shared = shared);
         let open = |options: &StoreOptions| {
             let disk = Arc::new(scene.disk.clone());
             // Only in a manual environment does the leader use this disk.
@@ -43,7 +43,7 @@ impl Processes {
         };
         let writer = open(&options);
         // What is visible depends on the options of the writer alone.
-        let others = StoreOptions { flush_mode: FlushMode::Async, ..options };
+        let others = options.with(|it| it.flush_mode = FlushMode::Async);
         let client = shared.then(|| open(&others));
         Self { client, reader: Store::open_reader(scene.path(), &others).unwrap(), writer }
     }

@@ -12,8 +12,8 @@ use crate::common::{
     committed_header, compare_or_bless, crate_directory, library_directory, root_directory, run,
 };
 
-fn exported_symbols() -> BTreeSet<String> {
-    let library = library_directory().join("libcairnlog.so");
+fn exported_symbols(library: &str) -> BTreeSet<String> {
+    let library = library_directory().join(library);
     let output = run(Command::new("nm").args(["-D", "--defined-only"]).arg(library));
     String::from_utf8(output.stdout)
         .unwrap()
@@ -42,15 +42,19 @@ fn declared_functions() -> BTreeSet<String> {
 
 #[test]
 fn the_library_exports_the_listed_symbols_and_no_others() {
-    let symbols = exported_symbols();
-    assert!(symbols.iter().all(|symbol| symbol.starts_with("cairn_")), "{symbols:?}");
-    let listed: String = symbols.iter().map(|symbol| format!("{symbol}\n")).collect();
-    compare_or_bless(&crate_directory().join("abi/symbols.txt"), &listed);
+    for (library, list) in
+        [("libcairnlog.so", "abi/symbols.txt"), ("libcairnlog_lite.so", "abi/symbols-lite.txt")]
+    {
+        let symbols = exported_symbols(library);
+        assert!(symbols.iter().all(|symbol| symbol.starts_with("cairn_")), "{symbols:?}");
+        let listed: String = symbols.iter().map(|symbol| format!("{symbol}\n")).collect();
+        compare_or_bless(&crate_directory().join(list), &listed);
+    }
 }
 
 #[test]
 fn the_header_declares_what_the_library_exports() {
-    assert_eq!(declared_functions(), exported_symbols());
+    assert_eq!(declared_functions(), exported_symbols("libcairnlog.so"));
 }
 
 #[test]

@@ -103,15 +103,25 @@ fn with_chapters(header: &str) -> String {
         .collect();
     sorted.sort_by_key(|(place, ..)| *place);
     let mut text = format!("{types}extern \"C\" {{\n#endif // __cplusplus\n");
+    let lite = std::fs::read_to_string(crate_directory().join("abi/symbols-lite.txt")).unwrap();
     let mut chapter = "";
     for (_, title, function) in sorted {
         if title != chapter {
             text += &format!("\n// ---- {title} ----\n");
             chapter = title;
         }
-        text += &format!("\n{function}\n");
+        text += &format!("\n{}\n", marked_if_lite(function, &lite));
     }
     format!("{text}\n#ifdef __cplusplus{end}")
+}
+
+/// Ends the comment of a function with a mark, if it is among the symbols of the small library.
+fn marked_if_lite(function: &str, symbols: &str) -> String {
+    let comment = function.split_inclusive('\n').take_while(|line| line.starts_with("//"));
+    let (comment, code) = function.split_at(comment.map(str::len).sum());
+    let is_lite = symbols.lines().any(|symbol| code.contains(&format!("{symbol}(")));
+    let mark = if is_lite { "//\n// Also in cairnlog-lite.\n" } else { "" };
+    format!("{comment}{mark}{code}")
 }
 
 /// The header that the sources give.

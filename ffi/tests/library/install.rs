@@ -55,6 +55,19 @@ impl Installation {
         self.directory.path().join(name)
     }
 
+    /// Returns the directory with the programs.
+    fn build_with_cmake(&self) -> PathBuf {
+        let build = self.file("build");
+        run(Command::new("cmake")
+            .arg("-S")
+            .arg(self.directory.path())
+            .arg("-B")
+            .arg(&build)
+            .arg(format!("-DCMAKE_PREFIX_PATH={}", self.prefix().display())));
+        run(Command::new("cmake").arg("--build").arg(&build));
+        build
+    }
+
     /// The words `pkg-config` answers.
     fn pkg_config(&self, arguments: &[&str]) -> Vec<String> {
         let output = run(Command::new("pkg-config")
@@ -155,16 +168,41 @@ fn find_package_compiles_links_and_runs() {
          target_link_libraries(fixed PRIVATE cairnlog::static)\n",
     )
     .unwrap();
-    let build = installation.file("build");
-    run(Command::new("cmake")
-        .arg("-S")
-        .arg(installation.directory.path())
-        .arg("-B")
-        .arg(&build)
-        .arg(format!("-DCMAKE_PREFIX_PATH={}", installation.prefix().display())));
-    run(Command::new("cmake").arg("--build").arg(&build));
+    let build = installation.build_with_cmake();
     expect_greeting(&build.join("shared"), None);
     expect_greeting(&build.join("fixed"), None);
+}
+
+#[test]
+fn the_small_library_stands_beside_the_full_one() {
+    let installation = Installation::new();
+    let prefix = installation.prefix();
+    run(Command::new(crate_directory().join("install.sh"))
+        .args([&prefix, &library_directory()])
+        .arg("cairnlog-lite"));
+    std::fs::write(
+        installation.file("CMakeLists.txt"),
+        "cmake_minimum_required(VERSION 3.16)\n\
+         project(program C)\n\
+         find_package(cairnlog REQUIRED)\n\
+         find_package(cairnlog-lite 0.5 REQUIRED)\n\
+         find_package(PkgConfig REQUIRED)\n\
+         pkg_check_modules(LITE REQUIRED IMPORTED_TARGET cairnlog-lite)\n\
+         foreach(name full shared fixed listed)\n\
+         add_executable(${name} program.c)\n\
+         endforeach()\n\
+         target_link_libraries(full PRIVATE cairnlog::cairnlog)\n\
+         target_link_libraries(shared PRIVATE cairnlog-lite::cairnlog)\n\
+         target_link_libraries(fixed PRIVATE cairnlog-lite::static)\n\
+         target_link_libraries(listed PRIVATE PkgConfig::LITE)\n",
+    )
+    .unwrap();
+    let build = installation.build_with_cmake();
+    for (name, is_lite) in [("full", false), ("shared", true), ("fixed", false), ("listed", true)] {
+        expect_greeting(&build.join(name), None);
+        let needed = run(Command::new("readelf").arg("-d").arg(build.join(name))).stdout;
+        assert_eq!(String::from_utf8_lossy(&needed).contains("[libcairnlog-lite.so.0]"), is_lite);
+    }
 }
 
 #[test]

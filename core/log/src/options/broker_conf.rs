@@ -15,7 +15,7 @@ const TARGET: &str = "cairnlog::options::broker_conf";
 
 /// The store of the `broker.conf` from which options were read, and the log that it names.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Origin {
+pub(crate) struct Origin {
     file: Option<PathBuf>,
     store: PathBuf,
     /// The directories of the log, including those that are only read.

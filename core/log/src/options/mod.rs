@@ -114,6 +114,7 @@ macro_rules! options {
         /// # Ok::<(), cairnlog_log::Error>(())
         /// ```
         #[derive(Debug, Clone, PartialEq)]
+        #[non_exhaustive]
         pub struct StoreOptions {
             $(
                 $(#[doc = $doc])+
@@ -127,8 +128,7 @@ macro_rules! options {
             pub lock_wait: Callback<LockWait>,
             #[doc(hidden)]
             pub leader_wait: Callback<LockWait>,
-            #[doc(hidden)]
-            pub named: Named,
+            pub(crate) named: Named,
             /// See [`StoreOptions::for_maintenance`].
             #[doc(hidden)]
             pub is_maintenance: bool,
@@ -146,8 +146,7 @@ macro_rules! options {
             /// allows.
             #[doc(hidden)]
             pub any_segment_size: bool,
-            #[doc(hidden)]
-            pub origin: Option<Origin>,
+            pub(crate) origin: Option<Origin>,
         }
 
         impl Default for StoreOptions {
@@ -702,6 +701,14 @@ options! {
 }
 
 impl StoreOptions {
+    /// These options with a change. Another crate cannot write that as a struct literal.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with(mut self, change: impl FnOnce(&mut Self)) -> Self {
+        change(&mut self);
+        self
+    }
+
     /// The producer group that requests to a cluster name.
     #[doc(hidden)]
     pub fn producer_group_or_default(&self) -> &str {

@@ -15,7 +15,7 @@ pub type Settings = OrderedMap<String, String>;
 
 /// The options that were set by name. They do not make options with equal values differ.
 #[derive(Debug, Clone, Default)]
-pub struct Named {
+pub(crate) struct Named {
     all: OrderedSet<&'static str>,
     /// Those that no process of a shared store has named, and that were set to their defaults.
     defaults: OrderedSet<&'static str>,

@@ -23,7 +23,7 @@ fn record() -> Vec<u8> {
 
 fn record_of(message: &Message<'_>) -> Vec<u8> {
     let directory = tempfile::tempdir().unwrap();
-    let options = StoreOptions { segment_size_bytes: 1 << 16, ..StoreOptions::default() };
+    let options = StoreOptions::default().with(|it| it.segment_size_bytes = 1 << 16);
     let store = Store::open(directory.path(), &options).unwrap();
     let placed = store.append(message).unwrap();
     store.read_at(placed.physical_offset).unwrap().record().bytes().to_vec()

@@ -401,7 +401,7 @@ mod tests {
     #[test]
     fn a_half_message_stays_while_its_transaction_ends() {
         let directory = tempfile::tempdir().unwrap();
-        let options = StoreOptions { segment_size_bytes: 64 * 1024, ..StoreOptions::default() };
+        let options = StoreOptions::default().with(|it| it.segment_size_bytes = 64 * 1024);
         let store = Store::open(directory.path(), &options).unwrap();
         let half = store.begin_transaction(&Message::new("t", b"x")).unwrap();
         let transactions = store.transactions();

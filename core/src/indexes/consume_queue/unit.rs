@@ -181,6 +181,7 @@ pub(crate) fn partition_point<E>(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::files::codec::MAX_BATCH_MESSAGES;
 
     fn encoded(unit: &Unit, kind: QueueKind) -> Vec<u8> {
         let mut bytes = Vec::new();

@@ -117,8 +117,10 @@ mod tests {
 
     #[test]
     fn calls_for_dead_letters_have_their_result_if_the_leader_goes_before_its_answer() {
-        let options =
-            StoreOptions { shared: true, segment_size_bytes: 1 << 20, ..StoreOptions::default() };
+        let options = StoreOptions::default().with(|it| {
+            it.shared = true;
+            it.segment_size_bytes = 1 << 20;
+        });
         // Each call, with the ready and dead jobs after it.
         type Case = (Call, fn(&Store, &str) -> bool, (u64, u64));
         let cases: [Case; 3] = [

@@ -283,7 +283,7 @@ mod tests {
     #[test]
     fn a_sync_of_the_next_leader_does_not_vouch_for_what_the_log_has_lost() {
         let directory = tempfile::tempdir().unwrap();
-        let options = StoreOptions { shared: true, ..StoreOptions::default() };
+        let options = StoreOptions::default().with(|it| it.shared = true);
         let leader = Store::open(directory.path(), &options).unwrap();
         let client = SharedHandle::open(
             directory.path(),

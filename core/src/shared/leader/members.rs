@@ -464,7 +464,7 @@ mod tests {
     use crate::tests::eventually;
 
     fn open_leader(path: &std::path::Path) -> SharedHandle {
-        let options = StoreOptions { shared: true, ..StoreOptions::default() };
+        let options = StoreOptions::default().with(|it| it.shared = true);
         let environment = Environment::of_this_machine();
         SharedHandle::open(path, &options, Opener::Program, environment).unwrap().unwrap()
     }

@@ -9,7 +9,7 @@ use crate::backend::{Appends, Backend};
 use crate::opening::Environment;
 use crate::shared::{Opener, SharedHandle};
 use crate::tests::eventually;
-use crate::{FlushMode, Message, ReadRequest, StoreOptions};
+use crate::{FlushMode, Message, ReadRequest};
 
 /// The frames go through the mailbox or the socket, as their length and the scheduler decide.
 #[test]
@@ -37,7 +37,7 @@ fn each_append_of_a_busy_client_is_stored_once_also_if_the_leader_closes() {
 #[test]
 fn the_leader_shares_the_syncs_of_clients_only_while_they_append() {
     let directory = tempfile::tempdir().unwrap();
-    let options = StoreOptions { flush_mode: FlushMode::Sync, ..super::patient_options() };
+    let options = super::patient_options().with(|it| it.flush_mode = FlushMode::Sync);
     let environment = Environment::of_this_machine();
     let handle = SharedHandle::open(directory.path(), &options, Opener::Program, environment)
         .unwrap()

@@ -25,12 +25,18 @@ impl Shared {
 }
 
 fn options() -> StoreOptions {
-    StoreOptions { shared: true, segment_size_bytes: 1 << 20, ..StoreOptions::default() }
+    StoreOptions::default().with(|it| {
+        it.shared = true;
+        it.segment_size_bytes = 1 << 20;
+    })
 }
 
 /// With these options, an append does not time out on a slow machine.
 fn patient_options() -> StoreOptions {
-    StoreOptions { sync_flush_timeout_ms: 60_000, page_cache_busy_timeout_ms: 60_000, ..options() }
+    options().with(|it| {
+        it.sync_flush_timeout_ms = 60_000;
+        it.page_cache_busy_timeout_ms = 60_000;
+    })
 }
 
 /// Opens a store with some options by name.

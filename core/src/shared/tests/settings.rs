@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::{open, options};
 use crate::tests::{eventually, warnings_of};
-use crate::{DelayQuery, Message, Status, Store, StoreOptions};
+use crate::{DelayQuery, Message, Status, Store};
 
 const LIMIT: &str = "max_message_size_bytes";
 
@@ -23,7 +23,7 @@ fn a_process_inherits_what_it_does_not_name() {
     assert!(takes(&script, 100) && !takes(&script, 101), "it leads now");
     script.close().unwrap();
     assert!(!takes(&open(directory.path(), &[]), 101), "it was alone from the start");
-    let exclusive = Store::open(directory.path(), &StoreOptions { shared: false, ..options() });
+    let exclusive = Store::open(directory.path(), &options().with(|it| it.shared = false));
     assert!(takes(&exclusive.unwrap(), 101));
 }
 
@@ -52,7 +52,7 @@ fn maintenance_stores_nothing() {
 
 /// Opens a store as a command does.
 fn command(path: &Path, named: &[(&str, &str)]) -> Store {
-    let mut options = StoreOptions { shared: false, ..options() };
+    let mut options = options().with(|it| it.shared = false);
     named.iter().for_each(|(name, value)| options.set(name, value).unwrap());
     Store::open_shared_if_possible(path, &options).unwrap()
 }
@@ -97,7 +97,7 @@ fn a_command_keeps_only_its_own_settings_in_force() {
     let next = command(path, &[("file_reserved_time_hours", "7")]);
     assert!(takes(&next, 201));
     let in_effect = Store::options_in_effect(path, &options()).unwrap();
-    assert_eq!(in_effect, StoreOptions { file_reserved_time_hours: 7, ..options() });
+    assert_eq!(in_effect, options().with(|it| it.file_reserved_time_hours = 7));
 }
 
 /// The file does not say whether a program or a command of 0.1.0 has written it.
@@ -145,7 +145,7 @@ fn a_program_is_warned_if_it_inherits_retention() {
     let path = directory.path();
     let warnings = |named| warnings_of(|| open(path, named)).1;
     assert_eq!(warnings(&[("retention_enable", "true")]), [""; 0]);
-    let by_field = StoreOptions { retention_enable: false, ..options() };
+    let by_field = options().with(|it| it.retention_enable = false);
     let (_, told) = warnings_of(|| Store::open(path, &by_field).unwrap());
     let [told] = &told[..] else { panic!("{told:?}") };
     assert!(told.contains("retention_enable=true") && told.contains("StoreOptions::set"), "{told}");

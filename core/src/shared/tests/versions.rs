@@ -8,7 +8,7 @@ use super::{open, options};
 use crate::runtime::error::Error;
 use crate::shared::transport::Frame;
 use crate::tests::PATIENCE;
-use crate::{Status, Store, StoreOptions};
+use crate::{Status, Store};
 
 fn check_names_both(said: &str) {
     let leader = format!("process {}", std::process::id());
@@ -55,7 +55,7 @@ fn an_old_leader_is_named_and_waited_for() {
     let directory = short_directory();
     let path = directory.path();
     // Its lock is that of an exclusive store.
-    let old = Store::open(path, &StoreOptions { shared: false, ..options() }).unwrap();
+    let old = Store::open(path, &options().with(|it| it.shared = false)).unwrap();
     let listener = UnixListener::bind(path.join("socket")).unwrap();
     let (refusals, refused) = channel();
     std::thread::scope(|scope| {
@@ -67,7 +67,7 @@ fn an_old_leader_is_named_and_waited_for() {
         let error = Store::open(path, &options()).unwrap_err();
         assert_eq!(error.status(), Status::StoreLocked);
         check_names_both(&error.to_string());
-        let patient = StoreOptions { lock_timeout_ms: PATIENCE.as_millis() as u64, ..options() };
+        let patient = options().with(|it| it.lock_timeout_ms = PATIENCE.as_millis() as u64);
         let opening = scope.spawn(move || Store::open(path, &patient));
         assert_eq!(refused.iter().collect::<Vec<_>>(), [b""; 3]);
         old.close().unwrap();

@@ -95,24 +95,23 @@ pub(super) struct Recorded {
 /// The options of the stores in these tests.
 pub(super) fn options(mode: FlushMode) -> StoreOptions {
     let an_hour = 3_600_000;
-    StoreOptions {
-        segment_size_bytes: SEGMENT,
-        flush_mode: mode,
+    StoreOptions::default().with(|it| {
+        it.segment_size_bytes = SEGMENT;
+        it.flush_mode = mode;
         // The services work only when the script asks them to.
-        flush_interval_ms: an_hour,
-        flush_thorough_interval_ms: an_hour,
-        commit_interval_ms: an_hour,
-        wake_commit_when_append: false,
-        flush_consume_queue_interval_ms: an_hour,
-        flush_consumer_offset_interval_ms: an_hour,
-        consume_queue_file_size_bytes: 20_000,
-        batch_consume_queue_file_size_bytes: 46_000,
-        max_hash_slot_num: 100,
-        max_index_num: 1000,
-        transient_store_pool_size: 3,
-        sync_flush_timeout_ms: an_hour,
-        ..StoreOptions::default()
-    }
+        it.flush_interval_ms = an_hour;
+        it.flush_thorough_interval_ms = an_hour;
+        it.commit_interval_ms = an_hour;
+        it.wake_commit_when_append = false;
+        it.flush_consume_queue_interval_ms = an_hour;
+        it.flush_consumer_offset_interval_ms = an_hour;
+        it.consume_queue_file_size_bytes = 20_000;
+        it.batch_consume_queue_file_size_bytes = 46_000;
+        it.max_hash_slot_num = 100;
+        it.max_index_num = 1000;
+        it.transient_store_pool_size = 3;
+        it.sync_flush_timeout_ms = an_hour;
+    })
 }
 
 /// Opens a store on the disk. `root` is a real directory for its lock.

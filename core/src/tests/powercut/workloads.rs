@@ -46,37 +46,39 @@ fn unsynced() -> StoreOptions {
 }
 
 fn pooled() -> StoreOptions {
-    StoreOptions { transient_store_pool_enable: true, ..unsynced() }
+    unsynced().with(|it| it.transient_store_pool_enable = true)
 }
 
 fn pooled_synced() -> StoreOptions {
-    StoreOptions { transient_store_pool_enable: true, ..synced() }
+    synced().with(|it| it.transient_store_pool_enable = true)
 }
 
 fn marked() -> StoreOptions {
-    StoreOptions { append_batch_mark: true, ..unsynced() }
+    unsynced().with(|it| it.append_batch_mark = true)
 }
 
 fn marked_synced() -> StoreOptions {
-    StoreOptions { append_batch_mark: true, ..synced() }
+    synced().with(|it| it.append_batch_mark = true)
 }
 
 fn without_queues() -> StoreOptions {
-    StoreOptions { consume_queue_enable: false, save_offsets_every_bytes: 4096, ..unsynced() }
+    unsynced().with(|it| {
+        it.consume_queue_enable = false;
+        it.save_offsets_every_bytes = 4096;
+    })
 }
 
 /// An index file is full after some messages.
 fn small_index() -> StoreOptions {
-    StoreOptions { max_index_num: 40, ..unsynced() }
+    unsynced().with(|it| it.max_index_num = 40)
 }
 
 /// A queue file is full after some messages.
 fn small_queue_files() -> StoreOptions {
-    StoreOptions {
-        consume_queue_file_size_bytes: 200,
-        batch_consume_queue_file_size_bytes: 460,
-        ..small_index()
-    }
+    small_index().with(|it| {
+        it.consume_queue_file_size_bytes = 200;
+        it.batch_consume_queue_file_size_bytes = 460;
+    })
 }
 
 fn single(session: &mut Session) {
@@ -346,7 +348,7 @@ pub(super) fn record_truncation() -> Recorded {
     bytes.truncate(bytes.iter().rposition(|&byte| byte != 0).map_or(0, |last| last + 1));
     history.records.truncate(2);
     history.set_aside = Some(bytes);
-    let options = StoreOptions { damage_policy: DamagePolicy::Truncate, ..whole.options };
+    let options = whole.options.with(|it| it.damage_policy = DamagePolicy::Truncate);
     let mut session = Session::new(options, &image, 1);
     session.history = history;
     session.open().unwrap();

@@ -27,21 +27,21 @@ pub(super) struct Machine {
 impl Machine {
     /// The options that all runs have.
     pub(super) fn options() -> StoreOptions {
-        StoreOptions {
-            segment_size_bytes: SEGMENT,
-            consume_queue_file_size_bytes: 2000,
-            max_hash_slot_num: 64,
-            max_index_num: 200,
-            flush_interval_ms: NEVER_MS,
-            flush_consume_queue_interval_ms: NEVER_MS,
-            flush_consumer_offset_interval_ms: NEVER_MS,
-            page_cache_busy_timeout_ms: NEVER_MS,
-            message_delay_level: LEVELS.map(|level| format!("{}s", level.ms() / 1000)).join(" "),
-            retention_enable: true,
-            delete_when: LOCAL_HOUR.to_string(),
-            delete_file_batch_max: 1000,
-            ..StoreOptions::default()
-        }
+        StoreOptions::default().with(|it| {
+            it.segment_size_bytes = SEGMENT;
+            it.consume_queue_file_size_bytes = 2000;
+            it.max_hash_slot_num = 64;
+            it.max_index_num = 200;
+            it.flush_interval_ms = NEVER_MS;
+            it.flush_consume_queue_interval_ms = NEVER_MS;
+            it.flush_consumer_offset_interval_ms = NEVER_MS;
+            it.page_cache_busy_timeout_ms = NEVER_MS;
+            it.message_delay_level =
+                LEVELS.map(|level| format!("{}s", level.ms() / 1000)).join(" ");
+            it.retention_enable = true;
+            it.delete_when = LOCAL_HOUR.to_string();
+            it.delete_file_batch_max = 1000;
+        })
     }
 
     /// Only a machine that `reboots` tracks what is synced.

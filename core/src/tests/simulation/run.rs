@@ -70,14 +70,13 @@ pub(super) struct Run {
 
 impl Setup {
     fn store_options(self) -> Checked<StoreOptions> {
-        let mut options = StoreOptions {
-            max_total_bytes: self.max_files * SEGMENT,
-            dedup_window_ms: self.dedup_window.ms().unsigned_abs(),
-            file_reserved_time_hours: self.reserved_hours,
-            keep_unconsumed_hours: self.keep_unconsumed_hours,
-            keep_dead_letters_hours: self.keep_dead_letters_hours,
-            ..Machine::options()
-        };
+        let mut options = Machine::options().with(|it| {
+            it.max_total_bytes = self.max_files * SEGMENT;
+            it.dedup_window_ms = self.dedup_window.ms().unsigned_abs();
+            it.file_reserved_time_hours = self.reserved_hours;
+            it.keep_unconsumed_hours = self.keep_unconsumed_hours;
+            it.keep_dead_letters_hours = self.keep_dead_letters_hours;
+        });
         options.set("shared", &self.is_shared.to_string())?;
         options.set("flush_mode", if self.is_sync { "sync" } else { "async" })?;
         match self.profile {

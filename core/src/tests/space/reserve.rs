@@ -8,12 +8,11 @@ use crate::{Condition, Store, StoreOptions};
 const MIB: u64 = 1 << 20;
 
 fn options() -> StoreOptions {
-    StoreOptions {
-        segment_size_bytes: 16 * MIB,
-        retention_enable: true,
-        clean_resource_interval_ms: 3_600_000,
-        ..StoreOptions::default()
-    }
+    StoreOptions::default().with(|it| {
+        it.segment_size_bytes = 16 * MIB;
+        it.retention_enable = true;
+        it.clean_resource_interval_ms = 3_600_000;
+    })
 }
 
 #[test]

@@ -28,12 +28,12 @@ impl Rule {
     }
 
     pub(super) fn options(self, random: &mut Random) -> StoreOptions {
-        let mut options = StoreOptions {
-            segment_size_bytes: (128 << 10) << random.below(if self.keeps_jobs() { 2 } else { 4 }),
-            retention_enable: true,
-            file_reserved_time_hours: 1,
-            ..StoreOptions::default()
-        };
+        let mut options = StoreOptions::default().with(|it| {
+            it.segment_size_bytes =
+                (128 << 10) << random.below(if self.keeps_jobs() { 2 } else { 4 });
+            it.retention_enable = true;
+            it.file_reserved_time_hours = 1;
+        });
         if matches!(self, Self::Size | Self::RefuseAtLimit) {
             options.max_total_bytes = MAX_TOTAL_BYTES;
         } else {
