@@ -132,3 +132,27 @@ def test_only_sys_names_an_operating_system() -> None:
         if module != "sys" and (name := re.search(names, code))
     ]
     assert found == []
+
+
+def test_no_folder_of_groups_uses_a_later_one() -> None:
+    """The order is that of the table in the first comment of `delivery/group/mod.rs`."""
+    from test_circles import PATH, Crate, branches
+
+    group = ("delivery", "group")
+    folder = ENGINE.joinpath(*group)
+    order = re.findall(r"(?m)^//! \| `(\w+)(?:/|\.rs)` \|", (folder / "mod.rs").read_text())
+    # `Crate` follows `super::` and re-exports to the module that defines a name.
+    crate = Crate(ENGINE)
+    parts = {module: module[2] for module in crate.code if module[:2] == group and module[2:]}
+    assert sorted(order) == sorted(set(parts.values()))
+    wrong = []
+    for module, part in parts.items():
+        code = crate.code[module]
+        paths = [path for tree in re.findall(r"\buse ([^;]+);", code) for path, _ in branches(tree)]
+        paths += [tuple(path.split("::")) for path in re.findall(PATH, code)]
+        for path in paths:
+            absolute = crate.absolute(module, path)
+            used = parts.get(crate.owner(absolute) or (), part)
+            if absolute == (*group, "*") or order.index(used) > order.index(part):
+                wrong.append(f"{'/'.join(module[2:])} uses `{'::'.join(path)}`")
+    assert sorted(set(wrong)) == []

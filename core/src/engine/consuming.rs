@@ -5,9 +5,9 @@ use std::sync::Arc;
 use super::{Change, Engine};
 use crate::backend::Consuming;
 use crate::commit_log::{check_queue_id, check_topic};
+use crate::delivery::group::backlog::dead_letters::{DeadLetters, Which};
 use crate::delivery::group::backlog::{JobSource, MAX_COUNTS};
 use crate::delivery::group::moves::MovedJobs;
-use crate::delivery::group::retries::dead_letters::{DeadLetters, Which};
 use crate::delivery::group::{
     Consumer, ConsumerOptions, GroupProgress, LocalConsumer, Origin, StartFrom,
 };

@@ -7,8 +7,9 @@ use super::Engine;
 use super::peer::is_single;
 use super::steering::Change;
 use crate::commit_log::{MessageView, read_at};
-use crate::delivery::group::moves::{queue_offsets, return_to_topic};
-use crate::delivery::group::retries::dead_letters::Which;
+use crate::delivery::group::backlog::dead_letters::Which;
+use crate::delivery::group::moves::return_to_topic;
+use crate::delivery::group::rules::record::queue_offsets;
 use crate::runtime::error::Result;
 use crate::types::names::DEAD_LETTER_TOPIC_PREFIX;
 

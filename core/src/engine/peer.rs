@@ -7,7 +7,7 @@
 use crate::commit_log::MessageView;
 use crate::delivery::group::Groups;
 use crate::delivery::group::backlog::JobSource;
-use crate::delivery::group::moves::record::{came_at, was_there};
+use crate::delivery::group::rules::record::{came_at, was_there};
 use crate::files::codec::QueueKind;
 use crate::filter::Filter;
 use crate::jobs::{Identity, Table};

@@ -10,7 +10,7 @@ use super::merging::id_of;
 use super::peer::Peer;
 use crate::collections::OrderedSet;
 use crate::delivery::group::backlog::Snapshot;
-use crate::delivery::group::moves::record::came_at;
+use crate::delivery::group::rules::record::came_at;
 use crate::runtime::error::{Error, Result};
 use crate::state::consumer_offsets::Return;
 use crate::types::status::Status;

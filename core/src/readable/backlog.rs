@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use super::StoreReader;
 use crate::commit_log::MessageView;
+use crate::delivery::group::backlog::dead_letters::DeadLetters;
 use crate::delivery::group::backlog::{JobSource, MAX_COUNTS, SavedPositions};
-use crate::delivery::group::retries::dead_letters::DeadLetters;
 use crate::files::lock::is_locked;
 use crate::job_types::jobs::{Backlog, GroupBacklog};
 use crate::log_reader::LogReader;

@@ -11,7 +11,7 @@ use super::Copies;
 use crate::cluster::client::{BrokerLock, Peer, Queue, Route, is_unanswered, unless_denied};
 use crate::cluster::offsets::Offsets;
 use crate::commit_log::MessageView;
-use crate::delivery::group::moves::record::{is_retry, queued_ms};
+use crate::delivery::group::rules::record::{is_retry, queued_ms};
 use crate::delivery::group::{StartFrom, first_id, first_topic};
 use crate::files::codec::handover::{MOVED_ATTRIBUTE, MovedNote};
 use crate::files::codec::properties::{PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_UNIQUE_KEY};

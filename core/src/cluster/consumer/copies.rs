@@ -16,7 +16,7 @@ use crate::cluster::queues::Queues;
 use crate::cluster::retry_queues::RetryQueues;
 use crate::cluster::warnings::WarningLimit;
 use crate::commit_log::MessageView;
-use crate::delivery::group::moves::record::{is_copy_of_delivered, is_retry};
+use crate::delivery::group::rules::record::{is_copy_of_delivered, is_retry};
 use crate::delivery::group::{CopyLog, Outcome, Retry, first_topic};
 use crate::files::codec::properties::{
     PROPERTY_ATTEMPTS, PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_REAL_TOPIC, PROPERTY_RETRY_TOPIC,

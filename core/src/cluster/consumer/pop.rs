@@ -10,7 +10,7 @@ use super::sources::{Content, LOOK_EVERY, Source};
 use super::turns::Popped;
 use crate::cluster::client::{Answer, Call, Records, code, is_unanswered, now_ms};
 use crate::commit_log::MessageView;
-use crate::delivery::group::moves::record::is_retry;
+use crate::delivery::group::rules::record::is_retry;
 use crate::delivery::group::{Delivery, Failure, Outcome, Rate, Reason, Receipt, Receiver};
 use crate::files::codec::RecordView;
 use crate::files::codec::pop::{pop_origin, pop_retry_topics};

@@ -4,15 +4,18 @@
 //! So a count first reads which records have ended, and only then which records the log has. It can
 //! find a moving job twice, but it cannot miss one.
 //!
-//! The modules below also list these jobs.
+//! The modules below also list these jobs. `moved.rs` finds those that retention has moved.
+//! `dead_letters.rs` finds, retries and deletes dead letters.
 //!
 //! The queues of a topic and those with its moved jobs are counted by their offsets. Only retries
 //! and dead letters are read, because only their records tell their topic.
 
 mod contents;
+pub(crate) mod dead_letters;
 mod filters;
 mod lists;
 mod located;
+pub(super) mod moved;
 mod positions;
 mod selection;
 mod snapshot;
@@ -20,18 +23,17 @@ mod snapshot;
 use std::ops::Range;
 use std::time::Duration;
 
-pub(super) use contents::Contents;
+use contents::Contents;
 pub use filters::{FilterBacklog, GroupFilter};
 pub use located::{JobInfo, JobPage};
 pub(crate) use located::{Located, LocatedPage, until_read};
-pub(super) use positions::{Consumed, without};
+use positions::{Consumed, without};
 pub(crate) use positions::{Positions, SavedPositions};
 pub(crate) use selection::Selection;
 pub(crate) use snapshot::Snapshot;
 
-use super::moves::record::queued_ms;
-use super::retries::retry::{
-    first_topic, has_failed_jobs_of, is_of_failed_messages, topics_with_jobs,
+use super::rules::record::{
+    first_topic, has_failed_jobs_of, is_of_failed_messages, queued_ms, topics_with_jobs,
 };
 use crate::collections::{OffsetSet, OrderedMap, OrderedSet};
 use crate::commit_log::{MessageView, check_topic, find_at};

@@ -9,15 +9,19 @@
 //! A group lives in the engine. In a shared store, each consumer has a member there, and both speak
 //! of messages by receipts. Delivery is at least once.
 //!
-//! | Folder | Duty |
+//! Each part uses only those before it in this table. `tests/project/test_architecture.py` checks
+//! that.
+//!
+//! | Part | Duty |
 //! |---|---|
-//! | `consumers/` | what a program holds; `options.rs` has its options |
-//! | `members/` | one member in the engine: reads its messages, and ends its deliveries |
-//! | `rules/` | which member gets which message, without I/O |
-//! | `retries/` | the retries and dead letters of failed jobs |
-//! | `moves/` | jobs that retention has appended again |
+//! | `rules/` | which member gets which message, and what a record says of its job, without I/O |
+//! | `options.rs` | the options of a consumer |
+//! | `retries/` | appends the copies of jobs to retry and dead-letter topics |
 //! | `registry/` | all groups of a store, and their saved offsets |
-//! | `backlog/` | counts and lists jobs, also in a reader |
+//! | `backlog/` | counts and lists jobs, also in a reader; retries and deletes dead letters |
+//! | `moves/` | jobs that retention has appended again |
+//! | `consumers/` | what a program holds, and the traits that a member implements for it |
+//! | `members/` | one member in the engine: reads its messages, and ends its deliveries |
 
 pub(crate) mod backlog;
 mod consumers;
@@ -25,8 +29,8 @@ mod members;
 pub(crate) mod moves;
 mod options;
 mod registry;
-pub(crate) mod retries;
-mod rules;
+mod retries;
+pub(crate) mod rules;
 
 pub use backlog::{JobInfo, JobPage};
 pub use consumers::consumer::Consumer;
@@ -46,19 +50,19 @@ pub(crate) use members::membership::time_to_live;
 pub(crate) use members::prefetch::Used;
 pub(crate) use moves::copies::RetryInDoubt;
 pub(crate) use options::MAX_PREFETCH;
-pub use options::{ConsumeMode, ConsumeOrder, ConsumerOptions, StartFrom};
+pub use options::{ConsumeMode, ConsumerOptions, StartFrom};
 pub use registry::groups::GroupProgress;
 pub(crate) use registry::groups::{ConfigService, Groups, LogSync};
+pub(crate) use registry::popped::{Popped, PoppedSource};
 pub(crate) use retries::backoff::{Backoff, Failure, Outcome};
-pub(crate) use retries::errors::Reason;
-pub use retries::errors::errors_of;
-pub(crate) use retries::popped::{Popped, PoppedSource};
 #[cfg(test)]
 pub(crate) use retries::retry::Deliveries;
-pub(crate) use retries::retry::{
-    CopyLog, Retry, SentBack, first_id, first_topic, has_failed_jobs_of,
-};
+pub(crate) use retries::retry::{CopyLog, Retry, SentBack};
+pub(crate) use rules::errors::Reason;
+pub use rules::errors::errors_of;
 pub(crate) use rules::history::TIMED_OUT;
+pub use rules::order::ConsumeOrder;
 pub(crate) use rules::position::MessageState;
 pub use rules::rate::Rate;
 pub(crate) use rules::rate::Window;
+pub(crate) use rules::record::{first_id, first_topic, has_failed_jobs_of};

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::time::Duration;
 
+use super::rules::order::ConsumeOrder;
 use super::rules::rate::Rate;
 use crate::collections::OrderedSet;
 use crate::commit_log::check_topic;
@@ -46,15 +47,6 @@ pub enum ConsumeMode {
     /// [`ConsumerOptions::start_from`] says. To resume at an offset that the program kept, call
     /// [`Consumer::seek`](crate::Consumer::seek). A message that cannot be processed is dropped.
     Broadcasting,
-}
-
-/// Whether a consumer gets several messages of one queue at the same time.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ConsumeOrder {
-    /// It can get more before the previous ones are acknowledged.
-    Concurrent,
-    /// It gets the next ones only when the previous ones are acknowledged.
-    Orderly,
 }
 
 /// Each entry has the text for all languages, the field with its type and default, the function

@@ -5,7 +5,7 @@ use std::ops::Range;
 use super::JobSource;
 use crate::collections::OrderedMap;
 use crate::commit_log::{LogItem, MessageView, Walk, find_at, read_at};
-use crate::delivery::group::retries::retry::is_of_failed_messages;
+use crate::delivery::group::rules::record::is_of_failed_messages;
 use crate::files::codec::RecordView;
 use crate::files::codec::record::CrcCheck;
 use crate::indexes::consume_queue::ConsumeQueue;

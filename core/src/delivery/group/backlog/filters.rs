@@ -3,8 +3,8 @@
 use super::{JobSource, Positions, Selection};
 use crate::collections::OffsetSet;
 use crate::commit_log::MessageView;
-use crate::delivery::group::Groups;
-use crate::delivery::group::moves::record::is_retry;
+use crate::delivery::group::registry::groups::Groups;
+use crate::delivery::group::rules::record::is_retry;
 use crate::filter::Filter;
 use crate::runtime::error::Result;
 use crate::types::names::is_retry_topic;

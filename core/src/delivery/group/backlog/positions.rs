@@ -4,9 +4,10 @@ use std::ops::Range;
 
 use super::Contents;
 use crate::collections::{OffsetSet, OrderedMap, OrderedSet};
+use crate::delivery::group::registry::groups::Groups;
 use crate::delivery::group::rules::history::saved_count;
 use crate::delivery::group::rules::position::Attempts;
-use crate::delivery::group::{Groups, has_failed_jobs_of};
+use crate::delivery::group::rules::record::has_failed_jobs_of;
 use crate::files::codec::RecordView;
 use crate::job_types::jobs::JobState;
 use crate::jobs::GroupStates;

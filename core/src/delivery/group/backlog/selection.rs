@@ -7,11 +7,9 @@ use std::str::FromStr;
 use super::{Contents, JobSource, Positions, without};
 use crate::collections::OffsetSet;
 use crate::commit_log::{MessageView, check_topic, find_at};
-use crate::delivery::group::Groups;
-use crate::delivery::group::moves::queue_offsets;
-use crate::delivery::group::moves::record::was_there;
-use crate::delivery::group::retries::retry::{
-    first_topic, has_failed_jobs_of, snoozes_of, topics_with_jobs,
+use crate::delivery::group::registry::groups::Groups;
+use crate::delivery::group::rules::record::{
+    first_topic, has_failed_jobs_of, queue_offsets, snoozes_of, topics_with_jobs, was_there,
 };
 use crate::job_types::jobs::{JobQuery, JobSet};
 use crate::jobs::{Job, Table};

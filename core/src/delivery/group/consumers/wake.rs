@@ -7,7 +7,6 @@ use std::task::{Context, Poll};
 use std::time::Instant;
 
 use super::delivery::Delivery;
-use crate::delivery::group::members::membership::Membership;
 use crate::delivery::group::rules::state::Awaited;
 use crate::delivery::read::{WaitFuture, poll_any};
 use crate::files::clock::Clock;
@@ -59,11 +58,13 @@ impl ConsumerWait {
         Self { waits, due, waiter: None }
     }
 
-    /// Lets this wait count as a poll of a member.
-    pub(in crate::delivery::group) fn of(mut self, member: &Membership, awaited: Awaited) -> Self {
-        let awaited = Arc::new(awaited);
-        member.group.state.lock().begin_wait(member.id, Arc::clone(&awaited));
-        self.waiter = Some(Waiter { clock: Arc::clone(&member.reading.clock), awaited });
+    /// Lets this wait count as a poll of a member. The caller has given `awaited` to the group.
+    pub(in crate::delivery::group) fn of(
+        mut self,
+        awaited: Arc<Awaited>,
+        clock: Arc<dyn Clock>,
+    ) -> Self {
+        self.waiter = Some(Waiter { clock, awaited });
         self
     }
 

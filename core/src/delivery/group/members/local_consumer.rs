@@ -4,19 +4,20 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
-use super::isolation::CrashLimit;
 use super::membership::{Membership, PAUSE_AFTER_ERROR};
 use crate::commit_log::{MessageView, read_at};
 use crate::delivery::dispatch::Dispatcher;
+use crate::delivery::group::backlog::moved::newest_copy;
 use crate::delivery::group::consumers::consumer::Member;
 use crate::delivery::group::consumers::delivery::{Delivery, DeliveryOwner, Receipt, Receiver};
 use crate::delivery::group::consumers::interrupts::Interrupts;
 use crate::delivery::group::consumers::wake::{ConsumerWait, Polled};
-use crate::delivery::group::moves::{MovedJobs, newest_copy};
+use crate::delivery::group::moves::MovedJobs;
 use crate::delivery::group::options::{ConsumeMode, ConsumerOptions};
 use crate::delivery::group::registry::groups::Groups;
 use crate::delivery::group::retries::backoff::{Backoff, Failure};
 use crate::delivery::group::rules::history::Cause;
+use crate::delivery::group::rules::isolation::CrashLimit;
 use crate::delivery::group::rules::keys::KeyLimits;
 use crate::delivery::group::rules::state::{Awaited, Joining, Next, Purpose};
 use crate::delivery::read::{Reading, WaitFuture};
@@ -394,8 +395,9 @@ impl LocalConsumer {
             marks.push(end);
         }
         let due = due.map(|due| self.member.reading.clock.real_time(due));
-        let awaited = Awaited { marks, due: own_due, dropped_at: OnceLock::new() };
-        ConsumerWait::new(waits, due).of(&self.member, awaited)
+        let awaited = Arc::new(Awaited { marks, due: own_due, dropped_at: OnceLock::new() });
+        group.state.lock().begin_wait(self.member.id, Arc::clone(&awaited));
+        ConsumerWait::new(waits, due).of(awaited, Arc::clone(&self.member.reading.clock))
     }
 }
 

@@ -1,16 +1,17 @@
 //! The jobs that retention has moved out of a queue count as its beginning. A group gets them if it
 //! begins there or goes back there, and skips them if it goes past it.
 
-use super::lookup::MovedJob;
-use super::record::{first_queue_offset, is_copy_in_own_queue, is_moved_unfailed};
-use super::repeats::queue_offsets;
 use crate::collections::Sort;
 use crate::commit_log::{MessageView, find_at, read_at};
 use crate::delivery::dispatch::Dispatcher;
+use crate::delivery::group::backlog::moved::MovedJob;
 use crate::delivery::group::backlog::{JobSource, Selection};
 use crate::delivery::group::registry::groups::Groups;
 use crate::delivery::group::retries::retry::Retry;
 use crate::delivery::group::rules::position::MessageState;
+use crate::delivery::group::rules::record::{
+    first_queue_offset, is_copy_in_own_queue, is_moved_unfailed, queue_offsets,
+};
 use crate::job_types::jobs::JobSet;
 use crate::options::RetentionRule;
 use crate::runtime::error::Result;

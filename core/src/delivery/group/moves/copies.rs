@@ -4,9 +4,10 @@
 //! dies in between, only the log tells that the copy is there. The next opening asks this module
 //! (`recovery.rs`), and so does a client whose leader has died during a retry.
 
-use super::record::{is_copy_in_own_queue, named_original};
 use crate::commit_log::{LogItem, MessageView, Walk, find_at};
-use crate::delivery::group::retries::retry::{first_id, snoozes_of};
+use crate::delivery::group::rules::record::{
+    first_id, is_copy_in_own_queue, named_original, snoozes_of,
+};
 use crate::files::codec::RecordView;
 use crate::files::codec::properties::{
     PROPERTY_JOB, PROPERTY_MOVED, PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_REAL_TOPIC,

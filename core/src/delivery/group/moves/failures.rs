@@ -6,13 +6,13 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::record::{is_copy_in_own_queue, named_original};
-use super::repeats::queue_offsets;
 use crate::collections::OrderedMap;
 use crate::commit_log::{MessageView, find_at};
 use crate::delivery::group::registry::groups::Groups;
-use crate::delivery::group::retries::retry::snoozes_of;
 use crate::delivery::group::rules::position::MessageState;
+use crate::delivery::group::rules::record::{
+    is_copy_in_own_queue, named_original, queue_offsets, snoozes_of,
+};
 use crate::files::codec::QueueKind;
 use crate::indexes::consume_queue::ConsumeQueue;
 use crate::jobs::{Identity, JobProperties, Jobs};

@@ -1,8 +1,9 @@
 //! Appends a message again to its own queue, with its id and the time of its first record.
 
-use super::record::{first_queue_offset, first_stored_ms, ttl_end};
 use crate::commit_log::MessageView;
-use crate::delivery::group::first_id;
+use crate::delivery::group::rules::record::{
+    first_id, first_queue_offset, first_stored_ms, ttl_end,
+};
 use crate::files::clock::HeldClock;
 use crate::files::codec::batch::encode_batch_item;
 use crate::files::codec::properties::table::properties_that_are;

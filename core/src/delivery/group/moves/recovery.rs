@@ -12,13 +12,13 @@
 
 use std::cell::{Cell, RefCell};
 
+use super::Bookmark;
 use super::copies::{RetryInDoubt, find_originals};
-use super::record::is_copy_in_own_queue;
-use super::{Bookmark, queue_offsets};
 use crate::collections::OrderedSet;
 use crate::commit_log::MessageView;
 use crate::delivery::group::registry::groups::Groups;
 use crate::delivery::group::rules::position::MessageState;
+use crate::delivery::group::rules::record::{is_copy_in_own_queue, queue_offsets};
 use crate::files::codec::properties::PROPERTY_REPLACES;
 use crate::files::mapped::MappedFileQueue;
 use crate::options::{RetentionRule, Role};

@@ -3,10 +3,12 @@
 
 use std::ops::Range;
 
-use super::record::{first_queue_offset, is_copy_in_own_queue};
 use crate::collections::OffsetSet;
 use crate::commit_log::MessageView;
 use crate::delivery::group::registry::groups::Groups;
+use crate::delivery::group::rules::record::{
+    first_queue_offset, is_copy_in_own_queue, queue_offsets,
+};
 use crate::runtime::error::Result;
 use crate::state::consumer_offsets::Start;
 use crate::types::names::group_of_failed;
@@ -66,12 +68,6 @@ pub(crate) fn drop_repeats(messages: &mut Vec<MessageView>, is_new: impl Fn(&Mes
     if messages.iter().any(is_copy_in_own_queue) {
         messages.retain(|message| !is_copy_in_own_queue(message) || is_new(message));
     }
-}
-
-/// The queue offsets of the messages in a record.
-pub(crate) fn queue_offsets(appended: &AppendResult) -> Range<u64> {
-    let start = appended.queue_offset.get();
-    start..start + u64::from(appended.message_count)
 }
 
 /// The messages of one queue that retention has taken away before a broadcasting consumer read

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 
 use super::pauses::Pauses;
 use crate::collections::OrderedMap;
-use crate::delivery::group::members::isolation::Process;
 use crate::delivery::group::options::{ConsumeMode, ConsumerOptions, StartFrom};
+use crate::delivery::group::rules::isolation::Process;
 use crate::delivery::group::rules::position::{MemberId, Position};
 use crate::delivery::group::rules::rate::instant_and_wall_ms;
 use crate::delivery::group::rules::state::{ChangedPosition, GroupState, Joining, QueueKey};

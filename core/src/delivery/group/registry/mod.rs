@@ -3,10 +3,12 @@
 //! `groups.rs` adds and removes members, and saves the offsets. Retention and the calls of an
 //! operator use a group through `access.rs` (one queue), `steering.rs` (the whole group),
 //! `filters.rs` and `progress.rs`. `pauses.rs` notices that the process did not run for a while.
+//! `popped.rs` gives the groups the jobs that the POP consumers of a broker have left.
 
 pub(super) mod access;
 pub(super) mod filters;
 pub(super) mod groups;
 pub(super) mod pauses;
+pub(super) mod popped;
 pub(super) mod progress;
 pub(super) mod steering;

@@ -5,7 +5,7 @@ use std::time::Instant;
 use super::groups::{Active, Groups};
 use crate::collections::Sort;
 use crate::commit_log::{MessageView, find_at};
-use crate::delivery::group::retries::retry::first_id;
+use crate::delivery::group::rules::record::first_id;
 use crate::delivery::group::rules::state::QueueKey;
 use crate::files::mapped::MappedFileQueue;
 use crate::job_types::jobs::WorkerInfo;

@@ -3,7 +3,8 @@
 use std::hash::{BuildHasher, RandomState};
 use std::time::Duration;
 
-use crate::delivery::group::options::{ConsumeOrder, ConsumerOptions};
+use crate::delivery::group::options::ConsumerOptions;
+use crate::delivery::group::rules::order::ConsumeOrder;
 use crate::options::StoreOptions;
 use crate::runtime::error::Result;
 

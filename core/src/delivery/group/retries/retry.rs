@@ -6,34 +6,30 @@
 //! Two messages cannot be appended again: one of a group with a name of more than 248 bytes,
 //! because the topic would be too long, and one that fills a log file up to a few hundred bytes.
 
+mod move_properties;
 mod properties;
-pub(in crate::delivery::group) mod transition;
-
-use std::borrow::Cow;
+mod transition;
 
 use self::properties::CopyProperties;
 pub(crate) use self::transition::Deliveries;
 use self::transition::{Transition, Wait};
 use super::backoff::{DEFAULT_MAX_RETRIES, FIRST_LEVEL, Outcome};
 use crate::commit_log::MessageView;
-use crate::delivery::group::moves::record::{is_copy_of_delivered, is_retry};
+use crate::delivery::group::rules::record::{
+    first_topic, is_copy_of_delivered, is_of_failed_messages, is_retry,
+};
+use crate::files::codec::QueueKind;
 use crate::files::codec::batch::{BatchItem, BatchItems};
-use crate::files::codec::pop::{pop_origin, pop_retry_topics};
 use crate::files::codec::properties::table::properties_that_are;
 use crate::files::codec::properties::{
-    PROPERTY_DELAY, PROPERTY_JOB, PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_OWN_PRIORITY,
-    PROPERTY_PRIORITY, PROPERTY_RETRY_TOPIC, PROPERTY_SNOOZES, PropertyIter,
+    PROPERTY_DELAY, PROPERTY_OWN_PRIORITY, PROPERTY_PRIORITY, PropertyIter,
 };
 use crate::files::codec::record::sys_flag;
-use crate::files::codec::{QueueKind, RecordView};
 use crate::job_types::jobs::JobError;
 use crate::runtime::error::{Error, Result};
 use crate::state::RetryQueue;
 use crate::types::message::Message;
-use crate::types::names::{
-    DEAD_LETTER_TOPIC_PREFIX, RETRY_TOPIC_PREFIX, cluster_retry_topic, group_of_failed,
-    topics_of_failed,
-};
+use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, RETRY_TOPIC_PREFIX};
 use crate::types::offset::AppendResult;
 use crate::types::status::Status;
 use crate::writer::Writer;
@@ -42,47 +38,6 @@ use crate::writer::Writer;
 /// stored. A copy has its own.
 const OF_THE_RECORD: i32 =
     sys_flag::TRANSACTION_TYPE | sys_flag::NEED_UNWRAP | sys_flag::INNER_BATCH;
-
-/// The topic to which a message was first appended. `topic` is the topic from which the group read
-/// it. Only messages in retry and dead-letter topics name another one.
-pub(crate) fn first_topic(group: &str, topic: &str, message: &MessageView) -> String {
-    let named =
-        if is_of_failed_messages(topic) { message.property(PROPERTY_RETRY_TOPIC) } else { None };
-    let topic = named.as_deref().unwrap_or(topic);
-    pop_origin(group, topic).unwrap_or(topic).to_owned()
-}
-
-/// The `offsetMsgId` of the record that was first appended for a message. Each attempt of it has
-/// the same one. `topic` is the topic from which the group read the message.
-pub(crate) fn first_id(topic: &str, message: &MessageView) -> String {
-    let origin = || message.property(PROPERTY_ORIGIN_MESSAGE_ID);
-    let noted = message.property(PROPERTY_JOB);
-    let noted = noted.or_else(|| if is_of_failed_messages(topic) { origin() } else { None });
-    noted.map_or_else(|| message.offset_message_id(), Cow::into_owned)
-}
-
-/// How often a job was snoozed since its last failed attempt. With `reconsume_times`, this tells
-/// the attempts of a job apart.
-pub(in crate::delivery::group) fn snoozes_of(record: &RecordView<'_>) -> u64 {
-    record.property(PROPERTY_SNOOZES).and_then(|count| count.parse().ok()).unwrap_or(0)
-}
-
-/// Whether a topic has messages that a group could not process.
-pub(in crate::delivery::group) fn is_of_failed_messages(topic: &str) -> bool {
-    topic.starts_with('%') && group_of_failed(topic).is_some()
-}
-
-/// Whether a topic has the retries or the dead letters of this group.
-pub(crate) fn has_failed_jobs_of(group: &str, topic: &str) -> bool {
-    group_of_failed(topic) == Some(group) || pop_origin(group, topic).is_some()
-}
-
-/// The topics in whose queues a group can have jobs that were first appended to `topic`.
-pub(in crate::delivery::group) fn topics_with_jobs(group: &str, topic: &str) -> Vec<String> {
-    let of_pop = [topic, &cluster_retry_topic(group)].map(|it| pop_retry_topics(group, it));
-    let own = (!has_failed_jobs_of(group, topic)).then(|| topic.to_owned());
-    topics_of_failed(group).chain(of_pop.into_iter().flatten()).chain(own).collect()
-}
 
 /// A message that a client of RocketMQ has sent to the retry topic of its group.
 pub(crate) struct SentBack<'m> {

@@ -10,9 +10,9 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 
 use self::stall::Polls;
+use super::order::ConsumeOrder;
 use super::position::{DeliveryLease, MemberId, Position, PriorAttempts, Read};
 use super::state::{ChangedPosition, GroupState, Joining, Next, Purpose, Step, Turn};
-use crate::delivery::group::options::ConsumeOrder;
 use crate::filter::Filter;
 use crate::runtime::error::Error;
 use crate::state::consumer_offsets::DeliveryState;

@@ -31,9 +31,9 @@ use self::skipped::SkippedRuns;
 use self::waiting::Waiting;
 use super::by_offset::ByOffset;
 use super::history::{Cause, Crashes, History};
+use super::isolation::Admission;
 use super::keys::KeyPlace;
 use crate::collections::{OffsetSet, OrderedMap, OrderedSet, b_tree_of};
-use crate::delivery::group::members::isolation::Admission;
 use crate::job_types::jobs::JobError;
 use crate::state::consumer_offsets::DeliveryState;
 use crate::state::{Counts, LivePosition, PendingRetry, Slot};
@@ -115,7 +115,7 @@ pub(in crate::delivery::group) struct DeliveryLease {
     /// Whether a listener has the message. An overdue message of a listener goes to the retry
     /// topic.
     pub(in crate::delivery::group) is_listener: bool,
-    /// Counts the messages of a member with [`crate::delivery::group::members::limits::Limits`].
+    /// Counts the messages of a member with [`crate::delivery::group::rules::limits::Limits`].
     #[expect(dead_code, reason = "the number of its clones counts")]
     pub(in crate::delivery::group) in_flight: Option<Arc<()>>,
     /// `None` if the member does not count crashes.

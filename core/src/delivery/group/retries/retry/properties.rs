@@ -2,12 +2,12 @@
 
 use std::borrow::Cow;
 
+use super::Original;
+use super::move_properties::{can_expire, properties_of_move};
 use super::transition::{Transition, Wait};
-use super::{Original, first_id, snoozes_of};
 use crate::commit_log::MessageView;
-use crate::delivery::group::moves::properties::{can_expire, properties_of_move};
-use crate::delivery::group::moves::record::ttl_end;
-use crate::delivery::group::retries::errors::{self, errors_of};
+use crate::delivery::group::rules::errors::{self, errors_of};
+use crate::delivery::group::rules::record::{first_id, snoozes_of, ttl_end};
 use crate::files::codec::properties::table::properties_that_are;
 use crate::files::codec::properties::{
     PROPERTY_CALLER_KEY, PROPERTY_DELAY, PROPERTY_DELIVERED, PROPERTY_ERROR, PROPERTY_ERRORS,

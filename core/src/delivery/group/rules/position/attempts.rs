@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use super::{MemberId, Position, last_of};
-use crate::delivery::group::retries::errors;
+use crate::delivery::group::rules::errors;
 use crate::job_types::jobs::JobError;
 
 #[derive(Debug, Default)]

@@ -6,8 +6,8 @@
 use std::time::Instant;
 
 use super::{GroupState, Purpose, QueueKey, Turn};
-use crate::delivery::group::options::ConsumeOrder;
 use crate::delivery::group::rules::keys::{KeyLimits, LimitedKey};
+use crate::delivery::group::rules::order::ConsumeOrder;
 use crate::delivery::group::rules::position::{MemberId, PriorAttempts, Read};
 
 impl GroupState {

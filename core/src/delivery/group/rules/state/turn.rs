@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use super::{GroupState, Level, Member, QueueKey, Step};
-use crate::delivery::group::members::isolation::{Admission, Refusal};
-use crate::delivery::group::options::ConsumeOrder;
+use crate::delivery::group::rules::isolation::{Admission, Refusal};
+use crate::delivery::group::rules::order::ConsumeOrder;
 use crate::delivery::group::rules::position::{
     InterestId, MemberId, Position, PriorAttempts, Read,
 };

@@ -3,13 +3,11 @@
 use std::collections::HashMap;
 use std::ops::Range;
 
-use super::record::{first_queue_offset, is_moved_unfailed};
+use super::{Consumed, Contents, JobSource, Positions, Selection, without};
 use crate::collections::Sort;
 use crate::commit_log::MessageView;
-use crate::delivery::group::backlog::{
-    Consumed, Contents, JobSource, Positions, Selection, without,
-};
 use crate::delivery::group::rules::position::Attempts;
+use crate::delivery::group::rules::record::{first_queue_offset, is_moved_unfailed};
 use crate::files::codec::properties::{PROPERTY_MOVED, PROPERTY_STORED};
 use crate::job_types::jobs::JobSet;
 use crate::jobs::{Identity, Table};

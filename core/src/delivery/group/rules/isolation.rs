@@ -7,7 +7,7 @@
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use crate::delivery::group::rules::history::Crashes;
+use super::history::Crashes;
 use crate::sys::sync::Mutex;
 
 /// A message is a suspect after so many crashes. So one kill of a busy process slows nothing down.

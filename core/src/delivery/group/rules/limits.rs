@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::delivery::group::rules::rate::{Rate, Window};
+use super::rate::{Rate, Window};
 
 /// The limits of one member, and the messages that count towards them.
 #[derive(Debug)]

@@ -2,16 +2,18 @@
 //!
 //! `is_in_first_topic` is false for an original in a retry or dead-letter topic.
 
-use super::record::{first_queue_offset, is_copy_of_delivered, is_moved_unfailed};
+use super::transition::{Deliveries, Transition};
 use crate::commit_log::MessageView;
-use crate::delivery::group::retries::retry::transition::{Deliveries, Transition};
+use crate::delivery::group::rules::record::{
+    first_queue_offset, is_copy_of_delivered, is_moved_unfailed,
+};
 use crate::files::codec::properties::{
     PROPERTY_DELIVERED, PROPERTY_EXPIRES, PROPERTY_FIRST_OFFSET, PROPERTY_MOVED, PROPERTY_REPLACES,
     PROPERTY_STORED,
 };
 use crate::jobs::Identity;
 
-pub(in crate::delivery::group) fn properties_of_move(
+pub(super) fn properties_of_move(
     original: &MessageView,
     is_in_first_topic: bool,
     transition: Transition<'_>,
@@ -46,7 +48,7 @@ pub(in crate::delivery::group) fn properties_of_move(
 }
 
 /// Whether the TTL of a job counts for its copy. It does until the group has taken the job.
-pub(in crate::delivery::group) fn can_expire(
+pub(super) fn can_expire(
     original: &MessageView,
     is_in_first_topic: bool,
     transition: Transition<'_>,

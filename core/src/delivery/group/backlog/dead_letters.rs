@@ -5,12 +5,13 @@
 //! copy, and marks the original as done. So a caller that retries or deletes dead letters keeps
 //! retention from moving them. It saves the offsets afterwards.
 
-use super::retry::{Retry, first_id, first_topic};
+use super::{Contents, JobSource, Positions, without};
 use crate::collections::OrderedSet;
 use crate::commit_log::{MessageView, read_at};
-use crate::delivery::group::backlog::{Contents, JobSource, Positions, without};
-use crate::delivery::group::moves::record::was_there;
-use crate::delivery::group::{Groups, MessageState};
+use crate::delivery::group::registry::groups::Groups;
+use crate::delivery::group::retries::retry::Retry;
+use crate::delivery::group::rules::position::MessageState;
+use crate::delivery::group::rules::record::{first_id, first_topic, was_there};
 use crate::job_types::row_id::RowId;
 use crate::jobs::{Identity, JobProperties};
 use crate::options::RetentionRule;
@@ -19,6 +20,8 @@ use crate::state::consumer_offsets::check_group;
 use crate::types::names::DEAD_LETTER_TOPIC_PREFIX;
 use crate::types::status::Status;
 use crate::writer::Writer;
+
+const TARGET: &str = "cairnlog::delivery::group::retries::dead_letters";
 
 /// The length of the shortest message id.
 const ID_DIGITS: usize = 32;
@@ -176,7 +179,13 @@ impl<'a> DeadLetters<'a> {
         }
         if let Some(id) = staying.first() {
             let what = "dead letters stay, because unfinished jobs have their unique keys";
-            tracing::warn!(group = self.group, dead_letters = staying.len(), id, "{what}");
+            tracing::warn!(
+                target: TARGET,
+                group = self.group,
+                dead_letters = staying.len(),
+                id,
+                "{what}"
+            );
         }
         Ok(count)
     }

@@ -13,10 +13,10 @@ use std::time::{Duration, SystemTime};
 
 use serde_json::{Value, json};
 
-use super::retry::Retry;
+use super::groups::Groups;
 use crate::collections::{OrderedMap, OrderedSet};
 use crate::commit_log::{MessageView, find_at};
-use crate::delivery::group::Groups;
+use crate::delivery::group::retries::retry::Retry;
 use crate::files::codec::RecordView;
 use crate::files::codec::pop::pop_retry_topics;
 use crate::files::codec::properties::PROPERTY_REAL_QUEUE_ID;
@@ -28,6 +28,8 @@ use crate::types::message::Message;
 use crate::types::names::RETRY_TOPIC_PREFIX;
 use crate::types::offset::QueueOffset;
 use crate::writer::Writer;
+
+const TARGET: &str = "cairnlog::delivery::group::retries::popped";
 
 /// How the topics with checkpoints begin, and the group whose offsets say how far they are done.
 const REVIVE_TOPIC_PREFIX: &str = "rmq_sys_REVIVE_LOG_";
@@ -199,7 +201,13 @@ impl Popped {
                 checkpoint.acknowledge(writer, *offset)?;
             }
             let count = checkpoint.left.len();
-            tracing::info!(group, topic, count, "a group gets messages of its POP consumers again");
+            tracing::info!(
+                target: TARGET,
+                group,
+                topic,
+                count,
+                "a group gets messages of its POP consumers again"
+            );
         }
         Ok(())
     }

@@ -78,7 +78,7 @@ pub(in crate::delivery::group) fn add(errors: &mut Vec<JobError>, newest: JobErr
 }
 
 /// The value of the property. `None` without errors.
-pub(super) fn encode(errors: &[JobError]) -> Option<String> {
+pub(in crate::delivery::group) fn encode(errors: &[JobError]) -> Option<String> {
     let rows = errors.iter().map(|it| (it.attempt, it.time_ms, &it.text, &it.traceback));
     if errors.is_empty() { None } else { serde_json::to_string(&rows.collect::<Vec<_>>()).ok() }
 }

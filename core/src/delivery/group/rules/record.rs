@@ -1,16 +1,68 @@
-//! What a record says about the past of its job.
+//! What a record says about the past of its job, and which topics can have the jobs of a group.
 //!
 //! The functions for the rest of the engine give the same answer before and after a move.
 
 use std::borrow::Cow;
+use std::ops::Range;
 
 use crate::commit_log::MessageView;
+use crate::files::codec::RecordView;
+use crate::files::codec::pop::{pop_origin, pop_retry_topics};
 use crate::files::codec::properties::{
-    PROPERTY_DELIVERED, PROPERTY_EXPIRES, PROPERTY_FIRST_OFFSET, PROPERTY_MOVED, PROPERTY_REPLACES,
+    PROPERTY_DELIVERED, PROPERTY_EXPIRES, PROPERTY_FIRST_OFFSET, PROPERTY_JOB, PROPERTY_MOVED,
+    PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_REPLACES, PROPERTY_RETRY_TOPIC, PROPERTY_SNOOZES,
     PROPERTY_STORED, PROPERTY_TTL_END,
 };
 use crate::jobs::Identity;
-use crate::types::names::is_retry_topic;
+use crate::types::names::{cluster_retry_topic, group_of_failed, is_retry_topic, topics_of_failed};
+use crate::types::offset::AppendResult;
+
+/// The topic to which a message was first appended. `topic` is the topic from which the group read
+/// it. Only messages in retry and dead-letter topics name another one.
+pub(crate) fn first_topic(group: &str, topic: &str, message: &MessageView) -> String {
+    let named =
+        if is_of_failed_messages(topic) { message.property(PROPERTY_RETRY_TOPIC) } else { None };
+    let topic = named.as_deref().unwrap_or(topic);
+    pop_origin(group, topic).unwrap_or(topic).to_owned()
+}
+
+/// The `offsetMsgId` of the record that was first appended for a message. Each attempt of it has
+/// the same one. `topic` is the topic from which the group read the message.
+pub(crate) fn first_id(topic: &str, message: &MessageView) -> String {
+    let origin = || message.property(PROPERTY_ORIGIN_MESSAGE_ID);
+    let noted = message.property(PROPERTY_JOB);
+    let noted = noted.or_else(|| if is_of_failed_messages(topic) { origin() } else { None });
+    noted.map_or_else(|| message.offset_message_id(), Cow::into_owned)
+}
+
+/// How often a job was snoozed since its last failed attempt. With `reconsume_times`, this tells
+/// the attempts of a job apart.
+pub(in crate::delivery::group) fn snoozes_of(record: &RecordView<'_>) -> u64 {
+    record.property(PROPERTY_SNOOZES).and_then(|count| count.parse().ok()).unwrap_or(0)
+}
+
+/// Whether a topic has messages that a group could not process.
+pub(in crate::delivery::group) fn is_of_failed_messages(topic: &str) -> bool {
+    topic.starts_with('%') && group_of_failed(topic).is_some()
+}
+
+/// Whether a topic has the retries or the dead letters of this group.
+pub(crate) fn has_failed_jobs_of(group: &str, topic: &str) -> bool {
+    group_of_failed(topic) == Some(group) || pop_origin(group, topic).is_some()
+}
+
+/// The topics in whose queues a group can have jobs that were first appended to `topic`.
+pub(in crate::delivery::group) fn topics_with_jobs(group: &str, topic: &str) -> Vec<String> {
+    let of_pop = [topic, &cluster_retry_topic(group)].map(|it| pop_retry_topics(group, it));
+    let own = (!has_failed_jobs_of(group, topic)).then(|| topic.to_owned());
+    topics_of_failed(group).chain(of_pop.into_iter().flatten()).chain(own).collect()
+}
+
+/// The queue offsets of the messages in a record.
+pub(crate) fn queue_offsets(appended: &AppendResult) -> Range<u64> {
+    let start = appended.queue_offset.get();
+    start..start + u64::from(appended.message_count)
+}
 
 /// Since when the job in a record has been in a queue, also if retention has moved it.
 pub(crate) fn queued_ms(message: &MessageView) -> i64 {
@@ -20,7 +72,7 @@ pub(crate) fn queued_ms(message: &MessageView) -> i64 {
 }
 
 /// Whether retention has moved a message to a retry topic before its first failure.
-pub(super) fn is_moved_unfailed(message: &MessageView) -> bool {
+pub(in crate::delivery::group) fn is_moved_unfailed(message: &MessageView) -> bool {
     message.reconsume_times() == 0 && message.property(PROPERTY_MOVED).is_some()
 }
 
@@ -39,7 +91,7 @@ pub(crate) fn came_at(message: &MessageView) -> u64 {
 }
 
 /// The physical offset of the record out of which a message says that it has moved.
-pub(super) fn named_original(copy: &MessageView) -> Option<u64> {
+pub(in crate::delivery::group) fn named_original(copy: &MessageView) -> Option<u64> {
     copy.property(PROPERTY_REPLACES).or_else(|| copy.property(PROPERTY_MOVED))?.parse().ok()
 }
 
@@ -53,7 +105,7 @@ pub(crate) fn is_copy_of_delivered(topic: &str, message: &MessageView) -> bool {
 /// Whether a record is a copy in the queue that first had its message. Its properties alone do not
 /// tell, because programs pass them on.
 #[inline]
-pub(super) fn is_copy_in_own_queue(message: &MessageView) -> bool {
+pub(in crate::delivery::group) fn is_copy_in_own_queue(message: &MessageView) -> bool {
     let named = message.prepared_transaction_offset();
     named < 0 && message.property(PROPERTY_MOVED).and_then(|it| it.parse().ok()) == Some(!named)
 }
@@ -66,7 +118,7 @@ pub(crate) fn first_stored_ms(message: &MessageView) -> i64 {
 
 /// The queue offset that a message had in its topic before its first move. `None` for a retry.
 /// Versions up to 0.2.0 do not note it, so their copies in a topic count as originals.
-pub(super) fn first_queue_offset(message: &MessageView) -> Option<u64> {
+pub(in crate::delivery::group) fn first_queue_offset(message: &MessageView) -> Option<u64> {
     let noted = message.property(PROPERTY_FIRST_OFFSET).and_then(|text| text.parse().ok());
     if is_retry_topic(&message.topic()) {
         return noted;
