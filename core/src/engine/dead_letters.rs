@@ -4,8 +4,8 @@
 //! returns to its topic, and waits there for the next group like the other leftovers.
 
 use super::Engine;
-use super::peer::is_single;
 use super::steering::Change;
+use super::succession::is_single;
 use crate::commit_log::{MessageView, read_at};
 use crate::delivery::group::backlog::dead_letters::Which;
 use crate::delivery::group::moves::return_to_topic;

@@ -5,26 +5,21 @@
 mod appending;
 mod closing;
 mod consuming;
-mod continuing;
 mod controlling;
 mod dead_letters;
 mod handover;
 #[cfg(test)]
 #[path = "../tests/hooks.rs"]
 mod hooks;
-mod joining;
-mod leaving;
 mod listing;
 mod maintaining;
-mod merging;
-mod peer;
 mod purging;
 mod relaying;
 mod results;
-mod rollback;
 mod scheduling;
 mod start;
 mod steering;
+mod succession;
 mod transacting;
 mod waiting;
 

@@ -7,7 +7,7 @@
 use std::iter::once;
 
 use super::Engine;
-use super::leaving::Successor;
+use super::succession::Successor;
 use crate::collections::{OrderedMap, OrderedSet};
 use crate::commit_log::find_at;
 use crate::delivery::group::Groups;

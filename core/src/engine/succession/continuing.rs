@@ -5,7 +5,6 @@
 //!
 //! After a failure or a crash in between, the next call adds the copies that are missing.
 
-use super::Engine;
 use super::leaving::add_unfinished;
 use super::peer::is_single;
 use crate::collections::{OrderedMap, OrderedSet};
@@ -13,6 +12,7 @@ use crate::commit_log::MessageView;
 use crate::delivery::group::backlog::{Selection, Snapshot};
 use crate::delivery::group::moves::{MovedJobs, read_to_move};
 use crate::delivery::group::rules::record::was_there;
+use crate::engine::Engine;
 use crate::filter::Filter;
 use crate::jobs::{Identity, Table};
 use crate::runtime::error::Result;

@@ -1,19 +1,10 @@
 //! Decides which jobs a group gets when it begins with a topic.
-//!
-//! | The group | It begins with |
-//! |---|---|
-//! | replaces or continues another | the unfinished jobs of that group |
-//! | has the default start, and was replaced | the unfinished jobs of its successor |
-//! | has the default start, and a predecessor | the jobs that this has not finished |
-//! | any other | what `start_from` says, with the jobs that have moved for other groups |
-//!
-//! If a group replaces another one in a topic that it has already, see `merging.rs`.
 
-use super::Engine;
 use super::leaving::Successor;
 use crate::collections::OffsetSet;
 use crate::delivery::group::backlog::Positions;
 use crate::delivery::group::{ConsumeMode, ConsumeOrder, ConsumerOptions, StartFrom};
+use crate::engine::Engine;
 use crate::filter::Filter;
 use crate::options::Preset;
 use crate::runtime::error::Result;
@@ -21,9 +12,11 @@ use crate::state::consumer_offsets::Departure;
 use crate::types::names::{RETRY_TOPIC_PREFIX, group_of_failed};
 use crate::types::offset::QueueOffset;
 
+const TARGET: &str = "cairnlog::engine::joining";
+
 impl Engine {
     /// Call this before a member joins its group. No job moves until the result is dropped.
-    pub(super) fn prepare_join(
+    pub(in crate::engine) fn prepare_join(
         &self,
         group: &str,
         options: &ConsumerOptions,
@@ -109,7 +102,7 @@ impl Engine {
         if let Some(successor) = &successor {
             let what = "a replaced group has returned, so it and its successor now both get each \
                         job; to end that, delete one of them, or name it in the option replaces";
-            tracing::warn!(group, topic, successor, "{what}");
+            tracing::warn!(target: TARGET, group, topic, successor, "{what}");
         }
         let continued = match successor {
             Some(successor) if skips_finished => Some(self.continue_successor(
@@ -199,7 +192,11 @@ impl Engine {
 
     /// Ends the wait of the left jobs that a group will get with these options. A group that
     /// replaces another takes only the jobs of that one, and its own.
-    pub(super) fn take_leftovers(&self, group: &str, options: &ConsumerOptions) -> Result<()> {
+    pub(in crate::engine) fn take_leftovers(
+        &self,
+        group: &str,
+        options: &ConsumerOptions,
+    ) -> Result<()> {
         let groups = &**self.all_groups()?;
         let offsets = &groups.offsets;
         let log = self.writer.commit_log.queue();
@@ -247,7 +244,7 @@ impl Engine {
             if jobs > 0 {
                 let what = "a new group gets jobs that another group has finished; name its \
                             start_from, or use the option replaces if it takes the other's place";
-                tracing::warn!(group, topic, other, jobs, "{what}");
+                tracing::warn!(target: TARGET, group, topic, other, jobs, "{what}");
                 break;
             }
         }

@@ -1,8 +1,7 @@
 //! Decides whether a group has got a job that another group of its topic has not finished.
 //!
 //! A position tells only that a message is done. The group can have finished it, or skipped it. So
-//! its skips, its filters and the records of the job decide. In doubt, it has not got the job, and
-//! the job stays.
+//! its skips, its filters and the records of the job decide. In doubt, it has not got the job.
 
 use crate::commit_log::MessageView;
 use crate::delivery::group::Groups;
@@ -15,7 +14,7 @@ use crate::runtime::error::Result;
 use crate::state::consumer_offsets::{Skip, Start};
 
 /// Whether a record can stand for one job. The other messages of an inner batch can be finished.
-pub(super) fn is_single(record: &MessageView) -> bool {
+pub(in crate::engine) fn is_single(record: &MessageView) -> bool {
     record.record().queue_kind() == QueueKind::Simple
 }
 

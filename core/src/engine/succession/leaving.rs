@@ -8,9 +8,7 @@
 //!
 //! So after a failure or a crash, no job is lost, and the call can be repeated.
 
-use super::Engine;
 use super::peer::{Peer, is_single};
-use super::steering::Change;
 use crate::backend::Steering;
 use crate::collections::{OffsetSet, OrderedMap};
 use crate::commit_log::{MessageView, check_topic};
@@ -19,6 +17,8 @@ use crate::delivery::group::MessageState;
 use crate::delivery::group::backlog::{Positions, Selection};
 use crate::delivery::group::moves::{MovedJobs, read_to_move, return_to_topic};
 use crate::delivery::group::rules::record::{is_copy_of_delivered, queue_offsets};
+use crate::engine::Engine;
+use crate::engine::steering::Change;
 use crate::job_types::jobs::{JobQuery, JobSet};
 use crate::jobs::Table;
 use crate::options::RetentionRule;
@@ -27,9 +27,11 @@ use crate::state::consumer_offsets::{Departure, Leftovers, check_group};
 use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, group_of_failed};
 use crate::types::offset::AppendResult;
 
+const TARGET: &str = "cairnlog::engine::leaving";
+
 /// Who gets the unfinished jobs of a group that leaves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Successor<'a> {
+pub(in crate::engine) enum Successor<'a> {
     /// A group that replaces it now gets all of them.
     Joining,
     /// In a job queue, those wait for the next group that no other group has had.
@@ -39,12 +41,12 @@ pub(super) enum Successor<'a> {
 }
 
 impl Engine {
-    pub(super) fn keeps_jobs(&self) -> bool {
+    pub(in crate::engine) fn keeps_jobs(&self) -> bool {
         self.writer.options.retention_rule == RetentionRule::Jobs
     }
 
     /// Like [`Steering::unsubscribe`].
-    pub(super) fn leave_topic(&self, group: &str, topic: &str) -> Result<bool> {
+    pub(in crate::engine) fn leave_topic(&self, group: &str, topic: &str) -> Result<bool> {
         check_group(group).and(check_topic(topic))?;
         let paused = self.cleaner.pause();
         let was_known = self.consumes(group, topic)?;
@@ -55,7 +57,7 @@ impl Engine {
 
     /// Takes topics away from a group. Its dead letters stay. The caller keeps retention from
     /// moving jobs.
-    pub(super) fn leave_topics(
+    pub(in crate::engine) fn leave_topics(
         &self,
         group: &str,
         topics: &[String],
@@ -86,7 +88,7 @@ impl Engine {
         groups.leave_topics(group, &left)?;
         for topic in topics.iter().filter(|it| successor != Successor::Unknown && paused.has(it)) {
             let what = "the pause of a replaced group has ended: its successor gets the jobs";
-            tracing::warn!(group, topic, "{what}");
+            tracing::warn!(target: TARGET, group, topic, "{what}");
         }
         for topic in topics {
             self.writer.after_change(self.delete_copies(group, topic))?;
@@ -110,7 +112,7 @@ impl Engine {
     }
 
     /// Remembers which dead letters a group has retried or deleted, before it is deleted.
-    pub(super) fn keep_dead_letters(&self, group: &str) -> Result<()> {
+    pub(in crate::engine) fn keep_dead_letters(&self, group: &str) -> Result<()> {
         let groups = &**self.all_groups()?;
         let topic = format!("{DEAD_LETTER_TOPIC_PREFIX}{group}");
         let queues = groups.ranges_of(&self.writer, &topic);

@@ -1,31 +1,28 @@
 //! Lets a group replace another one in a topic that both have.
 //!
-//! A job stays unfinished unless one of the two has had it and has finished it.
-//!
 //! 1. The group finishes its jobs that the other one has finished.
 //! 2. It gets a copy of each unfinished job of the other one that it has never had.
 //! 3. A job that is dead in both stays dead only in the group.
 //! 4. The other one leaves the topic (`leaving.rs`).
 //!
-//! If the other one has left already, the group gets the jobs that it has left waiting. If the
-//! group has replaced it before, `rollback.rs` decides.
-//!
 //! No step loses a job, so after a failure or a crash the next consumer repeats them.
 
-use super::Engine;
 use super::continuing::CopiedJob;
 use super::leaving::Successor;
 use super::peer::Peer;
-use super::steering::Change;
 use crate::collections::{OffsetSet, OrderedMap, OrderedSet};
 use crate::commit_log::MessageView;
 use crate::delivery::group::backlog::{Positions, Selection, Snapshot};
 use crate::delivery::group::rules::record::{is_retry, queue_offsets};
+use crate::engine::Engine;
+use crate::engine::steering::Change;
 use crate::job_types::jobs::JobSet;
 use crate::jobs::Identity;
 use crate::runtime::error::{Error, Result};
 use crate::state::consumer_offsets::Start;
 use crate::types::status::Status;
+
+const TARGET: &str = "cairnlog::engine::merging";
 
 /// The physical offset in the id of a job. The messages of an inner batch share it.
 pub(super) fn id_of(job: &MessageView) -> u64 {
@@ -45,7 +42,7 @@ impl Engine {
     pub(super) fn merge_or_warn(&self, group: &str, other: &str, topic: &str) {
         if let Err(error) = self.merge(group, other, topic) {
             let what = "the option replaces has no effect yet, so both groups get each job";
-            tracing::warn!(group, topic, other, %error, "{what}");
+            tracing::warn!(target: TARGET, group, topic, other, %error, "{what}");
         }
     }
 

@@ -1,16 +1,14 @@
 //! Decides whether a group replaces another one a second time.
 //!
 //! The option `replaces` stays in a program after its rename. If the old name returns, that is
-//! either a rollback, or a new group that works beside the successor. It is a rollback only if the
-//! successor has finished no job that came since. In doubt both groups stay, because a repeated job
-//! is better than a lost one.
+//! either a rollback, or a new group that works beside the successor.
 
-use super::Engine;
 use super::merging::id_of;
 use super::peer::Peer;
 use crate::collections::OrderedSet;
 use crate::delivery::group::backlog::Snapshot;
 use crate::delivery::group::rules::record::came_at;
+use crate::engine::Engine;
 use crate::runtime::error::{Error, Result};
 use crate::state::consumer_offsets::Return;
 use crate::types::status::Status;
