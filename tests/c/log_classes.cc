@@ -29,11 +29,14 @@ static void batches(const std::string &path) {
         store.append_batch({{"changes", "d", "new", {"k1", "k2"}, {{"colour", "red"}}, 3},
                             {"changes", "e", {}, {}, {}, 3}});
     CHECK(own.queue_id == 3 && own.queue_offset == 0);
-    const auto both = store.read("changes", 3, 0).messages;
+    const auto both = std::vector{store.read_at(own.physical_offset),
+                                  *++store.messages_from(own.physical_offset).begin()};
     CHECK(both.at(0).tag() == "new" && both[0].keys() == "k1 k2");
     CHECK(both[0].property("colour") == "red");
     CHECK(both.at(1).tag().empty() && !both[1].property("colour"));
+#ifndef ONLY_LOG
     CHECK(bodies_of(store.query_key("changes", "k2")) == "d ");
+#endif
 
     const auto refusal = [&](const Message &second) {
         return status_of([&] {
@@ -74,14 +77,6 @@ static void conditional_appends(const std::string &path) {
     CHECK(bodies_of(store.messages()) == "a b c ");
 }
 
-static void the_keys_of_a_batch_choose_no_queue(const std::string &path) {
-    Store store = open_small(path);
-    CHECK(cairn_store_create_topic(store.get(), CAIRN_STR("events"), 4, nullptr) == 0);
-    const std::vector<Message> batch(2, {"events", "a", {}, {"key"}});
-    const auto first = store.append_batch(batch).queue_id;
-    CHECK(store.append_batch(batch).queue_id != first);
-}
-
 static void a_batch_waits_for_its_sync(const std::string &path) {
     Store store(path, {{"segment_size_bytes", "64K"},
                        {"flush_mode", "sync"},
@@ -96,7 +91,6 @@ static void replay_after_retention(const std::string &path) {
     const auto first = store.append("changes", large);
     store.append("changes", large);
     const auto last = store.append("changes", large);
-    CHECK(cairn_store_wait_dispatched(store.get(), last.end_offset, 60000, nullptr) == 0);
     CHECK(store.remove_before(last.physical_offset).files == 2);
     CHECK(bodies_of(store.messages_from(0)) == large + " ");
     const auto lost = [&] { bodies_of(store.messages_from(first.end_offset)); };
@@ -112,7 +106,9 @@ static void readers_and_tails(const std::string &path) {
     CHECK(reader.is_reader() && !store.is_reader());
     CHECK(Store::open_reader(path, {{"check_crc_on_read", "true"}}).is_reader());
     CHECK(status_of([&] { reader.append("orders", "figs"); }) == CAIRN_STATUS_READ_ONLY);
+    CHECK(bodies_of(reader.messages()) == "pears ");
 
+#ifndef ONLY_LOG
     auto tail = reader.tail("orders", 1);
     CHECK(tail.offset() == 0 && tail.next(LONG).value().body() == "pears" && tail.offset() == 1);
     CHECK(tail.next_many(9, 0ms).empty());
@@ -134,30 +130,7 @@ static void readers_and_tails(const std::string &path) {
     CHECK(range.first == 0 && range.next == 3);
     CHECK(reader.topics() == std::vector<std::string>{"orders"});
     CHECK(reader.queues_of("orders") == std::vector<std::int32_t>{1});
-}
-
-static void look_ups(const std::string &path) {
-    Store store = open_small(path);
-    const auto first = store.append({"orders", "pears", {}, {"ada"}, {}, 0});
-    store.append({"orders", "plums", {}, {"bob"}, {}, 0});
-    const auto last = store.append({"orders", "kiwis", {}, {"ada"}, {}, 0});
-    const auto begin = store.read_at(first.physical_offset).store_time();
-    const auto end = store.read_at(last.physical_offset).store_time();
-    CHECK(begin.time_since_epoch().count() == first.store_timestamp_ms);
-
-    CHECK(bodies_of(store.query_key("orders", "ada")) == "pears kiwis ");
-    CHECK(bodies_of(store.query_key("orders", "ada", 1)) == "kiwis ");
-    CHECK(store.query_key("orders", "ada", 9, begin, end).size() == 2);
-    CHECK(store.query_key("orders", "ada", 9, end + 1ms).empty());
-    CHECK(store.query_key("orders", "ada", 9, begin - 1h, begin - 1ns).empty());
-    CHECK(store.query_key("orders", "eve").empty());
-    CHECK(store.find_by_message_id("orders", cairnlog::id_of(last)).value().body() == "kiwis");
-    CHECK(!store.find_by_message_id("returns", cairnlog::id_of(last)));
-
-    CHECK(store.offset_at_time("orders", 0, begin + 999us) == 0);
-    CHECK(store.offset_at_time("orders", 0, std::chrono::system_clock::now() + 1h) == 3);
-    CHECK(store.offset_at_time("orders", 0, end, CAIRN_TIME_BOUNDARY_UPPER) == 2);
-    CHECK(!store.offset_at_time("orders", 1, begin));
+#endif
 }
 
 // The bodies up to the end, each followed by a space.
@@ -191,6 +164,7 @@ static void cursors(const std::string &path) {
     CHECK(cursor.offset() == first.end_offset);
     CHECK(rest_of(store.cursor(cursor.offset())) == "plums kiwis ");
     CHECK(rest_of(std::move(cursor)) == "plums kiwis ");
+#ifndef ONLY_LOG
     CHECK(rest_of(store.topic_cursor("orders")) == "pears kiwis ");
     CHECK(rest_of(store.topic_cursor("orders", 0, "paid")) == "kiwis ");
     CHECK(rest_of(store.queue_cursor("orders", 0, 0, "new")) == "pears ");
@@ -211,6 +185,40 @@ static void cursors(const std::string &path) {
     CHECK(of_queue.body() == "999");
     CHECK(status_of([&] { of_queue.next(); }) == CAIRN_STATUS_STORE_CLOSED);
     CHECK(is_at_no_message(of_queue) && of_queue.offset() == count);
+#endif
+}
+
+#ifndef ONLY_LOG
+static void the_keys_of_a_batch_choose_no_queue(const std::string &path) {
+    Store store = open_small(path);
+    CHECK(cairn_store_create_topic(store.get(), CAIRN_STR("events"), 4, nullptr) == 0);
+    const std::vector<Message> batch(2, {"events", "a", {}, {"key"}});
+    const auto first = store.append_batch(batch).queue_id;
+    CHECK(store.append_batch(batch).queue_id != first);
+}
+
+static void look_ups(const std::string &path) {
+    Store store = open_small(path);
+    const auto first = store.append({"orders", "pears", {}, {"ada"}, {}, 0});
+    store.append({"orders", "plums", {}, {"bob"}, {}, 0});
+    const auto last = store.append({"orders", "kiwis", {}, {"ada"}, {}, 0});
+    const auto begin = store.read_at(first.physical_offset).store_time();
+    const auto end = store.read_at(last.physical_offset).store_time();
+    CHECK(begin.time_since_epoch().count() == first.store_timestamp_ms);
+
+    CHECK(bodies_of(store.query_key("orders", "ada")) == "pears kiwis ");
+    CHECK(bodies_of(store.query_key("orders", "ada", 1)) == "kiwis ");
+    CHECK(store.query_key("orders", "ada", 9, begin, end).size() == 2);
+    CHECK(store.query_key("orders", "ada", 9, end + 1ms).empty());
+    CHECK(store.query_key("orders", "ada", 9, begin - 1h, begin - 1ns).empty());
+    CHECK(store.query_key("orders", "eve").empty());
+    CHECK(store.find_by_message_id("orders", cairnlog::id_of(last)).value().body() == "kiwis");
+    CHECK(!store.find_by_message_id("returns", cairnlog::id_of(last)));
+
+    CHECK(store.offset_at_time("orders", 0, begin + 999us) == 0);
+    CHECK(store.offset_at_time("orders", 0, std::chrono::system_clock::now() + 1h) == 3);
+    CHECK(store.offset_at_time("orders", 0, end, CAIRN_TIME_BOUNDARY_UPPER) == 2);
+    CHECK(!store.offset_at_time("orders", 1, begin));
 }
 
 // RocketMQ lists a message in a light queue under another offset than in its own queue.
@@ -230,18 +238,21 @@ static void a_cursor_resumes_in_a_light_queue(const std::string &path) {
     auto cursor = opened.queue_cursor("%LMQ%a");
     CHECK(cursor.next() && cursor.body() == "0" && cursor.offset() == 1);
 }
+#endif
 
 int main(int argc, char **argv) {
     CHECK(argc == 2);
     const std::string directory = argv[1];
     batches(directory + "/batches");
     conditional_appends(directory + "/conditional");
-    the_keys_of_a_batch_choose_no_queue(directory + "/keys");
     a_batch_waits_for_its_sync(directory + "/sync");
     replay_after_retention(directory + "/retention");
     readers_and_tails(directory + "/readers");
-    look_ups(directory + "/look-ups");
     cursors(directory + "/cursors");
+#ifndef ONLY_LOG
+    the_keys_of_a_batch_choose_no_queue(directory + "/keys");
+    look_ups(directory + "/look-ups");
     a_cursor_resumes_in_a_light_queue(directory + "/light-queue");
+#endif
     return 0;
 }

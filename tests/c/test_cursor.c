@@ -8,7 +8,12 @@
 // The messages fill several log files. ROOM does not divide their number.
 enum { MESSAGES = 1500, ROOM = 64, KEPT_BYTES = 16384 };
 
-typedef enum { OF_LOG, OF_TOPIC, OF_QUEUE, KINDS } kind;
+typedef enum { OF_LOG, OF_TOPIC, OF_QUEUE } kind;
+#ifdef ONLY_LOG
+#define KINDS 1
+#else
+#define KINDS 3
+#endif
 
 static const char *directory;
 static cairn_error *error;
@@ -22,7 +27,9 @@ static cairn_store *filled(const char *name) {
         ends[number] = append_number(store, "t", 0, number);
     }
     CHECK_OK(cairn_store_flush(store, &error));
+#ifndef ONLY_LOG
     CHECK_OK(cairn_store_wait_dispatched(store, ends[MESSAGES - 1], LONG_MS, &error));
+#endif
     return store;
 }
 
@@ -35,12 +42,15 @@ static const char *first_file(const char *name) {
 static cairn_cursor *open_cursor(const cairn_store *store, kind of, int64_t from,
                                  const cairn_filter *filter) {
     cairn_cursor *cursor = NULL;
+    (void)filter;
     if (of == OF_LOG) {
         CHECK_OK(cairn_cursor_open(store, from, &cursor, &error));
+#ifndef ONLY_LOG
     } else if (of == OF_TOPIC) {
         CHECK_OK(cairn_cursor_open_topic(store, CAIRN_STR("t"), from, filter, &cursor, &error));
     } else {
         CHECK_OK(cairn_cursor_open_queue(store, CAIRN_STR("t"), 0, from, filter, &cursor, &error));
+#endif
     }
     return cursor;
 }
@@ -88,7 +98,9 @@ static void expect(cairn_cursor *cursor, int from, int to, int step) {
 static void reads_across_files_and_resumes(void) {
     cairn_filter *odd = NULL;
     cairn_store *store = filled("all");
+#ifndef ONLY_LOG
     CHECK_OK(cairn_filter_from_tags(CAIRN_STR("odd"), &odd, &error));
+#endif
     for (kind of = OF_LOG; of < KINDS; of++) {
         cairn_cursor *cursor = open_cursor(store, of, 0, NULL);
         CHECK(next(cursor, 3, 0) == 3);
@@ -101,7 +113,9 @@ static void reads_across_files_and_resumes(void) {
         expect(cursor, 3, MESSAGES, of == OF_LOG ? 1 : 2);
         cairn_cursor_free(cursor);
     }
+#ifndef ONLY_LOG
     cairn_filter_free(odd);
+#endif
     close_store(store);
 }
 
@@ -133,9 +147,11 @@ static void fields_are_those_of_a_batch(void) {
     CHECK(memcmp(&expected, &view, sizeof view) == 0);
     cairn_batch_free(batch);
     cairn_cursor_free(cursor);
+#ifndef ONLY_LOG
     cursor = open_cursor(store, OF_TOPIC, 0, NULL);
     CHECK(next(cursor, ROOM, 0) == 0);
     cairn_cursor_free(cursor);
+#endif
     close_store(store);
 }
 
@@ -186,18 +202,19 @@ static void retention_leaves_what_was_read(void) {
         in_one_file += ends[number] <= file_bytes;
         in_two_files += ends[number] <= 2 * file_bytes;
     }
-    cairn_cursor *of_topic = open_cursor(store, OF_TOPIC, 0, NULL);
-    cairn_cursor *of_queue = open_cursor(store, OF_QUEUE, 0, NULL);
-    cairn_cursor *of_log = open_cursor(store, OF_LOG, 0, NULL);
+    cairn_cursor *continuing[KINDS];
+    for (kind of = OF_LOG; of < KINDS; of++) {
+        continuing[of] = open_cursor(store, of, 0, NULL);
+    }
+    cairn_cursor *of_log = continuing[OF_LOG];
     CHECK(next(of_log, 2, 0) == 2);
     CHECK_OK(cairn_store_remove_before(store, 2 * file_bytes, NULL, NULL, &error));
     CHECK(access(first_file("retention"), F_OK) != 0 && number_of(&messages[1]) == 1);
     expect(of_log, 2, in_one_file, 1);
     next_fails(of_log, 0, CAIRN_STATUS_OFFSET_OUT_OF_RANGE);
     CHECK_FAILS(CAIRN_STATUS_OFFSET_OUT_OF_RANGE, cairn_cursor_open(store, ends[0], &late, &error));
-    late = open_cursor(store, OF_LOG, 0, NULL);
-    cairn_cursor *continuing[] = {of_topic, of_queue, late};
-    for (size_t index = 0; index < 3; index++) {
+    continuing[OF_LOG] = open_cursor(store, OF_LOG, 0, NULL);
+    for (size_t index = 0; index < KINDS; index++) {
         expect(continuing[index], in_two_files, MESSAGES, 1);
         cairn_cursor_free(continuing[index]);
     }
@@ -231,6 +248,7 @@ static void closing_ends_reads_and_waits(void) {
     }
 }
 
+#ifndef ONLY_LOG
 static void append_batch(cairn_store *store, int from, int count) {
     cairn_batch_items *items = cairn_batch_items_new();
     const cairn_message shared = message_of("t", "");
@@ -281,6 +299,7 @@ static void another_process_follows(void) {
     cairn_cursor_free(inherited);
     close_store(store);
 }
+#endif
 
 int main(int argc, char **argv) {
     directory = directory_argument(argc, argv);
@@ -290,8 +309,10 @@ int main(int argc, char **argv) {
     a_shortened_file_ends_after_its_last_whole_record();
     retention_leaves_what_was_read();
     closing_ends_reads_and_waits();
+#ifndef ONLY_LOG
     if (CAN_FORK_BESIDE_THREADS) {
         another_process_follows();
     }
+#endif
     return 0;
 }

@@ -5,8 +5,9 @@ SPDX-License-Identifier: Apache-2.0
 
 
 def _in(module: str, *names: str) -> tuple[str, ...]:
-    """The full names of tests in a module of the engine."""
-    return tuple(f"core/cairnlog/{module}::{name}" for name in names)
+    """The full names of tests in a module of the log or the engine."""
+    crate = "log/cairnlog_log" if module.startswith(("files", "sys")) else "core/cairnlog"
+    return tuple(f"{crate}/{module}::{name}" for name in names)
 
 
 _TESTS_BY_FEATURE = {

@@ -14,6 +14,7 @@ import pytest
 
 from harness.build_outputs import built, c_program
 from mixed.versions import version
+from rocketmq.stock_broker import StockBroker
 from rocketmq.stock_judge import RELEASES, judge
 
 MODES = [
@@ -198,3 +199,15 @@ def test_stock_rocketmq_reads_the_store(lite, tmp_path, release, ending):
     lite.run(tmp_path, f"append=700 batch=100 {ending}")
     seen = judge(tmp_path, release, keys=False)
     assert [message["queue_offset"] for message in seen.messages] == list(range(1200))
+
+
+@pytest.mark.part("compat.languages")
+@pytest.mark.parametrize("truncates", [False, True])
+def test_a_broker_continues_a_killed_store(lite, full, tmp_path, truncates):
+    lite.run(tmp_path, f"append={MANY} flush kill")
+    kept = damage_second_file(tmp_path) if truncates else MANY
+    with StockBroker(tmp_path, {"mappedFileSizeCommitLog": FILE_BYTES}) as broker:
+        assert broker.send("t", 0, str(kept).ljust(4000))["queue_offset"] == kept
+    # The broker leaves what it has cut off in the file.
+    opened, scanned = full.run(tmp_path, "scan", "damage_policy=truncate" if truncates else "")
+    assert opened["next"] == scanned["count"] == kept + 1

@@ -146,7 +146,7 @@ def shared_libraries() -> Iterator[tuple[str, bytes]]:
                 for name in packed.namelist():
                     if name.endswith(".so"):
                         yield f"{path.name}: {name}", packed.read(name)
-        elif path.name.startswith("cairnlog-c-"):
+        elif path.name.startswith(("cairnlog-c-", "cairnlog-lite-")):
             with tarfile.open(fileobj=io.BytesIO(path.read_bytes())) as archive:
                 for entry in archive:
                     if entry.isfile() and ".so" in entry.name:

@@ -8,6 +8,8 @@ from pathlib import Path
 
 import pytest
 
+from test_circles import PATH, Crate, branches
+
 ROOT = Path(__file__).resolve().parents[2]
 ENGINE = ROOT / "core" / "src"
 LOG = ROOT / "core" / "log" / "src"
@@ -136,8 +138,6 @@ def test_only_sys_names_an_operating_system() -> None:
 
 def test_no_folder_of_groups_uses_a_later_one() -> None:
     """The order is that of the table in the first comment of `delivery/group/mod.rs`."""
-    from test_circles import PATH, Crate, branches
-
     group = ("delivery", "group")
     folder = ENGINE.joinpath(*group)
     order = re.findall(r"(?m)^//! \| `(\w+)(?:/|\.rs)` \|", (folder / "mod.rs").read_text())

@@ -386,7 +386,9 @@ impl Jobs {
             let lost = open.table.forget(open.log_min..log_min)?;
             open.log_min = log_min;
             if lost > 0 && open.table.writes {
-                tracing::warn!(target: TARGET, "{lost} delayed messages were removed with their log files");
+                tracing::warn!(
+                    target: TARGET, "{lost} delayed messages were removed with their log files"
+                );
             }
         }
         Ok(())

@@ -263,7 +263,9 @@ impl LivePositions {
         table.is_full = true;
         if let Err(error) = table.disk.remove(&table.path).if_exists() {
             // The next opening does not need it, and replaces it.
-            tracing::debug!(target: TARGET, %error, path = %table.path.display(), "cannot remove a file");
+            tracing::debug!(
+                target: TARGET, %error, path = %table.path.display(), "cannot remove a file"
+            );
         }
     }
 }
@@ -422,7 +424,9 @@ pub(super) fn recover_positions(
         return Ok(Some(Vec::new()));
     }
     if !MARKS_AT.iter().any(|at| word(*at) == mark) {
-        tracing::info!(target: TARGET, path = %path.display(), "another program has changed the file");
+        tracing::info!(
+            target: TARGET, path = %path.display(), "another program has changed the file"
+        );
         return Ok(None);
     }
     let mut positions = Vec::new();

@@ -104,10 +104,10 @@ fn whoever_opens_for_writing_takes_the_file_away() {
     }
 }
 
-/// A killed store may still have the file of an earlier close. The `abort` file shows that it must
-/// not be used.
+/// A killed store may still have the file of an earlier close. A short log is then checked
+/// as a whole.
 #[test]
-fn nothing_is_believed_of_a_store_that_was_not_closed() {
+fn a_short_log_that_was_not_closed_is_read_whole() {
     let scene = closed();
     let kept = std::fs::read(scene.path().join(FILE)).unwrap();
     let store = scene.open().unwrap();

@@ -199,7 +199,9 @@ impl Writer {
             });
             // A full disk must not keep the group from its other jobs.
             if let Err(error) = noted {
-                tracing::debug!(target: TARGET, %error, group, "a cancelled job is shown as finished");
+                tracing::debug!(
+                    target: TARGET, %error, group, "a cancelled job is shown as finished"
+                );
             }
         }
         Ok(())

@@ -26,7 +26,10 @@ impl Writer {
             Ok(true) => changed.wakeup(),
             Ok(false) => {}
             Err(error) => {
-                tracing::debug!(target: "cairnlog::log::writer", %error, topic, "a topic's configuration differs")
+                tracing::debug!(
+                    target: "cairnlog::log::writer", %error, topic,
+                    "a topic's configuration differs"
+                )
             }
         }
     }
@@ -63,7 +66,9 @@ impl Writer {
             if queue_id > 0
                 && let Err(error) = topics.save(topic)
             {
-                tracing::debug!(target: TARGET, %error, topic, "a new queue of retries is not saved yet");
+                tracing::debug!(
+                    target: TARGET, %error, topic, "a new queue of retries is not saved yet"
+                );
             }
         }
         Ok(queue_id)

@@ -38,7 +38,9 @@ impl Writer {
     pub(crate) fn after_change(&self, step: Result<()>) -> Result<()> {
         let Err(error) = step else { return Ok(()) };
         self.check()?;
-        tracing::warn!(target: TARGET, %error, "a change of jobs holds, but is not in all files yet");
+        tracing::warn!(
+            target: TARGET, %error, "a change of jobs holds, but is not in all files yet"
+        );
         Ok(())
     }
 }

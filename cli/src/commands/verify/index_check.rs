@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use cairnlog::{PROPERTY_KEYS, PROPERTY_UNIQUE_KEY, RecordView};
+use cairnlog::{PROPERTY_UNIQUE_KEY, RecordView};
 
 use super::finding::{Finding, Findings};
 use super::usage::Usage;
@@ -282,11 +282,5 @@ fn key_hashes(record: &RecordView<'_>) -> Vec<i32> {
     }
     let topic = record.topic();
     let unique = record.property(PROPERTY_UNIQUE_KEY);
-    let keys = record.property(PROPERTY_KEYS).unwrap_or_default();
-    unique
-        .iter()
-        .map(AsRef::as_ref)
-        .chain(keys.split(' ').filter(|key| !key.is_empty()))
-        .map(|key| key_hash(&topic, key))
-        .collect()
+    unique.iter().chain(&record.keys()).map(|key| key_hash(&topic, key)).collect()
 }

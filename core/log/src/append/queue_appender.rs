@@ -32,14 +32,16 @@ impl QueueAppender {
 
     /// Like [`Log::append`](crate::Log::append), with its errors.
     pub fn append(&self, message: &Message<'_>) -> Result<AppendResult> {
-        let (appender, queue) = (&*self.appender, &*self.queue);
+        let appender = &*self.appender;
+        let queue = &*self.queue;
         let append = || appender.acknowledge_now(appender.write_to_queue(message, queue)?, message);
         appender.fast_path_or(message, Some(queue), |appended| appended, append)
     }
 
     /// Like [`Log::begin_append`](crate::Log::begin_append), with its errors.
     pub fn begin_append(&self, message: &Message<'_>) -> Result<(AppendResult, Pending)> {
-        let (appender, queue) = (&*self.appender, &*self.queue);
+        let appender = &*self.appender;
+        let queue = &*self.queue;
         let append =
             || appender.acknowledge_later(appender.write_to_queue(message, queue)?, message);
         appender.fast_path_or(message, Some(queue), |appended| (appended, Pending::done()), append)
@@ -52,7 +54,8 @@ impl QueueAppender {
         sink: &Arc<dyn CompletionSink>,
         token: u64,
     ) -> Result<AppendResult> {
-        let (appender, queue) = (&*self.appender, &*self.queue);
+        let appender = &*self.appender;
+        let queue = &*self.queue;
         appender.start_completions()?;
         let write = || appender.write_to_queue(message, queue);
         let appended = appender.fast_path_or(message, Some(queue), |appended| appended, write)?;

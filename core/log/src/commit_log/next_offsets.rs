@@ -1,8 +1,8 @@
 //! The file `topicqueuetable`: the next queue offsets of a store without consume queues, at one
 //! durable position between two appends. Recovery then need not read the whole log to count them.
 //!
-//! Closing writes it, and so does a sync after each 16 MiB (`flush/offsets_saver.rs`). It belongs to
-//! a log that still has the same last bytes before that position. Each record contains its store
+//! Closing writes it, and so does a sync after each 16 MiB (`flush/offsets_saver.rs`). It belongs
+//! to a log that still has the same last bytes before that position. Each record contains its store
 //! time and its physical offset, so another log has other bytes there. If the file is missing, torn
 //! or old, an opening only takes longer.
 

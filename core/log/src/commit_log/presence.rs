@@ -43,7 +43,9 @@ pub(crate) fn log_directories(
         let exists = !is_absent(disk, path);
         if !exists {
             let path = path.display();
-            tracing::warn!(target: TARGET, %path, "a read-only directory of the log does not exist");
+            tracing::warn!(
+                target: TARGET, %path, "a read-only directory of the log does not exist"
+            );
         }
         exists
     });

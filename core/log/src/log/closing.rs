@@ -164,7 +164,9 @@ impl Log {
     fn mark_cache_untrusted(&self, cause: &Error) {
         let noted = self.checkpoint.update(|_, notes| notes.boot_id = UNTRUSTED_CACHE);
         if let Err(error) = noted {
-            tracing::error!(target: TARGET, %error, %cause, "closing failed, and the checkpoint cannot say so");
+            tracing::error!(
+                target: TARGET, %error, %cause, "closing failed, and the checkpoint cannot say so"
+            );
         }
     }
 }
@@ -179,7 +181,9 @@ impl Drop for Log {
             && !self.is_closed()
             && let Err(error) = self.close()
         {
-            tracing::error!(target: TARGET, %error, path = %self.path().display(), "closing failed");
+            tracing::error!(
+                target: TARGET, %error, path = %self.path().display(), "closing failed"
+            );
         }
     }
 }

@@ -169,7 +169,8 @@ impl Log {
         QueueOffset::new(self.appender.topics.end_of(topic, queue_id))
     }
 
-    /// Flushes, and deletes the log files that end at or before a physical offset. The newest stays.
+    /// Flushes, and deletes the log files that end at or before a physical offset. The newest
+    /// stays.
     ///
     /// # Errors
     ///

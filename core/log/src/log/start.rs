@@ -24,8 +24,8 @@ use crate::sys::sync::Mutex;
 use crate::types::stats::Counters;
 
 impl Log {
-    /// The one way to open a store; see [`opening::open`]. `start` calls [`Log::new`], and can build
-    /// more on that log. `log_of` finds it again in the result.
+    /// The one way to open a store; see [`opening::open`]. `start` calls [`Log::new`], and can
+    /// build more on that log. `log_of` finds it again in the result.
     #[doc(hidden)]
     pub fn open_with<D: DerivedFiles, S, U: FnOnce()>(
         path: &Path,

@@ -33,8 +33,8 @@ pub struct FoundLog<'a> {
 
 /// An opening calls these functions in their order. Only the last one may change a file.
 pub trait DerivedFiles: Sized {
-    /// The options with which the store is opened. It is not locked yet. `file_bytes` is the size of
-    /// its log files, if it has any.
+    /// The options with which the store is opened. It is not locked yet. `file_bytes` is the size
+    /// of its log files, if it has any.
     fn options_in_effect(
         disk: &dyn Disk,
         path: &Path,

@@ -128,7 +128,10 @@ impl StoreFiles {
             && first.start > noted
         {
             let what = "the oldest log files were removed since cairnlog closed the store";
-            tracing::warn!(target: TARGET, path = %first.path.display(), from = noted, to = first.start, "{what}");
+            tracing::warn!(
+                target: TARGET, path = %first.path.display(), from = noted, to = first.start,
+                "{what}"
+            );
         }
     }
 
@@ -218,7 +221,8 @@ fn recover<D: DerivedFiles>(
     let log = Arc::new(MappedFileQueue::new(Arc::clone(disk), size, files));
     let mut reporter = Reporter::new(&options.recovery_listener);
     let saved = found.read_saved_offsets(path, options, &log)?;
-    let (checkpoint, before) = (&found.checkpoint, found.before);
+    let checkpoint = &found.checkpoint;
+    let before = found.before;
     let access = Access::Write;
     let found_log = FoundLog { disk, path, options, access, log: &log, checkpoint, before };
     let (mut derived, topics, mut plan) = decide::<D>(found_log, saved, &mut reporter)?;

@@ -415,7 +415,7 @@ options! {
     /// marked batch, and keeps the removed bytes in `lost+found/`.
     damage_policy: DamagePolicy = DamagePolicy::Refuse, "", value::choice;
     /// Keeps queues; without them there are no reads by queue, groups, delays, transactions or
-    /// search by key, and opening after a crash reads the whole log.
+    /// search by key.
     consume_queue_enable: bool = true, "", value::switch;
     /// The size of a queue file, rounded up to a multiple of 20. Existing queues keep theirs.
     consume_queue_file_size_bytes: u64 = 6_000_000,

@@ -68,7 +68,9 @@ pub fn warn_of_limit(store_path: &Path, options: &StoreOptions, file_bytes: u64)
     if LEAST_FILES * file_bytes > max_total_bytes {
         let what = "the log files are too large for max_total_bytes, because only whole files are \
                     deleted: create the store with a segment_size_bytes of an eighth of the limit";
-        tracing::warn!(target: TARGET, %path, max_total_bytes, segment_size_bytes = file_bytes, "{what}");
+        tracing::warn!(
+            target: TARGET, %path, max_total_bytes, segment_size_bytes = file_bytes, "{what}"
+        );
     }
 }
 

@@ -19,7 +19,9 @@ pub(super) fn note_last_record(
     let ends = log.removed_ends().with(end);
     log.set_removed_ends(ends);
     if let Err(error) = checkpoint.update(|_, notes| notes.retention.removed_ends = ends) {
-        tracing::debug!(target: TARGET, %error, "other processes do not learn where a removed file has ended");
+        tracing::debug!(
+            target: TARGET, %error, "other processes do not learn where a removed file has ended"
+        );
     }
 }
 

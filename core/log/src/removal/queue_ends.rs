@@ -42,7 +42,9 @@ pub(super) fn save(appender: &Appender) -> Result<u64> {
 /// Gives each queue its saved end, unless the log has messages of it.
 pub(crate) fn restore_queue_ends(disk: &Arc<dyn Disk>, store_path: &Path, topics: &TopicTable) {
     let mut fields = config::read_file(disk, store_path, FILE).unwrap_or_else(|error| {
-        tracing::warn!(target: TARGET, %error, "queues whose messages were deleted may begin at 0 again");
+        tracing::warn!(
+            target: TARGET, %error, "queues whose messages were deleted may begin at 0 again"
+        );
         Default::default()
     });
     let saved = fields.remove(TOPICS).unwrap_or(Value::Null);

@@ -28,7 +28,9 @@ impl Fence {
     pub fn raise(&self, cause: &Error) {
         if self.cause.set(cause.clone()).is_ok() {
             self.metrics.iter().for_each(|metrics| metrics.fenced(cause.status()));
-            tracing::error!(target: TARGET, %cause, "the store refuses writes until it is opened again");
+            tracing::error!(
+                target: TARGET, %cause, "the store refuses writes until it is opened again"
+            );
         }
     }
 

@@ -79,7 +79,9 @@ impl Region {
         if let Owner::Mapping(mapping) = &region.owner
             && let Err(error) = Os::lock_on_fault(mapping)
         {
-            tracing::warn!(target: TARGET, %error, length, "a transient pool buffer cannot be locked");
+            tracing::warn!(
+                target: TARGET, %error, length, "a transient pool buffer cannot be locked"
+            );
         }
         Ok(region)
     }

@@ -28,7 +28,8 @@ impl Follower {
         queues: &Arc<ConsumeQueues>,
         index: Option<&Arc<Index>>,
     ) -> Self {
-        let (watched_queues, watched_index) = (Arc::clone(queues), index.cloned());
+        let watched_queues = Arc::clone(queues);
+        let watched_index = index.cloned();
         of_log.begin_watch(Box::new(move || {
             watched_queues.close_files();
             watched_index.iter().for_each(|index| index.close_readers());

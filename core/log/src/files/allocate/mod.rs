@@ -345,7 +345,9 @@ impl Allocator {
                 // An append may have passed the new mark during the work, before the mark was set.
                 Ok(()) => self.appended_to(self.queue.published()),
                 Err(error) => {
-                    tracing::warn!(target: TARGET, %error, "no space can be reserved for new messages");
+                    tracing::warn!(
+                        target: TARGET, %error, "no space can be reserved for new messages"
+                    );
                     let mut state = self.state.lock();
                     // Who began to wait during the work gets an attempt of its own: the cause may
                     // be gone by now.
@@ -384,7 +386,9 @@ impl Allocator {
             if let (Some((_, file)), true) = (finished, self.settings.warm)
                 && let Err(error) = file.region().unlock()
             {
-                tracing::warn!(target: TARGET, %error, path = %file.path().display(), "cannot unlock");
+                tracing::warn!(
+                    target: TARGET, %error, path = %file.path().display(), "cannot unlock"
+                );
             }
         }
     }
@@ -579,17 +583,24 @@ impl Allocator {
                 return Err(Error::new(Status::PoolExhausted, what)
                     .advise("try again, or set a larger transient_store_pool_size"));
             }
-            tracing::warn!(target: TARGET, start, "no transient pool buffer is free: appends go to the file");
+            tracing::warn!(
+                target: TARGET, start, "no transient pool buffer is free: appends go to the file"
+            );
         }
         let file = Arc::new(self.create_where_room_is(start)?);
         settings.space.note_created(&file);
         if settings.warm && file.reserved_end() == file.end() {
             file.region().populate(0..file.index(file.end()));
             if let Err(error) = file.region().lock() {
-                tracing::warn!(target: TARGET, %error, path = %file.path().display(), "cannot lock in memory");
+                tracing::warn!(
+                    target: TARGET, %error, path = %file.path().display(), "cannot lock in memory"
+                );
             }
         } else if settings.warm {
-            tracing::warn!(target: TARGET, path = %file.path().display(), "the disk is too full to warm the file");
+            tracing::warn!(
+                target: TARGET, path = %file.path().display(),
+                "the disk is too full to warm the file"
+            );
         } else if buffer.is_none() && self.demand() == Demand::LargeFolios {
             let first = (start + LEAST_POPULATED_BYTES).min(file.reserved_end());
             file.region().populate(0..file.index(first));

@@ -312,6 +312,8 @@ impl ClockSteps {
 
 fn warn_of_step(by_ms: i64) {
     if by_ms.unsigned_abs() >= LEAST_WARNING_MS {
-        tracing::warn!(target: TARGET, by_ms, "somebody set the wall clock while the store is open");
+        tracing::warn!(
+            target: TARGET, by_ms, "somebody set the wall clock while the store is open"
+        );
     }
 }

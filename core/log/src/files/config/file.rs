@@ -269,7 +269,9 @@ pub fn additions<T>(
         match fields.map(|fields| fields.and_then(&decode)) {
             Some(Ok(addition)) => additions.push(addition),
             Some(Err(error)) => {
-                tracing::warn!(target: TARGET, path = %path.display(), error, "an incomplete line is left out");
+                tracing::warn!(
+                    target: TARGET, path = %path.display(), error, "an incomplete line is left out"
+                );
             }
             None => {}
         }

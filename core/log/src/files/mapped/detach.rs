@@ -28,7 +28,9 @@ impl MappedFile {
             }
         });
         if let Err(error) = outcome {
-            tracing::debug!(target: TARGET, %error, "a removed log file keeps its space while a job holds it");
+            tracing::debug!(
+                target: TARGET, %error, "a removed log file keeps its space while a job holds it"
+            );
         }
     }
 }

@@ -576,7 +576,9 @@ impl MappedFileQueue {
             let length = range.end.saturating_sub(from).min(ZEROS_AT_ONCE);
             if let Err(error) = file.write_zeros(from, length) {
                 // Appends continue without the zeros. If the file has a fault, they will report it.
-                tracing::warn!(target: TARGET, %error, "no zeros can be written ahead of the log's end");
+                tracing::warn!(
+                    target: TARGET, %error, "no zeros can be written ahead of the log's end"
+                );
                 return false;
             }
             from += length.max(1);

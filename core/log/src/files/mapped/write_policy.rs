@@ -118,7 +118,9 @@ impl WritePolicy {
                 self.allow_writes(MAX_WRITES, log_end);
             }
             Err(error) => {
-                tracing::warn!(target: TARGET, %error, "no memory for a buffer: syncs will write more")
+                tracing::warn!(
+                    target: TARGET, %error, "no memory for a buffer: syncs will write more"
+                )
             }
         }
     }

@@ -182,7 +182,9 @@ impl SpaceAccount {
         match (before, percent) {
             (0, 1..) => {
                 let per_cent = percent; // The released name of the field in the log line.
-                tracing::warn!(target: TARGET, %path, per_cent, "the file system is too full: appends fail");
+                tracing::warn!(
+                    target: TARGET, %path, per_cent, "the file system is too full: appends fail"
+                );
             }
             (1.., 0) => tracing::info!(target: TARGET, %path, "there is space again: appends work"),
             _ => {}

@@ -93,7 +93,9 @@ impl Recorder {
     pub fn new(disk: &dyn Disk, store_path: &Path) -> Result<Self> {
         let path = store_path.join(METRICS_FILE);
         let region = Self::map(disk, &path).or_else(|error| {
-            tracing::debug!(target: TARGET, %error, ?path, "other processes cannot read the metrics");
+            tracing::debug!(
+                target: TARGET, %error, ?path, "other processes cannot read the metrics"
+            );
             Region::anonymous(FILE_BYTES as usize)
         });
         let region = region.map_err(|source| Error::io("cannot map memory", source))?;

@@ -226,8 +226,9 @@ pub(super) fn sync_directory(
             static WARNED: Once = Once::new();
             WARNED.call_once(|| {
                 let path = directory.path.display();
-                tracing::warn!(target: TARGET, %path, %error, "this file system cannot sync directories: \
-                    a power failure may lose new files");
+                let what = "this file system cannot sync directories: \
+                    a power failure may lose new files";
+                tracing::warn!(target: TARGET, %path, %error, "{what}");
             });
             Ok(())
         }

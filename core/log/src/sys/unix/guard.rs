@@ -133,7 +133,9 @@ pub fn install_if(wanted: bool) {
     }
     ONCE.call_once(|| {
         if let Err(error) = try_install() {
-            tracing::warn!(target: TARGET, %error, "no handler for SIGBUS: shortened files end the process");
+            tracing::warn!(
+                target: TARGET, %error, "no handler for SIGBUS: shortened files end the process"
+            );
         }
     });
 }

@@ -53,7 +53,10 @@ impl Descriptor {
             // SAFETY: the handler uses atomics and system calls that a forked child may make.
             let failed = unsafe { libc::pthread_atfork(None, None, Some(close_all)) };
             if failed != 0 {
-                tracing::warn!(target: TARGET, "no fork handler: a store stays locked while a forked child lives");
+                tracing::warn!(
+                    target: TARGET,
+                    "no fork handler: a store stays locked while a forked child lives"
+                );
             }
         });
         let set = Ordering::AcqRel;

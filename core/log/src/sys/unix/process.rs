@@ -31,7 +31,9 @@ impl Origin {
             // SAFETY: the handler only adds to an atomic, which is allowed in a forked child.
             let failed = unsafe { libc::pthread_atfork(None, None, Some(count_fork)) };
             if failed != 0 {
-                tracing::warn!(target: TARGET, "no fork handler: children made by fork are not recognised");
+                tracing::warn!(
+                    target: TARGET, "no fork handler: children made by fork are not recognised"
+                );
             }
         });
         Self(FORKS.load(Ordering::Relaxed))
