@@ -478,8 +478,8 @@ install:
 
 # Like `install`, for the small C library, which has only the log.
 install-lite:
-	$(CARGO) build --release --locked -p cairnlog-lite
-	ffi/install.sh "$(PREFIX)" "$(release)" cairnlog-lite
+	$(CARGO) build --profile lite --locked -p cairnlog-lite
+	ffi/install.sh "$(PREFIX)" "$(CARGO_TARGET_DIR)/lite" cairnlog-lite
 
 # Builds and runs a benchmark. The default is all of bench/suite, in the same rounds as other
 # stores. bench/start.sh lists the others: NAME=quick, flushes, build, cluster, failover, outbox,

@@ -10,8 +10,8 @@ set -eu
 
 name=${3:-cairnlog}
 case $#-$name in
-2-cairnlog | 3-cairnlog) package=cairnlog-ffi built=$2/libcairnlog ;;
-3-cairnlog-lite) package=cairnlog-lite built=$2/libcairnlog_lite ;;
+2-cairnlog | 3-cairnlog) target=install built=$2/libcairnlog ;;
+3-cairnlog-lite) target=install-lite built=$2/libcairnlog_lite ;;
 *) echo "usage: $0 PREFIX BUILD_DIR [cairnlog-lite]" >&2 && exit 2 ;;
 esac
 source=$(cd "$(dirname "$0")/.." && pwd)
@@ -20,7 +20,7 @@ suffix=so
 shared=lib$name.$suffix
 for library in "$built.$suffix" "$built.a"; do
     if [ ! -f "$library" ]; then
-        echo "$0: $library is missing: cargo build --release -p $package" >&2
+        echo "$0: $library is missing: make $target builds it" >&2
         exit 1
     fi
 done

@@ -54,7 +54,8 @@ def rustdoc(output: Path) -> None:
     # In a directory of its own, cargo does not lock out the builds of the tests.
     target = ROOT / "target/rustdoc"
     cargo = os.environ.get("CARGO", "cargo")
-    arguments = ("doc", "--no-deps", "--locked", "-p", "cairnlog", "--target-dir", target)
+    packages = ("-p", "cairnlog-log", "-p", "cairnlog")
+    arguments = ("doc", "--no-deps", "--locked", *packages, "--target-dir", target)
     run(cargo, *arguments, RUSTDOCFLAGS="-Dwarnings")
     shutil.copytree(target / "doc", output / "html")
     # Rustdoc's help and settings link to this page, but it does not write it.

@@ -120,13 +120,13 @@ def printed_by_rustc(directory: str) -> Path:
     return Path(done.stdout.strip())
 
 
-def cargo(platform: Platform, *crates: str, static: bool = False) -> Path:
+def cargo(platform: Platform, *crates: str, static: bool = False, profile: str = "release") -> Path:
     """Builds crates, and returns the directory with the libraries and programs."""
     packages = [word for crate in crates for word in ("-p", crate)]
     target = platform.target + (".2.17" if platform.target.endswith("-gnu") else "")
-    words = ("cargo", "zigbuild", "--target", target, "--release", "--locked")
+    words = ("cargo", "zigbuild", "--target", target, "--profile", profile, "--locked")
     run(*words, *packages, environment=platform.environment(static))
-    return platform.output(static)
+    return platform.output(static).with_name(profile)
 
 
 def wheel(platform: Platform, texts: dict[str, str]) -> None:
@@ -195,15 +195,15 @@ def notices_of_compilers() -> list[str]:
     ]
 
 
-def archive(name: str, directory: Path) -> None:
-    """Packs a directory as NAME.tar.gz, with the same bytes each time."""
+def archive(name: str, directory: Path, suffix: str = "tar.gz") -> None:
+    """Packs a directory with tar and gzip, with the same bytes each time."""
 
     def plain(entry: tarfile.TarInfo) -> tarfile.TarInfo:
         entry.uid = entry.gid = entry.mtime = 0
         entry.uname = entry.gname = ""
         return entry
 
-    path = DIST / f"{name}.tar.gz"
+    path = DIST / f"{name}.{suffix}"
     with (
         path.open("wb") as file,
         gzip.GzipFile("", "wb", fileobj=file, mtime=0) as packed,
@@ -244,14 +244,18 @@ def tool(platform: Platform, texts: dict[str, str]) -> None:
 
 def libraries(platform: Platform, texts: dict[str, str]) -> Path:
     """Packs both C libraries. Returns the library for Java."""
-    built = cargo(platform, "cairnlog-ffi", "cairnlog-lite", "cairnlog-jni")
+    built = cargo(platform, "cairnlog-ffi", "cairnlog-jni")
+    small = cargo(platform, "cairnlog-lite", profile="lite")
     suffix = "dylib" if platform.is_macos else "so"
     for_java = built / f"libcairnlog_jni.{suffix}"
-    platform.strip(built / f"libcairnlog.{suffix}", built / f"libcairnlog_lite.{suffix}", for_java)
+    platform.strip(built / f"libcairnlog.{suffix}", for_java)
     fetched = (ROOT / "ffi" / "cmake" / "CMakeLists.txt").read_text()
-    for library, package in (("cairnlog", "cairnlog-c"), ("cairnlog-lite", "cairnlog-lite")):
+    for library, package, files in (
+        ("cairnlog", "cairnlog-c", built),
+        ("cairnlog-lite", "cairnlog-lite", small),
+    ):
         directory = WORK / "c" / library / platform.name
-        run("ffi/install.sh", directory, built, library)
+        run("ffi/install.sh", directory, files, library)
         write(texts, directory / "share" / "doc" / library)
         write({"CMakeLists.txt": fetched.replace("@NAME@", library)}, directory)
         archive(f"{package}-{VERSION}-{platform.name}", directory)
@@ -296,8 +300,18 @@ def sources() -> None:
     """Packs the sources for cargo and for pip."""
     output = WORK / "crate"
     words = ("--no-verify", "--allow-dirty", "--locked", "--target-dir", output)
-    run("cargo", "package", "-p", "cairnlog", *words)
-    shutil.copy(output / "package" / f"cairnlog-{VERSION}.crate", DIST)
+    run("cargo", "package", "-p", "cairnlog-log", "-p", "cairnlog", *words)
+    log, engine = (f"{name}-{VERSION}" for name in ("cairnlog-log", "cairnlog"))
+    shutil.copy(output / "package" / f"{log}.crate", DIST)
+    # The engine's archive contains the log, so that it needs no registry to find that.
+    for name in (log, engine):
+        shutil.rmtree(output / name, ignore_errors=True)
+        run("tar", "xzf", output / "package" / f"{name}.crate", "-C", output)
+    (output / log).rename(output / engine / "log")
+    (output / engine / "Cargo.lock").unlink()
+    manifest, table = output / engine / "Cargo.toml", "dependencies.cairnlog-log]\n"
+    manifest.write_text(manifest.read_text().replace(table, f'{table}path = "log"\n'))
+    archive(engine, output / engine, "crate")
     run(VENV / "maturin", "sdist", "--manifest-path", "python/Cargo.toml", "--out", DIST)
 
 
