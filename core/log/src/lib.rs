@@ -21,9 +21,11 @@
 //! # The files
 //!
 //! A *store* is one directory. Its log is a sequence of *records*, one for each message, in files
-//! of one size in `commitlog/`. A *physical offset* is a byte position in that sequence. After the
-//! last record there are only zeros. Each message also has a *queue offset*, which counts the
-//! messages of its topic and queue id. Three physical offsets follow each other:
+//! of one size in `commitlog/`. A *physical offset* is a byte position in that sequence. No record
+//! spans two files: a *blank* fills the rest of a file. After the last record there are only zeros.
+//! Each message also has a *queue offset*, which counts the messages of its topic and queue id.
+//!
+//! Three physical offsets follow each other:
 //!
 //! | Before this offset | the records are | and survive |
 //! |---|---|---|
@@ -31,7 +33,16 @@
 //! | *committed* | in the page cache, where readers see them | a crash of the process |
 //! | *durable* | on the device | a power failure |
 //!
-//! The file `abort` exists until the store is closed, and `checkpoint` has a recent durable offset.
+//! | With | an append writes to | and the sync on Linux is |
+//! |---|---|---|
+//! | `flush_mode=async` | the page cache, through the mapping or with `pwrite` | `msync` |
+//! | `flush_mode=sync` | a *staging* buffer, which a commit writes to the file | `fdatasync` |
+//! | the *pool* | a buffer for the whole file, which a commit writes to it | `msync` |
+//!
+//! Both calls cover mapped and written bytes. macOS also needs `F_FULLFSYNC`.
+//!
+//! The file `abort` exists until the store is closed. `checkpoint` has a recent durable offset, and
+//! `topicqueuetable` the queue offsets at such a place.
 //!
 //! # The way of an append
 //!
@@ -45,33 +56,46 @@
 //!     Appender::acknowledge_now    append/acknowledge.rs       with flush_mode=sync, flushes
 //! ```
 //!
+//! A message with only a body takes the same steps in `append/fast_path.rs`, if it need not wait.
+//!
 //! # The way of a flush
+//!
+//! A *run* is one commit and one sync. Its *group* is the callers that wait for it. The flush
+//! *service* is a thread that makes runs. An idle one leaves a short run to the caller's thread.
 //!
 //! ```text
 //! Log::flush                       log/mod.rs
-//!   Pending::of_flush              append/pending.rs           done if all is durable
-//!     FlushRuns::request           flush/runs.rs               joins the group of the next run
-//!   FlushRuns::run_locked                                      on this thread, or the service's
+//!   Appender::pending_flush        append/acknowledge.rs       fails after an earlier failure
+//!     Pending::of_flush            append/pending.rs           done if all is durable
+//!       FlushRuns::request         flush/runs.rs               joins the group of the next run
+//!   FlushRuns::run_locked                                      one run at a time
 //!     FlushGroups::take            flush/group.rs              later callers get the next group
-//!     MappedFileQueue::commit      files/mapped/queue.rs       writes buffers; moves `committed`
-//!     MappedFileQueue::flush                                   syncs; moves `durable`
+//!     FlushContext::force          flush/mod.rs                remembers a failure
+//!       MappedFileQueue::commit    files/mapped/queue.rs       writes buffers; moves `committed`
+//!       MappedFileQueue::flush                                 syncs; moves `durable`
 //!     FlushGroup::complete         flush/group.rs              wakes the callers
 //! ```
 //!
 //! # Why a flushed message survives a power failure
 //!
 //! 1. *Its file can be found.* An opening syncs each new directory into its parent (`opening`). A
-//!    log file and its name are synced before it gets a record (`files/allocate`).
-//! 2. *The sync covers it.* A run closes its group first, and then commits and syncs all that is
-//!    published. So it began after the appends of all its callers.
+//!    log file and its name are synced before it gets a record (`MappedFile::create`).
+//! 2. *The sync covers it.* A run takes its group first, so it begins after the appends of all its
+//!    callers. It commits and syncs all that is published, the oldest file first.
 //! 3. *No failure is hidden.* After a failed sync, the kernel can drop the data, and let the next
-//!    sync succeed. So the first failure *fences* the log: all later writes and flushes fail
-//!    (`runtime/fence.rs`).
-//! 4. *Nothing overwrites it.* Appends, and the zeros that speed up syncs (`flush/zeros.rs`), go
-//!    only after the end of the log. The device must write each sector completely or not at all.
-//! 5. *Recovery keeps it.* It reads up to the first record that is not intact, and cuts only there
-//!    (`commit_log/recover.rs`). A sync covers all earlier records, so none of those is torn. The
-//!    checkpoint may lag: it never ends the log, and only tells damage from an unfinished write.
+//!    sync succeed. So syncs never overlap, and the first failure *fences* the log: all later
+//!    writes and flushes fail (`runtime/fence.rs`).
+//! 4. *Nothing changes it.* Appends, and the zeros that speed up syncs (`flush/zeros.rs`), go only
+//!    after the end of the log.
+//! 5. *Recovery keeps it* (`commit_log/recover.rs`). It begins at the place in `topicqueuetable` or
+//!    at the first record, and reads up to the first one that is not intact. That is after each
+//!    flushed record, because a sync covers all earlier ones. It cuts the log there, or before an
+//!    unfinished batch. If that place is known to be durable, it reports damage instead. So a
+//!    checkpoint that lags loses nothing.
+//!
+//! This needs a device that keeps what it has reported as synced, and writes each sector completely
+//! or not at all. The file system must be able to sync directories, and on macOS have
+//! `F_FULLFSYNC`. If the process may not read the parent of a new store, its owner must sync that.
 //!
 //! # RocketMQ's classes
 //!
@@ -100,6 +124,7 @@
 )]
 
 // The engine is built on these modules. They are hidden, because any version can change them.
+// Programs filter diagnostics by their targets, so each `TARGET` stays whatever its module is.
 #[doc(hidden)]
 pub mod append;
 #[doc(hidden)]

@@ -8,7 +8,6 @@ use super::queue_appender::QueueAppender;
 use crate::append::{AppendFuture, Caller, Pending, Placement};
 use crate::backend::Appends;
 use crate::commit_log::check_batch_size;
-use crate::commit_log::{check_queue_id, check_topic};
 use crate::files::codec::batch::{encode_batch, encoded_batch_bytes};
 use crate::flush::CompletionSink;
 use crate::options::StoreOptions;
@@ -317,9 +316,6 @@ impl Store {
     /// - [`Status::TopicEmpty`], [`Status::TopicTooLong`], [`Status::TopicIllegal`],
     ///   [`Status::QueueIdIllegal`]: there can be no such queue.
     pub fn queue(&self, topic: &str, queue_id: i32) -> Result<QueueAppender> {
-        self.check()?;
-        check_topic(topic)?;
-        check_queue_id(queue_id)?;
         QueueAppender::new(&self.kind, topic, queue_id)
     }
 

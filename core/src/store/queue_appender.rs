@@ -5,7 +5,8 @@ use std::sync::Arc;
 use cairnlog_log::QueueAppender as LogQueue;
 
 use super::kind::Kind;
-use crate::append::{AppendFuture, Caller, Pending};
+use crate::append::{AppendFuture, Caller, Pending, out_of_line};
+use crate::commit_log::{check_queue_id, check_topic};
 use crate::flush::CompletionSink;
 use crate::runtime::error::Result;
 use crate::types::message::Message;
@@ -42,6 +43,9 @@ impl QueueAppender {
                 PreparedQueue::Direct(engine.writer.log.queue(topic, queue_id)?)
             }
             Kind::Shared(_) | Kind::Cluster(_) => {
+                store.backend().readable().check()?;
+                check_topic(topic)?;
+                check_queue_id(queue_id)?;
                 PreparedQueue::Named { store: store.clone(), topic: topic.to_owned(), queue_id }
             }
         }))
@@ -74,9 +78,9 @@ impl QueueAppender {
     ) -> Result<T> {
         match &self.0 {
             PreparedQueue::Direct(queue) => direct(queue, message),
-            PreparedQueue::Named { store, topic, queue_id } => {
+            PreparedQueue::Named { store, topic, queue_id } => out_of_line(move || {
                 named(store, &Message { topic, queue_id: *queue_id, ..*message })
-            }
+            }),
         }
     }
 
@@ -85,6 +89,7 @@ impl QueueAppender {
     /// # Errors
     ///
     /// Those of [`Store::append`](crate::Store::append).
+    #[inline]
     pub fn append(&self, message: &Message<'_>) -> Result<AppendResult> {
         self.append_with(message, LogQueue::append, Kind::append)
     }
@@ -96,6 +101,7 @@ impl QueueAppender {
     ///
     /// Those of [`Store::append`](crate::Store::append). A failure of the sync shows only in the
     /// [`Pending`].
+    #[inline]
     pub fn begin_append(&self, message: &Message<'_>) -> Result<(AppendResult, Pending)> {
         self.append_with(message, LogQueue::begin_append, |store, message| {
             store.begin_append(message, Caller::WaitsLater)
@@ -105,6 +111,7 @@ impl QueueAppender {
     /// Like [`QueueAppender::begin_append`], for a caller that waits at once; see
     /// [`Store::begin_append_and_wait`](crate::Store::begin_append_and_wait).
     #[doc(hidden)]
+    #[inline]
     pub fn begin_append_and_wait(&self, message: &Message<'_>) -> Result<(AppendResult, Pending)> {
         self.append_with(message, LogQueue::begin_append, |store, message| {
             store.begin_append(message, Caller::WaitsHere)
@@ -127,6 +134,7 @@ impl QueueAppender {
     /// # Errors
     ///
     /// Those of [`Store::append_to_sink`](crate::Store::append_to_sink).
+    #[inline]
     pub fn append_to_sink(
         &self,
         message: &Message<'_>,
@@ -145,6 +153,7 @@ impl QueueAppender {
     /// # Errors
     ///
     /// Those of [`Store::append_to_sink`](crate::Store::append_to_sink).
+    #[inline]
     pub fn submit(
         &self,
         message: &Message<'_>,
@@ -163,9 +172,9 @@ impl QueueAppender {
     ) -> Result<Option<AppendResult>> {
         match &self.0 {
             PreparedQueue::Direct(_) => self.append_to_sink(message, sink, token).map(Some),
-            PreparedQueue::Named { store, topic, queue_id } => {
+            PreparedQueue::Named { store, topic, queue_id } => out_of_line(move || {
                 store.send(&Message { topic, queue_id: *queue_id, ..*message }, sink, token)
-            }
+            }),
         }
     }
 }

@@ -707,3 +707,30 @@ fn a_record_that_lost_a_sector_of_its_properties_is_torn() {
         assert_eq!(bodies(&store), [b"body"]);
     }
 }
+
+#[test]
+fn a_property_that_is_padded_with_zeros_survives_a_crash() {
+    for (has_crc, boot_id) in [(true, 1), (true, 2), (false, 1), (false, 2)] {
+        let mut scene = Scene::new(FlushMode::Async);
+        scene.options.append_record_crc = has_crc;
+        let store = scene.open().unwrap();
+        let checkpoint = std::fs::read(scene.path().join("checkpoint")).unwrap();
+        let value = format!("{}{}", "\0".repeat(1024), "v".repeat(100));
+        store.append(&Message::new("t", b"body").properties(&[("name", &value)])).unwrap();
+        store.flush().unwrap();
+        let mut crashed = scene.copy();
+        std::fs::write(crashed.path().join("checkpoint"), checkpoint).unwrap();
+        crashed.boot_id = boot_id;
+        assert_eq!(bodies(&crashed.open().unwrap()), [b"body"], "{has_crc} {boot_id}");
+    }
+}
+
+#[test]
+fn the_name_of_an_empty_last_file_is_synced_after_a_crash() {
+    let scene = Scene::new(FlushMode::Async);
+    let _store = scene.open().unwrap();
+    let crashed = scene.copy();
+    std::fs::File::create(crashed.file(0)).unwrap().set_len(SEGMENT).unwrap();
+    crashed.disk.fail(Call::SyncDirectory, "commitlog", Hits::From(1), libc::EIO);
+    assert_eq!(crashed.open().unwrap_err().status(), Status::Io);
+}

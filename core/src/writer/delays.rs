@@ -14,19 +14,6 @@ use crate::types::names::SCHEDULE_TOPIC;
 use crate::types::offset::AppendResult;
 
 impl Writer {
-    /// Writes a message with a delay level, whose delay begins now.
-    pub(super) fn write_level_from_now(
-        &self,
-        builder: &RecordBuilder,
-        message: &Message<'_>,
-        topic: &str,
-        real_queue_id: i32,
-        level: u32,
-    ) -> Result<AppendResult> {
-        let clock = self.clock_steps.hold();
-        self.write_level(builder, message, topic, real_queue_id, level, clock.now_ms)
-    }
-
     /// Writes a message with a delay level. `now_ms` is from `ClockSteps::hold`, whose guard the
     /// caller keeps during this call.
     pub(super) fn write_level(

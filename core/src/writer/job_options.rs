@@ -2,7 +2,7 @@
 //! properties that were copied from another message.
 
 use super::Writer;
-use crate::append::ANY_QUEUE;
+use crate::append::{ANY_QUEUE, JobWriter};
 use crate::commit_log::{RecordBuilder, check_queue_id, check_topic};
 use crate::files::codec::inherited::own_properties;
 use crate::files::codec::properties::table::properties_that_are;

@@ -79,6 +79,18 @@ impl JobWriter for Writer {
         self.write_without_inherited(builder, message)
     }
 
+    fn write_level_from_now(
+        &self,
+        builder: &RecordBuilder,
+        message: &Message<'_>,
+        topic: &str,
+        real_queue_id: i32,
+        level: u32,
+    ) -> Result<AppendResult> {
+        let clock = self.clock_steps.hold();
+        self.write_level(builder, message, topic, real_queue_id, level, clock.now_ms)
+    }
+
     fn note_waiting(&self, write: &dyn Fn() -> Result<AppendResult>) -> Result<AppendResult> {
         self.for_jobs(write)
     }

@@ -76,6 +76,6 @@ impl Appender {
 /// Keeps the compiler from inlining the slow path. Otherwise the values of the fast path would not
 /// stay in registers.
 #[inline(never)]
-fn out_of_line<T>(slow_path: impl FnOnce() -> T) -> T {
+pub fn out_of_line<T>(slow_path: impl FnOnce() -> T) -> T {
     slow_path()
 }

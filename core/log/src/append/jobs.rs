@@ -7,7 +7,7 @@ use super::Appender;
 use crate::commit_log::RecordBuilder;
 use crate::files::codec::inherited::own_properties;
 use crate::flush::store_closed;
-use crate::runtime::error::{Result, needs_engine};
+use crate::runtime::error::{Error, Result, needs_engine};
 use crate::types::message::Message;
 use crate::types::names::{SCHEDULE_TOPIC, TIMER_TOPIC};
 use crate::types::offset::AppendResult;
@@ -17,12 +17,23 @@ pub trait JobWriter: Send + Sync {
     /// Writes a message that may be a job. Its topic and queue id are checked.
     fn write_job(&self, builder: &RecordBuilder, message: Message<'_>) -> Result<AppendResult>;
 
+    /// Writes a message with a delay level, whose delay begins now.
+    fn write_level_from_now(
+        &self,
+        builder: &RecordBuilder,
+        message: &Message<'_>,
+        topic: &str,
+        real_queue_id: i32,
+        level: u32,
+    ) -> Result<AppendResult>;
+
     /// Calls `write`, whose records go to a topic in which jobs wait.
     fn note_waiting(&self, write: &dyn Fn() -> Result<AppendResult>) -> Result<AppendResult>;
 }
 
 impl Appender {
-    fn job_writer(&self) -> Result<Option<Arc<dyn JobWriter>>> {
+    #[inline]
+    pub(super) fn job_writer(&self) -> Result<Option<Arc<dyn JobWriter>>> {
         self.job_writer.get().map(|writer| writer.upgrade().ok_or_else(store_closed)).transpose()
     }
 
@@ -43,7 +54,7 @@ impl Appender {
             return writer.write_job(builder, message);
         }
         if message.has_job_options() || builder.level(&message, topic)? > 0 {
-            return Err(needs_engine("a delay, deliver_at, expires, priority or unique_key"));
+            return Err(no_jobs());
         }
         self.write_now(builder, &message, topic, queue_id)
     }
@@ -62,4 +73,8 @@ impl Appender {
         }
         write()
     }
+}
+
+pub(super) fn no_jobs() -> Error {
+    needs_engine("a delay, deliver_at, expires, priority or unique_key")
 }

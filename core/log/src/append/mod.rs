@@ -34,7 +34,9 @@ use std::sync::{Arc, OnceLock, Weak};
 
 pub use acknowledge::{check_within, not_durable_in_time};
 pub use fast_path::has_fast_path;
+pub use fast_path::out_of_line;
 pub use jobs::JobWriter;
+use jobs::no_jobs;
 pub use partitioner::ANY_QUEUE;
 pub use partitioner::{Partitioner, Placement};
 pub use pending::Caller;
@@ -153,6 +155,7 @@ impl Appender {
         }
     }
 
+    #[inline]
     pub fn is_closed(&self) -> bool {
         self.closed.load(Ordering::Acquire)
     }
@@ -171,6 +174,7 @@ impl Appender {
     }
 
     /// Fails if the store was closed or fenced, or belongs to the parent process.
+    #[inline]
     pub fn check(&self) -> Result<()> {
         self.check_readable()?;
         self.fence.check()
@@ -256,6 +260,10 @@ impl Appender {
                 builder.check(message, &mut new_record)?;
                 let new_records = slice::from_ref(&new_record);
                 self.commit_log.lock()?.find_queue_and_write(new_records, queue, 1, Publish::AtOnce)
+            }
+            MessageKind::DelayLevel(level) => {
+                let writer = self.job_writer()?.ok_or_else(no_jobs)?;
+                writer.write_level_from_now(builder, message, topic, queue_id, level)
             }
             MessageKind::Job => self.write_possible_job(builder, message, topic, queue_id),
         }

@@ -34,7 +34,9 @@ const STORE_BITS: i32 = sys_flag::NEED_UNWRAP | sys_flag::INNER_BATCH;
 pub(crate) enum MessageKind {
     /// It goes to its queue as it is.
     Plain,
-    /// It has a delay, a TTL, a priority or a unique key, or may concern jobs in another way.
+    /// It waits in the queue of this delay level, which is at least 1.
+    DelayLevel(u32),
+    /// It has a due time, a TTL, a priority or a unique key, or may concern jobs in another way.
     Job,
 }
 
@@ -114,6 +116,7 @@ impl RecordBuilder {
     }
 
     /// The encoded property with the delay of a level, if a message of this level needs it.
+    #[inline]
     pub fn own_delay(&self, level: u32) -> &[u8] {
         let level = (level as usize).checked_sub(1);
         level.and_then(|level| self.own_delays.get(level)).map_or(&[], Vec::as_slice)
@@ -137,7 +140,7 @@ impl RecordBuilder {
         }
         Ok(match self.level(message, topic)? {
             0 => MessageKind::Plain,
-            _ => MessageKind::Job,
+            level => MessageKind::DelayLevel(level),
         })
     }
 

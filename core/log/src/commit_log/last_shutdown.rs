@@ -9,12 +9,12 @@ use std::ops::Range;
 
 use super::walk::used_range;
 use crate::checkpoint::{Notes, UNTRUSTED_CACHE};
-use crate::files::codec::RecordView;
+use crate::files::codec::properties::{RECORD_CRC_BYTES, appended_record_crc};
+use crate::files::codec::record::masked_crc;
+use crate::files::codec::{RecordView, SECTOR_BYTES};
 use crate::files::mapped::MappedFileQueue;
 use crate::runtime::error::Result;
 
-/// The size of a sector. A device writes a sector completely or not at all.
-const SECTOR_BYTES: usize = 512;
 /// The size of the field with the length of the properties, which is before them.
 pub(super) const PROPERTIES_LENGTH_BYTES: usize = 2;
 
@@ -80,9 +80,9 @@ impl LastShutdown {
     }
 }
 
-/// Whether the record in `range` seems to be written only in part. No CRC covers its topic and
-/// properties, so this looks for missing bytes there. If other bytes follow the record, only a
-/// power failure can have caused this.
+/// Whether the record in `range` seems to be written only in part. Without a record CRC, nothing
+/// covers its topic and properties, so this looks for missing bytes there. If other bytes follow
+/// the record, only a power failure can have caused this.
 pub fn is_torn(
     record: &RecordView<'_>,
     before: &LastShutdown,
@@ -93,15 +93,23 @@ pub fn is_torn(
         return Ok(false);
     }
     let within = range.start % queue.file_size_bytes().max(1);
-    let lacks = lacks_a_sector(record, usize::try_from(within).unwrap_or(0));
+    let lacks = lacks_a_sector(record, usize::try_from(within).unwrap_or(0))
+        && !has_right_record_crc(record);
     if lacks && before.may_have_holes_at(range.start) {
         return Ok(true);
     }
     Ok((lacks || ends_in_zero(record)) && used_range(queue, range.end, before.notes)?.is_none())
 }
 
+/// Such a record is whole, whatever zeros its properties have.
+fn has_right_record_crc(record: &RecordView<'_>) -> bool {
+    let covered = record.bytes().split_last_chunk::<RECORD_CRC_BYTES>();
+    covered
+        .is_some_and(|(it, _)| appended_record_crc(record.properties_raw()) == Some(masked_crc(it)))
+}
+
 /// Whether the end of a record seems to be missing: the last byte of its properties is zero, or
-/// that of its topic if it has no properties. Neither field ever has a zero byte.
+/// that of its topic if it has no properties. cairnlog writes no such record.
 pub fn ends_in_zero(record: &RecordView<'_>) -> bool {
     let last = record.properties_raw().last().or(record.topic_bytes().last());
     last == Some(&0)

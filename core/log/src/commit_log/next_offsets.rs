@@ -4,7 +4,7 @@
 //! Closing writes it, and so does a sync after each 16 MiB (`flush/offsets_saver.rs`). It belongs
 //! to a log that still has the same last bytes before that position. Each record contains its store
 //! time and its physical offset, so another log has other bytes there. If the file is missing, torn
-//! or old, an opening only takes longer.
+//! or old, recovery reads more, and knows less of the log to be durable.
 
 use std::io;
 use std::path::{Path, PathBuf};

@@ -387,6 +387,13 @@ pub fn apply(
     }
     queue.set_end(plan.end);
     if let Some(last) = queue.last() {
+        if last.start() == plan.end && !plan.report.clean_stop {
+            // The crash can have come between the creation of this file and the sync of its name.
+            queue
+                .disk()
+                .sync_parent(last.path())
+                .or_fail("cannot sync the directory of", last.path())?;
+        }
         last.assume_reserved(plan.end);
     }
     plan.report.duration += started.elapsed();

@@ -174,6 +174,7 @@ impl TopicTable {
     }
 
     /// Returns a queue, and adds it if it is new.
+    #[inline]
     pub fn queue(&self, topic: &str, queue_id: i32) -> Arc<QueueState> {
         if let Some(known) = self.find(topic, queue_id) {
             return known;

@@ -13,8 +13,9 @@ use crate::types::offset::{AppendResult, QueueOffset};
 use crate::{Error, FlushMode, Status};
 
 impl Log {
-    /// Appends a message. When this returns, it survives a crash of the process. With
-    /// [`FlushMode::Sync`], or after [`Log::flush`], it also survives a power failure.
+    /// Appends a message. When this returns, it survives a crash of the process, unless it waits in
+    /// the pool (`transient_store_pool_enable`). After [`Log::flush`], it also survives a power
+    /// failure. With [`FlushMode::Sync`], this call waits for that, unless the message says no.
     ///
     /// # Errors
     ///
@@ -31,6 +32,7 @@ impl Log {
     }
 
     /// Like [`Log::append`], but leaves the wait for the sync to the caller.
+    #[inline]
     pub fn begin_append(&self, message: &Message<'_>) -> Result<(AppendResult, Pending)> {
         self.appender.begin_append(message)
     }
@@ -42,6 +44,7 @@ impl Log {
 
     /// Like [`Log::append`], but a thread of the log reports the outcome of the sync to `sink`,
     /// with `token`. After an error of this call, it reports nothing.
+    #[inline]
     pub fn append_to_sink(
         &self,
         message: &Message<'_>,
@@ -52,6 +55,7 @@ impl Log {
     }
 
     /// Like [`Log::append_to_sink`], for a caller that needs only the sink's result.
+    #[inline]
     pub fn submit(
         &self,
         message: &Message<'_>,
@@ -108,8 +112,9 @@ impl Log {
     }
 
     /// Looks up a queue once, for many appends. Fails if its topic or id is illegal.
+    #[inline]
     pub fn queue(&self, topic: &str, queue_id: i32) -> Result<QueueAppender> {
-        self.check()?;
+        self.appender.check_readable()?;
         check_topic(topic)?;
         check_queue_id(queue_id)?;
         let queue = self.appender.topics.queue(topic, queue_id);

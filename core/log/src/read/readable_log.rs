@@ -179,6 +179,7 @@ impl ReadableLog {
 
     /// Fails if the store or reader was closed, or belongs to the parent process.
     #[doc(hidden)]
+    #[inline]
     pub fn check(&self) -> Result<()> {
         match &self.written_by {
             WrittenBy::ThisProcess(appender) => appender.check_readable(),

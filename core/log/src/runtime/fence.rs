@@ -1,6 +1,6 @@
 //! The fence. After the first failed write or sync of records, the store refuses all writes until
-//! it is opened again. The processes that share a store do this by themselves
-//! (`shared/election.rs`). A failure in the queues raises no fence: they follow from the log.
+//! it is opened again. The processes that share a store do this by themselves.
+//! A failure in the queues raises no fence: they follow from the log.
 
 use std::sync::{Arc, OnceLock};
 

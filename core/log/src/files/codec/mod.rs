@@ -122,6 +122,9 @@ static LEGAL_IN_NAME: [bool; 256] = {
     legal
 };
 
+/// A device loses at least so many bytes, from a multiple of this on.
+pub(crate) const SECTOR_BYTES: usize = 512;
+
 #[cfg(test)]
 mod tests {
     use super::{continue_java_hash, java_hash};

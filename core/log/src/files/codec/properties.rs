@@ -8,6 +8,7 @@ pub mod table;
 use std::borrow::Cow;
 
 use self::table::properties_that_are;
+use super::SECTOR_BYTES;
 use super::Sink;
 use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
@@ -294,12 +295,18 @@ impl<'a> PropertySource<'a> {
         Ok(())
     }
 
-    /// Whether a reader could take the end of the encoded properties for a record CRC that has lost
-    /// some of its bytes.
-    pub(crate) fn ends_as_zeroed_crc(&self) -> bool {
+    /// Whether zeros in the encoded properties look like lost bytes: of a record CRC, of the
+    /// record's end, or of a whole sector.
+    pub(crate) fn look_torn(&self) -> bool {
         let mut end = LastBytes([PROPERTY_SEPARATOR; _]);
         self.encode(&mut end);
-        zeroed_record_crc(&end.0).is_some() && self.length() >= RECORD_CRC_BYTES
+        let length = self.length();
+        let mut sector = ZeroSector { is_found: false };
+        if length >= SECTOR_BYTES {
+            self.encode(&mut sector);
+        }
+        let has_zeroed_crc = zeroed_record_crc(&end.0).is_some() && length >= RECORD_CRC_BYTES;
+        has_zeroed_crc || end.0.last() == Some(&0) || sector.is_found
     }
 
     /// Writes the properties. Leaves out pairs that other fields replace. It also leaves out a
@@ -674,6 +681,18 @@ pub fn without_sender(properties: &[u8]) -> Cow<'_, [u8]> {
     match memchr::memmem::find(properties, b"__S\x01") {
         Some(_) => Cow::Owned(with_values(properties, &[(PROPERTY_SENDER, None)])),
         None => Cow::Borrowed(properties),
+    }
+}
+
+/// Looks for as many zeros in one name or value as a sector has.
+struct ZeroSector {
+    is_found: bool,
+}
+
+impl Sink for ZeroSector {
+    fn put(&mut self, bytes: &[u8]) {
+        self.is_found |= bytes.contains(&0)
+            && bytes.split(|byte| *byte != 0).any(|zeros| zeros.len() >= SECTOR_BYTES);
     }
 }
 

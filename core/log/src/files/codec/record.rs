@@ -1,5 +1,6 @@
 //! Encodes a record, and parses and checks a stored one.
 
+use super::SECTOR_BYTES;
 use super::pop::is_pop_retry;
 use super::properties::{
     MAX_PROPERTIES_BYTES, PROPERTY_SEPARATOR, PropertySource, RECORD_CRC_BYTES,
@@ -227,7 +228,7 @@ impl<'a> NewRecord<'a> {
         }
         if !fields.record_crc && !fields.properties.is_empty() {
             // Without a CRC of its own, such a record could be read as damaged.
-            fields.record_crc = fields.properties.ends_as_zeroed_crc();
+            fields.record_crc = fields.properties.look_torn();
         }
         let properties_bytes = fields.properties_bytes()?;
         let topic_width = if fields.topic.len() > MAX_V1_TOPIC_BYTES { 2 } else { 1 };
@@ -716,9 +717,6 @@ fn has_damaged_crc(bytes: &[u8], layout: &RecordLayout, properties: &[u8]) -> bo
     damaged_record_crc(properties).is_some_and(|stored| stored.is_none_or(is_intact_otherwise))
         || zeroed_record_crc(properties).is_some_and(is_lost)
 }
-
-/// A device loses at least so many bytes, from a multiple of this on.
-const SECTOR_BYTES: usize = 512;
 
 /// Whether properties that end like a record CRC with zeros in it can be intact. Their last pair is
 /// then well-formed, its digits are not the CRC, and its zeros are not those of a lost sector.

@@ -8,7 +8,7 @@
 //! 2. Bytes below committed never change while the queue is shared. A [`Pin`] gives out slices of
 //!    those only, and of whole records that another process has stored after them. It keeps their
 //!    file mapped for as long as it exists, whatever happens to the queue.
-//! 3. Bytes at and above published are zero in the file and its mapping.
+//! 3. Between appends, bytes at and above published are zero in the file and its mapping.
 //! 4. Durable moves only after a sync that succeeded. An older file is synced before a newer one.
 
 /// The smallest size of a commit log file, in bytes.

@@ -53,6 +53,7 @@ impl Origin {
 
     /// Whether this process is a child of that one.
     #[must_use]
+    #[inline]
     pub fn is_parent(self) -> bool {
         FORKS.load(Ordering::Relaxed) != self.0
     }
