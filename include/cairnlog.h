@@ -16,6 +16,8 @@
 // To follow a queue, begin with cairn_tail_open. To read many messages fast, begin with
 // cairn_cursor_open. To work on jobs, begin with cairn_consumer_open or cairn_push_consumer_start.
 //
+// The small library cairnlog-lite has only the log. The comments of its functions name it.
+//
 // These rules hold for all functions. The comment of a function adds only what is special.
 // docs/c.md has the common tasks, and docs/reference/c.md tells how to build a program.
 //
@@ -1519,6 +1521,8 @@ extern "C" {
 // come before that sign. A `#` later in a line belongs to the value.
 //
 // Gives `CAIRN_STATUS_INVALID_ARGUMENT` for an unknown name or an impossible value.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_open_with(struct cairn_str path,
                                    struct cairn_str options,
@@ -1534,6 +1538,8 @@ cairn_status cairn_store_open_with(struct cairn_str path,
 // `CAIRN_STATUS_MISSING_FILE`, `CAIRN_STATUS_STORE_NOT_FOUND`, `CAIRN_STATUS_UNSUPPORTED` (the
 // store has the format of a later version) and the statuses from 200 on. If it fails, it removes
 // the files and directories of a new store again.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_open(struct cairn_str path,
                               const struct cairn_options *options,
@@ -1548,6 +1554,8 @@ cairn_status cairn_store_open(struct cairn_str path,
 //
 // After `CAIRN_STATUS_FLUSH_TIMEOUT` or `CAIRN_STATUS_REPLICA_TIMEOUT`, do not append the message
 // again. Pass the `end_offset` of that position to `cairn_store_wait_durable`.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_append(struct cairn_store *store,
                                 const struct cairn_message *message,
@@ -1565,6 +1573,8 @@ cairn_status cairn_store_append(struct cairn_store *store,
 //
 // If `shared` has `CAIRN_ANY_QUEUE` and no keys, and all items have the same first key, the batch
 // goes to the queue of this key.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_append_batch(struct cairn_store *store,
                                       const struct cairn_message *shared,
@@ -1573,6 +1583,8 @@ cairn_status cairn_store_append_batch(struct cairn_store *store,
                                       struct cairn_error **out_error);
 
 // Makes all messages durable that were appended before the call.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_flush(struct cairn_store *store,
                                struct cairn_error **out_error);
@@ -1592,6 +1604,8 @@ cairn_status cairn_store_flush(struct cairn_store *store,
 // The whole log has more than consumers see. A delayed message appears when it is appended, and
 // again when it is due. The message of a transaction appears at its beginning, at each question to
 // the checker, and at its commit. The store's own messages appear, too.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_scan(const struct cairn_store *store,
                               struct cairn_str topic,
@@ -1609,6 +1623,8 @@ cairn_status cairn_store_scan(const struct cairn_store *store,
 // `offset` is a physical offset. `*out_files` is the number of deleted log files. `*out_bytes` is
 // the size of the deleted log files, in bytes. The pointers can be NULL. Gives
 // `CAIRN_STATUS_OFFSET_OUT_OF_RANGE` if the offset is after the end of the log.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_remove_before(struct cairn_store *store,
                                        int64_t offset,
@@ -1625,12 +1641,16 @@ cairn_status cairn_store_remove_before(struct cairn_store *store,
 //
 // It first waits for running callbacks of push consumers, for at most 10 seconds. The jobs of
 // longer calls are redelivered.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_close(struct cairn_store *store,
                                struct cairn_error **out_error);
 
 // Frees a store. Closes it first if necessary; only the log callback then learns of a failure. Do
 // not call it from a callback. Objects that you got from the store stay valid until you free them.
+//
+// Also in cairnlog-lite.
 void cairn_store_free(struct cairn_store *store);
 
 // ---- Opening and closing ----
@@ -1653,6 +1673,8 @@ void cairn_store_free(struct cairn_store *store);
 // `options` can be NULL. Only these options count: the paths of the log, `message_index_enable`,
 // `max_open_queue_files`, `check_crc_on_read` and `sigbus_guard_enable`. It fails with
 // `CAIRN_STATUS_STORE_NOT_FOUND` if there is no store, otherwise like `cairn_store_open`.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_open_reader(struct cairn_str path,
                                      const struct cairn_options *options,
@@ -1660,19 +1682,29 @@ cairn_status cairn_store_open_reader(struct cairn_str path,
                                      struct cairn_error **out_error);
 
 // Returns whether the store was opened by `cairn_store_open_reader`.
+//
+// Also in cairnlog-lite.
 bool cairn_store_is_reader(const struct cairn_store *store);
 
 // Returns the path with which the store was opened.
+//
+// Also in cairnlog-lite.
 struct cairn_str cairn_store_path(const struct cairn_store *store);
 
 // Returns the size of a log file in bytes.
+//
+// Also in cairnlog-lite.
 uint64_t cairn_store_segment_size_bytes(const struct cairn_store *store);
 
 // Returns what opening found and did. Do not free it: it belongs to the store. NULL for a reader.
+//
+// Also in cairnlog-lite.
 const struct cairn_recovery *cairn_store_recovery(const struct cairn_store *store);
 
 // Gives the positions of the log. `durable_offset` is never above `committed_offset`, and that
 // never above `max_offset`, also while other threads append.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_positions(const struct cairn_store *store,
                                    struct cairn_positions *out_positions,
@@ -1683,6 +1715,8 @@ cairn_status cairn_store_positions(const struct cairn_store *store,
 //
 // Gives `CAIRN_STATUS_WAIT_TIMEOUT` when the time runs out, `CAIRN_STATUS_FENCED` if a sync
 // failed, and `CAIRN_STATUS_OFFSET_OUT_OF_RANGE` for an offset after the end of the log.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_wait_durable(const struct cairn_store *store,
                                       int64_t physical_offset,
@@ -1690,9 +1724,13 @@ cairn_status cairn_store_wait_durable(const struct cairn_store *store,
                                       struct cairn_error **out_error);
 
 // Returns whether the store is closed. NULL gives true.
+//
+// Also in cairnlog-lite.
 bool cairn_store_is_closed(const struct cairn_store *store);
 
 // Makes options with all defaults.
+//
+// Also in cairnlog-lite.
 struct cairn_options *cairn_options_new(void);
 
 // Makes options from the text of RocketMQ's `broker.conf`, which it reads as a broker does.
@@ -1701,16 +1739,22 @@ struct cairn_options *cairn_options_new(void);
 //
 // Names that are not options of a store are ignored. `cairn_options_unknown_name` lists them.
 // Gives `CAIRN_STATUS_INVALID_ARGUMENT` if an option has an impossible value.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_options_from_properties(struct cairn_str text,
                                            struct cairn_options **out_options,
                                            struct cairn_error **out_error);
 
 // Returns how many names `cairn_options_from_properties` ignored.
+//
+// Also in cairnlog-lite.
 size_t cairn_options_unknown_count(const struct cairn_options *options);
 
 // Returns one of the names that `cairn_options_from_properties` ignored, in the order of the text.
 // `index` counts from 0. After the last name the result is empty.
+//
+// Also in cairnlog-lite.
 struct cairn_str cairn_options_unknown_name(const struct cairn_options *options, size_t index);
 
 // Sets any option by its name, with a value as text. docs/reference/options.md lists them.
@@ -1722,6 +1766,8 @@ struct cairn_str cairn_options_unknown_name(const struct cairn_options *options,
 //
 // Gives `CAIRN_STATUS_INVALID_ARGUMENT`, and changes nothing, if the option does not exist or
 // cannot have this value. This also holds for the functions below that set one option.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_options_set(struct cairn_options *options,
                                struct cairn_str name,
@@ -1730,91 +1776,123 @@ cairn_status cairn_options_set(struct cairn_options *options,
 
 // Chooses the defaults for all options that you do not set. A `cairn_preset`. The store remembers
 // it, so other programs need not repeat it.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_options_set_preset(struct cairn_options *options,
                                       int32_t value);
 
 // Sets the size of a log file in bytes for a new store. An existing store keeps its size. A
 // multiple of 4096 from 65536 to 1073741824; default 1073741824.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_options_set_segment_size_bytes(struct cairn_options *options,
                                                   uint64_t value);
 
 // Sets when an append returns. A `cairn_flush_mode`; default `CAIRN_FLUSH_MODE_ASYNC`.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_options_set_flush_mode(struct cairn_options *options,
                                           int32_t value);
 
 // Sets how threads wait for the append lock. A `cairn_append_lock`; default
 // `CAIRN_APPEND_LOCK_MUTEX`.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_options_set_append_lock(struct cairn_options *options,
                                            int32_t value);
 
 // Sets what opening does with damage in the middle of the log. A `cairn_damage_policy`; default
 // `CAIRN_DAMAGE_POLICY_REFUSE`.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_options_set_damage_policy(struct cairn_options *options,
                                              int32_t value);
 
 // Sets whether opening creates a store if there is none. 0 or 1; default 1.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_options_set_create_if_missing(struct cairn_options *options,
                                                  int32_t value);
 
 // Sets how long an append with `CAIRN_FLUSH_MODE_SYNC` waits for its sync, in milliseconds. At
 // least 1; default 5000.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_options_set_sync_flush_timeout_ms(struct cairn_options *options,
                                                      uint64_t value);
 
 // Sets the time between two flushes with `CAIRN_FLUSH_MODE_ASYNC`, in milliseconds. At least 1;
 // default 500.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_options_set_flush_interval_ms(struct cairn_options *options,
                                                  uint64_t value);
 
 // Sets the size of the largest body, in bytes. At least 1; default 4194304.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_options_set_max_message_size_bytes(struct cairn_options *options,
                                                       uint32_t value);
 
 // Sets how much disk space the store reserves, and how much memory it populates, ahead of the end
 // of the log, in bytes. From 1048576 to 1073741824; default 33554432.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_options_set_reserve_ahead_bytes(struct cairn_options *options,
                                                    uint64_t value);
 
 // Sets whether appends first go to private, locked buffers. With `CAIRN_FLUSH_MODE_ASYNC`, a crash
 // of the process then loses the messages that are not yet in the page cache. 0 or 1; default 0.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_options_set_transient_store_pool_enable(struct cairn_options *options,
                                                            int32_t value);
 
 // Sets whether each new record has a CRC over header, body and properties. RocketMQ before 5.2
 // reads such records, but takes the CRC for a property. 0 or 1; default 1.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_options_set_append_record_crc(struct cairn_options *options,
                                                  int32_t value);
 
 // Sets whether opening checks the CRC of every record that it reads. 0 or 1; default 1.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_options_set_check_crc_on_recover(struct cairn_options *options,
                                                     int32_t value);
 
 // Sets whether the store has queues. Without them you can read the log only by physical offset,
 // and opening after a crash reads all of the log. 0 or 1; default 1.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_options_set_consume_queue_enable(struct cairn_options *options,
                                                     int32_t value);
 
 // Sets whether the store has a key index, which `cairn_store_query_key` needs. 0 or 1; default 1.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_options_set_message_index_enable(struct cairn_options *options,
                                                     int32_t value);
 
 // Sets whether consumers get messages before they are durable, with `CAIRN_FLUSH_MODE_SYNC`. 0 or
 // 1; default 0.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_options_set_read_uncommitted(struct cairn_options *options,
                                                 int32_t value);
@@ -1828,6 +1906,8 @@ cairn_status cairn_options_set_read_uncommitted(struct cairn_options *options,
 // `release` can be NULL. It is called when `callback` is not called again, because another one was
 // set or the options were freed. It is not called if this function fails, or if `callback` is
 // NULL.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_options_set_recovery_progress(struct cairn_options *options,
                                                  cairn_recovery_progress_callback callback,
@@ -1835,6 +1915,8 @@ cairn_status cairn_options_set_recovery_progress(struct cairn_options *options,
                                                  void *user_data);
 
 // Frees options.
+//
+// Also in cairnlog-lite.
 void cairn_options_free(struct cairn_options *options);
 
 // ---- Appending ----
@@ -1848,6 +1930,8 @@ void cairn_options_free(struct cairn_options *options);
 // The message can have no delay, and cannot belong to a transaction. In a topic with several
 // queues, it needs a queue id or a key. A cluster gives `CAIRN_STATUS_UNSUPPORTED`. The rest is as
 // in `cairn_store_append`.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_append_if(struct cairn_store *store,
                                    const struct cairn_message *message,
@@ -1893,6 +1977,8 @@ cairn_status cairn_store_every(struct cairn_store *store,
 // set; it can be NULL. All elements of an array must have the same `struct_size`.
 //
 // Both arrays have `count` elements.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_append_many(struct cairn_store *store,
                                      const struct cairn_message *messages,
@@ -1905,6 +1991,8 @@ cairn_status cairn_store_append_many(struct cairn_store *store,
 //
 // If this succeeds, the callback is called exactly once: at the latest during `cairn_store_close`,
 // and possibly before this function returns. You can free the message when this function returns.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_append_async(struct cairn_store *store,
                                       const struct cairn_message *message,
@@ -1913,6 +2001,8 @@ cairn_status cairn_store_append_async(struct cairn_store *store,
                                       struct cairn_error **out_error);
 
 // Like `cairn_store_append_batch`, but the keys of the items do not choose the queue.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_append_batch_in_turn(struct cairn_store *store,
                                               const struct cairn_message *shared,
@@ -1922,6 +2012,8 @@ cairn_status cairn_store_append_batch_in_turn(struct cairn_store *store,
 
 // Like `cairn_store_append_batch`, but only if the first message gets `queue_offset`. Otherwise it
 // fails as `cairn_store_append_if` does.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_append_batch_if(struct cairn_store *store,
                                          const struct cairn_message *shared,
@@ -1932,6 +2024,8 @@ cairn_status cairn_store_append_batch_if(struct cairn_store *store,
 
 // Appends an encoded batch as one record that contains all messages (RocketMQ's inner batch). The
 // arguments are those of `cairn_store_append_batch`.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_append_inner_batch(struct cairn_store *store,
                                             const struct cairn_message *shared,
@@ -1946,12 +2040,16 @@ cairn_status cairn_store_append_inner_batch(struct cairn_store *store,
 // address.
 //
 // `out_text` has room for `capacity` bytes.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_append_result_message_id(const struct cairn_append_result *result,
                                             char *out_text,
                                             size_t capacity);
 
 // Prepares a topic and queue for appends.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_queue_open(struct cairn_store *store,
                               struct cairn_str topic,
@@ -1961,6 +2059,8 @@ cairn_status cairn_queue_open(struct cairn_store *store,
 
 // Appends a message to the prepared queue, like `cairn_store_append`. Ignores the topic and the
 // queue of the message.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_queue_append(struct cairn_queue *queue,
                                 const struct cairn_message *message,
@@ -1969,6 +2069,8 @@ cairn_status cairn_queue_append(struct cairn_queue *queue,
 
 // Appends a message to the prepared queue, like `cairn_store_append_async`. Ignores the topic and
 // the queue of the message.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_queue_append_async(struct cairn_queue *queue,
                                       const struct cairn_message *message,
@@ -1977,9 +2079,13 @@ cairn_status cairn_queue_append_async(struct cairn_queue *queue,
                                       struct cairn_error **out_error);
 
 // Frees a prepared queue. The messages stay in the store.
+//
+// Also in cairnlog-lite.
 void cairn_queue_free(struct cairn_queue *queue);
 
 // Makes an empty batch.
+//
+// Also in cairnlog-lite.
 struct cairn_batch_items *cairn_batch_items_new(void);
 
 // Adds a message, with a copy of its body and properties. `properties` has the stored form: name,
@@ -1988,6 +2094,8 @@ struct cairn_batch_items *cairn_batch_items_new(void);
 // Gives `CAIRN_STATUS_BATCH_ILLEGAL` for more than 2147483647 bytes of body or 32767 bytes of
 // properties, and for properties that ask for a delay: a batch cannot be delayed. You can pass the
 // properties of a stored message that was delayed.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_batch_items_add(struct cairn_batch_items *items,
                                    int32_t flag,
@@ -1996,21 +2104,29 @@ cairn_status cairn_batch_items_add(struct cairn_batch_items *items,
                                    struct cairn_error **out_error);
 
 // Returns the encoded batch. It is valid until you add a message or free the batch.
+//
+// Also in cairnlog-lite.
 struct cairn_bytes cairn_batch_items_bytes(const struct cairn_batch_items *items);
 
 // Frees a batch.
+//
+// Also in cairnlog-lite.
 void cairn_batch_items_free(struct cairn_batch_items *items);
 
 // ---- Reading ----
 
 // Returns the name of a read outcome, for example `"FOUND"`, or `"UNKNOWN"`. The text is never
 // freed.
+//
+// Also in cairnlog-lite.
 const char *cairn_read_outcome_name(int32_t outcome);
 
 // Reads the message whose record begins at a physical offset.
 //
 // Gives `CAIRN_STATUS_OFFSET_OUT_OF_RANGE`, `CAIRN_STATUS_NOT_A_RECORD` or
 // `CAIRN_STATUS_CORRUPTION` if there is none.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_read_at(const struct cairn_store *store,
                                  int64_t physical_offset,
@@ -2024,6 +2140,8 @@ cairn_status cairn_store_read_at(const struct cairn_store *store,
 // Begin with `min_offset` of `cairn_store_positions`, and continue with `cairn_batch_next_offset`.
 // When the time runs out or another thread closes the store, the batch is empty with
 // `CAIRN_READ_OUTCOME_END_OF_LOG`.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_read_log(const struct cairn_store *store,
                                   int64_t from_offset,
@@ -2034,29 +2152,41 @@ cairn_status cairn_store_read_log(const struct cairn_store *store,
                                   struct cairn_error **out_error);
 
 // Returns what the read found, a `cairn_read_outcome`. NULL gives `CAIRN_READ_OUTCOME_END_OF_LOG`.
+//
+// Also in cairnlog-lite.
 int32_t cairn_batch_outcome(const struct cairn_batch *batch);
 
 // Returns the number of messages.
+//
+// Also in cairnlog-lite.
 size_t cairn_batch_len(const struct cairn_batch *batch);
 
 // Returns where to continue reading: a queue offset, or a physical offset after
 // `cairn_store_read_log` and `cairn_store_read_at`. -1 for messages found by key or id, and for
 // those of a consumer.
+//
+// Also in cairnlog-lite.
 int64_t cairn_batch_next_offset(const struct cairn_batch *batch);
 
 // Returns where the queue began when it was read: the queue offset of its first message. After
 // `cairn_store_read_log` and `cairn_store_read_at`, the physical offset at which the log began. -1
 // for messages found by key or id, and for those of a consumer.
+//
+// Also in cairnlog-lite.
 int64_t cairn_batch_min_offset(const struct cairn_batch *batch);
 
 // Returns where the queue ended when it was read: the queue offset after its last message. After
 // `cairn_store_read_log` and `cairn_store_read_at`, the physical offset at which the readable log
 // ended. -1 for messages found by key or id, and for those of a consumer.
+//
+// Also in cairnlog-lite.
 int64_t cairn_batch_max_offset(const struct cairn_batch *batch);
 
 // Gives a message of the batch. `index` counts from 0.
 //
 // Gives `CAIRN_STATUS_INVALID_ARGUMENT` for an index after the last message.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_batch_get(const struct cairn_batch *batch,
                              size_t index,
@@ -2066,6 +2196,8 @@ cairn_status cairn_batch_get(const struct cairn_batch *batch,
 // none. If the name occurs twice, the last value counts.
 //
 // The pointers of `view` are still valid.
+//
+// Also in cairnlog-lite.
 bool cairn_message_view_property(const struct cairn_message_view *view,
                                  struct cairn_str key,
                                  struct cairn_str *out_value);
@@ -2077,6 +2209,8 @@ bool cairn_message_view_property(const struct cairn_message_view *view,
 // message, too. `cairn_message_view_property` finds them, and the field `properties` has them.
 //
 // The pointers of `view` are still valid.
+//
+// Also in cairnlog-lite.
 bool cairn_message_view_next_property(const struct cairn_message_view *view,
                                       size_t *cursor,
                                       struct cairn_property *out_property);
@@ -2085,6 +2219,8 @@ bool cairn_message_view_next_property(const struct cairn_message_view *view,
 // is compressed. Free the bytes with `cairn_bytes_free`.
 //
 // The pointers of `view` are still valid.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_message_view_content(const struct cairn_message_view *view,
                                         struct cairn_bytes *out_content,
@@ -2092,6 +2228,8 @@ cairn_status cairn_message_view_content(const struct cairn_message_view *view,
 
 // Frees the bytes that `cairn_message_view_content`, `cairn_store_result` or
 // `cairn_store_backlogs_text` gave.
+//
+// Also in cairnlog-lite.
 void cairn_bytes_free(struct cairn_bytes bytes);
 
 // Writes the message id to `out_text`, with a terminator. This is RocketMQ's `offsetMsgId`: 32 or
@@ -2101,12 +2239,16 @@ void cairn_bytes_free(struct cairn_bytes bytes);
 // filled the view.
 //
 // The pointers of `view` are still valid, and `out_text` has room for `capacity` bytes.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_message_view_message_id(const struct cairn_message_view *view,
                                            char *out_text,
                                            size_t capacity);
 
 // Frees a batch and all that its messages point to.
+//
+// Also in cairnlog-lite.
 void cairn_batch_free(struct cairn_batch *batch);
 
 // Makes a filter for messages that have one of several tags, for example `A || B || C`. `*` or an
@@ -2338,6 +2480,8 @@ void cairn_tail_free(struct cairn_tail *tail);
 //
 // If retention has removed the message there, gives `CAIRN_STATUS_OFFSET_OUT_OF_RANGE`. So does
 // `cairn_cursor_next` if retention removes the next log file before the cursor gets there.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_cursor_open(const struct cairn_store *store,
                                int64_t from_offset,
@@ -2378,6 +2522,8 @@ cairn_status cairn_cursor_open_queue(const struct cairn_store *store,
 // gives `CAIRN_STATUS_FORKED`, also in a shared store.
 //
 // `out_messages` has room for `max_messages` elements.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_cursor_next(struct cairn_cursor *cursor,
                                size_t max_messages,
@@ -2390,6 +2536,8 @@ cairn_status cairn_cursor_next(struct cairn_cursor *cursor,
 // `index` counts from 0. The view is valid as long as the message.
 //
 // Gives `CAIRN_STATUS_INVALID_ARGUMENT` for an index after the last message.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_cursor_get(const struct cairn_cursor *cursor,
                               size_t index,
@@ -2398,9 +2546,13 @@ cairn_status cairn_cursor_get(const struct cairn_cursor *cursor,
 // Returns the offset at which the next read continues, after all messages that the cursor has
 // returned. It is a queue offset after `cairn_cursor_open_queue`, and otherwise a physical offset.
 // Keep it to open a cursor there after a restart. NULL gives -1.
+//
+// Also in cairnlog-lite.
 int64_t cairn_cursor_offset(const struct cairn_cursor *cursor);
 
 // Frees a cursor and all that its messages point to.
+//
+// Also in cairnlog-lite.
 void cairn_cursor_free(struct cairn_cursor *cursor);
 
 // Lists the scheduled messages, sorted by their time: at most `max_messages`, and only those of a
@@ -2885,6 +3037,29 @@ void cairn_group_progress_free(struct cairn_group_progress *progress);
 
 // ---- Control of topics, jobs, groups and old files ----
 
+// Looks up the end of a queue.
+//
+// `*out_offset` is the queue offset of the next message that is appended to it; 0 for an unknown
+// queue.
+//
+// Also in cairnlog-lite.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_next_queue_offset(const struct cairn_store *store,
+                                           struct cairn_str topic,
+                                           int32_t queue_id,
+                                           int64_t *out_offset,
+                                           struct cairn_error **out_error);
+
+// Tells why the store is fenced: it then refuses writes until it is opened again. A shared store
+// opens itself again, so it is fenced only for a moment.
+//
+// Gives the failure of a write or a sync, or `CAIRN_STATUS_OK` if the store is not fenced.
+//
+// Also in cairnlog-lite.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_failure(const struct cairn_store *store,
+                                 struct cairn_error **out_error);
+
 // Gives a topic a fixed number of queues, so that all consumers of a group get messages.
 //
 // From now on, a message without a queue of its own goes to one of these: messages with the same
@@ -2913,17 +3088,6 @@ cairn_status cairn_store_create_priority_topic(struct cairn_store *store,
                                                struct cairn_str topic,
                                                uint32_t priorities,
                                                struct cairn_error **out_error);
-
-// Looks up the end of a queue.
-//
-// `*out_offset` is the queue offset of the next message that is appended to it; 0 for an unknown
-// queue.
-CAIRN_MUST_CHECK
-cairn_status cairn_store_next_queue_offset(const struct cairn_store *store,
-                                           struct cairn_str topic,
-                                           int32_t queue_id,
-                                           int64_t *out_offset,
-                                           struct cairn_error **out_error);
 
 // Removes all jobs of a topic, for all groups: scheduled, ready and recurring ones, retries and
 // dead letters. Their unique keys are free again. Running jobs finish, but are not retried.
@@ -3382,14 +3546,6 @@ CAIRN_MUST_CHECK
 cairn_status cairn_store_check_dispatch(const struct cairn_store *store,
                                         struct cairn_error **out_error);
 
-// Tells why the store is fenced: it then refuses writes until it is opened again. A shared store
-// opens itself again, so it is fenced only for a moment.
-//
-// Gives the failure of a write or a sync, or `CAIRN_STATUS_OK` if the store is not fenced.
-CAIRN_MUST_CHECK
-cairn_status cairn_store_failure(const struct cairn_store *store,
-                                 struct cairn_error **out_error);
-
 // Returns the name of a `cairn_job_state`, for example `"READY"`, or `"UNKNOWN"`. The text is
 // never freed.
 const char *cairn_job_state_name(int32_t state);
@@ -3712,6 +3868,8 @@ cairn_status cairn_backup(struct cairn_str path,
 
 // Gives what opening a store would do. Only reads, takes no lock and changes nothing. `options`
 // can be NULL for all defaults. Fails like `cairn_store_open`.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_plan_recovery(struct cairn_str path,
                                  const struct cairn_options *options,
@@ -3719,36 +3877,50 @@ cairn_status cairn_plan_recovery(struct cairn_str path,
                                  struct cairn_error **out_error);
 
 // Gives the numbers of a recovery.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_recovery_get(const struct cairn_recovery *recovery,
                                 struct cairn_recovery_report *out_report);
 
 // Frees the result of `cairn_plan_recovery`, but not that of `cairn_store_recovery`.
+//
+// Also in cairnlog-lite.
 void cairn_recovery_free(struct cairn_recovery *recovery);
 
 // Takes the statistics of a store.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_take_stats(const struct cairn_store *store,
                                     struct cairn_stats **out_stats,
                                     struct cairn_error **out_error);
 
 // Gives the statistics of the whole store.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_stats_totals(const struct cairn_stats *stats,
                                 struct cairn_store_stats *out_totals);
 
 // Returns the number of topics.
+//
+// Also in cairnlog-lite.
 size_t cairn_stats_topic_count(const struct cairn_stats *stats);
 
 // Gives the statistics of a topic. `index` counts from 0.
 //
 // Gives `CAIRN_STATUS_INVALID_ARGUMENT` for an index after the last topic.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_stats_topic(const struct cairn_stats *stats,
                                size_t index,
                                struct cairn_topic_stats *out_topic);
 
 // Frees statistics.
+//
+// Also in cairnlog-lite.
 void cairn_stats_free(struct cairn_stats *stats);
 
 // Takes what a store has measured. With a store that is open for reading only, it is what the
@@ -3758,6 +3930,8 @@ void cairn_stats_free(struct cairn_stats *stats);
 //
 // Gives `CAIRN_STATUS_STORE_NOT_FOUND` if the store is open for reading only and no process writes
 // to it with cairnlog.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_take_metrics(const struct cairn_store *store,
                                       struct cairn_str name,
@@ -3765,6 +3939,8 @@ cairn_status cairn_store_take_metrics(const struct cairn_store *store,
                                       struct cairn_error **out_error);
 
 // Gives the distribution of one kind of values. `measured` is a `cairn_measured`.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_metrics_distribution(const struct cairn_metrics *metrics,
                                         int32_t measured,
@@ -3772,9 +3948,13 @@ cairn_status cairn_metrics_distribution(const struct cairn_metrics *metrics,
 
 // Returns all metrics in the text format of Prometheus. The text is valid until you free the
 // metrics. It ends with a NUL byte, which the length does not count.
+//
+// Also in cairnlog-lite.
 struct cairn_str cairn_metrics_text(const struct cairn_metrics *metrics);
 
 // Frees metrics.
+//
+// Also in cairnlog-lite.
 void cairn_metrics_free(struct cairn_metrics *metrics);
 
 // Gives the counts of `cairn_store_backlog` for all groups and topics in the text format of
@@ -3793,6 +3973,8 @@ cairn_status cairn_store_backlogs_text(const struct cairn_store *store,
 // When this returns, the earlier function does not run and is not called again. `max_level` is the
 // least important `cairn_log_level` that you want. Gives `CAIRN_STATUS_INVALID_ARGUMENT` in a log
 // callback.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_set_log_callback(cairn_log_callback callback,
                                     void *user_data,
@@ -3801,45 +3983,65 @@ cairn_status cairn_set_log_callback(cairn_log_callback callback,
 // ---- Errors, texts, structs and versions ----
 
 // Returns the status that the failed call returned. NULL gives `CAIRN_STATUS_OK`.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK cairn_status cairn_error_status(const struct cairn_error *error);
 
 // Returns the error number (`errno`) of the system call that failed, or 0 if none failed.
+//
+// Also in cairnlog-lite.
 int32_t cairn_error_os_code(const struct cairn_error *error);
 
 // Returns the message in UTF-8, with a terminator. NULL gives an empty text.
+//
+// Also in cairnlog-lite.
 const char *cairn_error_message(const struct cairn_error *error);
 
 // Returns the file or directory that the error is about, as the operating system spells it. Empty
 // if there is none.
+//
+// Also in cairnlog-lite.
 struct cairn_str cairn_error_path(const struct cairn_error *error);
 
 // Returns the offset that the error is about, or -1 if there is none. For the log this is a
 // physical offset. Otherwise it is a position in the file or in the argument, in bytes. After
 // `CAIRN_STATUS_CONFLICT`, it is the next queue offset of the queue.
+//
+// Also in cairnlog-lite.
 int64_t cairn_error_offset(const struct cairn_error *error);
 
 // Returns whether the record is in the log although the call failed, for example after
 // `CAIRN_STATUS_FLUSH_TIMEOUT`.
+//
+// Also in cairnlog-lite.
 bool cairn_error_has_appended(const struct cairn_error *error);
 
 // Gives the position of a record that is in the log although the call failed.
 //
 // Gives `CAIRN_STATUS_INVALID_ARGUMENT` if there is none.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_error_appended(const struct cairn_error *error,
                                   struct cairn_append_result *out_result);
 
 // Frees an error.
+//
+// Also in cairnlog-lite.
 void cairn_error_free(struct cairn_error *error);
 
 // Returns the name of a status, for example `"STORE_LOCKED"`, or `"UNKNOWN"`. The text is never
 // freed.
+//
+// Also in cairnlog-lite.
 const char *cairn_status_name(int32_t status);
 
 // Makes a `cairn_str` from a text that ends with a zero byte, such as an element of `argv`. NULL
 // gives an empty text.
 //
 // `text` stays valid for as long as you use the result, which points into it.
+//
+// Also in cairnlog-lite.
 struct cairn_str cairn_str_from(const char *text);
 
 // Makes a `cairn_bytes` from a text that ends with a zero byte, which is not included. NULL gives
@@ -3847,6 +4049,8 @@ struct cairn_str cairn_str_from(const char *text);
 //
 // `text` stays valid for as long as you use the result, which points into it. Do not pass the
 // result to `cairn_bytes_free`.
+//
+// Also in cairnlog-lite.
 struct cairn_bytes cairn_bytes_from(const char *text);
 
 // Initializes any struct that begins with `struct_size`, like its macro `CAIRN_..._INIT`. Sets
@@ -3856,6 +4060,8 @@ struct cairn_bytes cairn_bytes_from(const char *text);
 // `CAIRN_STATUS_INVALID_ARGUMENT`, and writes nothing, if it is not from 4 to 4096.
 //
 // `out_struct` has room for `size` bytes.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_struct_init(void *out_struct,
                                size_t size,
@@ -3870,6 +4076,8 @@ cairn_status cairn_struct_init(void *out_struct,
 // or is above 4096.
 //
 // `out_message` has room for `size` bytes.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_message_init(struct cairn_message *out_message,
                                 size_t size,
@@ -3879,21 +4087,29 @@ cairn_status cairn_message_init(struct cairn_message *out_message,
 
 // Returns the version of the loaded library, to compare with `CAIRN_VERSION_NUMBER`: major times
 // 1000000, plus minor times 1000, plus patch.
+//
+// Also in cairnlog-lite.
 uint32_t cairn_version_number(void);
 
 // Returns the version of the loaded library, for example `"0.5.0"`. The text is never freed.
+//
+// Also in cairnlog-lite.
 const char *cairn_version_string(void);
 
 // Returns the `CAIRN_ABI_VERSION` of the loaded library, for example for an error message.
 //
 // Do not pass it to `cairn_abi_check`, because that check could never fail. A program without the
 // header passes the number of the header from which it took its declarations.
+//
+// Also in cairnlog-lite.
 uint32_t cairn_abi_version(void);
 
 // Checks that the loaded library fits this header. Pass `CAIRN_ABI_VERSION`.
 //
 // Gives `CAIRN_STATUS_INVALID_ARGUMENT` if the upper 16 bits differ, or if the library is older
 // than the header.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK cairn_status cairn_abi_check(uint32_t header_abi_version);
 
 #ifdef __cplusplus

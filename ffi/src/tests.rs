@@ -19,12 +19,12 @@ use crate::error::{
     cairn_error_message, cairn_error_status,
 };
 use crate::fence::Fence;
+use crate::log_results::{cairn_recovery_report, cairn_store_stats, cairn_topic_stats};
 use crate::message::{cairn_append_result, cairn_message};
 use crate::open_struct::{self, OpenStruct, OutStruct, StructArray};
 use crate::queue_read::cairn_read_request;
 use crate::read::{cairn_message_view, cairn_read_outcome_name};
 use crate::recovery_progress::{cairn_recovery_phase, cairn_recovery_progress};
-use crate::results::{cairn_recovery_report, cairn_store_stats, cairn_topic_stats};
 use crate::status::{cairn_status, cairn_status_name};
 use crate::store::cairn_positions;
 use crate::text::{cairn_bytes, cairn_host, cairn_property, cairn_str};

@@ -451,7 +451,9 @@ class Tail:
     def _arrival(self) -> Wait | None:
         """Returns a wait for the next message, or None if there is more to read. Does not block."""
     def _awaits_queue(self) -> bool:
-        """Whether the tail waits for a writer that builds its queue again, or can go on by now."""
+        """Whether the tail waits for a writer that builds its queue again, or can continue by
+        now.
+        """
     def _read_ahead(self) -> None:
         """Reads messages ahead, unless there are some."""
     def __iter__(self) -> Self: ...
@@ -2016,8 +2018,7 @@ class Store(ReadableStore):
         Queues, keys and groups:
 
           consume_queue_enable: Keeps queues; without them there are no reads by queue,
-              groups, delays, transactions or search by key, and opening after a crash reads
-              the whole log; default True
+              groups, delays, transactions or search by key; default True
           consume_queue_file_size_bytes: The size of a queue file, rounded up to a multiple of
               20; 20 B to 1 GiB; default 6000000 B
           batch_consume_queue_file_size_bytes: The size of a file of a queue with inner

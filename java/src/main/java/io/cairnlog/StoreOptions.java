@@ -449,8 +449,7 @@ public final class StoreOptions {
 
     /**
      * Keeps queues; without them there are no reads by queue, groups, delays, transactions or
-     * search by key, and opening after a crash reads the whole log. A shared store keeps it.
-     * Default true.
+     * search by key. A shared store keeps it. Default true.
      */
     public Builder consumeQueueEnable(boolean value) {
       return set("consume_queue_enable", value);
