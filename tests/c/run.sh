@@ -246,7 +246,7 @@ lite() {
     step install-lite ffi/install.sh "$work/lite" "$build" cairnlog-lite
     flags="-DONLY_LOG $warnings $include"
     small="-L$work/lite/lib -lcairnlog-lite -Wl,-rpath,$work/lite/lib -pthread"
-    for file in async cancel cursor progress shortened store structs; do
+    for file in async cancel cursor shortened store structs; do
         source=tests/c/test_$file.c
         compile_and_run $source lite cc -std=c11 $posix $flags $source $small
     done

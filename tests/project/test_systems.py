@@ -73,14 +73,14 @@ def test_shell_and_python_know_the_same_names(tmp_path):
     library = shared_library("cairnlog")
     links = {path.name: os.readlink(path) for path in tmp_path.iterdir()}
     assert links == dict.fromkeys([library, SONAME], f"/built/{library}")
-    assert f'{SONAME}"' in (CHECKOUT / "ffi" / "build.rs").read_text()
+    assert f'{SONAME}"'.replace("cairnlog", "{name}") in (CHECKOUT / "ffi" / "build.rs").read_text()
 
 
 def test_each_rust_test_that_needs_linux_exists():
     """On Linux, rust.py also compares the whole names with those of the built tests."""
     for name in NEEDS_LINUX:
         package, *_, function = re.split("/|::", name)
-        sources = (CHECKOUT / package).rglob("*.rs")
+        sources = (CHECKOUT / package.replace("log", "core/log")).rglob("*.rs")
         assert any(f"fn {function}(" in path.read_text() for path in sources), name
 
 
