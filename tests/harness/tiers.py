@@ -192,7 +192,7 @@ PARAMETERS = (
 # The other targets, which belong to no tier.
 COMMANDS = (
     # They make something.
-    *("build", "install", "dist", "doc", "clean", "peers", "counted"),
+    *("build", "install", "install-lite", "dist", "doc", "clean", "peers", "counted"),
     *("fmt", "generated", "header", "abi", "counts-bless", "picture"),
     # They measure something.
     *("bench", "growth"),
