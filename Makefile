@@ -190,6 +190,11 @@ webhooks: in_network = $(loopback)
 webhooks: python-package
 	$(pytest)
 
+# Runs all tests of the tool against the script `cairnlog` of the Python package. NAME=... runs only
+# those whose name contains it.
+python-tool: python-package
+	$(test_module) packages.python_tool $(NAME)
+
 # Tests the starter on Spring Boot 3 and 4, and kills and stops its example application. On Boot 4,
 # the example also gets a full disk and a stopped leader. Needs Java 17.
 spring: in_network = $(loopback)
@@ -207,7 +212,7 @@ go-and-node: programs
 # again. ALL=1 tries all languages, and also the commands with a git URL and those without clusters.
 # The compiler optimizes only with OPTIMIZED=1.
 install_and_try = $(test_module) packages.installed $(if $(OPTIMIZED),,--unoptimized)
-installed:
+installed: venv
 	$(install_and_try) $(or $(LANGUAGES),$(if $(ALL),,python c java))
 	$(if $(ALL),$(install_and_try) docs/operations.md#from-git $(LANGUAGES))
 	$(if $(ALL),$(install_and_try) docs/operations.md#without-clusters $(LANGUAGES))
@@ -465,7 +470,7 @@ picture: python-package
 
 # Builds packages that install without a compiler, in dist/. Tries those for this machine, and those
 # for Linux also in systems without a compiler.
-dist:
+dist: venv
 	$(PYTHON) tools/supply/dist.py $(PLATFORMS)
 	$(test_module) packages.installed docs/operations.md#packages
 	$(test_module) packages.elsewhere

@@ -2,7 +2,6 @@
 
 use std::io::{self, Write};
 use std::path::Path;
-use std::process::ExitCode;
 
 use cairnlog::Status;
 
@@ -93,18 +92,18 @@ pub(crate) fn line_of(text: &str) -> String {
 }
 
 /// Reports a failure and returns the exit status.
-pub(crate) fn exit_status(outcome: Outcome) -> ExitCode {
+pub(crate) fn exit_status(outcome: Outcome) -> u8 {
     match outcome {
-        Ok(()) | Err(Failure::ClosedPipe) => ExitCode::SUCCESS,
+        Ok(()) | Err(Failure::ClosedPipe) => 0,
         Err(Failure::Usage(text)) => {
             report(&text);
-            ExitCode::from(2)
+            2
         }
         Err(Failure::Failed(text)) => {
             report(&text);
-            ExitCode::from(1)
+            1
         }
-        Err(Failure::Damage) => ExitCode::from(1),
-        Err(Failure::Interrupted) => ExitCode::from(INTERRUPTED_STATUS),
+        Err(Failure::Damage) => 1,
+        Err(Failure::Interrupted) => INTERRUPTED_STATUS,
     }
 }

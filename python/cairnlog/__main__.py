@@ -1,82 +1,38 @@
-"""``python -m cairnlog worker app:tasks`` runs the tasks of a program."""
+"""The tool, as the script ``cairnlog`` and as ``python -m cairnlog``."""
 
 from __future__ import annotations
 
-import argparse
+import os
 import sys
+from contextlib import suppress
 
-from ._native import seconds
-from .errors import Error
-from .tasks._registry import THREADS
-from .tasks._worker import Settings, UsageError, run
-
-_MAX_COUNT = 1024
+from . import _tool
 
 
-def _count(text: str) -> int:
-    if not text.isdecimal() or not 1 <= int(text) <= _MAX_COUNT:
-        raise argparse.ArgumentTypeError(f"expected 1 to {_MAX_COUNT}, found {text!r}")
-    return int(text)
+def script() -> int:
+    """The entry point of the script. Returns the exit status."""
+    return main(is_script=True)
 
 
-def _duration(text: str) -> float:
-    try:
-        return seconds(f"{text}s" if text.replace(".", "", 1).isdecimal() else text)
-    except TypeError:
-        raise argparse.ArgumentTypeError(f"expected a time such as 30s, found {text!r}") from None
+def main(*, is_script: bool = False) -> int:
+    """Returns the exit status of ``worker``. The other commands end the process themselves."""
+    match sys.argv[1:]:
+        case ["worker", *arguments]:
+            return _worker(arguments, is_script)
+        case ["help", "worker"]:
+            return _worker(["--help"], is_script)
+    _tool.run(sys.argv[1:])
 
 
-def _parser() -> argparse.ArgumentParser:
-    parser = argparse.ArgumentParser(prog="python -m cairnlog")
-    worker = parser.add_subparsers(required=True, metavar="COMMAND").add_parser(
-        "worker",
-        help="run the tasks of a program",
-        description="Runs the tasks of a cairnlog.Tasks. After Ctrl-C or SIGTERM, the worker takes"
-        " no more jobs, and waits for the running ones. A second signal gives them back.",
-    )
-    add = worker.add_argument
-    add("target", metavar="MODULE:NAME", help="where the tasks are, for example app:tasks")
-    add(
-        "--threads",
-        type=_count,
-        default=THREADS,
-        metavar="N",
-        help="run up to N jobs at once in each process (default: %(default)s)",
-    )
-    add(
-        "--processes",
-        type=_count,
-        default=1,
-        metavar="N",
-        help="run N processes, and replace those that end (default: %(default)s)",
-    )
-    add("--only", action="append", metavar="TASK", help="run only this task; repeat it for several")
-    add(
-        "--grace",
-        type=_duration,
-        metavar="TIME",
-        help="after a signal, give running jobs back after this time, for example 30s",
-    )
-    add(
-        "--log-level",
-        type=str.upper,
-        choices=["DEBUG", "INFO", "WARNING", "ERROR"],
-        default="INFO",
-        help="unless the program configures logging (default: %(default)s)",
-    )
-    return parser
+def _worker(arguments: list[str], is_script: bool) -> int:
+    # The other commands start sooner without these modules.
+    from .tasks import _command
 
-
-def main() -> int:
-    """Returns the exit status."""
-    settings = Settings(**vars(_parser().parse_args()))
-    try:
-        return run(settings)
-    except (UsageError, Error) as error:
-        sys.stderr.write(f"cairnlog: {error}\n")
-        return 2 if isinstance(error, UsageError) else 1
-    except KeyboardInterrupt:
-        return 130
+    if is_script and not sys.flags.safe_path:
+        # `python -m` does the same, unless the working directory was deleted.
+        with suppress(FileNotFoundError):
+            sys.path.insert(0, os.getcwd())
+    return _command.main(arguments, "cairnlog worker" if is_script else "python -m cairnlog worker")
 
 
 if __name__ == "__main__":

@@ -5,7 +5,7 @@ from concurrent.futures import Future
 from datetime import datetime, timedelta
 from pathlib import Path
 from types import TracebackType
-from typing import Any, ClassVar, Literal, Self, TypeAlias, Unpack, final, overload
+from typing import Any, ClassVar, Literal, NoReturn, Self, TypeAlias, Unpack, final, overload
 
 from _typeshed import ReadableBuffer
 from typing_extensions import disjoint_base
@@ -48,7 +48,7 @@ __all__ = [
     "StoreReader", "StoreStats", "Tail", "TopicStats", "Transaction", "TransactionCheck",
     "Wait", "Wakeups", "backup", "begin_child", "close_all", "encode_batch", "hold_locks",
     "next_diagnostics", "print_diagnostics", "release_locks", "seconds", "set_diagnostics_level",
-    "stop_diagnostics", "suspend_all", "watch_forks", "guard_forks",
+    "stop_diagnostics", "suspend_all", "watch_forks", "guard_forks", "run_tool",
 ]  # fmt: skip
 
 VERSION: str
@@ -3058,6 +3058,18 @@ def release_locks() -> None:
 
 def begin_child() -> None:
     """Releases these locks after a `fork()`, in the child."""
+
+def run_tool(
+    command_line: Sequence[str],
+    *,
+    python: str,
+    python_arguments: Sequence[str],
+    stdin_closed: bool,
+    stdout_closed: bool,
+) -> NoReturn:
+    """Runs the tool, and ends the process with its exit status. To run itself in a child
+    process, the tool starts `python` with `python_arguments`.
+    """
 
 def set_diagnostics_level(level: int) -> None:
     """Sets the lowest level of diagnostics that the engine makes, as a number of `logging`."""

@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use std::fmt::{self, Write as _};
 use std::io::Write as _;
 use std::sync::atomic::{AtomicBool, AtomicI32, AtomicU64, Ordering};
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Condvar, Mutex, MutexGuard, Once, PoisonError};
 use std::time::Duration;
 
 use pyo3::exceptions::PyRuntimeError;
@@ -139,14 +139,13 @@ impl Visit for Text {
     }
 }
 
-/// Makes [`Forwarder`] receive the engine's events. This works once in each process.
-pub(crate) fn install() {
-    // This fails only if an earlier import of this module has done it already.
-    let _ = tracing::subscriber::set_global_default(Forwarder);
-}
-
-/// Starts the thread of the package that logs the lines, if it does not run yet.
+/// Makes [`Forwarder`] receive the engine's events, and starts the thread of the package that logs
+/// the lines, if it does not run yet. The import does neither, because a process has only one
+/// subscriber, and the tool has its own.
 pub(crate) fn start(py: Python<'_>) -> PyResult<()> {
+    static SUBSCRIBE: Once = Once::new();
+    // This fails only in a process that runs the tool.
+    SUBSCRIBE.call_once(|| drop(tracing::subscriber::set_global_default(Forwarder)));
     py.import("cairnlog._diagnostics")?.call_method0("start").map(|_| ())
 }
 

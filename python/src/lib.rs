@@ -44,6 +44,7 @@ mod store;
 mod tail;
 mod threads;
 mod time;
+mod tool;
 mod transaction;
 mod view;
 mod wait;
@@ -108,6 +109,8 @@ mod _native {
     #[pymodule_export]
     use super::time::seconds;
     #[pymodule_export]
+    use super::tool::run_tool;
+    #[pymodule_export]
     use super::transaction::Transaction;
     #[pymodule_export]
     use super::view::{MappedBytes, MessageView};
@@ -116,7 +119,6 @@ mod _native {
 
     #[pymodule_init]
     fn init(module: &Bound<'_, PyModule>) -> PyResult<()> {
-        super::diagnostics::install();
         super::results::add_classes(module)?;
         super::add_constants(module)
     }

@@ -40,7 +40,7 @@ SMALL_AMOUNTS = {"CAIRNLOG_MODEL_CASES": "2"}
 ALL_TESTS = ("all-tests",)
 
 
-def tests_of(executable: str, package: Path, target: str, is_bin: bool) -> Iterator[Test]:
+def tests_of(executable: str, package: Path, target: str, is_unit: bool) -> Iterator[Test]:
     """Lists the tests in a program that cargo built."""
     command = [executable, "--list", "--format", "terse"]
     listed = subprocess.run(command, cwd=package, check=True, stdout=subprocess.PIPE, text=True)
@@ -50,7 +50,7 @@ def tests_of(executable: str, package: Path, target: str, is_bin: bool) -> Itera
             name,
             (executable, "--exact", function, "--nocapture"),
             package,
-            starts_tool=package.name == "cli" and not is_bin,
+            starts_tool=package.name == "cli" and not is_unit,
             sanitized=name not in NOT_SANITIZED,
             # The checker would wait in vain for the end of a thread that stays on purpose.
             wait_ms=2000 if name in ON_PURPOSE else WAIT_MS,
@@ -65,8 +65,8 @@ def built_tests(arguments: Sequence[str] = ALL_TESTS) -> Iterator[Test]:
     for message in map(json.loads, built.stdout.splitlines()):
         if message.get("executable") and message["profile"]["test"]:
             target, package = message["target"], Path(message["manifest_path"]).parent
-            is_bin = "bin" in target["kind"]
-            yield from tests_of(message["executable"], package, target["name"], is_bin)
+            is_unit = "test" not in target["kind"]
+            yield from tests_of(message["executable"], package, target["name"], is_unit)
 
 
 def build_for(part: str | None, only: str) -> tuple[str, ...]:

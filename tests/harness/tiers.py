@@ -109,7 +109,7 @@ TIERS: dict[str, tuple[Part, ...]] = {
         *Part("workers", _PACKAGE, needs=("java",)).in_pieces(
             "crashes", "full-disk-crashes", "full-disk"
         ),
-        Part("installed", size=_ALL, needs=("java",)),
+        Part("installed", ("venv",), size=_ALL, needs=("java",)),
         Part("fuzz"),
         Part("soak", _PROGRAMS),
         *Part("compat", _STOCK, needs=("stock",)).in_pieces("handover", "brokers", "stores"),
@@ -130,6 +130,7 @@ TIERS: dict[str, tuple[Part, ...]] = {
         Part("browser", _PACKAGE, needs=("chromium",)),
         Part("frameworks", _PACKAGE),
         Part("webhooks", _PACKAGE),
+        Part("python-tool", _PACKAGE),
         Part("celery-oldest", _PACKAGE),
         Part("loom"),
         Part("without-cluster"),

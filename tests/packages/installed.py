@@ -156,8 +156,18 @@ def python(row: str = "Python") -> str:
     shutil.rmtree(HOME / "venv", ignore_errors=True)
     run(f"{sys.executable} -m venv {HOME / 'venv'}")
     run(commands(row)[0])
+    try_tool_of_python()
     (WORK / "main.py").write_text(python_program())
     return run("python main.py", WORK)
+
+
+def try_tool_of_python() -> None:
+    """Runs the tool that pip has installed, and follows the tutorial with it."""
+    for tool in (HOME / "venv" / "bin" / "cairnlog", "python -m cairnlog"):
+        run(f"{tool} doctor . --timeout 1m && {tool} worker --help", WORK)
+    # The new environment has nothing but the package, so pytest comes from that of the tests.
+    pytest = "target/venv/bin/python -m pytest -q tests/project/test_tutorial.py"
+    run(pytest, ROOT, CAIRNLOG_TEST_INSTALLED="1")
 
 
 def python_source() -> str:
@@ -223,6 +233,8 @@ def cmake() -> str:
 
 
 def shell() -> str:
+    # The script of the Python package would hide the program.
+    shutil.rmtree(HOME / "venv", ignore_errors=True)
     run(commands("Shell")[0])
     return run("echo 20 pears | cairnlog append data -t orders; cairnlog cat data", WORK)
 
@@ -252,7 +264,7 @@ INSTALLED_CODE = {
     "c": "cairnlog/lib/libcairnlog.so",
 }
 # Unoptimized code is several times as large.
-MAX_OPTIMIZED_BYTES = 20 << 20
+MAX_OPTIMIZED_BYTES = 28 << 20
 
 
 def check_code(language: str) -> None:

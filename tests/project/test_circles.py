@@ -51,7 +51,8 @@ class Crate:
             code = path.read_text().partition("#[cfg(test)]\nmod tests {")[0]
             code = re.sub(r"//.*|#\[cfg\(doc\)\]\n *use [^;]+;", "", code)
             if module[:1] != ("tests",):
-                self.code[module] = code
+                # `lib.rs` and `main.rs` are both the root.
+                self.code[module] = self.code.get(module, "") + code
         for module, code in self.code.items():
             used = re.findall(USE, code)
             self.names[module] = {

@@ -1,11 +1,14 @@
 """Follows docs/tutorial.md in one shell. In place of a browser, it sends the requests of the page.
 
+With CAIRNLOG_TEST_INSTALLED=1, it uses the `python` and the `cairnlog` of PATH.
+
 SPDX-License-Identifier: Apache-2.0
 """
 
 from __future__ import annotations
 
 import json
+import os
 import re
 import subprocess
 import threading
@@ -51,7 +54,7 @@ class Shell:
 @pytest.fixture
 def shell(tmp_path):
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
-    environment = environment_of_examples()
+    environment = None if "CAIRNLOG_TEST_INSTALLED" in os.environ else environment_of_examples()
     with subprocess.Popen(["bash"], cwd=tmp_path, env=environment, text=True, **pipes) as process:
         watchdog = threading.Timer(10 * HANG_SECONDS, process.terminate)
         watchdog.start()

@@ -1,5 +1,7 @@
 //! The commands, and the description of each in its help.
 
+use std::ffi::OsString;
+
 use clap::Subcommand;
 
 use super::{
@@ -93,6 +95,15 @@ pub(crate) enum Command {
     /// worker. With --preset, the worker creates the store if that does not exist.
     #[command(after_long_help = help::WORK)]
     Work(Work),
+    /// Run the tasks of a Python program
+    ///
+    /// Only the tool that pip installs can run this command. `python -m cairnlog worker --help`
+    /// lists its options.
+    Worker {
+        /// Where the tasks are, for example app:tasks, and the options
+        #[arg(value_name = "MODULE:NAME", allow_hyphen_values = true)]
+        arguments: Vec<OsString>,
+    },
     /// Wait until a group has finished a job, and print its result
     ///
     /// Prints the bytes that the worker has stored, and nothing for a job without a result. The

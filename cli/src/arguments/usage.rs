@@ -1,9 +1,9 @@
 //! Parses the command line and explains errors in it.
 
 use std::error::Error;
+use std::ffi::OsString;
 use std::io::{self, Write};
 use std::num::ParseIntError;
-use std::process::ExitCode;
 
 use clap::error::ErrorKind;
 use clap::{Arg, Command, CommandFactory, FromArgMatches};
@@ -12,8 +12,8 @@ use super::Arguments;
 use crate::failure;
 
 /// Parses the command line. Returns the exit status if there is nothing to run.
-pub(crate) fn parse() -> Result<Arguments, ExitCode> {
-    let matches = command().try_get_matches();
+pub(crate) fn parse(command_line: Vec<OsString>) -> Result<Arguments, u8> {
+    let matches = command().try_get_matches_from(command_line);
     let parsed = matches.and_then(|mut matches| Arguments::from_arg_matches_mut(&mut matches));
     let error = match parsed {
         Ok(arguments) => return Ok(arguments),
@@ -22,15 +22,15 @@ pub(crate) fn parse() -> Result<Arguments, ExitCode> {
     match error.kind() {
         ErrorKind::DisplayHelp | ErrorKind::DisplayVersion => {
             let _ = io::stdout().lock().write_all(error.render().to_string().as_bytes());
-            Err(ExitCode::SUCCESS)
+            Err(0)
         }
         ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
             failure::report("no command given: see cairnlog --help");
-            Err(ExitCode::from(2))
+            Err(2)
         }
         _ => {
             failure::report(&explained(&error));
-            Err(ExitCode::from(2))
+            Err(2)
         }
     }
 }

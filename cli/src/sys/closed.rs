@@ -1,25 +1,19 @@
-//! Finds out whether the process started without a standard stream, as after `>&-` in a shell.
+//! Remembers whether the process started without a standard stream, as after `>&-` in a shell.
 //!
-//! Before `main`, Rust opens `/dev/null` in place of a closed stream. Then every write succeeds,
-//! and the input looks empty. So the loader calls a function of this module earlier, which checks
-//! the descriptors.
-#![allow(unsafe_code, reason = "only the loader calls a function before Rust's runtime")]
+//! When a command runs, `/dev/null` is open in place of such a stream. So every write succeeds, and
+//! the input looks empty.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use crate::failure::{Failure, Outcome};
 
-/// Whether standard input and standard output were closed when the process started.
-static CLOSED: [AtomicBool; 2] = [AtomicBool::new(false), AtomicBool::new(false)];
-
-fn is_closed(stream: libc::c_int) -> bool {
-    CLOSED.get(stream as usize).is_some_and(|closed| closed.load(Ordering::Relaxed))
-}
+static NO_STDIN: AtomicBool = AtomicBool::new(false);
+static NO_STDOUT: AtomicBool = AtomicBool::new(false);
 
 /// Fails if there is no standard input.
 pub(crate) fn check_stdin() -> io::Result<()> {
-    if is_closed(libc::STDIN_FILENO) {
+    if NO_STDIN.load(Ordering::Relaxed) {
         Err(io::Error::other("it is closed; for an empty input, use < /dev/null"))
     } else {
         Ok(())
@@ -28,7 +22,7 @@ pub(crate) fn check_stdin() -> io::Result<()> {
 
 /// Fails if there is no standard output.
 pub(crate) fn check_stdout() -> Outcome {
-    if is_closed(libc::STDOUT_FILENO) {
+    if NO_STDOUT.load(Ordering::Relaxed) {
         Err(Failure::failed(
             "cannot write to standard output",
             "it is closed; if you do not need the output, use > /dev/null",
@@ -38,16 +32,9 @@ pub(crate) fn check_stdout() -> Outcome {
     }
 }
 
-// SAFETY: the section holds pointers to functions of this type, and nothing else.
-#[used]
-#[cfg_attr(target_os = "macos", unsafe(link_section = "__DATA,__mod_init_func"))]
-#[cfg_attr(not(target_os = "macos"), unsafe(link_section = ".init_array"))]
-static LOOK: extern "C" fn() = look;
-
-extern "C" fn look() {
-    for (stream, closed) in (0..).zip(&CLOSED) {
-        // SAFETY: the call only reads flags. For a closed descriptor it returns an error.
-        let flags = unsafe { libc::fcntl(stream, libc::F_GETFD) };
-        closed.store(flags == -1, Ordering::Relaxed);
-    }
+/// Records whether the process has started without standard input, and without standard output.
+/// Call this before `main`.
+pub fn note_closed_streams(stdin: bool, stdout: bool) {
+    NO_STDIN.store(stdin, Ordering::Relaxed);
+    NO_STDOUT.store(stdout, Ordering::Relaxed);
 }

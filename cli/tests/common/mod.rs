@@ -6,6 +6,7 @@ use std::fs;
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use cairnlog::{Store, StoreOptions};
@@ -17,12 +18,19 @@ pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 /// The same as a value of `--timeout`.
 pub(crate) const PATIENCE_MS: &str = "60000";
 
+/// The program that is tested. `make python-tool` names another one in `CAIRNLOG_TEST_TOOL`.
+pub(crate) fn tool_path() -> &'static str {
+    static OTHER: LazyLock<Option<String>> =
+        LazyLock::new(|| std::env::var("CAIRNLOG_TEST_TOOL").ok());
+    OTHER.as_deref().unwrap_or(env!("CARGO_BIN_EXE_cairnlog"))
+}
+
 pub(crate) fn cairnlog<I, S>(arguments: I) -> Command
 where
     I: IntoIterator<Item = S>,
     S: AsRef<std::ffi::OsStr>,
 {
-    let mut command = Command::new(env!("CARGO_BIN_EXE_cairnlog"));
+    let mut command = Command::new(tool_path());
     command.args(arguments).stdin(Stdio::null());
     command
 }
@@ -317,7 +325,7 @@ pub(crate) fn on_full_disk(store: &str, script: &str) -> Option<String> {
         cp -r --sparse=always "$2" "$1/store" && cd "$1" || exit 1
         cat /dev/zero > fill 2>&-"#;
     let output = Command::new("unshare")
-        .args(["-rm", "sh", "-c", &format!("{fill}\n{script}"), env!("CARGO_BIN_EXE_cairnlog")])
+        .args(["-rm", "sh", "-c", &format!("{fill}\n{script}"), tool_path()])
         .args([&text(disk.path()), store])
         .output()
         .ok()?;

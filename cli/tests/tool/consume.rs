@@ -239,7 +239,7 @@ fn an_output_that_is_closed_or_full_consumes_nothing() {
     append_lines(&store, "orders", "one\ntwo\n");
     for (output, cause) in [(">&-", "closed"), ("> /dev/full", "No space left")] {
         let script = format!("exec \"$0\" consume \"$1\" -g g -t orders {output}");
-        let tool = env!("CARGO_BIN_EXE_cairnlog");
+        let tool = tool_path();
         let mut shell = std::process::Command::new("sh");
         // `make leaks` preloads LeakSanitizer, which lets a shell print a warning.
         shell.args(["-c", &script, tool, &store]).env_remove("LD_PRELOAD");

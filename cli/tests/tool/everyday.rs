@@ -162,7 +162,7 @@ fn a_command_without_the_stream_that_it_needs_fails() {
     let closed = |streams: &str, command: &str| {
         let script = format!("exec \"$0\" {command} {streams}");
         let mut shell = std::process::Command::new("sh");
-        let tool = env!("CARGO_BIN_EXE_cairnlog");
+        let tool = tool_path();
         // `make leaks` preloads LeakSanitizer, which lets a shell print a warning.
         shell.args(["-c", &script, tool, &store]).env_remove("LD_PRELOAD").output().unwrap()
     };

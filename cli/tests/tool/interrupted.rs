@@ -67,7 +67,7 @@ fn the_end_of_the_input_does_not_hide_ctrl_c() {
 fn a_hangup_does_not_end_what_nohup_has_started() {
     let (_directory, store) = new_store();
     let mut command = Command::new("nohup");
-    command.arg(env!("CARGO_BIN_EXE_cairnlog"));
+    command.arg(tool_path());
     command.args(["append", &store, "-t", "T", "--segment-size", "64K"]);
     command.process_group(0).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null());
     let mut child = command.spawn().unwrap();

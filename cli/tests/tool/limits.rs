@@ -40,7 +40,7 @@ fn append_measured(store: &str, input: &Path, is_piped: bool) -> (Output, usize)
         sys.exit(status)";
     let script = if is_piped { r#"cat "$0" 2>/dev/null | "$@""# } else { r#""$@" "$0""# };
     let output = Command::new("python3")
-        .args(["-c", measure, "sh", "-c", script, &text(input), env!("CARGO_BIN_EXE_cairnlog")])
+        .args(["-c", measure, "sh", "-c", script, &text(input), tool_path()])
         .args(["append", store, "-t=t", "--segment-size=64K", "--format=jsonl"])
         .output()
         .unwrap();

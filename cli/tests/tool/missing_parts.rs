@@ -310,7 +310,7 @@ fn what_may_not_be_read_is_not_missing() {
     let tool = directory.path().join("cairnlog");
     // Another process writes the copy. If this one did, a child that another test starts meanwhile
     // could still have the file open for writing, and the system would not run it.
-    let copied = Command::new("cp").arg(env!("CARGO_BIN_EXE_cairnlog")).arg(&tool).status();
+    let copied = Command::new("cp").arg(tool_path()).arg(&tool).status();
     assert!(copied.unwrap().success());
     fs::set_permissions(directory.path(), PermissionsExt::from_mode(0o755)).unwrap();
     let all: &[&[&str]] = &[

@@ -9,6 +9,7 @@ use super::process::Process;
 use super::protocol::{Access, Kind, Opened, Progress, Request, Usage};
 use super::units::{duration, size};
 use crate::latency::human;
+use crate::launcher::Launcher;
 use crate::sys::machine::Volume;
 
 /// A disk needs longer than this for a durable append.
@@ -110,6 +111,7 @@ pub(super) const CHECKS: &[Check] = &[
 
 /// Where a check runs.
 pub(super) struct Context<'a> {
+    pub(super) launcher: &'a Launcher,
     /// It does not exist yet. The first child creates it.
     pub(super) directory: &'a Path,
     pub(super) volume: &'a Volume,
@@ -119,7 +121,7 @@ pub(super) struct Context<'a> {
 
 impl Context<'_> {
     fn start(&self) -> Result<Process, String> {
-        Process::start(self.directory, self.time_limit)
+        Process::start(self.launcher, self.directory, self.time_limit)
             .map_err(|error| format!("cannot start a process: {error}"))
     }
 

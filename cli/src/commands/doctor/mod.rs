@@ -19,25 +19,27 @@ use self::report::{Line, Machine, Report};
 use self::scratch::Scratch;
 use crate::arguments::Doctor;
 use crate::failure::{Failure, Outcome};
+use crate::launcher::Launcher;
 use crate::sys::interrupt;
 
-pub(crate) fn run(command: &Doctor) -> Outcome {
+pub(crate) fn run(command: &Doctor, launcher: &Launcher) -> Outcome {
     if command.child {
         return child::run(&command.dir);
     }
     let scratch = Scratch::create(&command.dir)?;
-    let checked = check_all(command, &scratch);
+    let checked = check_all(command, launcher, &scratch);
     let removed = scratch.remove();
     removed.and(checked)
 }
 
-fn check_all(command: &Doctor, scratch: &Scratch) -> Outcome {
+fn check_all(command: &Doctor, launcher: &Launcher, scratch: &Scratch) -> Outcome {
     let machine = Machine::describe(scratch.volume());
     let mut report = Report::begin(machine, command.json)?;
     let time_limit = Duration::from_millis(command.timeout);
     for check in CHECKS {
         let directory = scratch.path().join(check.name);
-        let context = Context { directory: &directory, volume: scratch.volume(), time_limit };
+        let context =
+            Context { launcher, directory: &directory, volume: scratch.volume(), time_limit };
         let result = (check.run)(&context);
         // Ctrl-C ends the wait for a child with an error, which says nothing about the disk.
         interrupt::check()?;

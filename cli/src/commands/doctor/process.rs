@@ -2,7 +2,7 @@
 
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::path::Path;
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Child, ExitStatus, Stdio};
 use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::thread;
 use std::time::Duration;
@@ -11,6 +11,7 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 
 use super::protocol::{Answer, Request};
 use super::units::duration;
+use crate::launcher::Launcher;
 use crate::sys::interrupt;
 
 /// One step of a wait. Time limits count these steps and not the clock, so that Ctrl-Z does not
@@ -31,8 +32,12 @@ pub(super) struct Process {
 
 impl Process {
     /// Starts a child that works in `directory`.
-    pub(super) fn start(directory: &Path, time_limit: Duration) -> io::Result<Self> {
-        let mut command = Command::new(std::env::current_exe()?);
+    pub(super) fn start(
+        launcher: &Launcher,
+        directory: &Path,
+        time_limit: Duration,
+    ) -> io::Result<Self> {
+        let mut command = launcher.command()?;
         command.args(["doctor", "--child"]).arg(directory);
         command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn()?;

@@ -1,0 +1,67 @@
+"""Runs the tests of the tool against the script `cairnlog` of the Python package.
+
+    PYTHONPATH=tests python3 -m packages.python_tool [NAME]
+
+SPDX-License-Identifier: Apache-2.0
+"""
+
+from __future__ import annotations
+
+import compileall
+import os
+import shutil
+import sys
+import tomllib
+import venv
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from pathlib import Path
+
+from harness.build_outputs import CHECKOUT
+from harness.rust import TESTS_PER_CORE, built_tests
+from harness.rust_needs_linux import NEEDS_LINUX
+from harness.scratch import scratch
+from harness.systems import USES_LINUX
+from leaks.checker import execute
+
+
+def install(directory: Path) -> Path:
+    """Installs the built package as pip would, in a new environment. Returns its script.
+
+    The package is copied, because one test runs the tool as another user.
+    """
+    venv.create(directory, symlinks=True)
+    package = next(directory.glob("lib/*/site-packages")) / "cairnlog"
+    shutil.copytree(CHECKOUT / "python" / "cairnlog", package)
+    compileall.compile_dir(package, quiet=1)
+    project = tomllib.loads((CHECKOUT / "python" / "pyproject.toml").read_text())["project"]
+    module, entry = project["scripts"]["cairnlog"].split(":")
+    script = directory / "bin" / "cairnlog"
+    python = script.with_name("python")
+    script.write_text(f"#!{python}\nfrom {module} import {entry}\nraise SystemExit({entry}())\n")
+    script.chmod(0o755)
+    return script
+
+
+def main(only: str = "") -> int:
+    tests = []
+    for test in built_tests(("build-tested", "--test", "damage", "--test", "tool")):
+        if not USES_LINUX and test.name in NEEDS_LINUX:
+            print(f"LEFT OUT: {test.name}: it needs Linux, for {NEEDS_LINUX[test.name]}")
+        elif only in test.name:
+            tests.append(test)
+    with scratch() as work, ThreadPoolExecutor(TESTS_PER_CORE * (os.cpu_count() or 1)) as pool:
+        script = install(work / "venv")
+        environment = {**os.environ, "TMPDIR": str(work), "CAIRNLOG_TEST_TOOL": str(script)}
+        environment.pop("PYTHONPATH", None)
+        failed = 0
+        for result in pool.map(partial(execute, environment=environment), tests):
+            if not result.passed:
+                failed += 1
+                print(f"FAILED {result.test.name}: {result.output}", flush=True)
+    print(f"python-tool: {len(tests) - failed} passed, {failed} failed")
+    return 1 if failed or not tests else 0
+
+
+if __name__ == "__main__":
+    sys.exit(main(*sys.argv[1:]))
