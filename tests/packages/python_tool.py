@@ -7,12 +7,11 @@ SPDX-License-Identifier: Apache-2.0
 
 from __future__ import annotations
 
-import compileall
 import os
 import shutil
+import subprocess
 import sys
 import tomllib
-import venv
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
@@ -25,19 +24,25 @@ from harness.systems import USES_LINUX
 from leaks.checker import execute
 
 
-def install(directory: Path) -> Path:
-    """Installs the built package as pip would, in a new environment. Returns its script.
+def interpreter() -> str:
+    """Under root, one test runs the tool as another user, who needs access to Python."""
+    folders = Path(sys.executable).resolve().parents
+    if os.geteuid() != 0 or all(folder.stat().st_mode & 0o001 for folder in folders):
+        return sys.executable
+    of_system = shutil.which("python3", path=os.defpath)
+    return of_system or sys.exit("python-tool: set PYTHON to a Python that every user can run")
 
-    The package is copied, because one test runs the tool as another user.
-    """
-    venv.create(directory, symlinks=True)
+
+def install(directory: Path) -> Path:
+    """Installs the built package as pip would, in a new environment. Returns its script."""
+    subprocess.run([interpreter(), "-m", "venv", "--without-pip", directory], check=True)
+    python = directory / "bin" / "python"
     package = next(directory.glob("lib/*/site-packages")) / "cairnlog"
     shutil.copytree(CHECKOUT / "python" / "cairnlog", package)
-    compileall.compile_dir(package, quiet=1)
+    subprocess.run([python, "-m", "compileall", "-q", package], check=True)
     project = tomllib.loads((CHECKOUT / "python" / "pyproject.toml").read_text())["project"]
     module, entry = project["scripts"]["cairnlog"].split(":")
     script = directory / "bin" / "cairnlog"
-    python = script.with_name("python")
     script.write_text(f"#!{python}\nfrom {module} import {entry}\nraise SystemExit({entry}())\n")
     script.chmod(0o755)
     return script
