@@ -139,7 +139,7 @@ fn run(arguments: &Arguments, launcher: &Launcher) -> Outcome {
             commands::serve::run(command, &options)
         }
         Command::Retain(command) => {
-            commands::retain::run(command, &writing(&command.dir, command.lock)?)
+            commands::retain::run(command, writing(&command.dir, command.lock)?)
         }
         Command::Topics(command) => {
             commands::topics::run(command, &writing(&command.dir, command.lock)?)

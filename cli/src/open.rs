@@ -96,6 +96,15 @@ pub(crate) fn without_work(options: &StoreOptions) -> StoreOptions {
     options
 }
 
+/// Turns the queues off for a store of cairnlog-lite, unless `--conf` decides. Its program could
+/// not open a store with queues.
+pub(crate) fn keep_log_alone(store: &Path, options: &mut StoreOptions) -> cairnlog::Result<()> {
+    if !options.is_named("consume_queue_enable") && Store::is_log_alone(store)? {
+        options.consume_queue_enable = false;
+    }
+    Ok(())
+}
+
 /// The options with the settings of the store. A command that only reads also works if their file
 /// is damaged.
 fn inheriting(store: &Path, options: &StoreOptions) -> StoreOptions {

@@ -3,7 +3,7 @@
 //     steps STORE OPTIONS STEP...
 //
 // A step can have a number, as in append=100. The body of each message has its queue offset. Errors
-// are printed by their status, and their texts go to stderr.
+// are printed by their status, and their texts go to stderr. The step @NAME chooses the topic.
 #define _GNU_SOURCE
 #include <errno.h>
 #include <signal.h>
@@ -17,6 +17,7 @@ enum { BODY_BYTES = 4000, BATCH_SIZE = 5 };
 static cairn_store *store;
 static cairn_error *error;
 static atomic_bool syncs_fail;
+static const char *topic = "t";
 
 #ifdef __linux__
 #include <sys/syscall.h>
@@ -32,13 +33,14 @@ int msync(void *address, size_t length, int flags) {
 
 static int64_t next_offset(void) {
     int64_t next = -1;
-    return cairn_store_next_queue_offset(store, CAIRN_STR("t"), 0, &next, NULL) == 0 ? next : -1;
+    cairn_str name = cairn_str_from(topic);
+    return cairn_store_next_queue_offset(store, name, 0, &next, NULL) == 0 ? next : -1;
 }
 
 static cairn_message numbered(int64_t number) {
     static char body[BODY_BYTES + 1];
     snprintf(body, sizeof body, "%-*" PRId64, BODY_BYTES, number);
-    return message_of("t", body);
+    return message_of(topic, body);
 }
 
 static cairn_status append(void) {
@@ -52,7 +54,7 @@ static cairn_status append_batch(void) {
         cairn_bytes body = numbered(next_offset() + index).body;
         CHECK_OK(cairn_batch_items_add(items, 0, body, bytes_of(""), &error));
     }
-    cairn_message shared = message_of("t", "");
+    cairn_message shared = message_of(topic, "");
     cairn_status status =
         cairn_store_append_batch(store, &shared, cairn_batch_items_bytes(items), NULL, &error);
     cairn_batch_items_free(items);
@@ -77,7 +79,7 @@ static bool count_message(const cairn_message_view *message, void *count) {
 static cairn_status scan(const cairn_store *from) {
     long count = 0;
     cairn_status status =
-        cairn_store_scan(from, CAIRN_STR("t"), 0, 0, count_message, &count, &error);
+        cairn_store_scan(from, cairn_str_from(topic), 0, 0, count_message, &count, &error);
     printf(" count=%ld", count);
     return status;
 }
@@ -123,7 +125,25 @@ static cairn_status append_job(long kind) {
     return cairn_store_append(store, &job, NULL, &error);
 }
 
+static cairn_status choose_topic(const char *name) {
+    topic = name;
+    printf(" next=%" PRId64, next_offset());
+    return CAIRN_STATUS_OK;
+}
+
+// Takes up to so many MiB of the disk, with the file `fill` in the working directory.
+static cairn_status fill_disk(long mib) {
+    static char zeros[1 << 20];
+    FILE *file = fopen("fill", "w");
+    CHECK(file != NULL);
+    while (mib > 0 && fwrite(zeros, sizeof zeros, 1, file) == 1) mib--;
+    fclose(file);
+    return mib > 0 ? CAIRN_STATUS_DISK_FULL : CAIRN_STATUS_OK;
+}
+
 static cairn_status take_step(const char *step, long number) {
+    if (step[0] == '@') return choose_topic(step + 1);
+    if (strcmp(step, "fill") == 0) return fill_disk(number);
     if (strcmp(step, "append") == 0) return repeat(append, number);
     if (strcmp(step, "batch") == 0) return repeat(append_batch, number);
     if (strcmp(step, "job") == 0) return append_job(number);

@@ -4,6 +4,7 @@ stores. So do stock RocketMQ and the last release.
 SPDX-License-Identifier: Apache-2.0
 """
 
+import os
 import shutil
 import signal
 import subprocess
@@ -26,6 +27,7 @@ FILE_BYTES = 1 << 20
 PATIENT = "sync_flush_timeout_ms=60s page_cache_busy_timeout_ms=60s"
 # So many messages are enough for the queue offsets to be saved.
 MANY = 4500
+QUEUES = "consume_queue_enable=true"
 
 
 class Library:
@@ -59,6 +61,13 @@ def full(tmp_path_factory):
 
 def statuses(lines):
     return [line["status"] for line in lines]
+
+
+def tool(*arguments, status=0):
+    command = [built("cairnlog"), *map(str, arguments)]
+    ended = subprocess.run(command, capture_output=True, text=True, timeout=300, check=False)
+    assert ended.returncode == status, ended.stdout + ended.stderr
+    return ended.stdout
 
 
 def files_of(store):
@@ -143,9 +152,8 @@ def test_a_job_is_refused(lite, tmp_path):
 
 def test_the_full_library_builds_the_queues_and_then_keeps_the_store(lite, full, tmp_path):
     lite.run(tmp_path, "append=300 kill")
-    full.run(tmp_path, "append", "consume_queue_enable=true")
-    verified = subprocess.check_output([built("cairnlog"), "verify", tmp_path], text=True)
-    assert "1 queue with 301 units" in verified
+    full.run(tmp_path, "append", QUEUES)
+    assert "1 queue with 301 units" in tool("verify", tmp_path)
     before = files_of(tmp_path)
     assert statuses(lite.run(tmp_path, "append")) == ["UNSUPPORTED"]
     assert "has queues" in lite.errors
@@ -166,6 +174,82 @@ def test_old_damage_is_an_error_of_the_read_until_it_is_truncated(lite, tmp_path
     assert statuses(lite.run(shutil.copytree(store, tmp_path / "copy"), "")) == ["CORRUPTION"]
     assert lite.run(store, "append kill", "damage_policy=truncate")[0]["next"] == intact
     assert lite.run(store, "")[0]["next"] == intact + 1
+
+
+@pytest.mark.parametrize("ending", ["close", "kill"])
+def test_maintenance_builds_no_queues(lite, tmp_path, ending):
+    lite.run(tmp_path, f"append=600 {ending}")
+    tool("retain", tmp_path, "--before", FILE_BYTES, "--consumed", status=1)
+    for dry_run in (["--dry-run"], []):
+        tool("recover", tmp_path, *dry_run)
+        assert "1 file " in tool("retain", tmp_path, "--before", FILE_BYTES, *dry_run)
+        tool("recover", tmp_path, "--truncate", *dry_run)
+    assert lite.run(tmp_path, "append")[-1] == {"next": 601, "status": "OK"}
+
+
+def test_the_tool_does_not_cut_a_closed_store_at_old_damage(lite, tmp_path):
+    lite.run(tmp_path, "append=600 close")
+    damage_second_file(tmp_path)
+    for dry_run in (["--dry-run"], []):
+        assert "not repaired" in tool("recover", tmp_path, "--truncate", *dry_run, status=1)
+    assert lite.run(tmp_path, "")[0]["next"] == 600
+
+
+def test_the_tool_builds_queues_on_request_and_for_the_full_library(lite, full, tmp_path):
+    conf = tmp_path / "store.conf"
+    conf.write_text(QUEUES)
+    lite.run(tmp_path / "lite", "append")
+    tool("--conf", conf, "recover", tmp_path / "lite")
+    shutil.rmtree(tmp_path / "lite" / "consumequeue")
+    full.run(tmp_path / "full", "append")
+    for store in (tmp_path / "lite", tmp_path / "full"):
+        tool("recover", store)
+        assert (store / "consumequeue").is_dir()
+
+
+def test_the_tool_deletes_files_with_the_queues_turned_off(full, tmp_path):
+    store, conf = tmp_path / "store", tmp_path / "store.conf"
+    conf.write_text("consume_queue_enable=false")
+    full.run(store, "append=300")
+    assert "deleted 1 file " in tool("--conf", conf, "retain", store, "--before", FILE_BYTES)
+
+
+@pytest.mark.parametrize("had_queues", [False, True])
+@pytest.mark.parametrize("ending", ["close", "kill"])
+def test_an_emptied_queue_continues_with_queues(lite, full, tmp_path, had_queues, ending):
+    library = full if had_queues else lite
+    library.run(tmp_path, "@a append=4", QUEUES if had_queues else "")
+    library.run(tmp_path, f"@a append=6 @t append=300 remove {ending}")
+    for _ in range(2):
+        assert full.run(tmp_path, f"@a {ending}", QUEUES)[1]["next"] == 10
+        tool("verify", tmp_path)
+    assert tool("cat", tmp_path, "-t", "a") == ""
+    assert tool("consume", tmp_path, "-t", "a", "-g", "early") == ""
+    assert full.run(tmp_path, "@a append", QUEUES)[-1]["next"] == 11
+    assert tool("cat", tmp_path, "-t", "a").split() == ["10"]
+    for group in ("early", "late"):
+        assert tool("consume", tmp_path, "-t", "a", "-g", group).split() == ["10"]
+    tool("verify", tmp_path)
+
+
+@pytest.mark.needs_linux("a mount in a namespace")
+@pytest.mark.part("faults")
+def test_an_emptied_queue_continues_after_a_full_disk_and_a_kill(lite, full, tmp_path):
+    script = """mount -t tmpfs -o size=24M none "$0" && cd "$0" || exit
+        "$@"; rm fill; exec "$1" "$2" "$3" @a kill"""
+    mounted = ["unshare", "-rm", "sh", "-c", script, tmp_path]
+    steps = "@a append=10 @t append=300 flush fill=24 remove kill"
+    for library in (lite, full):
+        *_, filled, removed, _, queue = library.run(tmp_path / "store", steps, before=mounted)
+        assert (filled["status"], removed["min"], queue["next"]) == ("DISK_FULL", FILE_BYTES, 10)
+
+
+def test_a_store_with_hard_links_does_not_take_itself_for_the_copy(lite, tmp_path):
+    store = tmp_path / "store"
+    lite.run(store, "append close")
+    shutil.copytree(store, tmp_path / "copy", copy_function=os.link)
+    lite.run(store, f"append={MANY} flush kill")
+    assert lite.run(store, "")[0]["checked"] < MANY
 
 
 OLD_WRITER = """

@@ -12,6 +12,7 @@ use crate::plural::counted;
 use crate::sys::interrupt;
 
 pub(crate) fn run(command: &Recover, mut options: StoreOptions) -> Outcome {
+    open::keep_log_alone(&command.dir, &mut options)?;
     if command.truncate {
         options.damage_policy = DamagePolicy::Truncate;
     }

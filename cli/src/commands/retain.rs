@@ -12,9 +12,13 @@ use crate::plural::counted;
 use crate::{open, question};
 use missed::{Losses, Positions};
 
-pub(crate) fn run(command: &Retain, options: &StoreOptions) -> Outcome {
+pub(crate) fn run(command: &Retain, mut options: StoreOptions) -> Outcome {
+    open::keep_log_alone(&command.dir, &mut options)?;
     let has_rule = has_limit(command) || command.before.is_some() || command.consumed;
-    let mut rules = Store::options_in_effect(&command.dir, options)?;
+    let mut rules = Store::options_in_effect(&command.dir, &options)?;
+    if command.consumed && !rules.consume_queue_enable {
+        return Err(Failure::failed("--consumed", "a store without queues has no groups"));
+    }
     set_rules(command, has_rule, &mut rules)?;
     let keeps_jobs = rules.retention_rule == RetentionRule::Jobs;
     if keeps_jobs && has_limit(command) {
@@ -128,7 +132,9 @@ fn remove(command: &Retain, options: &StoreOptions) -> Result<Report, Failure> {
         let positions = Positions::of_store(&store, options)?;
         // On a full disk, the queues can be written only after some files are deleted.
         let first = remove_some()?;
-        open::wait_dispatched(&store)?;
+        if options.consume_queue_enable {
+            open::wait_dispatched(&store)?;
+        }
         let rest = remove_some()?;
         // Jobs that move are not lost, so this comes first.
         let losses = positions.losses(|topic, queue_id| {

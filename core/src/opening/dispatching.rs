@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use super::Recovered;
-use super::queues::FoundQueues;
+use super::queues::{FoundQueues, restore_emptied};
 use crate::delivery::dispatch::{
     DispatchLimit, DispatchParts, Dispatcher, QueueFlusher, ReputMessageService,
     start_flush_consume_queue,
@@ -84,12 +84,13 @@ impl Dispatching {
         reporter.begin(RecoveryPhase::Queues, end.saturating_sub(from));
         let rebuilt = dispatcher.catch_up(end, |at| reporter.look(at.saturating_sub(from)));
         reporter.end(dispatcher.dispatched().get().saturating_sub(from));
+        let restored = restore_emptied(&flusher.queues, recovered, rebuilt.is_ok());
         if let Err(error) = rebuilt {
             if trusted && error.status() == Status::Corruption {
                 return Err(error);
             }
             tracing::error!(%error, "opening could not write all messages to the queues");
-        } else if !trusted || from < start.position {
+        } else if !trusted || restored || from < start.position {
             flusher.flush()?;
         }
         let interval = Duration::from_millis(options.flush_consume_queue_interval_ms);

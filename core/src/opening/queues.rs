@@ -3,17 +3,20 @@
 
 use std::sync::Arc;
 
-use cairnlog_log::opening::FoundLog;
+use cairnlog_log::opening::{FoundLog, Recovered};
+use cairnlog_log::removal::{QueueEnd, read_queue_ends};
 
 use crate::checkpoint::{Checkpoint, Notes};
 use crate::commit_log::last_shutdown::LastShutdown;
 use crate::commit_log::walk_files::WalkStart;
 use crate::commit_log::{LogItem, TopicTable, Walk};
 use crate::delivery::dispatch::{index_start, lost_keys};
+use crate::files::codec::MAX_INDEX;
 use crate::files::codec::record::CrcCheck;
 use crate::files::mapped::MappedFileQueue;
 use crate::indexes::consume_queue::{ConsumeQueues, DiscardedQueues};
 use crate::indexes::index::{Index, IndexRepairs, IndexSettings, LastStop};
+use crate::options::Role;
 use crate::retention::fit_to_limit;
 use crate::runtime::error::Result;
 
@@ -169,6 +172,45 @@ pub(crate) fn raise_next_offsets(queues: &ConsumeQueues, topics: &TopicTable) {
             state.raise_next_offset(next);
         }
     }
+}
+
+/// Continues the queues whose last messages were removed while the store had no consume queues.
+/// Changes their files only if the whole log `is_dispatched`. Returns whether it has changed any.
+pub(crate) fn restore_emptied(
+    queues: &ConsumeQueues,
+    recovered: &Recovered,
+    is_dispatched: bool,
+) -> bool {
+    let Recovered { path, options, log, topics, environment, .. } = recovered;
+    // A slave gets its queue offsets from its master.
+    if log.min_offset() == 0 || options.role == Role::Slave {
+        return false;
+    }
+    let mut has_changed = false;
+    for QueueEnd { topic, queue_id, next_offset, kind } in read_queue_ends(&environment.disk, path)
+    {
+        let range = queues.find(&topic, queue_id).map(|queue| queue.range()).unwrap_or_default();
+        let has_messages = !range.is_empty() || topics.end_of(&topic, queue_id) > range.end;
+        if has_messages || next_offset <= range.end || next_offset > MAX_INDEX {
+            continue;
+        }
+        let state = topics.queue(&topic, queue_id);
+        // With a queue of the wrong kind, the topic would refuse the appends of its program.
+        let kind = state.topic.kind().or(kind).filter(|kind| state.topic.check_kind(*kind).is_ok());
+        let Some(queue) = kind.and_then(|kind| queues.queue(&topic, queue_id, kind)) else {
+            continue;
+        };
+        state.topic.set_kind(queue.kind());
+        state.raise_next_offset(next_offset);
+        if is_dispatched {
+            match queue.skip_to(next_offset, log.min_offset()) {
+                Ok(()) => has_changed = true,
+                // A store on a full disk must open. The next append or opening writes the queue.
+                Err(error) => tracing::warn!(%error, "the end of an empty queue is not written"),
+            }
+        }
+    }
+    has_changed
 }
 
 /// Checks that the queues have all messages before the position in the checkpoint, and that a

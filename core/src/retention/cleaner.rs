@@ -279,7 +279,13 @@ impl Cleaner {
                 Err(error) => break Err(error),
             }
         };
-        outcome.and(self.follow()).map(|()| removed)
+        outcome.and(self.finish_removal()).and(self.follow()).map(|()| removed)
+    }
+
+    /// Saves what a full disk had no room for. In a closed store, closing does that.
+    fn finish_removal(&self) -> Result<()> {
+        let _state = self.state.lock();
+        if self.check_open().is_ok() { self.parts.writer.log.remover.finish() } else { Ok(()) }
     }
 
     /// Measures the disk for the appends before the first round.

@@ -257,6 +257,12 @@ impl Store {
         shared::options_in_effect(path, options)
     }
 
+    /// Whether a store belongs to a program with the log alone, which queues would lock out.
+    #[doc(hidden)]
+    pub fn is_log_alone(path: impl AsRef<Path>) -> Result<bool> {
+        cairnlog_log::opening::is_log_alone(path.as_ref())
+    }
+
     /// Whether a path is the address of a cluster.
     #[doc(hidden)]
     #[must_use]

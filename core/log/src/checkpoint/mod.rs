@@ -179,9 +179,7 @@ impl CheckpointFile {
     /// Writes and syncs the checkpoint of a store that is being opened, with the locations of
     /// the store.
     pub(crate) fn write_locations(&self, locations: LogLocations) -> Result<()> {
-        let identity = self.disk.identity(&self.store_path.join(CHECKPOINT_FILE));
-        *self.locations.lock() =
-            LogLocations { identity: identity.unwrap_or_default(), ..locations };
+        *self.locations.lock() = locations;
         self.update(|_, _| {})
     }
 
@@ -238,7 +236,8 @@ impl CheckpointFile {
         let opened = self.disk.open(path, Access::Write).if_exists()?;
         let is_new = opened.is_none();
         let file = opened.map_or_else(|| self.disk.create(path, 0), Ok)?;
-        if is_new && *locations != LogLocations::default() {
+        // Opening replaces a file that has hard links, so its identity is known only now.
+        if (is_new || before.is_empty()) && *locations != LogLocations::default() {
             locations.identity = self.disk.identity(path).unwrap_or_default();
         }
         let bytes = encode(&self.store_path, fields, notes, &clock, &locations);
@@ -470,6 +469,7 @@ mod tests {
             retention: RetentionNote {
                 removed_ends: RemovedEnds([1, 2]),
                 has_deleted_finished: true,
+                is_log_alone: true,
             },
             copied: false,
         };

@@ -135,6 +135,8 @@ impl Log {
             notes.write_limit = notes.write_limit.and(Some(durable));
         })?;
         if !has_queues {
+            // The log is durable already.
+            self.remover.finish_with(&|| Ok(()))?;
             self.note_next_offsets(newest);
         }
         ending.abort.as_ref().map_or(Ok(()), |abort| abort.clear(log.disk()))

@@ -186,6 +186,8 @@ impl Log {
         loop {
             let _removing = self.removing.lock();
             self.appender.check()?;
+            // The file that was removed last may have made room.
+            self.remover.finish()?;
             let first_two = files.first_two().filter(|[oldest, _]| oldest.end() <= offset.get());
             let Some([oldest, _]) = first_two else { return Ok(removed) };
             if let Removal::Blocked(reason) = self.remover.prepare(&oldest)? {

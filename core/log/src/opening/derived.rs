@@ -4,7 +4,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::checkpoint::{Checkpoint, Notes, StoreCheckpoint};
+use crate::checkpoint::{self, Checkpoint, Notes, StoreCheckpoint};
 use crate::commit_log::TopicTable;
 use crate::commit_log::dledger::refuse_dledger;
 use crate::commit_log::last_shutdown::LastShutdown;
@@ -14,7 +14,7 @@ use crate::files::mapped::MappedFileQueue;
 use crate::options::stored::stored_preset;
 use crate::options::{Preset, StoreOptions};
 use crate::runtime::error::{Result, needs_engine};
-use crate::sys::disk::{Access, Disk};
+use crate::sys::disk::{Access, Disk, OsDisk};
 use crate::types::names::INDEX_DIRECTORY;
 
 /// A store as it is before its opening changes anything.
@@ -88,6 +88,24 @@ impl DerivedFiles for NoDerivedFiles {
         }
         Ok((Self, WalkStart { position: found.log.min_offset(), timestamp_ms: 0 }))
     }
+
+    fn repair(
+        &self,
+        _found: FoundLog<'_>,
+        _log_end: u64,
+        _fields: &mut StoreCheckpoint,
+        notes: &mut Notes,
+    ) -> Result<()> {
+        notes.retention.is_log_alone = true;
+        Ok(())
+    }
+}
+
+/// Whether a store belongs to a program without the engine, which queues would lock out.
+pub fn is_log_alone(store: &Path) -> Result<bool> {
+    let notes = checkpoint::read_if_possible(&OsDisk, store)?.and_then(|found| found.notes);
+    // RocketMQ builds queues, and does not clear the flag.
+    Ok(notes.is_some_and(|notes| notes.retention.is_log_alone) && !has_queues(&OsDisk, store))
 }
 
 fn check_has_only_log(disk: &dyn Disk, store: &Path) -> Result<()> {

@@ -27,7 +27,7 @@ use std::time::Duration;
 
 use created::CreatedPaths;
 pub(crate) use derived::NoDerivedFiles;
-pub use derived::{DerivedFiles, FoundLog};
+pub use derived::{DerivedFiles, FoundLog, is_log_alone};
 use recovered::Buffers;
 pub(crate) use recovered::LogServices;
 pub use recovered::{Environment, Opening, Recovered};
@@ -249,6 +249,7 @@ fn recover<D: DerivedFiles>(
     let before = found.before.notes.unwrap_or_default();
     let retention = RetentionNote {
         removed_ends: before.retention.removed_ends.before(log.min_offset()),
+        is_log_alone: before.retention.is_log_alone && !options.consume_queue_enable,
         ..before.retention
     };
     log.set_removed_ends(retention.removed_ends);

@@ -5,11 +5,12 @@ mod last_record;
 mod queue_ends;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 pub(crate) use queue_ends::restore_queue_ends;
+pub use queue_ends::{QueueEnd, read_queue_ends};
 
-use crate::append::Appender;
+use crate::append::{Appender, Caller};
 use crate::checkpoint::CheckpointFile;
 use crate::files::mapped::{MappedFile, QueuePaths};
 use crate::runtime::error::Result;
@@ -55,6 +56,8 @@ pub struct Remover {
     checkpoint: Arc<CheckpointFile>,
     /// Without consume queues, the saved ends of the queues count the log up to here.
     ends_saved_at: AtomicU64,
+    /// Whether the disk had no room for these ends.
+    has_unsaved_ends: AtomicBool,
     /// The end of the file of which it was last said why it stays.
     warned_at: AtomicU64,
 }
@@ -65,7 +68,14 @@ impl Remover {
         paths: QueuePaths,
         checkpoint: Arc<CheckpointFile>,
     ) -> Self {
-        Self { appender, paths, checkpoint, ends_saved_at: 0.into(), warned_at: 0.into() }
+        Self {
+            appender,
+            paths,
+            checkpoint,
+            ends_saved_at: 0.into(),
+            has_unsaved_ends: false.into(),
+            warned_at: 0.into(),
+        }
     }
 
     /// Saves what only the oldest file knows, or returns why it must stay.
@@ -80,12 +90,7 @@ impl Remover {
         if !appender.options.consume_queue_enable
             && oldest.end() > ends_saved_at.load(Ordering::Relaxed)
         {
-            match queue_ends::save(appender) {
-                Ok(log_end) => ends_saved_at.store(log_end, Ordering::Relaxed),
-                // Only removing files can make room. The next file tries again.
-                Err(error) if error.status() == Status::DiskFull => {}
-                Err(error) => return Err(error),
-            }
+            self.save_ends(&|| self.flush())?;
         }
         Ok(Removal::Allowed)
     }
@@ -98,6 +103,36 @@ impl Remover {
         let path = oldest.path().display();
         tracing::info!(target: TARGET, %path, "a commit log file was removed");
         Ok(())
+    }
+
+    /// Saves what [`Self::prepare`] had no room for. Drop the removed files first, which frees
+    /// their space.
+    pub fn finish(&self) -> Result<()> {
+        self.finish_with(&|| self.flush())
+    }
+
+    /// Like [`Self::finish`]. `flush` must make the log durable.
+    pub(crate) fn finish_with(&self, flush: &dyn Fn() -> Result<()>) -> Result<()> {
+        if self.has_unsaved_ends.load(Ordering::Relaxed) { self.save_ends(flush) } else { Ok(()) }
+    }
+
+    fn save_ends(&self, flush: &dyn Fn() -> Result<()>) -> Result<()> {
+        match queue_ends::save(&self.appender, flush) {
+            Ok(log_end) => {
+                self.ends_saved_at.store(log_end, Ordering::Relaxed);
+                self.has_unsaved_ends.store(false, Ordering::Relaxed);
+            }
+            // Only removing files can make room.
+            Err(error) if error.status() == Status::DiskFull => {
+                self.has_unsaved_ends.store(true, Ordering::Relaxed);
+            }
+            Err(error) => return Err(error),
+        }
+        Ok(())
+    }
+
+    fn flush(&self) -> Result<()> {
+        self.appender.pending_flush(Caller::WaitsHere)?.wait()
     }
 
     /// Logs once why a file stays.

@@ -6,11 +6,10 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use serde_json::Value;
-
-use crate::append::{Appender, Caller};
+use crate::append::Appender;
 use crate::collections::OrderedMap;
 use crate::commit_log::TopicTable;
+use crate::files::codec::QueueKind;
 use crate::files::config;
 use crate::runtime::error::Result;
 use crate::sys::disk::Disk;
@@ -19,40 +18,75 @@ const TARGET: &str = "cairnlog::retention::queue_ends";
 
 const FILE: &str = "queueEnds.json";
 const TOPICS: &str = "topics";
+const HAS_BATCHES: &str = "hasInnerBatches";
 
 /// The next queue offsets, by topic and queue id.
 type QueueEnds = OrderedMap<String, OrderedMap<i32, u64>>;
 
+/// Whether a topic has inner batches, for each topic whose kind is known.
+type Kinds = OrderedMap<String, bool>;
+
+/// The saved end of one queue.
+#[derive(Debug)]
+pub struct QueueEnd {
+    pub topic: String,
+    pub queue_id: i32,
+    pub next_offset: u64,
+    /// `None` if a version before 0.5.0 saved it.
+    pub kind: Option<QueueKind>,
+}
+
 /// Saves the ends of all queues durably. Returns the physical offset up to which they count.
-pub(super) fn save(appender: &Appender) -> Result<u64> {
+/// `flush` must make the log durable.
+pub(super) fn save(appender: &Appender, flush: &dyn Fn() -> Result<()>) -> Result<u64> {
     let log = appender.commit_log.queue();
     let log_end = log.published();
     let mut ends = QueueEnds::new();
+    let mut kinds = Kinds::new();
     for queue in appender.topics.queues() {
         let of_topic = ends.entry(queue.topic_name().to_owned()).or_default();
         of_topic.insert(queue.queue_id, queue.next_offset());
+        if let Some(kind) = queue.topic.kind() {
+            kinds.insert(queue.topic_name().to_owned(), kind == QueueKind::Batch);
+        }
     }
     // A power failure must not remove messages that they count.
-    appender.pending_flush(Caller::WaitsHere)?.wait()?;
-    let text = serde_json::json!({ TOPICS: ends }).to_string();
+    flush()?;
+    let text = serde_json::json!({ TOPICS: ends, HAS_BATCHES: kinds }).to_string();
     let store_path = &appender.space.store_path;
     config::replace_file(log.shared_disk(), store_path, FILE, text.as_bytes()).map(|()| log_end)
 }
 
 /// Gives each queue its saved end, unless the log has messages of it.
 pub(crate) fn restore_queue_ends(disk: &Arc<dyn Disk>, store_path: &Path, topics: &TopicTable) {
+    for saved in read_queue_ends(disk, store_path) {
+        let queue = topics.queue(&saved.topic, saved.queue_id);
+        if queue.next_offset() == 0 {
+            queue.raise_next_offset(saved.next_offset);
+        }
+        if let Some(kind) = saved.kind.filter(|_| queue.topic.is_new()) {
+            queue.topic.set_kind(kind);
+        }
+    }
+}
+
+/// Reads the saved ends. If the file is damaged, warns and returns none.
+pub fn read_queue_ends(disk: &Arc<dyn Disk>, store_path: &Path) -> Vec<QueueEnd> {
     let mut fields = config::read_file(disk, store_path, FILE).unwrap_or_else(|error| {
         tracing::warn!(
             target: TARGET, %error, "queues whose messages were deleted may begin at 0 again"
         );
         Default::default()
     });
-    let saved = fields.remove(TOPICS).unwrap_or(Value::Null);
-    for (topic, queues) in serde_json::from_value::<QueueEnds>(saved).unwrap_or_default() {
-        for (queue_id, end) in queues {
-            if topics.find(&topic, queue_id).is_none_or(|queue| queue.next_offset() == 0) {
-                topics.queue(&topic, queue_id).raise_next_offset(end);
-            }
+    let mut take = |name| fields.remove(name).unwrap_or_default();
+    let kinds: Kinds = serde_json::from_value(take(HAS_BATCHES)).unwrap_or_default();
+    let mut ends = Vec::new();
+    for (topic, queues) in serde_json::from_value::<QueueEnds>(take(TOPICS)).unwrap_or_default() {
+        let kind =
+            kinds.get(&topic).map(|it| if *it { QueueKind::Batch } else { QueueKind::Simple });
+        for (queue_id, next_offset) in queues {
+            ends.push(QueueEnd { topic: topic.clone(), queue_id, next_offset, kind });
         }
     }
+    ends
 }

@@ -42,6 +42,9 @@ const UNITS_AT_ONCE: u64 = 1024;
 /// Takes the place of the physical offset of a unit without a message.
 const NOWHERE: u64 = u64::MAX;
 
+/// The size in the unit of a removed message whose position is unknown. No record is so small.
+const PLACEHOLDER_BYTES: u32 = 1;
+
 /// The largest buffer for units that a queue keeps between writes. It is small because there may be
 /// ten thousand queues.
 const MAX_KEPT_BYTES: usize = 1 << 10;
@@ -262,6 +265,22 @@ impl ConsumeQueue {
         Ok(woken)
     }
 
+    /// Raises the end of a queue without messages, in a log that begins at `log_min`. Both numbers
+    /// must be above 0. The last unit points before the log, because RocketMQ misreads a queue that
+    /// has only fillers. Nothing may be staged, and no reader may wait yet.
+    pub(crate) fn skip_to(&self, end: u64, log_min: u64) -> Result<()> {
+        self.stage([&Unit {
+            index: end - 1,
+            messages: 1,
+            physical_offset: log_min - 1,
+            size_bytes: PLACEHOLDER_BYTES,
+            tags_code: 0,
+            store_timestamp_ms: None,
+        }]);
+        let written = self.write_staged().inspect_err(|_| self.staging.lock().clear());
+        written.map(|_| self.begin_at(end))
+    }
+
     /// Reads at most `max` units of one file, from the unit that contains `index`. Returns none if
     /// the file is missing.
     pub(crate) fn read(&self, index: u64, max: u64) -> Result<Units> {
@@ -376,7 +395,10 @@ impl ConsumeQueue {
     /// none, or if its unit is gone, too.
     pub(crate) fn last_removed_offset(&self) -> Result<Option<u64>> {
         let first = self.numbers_of(self.range())?.start;
-        Ok(self.files.unit_before(first)?.map(|unit| unit.physical_offset))
+        let last = self.files.unit_before(first)?;
+        Ok(last
+            .filter(|unit| unit.size_bytes != PLACEHOLDER_BYTES)
+            .map(|unit| unit.physical_offset))
     }
 
     /// The last unit. `None` also if it is a filler.
