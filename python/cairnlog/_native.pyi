@@ -692,6 +692,8 @@ class Consumer:
         """Leaves the group. Its unacknowledged messages are redelivered to other members, and
         waiting polls end with ClosedError. A second call does nothing.
         """
+    def _note_stop(self) -> None:
+        """Notes that the program was told to stop, so that a kill is no crash of its jobs."""
     def _closing_seconds(self) -> float:
         """How long ago the store began to close, in seconds; 0 if it has not."""
     def _defer_endings(self) -> None:
@@ -1234,8 +1236,9 @@ class ListenerLoop:
         """
     def has_timeout(self) -> bool:
         """Whether calls have a visibility timeout."""
-    def stop(self) -> None:
-        """Lets each thread end after its running call."""
+    def stop(self, is_explicit: bool) -> None:
+        """Lets each thread end after its running call. After an explicit stop, a kill is no crash.
+        """
     def end_thread(self, thread: int) -> None:
         """Notes that a thread makes no more calls."""
     def state(self) -> ListenerState:

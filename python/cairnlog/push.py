@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import inspect
 import os
+import sys
 import threading
 import time
 import weakref
@@ -105,8 +106,11 @@ class PushConsumer:
 
     def stop(self) -> None:
         """Begins no further call of your function, and returns at once. The consumer leaves the
-        group after the last running call. You can call this in a signal handler."""
-        self._pool.stop()
+        group after the last running call. You can call this in a signal handler.
+
+        If the process is killed afterwards, that is no crash of the running jobs.
+        """
+        self._pool.stop(is_explicit=True)
 
     def close(self, timeout: Seconds | None = None) -> bool:
         """Stops, and waits for running calls of your function. A second call does nothing.
@@ -118,7 +122,7 @@ class PushConsumer:
         ``await asyncio.to_thread(push.close)`` waits for all of them. The same limit holds if the
         program is stopped (KeyboardInterrupt, SystemExit) inside a ``with`` statement.
         """
-        self._pool.stop(None if timeout is None else seconds_of(timeout))
+        self._pool.stop(None if timeout is None else seconds_of(timeout), is_explicit=True)
         return self._pool.finish(is_limited=timeout is not None or is_in_event_loop())
 
     def __enter__(self) -> Self:
@@ -128,7 +132,7 @@ class PushConsumer:
         stopped = any(
             isinstance(one, BaseException) and not isinstance(one, Exception) for one in exception
         )
-        self._pool.stop()
+        self._pool.stop(is_explicit=not any(isinstance(one, Exception) for one in exception))
         self._pool.finish(is_limited=stopped or is_in_event_loop())
 
     def __repr__(self) -> str:
@@ -209,13 +213,13 @@ class _Pool:
             self.join()
             raise
 
-    def stop(self, seconds: float | None = None) -> None:
+    def stop(self, seconds: float | None = None, *, is_explicit: bool = False) -> None:
         """Ends the polls. Running calls of the listener continue, and get so long."""
         if seconds is not None:
             self._end = time.monotonic() + seconds
         self.stopping.set()
         if not self.is_inherited():
-            self.calls.stop()
+            self.calls.stop(is_explicit)
 
     def limit(self) -> float:
         """When a wait with a limit ends. The time counts from the first such wait."""
@@ -232,7 +236,7 @@ class _Pool:
         """
         if not self.is_inherited():
             self._dropped = not self.is_closed()
-            self.calls.stop()
+            self.calls.stop(is_explicit=False)
 
     def finish(self, is_limited: bool) -> bool:
         """Waits for running calls after `stop`. With a limit, leaves the group when it is over.
@@ -382,8 +386,9 @@ def _close_all() -> None:
     """Ends all consumers of this process when Python exits."""
     with _lock:
         pools = list(_pools)
+    has_failed = isinstance(getattr(sys, "last_value", None), Exception)
     for pool in pools:
-        pool.stop()
+        pool.stop(is_explicit=not has_failed)
     for pool, end in [(pool, pool.limit()) for pool in pools]:
         pool.join(end)
         pool.consumer.close()

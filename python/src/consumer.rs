@@ -443,6 +443,13 @@ impl Consumer {
         })
     }
 
+    /// Notes that the program was told to stop, so that a kill is no crash of its jobs.
+    fn _note_stop(&self, py: Python<'_>) {
+        if !self.is_forked() {
+            blocking::run_to_end(py, || self.engine.note_stop());
+        }
+    }
+
     /// How long ago the store began to close, in seconds; 0 if it has not.
     fn _closing_seconds(&self) -> f64 {
         self.store.get().closing_seconds()

@@ -69,9 +69,10 @@ impl ListenerLoop {
         self.engine.has_timeout()
     }
 
-    /// Lets each thread end after its running call.
-    fn stop(&self, py: Python<'_>) {
-        blocking::run_to_end(py, || self.engine.stop());
+    /// Lets each thread end after its running call. After an explicit stop, a kill is no crash.
+    fn stop(&self, py: Python<'_>, is_explicit: bool) {
+        let engine = &self.engine;
+        blocking::run_to_end(py, || if is_explicit { engine.stop() } else { engine.end_polls() });
     }
 
     /// Notes that a thread makes no more calls.

@@ -209,6 +209,17 @@ def test_the_task_of_a_killed_worker_runs_in_the_next(project):
     assert finished(result).status == "SUCCESSFUL" and len(set(result.worker_ids)) == 2
 
 
+def test_a_kill_after_a_signal_is_no_crash(project):
+    worker = project.worker(stdout=subprocess.PIPE)
+    tasks.wait_for_file.enqueue("go")
+    notes(1)
+    worker.terminate()
+    assert any("Stopping" in str(line) for line in worker.stdout)
+    worker.kill()
+    with store().consumer("django-default", "django-default") as consumer:
+        assert store().job("django-default", next(consumer).id).crashes == 0
+
+
 def test_a_task_that_kills_each_worker_fails(project):
     result = tasks.die.enqueue()
     for status in [-signal.SIGKILL] * 5 + [0]:

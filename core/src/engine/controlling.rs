@@ -54,8 +54,10 @@ impl Controlling for Engine {
         let jobs = self.writer.jobs()?;
         check_group(group)?;
         self.commit_log();
-        let found = jobs.with(|table| jobs.state_in_group(table, id, group))?;
-        Ok(found.map_or(JobState::Unknown, |found| found.state))
+        if let Some(found) = jobs.with(|table| jobs.state_in_group(table, id, group))? {
+            return Ok(found.state);
+        }
+        Ok(if self.has_result(group, id)? { JobState::Finished } else { JobState::Unknown })
     }
 
     fn cancel_ready(&self, topic: &str, key: &str) -> Result<u64> {

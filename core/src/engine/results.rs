@@ -61,6 +61,13 @@ impl Engine {
         }
     }
 
+    /// Whether a result is kept under this id. It can outlast all records of its job.
+    pub(super) fn has_result(&self, group: &str, id: &str) -> Result<bool> {
+        self.writer.with_jobs(|table, now_ms| {
+            Ok(table.result(&result_key(group, id))?.is_some_and(|it| it.kept_at(now_ms).is_some()))
+        })
+    }
+
     fn find(&self, table: &mut Table, group: &str, id: &str, now_ms: i64) -> Result<Found> {
         let mut stored = table.result(&result_key(group, id))?;
         if let Some(record) = stored.as_ref().and_then(|it| it.kept_at(now_ms)) {

@@ -15,7 +15,8 @@ impl Store {
     /// [`Store::cancel_job`]. After another cancellation or a purge, it ends as finished if its
     /// worker acknowledges it, and otherwise as cancelled.
     ///
-    /// The state is unknown once retention has deleted all records of the job.
+    /// Once retention has deleted all records of the job, it is finished for as long as its
+    /// [result](Store::result) is kept. Otherwise its state is unknown then.
     ///
     /// ```
     /// use cairnlog::{JobState, Message, Store, StoreOptions};

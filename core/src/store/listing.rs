@@ -105,7 +105,7 @@ impl Store {
     }
 
     /// Looks up a job in a group, by its id or by the message id of any of its records. `None` if
-    /// its [state](Store::job_state) is unknown.
+    /// its [state](Store::job_state) is unknown, or if only its result is left.
     ///
     /// An orderly job has no retry that could store its errors. So until it is dead, only the
     /// process that writes the store has them.

@@ -131,6 +131,54 @@ fn a_normal_stop_is_no_crash_and_forgets_none() {
 }
 
 #[test]
+fn kills_after_a_stop_make_no_suspect_and_have_their_own_limit() {
+    let mut scene = killed_after(scene(), |store| fill(store, "t", &["a", "b"]));
+    for _ in 0..15 {
+        scene = killed_after(scene, |store| {
+            let (consumer, _) = take(store, "t", &["a", "b"]);
+            consumer.note_stop();
+            consumer
+        });
+    }
+    let store = scene.open().unwrap();
+    take(&store, "t", &[]);
+    let reason = "the worker was stopped and killed 15 times while it ran the job";
+    assert_eq!(reasons(&store, "t"), [reason; 2]);
+}
+
+#[test]
+fn an_error_and_a_timeout_count_also_after_a_stop() {
+    let scene = scene();
+    let store = scene.open().unwrap();
+    fill(&store, "t", &["job"]);
+    for _ in 0..2 {
+        let (consumer, _) = take(&store, "t", &["job"]);
+        consumer.note_stop();
+        consumer.abandon();
+    }
+    let (consumer, _) = take(&store, "t", &["job"]);
+    consumer.note_stop();
+    pass(&scene, 1000);
+    assert!(ready(&consumer).is_empty());
+    assert_eq!(reasons(&store, "t").len(), 1);
+}
+
+#[test]
+fn the_next_leader_learns_of_a_stop() {
+    let scene = scene();
+    let [leader, worker] = [(); 2].map(|()| scene.open_shared());
+    fill(&leader, "t", &["job"]);
+    let (consumer, jobs) = take(&worker, "t", &["job"]);
+    consumer.note_stop();
+    leader.close().unwrap();
+    assert!(jobs[0].extend(Duration::from_secs(1)));
+    let killed = scene.copy();
+    let store = killed.open().unwrap();
+    let _running = take(&store, "t", &["job"]);
+    assert_eq!(store.job("t", &jobs[0].id()).unwrap().unwrap().crashes, 0);
+}
+
+#[test]
 fn a_job_that_has_not_started_is_not_blamed() {
     let mut scene = killed_after(scene(), |store| fill(store, "t", &["waits", "starts"]));
     for _ in 0..2 {

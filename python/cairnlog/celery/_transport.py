@@ -273,6 +273,7 @@ class Channel(virtual.Channel):
                     max_reconsume_times=_MAX_RETRIES,
                 )
             )
+            _worker.register(self._members[queue])
         return self._members[queue]
 
     def _get(self, queue: str, timeout: float | None = None) -> Payload:

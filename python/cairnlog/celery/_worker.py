@@ -1,5 +1,5 @@
 """Hooks into Celery's worker: it waits for a store that refuses a call, and says when a task
-begins."""
+begins and when it stops."""
 
 from __future__ import annotations
 
@@ -8,13 +8,14 @@ from typing import Any, TypeVar
 
 from celery import signals
 
-from .._native import Delivery, Message, Store
+from .._native import Consumer, Delivery, Message, Store
 from .._tasks import FINISHES, with_retries
 from ..errors import FlushTimeoutError
 from ._lost_children import count_deaths
 
 _Value = TypeVar("_Value")
 _is_worker = False
+_consumers: list[Consumer] = []
 
 
 def is_worker() -> bool:
@@ -45,6 +46,17 @@ def append(store: Store, message: Message) -> None:
             with_retries(store.flush)
 
     persistently(append_once)
+
+
+def register(consumer: Consumer) -> None:
+    """Lets a consumer learn when the worker is told to stop."""
+    if _is_worker:
+        _consumers[:] = [one for one in (*_consumers, consumer) if not one.closed]
+
+
+def _on_stop(**_: Any) -> None:
+    for consumer in _consumers:
+        consumer._note_stop()
 
 
 def _on_worker_start(**_: Any) -> None:
@@ -82,5 +94,6 @@ def connect() -> None:
     signals.worker_init.connect(_on_worker_start)
     signals.worker_process_init.connect(_on_worker_start)
     signals.beat_embedded_init.connect(_on_other_work)
+    signals.worker_shutting_down.connect(_on_stop)
     signals.worker_shutdown.connect(_on_other_work)
     signals.task_received.connect(_on_task_received)

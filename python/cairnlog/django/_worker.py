@@ -66,6 +66,7 @@ class Worker:
             for _ in range(concurrency)
         ]
         self._failure: BaseException | None = None
+        self._consumers: dict[Child, Sequence[Consumer]] = {}
         self._stop_reader, self._stop_writer = os.pipe()
 
     @property
@@ -103,6 +104,10 @@ class Worker:
         """Lets the running tasks finish, and starts no others. A signal handler may call this."""
         self._waiter.is_stopping = True
         os.write(self._stop_writer, b".")
+        if self._failure is None:
+            for consumers in list(self._consumers.values()):
+                for consumer in consumers:
+                    consumer._note_stop()
 
     def _end_handed_over(self, topics: Sequence[str]) -> None:
         """Ends the schedules of a directory. Tasks do not wait for a master that is down."""
@@ -148,6 +153,8 @@ class Worker:
                 consumers = [
                     stack.enter_context(self._waiter.call(partial(join, topic))) for topic in topics
                 ]
+                self._consumers[child] = consumers
+                stack.callback(self._consumers.pop, child)
                 self._work(consumers, child)
                 return True
         except ChildDiedError as error:

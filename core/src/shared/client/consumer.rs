@@ -71,6 +71,8 @@ pub(crate) struct ClientConsumer {
     heartbeat: OnceLock<ServiceThread>,
     /// Whether it gets no more messages. It can still acknowledge those that it has.
     closed: AtomicBool,
+    /// Whether the program has stopped it. Each leader must learn that.
+    is_stopping: AtomicBool,
     left: AtomicBool,
 }
 
@@ -97,6 +99,7 @@ impl ClientConsumer {
             interrupts: Interrupts::default(),
             heartbeat: OnceLock::new(),
             closed: AtomicBool::new(false),
+            is_stopping: AtomicBool::new(false),
             left: AtomicBool::new(false),
         })
     }
@@ -139,7 +142,8 @@ impl ClientConsumer {
     /// Ends a poll that waits in the leader.
     pub(super) fn stop_leader_polls(&self) {
         // Beside a stalled leader, the poll gives up by itself.
-        let _ = self.try_call(Limit::now(), |ask, member| ask.stop_polls(member).map(Some));
+        let _ =
+            self.try_call(Limit::now(), |ask, member| self.tell_stop(ask, member, true).map(Some));
     }
 
     /// Whether a listener works on a message on another thread than this one.
@@ -355,6 +359,19 @@ impl Member for ClientConsumer {
 
     fn check_store(&self) -> Result<()> {
         self.election().session.check_open()
+    }
+
+    fn note_stop(&self) {
+        if !self.is_stopping.swap(true, Ordering::SeqCst) {
+            // Beside a stalled leader, a kill can count as a crash.
+            let tell = |ask: Asking<'_>, member| self.tell_stop(ask, member, false).map(Some);
+            let _ = self.try_call(Limit::now(), tell);
+        }
+    }
+
+    fn stop(&self) {
+        self.is_stopping.store(true, Ordering::SeqCst);
+        self.stop_polls();
     }
 
     fn stop_polls(&self) {

@@ -229,4 +229,6 @@ calls! {
         -> LocatedPage;
     looked_up 137 settled.change_selected(jobs: JobQuery<'_>, change: Change, only_counts: bool,
         began: u64) -> u64;
+
+    repeated 140 members.note_stop(member: MemberEpoch, ends_polls: bool) -> ();
 }

@@ -191,8 +191,7 @@ impl ClientMembers {
         gone.iter().for_each(|(_, one)| one.member.stop_polls());
         for (_, one) in &gone {
             self.settle(one);
-            one.member.abandon();
-            one.member.close();
+            one.member.leave_after_death();
         }
     }
 
@@ -431,6 +430,12 @@ impl ClientMembers {
     pub(crate) fn stop_polls(&self, member: MemberEpoch) -> Result<()> {
         self.find_settled(member).inspect(|member| member.stop_polls());
         Ok(())
+    }
+
+    /// Excuses a kill of a consumer. With `ends_polls`, also does [`ClientMembers::stop_polls`].
+    pub(crate) fn note_stop(&self, member: MemberEpoch, ends_polls: bool) -> Result<()> {
+        self.find(member).inspect(|known| known.member.note_stop());
+        if ends_polls { self.stop_polls(member) } else { Ok(()) }
     }
 
     /// Counts a crash for the messages of a consumer that is about to leave.

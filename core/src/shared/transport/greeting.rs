@@ -33,7 +33,8 @@ pub(super) fn protocol_of(request: u8) -> u32 {
         ..75 => 6,
         75..110 => 7,
         110..130 => 8,
-        130.. => 9,
+        130..140 => 9,
+        140.. => 10,
     }
 }
 
@@ -51,7 +52,7 @@ structs! {
 
 impl Greeting {
     pub(super) fn own() -> Self {
-        Self { oldest: 6, newest: 9, version: env!("CARGO_PKG_VERSION").to_owned() }
+        Self { oldest: 6, newest: 10, version: env!("CARGO_PKG_VERSION").to_owned() }
     }
 
     /// Version 0.0.3 speaks only this protocol. As a client it sends only its number, and as the
@@ -150,7 +151,7 @@ mod tests {
     /// Version 0.3.0 speaks protocol 8, and closes the connection for a request that it lacks.
     #[test]
     fn a_later_call_needs_a_later_protocol() {
-        assert_eq!([81, 124, 130].map(protocol_of), [7, 8, 9]);
+        assert_eq!([81, 124, 130, 140].map(protocol_of), [7, 8, 9, 10]);
         assert_eq!(Greeting::own().newest, protocol_of(u8::MAX));
     }
 

@@ -33,7 +33,8 @@ pub(crate) struct DeliveryState {
     /// inner batch is named by its last queue offset, because a group can begin inside it.
     pub(crate) attempts: Vec<(u64, i32)>,
     /// The messages whose crashes are counted. Each has its crashes times 4, plus 2 if the last one
-    /// was a timeout, plus 1 if the message is running.
+    /// was a timeout, plus 1 if the message is running. Bit 18 says that its consumer is stopping,
+    /// and the higher bits count excused kills. With any of these, 0.4.0 reads 0 crashes.
     pub(crate) crashes: Vec<(u64, i32)>,
     /// For a group with a rate: times in milliseconds since 1970, each with a number of deliveries
     /// from any queue.

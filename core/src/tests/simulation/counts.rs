@@ -137,8 +137,12 @@ impl Run {
         let state = self.caller().job_state(GROUPS[group], id)?;
         let found =
             self.caller().job(GROUPS[group], id)?.map(|it| (it.state, label_of(&it.message)));
+        let has_only_result = found.is_none()
+            && state == JobState::Finished
+            && self.model.results_of(group, id).next().is_some();
+        let by_records = if has_only_result { JobState::Unknown } else { state };
         let expected =
-            (state != JobState::Unknown).then(|| (state, self.model.jobs[job].label.clone()));
+            (by_records != JobState::Unknown).then(|| (state, self.model.jobs[job].label.clone()));
         ensure!(found == expected, "a job is shown wrong", "{found:?} for {expected:?}");
         let attempts = self.model.attempts_of(job).filter(|it| it.group == group);
         let live = attempts.clone().filter(|it| it.is_live());
@@ -161,7 +165,7 @@ impl Run {
             }
         }
         ensure!(
-            allowed.contains(&state),
+            allowed.contains(&by_records),
             format!("a job that is {:?} shows as {state:?}", allowed[0]),
             "in group {group}: {}",
             self.model.describe(job)

@@ -198,6 +198,8 @@ with_defaults! {
         deletes_jobs: bool = false,
         /// Whether a reader lists the jobs of the closed store.
         is_read: bool = false,
+        /// Whether the workers are told to stop before [`How::Kill`].
+        is_announced: bool = false,
     }
 }
 

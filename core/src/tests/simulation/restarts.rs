@@ -11,6 +11,9 @@ use super::model::{Attempt, Done, Model, Source, State};
 use super::plan::{How, Stop, WORKERS};
 use super::run::Run;
 
+/// With so many in one run, no job reaches its limit of excused kills.
+const MAX_EXCUSED_KILLS: usize = 9;
+
 impl Model {
     /// Takes all jobs from their workers.
     pub(super) fn end_process(&mut self, how: How) {
@@ -44,8 +47,14 @@ impl Run {
         let durable = self.promised.max(self.store().durable_offset().get());
         let durable = if stop.cuts_power() { durable } else { self.end() };
         let host = self.store().store_host();
+        let is_excused =
+            stop.is_announced && stop.how == How::Kill && self.excused_kills < MAX_EXCUSED_KILLS;
+        if is_excused {
+            self.excused_kills += 1;
+            self.workers.iter().flatten().for_each(crate::Consumer::note_stop);
+        }
         self.end_process(stop)?;
-        self.model.end_process(stop.how);
+        self.model.end_process(if is_excused { How::Close } else { stop.how });
         if stop.is_read && stop.how == How::Close {
             self.check_reader_lists()?;
             let reader = self.machine.open_store_reader()?;

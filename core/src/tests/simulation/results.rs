@@ -53,7 +53,11 @@ impl Model {
         self.results.iter().filter(|result| !self.time.has_come(result.until))
     }
 
-    fn results_of<'a>(&'a self, group: usize, id: &'a str) -> impl Iterator<Item = &'a KeptResult> {
+    pub(super) fn results_of<'a>(
+        &'a self,
+        group: usize,
+        id: &'a str,
+    ) -> impl Iterator<Item = &'a KeptResult> {
         self.kept_results().filter(move |result| (result.group, &*result.id) == (group, id))
     }
 
@@ -137,6 +141,8 @@ impl Run {
                 matches!(&found, Ok(ResultLookup::Finished(Some(body))) if *body == result.body);
             let job = || model.describe(model.attempts[result.attempt].job);
             ensure!(is_kept, "a result is lost or changed", "{:?}: {}", found.err(), job());
+            let state = store.job_state(GROUPS[result.group], &result.id)?;
+            ensure!(state != JobState::Unknown, "a job with a result is unknown", "{}", job());
         }
         Ok(())
     }
@@ -161,7 +167,8 @@ impl Run {
         let found = look_up(self.caller(), group, id).map_err(|error| error.status());
         let is_right = match (&found, state) {
             (Ok(ResultLookup::Finished(Some(body))), _) => {
-                model.results_of(group, id).any(|result| result.body == *body)
+                state != JobState::Unknown
+                    && model.results_of(group, id).any(|result| result.body == *body)
             }
             (Ok(ResultLookup::Finished(None)), JobState::Finished) => {
                 attempts().count() > 1

@@ -34,6 +34,7 @@ pub(super) struct Held {
 pub(super) struct Run {
     pub(super) held: Vec<Held>,
     pub(super) workers: [Option<Consumer>; WORKERS],
+    pub(super) excused_kills: usize,
     pub(super) subscriber: Option<Subscriber>,
     pub(super) pauses: Vec<Pause>,
     /// The paused groups, each with a topic or for all.
@@ -118,6 +119,7 @@ impl Run {
         let mut run = Self {
             held: Vec::new(),
             workers: Default::default(),
+            excused_kills: 0,
             subscriber: None,
             pauses: Vec::new(),
             paused: BTreeSet::new(),

@@ -314,6 +314,7 @@ impl Generator {
             deletes_index: self.uses(Variant::Deletion, 20),
             deletes_jobs: self.uses(Variant::Deletion, 30),
             is_read: self.uses(Variant::Reader, 30),
+            is_announced: how == How::Kill && self.percent(30),
         }
     }
 }

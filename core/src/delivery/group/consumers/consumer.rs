@@ -54,6 +54,13 @@ macro_rules! methods {
             }
             /// Ends all polls, also later ones. Delivered messages can still be acknowledged.
             fn stop_polls(&self);
+            /// Like [`Consumer::note_stop`].
+            fn note_stop(&self) {}
+            /// Notes an explicit stop, and ends all polls.
+            fn stop(&self) {
+                self.note_stop();
+                self.stop_polls();
+            }
             /// Like [`Consumer::defer_endings`].
             fn defer_endings(&self) {}
         }
@@ -75,6 +82,18 @@ impl Consumer {
     /// Ends all polls, also later ones. Delivered messages can still be acknowledged.
     pub(in crate::delivery::group) fn stop_polls(&self) {
         self.member.stop_polls();
+    }
+
+    /// Notes that the program was told to stop, so that a kill is no crash of the consumer's
+    /// messages. The consumer works as before. Does nothing on a cluster.
+    #[doc(hidden)]
+    pub fn note_stop(&self) {
+        self.member.note_stop();
+    }
+
+    /// Notes an explicit stop, and ends all polls.
+    pub(super) fn stop(&self) {
+        self.member.stop();
     }
 
     /// Whether this is a copy in a child made by `fork`.

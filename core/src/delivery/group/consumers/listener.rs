@@ -120,6 +120,7 @@ struct Thread {
 struct State {
     threads: Vec<Thread>,
     is_stopped: bool,
+    is_kill_excused: bool,
     /// The last error of a poll. A queue that cannot be read is tried again every second.
     last_error: Option<String>,
     /// The first error of a poll that has met damage.
@@ -197,7 +198,13 @@ impl ListenerLoop {
             max_batch: options.max_batch,
             timeout,
             poll: Duration::from_secs(if is_exclusive { 3600 } else { 1 }),
-            state: Mutex::new(State { threads, is_stopped: false, last_error: None, damage: None }),
+            state: Mutex::new(State {
+                threads,
+                is_stopped: false,
+                is_kill_excused: false,
+                last_error: None,
+                damage: None,
+            }),
             changed: Condvar::new(),
             watcher: Arc::default(),
         }
@@ -384,8 +391,25 @@ impl ListenerLoop {
         self.timeout.is_some()
     }
 
-    /// Lets each thread end after its running call.
+    /// Lets each thread end after its running call. From now on, a kill is no crash of their jobs,
+    /// unless a panic causes this call.
     pub fn stop(&self) {
+        if std::thread::panicking() {
+            self.end_polls();
+        } else if !self.consumer.is_in_child() {
+            let mut state = self.state.lock();
+            state.is_stopped = true;
+            let was_excused = std::mem::replace(&mut state.is_kill_excused, true);
+            drop(state);
+            self.changed.notify_all();
+            if !was_excused {
+                self.consumer.stop();
+            }
+        }
+    }
+
+    /// Like [`ListenerLoop::stop`] if the program has not asked for it. A kill is still a crash.
+    pub fn end_polls(&self) {
         if !self.consumer.is_in_child() {
             let was_stopped = std::mem::replace(&mut self.state.lock().is_stopped, true);
             self.changed.notify_all();

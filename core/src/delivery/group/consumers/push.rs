@@ -94,7 +94,8 @@ impl PushConsumer {
     }
 
     /// Begins no further call of the listener, and returns at once. The consumer leaves the group
-    /// after the last running call.
+    /// after the last running call. If the process is killed before that, this is no
+    /// [crash](crate::ConsumerOptions::max_crashes) of the running jobs.
     pub fn stop(&self) {
         self.calls.stop();
     }

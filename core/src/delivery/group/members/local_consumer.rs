@@ -220,6 +220,24 @@ impl LocalConsumer {
         self.member.extend(message, time)
     }
 
+    /// Leaves the group, because the process of the consumer has gone.
+    pub(crate) fn leave_after_death(&self) {
+        self.leave_after(Cause::Death);
+        self.close();
+    }
+
+    /// Does nothing without `max_crashes`.
+    fn leave_after(&self, cause: Cause) {
+        if self.member.options.max_crashes > 0 && self.check_store().is_ok() {
+            // Otherwise a waiting poll could take the messages again.
+            self.stop_polls();
+            let no_retry = self.member.group.retries.write();
+            self.member.group.state.lock().take_back(self.member.id, cause);
+            drop(no_retry);
+            self.close();
+        }
+    }
+
     /// Notes whether work on a message has started. Returns whether the member holds it.
     pub(crate) fn set_started_at(&self, message: &Receipt, is_started: bool) -> bool {
         self.member.set_started(message, is_started)
@@ -544,13 +562,12 @@ impl Member for LocalConsumer {
     }
 
     fn abandon(&self) {
-        if self.member.options.max_crashes > 0 && self.check_store().is_ok() {
-            // Otherwise a waiting poll could take the messages again.
-            self.stop_polls();
-            let no_retry = self.member.group.retries.write();
-            self.member.group.state.lock().take_back(self.member.id, Cause::Death);
-            drop(no_retry);
-            self.close();
+        self.leave_after(Cause::Error);
+    }
+
+    fn note_stop(&self) {
+        if self.check_store().is_ok() {
+            self.member.group.state.lock().note_stop(self.member.id);
         }
     }
 

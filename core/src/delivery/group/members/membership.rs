@@ -297,7 +297,7 @@ impl Membership {
     /// delivery.
     fn screen(&self, one: &Delivery, crashes: Option<Crashes>) -> bool {
         let max = self.options.max_crashes;
-        if let Some(crashes) = crashes.filter(|it| max > 0 && usize::from(it.count) >= max) {
+        if let Some(crashes) = crashes.filter(|it| it.reach(max)) {
             self.dead_letter_after_crashes(one, crashes);
         } else if crashes.is_none() && self.is_expired(one) {
             self.writer.counters.expired.fetch_add(1, Ordering::Relaxed);
@@ -316,7 +316,7 @@ impl Membership {
     fn dead_letter_after_crashes(&self, one: &Delivery, crashes: Crashes) {
         let group = &*self.group.name;
         let id = one.id();
-        let reason = crashes.reason();
+        let reason = crashes.reason(self.options.max_crashes);
         one.note_error(&reason);
         match self.send_back(one, Outcome::DeadLetter) {
             Ok(_) => tracing::warn!(group, id, "a job becomes a dead letter: {reason}"),

@@ -4,6 +4,8 @@
 //! timeout. After the death of the store's writer, it is unknown whose consumer has survived. So a
 //! message that was running is an *orphan*: the crash counts when the message is delivered again,
 //! and not if its consumer claims it.
+//!
+//! A kill after an explicit stop of the consumer is *excused*. It is counted apart from crashes.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -19,6 +21,13 @@ use crate::state::consumer_offsets::DeliveryState;
 const IS_RUNNING: i32 = 1;
 const IS_TIMEOUT: i32 = 2;
 const COUNT_SHIFT: u32 = 2;
+const IS_STOPPING: i32 = 1 << 18;
+const EXCUSED_SHIFT: u32 = 19;
+/// An item has no room for more excused kills. Further ones count as crashes.
+const MAX_EXCUSED: u16 = (i32::MAX >> EXCUSED_SHIFT) as u16;
+
+/// The limit of excused kills, as a multiple of `max_crashes`.
+const EXCUSED_PER_CRASH: usize = 5;
 
 /// The error of a message that has timed out.
 pub(crate) const TIMED_OUT: &str = "the job outlasted its visibility timeout";
@@ -43,7 +52,7 @@ pub(in crate::delivery::group) fn existed_before(message: &MessageView, offset: 
 
 /// The number of crashes in an item that [`History::to_save`] returns.
 pub(in crate::delivery::group) fn saved_count(word: i32) -> u16 {
-    u16::try_from(word >> COUNT_SHIFT).unwrap_or(0)
+    u16::try_from((word % IS_STOPPING) >> COUNT_SHIFT).unwrap_or(0)
 }
 
 /// Why a message is delivered again.
@@ -52,6 +61,9 @@ pub(in crate::delivery::group) enum Cause {
     /// Its consumer gave it back, failed in order, closed, or does not count crashes.
     Release,
     Timeout,
+    /// Its program ends because of an error.
+    Error,
+    /// Its process has gone.
     Death,
 }
 
@@ -61,15 +73,26 @@ pub(in crate::delivery::group) struct Crashes {
     pub(in crate::delivery::group) count: u16,
     /// Whether the last one was a timeout.
     pub(super) is_timeout: bool,
+    excused_kills: u16,
 }
 
 impl Crashes {
     fn plus_one(self, is_timeout: bool) -> Self {
-        Self { count: self.count.saturating_add(1), is_timeout }
+        Self { count: self.count.saturating_add(1), is_timeout, ..self }
+    }
+
+    /// Whether the message must become a dead letter.
+    pub(in crate::delivery::group) fn reach(self, max_crashes: usize) -> bool {
+        let excused = usize::from(self.excused_kills) / EXCUSED_PER_CRASH;
+        max_crashes > 0 && excused.max(self.count.into()) >= max_crashes
     }
 
     /// The error of the dead letter.
-    pub(in crate::delivery::group) fn reason(self) -> String {
+    pub(in crate::delivery::group) fn reason(self, max_crashes: usize) -> String {
+        if usize::from(self.count) < max_crashes {
+            let kills = self.excused_kills;
+            return format!("the worker was stopped and killed {kills} times while it ran the job");
+        }
         let last = if self.is_timeout { TIMED_OUT } else { "the worker died while it ran the job" };
         format!("{last}; max_crashes was reached after {} crashes and timeouts", self.count)
     }
@@ -79,12 +102,25 @@ impl Crashes {
 struct Mark {
     crashes: Crashes,
     is_orphan: bool,
+    /// Whether the consumer of an orphan was stopping.
+    is_stopping: bool,
 }
 
 impl Mark {
+    fn new(crashes: Crashes) -> Self {
+        Self { crashes, ..Self::default() }
+    }
+
     /// The crashes, if the message is delivered again.
     fn settled(self) -> Crashes {
-        if self.is_orphan { self.crashes.plus_one(false) } else { self.crashes }
+        let Self { crashes, is_orphan, is_stopping } = self;
+        if !is_orphan {
+            crashes
+        } else if is_stopping && crashes.excused_kills < MAX_EXCUSED {
+            Crashes { excused_kills: crashes.excused_kills + 1, ..crashes }
+        } else {
+            crashes.plus_one(false)
+        }
     }
 }
 
@@ -106,8 +142,13 @@ impl History {
         saved: impl Iterator<Item = (u64, i32)>,
     ) -> Self {
         let mark = |(offset, word): (u64, i32)| {
-            let crashes = Crashes { count: saved_count(word), is_timeout: word & IS_TIMEOUT != 0 };
-            (offset, Mark { crashes, is_orphan: word & IS_RUNNING != 0 })
+            let crashes = Crashes {
+                count: saved_count(word),
+                is_timeout: word & IS_TIMEOUT != 0,
+                excused_kills: u16::try_from(word >> EXCUSED_SHIFT).unwrap_or(0),
+            };
+            let is_stopping = word & IS_STOPPING != 0;
+            (offset, Mark { crashes, is_orphan: word & IS_RUNNING != 0, is_stopping })
         };
         Self {
             marks: b_tree_of(saved.map(mark)),
@@ -117,19 +158,23 @@ impl History {
     }
 
     /// The messages with crashes, and those that are `running` in consumers which count crashes.
-    pub(super) fn to_save(&self, running: impl Iterator<Item = u64>) -> Vec<(u64, i32)> {
-        let word = |Mark { crashes, is_orphan }| {
+    /// Each of these comes with whether its consumer is stopping.
+    pub(super) fn to_save(&self, running: impl Iterator<Item = (u64, bool)>) -> Vec<(u64, i32)> {
+        let word = |Mark { crashes, is_orphan, is_stopping }| {
             i32::from(crashes.count) << COUNT_SHIFT
                 | (i32::from(crashes.is_timeout) * IS_TIMEOUT)
                 | (i32::from(is_orphan) * IS_RUNNING)
+                | (i32::from(is_stopping) * IS_STOPPING)
+                | i32::from(crashes.excused_kills) << EXCUSED_SHIFT
         };
         let marks = self.marks.iter().map(|(offset, mark)| (*offset, word(*mark)));
         let mut saved: Vec<_> = marks.filter(|(_, word)| *word != 0).collect();
         let known = saved.len();
-        for offset in running {
+        for (offset, is_stopping) in running {
+            let bits = IS_RUNNING | (i32::from(is_stopping) * IS_STOPPING);
             match saved[..known].binary_search_by_key(&offset, |(offset, _)| *offset) {
-                Ok(index) => saved[index].1 |= IS_RUNNING,
-                Err(_) => saved.push((offset, IS_RUNNING)),
+                Ok(index) => saved[index].1 |= bits,
+                Err(_) => saved.push((offset, bits)),
             }
         }
         saved
@@ -159,35 +204,41 @@ impl History {
             // A group can begin inside an inner batch.
             return self.taken.contains(offsets.end.saturating_sub(1)).then(Crashes::default);
         };
-        *mark = Mark { crashes: mark.settled(), is_orphan: false };
+        *mark = Mark::new(mark.settled());
         Some(mark.crashes)
     }
 
     /// Notes that the consumer of a message is alive. Returns the crashes of the message.
     pub(in crate::delivery::group) fn claim(&mut self, offset: u64) -> Crashes {
         let mark = self.marks.entry(offset).or_default();
-        mark.is_orphan = false;
+        *mark = Mark::new(mark.crashes);
         mark.crashes
     }
 
     /// The crashes of a ready message, if it has any.
     pub(in crate::delivery::group) fn crashes_of(&self, offset: u64) -> Option<Crashes> {
-        self.marks.get(&offset).map(|mark| mark.settled()).filter(|crashes| crashes.count > 0)
+        self.marks.get(&offset).map(|mark| mark.settled()).filter(|it| *it != Crashes::default())
     }
 
     /// Gives the copy of a message the crashes of its original.
     pub(in crate::delivery::group) fn inherit(&mut self, offset: u64, crashes: Crashes) {
-        self.marks.insert(offset, Mark { crashes, is_orphan: false });
+        self.marks.insert(offset, Mark::new(crashes));
     }
 
-    /// Notes that a message will be delivered again.
-    pub(in crate::delivery::group) fn take_back(&mut self, offsets: Range<u64>, cause: Cause) {
+    /// Notes that a message will be delivered again, and whether its consumer was stopping.
+    pub(in crate::delivery::group) fn take_back(
+        &mut self,
+        offsets: Range<u64>,
+        cause: Cause,
+        is_stopping: bool,
+    ) {
         let mark = self.marks.entry(offsets.start).or_default();
         self.taken.insert(offsets);
         match cause {
             Cause::Release => {}
             Cause::Timeout => mark.crashes = mark.crashes.plus_one(true),
-            Cause::Death => mark.is_orphan = true,
+            Cause::Error => mark.is_orphan = true,
+            Cause::Death => *mark = Mark { is_orphan: true, is_stopping, ..*mark },
         }
     }
 

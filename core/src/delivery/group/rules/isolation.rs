@@ -63,7 +63,7 @@ pub(in crate::delivery::group) struct CrashLimit {
 impl CrashLimit {
     /// A message that has reached the limit is no suspect, because it does not run.
     pub(in crate::delivery::group) fn is_suspect(&self, crashes: Crashes) -> bool {
-        (SUSPECT_AFTER.min(self.max - 1)..self.max).contains(&crashes.count.into())
+        usize::from(crashes.count) >= SUSPECT_AFTER.min(self.max - 1) && !crashes.reach(self.max)
     }
 }
 

@@ -126,6 +126,8 @@ pub(in crate::delivery::group) struct DeliveryLease {
     pub(super) is_prefetched: bool,
     /// False while the program says that work on the message has not started.
     pub(in crate::delivery::group) is_started: bool,
+    /// Whether the program has stopped the member, so that a kill is excused.
+    pub(super) is_stopping: bool,
 }
 
 impl DeliveryLease {
@@ -209,7 +211,7 @@ impl Position {
     fn crashes(&self) -> Vec<(u64, i32)> {
         let counted =
             self.unacknowledged.iter().filter(|(_, message)| message.lease.counts_crashes());
-        self.history.to_save(counted.map(|(offset, _)| offset))
+        self.history.to_save(counted.map(|(offset, message)| (offset, message.lease.is_stopping)))
     }
 
     /// Stores the crashes, and which messages are running, where they survive the process. The end
@@ -707,7 +709,8 @@ impl Position {
             }
             self.waiting.add(offsets.clone());
             let is_counted = message.lease.counts_crashes();
-            self.history.take_back(offsets, if is_counted { cause } else { Cause::Release });
+            let cause = if is_counted { cause } else { Cause::Release };
+            self.history.take_back(offsets, cause, message.lease.is_stopping);
             counts_crashes |= is_counted;
         }
         if counts_crashes {

@@ -98,6 +98,7 @@ struct Member {
     /// Whether a warning about that was logged.
     has_warned: bool,
     refusal: Option<Refusal>,
+    is_stopping: bool,
 }
 
 /// Queues with the same priority, which take turns.
@@ -131,6 +132,7 @@ impl Member {
             place: None,
             is_prefetched: false,
             is_started: true,
+            is_stopping: self.is_stopping,
         }
     }
 
@@ -267,8 +269,17 @@ impl GroupState {
         let limits = Limits::new(wants.max_in_flight, wants.max_per_second);
         let activity = Activity::new(wants.stall_timeout, now);
         let has_warned = false;
-        let member =
-            Member { wants, interests, levels, limits, activity, full_since, has_warned, refusal };
+        let member = Member {
+            wants,
+            interests,
+            levels,
+            limits,
+            activity,
+            full_since,
+            has_warned,
+            refusal,
+            is_stopping: false,
+        };
         self.members.insert(id, member);
         self.reviews.is_due = true;
         self.assign();
@@ -286,6 +297,16 @@ impl GroupState {
             self.former.push(FormerMember { interests, topics, until });
         }
         self.assign();
+    }
+
+    /// Excuses a kill of a member from now on.
+    pub(in crate::delivery::group) fn note_stop(&mut self, member: MemberId) {
+        let Some(state) = self.members.get_mut(&member) else { return };
+        state.is_stopping = true;
+        for queue in &mut self.queues {
+            queue.position.note_stop(member);
+            queue.has_changed = true;
+        }
     }
 
     /// Redelivers the unacknowledged messages of a member.

@@ -130,10 +130,26 @@ impl ClientConsumer {
         }
         if self.has_left() {
             ask.leave(member)?;
-        } else if self.is_at_end() {
-            ask.stop_polls(member)?;
+        } else {
+            self.tell_stop(ask, member, self.is_at_end())?;
         }
         Ok(true)
+    }
+
+    /// Tells the leader of an explicit stop, if there was one, and whether to end the polls.
+    pub(super) fn tell_stop(
+        &self,
+        ask: Asking<'_>,
+        member: MemberEpoch,
+        ends_polls: bool,
+    ) -> Result<()> {
+        if self.is_stopping.load(Ordering::SeqCst) {
+            match ask.note_stop(member, ends_polls) {
+                Err(error) if error.status() == Status::Unsupported => {}
+                told => return told,
+            }
+        }
+        if ends_polls { ask.stop_polls(member) } else { Ok(()) }
     }
 
     fn check_leader_knows(&self, options: &ConsumerOptions) -> Result<()> {

@@ -16,6 +16,7 @@ fn holder() -> DeliveryLease {
         place: None,
         is_prefetched: false,
         is_started: true,
+        is_stopping: false,
     }
 }
 

@@ -17,6 +17,21 @@ pub(crate) struct Attempts {
 }
 
 impl Position {
+    /// Excuses a kill for the messages that a member has.
+    pub(in crate::delivery::group) fn note_stop(&mut self, member: MemberId) {
+        let own = self.unacknowledged.iter().filter(|(_, it)| it.lease.member == member);
+        let mut counts_crashes = false;
+        for offset in own.map(|(offset, _)| offset).collect::<Vec<_>>() {
+            if let Some(message) = self.unacknowledged.get_mut(offset) {
+                message.lease.is_stopping = true;
+                counts_crashes |= message.lease.counts_crashes();
+            }
+        }
+        if counts_crashes {
+            self.save_crashes();
+        }
+    }
+
     /// `process_of` returns the process of a member.
     pub(in crate::delivery::group) fn attempts_at(
         &self,
