@@ -354,6 +354,23 @@ def test_a_task_that_kills_its_worker_becomes_a_dead_letter(app, worker):
     assert notes() == ["kill"] * 5
 
 
+KILLED_AT_SHUTDOWN = """
+import os, cairnlog.celery, celery.__main__, celery.signals
+celery.signals.worker_shutting_down.connect(lambda **_: os.kill(os.getpid(), 9), weak=False)
+celery.__main__.main()
+"""
+
+
+def test_a_kill_in_a_warm_shutdown_is_no_crash(app, processes):
+    app.tasks["wait_for_file"].delay("go")
+    worker = processes.start("-c", KILLED_AT_SHUTDOWN, "-A", "shop.celery_app", "worker", "-c1")
+    notes(1)
+    worker.terminate()
+    assert worker.wait(MAX_SECONDS) == -signal.SIGKILL
+    with store_of(app).consumer("celery-celery", "celery-celery") as consumer:
+        assert store_of(app).job("celery-celery", next(consumer).id).crashes == 0
+
+
 def jobs_of(app, state):
     return store_of(app).job_page("celery-celery", "celery-celery", state).jobs
 

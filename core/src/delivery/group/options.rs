@@ -320,6 +320,9 @@ consumer_options! {
     /// one makes the program close its consumer, nothing counts, and the job is redelivered after
     /// each start.
     ///
+    /// A kill after `stop` or `close` of a listener is no crash either, except on a cluster. Such
+    /// kills have their own limit, which is 5 times as large.
+    ///
     /// After a count of two, the message runs alone in its process, so that other messages are not
     /// blamed for its crashes. With a limit of 2, this begins after one. Only consumers of this
     /// store that have `max_crashes` take part. One that waits for 5 seconds because of this logs a
