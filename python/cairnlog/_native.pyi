@@ -1237,7 +1237,8 @@ class ListenerLoop:
     def has_timeout(self) -> bool:
         """Whether calls have a visibility timeout."""
     def stop(self, is_explicit: bool) -> None:
-        """Lets each thread end after its running call. After an explicit stop, a kill is no crash.
+        """Lets each thread end after its running call. After an explicit stop, a kill is no
+        crash.
         """
     def end_thread(self, thread: int) -> None:
         """Notes that a thread makes no more calls."""
