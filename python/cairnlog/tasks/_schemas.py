@@ -1,0 +1,156 @@
+"""Reads and extends the core schemas of pydantic."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable
+from contextlib import suppress
+from datetime import datetime, time
+from itertools import chain, repeat
+from typing import Any
+
+Schema = dict[str, Any]
+_RECORDS = ("model-fields", "dataclass-args", "typed-dict")
+_ARRAYS = ("list", "set", "frozenset", "deque", "generator", "tuple")
+_FIELDS = ("model-field", "dataclass-field", "typed-dict-field")
+_WRAPPED = ("schema", "json_schema", "lax_schema")
+_CHILDREN = (
+    *_WRAPPED,
+    *("python_schema", "strict_schema", "items_schema", "keys_schema", "values_schema"),
+    *("fields", "choices", "steps", "definitions"),
+)
+
+
+class KnownFields:
+    """Compares JSON with the fields of a schema."""
+
+    def __init__(self, schema: Schema) -> None:
+        self._schema = schema
+        self._definitions = {one["ref"]: one for one in schema.get("definitions", ())}
+
+    def unknown_in(self, value: Any) -> list[str]:
+        return sorted(self._compare(self._schema, value)[1])
+
+    def _compare(self, schema: Schema, value: Any, extra: bool = False) -> tuple[int, set[str]]:
+        """Returns how many parts do not fit, which decides in a union, and the unknown names."""
+        kind = schema.get("type")
+        if kind == "literal":
+            return value not in [getattr(it, "value", it) for it in schema["expected"]], set()
+        if not isinstance(value, dict | list) or kind == "any":
+            return 0, set()
+        if kind == "definition-ref":
+            return self._compare(self._definitions[schema["schema_ref"]], value)
+        if choices := schema.get("choices"):
+            choices = choices.values() if isinstance(choices, dict) else choices
+            each = (self._compare(it[0] if isinstance(it, tuple) else it, value) for it in choices)
+            return min(each, key=lambda found: (found[0], len(found[1])))
+        extra = extra or bool(schema.get("config", {}).get("extra_fields_behavior"))
+        if kind == "model" and "serialization" in schema:
+            # Its JSON need not have the names of its fields.
+            return 0, set()
+        for name in (*_WRAPPED, "arguments_schema"):
+            if isinstance(schema.get(name), dict):
+                return self._compare(schema[name], value, extra)
+        if kind in _RECORDS and isinstance(value, dict):
+            return self._compare_record(schema, value, extra)
+        if "values_schema" in schema and isinstance(value, dict):
+            return _sum([self._compare(schema["values_schema"], it) for it in value.values()])
+        items = schema.get("items_schema") or schema.get("arguments_schema") or schema.get("fields")
+        if items and kind not in _RECORDS and isinstance(value, list):
+            items = items if isinstance(items, list) else [items]
+            return _sum(list(map(self._compare, chain(items, repeat(items[-1])), value)))
+        return kind not in ("dict", *_ARRAYS), set()
+
+    def _compare_record(self, schema: Schema, value: Any, extra: bool) -> tuple[int, set[str]]:
+        fields = schema["fields"]
+        named = fields if isinstance(fields, dict) else {one["name"]: one for one in fields}
+        unknown, found = set(value), []
+        for name, field in named.items():
+            paths = [*_paths_of(field), [name], [field.get("serialization_alias", name)]]
+            unknown.difference_update(path[0] for path in paths)
+            path = next((path for path in paths if path[0] in value), None)
+            if path and len(path) == 1:
+                found.append(self._compare(field["schema"], value[path[0]]))
+            elif not path and field.get("required", True) and field["schema"]["type"] != "default":
+                found.append((1, set()))
+        for computed in schema.get("computed_fields") or ():
+            unknown.discard(computed.get("alias", computed["property_name"]))
+        is_declared = extra or schema.get("extra_behavior") in ("allow", "forbid")
+        return _sum(found if is_declared else [*found, (0, unknown)])
+
+
+def _sum(found: list[tuple[int, set[str]]]) -> tuple[int, set[str]]:
+    return sum(count for count, _ in found), {name for _, names in found for name in names}
+
+
+def _paths_of(field: Schema) -> list[list[Any]]:
+    alias = field.get("validation_alias")
+    if not alias:
+        return []
+    return [[alias]] if isinstance(alias, str) else alias if type(alias[0]) is list else [alias]
+
+
+def extended(schema: Any) -> Any:
+    """A copy with a form for values that pydantic cannot write, or cannot read again."""
+    if isinstance(schema, list | tuple):
+        return type(schema)(map(extended, schema))
+    if not isinstance(schema, dict):
+        return schema
+    kind = schema.get("type")
+    if not isinstance(kind, str):
+        return {name: extended(one) for name, one in schema.items()}
+    schema = {name: extended(one) if name in _CHILDREN else one for name, one in schema.items()}
+    if kind in _FIELDS:
+        schema.pop("serialization_alias", None)
+        if names := [path[0] for path in _paths_of(schema) if len(path) == 1]:
+            schema["serialization_alias"] = names[0]
+    elif kind == "bytes":
+        return _converted(schema, _bytes_in, _text_of)
+    elif kind in ("datetime", "time"):
+        # pydantic drops the seconds of an offset.
+        of: Any = datetime if kind == "datetime" else time
+        return _converted(schema, _reader_of(of), lambda value, _: of.isoformat(value))
+    elif kind == "dict" and schema.get("keys_schema", {}).get("type") not in (None, "str", "any"):
+        return _with_json_keys(schema)
+    return schema
+
+
+def _text_of(value: bytes, _: object) -> str:
+    return bytes.decode(value, errors="surrogateescape")
+
+
+def _bytes_in(value: Any) -> Any:
+    return value.encode(errors="surrogateescape") if isinstance(value, str) else value
+
+
+def _reader_of(kind: Any) -> Callable[[Any], Any]:
+    def read(value: Any) -> Any:
+        with suppress(TypeError, ValueError):
+            return kind.fromisoformat(value)
+        return value
+
+    return read
+
+
+def _with_json_keys(schema: Schema) -> Schema:
+    """The name of each member is the JSON of its key, which can be a tuple or None."""
+    items = [schema["keys_schema"], schema.get("values_schema", {"type": "any"})]
+    pairs = {"type": "list", "items_schema": {"type": "tuple", "items_schema": items}}
+
+    def write(value: Any, usual: Callable[[Any], Any]) -> Any:
+        return {json.dumps(key): one for key, one in usual(list(dict.items(value)))}
+
+    keys = _before(items[0], lambda key: json.loads(key) if isinstance(key, str) else key)
+    writer = {"type": "function-wrap", "function": write, "schema": pairs}
+    return {**schema, "keys_schema": keys, "serialization": writer}
+
+
+def _before(schema: Schema, read: Callable[[Any], Any]) -> Schema:
+    function = {"type": "no-info", "function": read}
+    return {"type": "function-before", "function": function, "schema": schema}
+
+
+def _converted(schema: Schema, read: Callable[[Any], Any], write: Callable[..., Any]) -> Schema:
+    if "serialization" in schema or "ref" in schema:
+        return schema
+    return {**_before(schema, read), "serialization": {"type": "function-wrap", "function": write}}
