@@ -10,6 +10,8 @@ from itertools import chain, repeat
 from typing import Any
 
 Schema = dict[str, Any]
+# Marks a name in quotes, in which pydantic cannot replace a lone surrogate.
+_QUOTED = "\0quoted\0"
 _RECORDS = ("model-fields", "dataclass-args", "typed-dict")
 _ARRAYS = ("list", "set", "frozenset", "deque", "generator", "tuple")
 _FIELDS = ("model-field", "dataclass-field", "typed-dict-field")
@@ -99,6 +101,7 @@ def extended(schema: Any) -> Any:
     kind = schema.get("type")
     if not isinstance(kind, str):
         return {name: extended(one) for name, one in schema.items()}
+    key_kind = schema.get("keys_schema", {}).get("type")
     schema = {name: extended(one) if name in _CHILDREN else one for name, one in schema.items()}
     if kind in _FIELDS:
         schema.pop("serialization_alias", None)
@@ -110,8 +113,8 @@ def extended(schema: Any) -> Any:
         # pydantic drops the seconds of an offset.
         of: Any = datetime if kind == "datetime" else time
         return _converted(schema, _reader_of(of), lambda value, _: of.isoformat(value))
-    elif kind == "dict" and schema.get("keys_schema", {}).get("type") not in (None, "str", "any"):
-        return _with_json_keys(schema)
+    elif kind == "dict" and key_kind not in (None, "any"):
+        return _with_json_keys(schema, key_kind)
     return schema
 
 
@@ -132,17 +135,31 @@ def _reader_of(kind: Any) -> Callable[[Any], Any]:
     return read
 
 
-def _with_json_keys(schema: Schema) -> Schema:
+def unquoted(value: Any) -> Any:
+    """Completes the JSON that an extended schema has written."""
+    if isinstance(value, dict):
+        return {
+            json.loads(key[len(_QUOTED) :]) if key.startswith(_QUOTED) else key: unquoted(one)
+            for key, one in value.items()
+        }
+    return list(map(unquoted, value)) if isinstance(value, list) else value
+
+
+def _with_json_keys(schema: Schema, key_kind: str) -> Schema:
     """The name of each member is the JSON of its key, which can be a tuple or None."""
     items = [schema["keys_schema"], schema.get("values_schema", {"type": "any"})]
     pairs = {"type": "list", "items_schema": {"type": "tuple", "items_schema": items}}
 
+    # The reader of pydantic accepts any name as text or bytes, so these get no quotes.
+    is_text = key_kind in ("str", "bytes")
+    mark = _QUOTED if is_text else ""
+
     def write(value: Any, usual: Callable[[Any], Any]) -> Any:
-        return {json.dumps(key): one for key, one in usual(list(dict.items(value)))}
+        return {mark + json.dumps(key): one for key, one in usual(list(dict.items(value)))}
 
     keys = _before(items[0], lambda key: json.loads(key) if isinstance(key, str) else key)
     writer = {"type": "function-wrap", "function": write, "schema": pairs}
-    return {**schema, "keys_schema": keys, "serialization": writer}
+    return {**schema, "keys_schema": items[0] if is_text else keys, "serialization": writer}
 
 
 def _before(schema: Schema, read: Callable[[Any], Any]) -> Schema:

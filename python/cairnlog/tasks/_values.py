@@ -16,7 +16,7 @@ from functools import cached_property
 from types import NoneType, UnionType
 from typing import Any, Literal, Protocol, Union, get_args, get_origin
 
-from ._schemas import KnownFields, extended
+from ._schemas import KnownFields, extended, unquoted
 
 _PLAIN = (Any, object, NoneType, bool, int, float, str, list, dict)
 _SURROGATE = re.compile(r"[\ud800-\udfff]")
@@ -180,6 +180,7 @@ class _Pydantic:
                 written = self._extended_writer.to_python(
                     checked, mode="json", by_alias=True, round_trip=True, warnings="error"
                 )
+                written = unquoted(written)
                 if _is_same(checked, self.from_json(json.loads(dumps(written)))):
                     return written
             raise
