@@ -21,7 +21,7 @@ Color = enum.Enum("Color", {"RED": 1, "BLUE": "blue"})
 Right = enum.Flag("Right", "READ WRITE")
 BERLIN = ZoneInfo("Europe/Berlin")
 LEAVES = {
-    str: ["", "\0\n\\", "é😀", "\ud800", "\\\udc80", "null", type("Name", (str,), {})("a")],
+    str: ["", "\0\n\\", "\U0001f600", "\ud800", "\\\udc80", "null", type("Name", (str,), {})("a")],
     int: [0, -1, 2**63, -(10**400)],
     float: [-0.0, 0.1, 5e-324, 1.7e308],
     bool: [True, False],
@@ -32,7 +32,7 @@ LEAVES = {
     timedelta: [timedelta(0), -timedelta.resolution, timedelta.max, timedelta.min],
     Decimal: [Decimal("-0"), Decimal("1.10"), Decimal("1e999"), Decimal("0." + "3" * 60)],
     UUID: [UUID(int=0)],
-    Path: [Path(), Path("/a b/é")],
+    Path: [Path(), Path("/a b/\xe9")],
     Color: list(Color),
     Right: [Right(0), Right.READ | Right.WRITE],
     Literal[1, "a"]: [1, "a"],
