@@ -113,30 +113,30 @@ class EventLoop:
     def __init__(self) -> None:
         selector = unpatched(selectors, "DefaultSelector")
         if selector is selectors.DefaultSelector:
-            self._loop = asyncio.new_event_loop()
+            self.loop = asyncio.new_event_loop()
         else:
             # That of gevent knows only the greenlets of this thread.
-            self._loop = asyncio.SelectorEventLoop(selector())
+            self.loop = asyncio.SelectorEventLoop(selector())
         self._ending = asyncio.Event()
         self.thread = new_thread(self._run, "cairnlog-consume-asyncio")
         self.thread.start()
 
     def begin(self, awaitable: Awaitable[object]) -> Future[object]:
         """Starts a coroutine. The calling thread can wait for the result."""
-        return TaskOutcome(self._loop, lambda: awaitable, may_exit=False)
+        return TaskOutcome(self.loop, lambda: awaitable, may_exit=False)
 
     def stop(self) -> None:
         """Ends the loop. Tasks that the listener left behind are cancelled."""
         # The loop is closed already if such a task raised SystemExit.
         with contextlib.suppress(RuntimeError):
-            self._loop.call_soon_threadsafe(self._ending.set)
+            self.loop.call_soon_threadsafe(self._ending.set)
 
     def _run(self) -> None:
         try:
-            self._loop.run_until_complete(self._ending.wait())
+            self.loop.run_until_complete(self._ending.wait())
         finally:
-            self._loop.run_until_complete(_cancel_others())
-            self._loop.close()
+            self.loop.run_until_complete(_cancel_others())
+            self.loop.close()
 
 
 def is_in_event_loop() -> bool:

@@ -19,6 +19,7 @@ from ._event_loop import EventLoop, ListenerInLoop, is_in_event_loop
 from ._interruption import Interruption
 from ._log import logger
 from ._native import Consumer, Delivery, ListenerLoop, ListenerState
+from ._pacing import PacedListener
 from ._threads import Thread, new_lock, new_thread
 from ._uwsgi_listeners import moves_to_workers
 from ._waits import seconds_of
@@ -149,6 +150,8 @@ class _Pool:
         self.consumer = consumer
         self.calls = ListenerLoop(consumer)
         self.stopping = threading.Event()
+        #: Is called when the consumer has left its group.
+        self.on_end: Callable[[], object] = lambda: None
         self._listener = listener
         self._max_batch = max_batch
         self._interrupts = interrupts
@@ -261,6 +264,7 @@ class _Pool:
                 self._group,
             )
         self.consumer.close()
+        self.on_end()
         return not self._is_abandoned
 
     def join(self, end: float | None = None) -> bool:
@@ -292,6 +296,7 @@ class _Pool:
                 return
             _pools.discard(self)
         self.consumer.close()
+        self.on_end()
         if self._watcher is not None:
             self._watcher.join()
         if self._event_loop is not None:
@@ -309,7 +314,10 @@ class _Pool:
     def _serve(self, thread: int) -> bool:
         """Gets messages and calls the listener. Returns False if the thread must end."""
         try:
-            deliveries = self.calls.next(thread)
+            if isinstance(self._listener, PacedListener):
+                deliveries = self._listener.poll(partial(self.calls.next, thread), self.is_closed)
+            else:
+                deliveries = self.calls.next(thread)
         except Error:
             logger.exception("cannot read messages for group %s", self._group)
             return True

@@ -15,6 +15,8 @@ from __future__ import annotations
 import asyncio
 import inspect
 from collections.abc import Awaitable, Callable, Iterable, Mapping
+from contextlib import closing
+from contextvars import copy_context
 from dataclasses import dataclass, field
 from itertools import islice
 from typing import Any
@@ -52,7 +54,7 @@ def drain(
     The listener is that of :meth:`cairnlog.Store.subscribe`: an exception or False means a retry.
     When no job is ready, the next one that waits becomes due, also if the listener has appended
     it. Series keep their times; see :meth:`cairnlog.Store.run_series_now`. Rates do not apply.
-    In a running event loop, drain a coroutine function with ``asyncio.to_thread``.
+    Coroutines share one event loop. In a running loop, drain them with ``asyncio.to_thread``.
 
       scheduled: whether jobs with a delay or a time become due, too. Otherwise only retries do
       max_attempts: raise RuntimeError after so many calls, because the jobs do not end
@@ -63,7 +65,7 @@ def drain(
     waiting, drained = "scheduled" if scheduled else "retrying", Drained()
     options = {name: value for name, value in options.items() if name not in _RATES}
     options.setdefault("start_from", "first")
-    with store.consumer(group, topics, **options) as consumer:
+    with store.consumer(group, topics, **options) as consumer, closing(asyncio.Runner()) as runner:
         has_waiting = True
         while True:
             store.wait_dispatched(store.max_offset)
@@ -71,7 +73,7 @@ def drain(
                 if drained.attempts >= max_attempts:
                     jobs[0].give_back()
                     raise RuntimeError(f"group {group} has jobs after {max_attempts} attempts")
-                _attempt(jobs[0], listener, drained)
+                _attempt(jobs[0], listener, drained, runner)
                 has_waiting = True
             elif has_waiting:
                 has_waiting = _make_due(store, group, topics, waiting)
@@ -92,7 +94,9 @@ def _make_due(store: Store, group: str, topics: Iterable[str], state: str) -> bo
     return sum(store.retry_jobs(group, topic, state) for topic in topics) > 0
 
 
-def _attempt(job: Delivery, listener: Callable[[Delivery], object], drained: Drained) -> None:
+def _attempt(
+    job: Delivery, listener: Callable[[Delivery], object], drained: Drained, runner: asyncio.Runner
+) -> None:
     async def awaited(answer: Awaitable[object]) -> object:
         return await answer
 
@@ -104,7 +108,7 @@ def _attempt(job: Delivery, listener: Callable[[Delivery], object], drained: Dra
         with job:
             answer = listener(job)
             if inspect.isawaitable(answer):
-                answer = asyncio.run(awaited(answer))
+                answer = runner.run(awaited(answer), context=copy_context())
             if answer is False:
                 job.retry_later()
     except Exception as error:

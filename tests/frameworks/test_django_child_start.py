@@ -284,7 +284,7 @@ def test_a_task_runs_behind_many_whose_program_is_missing(project):
 
 
 def test_a_start_that_hangs_has_a_limit(project, monkeypatch):
-    monkeypatch.setattr(_child, "_START_SECONDS", 0.2)
+    monkeypatch.setattr("cairnlog._children.process._START_SECONDS", 0.2)
     limited = tasks.describe_process.enqueue()
     plain = tasks.add.enqueue(1, 2)
     hanging = ChildCommand([sys.executable, "-c", "import signal; signal.pause()"], ".")

@@ -59,8 +59,8 @@ def test_a_failure_before_the_limit_stays_the_outcome(project, monkeypatch, dela
     # The clock stands still until the child hangs.
     days = itertools.count(step=86_400)
     clock = SimpleNamespace(monotonic=lambda: next(days) if notes() else 0)
-    monkeypatch.setattr(_child, "time", clock)
-    monkeypatch.setattr(_child, "_MAX_STEP_SECONDS", 86_400)
+    monkeypatch.setattr("cairnlog._children.process.time", clock)
+    monkeypatch.setattr("cairnlog._children.process._MAX_STEP_SECONDS", 86_400)
     result = tasks.fail_and_hang_in_the_log.enqueue()
     work_here()
     assert (refreshed(result).status, errors(result)) == (status, [ValueError])
@@ -78,7 +78,9 @@ def test_the_limit_of_the_backend_counts_unless_the_task_has_its_own(project):
 def test_a_pause_of_the_machine_does_not_use_up_the_limit(project, monkeypatch):
     project.configure(time_limit=3600)
     days = itertools.count(step=86_400)
-    monkeypatch.setattr(_child, "time", SimpleNamespace(monotonic=lambda: next(days)))
+    monkeypatch.setattr(
+        "cairnlog._children.process.time", SimpleNamespace(monotonic=lambda: next(days))
+    )
     result = tasks.enqueue_length.enqueue(1)
     work_here()
     assert refreshed(result).status == "SUCCESSFUL"

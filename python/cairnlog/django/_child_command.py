@@ -1,22 +1,20 @@
-"""The command lines that start a child of the worker, and how the child learns that it is one."""
+"""The command lines that start a child of the worker."""
 
 from __future__ import annotations
 
 import json
 import os
-import subprocess
 import sys
 from dataclasses import dataclass
 
+from .._children.environment import DESCRIPTOR_VARIABLE, PATH_VARIABLE, interpreter_flags
 from ._child_settings import Description, describe_settings
 
-_DESCRIPTOR_VARIABLE = "CAIRNLOG_WORKER_DESCRIPTOR"
-_PATH_VARIABLE = "CAIRNLOG_WORKER_PATH"
 # A trial can fail in a sound project, so it sends its error to the worker and prints no traceback.
 _SETUP = f"""# A child of cairnlog_worker
 import json, os, sys
-sys.path = json.loads(os.environ["{_PATH_VARIABLE}"])
-descriptor = int(os.environ["{_DESCRIPTOR_VARIABLE}"])
+sys.path = json.loads(os.environ["{PATH_VARIABLE}"])
+descriptor = int(os.environ["{DESCRIPTOR_VARIABLE}"])
 is_trial, sys.argv = json.loads(sys.argv[1])
 try:
     import django
@@ -55,7 +53,7 @@ class ChildCommand:
         # Settings can depend on the arguments of the program.
         state = json.dumps([is_trial, sys.argv])
         return cls(
-            [sys.executable, *_interpreter_flags(), "-P", "-c", _SETUP, state],
+            [sys.executable, *interpreter_flags(), "-P", "-c", _SETUP, state],
             os.getcwd(),
             "with the settings alone",
             expected=describe_settings() if is_trial else None,
@@ -75,30 +73,6 @@ class ChildCommand:
         command.fallback = cls.through_manage_py()
         command.fallback.fallback = cls.with_settings_alone()
         return command
-
-
-def environment_with(descriptor: int) -> dict[str, str]:
-    """Returns the environment of a child that has this connection to its worker."""
-    path = json.dumps([*map(str, sys.path)])
-    return {**os.environ, _DESCRIPTOR_VARIABLE: str(descriptor), _PATH_VARIABLE: path}
-
-
-def take_descriptor() -> int | None:
-    """Returns None unless this process is a child. The programs that its tasks start are none."""
-    text = os.environ.pop(_DESCRIPTOR_VARIABLE, None)
-    return None if text is None else int(text)
-
-
-def inherit_path() -> None:
-    """Adds the entries of the worker's `sys.path` that this child lacks."""
-    path: list[str] = json.loads(os.environ.pop(_PATH_VARIABLE, "[]"))
-    sys.path += [entry for entry in path if entry not in sys.path]
-
-
-def _interpreter_flags() -> list[str]:
-    """Returns the flags that `multiprocessing` gives to its children, such as -O, and also -u."""
-    flags: list[str] = subprocess._args_from_interpreter_flags()  # type: ignore[attr-defined]
-    return [*flags, "-u"] if getattr(sys.__stdout__, "write_through", False) else flags
 
 
 def _directory_at_start() -> str:

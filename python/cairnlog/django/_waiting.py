@@ -26,7 +26,7 @@ class Waiter:
 
     def call(self, call: Callable[[], _Value]) -> _Value:
         with self._around_calls():
-            return with_retries(call, self._raise_if_stopping)
+            return with_retries(call, self.raise_if_stopping)
 
     @contextmanager
     def installed(self) -> Iterator[None]:
@@ -38,7 +38,7 @@ class Waiter:
         finally:
             of_this_process = earlier
 
-    def _raise_if_stopping(self) -> bool:
+    def raise_if_stopping(self) -> bool:
         if self.is_stopping:
             raise Stopped
         return False

@@ -18,15 +18,16 @@ from threading import Thread
 
 from django.db import connections
 
+from .._children.process import ChildDiedError, ChildStartError, OutOfTimeError
 from .._native import Consumer, Delivery
 from .._tasks import join_queue
 from ..errors import BusyError, DiskFullError
 from ._attempt import Attempt, Failure, Job
 from ._backend import TaskBackend
-from ._child import Child, ChildDiedError, ChildStartError
+from ._child import Child
 from ._child_command import ChildCommand
 from ._postponed import PostponedTasks
-from ._record import Record, TimeLimitError
+from ._record import Record
 from ._results import wait_dispatched
 from ._waiting import Stopped, Waiter
 
@@ -206,7 +207,7 @@ class Worker:
         job = replace(job, must_import=attempt.import_error is None)
         try:
             failure = child.run(job, attempt.time_limit_seconds, begin)
-        except TimeLimitError:
+        except OutOfTimeError:
             failure = attempt.end_at_time_limit()
         except ChildStartError as error:
             self._report_failed_start(error)

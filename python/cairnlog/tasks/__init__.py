@@ -13,9 +13,24 @@
 ``python -m cairnlog worker app:tasks`` runs them in processes of their own.
 """
 
-from ._attempt import GiveUp, Snooze, current_job
+from ._attempt import current_job
+from ._enqueuer import Enqueuer
 from ._handle import TaskHandle
-from ._registry import Tasks
-from ._task import Enqueuer, Task
+from ._hooks import Attempt, NewJob
+from ._outcome import GiveUp, Snooze, TimeLimitError
+from ._tasks import Task, Tasks
+from ._worker import Worker
 
-__all__ = ["Enqueuer", "GiveUp", "Snooze", "Task", "TaskHandle", "Tasks", "current_job"]
+__all__ = [
+    "Attempt",
+    "Enqueuer",
+    "GiveUp",
+    "NewJob",
+    "Snooze",
+    "Task",
+    "TaskHandle",
+    "Tasks",
+    "TimeLimitError",
+    "Worker",
+    "current_job",
+]

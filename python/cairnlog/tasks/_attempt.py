@@ -1,40 +1,30 @@
-"""Calls the function of a job, and tells the group how that has ended."""
+"""Calls the function of a job inside the hooks, in a worker or in its child process."""
 
 from __future__ import annotations
 
+import asyncio
 import inspect
-import logging
-from collections.abc import Awaitable, Callable, Iterator
-from contextlib import contextmanager
-from contextvars import ContextVar
-from datetime import timedelta
-from functools import partial
-from typing import TYPE_CHECKING, Any
+from collections.abc import Callable, Coroutine, Generator
+from contextlib import closing, contextmanager
+from contextvars import ContextVar, copy_context
+from typing import Any
 
-from .._native import Delivery, seconds
-from .._tasks import TRANSIENT, with_retries
-from ..errors import InvalidMessageError, UnsupportedError
+from .._native import Delivery
+from ._definition import Definition
+from ._hooks import Attempt
+from ._outcome import Failed, Finished, GiveUp, Outcome, Snooze, Snoozed
+from ._registry import Registry
 
-if TYPE_CHECKING:
-    from .._arguments import Seconds
-    from ._task import Task
+Await = Callable[[Coroutine[Any, Any, Any]], Any]
+"""Runs a coroutine in an event loop, and blocks its own thread until that has returned."""
 
-logger = logging.getLogger("cairnlog.tasks")
 _job: ContextVar[Delivery | None] = ContextVar("cairnlog_job", default=None)
+running: set[str] = set()
+"""The ids of the jobs whose functions run in this process."""
 
 
-class Snooze(Exception):
-    """Raise this in a task to run it again after a delay. That is no failed attempt."""
-
-    def __init__(self, delay: Seconds) -> None:
-        super().__init__(delay)
-        self.seconds = seconds(delay)
-        if not self.seconds >= 0:
-            raise ValueError(f"the delay of a snooze must be 0 or more: found {delay!r}")
-
-
-class GiveUp(Exception):
-    """Raise this in a task to make its job a dead letter at once."""
+class Abandoned(BaseException):
+    """The worker has ended an attempt because it stops. That is no failure of the job."""
 
 
 def current_job() -> Delivery | None:
@@ -43,89 +33,75 @@ def current_job() -> Delivery | None:
     return _job.get()
 
 
-def _answer(call: Callable[[], bool]) -> bool:
-    """The work is done, so the answer also waits while an older version leads the store."""
-    return with_retries(call, transient=(*TRANSIENT, UnsupportedError))
+@contextmanager
+def loop_on_this_thread() -> Generator[Await, None, None]:
+    """One event loop, which runs only while it is awaited."""
+    with closing(asyncio.Runner()) as runner:
+        yield lambda coroutine: runner.run(coroutine, context=copy_context())
 
 
-class Attempt:
-    """One attempt of a job. `on_failure` gets its exception, after the group has got the answer."""
+def run(
+    registry: Registry,
+    task: Definition,
+    job: Delivery,
+    wait: Await,
+    given: dict[str, Any] | None = None,
+) -> Outcome:
+    """`given` is the parsed body of the job, if the caller has it."""
+    signature = task._signature
 
-    def __init__(
-        self,
-        task: Task[..., Any, Any],
-        job: Delivery,
-        on_failure: Callable[[BaseException], object],
-    ) -> None:
-        self._task = task
-        self._job = job
-        self._on_failure = on_failure
-        self._value: Any = None
-        self._error: BaseException | None = None
-
-    def run(self) -> Awaitable[None] | None:
-        """Returns the rest of the attempt if the function is asynchronous."""
-        with self._running():
-            call = self._task._signature.call_in(self._job.message.content())
-            self._value = self._task._function(*call.args, **call.kwargs)
-        if inspect.iscoroutine(self._value):
-            return self._continue()
-        self._end()
-        return None
-
-    async def _continue(self) -> None:
-        with self._running():
-            self._value = await self._value
-        self._end()
-
-    @contextmanager
-    def _running(self) -> Iterator[None]:
-        token = _job.set(self._job)
+    def call(attempt: Attempt) -> Outcome:
+        message = job.message
+        arguments, named = signature.call_in(given or signature.parse(message), message)
         try:
-            yield
-        except KeyboardInterrupt:
+            value = task._function(*arguments, **named)
+            while inspect.iscoroutine(value):
+                value = wait(value)
+        except Snooze as snooze:
+            return Snoozed(snooze.seconds)
+        except GiveUp:
+            attempt.is_last = True
             raise
-        except BaseException as error:
-            self._error = error
-        finally:
-            _job.reset(token)
-
-    def _end(self) -> None:
-        # The traceback refers to this object. That cycle would keep the log file mapped.
-        error, self._error = self._error, None
-        if error is None:
-            self._acknowledge()
-        elif isinstance(error, Snooze):
-            _answer(partial(self._job.snooze, error.seconds))
-        elif isinstance(error, GiveUp):
-            self._fail(error, None)
-        else:
-            self._fail(error, self._task._retry_delay(self._job.reconsume_times))
-
-    def _acknowledge(self) -> None:
         try:
-            result = None
-            if not self._task.tasks._is_on_cluster:
-                result = self._task._signature.result_of(self._value)
-            _answer(partial(self._job.acknowledge, result=result))
-        except (TypeError, UnicodeError, RecursionError, InvalidMessageError) as error:
+            return Finished(None if registry._is_on_cluster else signature.result_of(value))
+        except Exception:
             # A retry would repeat the work, and get the same result.
-            self._fail(error, None)
+            attempt.is_last = True
+            raise
 
-    def _fail(self, error: BaseException, delay: float | None) -> None:
-        job = self._job
-        job.note_error(error)
-        is_taken = _answer(job.give_up if delay is None else partial(job.retry_later, delay=delay))
-        level = logging.WARNING
-        if not is_taken:
-            step = "its attempt had ended before"
-        elif job.cancelled:
-            step = "it was cancelled, and gets no retry"
-        elif delay is None:
-            level, step = logging.ERROR, "it is a dead letter now"
-        else:
-            step = f"the next attempt is in {timedelta(seconds=delay)}"
-        attempt = f"attempt {job.reconsume_times + 1} of {self._task._max_retries + 1}"
-        text = "job %s of task %s has failed in %s; %s"
-        logger.log(level, text, job.id, self._task.name, attempt, step, exc_info=error)
-        self._on_failure(error)
+    return _in_hooks(registry, task, job, call)
+
+
+def fail(
+    registry: Registry, task: Definition, job: Delivery, error: Exception, *, is_last: bool = False
+) -> Outcome:
+    """Shows the hooks a failure that has happened outside of them, such as a time limit."""
+
+    def call(attempt: Attempt) -> Outcome:
+        attempt.is_last |= is_last
+        raise error
+
+    return _in_hooks(registry, task, job, call)
+
+
+def _in_hooks(
+    registry: Registry, task: Definition, job: Delivery, call: Callable[[Attempt], Outcome]
+) -> Outcome:
+    hooks = registry._attempt_hooks
+    failures = job.reconsume_times
+    properties = job.message.properties if hooks else {}
+    attempt = Attempt(task.name, job.id, failures + 1, properties, failures >= task._max_retries)
+    token = _job.set(job)
+    running.add(attempt.id)
+    try:
+        with hooks.around(attempt):
+            return call(attempt)
+    except (KeyboardInterrupt, Abandoned):
+        raise
+    except Snooze as snooze:
+        return Snoozed(snooze.seconds)
+    except BaseException as error:
+        return Failed(error, attempt.is_last or isinstance(error, GiveUp))
+    finally:
+        running.discard(attempt.id)
+        _job.reset(token)

@@ -4,18 +4,19 @@ from __future__ import annotations
 
 import argparse
 import sys
+from functools import partial
 
 from .._native import seconds
 from ..errors import Error
-from ._registry import THREADS
-from ._worker import Settings, UsageError, run
+from ._processes import Settings, UsageError, run
+from ._tasks import THREADS
 
 _MAX_COUNT = 1024
 
 
-def _count(text: str) -> int:
-    if not text.isdecimal() or not 1 <= int(text) <= _MAX_COUNT:
-        raise argparse.ArgumentTypeError(f"expected 1 to {_MAX_COUNT}, found {text!r}")
+def _count(text: str, most: int = _MAX_COUNT) -> int:
+    if not text.isdecimal() or not 1 <= int(text) <= most:
+        raise argparse.ArgumentTypeError(f"expected 1 to {most}, found {text!r}")
     return int(text)
 
 
@@ -47,6 +48,12 @@ def _parser(program: str) -> argparse.ArgumentParser:
         default=1,
         metavar="N",
         help="run N processes, and replace those that end (default: %(default)s)",
+    )
+    add(
+        "--max-tasks-per-child",
+        type=partial(_count, most=2**31),
+        metavar="N",
+        help="run all jobs in child processes, and replace each after N jobs",
     )
     add("--only", action="append", metavar="TASK", help="run only this task; repeat it for several")
     add(

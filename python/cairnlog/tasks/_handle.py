@@ -15,7 +15,7 @@ from ..status import Status
 if TYPE_CHECKING:
     from .._arguments import Seconds
     from ..job_state import JobState
-    from ._task import Task
+    from ._registry import Registered
 
 _R_co = TypeVar("_R_co", covariant=True)
 
@@ -34,7 +34,7 @@ class TaskHandle(Generic[_R_co]):
 
     def __init__(
         self,
-        task: Task[..., _R_co, Any],
+        task: Registered,
         id: str,
         *,
         repeated: bool = False,
@@ -44,7 +44,7 @@ class TaskHandle(Generic[_R_co]):
         self.id = id
         self.repeated = repeated
         self._task = task
-        self._tasks = task.tasks
+        self._tasks = task._registry
         self._is_in_outbox = is_in_outbox
 
     def result(self, timeout: Seconds | None = None) -> _R_co:

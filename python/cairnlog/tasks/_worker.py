@@ -1,160 +1,107 @@
-"""Runs the worker of `python -m cairnlog worker`, in one process or in several."""
+"""The worker inside a program, and the event loop of its async tasks."""
 
 from __future__ import annotations
 
-import importlib
-import logging
-import math
-import multiprocessing
-import os
-import signal
-import time
-from contextlib import suppress
-from dataclasses import dataclass
-from functools import partial
-from multiprocessing.connection import Connection
+import asyncio
+import threading
+import weakref
+from collections.abc import Callable, Coroutine
+from typing import TYPE_CHECKING, Any, Self
 
-from ._attempt import logger
-from ._registry import Tasks
+from .._event_loop import TaskOutcome
+from .._waits import running_loop
+from ..push import PushConsumer, _Pool
+from ._attempt import Abandoned
 
-# How often a process looks for signals, and for the end of its workers.
-_LOOK_SECONDS = 0.05
-# A process that ends is replaced, but not within this time after its start.
-_RESTART_SECONDS = 1.0
+if TYPE_CHECKING:
+    from .._arguments import Seconds
+    from ._child_pool import ChildPool
 
-
-class UsageError(Exception):
-    """The command line names something that does not exist."""
+_CHOICE_SECONDS = 5.0
+"""A program that blocks its loop for so long after `worker()` has no `async with` there."""
+_LOOK_SECONDS = 0.5
 
 
-@dataclass(frozen=True)
-class Settings:
-    """The arguments of the command."""
+class Loops:
+    """Runs coroutines in the worker's own loop, or after `async with` in that of the program."""
 
-    target: str
-    threads: int
-    processes: int
-    only: list[str] | None
-    grace: float | None
-    log_level: str
+    def __init__(self) -> None:
+        self.of_program: asyncio.AbstractEventLoop | None = None
+        self.is_chosen = threading.Event()
+        self._has_pool = threading.Event()
+        self._pool: Callable[[], _Pool | None] = lambda: None
+
+    def attach(self, pool: _Pool) -> None:
+        self._pool = weakref.ref(pool)
+        self._has_pool.set()
+        if loop := running_loop():
+            # The first jobs can arrive before the `async with` that follows.
+            loop.call_soon(self.is_chosen.set)
+        else:
+            self.is_chosen.set()
+
+    def wait(self, coroutine: Coroutine[Any, Any, Any]) -> Any:
+        self._has_pool.wait()
+        if not self.is_chosen.wait(_CHOICE_SECONDS):
+            self.is_chosen.set()
+        pool = self._pool()
+        assert pool is not None
+        loop = self.of_program or pool._running_event_loop().loop
+        if loop.is_closed():
+            coroutine.close()
+        else:
+            outcome = TaskOutcome(loop, lambda: coroutine, may_exit=False)
+            _wait_for(outcome, loop)
+            if outcome.done() and not outcome.has_ended_with_loop:
+                try:
+                    return outcome.result()
+                finally:
+                    # The exception refers to this frame. That cycle would keep the log file mapped.
+                    del outcome
+        if loop is not self.of_program:
+            raise RuntimeError("a task has ended the event loop of the worker")
+        pool.stop()
+        raise Abandoned
 
 
-class _Stops:
-    """Counts the requests to stop: signals, and what the parent process passes on."""
-
-    def __init__(self, parent: Connection | None = None) -> None:
-        self._parent = parent
-        self._signals = 0
-        self._told = 0
-        for number in (signal.SIGINT, signal.SIGTERM):
-            usual = signal.signal(number, self._note)
-            # A process that a task forks must not ignore the signal.
-            os.register_at_fork(after_in_child=partial(signal.signal, number, usual))
-
-    def _note(self, *_: object) -> None:
-        self._signals += 1
-
-    def after_a_pause(self) -> int:
-        """A terminal or a service manager sends its signal to all processes. That counts once."""
-        time.sleep(_LOOK_SECONDS)
+def _wait_for(outcome: TaskOutcome, loop: asyncio.AbstractEventLoop) -> None:
+    done = threading.Event()
+    outcome.add_done_callback(lambda _: done.set())
+    while not (done.is_set() or loop.is_closed()):
         try:
-            while self._parent is not None and self._parent.poll():
-                self._told = self._parent.recv()
-        except (EOFError, OSError):
-            self._parent = None
-            self._told = max(self._told, 1)
-        return max(self._signals, self._told)
+            done.wait(_LOOK_SECONDS)
+        except TimeoutError:
+            # This is from the option `interrupt_on_timeout`.
+            outcome.cancel()
 
 
-def run(settings: Settings) -> int:
-    """Returns the exit status."""
-    tasks = _load(settings)
-    if settings.processes == 1:
-        return _work(tasks, settings, _Stops())
-    # Each child would fail in the same way, again and again.
-    for task in tasks._chosen(settings.only):
-        tasks._update_series(task)
-    _supervise(settings)
-    return 0
+class Worker(PushConsumer):
+    """The worker of :meth:`Tasks.worker`. In an ``async with`` statement, its ``async`` tasks run
+    in the event loop of your program. Otherwise they share a loop of their own."""
 
+    def __init__(self, consumer: PushConsumer, loops: Loops, children: ChildPool | None) -> None:
+        """Use :meth:`Tasks.worker` instead."""
+        # The threads end when this is dropped.
+        self._subscription = consumer
+        self._pool = consumer._pool
+        self._loops = loops
+        loops.attach(self._pool)
+        if children:
+            self._pool.on_end = children.close
 
-def _load(settings: Settings) -> Tasks:
-    name, _, attribute = settings.target.partition(":")
-    name = name.removesuffix(".py").removeprefix("./").replace("/", ".")
-    try:
-        module = importlib.import_module(name)
-    except ModuleNotFoundError as error:
-        if not f"{name}.".startswith(f"{error.name}."):
-            raise
-        raise UsageError(f"there is no module {name} in {os.getcwd()} or on PYTHONPATH") from None
-    tasks = getattr(module, attribute or "tasks", None)
-    if not isinstance(tasks, Tasks):
-        raise UsageError(f"module {name} has no cairnlog.Tasks named {attribute or 'tasks'}")
-    # This does nothing if the module has configured logging.
-    form = "%(asctime)s %(levelname)s [%(process)d] %(name)s: %(message)s"
-    logging.basicConfig(level=settings.log_level, format=form)
-    return tasks
+    def close(self, timeout: Seconds | None = None) -> bool:
+        """Like :meth:`cairnlog.PushConsumer.close`. Kills the child processes of late jobs."""
+        self._loops.is_chosen.set()
+        return super().close(timeout)
 
+    def __enter__(self) -> Self:
+        self._loops.is_chosen.set()
+        return self
 
-def _work(tasks: Tasks, settings: Settings, stops: _Stops) -> int:
-    worker = tasks.worker(settings.threads, only=settings.only)
-    names = ", ".join(task.name for task in tasks._chosen(settings.only))
-    logger.info("%d threads run the tasks in %s: %s", settings.threads, tasks.store.path, names)
-    while not stops.after_a_pause():
-        if worker.closed or worker.state().stopped:
-            logger.error("the store gives the worker no more jobs")
-            return 1
-    worker.stop()
-    if running := worker.state().busy_threads:
-        logger.info("waiting for running jobs: %d; a second signal gives them back", running)
-    end = time.monotonic() + (math.inf if settings.grace is None else settings.grace)
-    while worker.state().busy_threads and time.monotonic() < end and stops.after_a_pause() < 2:
-        pass
-    if not worker.state().busy_threads:
-        worker.close()
-        return 0
-    worker.close(0)
-    # Other workers can have these jobs now, so their functions must not continue here.
-    tasks.store.close()
-    logging.shutdown()
-    os._exit(0)
+    async def __aenter__(self) -> Self:
+        self._loops.of_program = asyncio.get_running_loop()
+        self._loops.is_chosen.set()
+        return self
 
-
-def _work_in_child(settings: Settings, parent: Connection) -> None:
-    stops = _Stops(parent)
-    raise SystemExit(_work(_load(settings), settings, stops))
-
-
-class _Child:
-    """A process with a worker. It stops when its parent ends."""
-
-    def __init__(self, settings: Settings) -> None:
-        context = multiprocessing.get_context("spawn")
-        its_end, self._own_end = context.Pipe(duplex=False)
-        self.process = context.Process(target=_work_in_child, args=(settings, its_end))
-        self.process.start()
-        self.started = time.monotonic()
-        self._told = 0
-        its_end.close()
-
-    def tell(self, stops: int) -> None:
-        if stops > self._told:
-            self._told = stops
-            # It can have ended.
-            with suppress(OSError):
-                self._own_end.send(stops)
-
-
-def _supervise(settings: Settings) -> None:
-    stops = _Stops()
-    children = [_Child(settings) for _ in range(settings.processes)]
-    while not stops.after_a_pause():
-        for index, child in enumerate(children):
-            if not child.process.is_alive() and time.monotonic() > child.started + _RESTART_SECONDS:
-                text = "process %d has ended with status %d, and is replaced"
-                logger.error(text, child.process.pid, child.process.exitcode)
-                children[index] = _Child(settings)
-    while any(child.process.is_alive() for child in children):
-        count = stops.after_a_pause()
-        for child in children:
-            child.tell(count)
+    async def __aexit__(self, *exception: object) -> None:
+        await asyncio.to_thread(self.__exit__, *exception)

@@ -14,11 +14,12 @@ from django.conf import settings
 from django.core.management.base import BaseCommand, CommandError
 from django.utils import autoreload
 
+from ...._children.process import ChildStartError
+from ...._children.signals import handle_signals
 from ....errors import Error
 from ..._backend import TaskBackend
-from ..._child import ChildStartError, serve_if_child
+from ..._child import serve_if_child
 from ..._child_command import ChildCommand
-from ..._forks import handle_signals
 from ..._interface import tasks
 from ..._worker import Worker
 

@@ -1,0 +1,160 @@
+"""The child processes of one worker. Each runs one attempt at a time."""
+
+from __future__ import annotations
+
+import math
+import os
+import sys
+from collections import deque
+from contextlib import suppress
+
+from .._children.environment import PATH_VARIABLE, interpreter_flags
+from .._children.process import ChildDiedError, ChildProcess, ChildStartError, OutOfTimeError
+from .._native import Delivery
+from . import _attempt
+from ._child import BEGINS, COPIED, Failure, Program, Question
+from ._definition import Definition, invalid
+from ._hooks import logger
+from ._outcome import Finished, Outcome, Snoozed, TimeLimitError
+from ._registry import Registry
+
+_START = f"""# A child of a worker of cairnlog.Tasks
+import json, os, sys
+sys.path = json.loads(os.environ["{PATH_VARIABLE}"])
+from cairnlog.tasks._child import serve
+serve()
+"""
+_SECONDS_AFTER_FAILED_START = 10
+
+
+class ChildPool:
+    """Starts a child when no idle one is left. `module` is that of the worker's command."""
+
+    def __init__(
+        self,
+        registry: Registry,
+        tasks: list[Definition],
+        max_tasks: int | None = None,
+        module: str | None = None,
+        log_level: str | None = None,
+    ) -> None:
+        runs = [*(task._identity.run for task in tasks), *registry._modules_of_hooks]
+        names = ["__main__" if it.name == "__mp_main__" else it.name for it in runs if it]
+        self._program = Program(
+            modules=[module] if module else list(dict.fromkeys(names)),
+            script=_script(),
+            arguments=sys.argv,
+            store=registry._source.path,
+            group=registry.group,
+            topics=[task.topic for task in tasks],
+            # A command has no other hooks than those of its module, which a deployment can change.
+            hooks=0 if module else len(registry._attempt_hooks) + len(registry._enqueue_hooks),
+            log_level=log_level,
+        )
+        self._registry = registry
+        self._directory = os.getcwd()
+        self._max_tasks = max_tasks
+        self._is_closed = False
+        self._busy: set[ChildProcess] = set()
+        try:
+            self._idle = deque([self._start()])
+        except ChildStartError as error:
+            raise invalid(str(error)) from None
+
+    def runs(self, task: Definition) -> bool:
+        return task.topic in self._program.topics
+
+    def run(self, task: Definition, job: Delivery) -> Outcome:
+        error: Exception
+        try:
+            return self._run(task, job)
+        except ChildStartError as cause:
+            logger.error("%s Job %s of task %s waits.", cause, job.id, task.name)
+            return Snoozed(_SECONDS_AFTER_FAILED_START)
+        except OutOfTimeError:
+            error = TimeLimitError(f"the task ran for more than {task._time_limit:g} seconds")
+        except ChildDiedError as death:
+            error = ChildProcessError(str(death))
+        return _attempt.fail(self._registry, task, job, error)
+
+    def suspend(self) -> set[int]:
+        """Suspends the children that have a job, with their programs. Returns the ids of all."""
+        return {process for child in list(self._busy) for process in child.suspend()}
+
+    def close(self) -> None:
+        """Ends the idle children in order. The others are killed in a moment."""
+        self._is_closed = True
+        while child := self._take_idle():
+            child.close()
+
+    def _run(self, task: Definition, job: Delivery) -> Outcome:
+        child = self._take_idle() or self._start()
+        self._busy.add(child)
+        try:
+            child.send_job({it: getattr(job, it) for it in COPIED}, task._time_limit or math.inf)
+            outcome = self._serve(child, job)
+        except BaseException:
+            child.kill()
+            raise
+        finally:
+            self._busy.discard(child)
+        if child.tasks == self._max_tasks:
+            child.close()
+        else:
+            self._idle.append(child)
+        if self._is_closed:
+            self.close()
+        return outcome
+
+    def _serve(self, child: ChildProcess, job: Delivery) -> Outcome:
+        while True:
+            message = child.receive(self._check_open)
+            if isinstance(message, Finished | Snoozed):
+                return message
+            if isinstance(message, Failure):
+                return message.as_outcome()
+            self._check_open()
+            if message == BEGINS:
+                child.has_begun = True
+            else:
+                child.send(_answer_to(message, job))
+
+    def _take_idle(self) -> ChildProcess | None:
+        with suppress(IndexError):
+            while (child := self._idle.pop()).is_inherited or child.has_ended():
+                if not child.is_inherited:
+                    child.kill()
+            return child
+        return None
+
+    def _start(self) -> ChildProcess:
+        arguments = [sys.executable, *interpreter_flags(), "-P", "-c", _START]
+        child = ChildProcess(arguments, self._directory)
+        try:
+            child.send(self._program)
+            if error := child.wait_for_start(self._check_open):
+                raise ChildStartError(f"A child process cannot load the tasks ({error}).")
+        except BaseException:
+            child.kill()
+            raise
+        return child
+
+    def _check_open(self) -> None:
+        if self._is_closed:
+            raise _attempt.Abandoned
+
+
+def _script() -> dict[str, str]:
+    main = sys.modules["__main__"]
+    if spec := getattr(main, "__spec__", None):
+        return {"init_main_from_name": spec.name}
+    path = getattr(main, "__file__", None)
+    return {"init_main_from_path": path} if path else {}
+
+
+def _answer_to(question: Question, job: Delivery) -> object:
+    try:
+        found = getattr(job, question.name)
+        return found if question.arguments is None else found(*question.arguments, **question.named)
+    except Exception as error:
+        return error

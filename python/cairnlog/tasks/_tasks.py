@@ -1,0 +1,301 @@
+"""The tasks of a program."""
+
+from __future__ import annotations
+
+import inspect
+from collections.abc import Callable, Coroutine, Iterable, Iterator
+from contextlib import contextmanager
+from functools import partial, update_wrapper
+from typing import TYPE_CHECKING, Any, Generic, ParamSpec, Protocol, TypeVar, Unpack, cast, overload
+
+from .._event_loop import is_in_event_loop
+from .._native import Delivery, Store
+from .._pacing import Loads, PacedListener
+from ..errors import UnsupportedError
+from ..status import Status
+from ..testing import Drained, drain
+from . import _loading
+from ._attempt import loop_on_this_thread
+from ._definition import Definition, TaskOptions, invalid
+from ._enqueuer import Enqueuer
+from ._handle import TaskHandle
+from ._hooks import Attempt, Hook, NewJob
+from ._identity import ModuleRun
+from ._listener import Listener
+from ._registry import Registered, Registry
+from ._source import Source
+from ._worker import Loops, Worker
+
+if TYPE_CHECKING:
+    from .._arguments import ConsumerOptions, Seconds, StorePath
+    from .._options import StoreOptions
+    from ._child_pool import ChildPool
+
+_P = ParamSpec("_P")
+_R = TypeVar("_R")
+_R_co = TypeVar("_R_co", covariant=True)
+_Call_co = TypeVar("_Call_co", covariant=True)
+_EnqueueHook = TypeVar("_EnqueueHook", bound=Hook[NewJob])
+_AttemptHook = TypeVar("_AttemptHook", bound=Hook[Attempt])
+
+THREADS = 8
+_SERIES_KEY = "periodic"
+# With these options of a consumer, an idle worker may be unable to take a job.
+_OF_ONE_WORKER = ("competing", "order", "max_per_second")
+# The options of a consumer that follow from those of the tasks.
+_OF_TASKS = (
+    "retry_delays",
+    "retry_jitter_per_cent",
+    "max_reconsume_times",
+    "topic_key_max_in_flight",
+    "mode",
+)
+
+
+class _Decorator(Protocol):
+    @overload
+    def __call__(
+        self, function: Callable[_P, Coroutine[Any, Any, _R]], /
+    ) -> Task[_P, _R, Coroutine[Any, Any, _R]]: ...
+    @overload
+    def __call__(self, function: Callable[_P, _R], /) -> Task[_P, _R, _R]: ...
+
+
+class Task(Registered, Enqueuer[_P, _R_co], Generic[_P, _R_co, _Call_co]):
+    """A function of :meth:`Tasks.task`. If you call it, it runs at once, as any function does."""
+
+    tasks: Tasks
+    """The object that it belongs to."""
+
+    def __init__(
+        self, tasks: Tasks, function: Callable[_P, _Call_co], options: TaskOptions
+    ) -> None:
+        """Use :meth:`Tasks.task` instead."""
+        Registered.__init__(self, function, options)
+        Enqueuer.__init__(self, self, {})
+        update_wrapper(self, function, updated=())
+        self.tasks = self._registry = tasks
+
+    def handle(self, id: str) -> TaskHandle[_R_co]:
+        """Returns the handle of an earlier job of this task."""
+        return TaskHandle(self, id)
+
+    def __call__(self, /, *arguments: _P.args, **named: _P.kwargs) -> _Call_co:
+        return cast("_Call_co", self._function(*arguments, **named))
+
+    def __reduce__(self) -> str:
+        """Like a function, a task is pickled by its name."""
+        return self._function.__qualname__
+
+    def __repr__(self) -> str:
+        return f"Task({self.name!r})"
+
+
+class Tasks(Registry):
+    """Functions that run as jobs. Each task has a topic, and one group runs all of them.
+
+    store: a directory or a cluster, which is opened at its first use with the preset ``jobs``;
+        or an open store
+    group: the consumer group of the workers
+    consumer_options: further options of the workers, such as ``result_ttl_ms``
+    options: those of :meth:`cairnlog.Store.open`
+    """
+
+    def __init__(
+        self,
+        store: StorePath | Store,
+        *,
+        group: str = "tasks",
+        consumer_options: ConsumerOptions | None = None,
+        **options: Unpack[StoreOptions],
+    ) -> None:
+        self._consumer_options: dict[str, Any] = dict(consumer_options or {})
+        for name in self._consumer_options.keys() & _OF_TASKS:
+            raise invalid(f"{name} is no option for the workers of tasks")
+        super().__init__(Source(store, options), group)
+        self._schedules: dict[str, tuple[Seconds, bool]] = {}
+
+    @overload
+    def task(
+        self, function: Callable[_P, Coroutine[Any, Any, _R]], /, **options: Unpack[TaskOptions]
+    ) -> Task[_P, _R, Coroutine[Any, Any, _R]]: ...
+    @overload
+    def task(
+        self, function: Callable[_P, _R], /, **options: Unpack[TaskOptions]
+    ) -> Task[_P, _R, _R]: ...
+    @overload
+    def task(self, function: None = None, /, **options: Unpack[TaskOptions]) -> _Decorator: ...
+    def task(self, function: Any = None, /, **options: Unpack[TaskOptions]) -> Any:
+        """A decorator that makes a task of a function, which can be ``async``.
+
+        name: the name in its jobs; default: that of the function
+        retry_delays: the delay of each retry. The last one counts for all later retries;
+            default: 10s, 30s, 1m, 5m, 30m, 1h
+        max_retries: after so many retries, a job is a dead letter; default 16
+        key: a function that gets the arguments of a job, and returns its key or None
+        key_max_in_flight: how many jobs of this task with one key run at once, in all processes
+            together; default 0: no limit
+        time_limit: each attempt runs in a child process, which is killed after this time with its
+            subprocesses. The attempt then fails with :class:`TimeLimitError`; default: none
+        """
+        if function is None:
+            return partial(self.task, **options)
+        task: Task[..., Any, Any] = Task(self, function, options)
+        if task._key_max_in_flight and self._is_on_cluster:
+            what = f"task {task.name}: a cluster does not have key_max_in_flight"
+            raise UnsupportedError(what, status=Status.UNSUPPORTED)
+        self._add(task)
+        self._schedules.pop(task.topic, None)
+        return task
+
+    def periodic(
+        self, schedule: Seconds, *, overlap: bool = True, **options: Unpack[TaskOptions]
+    ) -> _Decorator:
+        """A decorator for a task that also runs at each time of a schedule, without arguments.
+
+        Each worker creates or updates the series when it starts. ``schedule`` and ``overlap`` are
+        those of :meth:`cairnlog.Store.every`, and the options those of :meth:`task`.
+        """
+        if callable(schedule):
+            raise TypeError('periodic needs a schedule, as in @tasks.periodic("0 9 * * *")')
+
+        def decorate(function: Callable[..., object]) -> Any:
+            task = self.task(function, **options)
+            task._signature.bind((), {})
+            self._schedules[task.topic] = schedule, overlap
+            return task
+
+        return decorate
+
+    def around_enqueue(self, hook: _EnqueueHook) -> _EnqueueHook:
+        """A decorator for a function that runs around each enqueue.
+
+        It gets a :class:`NewJob`, and has one ``yield`` or returns a context manager. An error
+        before the ``yield`` fails the enqueue. After it, the hook cannot change the outcome.
+        """
+        self._enqueue_hooks.add(hook)
+        self._modules_of_hooks.append(ModuleRun.of_caller())
+        return hook
+
+    def around_attempt(self, hook: _AttemptHook) -> _AttemptHook:
+        """Like :meth:`around_enqueue`, for each :class:`Attempt`.
+
+        The ``yield`` raises the error of a failed attempt. The task sees the context variables that
+        the hook sets, also if it is ``async``.
+        """
+        self._attempt_hooks.add(hook)
+        self._modules_of_hooks.append(ModuleRun.of_caller())
+        return hook
+
+    def worker(self, threads: int = THREADS, *, only: Iterable[str] | None = None) -> Worker:
+        """Runs tasks on threads of this process, until you close the result.
+
+        threads: how many jobs run at once. ``async`` functions share one event loop, which is that
+            of your program in an ``async with`` statement
+        only: the names of the tasks to run; default: all. The jobs of others wait
+        """
+        _loading.refuse("worker")
+        tasks = self._chosen(only)
+        return self._start(tasks, threads, self._children_for(tasks))
+
+    def _children_for(
+        self,
+        tasks: list[Definition],
+        max_tasks: int | None = None,
+        module: str | None = None,
+        log_level: str | None = None,
+    ) -> ChildPool | None:
+        in_children = [task for task in tasks if task._time_limit or max_tasks]
+        if not in_children:
+            return None
+        # `import cairnlog` is faster without this.
+        from ._child_pool import ChildPool
+
+        return ChildPool(self, in_children, max_tasks, module, log_level)
+
+    def _start(
+        self,
+        tasks: list[Definition],
+        threads: int,
+        children: ChildPool | None,
+        loads: Loads | None = None,
+    ) -> Worker:
+        loops = Loops()
+        listener: Callable[[Delivery], None] = Listener(self, loops.wait, children)
+        if loads and self._has_equal_workers():
+            listener = PacedListener(listener, loads)
+        topics = [task.topic for task in tasks]
+        try:
+            for task in tasks:
+                self._update_series(task)
+            options = self._options_for(tasks)
+            started = self.store.subscribe(self.group, topics, listener, threads=threads, **options)
+        except BaseException:
+            if children:
+                children.close()
+            raise
+        return Worker(started, loops, children)
+
+    def _has_equal_workers(self) -> bool:
+        """Whether an idle worker takes each ready job at once."""
+        return not (self._is_on_cluster or self._consumer_options.keys() & _OF_ONE_WORKER)
+
+    def drain(self, *, scheduled: bool = True, max_attempts: int = 10_000) -> Drained:
+        """Runs jobs on this thread until all are finished or dead. This is for tests.
+
+        Delays and time limits do not apply. The arguments are those of
+        :func:`cairnlog.testing.drain`.
+        """
+        tasks = self._chosen(None)
+        if is_in_event_loop() and any(inspect.iscoroutinefunction(it._function) for it in tasks):
+            raise RuntimeError("drain would block the event loop: await asyncio.to_thread(drain)")
+        _loading.refuse("drain")
+        with loop_on_this_thread() as wait:
+            return drain(
+                self.store,
+                self.group,
+                [task.topic for task in tasks],
+                Listener(self, wait, is_drain=True),
+                scheduled=scheduled,
+                max_attempts=max_attempts,
+                **self._options_for(tasks),
+            )
+
+    @contextmanager
+    def use(self, store: Store) -> Iterator[None]:
+        """Lets all tasks use another store inside a ``with`` statement. This is for tests."""
+        usual, self._source = self._source, Source(store, {})
+        try:
+            yield
+        finally:
+            self._source = usual
+
+    def close(self) -> None:
+        """Closes the store, if this object has opened it. The next use opens it again."""
+        self._source.close()
+
+    def _options_for(self, tasks: list[Definition]) -> dict[str, Any]:
+        limited = [task for task in tasks if task._key_max_in_flight]
+        return {
+            "auto_extend": True,
+            **self._consumer_options,
+            "max_reconsume_times": max((task._max_retries for task in tasks), default=0),
+            "topic_key_max_in_flight": ",".join(
+                f"{task.topic}={task._key_max_in_flight}" for task in limited
+            ),
+        }
+
+    def _update_series(self, task: Definition) -> None:
+        if task.topic in self._schedules:
+            schedule, overlap = self._schedules[task.topic]
+            keys = task._keys_of(task._signature.bind((), {}))
+            if keys and task._key_max_in_flight:
+                raise invalid(f"task {task.name}: use overlap=False in place of key_max_in_flight")
+            self.store.every(schedule, task.topic, {}, key=_SERIES_KEY, keys=keys, overlap=overlap)
+        elif not self._is_on_cluster and any(
+            series.key == _SERIES_KEY for series in self.store.series(task.topic)
+        ):
+            self.store.cancel(task.topic, _SERIES_KEY)
+
+    def __repr__(self) -> str:
+        return f"Tasks({self._source.path!r}, group={self.group!r})"
