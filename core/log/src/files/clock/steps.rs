@@ -313,7 +313,7 @@ impl ClockSteps {
 fn warn_of_step(by_ms: i64) {
     if by_ms.unsigned_abs() >= LEAST_WARNING_MS {
         tracing::warn!(
-            target: TARGET, by_ms, "somebody set the wall clock while the store is open"
+            target: TARGET, by_ms, "clock change while the store is open"
         );
     }
 }
