@@ -267,6 +267,22 @@ def test_recurring_tasks_follow_the_settings(project):
     assert [run.every[:9] for run in store().delays().first] == ["0 3 * * *"]
 
 
+def test_the_restart_of_an_old_worker_does_not_end_a_schedule_for_good(project):
+    def start(**recurring):
+        project.configure(recurring=recurring)
+        worker = project.worker()
+        until(lambda: worker.pid in [one.process for one in store().workers("django-default")])
+        return worker
+
+    old = start()
+    start(nightly={"task": "shop.tasks.write", "schedule": "0 3 * * *", "args": ["tick"]})
+    restarted = start()
+    assert not store().series()
+    restarted.kill()
+    old.kill()
+    until(store().series)
+
+
 def test_a_change_of_the_code_restarts_the_worker(project):
     source = "from shop.settings import *\nprint('version {}', flush=True)\n"
     code = Path("changing.py")

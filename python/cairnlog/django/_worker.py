@@ -20,6 +20,7 @@ from django.db import connections
 
 from .._children.process import ChildDiedError, ChildStartError, OutOfTimeError
 from .._native import Consumer, Delivery
+from .._series_keeper import keep_series
 from .._tasks import join_queue
 from ..errors import BusyError, DiskFullError
 from ._attempt import Attempt, Failure, Job
@@ -28,7 +29,7 @@ from ._child import Child
 from ._child_command import ChildCommand
 from ._postponed import PostponedTasks
 from ._record import Record
-from ._results import wait_dispatched
+from ._results import TOPIC_PREFIX, wait_dispatched
 from ._waiting import Stopped, Waiter
 
 _log = logging.getLogger("cairnlog.django")
@@ -88,6 +89,8 @@ class Worker:
                 outbox._check_store()
             if self._backend._is_on_cluster:
                 self._end_handed_over(topics)
+            if not self._burst:
+                self._keep_series()
             on_ready()
             with outbox if outbox and not self._burst else contextlib.nullcontext():
                 threads = [
@@ -109,6 +112,15 @@ class Worker:
             for consumers in list(self._consumers.values()):
                 for consumer in consumers:
                     consumer._note_stop()
+
+    def _keep_series(self) -> None:
+        """The worker of any queue stores the schedules of all."""
+        store = self._backend.store
+
+        def groups() -> list[str]:
+            return [name for name in store.groups() if name.startswith(TOPIC_PREFIX)]
+
+        keep_series(store, groups, self._backend.schedule_recurring, lambda: self.is_stopping)
 
     def _end_handed_over(self, topics: Sequence[str]) -> None:
         """Ends the schedules of a directory. Tasks do not wait for a master that is down."""

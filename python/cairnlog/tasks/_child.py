@@ -105,14 +105,14 @@ def serve() -> None:
     """Runs attempts until the worker closes the connection."""
     inherit_path()
     parent = Parent(cast("int", take_descriptor()), on_terminate=lambda: None)
-    if isinstance(sys.stdout, io.TextIOWrapper):
-        # The worker can kill this process at any time.
-        sys.stdout.reconfigure(line_buffering=True)
     try:
         registry = _load(parent.receive())
     except Exception as error:
         parent.send(f"{type(error).__name__}: {error}")
         return
+    if isinstance(sys.stdout, io.TextIOWrapper):
+        # The worker can kill this process at any time.
+        sys.stdout.reconfigure(line_buffering=True)
     parent.send(None)
     with _attempt.loop_on_this_thread() as wait:
         while attributes := parent.receive():

@@ -85,8 +85,8 @@ def run(settings: Settings) -> int:
     if settings.processes == 1:
         return _work(tasks, settings, _Stops())
     # Each child would fail in the same way, again and again.
-    for task in tasks._chosen(settings.only):
-        tasks._update_series(task)
+    chosen = tasks._chosen(settings.only)
+    tasks._update_series(tasks.store, chosen)
     if children := _children_of(tasks, settings):
         children.close()
     _supervise(settings)

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, Generic, ParamSpec, Protocol, TypeVar, Un
 from .._event_loop import is_in_event_loop
 from .._native import Delivery, Store
 from .._pacing import Loads, PacedListener
+from .._series_keeper import keep_series
 from ..errors import UnsupportedError
 from ..status import Status
 from ..testing import Drained, drain
@@ -226,15 +227,18 @@ class Tasks(Registry):
             listener = PacedListener(listener, loads)
         topics = [task.topic for task in tasks]
         try:
-            for task in tasks:
-                self._update_series(task)
+            store = self.store
+            update_series = partial(self._update_series, store, tasks)
+            update_series()
             options = self._options_for(tasks)
-            started = self.store.subscribe(self.group, topics, listener, threads=threads, **options)
+            started = store.subscribe(self.group, topics, listener, threads=threads, **options)
         except BaseException:
             if children:
                 children.close()
             raise
-        return Worker(started, loops, children)
+        worker = Worker(started, loops, children)
+        keep_series(store, lambda: [self.group], update_series, worker._pool.is_closed)
+        return worker
 
     def _has_equal_workers(self) -> bool:
         """Whether an idle worker takes each ready job at once."""
@@ -285,17 +289,21 @@ class Tasks(Registry):
             ),
         }
 
-    def _update_series(self, task: Definition) -> None:
+    def _update_series(self, store: Store, tasks: list[Definition]) -> None:
+        for task in tasks:
+            self._update_series_of(store, task)
+
+    def _update_series_of(self, store: Store, task: Definition) -> None:
         if task.topic in self._schedules:
             schedule, overlap = self._schedules[task.topic]
             keys = task._keys_of(task._signature.bind((), {}))
             if keys and task._key_max_in_flight:
                 raise invalid(f"task {task.name}: use overlap=False in place of key_max_in_flight")
-            self.store.every(schedule, task.topic, {}, key=_SERIES_KEY, keys=keys, overlap=overlap)
+            store.every(schedule, task.topic, {}, key=_SERIES_KEY, keys=keys, overlap=overlap)
         elif not self._is_on_cluster and any(
-            series.key == _SERIES_KEY for series in self.store.series(task.topic)
+            series.key == _SERIES_KEY for series in store.series(task.topic)
         ):
-            self.store.cancel(task.topic, _SERIES_KEY)
+            store.cancel(task.topic, _SERIES_KEY)
 
     def __repr__(self) -> str:
         return f"Tasks({self._source.path!r}, group={self.group!r})"

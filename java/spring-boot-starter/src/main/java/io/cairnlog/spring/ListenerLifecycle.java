@@ -30,6 +30,9 @@ final class ListenerLifecycle
   /** Listeners stop after the web server, whose last requests may wait for a job. */
   private static final int PHASE = DEFAULT_PHASE - 4096;
 
+  private static final long LOOK_MS = 250;
+  private static final long RETRY_MS = 1000;
+
   private final ConfigurableApplicationContext context;
   private final CairnStore store;
   private final CairnlogProperties properties;
@@ -43,7 +46,7 @@ final class ListenerLifecycle
   private RecurringJobs recurring;
   private boolean isReady;
 
-  /** Keeps an application without a web server alive, and repeats a failed update of series. */
+  /** Keeps an application without a web server alive, and its series up to date. */
   private Thread keeper;
 
   ListenerLifecycle(
@@ -114,17 +117,22 @@ final class ListenerLifecycle
       JobRunner runner = newRunner(listener);
       running.put(listener.id(), new RunningListener(store, listener, runner, threadsOf(listener)));
     }
-    keeper = new Thread(() -> keep(hasSeries), "cairnlog-keep-alive");
+    PresentWorkers workers = new PresentWorkers(store, definitions);
+    keeper = new Thread(() -> keep(hasSeries, workers), "cairnlog-keep-alive");
     keeper.setDaemon(running.isEmpty());
     keeper.start();
   }
 
-  private void keep(boolean hasSeries) {
+  private void keep(boolean hasSeries, PresentWorkers workers) {
     try {
-      for (boolean isDone = hasSeries; !isDone; isDone = recurring.update()) {
-        Thread.sleep(1000);
+      boolean isUpToDate = hasSeries;
+      while (true) {
+        Thread.sleep(isUpToDate ? LOOK_MS : RETRY_MS);
+        // That worker can have had other schedules, as an old one that restarts in a deployment.
+        if ((workers.hasOneLeft() || !isUpToDate) && isRunning) {
+          isUpToDate = recurring.update();
+        }
       }
-      Thread.sleep(Long.MAX_VALUE);
     } catch (InterruptedException stopped) {
       // The listeners stop.
     }

@@ -60,6 +60,18 @@ class RecurringTest extends ApplicationCase {
   }
 
   @Test
+  void theRestartOfAnOldVersionDoesNotEndASeriesForGood() {
+    var old = start(Reports.class, "schedule=-");
+    start(Reports.class);
+    var store = store();
+    var restarted = start(Reports.class, "schedule=-");
+    assertThat(store.series()).isEmpty();
+    restarted.close();
+    old.close();
+    await(() -> store.series().size() == 1);
+  }
+
+  @Test
   void aChangeReplacesTheSeriesAndADashEndsIt() {
     seriesAfter(Reports.class);
     assertThat(seriesAfter(Reports.class, "schedule=0 0 3 * * *", "zone=-05:00"))

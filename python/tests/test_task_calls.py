@@ -1,0 +1,200 @@
+"""A job does what the direct call does."""
+
+import asyncio
+import functools
+import sqlite3
+import subprocess
+import sys
+import threading
+from contextlib import closing
+
+import pytest
+
+import cairnlog
+import test_tasks
+from cairnlog.tasks import _outcome
+from conftest import LONG
+
+store, tasks = test_tasks.store, test_tasks.tasks
+
+
+def without_wraps(function):
+    return lambda: function()
+
+
+def closure(value):
+    return lambda: value
+
+
+def with_default(value):
+    return lambda given=value: given
+
+
+class Account:
+    def __init__(self, value):
+        self.value = value
+
+    def get(self):
+        return self.value
+
+
+BOUND_TO = {
+    "closure": closure,
+    "default": with_default,
+    "decorator": lambda value: without_wraps(closure(value)),
+    "partial": lambda value: without_wraps(functools.partial(str, value)),
+    "method": lambda value: Account(value).get,
+}
+
+
+@pytest.mark.parametrize("kind", BOUND_TO)
+def test_a_displaced_task_refuses_to_enqueue(tasks, kind):
+    welcome, delete = (tasks.task(BOUND_TO[kind](it), name="a") for it in ("welcome", "delete"))
+    with pytest.raises(cairnlog.InvalidArgumentError, match="another function has taken the name"):
+        welcome.enqueue()
+    job = delete.enqueue()
+    tasks.drain()
+    assert (welcome(), job.result(0)) == ("welcome", "delete")
+
+
+@pytest.mark.parametrize("kind", ["closure", "default", "decorator", "partial"])
+def test_an_earlier_job_runs_its_own_function(tasks, kind):
+    job = tasks.task(BOUND_TO[kind]("welcome"), name="a").enqueue()
+    tasks.task(BOUND_TO[kind]("delete"), name="a")
+    tasks.drain()
+    assert job.result(0) == "welcome"
+
+
+def test_the_same_function_can_be_defined_twice(tasks):
+    account = Account(1)
+    first, _ = tasks.task(account.get), tasks.task(account.get)
+    job = first.enqueue()
+    tasks.drain()
+    assert job.result(0) == 1
+
+
+SCRIPT = """
+import importlib
+from common import tasks
+
+@tasks.around_attempt
+def note(attempt):
+    print("attempt")
+    yield
+
+@tasks.task
+def send():
+    return "sent"
+
+if __name__ == "__main__":
+    import app
+    imported = app.send
+    jobs = [task.enqueue() for task in (send, imported, importlib.reload(app).send)]
+    tasks.drain()
+    print(*(job.result(0) for job in jobs))
+"""
+
+
+def test_a_script_can_be_imported_and_reloaded(tmp_path):
+    (tmp_path / "common.py").write_text("import cairnlog; tasks = cairnlog.Tasks('store')")
+    (tmp_path / "app.py").write_text(SCRIPT)
+    printed = subprocess.check_output([sys.executable, "app.py"], cwd=tmp_path, timeout=LONG)
+    assert printed.split() == 3 * [b"attempt"] + 3 * [b"sent"]
+
+
+def count_first(connection: sqlite3.Connection, table: str) -> str:
+    return f"{table} {connection.total_changes}"
+
+
+def count_last(table: str, connection=None) -> str:
+    return f"{table} {connection.total_changes}"
+
+
+@pytest.mark.parametrize("function", [count_first, count_last])
+def test_a_decorator_supplies_an_argument(tasks, function):
+    @tasks.task
+    @functools.wraps(function)
+    def count(*arguments, **named):
+        with closing(sqlite3.connect(":memory:")) as connection:
+            if function is count_first:
+                return function(connection, *arguments, **named)
+            return function(*arguments, connection=connection, **named)
+
+    jobs = [count.enqueue("orders"), count.enqueue(table="orders")]
+    assert tasks.drain().errors == []
+    assert [job.result(0) for job in jobs] == 2 * [count("orders")]
+    with pytest.raises(TypeError, match="the argument table"):
+        count.enqueue(table=7)
+
+
+@pytest.mark.parametrize("make", [object, lambda: {1, 2}, lambda: "x" * (8 << 20)])
+def test_a_result_that_was_not_promised_need_not_be_stored(tasks, make):
+    job = tasks.task(without_wraps(make), name="a").enqueue()
+    assert tasks.drain().errors == []
+    assert job.state() == cairnlog.JobState.FINISHED
+    with pytest.raises(TypeError, match="has finished, but its result was not stored"):
+        job.result(0)
+
+
+def test_a_returned_coroutine_is_awaited_and_a_generator_is_a_dead_letter(tasks):
+    awaited = tasks.task(lambda: asyncio.sleep(0, 7), name="a").enqueue()
+    generated = tasks.task(lambda: (it for it in "ab"), name="b").enqueue()
+    tasks.drain()
+    assert (awaited.result(0), generated.state()) == (7, cairnlog.JobState.DEAD)
+
+
+def test_the_jobs_of_a_drain_share_a_loop(tasks):
+    loops = []
+
+    @tasks.task
+    async def note():
+        loops.append(asyncio.get_running_loop())
+
+    note.enqueue()
+    tasks.task(lambda: asyncio.run(asyncio.sleep(0)), name="plain").enqueue()
+    note.enqueue()
+    assert tasks.drain().errors == []
+    assert loops[0] is loops[1]
+
+
+def test_only_async_with_runs_tasks_in_the_loop_of_the_program(tasks):
+    @tasks.task
+    async def where():
+        return threading.get_ident()
+
+    plain = tasks.task(without_wraps(threading.get_ident), name="plain")
+
+    async def main():
+        early = await where.aenqueue()
+        async with tasks.worker():
+            assert await early.aresult(LONG) == threading.get_ident()
+            assert await plain.enqueue().aresult(LONG) != threading.get_ident()
+        with tasks.worker():
+            assert where.enqueue().result(LONG) != threading.get_ident()
+
+    asyncio.run(main())
+
+
+@pytest.mark.parametrize("error", [None, ValueError, cairnlog.tasks.GiveUp, cairnlog.tasks.Snooze])
+def test_an_answer_that_waits_blocks_no_loop(tasks, monkeypatch, error):
+    waiting, released = threading.Event(), threading.Event()
+
+    def slowly(call):
+        waiting.set()
+        assert released.wait(LONG)
+        return call()
+
+    @tasks.task
+    async def end():
+        if error:
+            raise error("1h")
+
+    @tasks.task
+    async def release():
+        released.set()
+
+    monkeypatch.setattr(_outcome, "_patiently", slowly)
+    with tasks.worker():
+        end.enqueue()
+        assert waiting.wait(LONG)
+        release.enqueue().result(LONG / 2)

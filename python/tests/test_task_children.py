@@ -1,0 +1,138 @@
+"""Time limits, and the processes that the worker of tasks and its jobs start."""
+
+import fcntl
+import os
+import subprocess
+import sys
+from collections import Counter
+from pathlib import Path
+
+import pytest
+
+import cairnlog
+from conftest import LONG, wait_until
+from test_task_worker import APP, begun, worker
+
+MORE = """
+import fcntl, subprocess, sys
+from cairnlog.tasks import Snooze, current_job
+
+def start_program(name):
+    with open(f"{name}.lock", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        return subprocess.Popen(["sleep", "600"], stdout=lock, stderr=lock, start_new_session=True)
+
+@tasks.around_attempt
+def note_failure(attempt):
+    try:
+        yield
+    except Exception as error:
+        with open("failures", "a") as file:
+            print(type(error).__name__, attempt.is_last, file=file)
+
+@tasks.task(time_limit="300ms", max_retries=1, retry_delays=[0])
+def hang():
+    start_program("hang")
+    sum(range(10**15))
+
+@tasks.task(time_limit="1h", max_retries=0)
+async def evaluate(code: str):
+    return eval(code)
+
+@tasks.task
+def detach() -> int:
+    return start_program("detached").pid
+
+@tasks.task
+def convert():
+    print("converting")
+    start_program("convert")
+    hold("converting")
+
+sys.stdout = open("output", "a")
+if __name__ == "__main__":
+    with tasks.worker():
+        sys.exit(evaluate.enqueue("os.getppid()").result(120) != os.getpid())
+"""
+
+
+@pytest.fixture
+def store(open_store, tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("app.py").write_text(APP + MORE)
+    return open_store(preset="jobs")
+
+
+def has_ended(program):
+    with open(f"{program}.lock", "w") as lock:
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            return False
+    return True
+
+
+def result_of(store, task, **arguments):
+    return store.result("tasks", store.append(task, arguments).id, LONG)
+
+
+def test_a_time_limit_ends_c_code_and_its_programs_but_no_other_job(store):
+    beside = store.append("evaluate", {"code": "hold('beside')"}).id
+    with worker():
+        pid = begun("beside")
+        with pytest.raises(cairnlog.JobDeadError, match=r"TimeLimitError.* than 0\.3 seconds"):
+            result_of(store, "hang")
+        wait_until(lambda: has_ended("hang"))
+        os.remove("beside")
+        assert store.result("tasks", beside, LONG) == b"%d" % pid
+    assert Path("failures").read_text() == "TimeLimitError False\nTimeLimitError True\n"
+
+
+def test_a_child_has_its_job_and_reports_its_errors(store):
+    with worker():
+        assert result_of(store, "evaluate", code="current_job().cancelled") == b"false"
+        with pytest.raises(cairnlog.JobDeadError, match="ZeroDivisionError: division by zero"):
+            result_of(store, "evaluate", code="1 / 0")
+        with pytest.raises(cairnlog.JobDeadError, match="has ended with the status 3"):
+            result_of(store, "evaluate", code="os._exit(3)")
+    assert Path("failures").read_text() == "ZeroDivisionError True\nChildProcessError True\n"
+
+
+def test_a_script_can_have_time_limits_if_its_import_starts_no_worker(store):
+    command = [sys.executable, "app.py"]
+    subprocess.run(command, check=True, timeout=LONG)
+    Path("app.py").write_text(APP + MORE.replace('__name__ == "__main__"', "True"))
+    ended = subprocess.run(command, check=False, timeout=LONG, capture_output=True, text=True)
+    assert 'put that call below `if __name__ == "__main__":`' in ended.stderr
+
+
+def test_a_child_is_replaced_after_so_many_jobs(store):
+    with worker("--threads", "1", "--max-tasks-per-child", "2"):
+        pids = [result_of(store, "evaluate", code="os.getpid()") for _ in range(4)]
+    assert pids[0] == pids[1] != pids[2] == pids[3]
+
+
+@pytest.mark.parametrize("flags", [[], ["--max-tasks-per-child", "9"]])
+def test_the_end_of_the_grace_ends_programs_and_flushes_output(store, flags):
+    id = store.append("convert", {}).id
+    with worker("--grace", "0.1", *flags) as process:
+        begun("converting")
+        detached = int(result_of(store, "detach"))
+        process.terminate()
+        assert process.wait(LONG) == 0
+        wait_until(lambda: has_ended("convert"))
+        assert not has_ended("detached")
+        os.kill(detached, 9)
+    assert Path("output").read_text() == "converting\n"
+    job = store.job("tasks", id)
+    assert (job.state.name, job.attempts) == ("READY", 0)
+
+
+def test_idle_processes_get_jobs_first(store):
+    # A process that a busy machine has stalled must still count.
+    patient = "cairnlog._pacing.Loads.show_alive.__defaults__ = (600,)"
+    Path("app.py").write_text(APP + patient)
+    with worker("--processes", "3"):
+        wait_until(lambda: len(store.workers("tasks")) == 3)
+        store.append_many([cairnlog.Message("hold", {"name": name}) for name in "abc"])
+        assert list(Counter(map(begun, "abc")).values()) == [1, 1, 1]
