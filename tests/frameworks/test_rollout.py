@@ -18,6 +18,7 @@ from pathlib import Path
 import cairnlog
 from real_workers import MAX_SECONDS, until
 
+JOBS_PER_STEP = 30
 OLD = """
 import dataclasses, os, time
 import cairnlog
@@ -59,18 +60,23 @@ class Fleet:
     def __init__(self, store, chance, stack):
         self.store, self.chance, self.stack = store, chance, stack
         self.workers = []
+        # A slow machine must not get more jobs.
+        self.allowed_jobs = threading.Semaphore(0)
 
     def start(self, version):
         log = Path(f"{version}-{self.chance.getrandbits(32)}.log")
-        command = [sys.executable, "-m", "cairnlog", "worker", version]
+        command = [sys.executable, "-m", "cairnlog", "worker", version, "--threads", "3"]
         with log.open("w") as file:
             process = self.stack.enter_context(subprocess.Popen(command, stderr=file))
         self.stack.callback(process.kill)
         until(lambda: "threads run the tasks" in log.read_text())
         self.workers.append((process, log))
+        self.allowed_jobs.release(JOBS_PER_STEP)
 
     def stop_oldest(self):
         process, log = self.workers.pop(0)
+        self.allowed_jobs.release(JOBS_PER_STEP)
+        time.sleep(self.chance.uniform(0, 0.3))
         process.terminate()
         until(lambda: process.poll() is not None or "waiting for running" in log.read_text())
         self.chance.choice([process.kill, process.kill, process.terminate])()
@@ -90,9 +96,11 @@ class Fleet:
         self.stop_oldest()
 
 
-def produce(store, chance, stopped):
+def produce(store, chance, allowed_jobs, stopped):
     expected = {}
-    while not stopped.wait(0.02):
+    while not stopped.wait(0.01):
+        if not allowed_jobs.acquire(blocking=False):
+            continue
         number, discount, tip = len(expected), chance.randrange(2), chance.randrange(2)
         order = {"number": number} | ({"discount": discount} if discount else {})
         body = {"order": order} | ({"tip": tip} if tip else {})
@@ -114,7 +122,7 @@ def test_no_deployment_harms_a_job(tmp_path, monkeypatch):
         fleet.start("old")
         long_job = store.append("export", {}).id
         threads = stack.enter_context(ThreadPoolExecutor())
-        load = threads.submit(produce, store, random.Random(seed), stopped)
+        load = threads.submit(produce, store, random.Random(seed), fleet.allowed_jobs, stopped)
         stack.callback(stopped.set)
         for before, after in [("old", "new"), ("new", "old")] * 2 + [("old", "new")]:
             fleet.roll(before, after)

@@ -36,7 +36,7 @@ class Printer(sentry_sdk.Transport):
 trace.set_tracer_provider(provider := TracerProvider())
 exporter = export.ConsoleSpanExporter(formatter=line_of)
 provider.add_span_processor(export.SimpleSpanProcessor(exporter))
-sentry_sdk.init(transport=Printer, auto_enabling_integrations=False)
+sentry_sdk.init(transport=Printer(), auto_enabling_integrations=False)
 tasks = cairnlog.Tasks("data")
 tracing.trace_jobs(tasks)
 reporting.report_failures(tasks)

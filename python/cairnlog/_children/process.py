@@ -57,6 +57,7 @@ class ChildProcess:
         self.is_inherited = False
         """Whether this process is a fork of the worker, and must leave the child alone."""
         self._left_seconds = math.inf
+        self._exit_by = math.inf
         try:
             self._start(arguments, directory)
         except OSError as error:
@@ -145,11 +146,16 @@ class ChildProcess:
     def has_ended(self) -> bool:
         return self._child.poll() is not None
 
+    def begin_to_close(self) -> None:
+        """Lets several children end at the same time."""
+        self._connection.close()
+        self._exit_by = min(self._exit_by, time.monotonic() + _EXIT_SECONDS)
+
     def close(self) -> None:
         """Lets the child end in order, so that its exit handlers run."""
-        self._connection.close()
+        self.begin_to_close()
         with contextlib.suppress(subprocess.TimeoutExpired):
-            self._child.wait(_EXIT_SECONDS)
+            self._child.wait(self._exit_by - time.monotonic())
         self.kill()
 
     def kill(self) -> None:

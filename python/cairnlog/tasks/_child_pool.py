@@ -84,7 +84,10 @@ class ChildPool:
     def close(self) -> None:
         """Ends the idle children in order. The others are killed in a moment."""
         self._is_closed = True
-        while child := self._take_idle():
+        idle = list(iter(self._take_idle, None))
+        for child in idle:
+            child.begin_to_close()
+        for child in idle:
             child.close()
 
     def _run(self, task: Definition, job: Delivery) -> Outcome:
