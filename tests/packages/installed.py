@@ -125,10 +125,24 @@ def page() -> str:
 
 
 def commands(language: str) -> list[str]:
-    """Returns the commands for a language from the first table."""
-    row = re.search(rf"^\| \[?{re.escape(language)}[^|]*\| (.*) \|$", page(), re.MULTILINE)
+    """Returns the commands for a language."""
+    if PAGE != PAGE_WITHOUT_CLUSTERS:
+        return commands_in_table(page(), language)
+    install, *others = commands_in_table((ROOT / "README.md").read_text(), language)
+    return [without_clusters(install), *others]
+
+
+def commands_in_table(text: str, language: str) -> list[str]:
+    row = re.search(rf"^\| \[?{re.escape(language)}[^|]*\| (.*) \|$", text, re.MULTILINE)
     assert row, f"{PAGE} has no row for {language}"
     return re.findall(r"`([^`]+)`", row[1])
+
+
+def without_clusters(command: str) -> str:
+    """Adds the flags and variables of the page to a command of the README."""
+    for_cargo, for_add, export = re.findall(r"`((?:--|export )[^`]+)`", page())
+    command = re.sub(r"^cargo \w+", rf"\g<0> {for_cargo}", command)
+    return f"{export}; {command.replace('cargo add', f'cargo add {for_add}')}"
 
 
 def snippet(language: str) -> str:

@@ -64,6 +64,8 @@ nav:
       - All options: reference/options.md
       - Statuses: reference/statuses.md
       - Metrics: reference/metrics.md
+      - reference/guarantees.md
+      - reference/groups.md
       - Calls on a cluster: reference/cluster.md
   - Project:
       - Changelog: changelog.md
