@@ -114,7 +114,7 @@ python_files = $(sort $(patsubst python/%,%,$(wildcard python/tests/test_[$(PIEC
 python: python-package
 	python/run-tests.sh test $(if $(PIECE),$(python_files))
 
-# Runs the producer, the worker and the admin program with which each language's page begins.
+# Runs the producer, the worker and the admin program of each language's page.
 languages: python-package
 	$(pytest)
 
@@ -137,6 +137,11 @@ python-types: python-package
 # Checks the manual, the layout of the code, and the helpers of tests and benchmarks.
 project: python-package
 	$(pytest)
+
+# Runs the first programs of the README and the guides, and the tutorial for the log, as printed.
+# It names its file, because pytest needs as long to collect all others as to run this one.
+first-steps: python-package
+	$(pytest) -o python_files=test_first_steps.py
 
 # Checks formatting and lints of all languages except Java. A warning is an error.
 lint:

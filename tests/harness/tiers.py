@@ -72,6 +72,7 @@ TIERS: dict[str, tuple[Part, ...]] = {
         Part("java", _PROGRAMS, needs=("java",)),
         Part("c", _PROGRAMS),
         Part("project", _PACKAGE),
+        Part("first-steps", _PACKAGE, needs=("java",)),
         Part("python-types", _PACKAGE),
         Part("lint"),
         Part("crash", _PACKAGE, size=("KILLS=40",)),

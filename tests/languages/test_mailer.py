@@ -1,4 +1,4 @@
-"""Runs the producer, the worker and the admin program with which each language's page begins.
+"""Runs the producer, the worker and the admin program of each language's page.
 
 SPDX-License-Identifier: Apache-2.0
 """

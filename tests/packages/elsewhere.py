@@ -24,7 +24,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from harness.progress import Progress
-from packages.installed import JAVA, ROOT, STORED, python_program
+from packages.installed import ROOT, STORED, first_block
 
 DIST = ROOT / "dist"
 WORK = ROOT / "target" / "elsewhere"
@@ -117,7 +117,7 @@ def trials(system: System) -> Iterator[tuple[str, str]]:
     if list(DIST.glob(f"*manylinux*_{machine}.whl")):
         options = ("--no-index", "--find-links", ".", "--target", "site", "--no-cache-dir")
         system.run("/usr/bin/python3", "-m", "pip", "install", "-q", *options, "cairnlog")
-        (system.trial / "main.py").write_text(python_program())
+        (system.trial / "main.py").write_text(first_block("README.md", "python"))
         yield "wheel", system.run("/usr/bin/python3", "main.py", PYTHONPATH="site")
     for tool in DIST.glob(f"cairnlog-[0-9]*-linux-{machine}.tar.gz"):
         run("tar", "xzf", tool, "-C", system.trial, "--strip-components", "1")
@@ -131,11 +131,11 @@ def trials(system: System) -> Iterator[tuple[str, str]]:
                 said = system.run(f"./{program}", f"{program}-store", LD_LIBRARY_PATH=path)
                 yield f"C program {program}", said
             if libc == "gnu":
-                (system.trial / "Main.java").write_text(JAVA)
+                (system.trial / "First.java").write_text(first_block("README.md", "java"))
                 (jar,) = system.trial.glob("cairnlog-[0-9]*[0-9].jar")
-                run("javac", "--release", "11", "-cp", jar, "Main.java", cwd=system.trial)
+                run("javac", "--release", "11", "-cp", jar, "First.java", cwd=system.trial)
                 home = f"/usr/lib/jvm/java-17-openjdk-{MACHINES[machine]}"
-                yield "jar", system.run(f"{home}/bin/java", "-cp", f"{jar.name}:.", "Main")
+                yield "jar", system.run(f"{home}/bin/java", "-cp", f"{jar.name}:.", "First")
 
 
 def shared_libraries() -> Iterator[tuple[str, bytes]]:

@@ -62,29 +62,6 @@ PACKAGES = {
 
 CLASSPATH = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:build-classpath"
 
-RUST = """
-use cairnlog::{Message, Store, StoreOptions};
-fn main() -> cairnlog::Result<()> {
-    let store = Store::open("rust-store", &StoreOptions::default())?;
-    let result = store.append(&Message::new("orders", b"20 pears"))?;
-    let message = store.read_at(result.physical_offset)?;
-    println!("{} {}", message.topic(), String::from_utf8_lossy(message.body()));
-    store.close()
-}
-"""
-JAVA = """
-import io.cairnlog.*;
-import java.nio.file.Path;
-public class Main {
-  public static void main(String[] arguments) {
-    try (CairnStore store = CairnStore.open(Path.of("java-store"), StoreOptions.defaults())) {
-      store.append(Message.of("orders", "20 pears".getBytes()));
-      store.scan(0).forEach(m -> System.out.println(m.topic() + " " + new String(m.body())));
-    }
-  }
-}
-"""
-
 
 def run(command: str, directory: Path = CHECKOUT, **variables: str) -> str:
     """Runs a command in a shell and returns its output. If it fails, the program ends."""
@@ -159,11 +136,11 @@ def project(name: str) -> Path:
     return directory
 
 
-def python_program() -> str:
-    """Returns the program in the README, with the message of the other programs."""
-    program = re.search(r"```python\n(.*?)```", (ROOT / "README.md").read_text(), re.DOTALL)
-    assert program
-    return program[1].replace("ada@example.com", STORED)
+def first_block(name: str, language: str) -> str:
+    """Returns the first code block of a page in a language."""
+    block = re.search(rf"```{language}\n(.*?)```", (ROOT / name).read_text(), re.DOTALL)
+    assert block, f"{name} has no code in {language}"
+    return block[1]
 
 
 def python(row: str = "Python") -> str:
@@ -171,7 +148,7 @@ def python(row: str = "Python") -> str:
     run(f"{sys.executable} -m venv {HOME / 'venv'}")
     run(commands(row)[0])
     try_tool_of_python()
-    (WORK / "main.py").write_text(python_program())
+    (WORK / "main.py").write_text(first_block("README.md", "python"))
     return run("python main.py", WORK)
 
 
@@ -197,10 +174,11 @@ def rust() -> str:
     # This makes the project its own workspace. It must not belong to the workspace of the checkout
     # around it.
     (directory / "Cargo.toml").write_text(f"{package}\n[workspace]\n")
-    (directory / "src" / "main.rs").write_text(RUST)
+    (directory / "src" / "main.rs").write_text(first_block("docs/rust.md", "rust"))
     for command in commands("Rust"):
         run(command, directory)
-    return run("cargo run --quiet", directory)
+    typed = first_block("docs/rust.md", "console").splitlines()[0]
+    return run(typed.removeprefix("$ "), directory)
 
 
 def java() -> str:
@@ -216,9 +194,9 @@ def java() -> str:
     itself = wanted.replace("cairnlog", "project")
     pom = f"<project><modelVersion>4.0.0</modelVersion>{itself}{used}</project>"
     (directory / "pom.xml").write_text(pom)
-    (directory / "Main.java").write_text(JAVA)
+    (directory / "First.java").write_text(first_block("README.md", "java"))
     run(f"mvn -q -B {CLASSPATH} -Dmdep.outputFile=classpath", directory)
-    return run('java -cp "$(cat classpath)" Main.java', directory)
+    return run('java -cp "$(cat classpath)" First.java', directory)
 
 
 def c() -> str:

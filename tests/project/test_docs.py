@@ -9,11 +9,11 @@ The language of a code block decides what the test does with it:
 * `sh`: a script. It runs in the same directory, unless `<!-- not run: REASON -->` is above it.
 * A programming language: a part of the program that `<!-- file: PATH -->` above it names.
 * `python` without such a comment: a whole program. It runs in the same directory.
-* `python` below `<!-- add to: PATH -->`: lines that are appended to this file of the directory.
+* Any language below `<!-- add to: PATH -->`: lines that are appended to this file of the directory.
 * `sh` below `<!-- in the background -->`: a command that runs until the end of the page.
 * Any of them below `<!-- run by PATH -->`: the test at PATH reads the page.
 
-`test_tutorial.py` runs the commands of the tutorial, which need one shell and the web page.
+`test_tutorial.py` and `test_first_steps.py` run the tutorials, whose commands need one shell.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -121,14 +121,14 @@ def flattened(text: str) -> list[str]:
 @pytest.mark.parametrize("page", PAGES)
 def test_snippets_are_parts_of_programs_that_are_tested(page: str) -> None:
     for block in blocks(page):
+        if block.note.startswith("run by "):
+            reader = CHECKOUT / block.note.removeprefix("run by ")
+            assert page in reader.read_text()
+            continue
         if block.language not in PROGRAMS:
             assert block.language in NOT_RUN | {"console", "sh"}, f"what is {block.language!r}?"
             continue
         if is_whole_program(block) or block.note.startswith("add to: "):
-            continue
-        if block.note.startswith("run by "):
-            reader = CHECKOUT / block.note.removeprefix("run by ")
-            assert page in reader.read_text()
             continue
         name = block.note.removeprefix("file: ")
         assert name.startswith(TESTED), f"no test runs {name or 'this'}:\n{block.text}"
@@ -161,6 +161,13 @@ def test_a_page_uses_the_standard_terms(page: str) -> None:
         assert not found, f"write {term!r} in place of {found[0]!r}"
 
 
+def test_the_figures_of_the_readme_are_those_of_the_page_on_performance() -> None:
+    rows = re.findall(r"\| ([\d,]+) \| ([\d,]+) \|", prose(CHECKOUT / "README.md"))
+    published = prose(CHECKOUT / "docs/performance.md").partition("| 1 KiB")[0].split()
+    assert rows
+    assert {figure for row in rows for figure in row} <= set(published)
+
+
 def environment_of_examples() -> dict[str, str]:
     tools = (built("cairnlog").parent, Path(sys.executable).parent)
     path = os.pathsep.join([*map(str, tools), os.environ["PATH"]])
@@ -170,12 +177,14 @@ def environment_of_examples() -> dict[str, str]:
     return environment
 
 
-@pytest.mark.parametrize("page", [page for page in PAGES if page != "docs/tutorial.md"])
+@pytest.mark.parametrize("page", [page for page in PAGES if "tutorial" not in page])
 def test_commands_do_what_the_page_shows(
     page: str, tmp_path: Path, request: pytest.FixtureRequest
 ) -> None:
     environment = environment_of_examples()
     for block in blocks(page):
+        if block.note.startswith("run by "):
+            continue
         if block.language == "console":
             for command, shown in commands(block.text):
                 ended = run(command, tmp_path, environment)

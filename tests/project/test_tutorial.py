@@ -10,56 +10,20 @@ from __future__ import annotations
 import json
 import os
 import re
-import subprocess
-import threading
-import time
 from http.client import HTTPConnection
 from urllib.parse import urlencode, urlsplit
 
 import pytest
 
+from page_shell import HANG_SECONDS, open_shell
 from test_docs import blocks, commands, environment_of_examples, matching
-
-# These commands only look at what the worker does. The test repeats them, as a reader would.
-LOOKING = ("grep ", "cairnlog jobs ")
-END = "-- end of the output --\n"
-HANG_SECONDS = 60
-
-
-class Shell:
-    """A shell that keeps its variables from one command to the next."""
-
-    def __init__(self, process):
-        self.process = process
-        # The input also ends if the test is killed, so no background process outlives the test.
-        self.type("trap 'kill -9 $(jobs -p) 2> /dev/null; wait' EXIT")
-
-    def type(self, line):
-        self.process.stdin.write(f"{line}\n")
-        self.process.stdin.flush()
-
-    def line(self):
-        line = self.process.stdout.readline()
-        assert line, "the shell has ended"
-        return line
-
-    def run(self, command):
-        self.type(f"{command}\nprintf %s '{END}'")
-        printed = ""
-        while not printed.endswith(END):
-            printed += self.line()
-        return printed.removesuffix(END)
 
 
 @pytest.fixture
 def shell(tmp_path):
-    pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE, "stderr": subprocess.STDOUT}
     environment = None if "CAIRNLOG_TEST_INSTALLED" in os.environ else environment_of_examples()
-    with subprocess.Popen(["bash"], cwd=tmp_path, env=environment, text=True, **pipes) as process:
-        watchdog = threading.Timer(10 * HANG_SECONDS, process.terminate)
-        watchdog.start()
-        yield Shell(process)
-        watchdog.cancel()
+    with open_shell(tmp_path, environment) as opened:
+        yield opened
 
 
 def test_the_tutorial_does_what_it_shows(shell, tmp_path):
@@ -72,17 +36,8 @@ def test_the_tutorial_does_what_it_shows(shell, tmp_path):
             if command.startswith("cairnlog web "):
                 use_the_page(shell, command, shown)
             else:
-                expect(shell, command, shown)
+                shell.expect(command, shown)
     assert shell.run("jobs -r") == ""
-
-
-def expect(shell, command, shown):
-    deadline = time.monotonic() + HANG_SECONDS
-    while not re.fullmatch(matching(shown), printed := shell.run(command)):
-        assert command.startswith(LOOKING) and time.monotonic() < deadline, (
-            f"$ {command}\n{printed}"
-        )
-        time.sleep(0.02)
 
 
 def use_the_page(shell, command, shown):

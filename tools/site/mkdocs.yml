@@ -16,7 +16,8 @@ validation:
 
 nav:
   - Home: index.md
-  - Tutorial: tutorial.md
+  - tutorial-log.md
+  - tutorial.md
   - Concepts: concepts.md
   - Languages:
       - Python: python.md
@@ -31,10 +32,10 @@ nav:
       - Shell: shell.md
       - Go and Node.js: go-and-node.md
   - Tasks:
+      - log.md
       - jobs.md
       - steering.md
       - outbox.md
-      - log.md
       - recipes.md
   - Production:
       - operations.md

@@ -6,7 +6,6 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import io.cairnlog.examples.AppendMessages;
 import io.cairnlog.examples.DelayAndCommit;
 import io.cairnlog.examples.Details;
-import io.cairnlog.examples.FirstJob;
 import io.cairnlog.examples.Jobs;
 import io.cairnlog.examples.ReadMessages;
 import io.cairnlog.examples.WorkInGroup;
@@ -20,11 +19,6 @@ class ExamplesTest extends StoreTestCase {
     assertFalse(said.contains("native method"), said.toString());
     assertFalse(said.errors.contains("SEVERE"), said.toString());
     return said.output;
-  }
-
-  @Test
-  void firstJob() throws Exception {
-    assertEquals("sent to ada@example.com\n", run(FirstJob.class));
   }
 
   @Test
