@@ -182,7 +182,8 @@ fn a_result_outlasts_its_job_and_the_process() {
         store.append(&Message::new("filler", &vec![b'x'; 400_000])).unwrap();
     }
     assert!(store.remove_before(store.max_offset()).unwrap().files > 0);
-    assert_eq!(store.job_state("g", &with).unwrap(), JobState::Unknown);
+    assert_eq!(store.job_state("g", &with).unwrap(), JobState::Finished);
+    assert_eq!(store.job_state("g", &without).unwrap(), JobState::Unknown);
 
     drop(consumer);
     store.close().unwrap();
