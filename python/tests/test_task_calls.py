@@ -6,6 +6,7 @@ import sqlite3
 import subprocess
 import sys
 import threading
+from concurrent.futures import Future
 from contextlib import closing
 
 import pytest
@@ -43,6 +44,7 @@ BOUND_TO = {
     "default": with_default,
     "decorator": lambda value: without_wraps(closure(value)),
     "partial": lambda value: without_wraps(functools.partial(str, value)),
+    "object": lambda value: without_wraps(functools.partial(dict.get, {1: value}, 1)),
     "method": lambda value: Account(value).get,
 }
 
@@ -57,7 +59,7 @@ def test_a_displaced_task_refuses_to_enqueue(tasks, kind):
     assert (welcome(), job.result(0)) == ("welcome", "delete")
 
 
-@pytest.mark.parametrize("kind", ["closure", "default", "decorator", "partial"])
+@pytest.mark.parametrize("kind", BOUND_TO)
 def test_an_earlier_job_runs_its_own_function(tasks, kind):
     job = tasks.task(BOUND_TO[kind]("welcome"), name="a").enqueue()
     tasks.task(BOUND_TO[kind]("delete"), name="a")
@@ -143,6 +145,33 @@ def test_a_returned_coroutine_is_awaited_and_a_generator_is_a_dead_letter(tasks)
     assert (awaited.result(0), generated.state()) == (7, cairnlog.JobState.DEAD)
 
 
+@pytest.mark.parametrize("make", [Future, lambda: map(print, "ab")])
+def test_work_that_was_only_returned_is_not_finished(tasks, make):
+    lazy = tasks.task(without_wraps(make), name="a")
+    job, chained = lazy.enqueue(), tasks.task(without_wraps(lazy.enqueue), name="b").enqueue()
+    tasks.drain()
+    assert (job.state().name, chained.state().name) == ("DEAD", "FINISHED")
+
+
+def test_a_console_is_no_reload(tasks):
+    names = {"tasks": tasks, "closure": closure}
+    for name in ("welcome", "delete"):
+        exec(f"{name} = tasks.task(closure('{name}'), name='a')", names)
+    with pytest.raises(cairnlog.InvalidArgumentError, match="another function"):
+        names["welcome"].enqueue()
+
+
+def test_a_supplied_argument_needs_no_annotation_beside_a_default_and_a_key(tasks):
+    def greet(connection, user: int, subject: str = "Hi"):
+        return f"{subject} {user}"
+
+    supplied = functools.wraps(greet)(lambda *given: greet(None, *given))
+    task = tasks.task(supplied, key=lambda user, *_: user)
+    jobs = [task.enqueue(1), task.enqueue(1, "Yo")]
+    tasks.drain()
+    assert [job.result(0) for job in jobs] == ["Hi 1", "Yo 1"]
+
+
 def test_the_jobs_of_a_drain_share_a_loop(tasks):
     loops = []
 
@@ -157,7 +186,9 @@ def test_the_jobs_of_a_drain_share_a_loop(tasks):
     assert loops[0] is loops[1]
 
 
-def test_only_async_with_runs_tasks_in_the_loop_of_the_program(tasks):
+def test_only_async_with_runs_tasks_in_the_loop_of_the_program(tasks, monkeypatch):
+    monkeypatch.setattr("cairnlog.tasks._worker._CHOICE_SECONDS", LONG)
+
     @tasks.task
     async def where():
         return threading.get_ident()

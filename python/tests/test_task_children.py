@@ -11,7 +11,7 @@ import pytest
 
 import cairnlog
 from conftest import LONG, wait_until
-from test_task_worker import APP, begun, worker
+from test_task_worker import APP, begun, wait_for_line, worker
 
 MORE = """
 import fcntl, subprocess, sys
@@ -126,6 +126,43 @@ def test_the_end_of_the_grace_ends_programs_and_flushes_output(store, flags):
     assert Path("output").read_text() == "converting\n"
     job = store.job("tasks", id)
     assert (job.state.name, job.attempts) == ("READY", 0)
+
+
+def test_the_grace_ends_although_nobody_reads_the_output(store):
+    stuck = "sys.stdout = open(os.pipe()[1], 'w', buffering=1 << 22); print('x' * (1 << 21))"
+    Path("app.py").write_text(f"{APP}import sys; {stuck}")
+    store.append("hold", {"name": "job"})
+    with worker("--grace", "0.1") as process:
+        begun("job")
+        process.terminate()
+        assert process.wait(LONG) == 0
+
+
+def test_a_finished_job_does_not_wait_for_the_exit_of_its_child(store):
+    Path("app.py").write_text(
+        APP + MORE + "import atexit, cairnlog._children.process as it\nit._EXIT_SECONDS = 600"
+    )
+    with worker("--max-tasks-per-child", "1"):
+        assert result_of(store, "evaluate", code="bool(atexit.register(hold, 'exit'))") == b"true"
+        begun("exit")
+
+
+def test_a_task_that_has_gone_from_the_code_holds_back_no_other(store):
+    with worker("--threads", "1", "--max-tasks-per-child", "1") as process:
+        result_of(store, "evaluate", code="1")
+        Path("app.py").write_text(APP + MORE.replace("def convert", "def other"))
+        store.append("convert", {})
+        wait_for_line(process, "the code of task convert has gone")
+        assert result_of(store, "evaluate", code="2") == b"2"
+
+
+def test_a_child_runs_no_other_function_than_its_worker(store):
+    define = "def define(mode): tasks.task(lambda: mode, name='a', time_limit=9)\ndefine('live')\n"
+    Path("app.py").write_text(
+        APP + define + "if __name__ == '__main__': define('dry'); tasks.worker()"
+    )
+    ended = subprocess.run([sys.executable, "app.py"], check=False, capture_output=True, text=True)
+    assert "lacks the function of task a" in ended.stderr
 
 
 def test_idle_processes_get_jobs_first(store):

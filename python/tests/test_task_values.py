@@ -141,3 +141,16 @@ def test_an_unknown_field_is_found_at_any_depth():
 def test_a_model_that_declares_extra_has_no_unknown_field(extra):
     model = pydantic.create_model("Model", __config__={"extra": extra})
     assert converter_for(model).unknown_fields({"new": 1}) == []
+
+
+def test_an_enum_can_have_values_that_json_lacks(echo):
+    kind = enum.Enum("Size", {"PAIR": (1, 2), "HALF": Decimal("0.5")})
+    assert echo(tuple[kind, kind], tuple(kind)) == tuple(kind)
+
+
+def test_a_key_that_would_not_arrive_is_refused(echo):
+    class Options(TypedDict):
+        day: date
+
+    with pytest.raises(TypeError, match="has no key 'more'"):
+        echo(Options, {"day": date.min, "more": 1})

@@ -1,6 +1,7 @@
 """Workers with different versions of one program."""
 
 from dataclasses import make_dataclass
+from types import SimpleNamespace
 
 import pytest
 
@@ -52,6 +53,33 @@ def test_without_a_new_worker_an_argument_fails_and_a_field_is_dropped(
         assert field.result(LONG) == 0
         with pytest.raises(cairnlog.JobDeadError, match="knows no argument 'cents'"):
             argument.result(LONG)
+
+
+def test_short_lived_workers_do_not_leave_a_job_for_ever(tasks, store, monkeypatch):
+    monkeypatch.setattr(_listener, "_UNKNOWN_NAME_SECONDS", 0.02)
+    monkeypatch.setattr(_listener, "_MIN_LEFT_SECONDS", 0.01)
+    monkeypatch.setattr(_listener, "time", SimpleNamespace(monotonic=lambda: 0))
+    refund = tasks.task(old_refund, name="refund")
+    job = refund.handle(store.append("refund", {"refund": {"order": 1, "cents": 5}}).id)
+    with tasks.worker():
+        assert job.result(LONG) == 0
+
+
+def test_a_series_is_restored_after_a_short_visit_but_not_after_an_operator(store, monkeypatch):
+    def start(decorator):
+        tasks = cairnlog.Tasks(store)
+        return tasks._update_series([decorator(tasks)(lambda: None)])
+
+    monkeypatch.setattr("cairnlog._series_keeper._JOIN_SECONDS", -1)
+    keeper = start(lambda tasks: tasks.periodic("1h", name="a"))
+    start(lambda tasks: tasks.task(name="a"))
+    assert not store.series()
+    keeper._look(bool)
+    assert store.cancel("a", "periodic") == 1
+    with store.consumer("tasks", "a"):
+        keeper._look(bool)
+    keeper._look(bool)
+    assert not store.series()
 
 
 @pytest.mark.parametrize(("stays", "goes"), [("1h", None), (None, "1h"), ("1h", "2h")])

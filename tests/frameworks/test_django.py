@@ -277,7 +277,6 @@ def test_the_restart_of_an_old_worker_does_not_end_a_schedule_for_good(project):
     old = start()
     start(nightly={"task": "shop.tasks.write", "schedule": "0 3 * * *", "args": ["tick"]})
     restarted = start()
-    assert not store().series()
     restarted.kill()
     old.kill()
     until(store().series)

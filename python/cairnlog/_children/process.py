@@ -57,6 +57,7 @@ class ChildProcess:
         self.is_inherited = False
         """Whether this process is a fork of the worker, and must leave the child alone."""
         self._left_seconds = math.inf
+        self._looked = 0.0
         self._exit_by = math.inf
         try:
             self._start(arguments, directory)
@@ -103,13 +104,21 @@ class ChildProcess:
         self._left_seconds = limit_seconds
         self.send(job)
 
-    def receive(self, while_waiting: Callable[[], object], *, is_timed: bool = True) -> Any:
-        """Returns the next message about the job. Raises OutOfTimeError at its limit."""
+    def receive(
+        self,
+        while_waiting: Callable[[], object],
+        *,
+        is_timed: bool = True,
+        is_continuous: bool = False,
+    ) -> Any:
+        """Returns the next message about the job. Raises OutOfTimeError at its limit. With
+        `is_continuous`, the time since the last message counts, too."""
         while self._left_seconds > 0:
-            start = time.monotonic()
+            start = self._looked if is_continuous else time.monotonic()
             has_message = self._has_message(min(self._left_seconds, _LOOK_SECONDS))
+            self._looked = time.monotonic()
             if is_timed and self.has_begun:
-                self._left_seconds -= min(time.monotonic() - start, _MAX_STEP_SECONDS)
+                self._left_seconds -= min(self._looked - start, _MAX_STEP_SECONDS)
             if has_message:
                 return self._message()
             while_waiting()

@@ -23,6 +23,7 @@ from django.utils import timezone
 from django.utils.module_loading import import_string
 
 from .._native import Message, Store
+from .._series_keeper import SeriesKeeper
 from .._tasks import FINISHES, ClusterAppend, declare_queue, escape, is_cluster, open_store
 from ..errors import Error
 from ..status import Status
@@ -252,14 +253,27 @@ class TaskBackend(backends.BaseTaskBackend):
 
     def schedule_recurring(self) -> None:
         """Makes the recurring jobs of the store those of the option `recurring`."""
+        self._store_series()
+
+    def _series_keeper(self) -> SeriesKeeper:
+        """The worker of any queue stores the schedules of all."""
+        store = self.store
+
+        def groups() -> list[str]:
+            return [name for name in store.groups() if name.startswith(TOPIC_PREFIX)]
+
+        return SeriesKeeper(store, "django", groups, self._store_series)
+
+    def _store_series(self) -> bool:
+        """Returns whether a series has changed."""
         if self._is_on_cluster:
-            return
-        wanted = set()
+            return False
+        wanted, has_changed = set(), False
         for name, series in self.options["recurring"].items():
             task = import_string(series["task"]).using(backend=self.alias)
             record = _record_of(task, series.get("args", ()), series.get("kwargs", {}))
             topic, key = self.topic(task.queue_name), f"{_RECURRING}-{escape(name)}"
-            self.store.every(
+            placed = self.store.every(
                 series["schedule"],
                 topic,
                 record.encode(),
@@ -269,9 +283,11 @@ class TaskBackend(backends.BaseTaskBackend):
                 overlap=False,
             )
             wanted.add((topic, key))
+            has_changed |= not placed.repeated
         for run in self.store.delays(key=_RECURRING, limit=_MAX_RECURRING).first:
             if run.every and (run.topic, run.message.keys[0]) not in wanted:
-                self.store.cancel(run.topic, run.message.keys[0])
+                has_changed |= self.store.cancel(run.topic, run.message.keys[0]) > 0
+        return has_changed
 
     def _end_handed_over(self, topics: Sequence[str]) -> None:
         """Ends the recurring jobs that a cluster has got from a directory."""

@@ -20,7 +20,6 @@ from django.db import connections
 
 from .._children.process import ChildDiedError, ChildStartError, OutOfTimeError
 from .._native import Consumer, Delivery
-from .._series_keeper import keep_series
 from .._tasks import join_queue
 from ..errors import BusyError, DiskFullError
 from ._attempt import Attempt, Failure, Job
@@ -29,7 +28,7 @@ from ._child import Child
 from ._child_command import ChildCommand
 from ._postponed import PostponedTasks
 from ._record import Record
-from ._results import TOPIC_PREFIX, wait_dispatched
+from ._results import wait_dispatched
 from ._waiting import Stopped, Waiter
 
 _log = logging.getLogger("cairnlog.django")
@@ -79,18 +78,16 @@ class Worker:
         """Returns after `stop`. If the store fails for good, stops and raises its error."""
         try:
             # Any other error, such as a missing permission, must end the command.
-            self._backend.schedule_recurring()
+            self._update_series()
         except (BusyError, DiskFullError):
             # A full disk refuses a new series. The tasks that free it must not wait for that.
-            self._start_thread("schedules", self._waiter.call, self._backend.schedule_recurring)
+            self._start_thread("schedules", self._waiter.call, self._update_series)
         with contextlib.suppress(Stopped), self._waiter.installed():
             topics = [self._waiter.call(partial(self._backend.topic, one)) for one in self._queues]
             if outbox := self._backend.outbox:
                 outbox._check_store()
             if self._backend._is_on_cluster:
                 self._end_handed_over(topics)
-            if not self._burst:
-                self._keep_series()
             on_ready()
             with outbox if outbox and not self._burst else contextlib.nullcontext():
                 threads = [
@@ -113,14 +110,11 @@ class Worker:
                 for consumer in consumers:
                     consumer._note_stop()
 
-    def _keep_series(self) -> None:
-        """The worker of any queue stores the schedules of all."""
-        store = self._backend.store
-
-        def groups() -> list[str]:
-            return [name for name in store.groups() if name.startswith(TOPIC_PREFIX)]
-
-        keep_series(store, groups, self._backend.schedule_recurring, lambda: self.is_stopping)
+    def _update_series(self) -> None:
+        if not self._backend._is_on_cluster:
+            series = self._backend._series_keeper()
+            series.update()
+            series.keep(lambda: self.is_stopping)
 
     def _end_handed_over(self, topics: Sequence[str]) -> None:
         """Ends the schedules of a directory. Tasks do not wait for a master that is down."""

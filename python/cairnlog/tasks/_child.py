@@ -17,13 +17,15 @@ from .._children.parent import Parent, flush_output
 from .._native import Delivery
 from . import _attempt, _loading
 from ._outcome import Failed
-from ._registry import Registry, registries
+from ._registry import Function, Registry, registries
 from ._source import Source
 
 LOG_FORMAT = "%(asctime)s %(levelname)s [%(process)d] %(name)s: %(message)s"
 COPIED = ("id", "topic", "reconsume_times", "redelivered", "message")
 """The attributes of a delivery that a child gets with its job."""
 BEGINS = "begins"
+UNKNOWN = "unknown"
+ADVICE = "at the top level of a module other than __main__.py, so that its import defines them"
 
 
 class Program(NamedTuple):
@@ -35,7 +37,8 @@ class Program(NamedTuple):
     arguments: list[str]
     store: str
     group: str
-    topics: list[str]
+    functions: dict[str, Function]
+    """By topic."""
     hooks: int
     log_level: str | None
 
@@ -105,21 +108,24 @@ def serve() -> None:
     """Runs attempts until the worker closes the connection."""
     inherit_path()
     parent = Parent(cast("int", take_descriptor()), on_terminate=lambda: None)
+    program = parent.receive()
     try:
-        registry = _load(parent.receive())
+        registry = _load(program)
     except Exception as error:
         parent.send(f"{type(error).__name__}: {error}")
         return
     if isinstance(sys.stdout, io.TextIOWrapper):
         # The worker can kill this process at any time.
         sys.stdout.reconfigure(line_buffering=True)
-    parent.send(None)
+    parent.send(_missing_in(registry, program))
     with _attempt.loop_on_this_thread() as wait:
         while attributes := parent.receive():
+            task = registry._find(attributes["topic"], attributes.pop("function"))
+            if task is None:
+                parent.send(UNKNOWN)
+                continue
             remote = _RemoteDelivery(parent, attributes)
             job = cast("Delivery", remote)
-            task = registry._task_of(job)
-            assert task is not None
             parent.send(BEGINS)
             outcome = _attempt.run(registry, task, job, wait)
             remote.end()
@@ -141,18 +147,23 @@ def _load(program: Program) -> Registry:
     registry = _find(program)
     if registry._source.path != program.store:
         registry._source = Source(program.store, {})
-    for topic in program.topics:
+    for topic in program.functions.keys() & registry._tasks.keys():
         registry._tasks[topic]._signature.check()
     return registry
 
 
 def _find(program: Program) -> Registry:
-    found = [it for it in registries if it.group == program.group]
-    found = [it for it in found if it._tasks.keys() >= set(program.topics)]
-    found = [it for it in found if it._source.path == program.store] or found
-    advice = "at the top level of a module, so that its import defines them"
+    def distance(registry: Registry) -> tuple[int, bool]:
+        return len(_missing_in(registry, program)), registry._source.path != program.store
+
+    of_group = sorted((it for it in registries if it.group == program.group), key=distance)
+    found = [it for it in of_group if distance(it) == distance(of_group[0])]
     if len({it._source.path for it in found}) != 1:
-        raise LookupError(f"define these tasks {advice}: {', '.join(program.topics)}")
+        raise LookupError(f"define the tasks {ADVICE}")
     if len(found[0]._attempt_hooks) + len(found[0]._enqueue_hooks) < program.hooks:
-        raise LookupError(f"add the hooks {advice}")
+        raise LookupError(f"add the hooks {ADVICE}")
     return found[0]
+
+
+def _missing_in(registry: Registry, program: Program) -> list[str]:
+    return [topic for topic, it in program.functions.items() if not registry._find(topic, it)]

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import os
 import sys
+import threading
 from collections import deque
 from contextlib import suppress
 
@@ -12,7 +13,7 @@ from .._children.environment import PATH_VARIABLE, interpreter_flags
 from .._children.process import ChildDiedError, ChildProcess, ChildStartError, OutOfTimeError
 from .._native import Delivery
 from . import _attempt
-from ._child import BEGINS, COPIED, Failure, Program, Question
+from ._child import ADVICE, BEGINS, COPIED, UNKNOWN, Failure, Program, Question
 from ._definition import Definition, invalid
 from ._hooks import logger
 from ._outcome import Finished, Outcome, Snoozed, TimeLimitError
@@ -46,7 +47,7 @@ class ChildPool:
             arguments=sys.argv,
             store=registry._source.path,
             group=registry.group,
-            topics=[task.topic for task in tasks],
+            functions={task.topic: registry._function_of(task) for task in tasks},
             # A command has no other hooks than those of its module, which a deployment can change.
             hooks=0 if module else len(registry._attempt_hooks) + len(registry._enqueue_hooks),
             log_level=log_level,
@@ -56,13 +57,15 @@ class ChildPool:
         self._max_tasks = max_tasks
         self._is_closed = False
         self._busy: set[ChildProcess] = set()
+        # By the thread that has run its last job.
+        self._used_up: dict[int, ChildProcess] = {}
         try:
-            self._idle = deque([self._start()])
+            self._idle = deque([self._start(is_first=True)])
         except ChildStartError as error:
             raise invalid(str(error)) from None
 
     def runs(self, task: Definition) -> bool:
-        return task.topic in self._program.topics
+        return task.topic in self._program.functions
 
     def run(self, task: Definition, job: Delivery) -> Outcome:
         error: Exception
@@ -76,6 +79,13 @@ class ChildPool:
         except ChildDiedError as death:
             error = ChildProcessError(str(death))
         return _attempt.fail(self._registry, task, job, error)
+
+    def after_answer(self) -> None:
+        """The exit of a child can take seconds, for which its finished job must not wait."""
+        if child := self._used_up.pop(threading.get_ident(), None):
+            child.close()
+        if self._is_closed:
+            self.close()
 
     def suspend(self) -> set[int]:
         """Suspends the children that have a job, with their programs. Returns the ids of all."""
@@ -94,7 +104,9 @@ class ChildPool:
         child = self._take_idle() or self._start()
         self._busy.add(child)
         try:
-            child.send_job({it: getattr(job, it) for it in COPIED}, task._time_limit or math.inf)
+            attributes = {it: getattr(job, it) for it in COPIED}
+            attributes["function"] = self._registry._function_of(task)
+            child.send_job(attributes, task._time_limit or math.inf)
             outcome = self._serve(child, job)
         except BaseException:
             child.kill()
@@ -102,20 +114,23 @@ class ChildPool:
         finally:
             self._busy.discard(child)
         if child.tasks == self._max_tasks:
-            child.close()
+            self._used_up[threading.get_ident()] = child
         else:
             self._idle.append(child)
-        if self._is_closed:
-            self.close()
         return outcome
 
     def _serve(self, child: ChildProcess, job: Delivery) -> Outcome:
         while True:
-            message = child.receive(self._check_open)
+            message = child.receive(self._check_open, is_continuous=True)
             if isinstance(message, Finished | Snoozed):
                 return message
             if isinstance(message, Failure):
                 return message.as_outcome()
+            if message == UNKNOWN:
+                logger.error(
+                    "job %s waits, because the code of task %s has gone", job.id, job.topic
+                )
+                return Snoozed(_SECONDS_AFTER_FAILED_START)
             self._check_open()
             if message == BEGINS:
                 child.has_begun = True
@@ -130,13 +145,18 @@ class ChildPool:
             return child
         return None
 
-    def _start(self) -> ChildProcess:
+    def _start(self, *, is_first: bool = False) -> ChildProcess:
+        """A later child may lack a task, because a deployment can change the code."""
         arguments = [sys.executable, *interpreter_flags(), "-P", "-c", _START]
         child = ChildProcess(arguments, self._directory)
         try:
             child.send(self._program)
-            if error := child.wait_for_start(self._check_open):
-                raise ChildStartError(f"A child process cannot load the tasks ({error}).")
+            match child.wait_for_start(self._check_open):
+                case str(error):
+                    raise ChildStartError(f"A child process cannot load the tasks ({error}).")
+                case [topic, *_] if is_first:
+                    what = f"A child process lacks the function of task {topic}"
+                    raise ChildStartError(f"{what}. Define the tasks {ADVICE}.")
         except BaseException:
             child.kill()
             raise

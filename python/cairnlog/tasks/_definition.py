@@ -88,6 +88,9 @@ class Definition:
         if self._key is None:
             return []
         arguments, named = call.with_defaults()
+        if self._signature.is_decorated and not _accepts(self._key, arguments, named):
+            # The defaults can belong to parameters that the decorator supplies.
+            arguments, named = call.given
         key = self._key(*arguments, **named)
         if key is None:
             return []
@@ -98,6 +101,14 @@ class Definition:
         if failures >= self._max_retries:
             return None
         return self._retry_delays[min(failures, len(self._retry_delays) - 1)]
+
+
+def _accepts(function: Callable[..., object], arguments: Any, named: Any) -> bool:
+    try:
+        inspect.signature(function).bind(*arguments, **named)
+    except (TypeError, ValueError):
+        return False
+    return True
 
 
 def _delays(given: Sequence[Seconds]) -> list[float]:

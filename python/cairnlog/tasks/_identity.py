@@ -15,10 +15,14 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
+from itertools import islice
 from types import CodeType, FrameType, FunctionType, MethodType
 from typing import Any
 
 _CONSTANTS = (str, bytes, int, float, bool, type(None))
+# How much of a bound object counts for a mark.
+_MARK_DEPTH = 2
+_MARK_WIDTH = 32
 
 
 @dataclass(frozen=True)
@@ -27,13 +31,19 @@ class ModuleRun:
 
     name: str
     code: CodeType
+    is_interactive: bool
+    """In a console or a notebook, each input is a run."""
 
     @classmethod
     def of_caller(cls) -> ModuleRun | None:
         frame: FrameType | None = sys._getframe()
         while frame and frame.f_code.co_name != "<module>":
             frame = frame.f_back
-        return cls(frame.f_globals.get("__name__", ""), frame.f_code) if frame else None
+        if frame is None:
+            return None
+        names, code = frame.f_globals, frame.f_code
+        is_interactive = "__file__" not in names or code.co_filename.startswith("<")
+        return cls(names.get("__name__", ""), code, is_interactive)
 
     def repeats(self, other: ModuleRun) -> bool:
         is_same_module = self.name == other.name or _file_of(self.code) == _file_of(other.code)
@@ -64,7 +74,9 @@ class Identity:
         return len(own) == len(others) and all(map(_is_same_part, own, others))
 
     def is_of_another_run(self, other: Identity) -> bool:
-        return bool(self.run and other.run and self.run.repeats(other.run))
+        if not (self.run and other.run and self.run.repeats(other.run)):
+            return False
+        return self.mark == other.mark or not other.run.is_interactive
 
     def is_defined_again_by(self, other: Identity) -> bool:
         return self.is_of_another_run(other) and self._names == other._names
@@ -104,11 +116,21 @@ def _is_same_part(one: object, other: object) -> bool:
 
 
 def _mark_of(parts: list[object]) -> str:
-    """Other values than constants have no form that is the same in each process."""
-    texts = []
-    for part in parts:
-        if type(part) is CodeType:
-            texts.append(part.co_qualname)
-        elif type(part) in _CONSTANTS:
-            texts.append(hex(part) if type(part) is int else ascii(part))
-    return f"{zlib.crc32(' '.join(texts).encode()):08x}"
+    text = " ".join(_text_of(part, _MARK_DEPTH) for part in parts)
+    return f"{zlib.crc32(text.encode()):08x}"
+
+
+def _text_of(value: Any, depth: int) -> str:
+    """Describes a value without its address, and without running any of its code."""
+    kind = type(value)
+    if kind in _CONSTANTS:
+        return hex(value) if kind is int else ascii(value)
+    if kind is CodeType:
+        return ascii(value.co_qualname)
+    if kind is FunctionType or issubclass(kind, type):
+        return ascii(value.__qualname__)
+    inner = value if kind in (dict, list, tuple) else ()
+    with suppress(AttributeError):
+        inner = object.__getattribute__(value, "__dict__")
+    first = list(islice(inner.values() if type(inner) is dict else inner, _MARK_WIDTH))
+    return " ".join([ascii(kind.__qualname__), *(_text_of(it, depth - 1) for it in first if depth)])

@@ -8,7 +8,7 @@ from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
 from .._native import Delivery
-from ..errors import InvalidMessageError
+from ..errors import ClosedError, InvalidMessageError
 from . import _attempt
 from ._definition import Definition
 from ._hooks import logger
@@ -21,6 +21,13 @@ if TYPE_CHECKING:
 _UNKNOWN_TASK_SECONDS = 30
 _UNKNOWN_NAME_SECONDS = 60
 """For so long, a worker leaves the jobs with an unknown argument or field to newer workers."""
+_MIN_LEFT_SECONDS = 0.5
+
+
+def _has_waited_enough(job: Delivery) -> bool:
+    """Workers that each live for less than a minute must not leave a job for ever."""
+    snoozes = int(job.message.property("CAIRN_SNOOZES") or 0)
+    return snoozes * _MIN_LEFT_SECONDS >= _UNKNOWN_NAME_SECONDS
 
 
 class Listener:
@@ -50,15 +57,20 @@ class Listener:
         try:
             self._end(task, job, self._run(task, job))
         except _attempt.Abandoned:
-            job.give_back()
+            # A consumer that has closed has given it back.
+            with suppress(ClosedError):
+                job.give_back()
+        finally:
+            if self._children:
+                self._children.after_answer()
 
     def _run(self, task: Definition, job: Delivery) -> Outcome:
         given = None
         # The attempt reports what is wrong with the job.
         with suppress(Exception):
             given = task._signature.parse(job.message)
-            if self._leaves_to_others(task, given):
-                return Snoozed(random.uniform(0.5, 1.5))
+            if self._leaves_to_others(task, given) and not _has_waited_enough(job):
+                return Snoozed(random.uniform(_MIN_LEFT_SECONDS, 3 * _MIN_LEFT_SECONDS))
         if self._children and self._children.runs(task):
             return self._children.run(task, job)
         return _attempt.run(self._registry, task, job, self._wait, given)

@@ -8,6 +8,7 @@ import math
 import multiprocessing
 import os
 import signal
+import threading
 import time
 from contextlib import suppress
 from dataclasses import dataclass
@@ -30,6 +31,7 @@ _LOOK_SECONDS = 0.05
 _RESTART_SECONDS = 1.0
 # The first process that is ready leaves jobs to the others, unless they need longer than this.
 _START_SECONDS = 30.0
+_FLUSH_SECONDS = 2.0
 
 
 class UsageError(Exception):
@@ -85,8 +87,7 @@ def run(settings: Settings) -> int:
     if settings.processes == 1:
         return _work(tasks, settings, _Stops())
     # Each child would fail in the same way, again and again.
-    chosen = tasks._chosen(settings.only)
-    tasks._update_series(tasks.store, chosen)
+    tasks._update_series(tasks._chosen(settings.only))
     if children := _children_of(tasks, settings):
         children.close()
     _supervise(settings)
@@ -139,14 +140,26 @@ def _work(tasks: Tasks, settings: Settings, stops: _Stops, loads: Loads | None =
     # A function that saw the end of its program could take its work for done.
     suspended = programs.suspend() | (children.suspend() if children else set())
     try:
-        flush_output()
+        # A kill can come while the store closes.
+        threading.Thread(target=flush_output, daemon=True).start()
         worker.close(0)
         tasks.store.close()
-        logging.shutdown()
-        flush_output()
+        _flush_briefly()
     finally:
         signal_all(suspended | programs.suspend(), signal.SIGKILL)
     os._exit(0)
+
+
+def _flush_briefly() -> None:
+    """A pipe that nobody reads must not keep the process alive."""
+
+    def flush() -> None:
+        flush_output()
+        logging.shutdown()
+
+    thread = threading.Thread(target=flush, daemon=True)
+    thread.start()
+    thread.join(_FLUSH_SECONDS)
 
 
 def _work_in_child(settings: Settings, parent: Connection, loads: Loads) -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import weakref
 from collections.abc import Iterable
+from typing import NamedTuple
 
 from .._native import Delivery, Store
 from ._definition import PRIORITIES, Definition, invalid
@@ -17,6 +18,14 @@ MARK = "TASK_FUNCTION"
 
 registries: weakref.WeakSet[Registry] = weakref.WeakSet()
 """A child process finds that of its worker here."""
+
+
+class Function(NamedTuple):
+    """Names the function of a task for a child process."""
+
+    name: str
+    mark: str | None
+    """Only if the name is not enough, because a bound value can differ in each process."""
 
 
 class Registry:
@@ -72,6 +81,19 @@ class Registry:
             if mark and mark != task._identity.mark:
                 return self._displaced.get((job.topic, mark), task)
         return task
+
+    def _function_of(self, task: Definition) -> Function:
+        is_ambiguous = any(topic == task.topic for topic, _ in self._displaced)
+        return Function(task._function.__qualname__, task._identity.mark if is_ambiguous else None)
+
+    def _find(self, topic: str, function: Function) -> Definition | None:
+        for task in filter(
+            None, [self._tasks.get(topic), self._displaced.get((topic, function.mark))]
+        ):
+            has_mark = function.mark in (None, task._identity.mark)
+            if has_mark and function.name == task._function.__qualname__:
+                return task
+        return None
 
     def _chosen(self, names: Iterable[str] | None) -> list[Definition]:
         """Fails before a worker takes a job that it cannot read."""

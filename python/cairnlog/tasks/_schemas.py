@@ -113,9 +113,22 @@ def extended(schema: Any) -> Any:
         # pydantic drops the seconds of an offset.
         of: Any = datetime if kind == "datetime" else time
         return _converted(schema, _reader_of(of), lambda value, _: of.isoformat(value))
+    elif kind == "enum" and any(type(it.value) not in (int, str) for it in schema["members"]):
+        return _by_name(schema)
     elif kind == "dict" and key_kind not in (None, "any"):
         return _with_json_keys(schema, key_kind)
     return schema
+
+
+def _by_name(schema: Schema) -> Schema:
+    """An enum whose values JSON may not have, such as tuples."""
+    members = schema["cls"].__members__
+    reference = {"ref": schema.pop("ref")} if "ref" in schema else {}
+
+    def read(value: Any) -> Any:
+        return members.get(value, value) if isinstance(value, str) else value
+
+    return {**_converted(schema, read, lambda member, _: member.name), **reference}
 
 
 def _text_of(value: bytes, _: object) -> str:

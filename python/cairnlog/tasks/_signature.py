@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import inspect
 import json
-from collections.abc import Callable, Iterator
+from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Iterator
+from concurrent.futures import Future
 from contextlib import contextmanager, suppress
 from functools import cached_property
 from inspect import Parameter
@@ -17,6 +18,7 @@ from ._values import Converter, converter_for, dumps
 
 _RESULT = "return"
 _POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
+_LAZY = (Generator, AsyncGenerator, Awaitable, Future, map, filter, zip)
 _MAX_REASON_BYTES = 300
 _FORM = "TASK_CALL"
 """For a decorated function: how many first parameters the call has left to the decorator, and the
@@ -40,6 +42,13 @@ class Call(NamedTuple):
         return self.bound.args, self.bound.kwargs
 
 
+def _is_unfinished(value: object) -> bool:
+    """Whether a returned value stands for work that may never be done. A job will be done."""
+    module = type(value).__module__
+    is_lazy = isinstance(value, _LAZY) or module == "itertools"
+    return is_lazy and not module.startswith("cairnlog.tasks.")
+
+
 class Signature:
     """Converts the arguments and the result of one function. Its errors name the task.
 
@@ -48,7 +57,7 @@ class Signature:
     def __init__(self, task: str, function: Callable[..., object]) -> None:
         self._task = task
         self._function = function
-        self._is_decorated = hasattr(function, "__wrapped__")
+        self.is_decorated = hasattr(function, "__wrapped__")
         self._outer = inspect.signature(function, follow_wrapped=False)
         self._signature = inspect.signature(function)
         self._converters: dict[str, Converter] = {}
@@ -93,16 +102,16 @@ class Signature:
 
     def check(self) -> None:
         """Raises TypeError if an annotation cannot be converted."""
-        for name in [*(() if self._is_decorated else self._signature.parameters), _RESULT]:
+        for name in [*(() if self.is_decorated else self._signature.parameters), _RESULT]:
             self._converter(name)
 
     def bind(self, arguments: tuple[Any, ...], named: dict[str, Any]) -> Call:
-        bind = self._signature.bind_partial if self._is_decorated else self._signature.bind
+        bind = self._signature.bind_partial if self.is_decorated else self._signature.bind
         try:
             call = Call((arguments, named), bind(*arguments, **named))
         except TypeError as error:
             raise TypeError(f"task {self._task}: {error}") from None
-        return self._fitting(call) if self._is_decorated and arguments else call
+        return self._fitting(call) if self.is_decorated and arguments else call
 
     def _fitting(self, call: Call) -> Call:
         """A decorator can pass its arguments first. This looks for the parameters whose annotations
@@ -111,10 +120,10 @@ class Signature:
         parameters = list(self._signature.parameters.values())
         required = [it for it in parameters if it.default is it.empty and it.kind in _POSITIONAL]
         missing = sum(it.name not in call.bound.arguments for it in required)
-        unconvertible = len(list(takewhile(self._is_unconvertible, required)))
-        if not (missing or unconvertible):
+        untyped = len(list(takewhile(self._has_no_json_type, required)))
+        if not (missing or untyped):
             return call
-        for skipped in range(max(missing, unconvertible) + 1):
+        for skipped in range(max(missing, untyped) + 1):
             with suppress(TypeError):
                 rest = inspect.Signature(parameters[skipped:])
                 shifted = Call(call.given, rest.bind_partial(*arguments, **named), skipped)
@@ -122,14 +131,14 @@ class Signature:
                 return shifted
         return call
 
-    def _is_unconvertible(self, parameter: Parameter) -> bool:
+    def _has_no_json_type(self, parameter: Parameter) -> bool:
         with suppress(TypeError):
             self._converter(parameter.name)
-            return False
+            return parameter.annotation is parameter.empty
         return True
 
     def properties_of(self, call: Call) -> dict[str, str]:
-        if not self._is_decorated:
+        if not self.is_decorated:
             return {}
         by_position = call.bound.signature.bind_partial(*call.given[0]).arguments
         return {_FORM: " ".join([str(call.skipped), *by_position])}
@@ -173,7 +182,7 @@ class Signature:
             converter = self._converter(name)
             with self._naming(name):
                 call.arguments[name] = converter.from_json(value)
-        if self._is_decorated:
+        if self.is_decorated:
             with suppress(TypeError):
                 arguments, named = self._in_form(call, message.property(_FORM) or "")
                 self._outer.bind(*arguments, **named)
@@ -210,8 +219,7 @@ class Signature:
             with self._naming(_RESULT):
                 return dumps(converter.to_json(value))
         except (TypeError, ValueError, RecursionError) as error:
-            # The work of a generator is not done.
-            if inspect.isgenerator(value) or inspect.isasyncgen(value):
+            if _is_unfinished(value):
                 raise
             return self.in_place_of_result(error)
 

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Generic, ParamSpec, Protocol, TypeVar, Un
 from .._event_loop import is_in_event_loop
 from .._native import Delivery, Store
 from .._pacing import Loads, PacedListener
-from .._series_keeper import keep_series
+from .._series_keeper import SeriesKeeper
 from ..errors import UnsupportedError
 from ..status import Status
 from ..testing import Drained, drain
@@ -227,18 +227,15 @@ class Tasks(Registry):
             listener = PacedListener(listener, loads)
         topics = [task.topic for task in tasks]
         try:
-            store = self.store
-            update_series = partial(self._update_series, store, tasks)
-            update_series()
+            series = self._update_series(tasks)
             options = self._options_for(tasks)
-            started = store.subscribe(self.group, topics, listener, threads=threads, **options)
+            started = self.store.subscribe(self.group, topics, listener, threads=threads, **options)
         except BaseException:
             if children:
                 children.close()
             raise
-        worker = Worker(started, loops, children)
-        keep_series(store, lambda: [self.group], update_series, worker._pool.is_closed)
-        return worker
+        series.keep(started._pool.is_closed)
+        return Worker(started, loops, children)
 
     def _has_equal_workers(self) -> bool:
         """Whether an idle worker takes each ready job at once."""
@@ -289,21 +286,29 @@ class Tasks(Registry):
             ),
         }
 
-    def _update_series(self, store: Store, tasks: list[Definition]) -> None:
-        for task in tasks:
-            self._update_series_of(store, task)
+    def _update_series(self, tasks: list[Definition]) -> SeriesKeeper:
+        store = self.store
 
-    def _update_series_of(self, store: Store, task: Definition) -> None:
+        def store_all() -> bool:
+            changes = [self._store_series(store, task) for task in tasks]
+            return any(changes)
+
+        keeper = SeriesKeeper(store, f"tasks-{self.group}", lambda: [self.group], store_all)
+        keeper.update()
+        return keeper
+
+    def _store_series(self, store: Store, task: Definition) -> bool:
+        """Returns whether the series has changed."""
         if task.topic in self._schedules:
             schedule, overlap = self._schedules[task.topic]
             keys = task._keys_of(task._signature.bind((), {}))
             if keys and task._key_max_in_flight:
                 raise invalid(f"task {task.name}: use overlap=False in place of key_max_in_flight")
-            store.every(schedule, task.topic, {}, key=_SERIES_KEY, keys=keys, overlap=overlap)
-        elif not self._is_on_cluster and any(
-            series.key == _SERIES_KEY for series in store.series(task.topic)
-        ):
-            store.cancel(task.topic, _SERIES_KEY)
+            run = store.every(schedule, task.topic, {}, key=_SERIES_KEY, keys=keys, overlap=overlap)
+            return not run.repeated
+        if self._is_on_cluster or all(it.key != _SERIES_KEY for it in store.series(task.topic)):
+            return False
+        return store.cancel(task.topic, _SERIES_KEY) > 0
 
     def __repr__(self) -> str:
         return f"Tasks({self._source.path!r}, group={self.group!r})"

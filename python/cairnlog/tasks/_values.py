@@ -173,6 +173,8 @@ class _Pydantic:
             checked = self._adapter.validate_python(value, strict=True)
         except ValueError as error:
             raise self._refusal(value, error) from None
+        if (dropped := self.unknown_fields(value)) and not _is_same(value, checked):
+            raise TypeError(f"must be {self._name}, which has no key {dropped[0]!r}")
         try:
             return self._usual_json(checked)
         except TypeError:

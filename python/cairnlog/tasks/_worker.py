@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from .._arguments import Seconds
     from ._child_pool import ChildPool
 
-_CHOICE_SECONDS = 5.0
+_CHOICE_SECONDS = 1.0
 """A program that blocks its loop for so long after `worker()` has no `async with` there."""
 _LOOK_SECONDS = 0.5
 

@@ -30,9 +30,6 @@ final class ListenerLifecycle
   /** Listeners stop after the web server, whose last requests may wait for a job. */
   private static final int PHASE = DEFAULT_PHASE - 4096;
 
-  private static final long LOOK_MS = 250;
-  private static final long RETRY_MS = 1000;
-
   private final ConfigurableApplicationContext context;
   private final CairnStore store;
   private final CairnlogProperties properties;
@@ -117,19 +114,18 @@ final class ListenerLifecycle
       JobRunner runner = newRunner(listener);
       running.put(listener.id(), new RunningListener(store, listener, runner, threadsOf(listener)));
     }
-    PresentWorkers workers = new PresentWorkers(store, definitions);
-    keeper = new Thread(() -> keep(hasSeries, workers), "cairnlog-keep-alive");
+    boolean isUpToDate = !recurring.needsUpdate() && hasSeries;
+    keeper = new Thread(() -> keep(isUpToDate), "cairnlog-keep-alive");
     keeper.setDaemon(running.isEmpty());
     keeper.start();
   }
 
-  private void keep(boolean hasSeries, PresentWorkers workers) {
+  private void keep(boolean hasSeries) {
     try {
       boolean isUpToDate = hasSeries;
       while (true) {
-        Thread.sleep(isUpToDate ? LOOK_MS : RETRY_MS);
-        // That worker can have had other schedules, as an old one that restarts in a deployment.
-        if ((workers.hasOneLeft() || !isUpToDate) && isRunning) {
+        Thread.sleep(1000);
+        if ((recurring.needsUpdate() || !isUpToDate) && isRunning) {
           isUpToDate = recurring.update();
         }
       }

@@ -50,6 +50,7 @@ final class RecurringJobs {
   private final String key;
   private final List<ListenerDefinition> listeners;
   private final List<Series> declared = new ArrayList<>();
+  private final SeriesChanges changes;
   private boolean hasFailed;
 
   RecurringJobs(CairnStore store, List<ListenerDefinition> all, ApplicationContext context) {
@@ -59,6 +60,7 @@ final class RecurringJobs {
     String application = environment.getProperty("spring.application.name", "");
     this.key = "spring:" + URLEncoder.encode(application, UTF_8);
     this.listeners = all;
+    this.changes = new SeriesChanges(store, key.replace(':', '-'), all);
     for (ListenerDefinition listener : all) {
       CairnRecurring annotation = listener.method().recurring();
       if (annotation == null) {
@@ -83,6 +85,7 @@ final class RecurringJobs {
    *     its work frees space
    */
   boolean update() {
+    changes.beginUpdate();
     try {
       declared.stream().filter(Series::runs).forEach(this::store);
       obsoleteTopics().forEach(this::end);
@@ -94,6 +97,11 @@ final class RecurringJobs {
       hasFailed = true;
       return false;
     }
+  }
+
+  /** Returns whether a process that has changed the series may have gone since the last call. */
+  boolean needsUpdate() {
+    return changes.needsUpdate();
   }
 
   private void store(Series series) {
@@ -113,14 +121,20 @@ final class RecurringJobs {
   /** A schedule that the store accepts has the same times as in any other program. */
   private void schedule(Series series, Message run) {
     try {
-      store.every(series.schedule, series.zone, key, run);
+      every(series.schedule, series.zone, run);
       warnIfDaysDiffer(series);
     } catch (CairnException refusal) {
       if (!isWrongCall(refusal)) {
         throw refusal;
       }
       String translated = SpringCron.translate(series.schedule).orElseThrow(() -> refusal);
-      store.every(translated, series.zone, key, run);
+      every(translated, series.zone, run);
+    }
+  }
+
+  private void every(String schedule, ZoneId zone, Message run) {
+    if (!store.every(schedule, zone, key, run).repeated()) {
+      changes.recordChange();
     }
   }
 
@@ -184,6 +198,7 @@ final class RecurringJobs {
 
   private void end(String topic) {
     if (store.cancel(topic, key) > 0) {
+      changes.recordChange();
       LOG.info("the series of the topic " + topic + " has ended");
     }
   }
