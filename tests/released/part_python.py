@@ -45,6 +45,8 @@ GUESSED = re.compile(r"^cairnlog\.(celery|django)\..*(generated_(kw)?args|metacl
 # more options.
 INTERNAL = re.compile(
     r"^cairnlog\.django\._(attempt|child|child_command|settings|worker)\."
+    r"|^cairnlog\.(django\._forks|tasks\._task) failed to import"
+    r"|^cairnlog\.tasks\._(attempt|registry|signature|worker)\."
     r"|^cairnlog\.celery\._transport\.Channel\.descriptors "
     r"|^cairnlog\.django\._backend\.Task\.__slots__ "
     r"|^cairnlog\.django\._results\.TaskResults\.first_state "
