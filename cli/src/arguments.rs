@@ -12,6 +12,7 @@ mod groups;
 mod help;
 mod jobs;
 mod later;
+mod names;
 mod usage;
 mod values;
 mod web;

@@ -28,6 +28,7 @@ mod queues;
 mod record_json;
 mod rocketmq;
 mod sys;
+mod task_names;
 mod template;
 mod threads;
 mod warnings;
@@ -41,6 +42,7 @@ pub use launcher::Launcher;
 pub use sys::closed::note_closed_streams;
 use sys::interrupt::Interruption;
 use sys::{closed, interrupt};
+use task_names::TypedNames;
 
 /// Runs a command line, whose first word is the name of the tool. Returns the exit status.
 ///
@@ -52,10 +54,10 @@ pub fn main(command_line: Vec<OsString>, launcher: &Launcher) -> u8 {
         Ok(arguments) => arguments,
         Err(status) => return status,
     };
-    failure::exit_status(run(&arguments, launcher))
+    failure::exit_status(run(arguments, launcher))
 }
 
-fn run(arguments: &Arguments, launcher: &Launcher) -> Outcome {
+fn run(mut arguments: Arguments, launcher: &Launcher) -> Outcome {
     let interruption = match &arguments.command {
         Command::Groups(command) if command.writes() || command.job.is_some() => Interruption::Wait,
         Command::Topics(command) if command.changed().is_some() => Interruption::Wait,
@@ -99,11 +101,21 @@ fn run(arguments: &Arguments, launcher: &Launcher) -> Outcome {
     interrupt::install(interruption).map_err(|error| Failure::no_thread(&error))?;
     let reports_missed = matches!(arguments.command, Command::Retain(_));
     warnings::show(reports_missed.then_some("cairnlog::retention::missed"));
-    let options = |store: &Path| conf::options(arguments.conf.as_deref(), store);
+    // The file of `--conf` can be a pipe, so it is read only once.
+    let mut known = None;
+    if let Some(names) = arguments.command.typed_names().filter(TypedNames::may_name_task) {
+        let options = conf::options_of_any(arguments.conf.as_deref(), names.dir)?;
+        names.resolve(known.insert(options));
+    }
+    let options = |store: &Path| match &known {
+        Some(known) => Ok(known.check_store(store).map(|()| known.clone())?),
+        None => conf::options(arguments.conf.as_deref(), store),
+    };
     let writing =
         |store: &Path, lock: LockTimeout| options(store).map(|options| lock.add_to(options));
     let anywhere = |store: &Path, lock: LockTimeout| {
-        conf::options_of_any(arguments.conf.as_deref(), store).map(|options| lock.add_to(options))
+        let read = || conf::options_of_any(arguments.conf.as_deref(), store);
+        known.clone().map_or_else(read, Ok).map(|options| lock.add_to(options))
     };
     match &arguments.command {
         Command::Append(command) => {

@@ -161,6 +161,8 @@ pub use filter::Filter;
 pub use flush::{Completion, CompletionSink};
 #[doc(hidden)]
 pub use job_types::handover::Difference;
+#[doc(hidden)]
+pub use job_types::jobs::JobOutcome;
 pub use job_types::jobs::{
     Backlog, GroupBacklog, JobError, JobSet, JobState, SeriesInfo, WorkerInfo,
 };
@@ -177,6 +179,8 @@ pub use options::{OptionInfo, PropertiesFile, parse_duration};
 pub use outbox::{Dialect, Outbox, Relay, Row, SqlValue, Statement};
 #[doc(hidden)]
 pub use protocol::remoting::{attach_slave, broker_settings};
+#[doc(hidden)]
+pub use readable::job_report::JobReport;
 pub use readable::{ReadableStore, StoreReader};
 pub use removal::RemovedFiles;
 #[doc(hidden)]

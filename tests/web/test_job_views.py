@@ -4,7 +4,7 @@ SPDX-License-Identifier: Apache-2.0
 """
 
 import re
-from contextlib import suppress
+from contextlib import ExitStack, suppress
 from types import SimpleNamespace
 
 import pytest
@@ -67,6 +67,83 @@ def test_jobs_that_no_worker_takes_are_a_problem(page, tmp_path):
             expect(problem(page, "no worker with its filter old for mails")).to_be_visible()
             expect(problem(page, "partly_paused has no worker for calls")).to_be_visible()
             expect(problem(page, "Topic faxes has jobs that wait for a group")).to_be_visible()
+
+
+def test_a_long_job_is_no_problem_but_a_closed_store_with_jobs_is_one(page, tmp_path):
+    with Store.open(tmp_path / "closed", preset="jobs") as store:
+        store.consumer("g", "mails").close()
+        store.append("mails", "job")
+        store.append("faxes", "job")
+    with Store.open(tmp_path / "closed", schedule_enable=False) as store:
+        store.append("calls", "job", delay=1)
+    with Store.open(tmp_path / "open", preset="jobs") as store, ExitStack() as stack:
+        running = []
+        for name, timeout_ms in (("long", 3_600_000), ("hung", 1000)):
+            worker = stack.enter_context(store.consumer(name, name, consume_timeout_ms=timeout_ms))
+            store.append(name, "job")
+            running += worker.poll(1, 60)
+        stack.enter_context(store.consumer("idle", "idle"))
+        store.append("idle", "job")
+        page.goto(*stack.enter_context(web(tmp_path / "open")))
+        expect(problem(page, "Group idle has not moved")).to_be_visible()
+        expect(problem(page, "Group hung")).to_contain_text("past its visibility timeout")
+        assert problem(page, "Group long").count() == 0
+        page.goto(*stack.enter_context(web(tmp_path / "closed")))
+        for text in ("g has no worker for mails", "Topic faxes has jobs", "job has been due for"):
+            expect(problem(page, text)).to_be_visible()
+
+
+def test_a_job_shows_its_start_and_its_outcome(page, tmp_path):
+    with (
+        Store.open(tmp_path, preset="jobs", segment_size_bytes="64K") as store,
+        store.consumer("g", "t") as worker,
+        web(tmp_path) as [address],
+    ):
+        deleted = store.append("t", "job").id
+        store.delete_jobs("g", "t", "ready")
+        go(page, address, "job", group="g", id=deleted)
+        expect(page.locator(".title .badge")).to_have_text("Deleted")
+        assert "No attempt has failed" not in page.inner_text("main")
+
+        store.append("t", "job")
+        go(page, address, "jobs", group="g", topic="t", state="ready")
+        since = page.locator("[data-label=Since] time")
+        expect(since).not_to_have_text(re.compile("^(now|in .*|[12] s ago)$"))
+        ready_at = since.get_attribute("title")
+        [job] = worker.poll(1, 60)
+        go(page, address, "jobs", group="g", topic="t", state="running")
+        assert since.get_attribute("title") > ready_at
+        go(page, address, "job", group="g", id=job.id)
+        assert "Running since" in facts(page, "Details")
+
+        job.acknowledge(result="sent")
+        for _ in range(8):
+            store.append("filler", "x" * 30_000)
+        store.remove_before(store.max_offset)
+        expect(page.get_by_text("keeps only its result")).to_be_visible()
+        expect(page.get_by_label("Result")).to_have_text("sent")
+
+
+def test_a_long_search_can_be_stopped_and_reaches_the_end(page, tmp_path):
+    with Store.open(tmp_path, preset="jobs") as store, store.consumer("g", "t"):
+        store.append("t", "first", keys=["acme"])
+        for _ in range(160_000):
+            store.append("t", "other")
+        store.append("t", "last", keys=["acme"])
+    with web(tmp_path) as [address]:
+        held = []
+        page.route(re.compile("cursor="), lambda route: held.append(route), times=1)
+        page.goto(f"{address}#jobs?group=g&topic=t&state=ready&key=acme")
+        expect(page.get_by_text("Searching: about 50,000")).to_be_visible()
+        page.get_by_role("button", name="Stop").click()
+        while not held:
+            page.wait_for_timeout(10)
+        held[0].continue_()
+        expect(page.get_by_text("Stopped after about 100,000")).to_be_visible()
+        assert rows(page, "Job") == [("first",)]
+        page.get_by_role("button", name="Continue").click()
+        expect(page.get_by_text("The search has reached the end.")).to_be_visible()
+        assert rows(page, "Job") == [("first",), ("last",)]
 
 
 def test_all_problems_are_counted_and_a_pause_comes_first(page, tmp_path):

@@ -167,13 +167,13 @@ def test_the_life_of_a_message(page, site):
         found = rows(page, "Group", "Event", "Last error", below="History")
         return [tuple(filter(None, event)) for event in found if event[0] != "guest"]
 
-    error, waits = f"ValueError: {site.markup}", ("archive", "Ready or running")
+    error, waits = f"ValueError: {site.markup}", ("archive", "Ready")
     tried = [("billing", "Attempt 1 failed", error), ("billing", "Attempt 2 failed", error)]
     mail = [("mail", "Attempt 1 failed", error), ("mail", "Next attempt")]
     expected = [("Stored",), waits, *tried, ("billing", "Dead letter"), *mail]
     [letter] = tool("cat", site.store, "-t", "%DLQ%billing")
     assert life(failed_order(site)) == life(letter["physical_offset"]) == expected
-    done = [(group, "Acknowledged or skipped") for group in ("billing", "mail")]
+    done = [(group, "Acknowledged") for group in ("billing", "mail")]
     expected = [("Stored",), ("Delayed until",), ("Delivered",), waits, *done]
     soon = order(site, "soon")
     assert life(soon["physical_offset"]) == life(soon["prepared_transaction_offset"]) == expected

@@ -17,7 +17,7 @@ def go(page, address, view, **fields):
 
 def settle(page):
     expect(page.locator("main h1")).to_be_visible()
-    expect(page.locator("[aria-busy]")).to_have_count(0)
+    expect(page.locator("[aria-busy], [aria-label=Progress]")).to_have_count(0)
 
 
 def card(page, title):

@@ -227,15 +227,16 @@ pub(crate) enum Command {
     /// a broker, a backup, or damaged.
     ///
     /// The page reads the files, so it counts jobs as `cairnlog jobs` does. The files do not tell
-    /// which process runs which job, whether a group has acknowledged or skipped a message, nor
-    /// when. Times are those of the store's machine. Throughput and latency are those since the
-    /// command began, for at most 5 minutes. A group "has not moved" after 30 seconds. The chart
-    /// of finished and failed jobs has the last 32 minutes, which the store itself counts.
+    /// which process runs which job, nor when a job has finished. They have the start of a running
+    /// job unless the store's writer has a version before 0.5.0. Times are those of the store's
+    /// machine. Throughput and latency are those since the command began, for at most 5 minutes.
+    /// The chart of finished and failed jobs has the last 32 minutes, which the store itself
+    /// counts.
     ///
     /// Of a log with more than 64 MiB, the page reads pieces. Sizes are then estimates, and only
-    /// `cairnlog verify` finds all damage. A search ends after 50 messages or half a second, and a
-    /// link continues with older messages. Of a compressed body, the page decompresses the first 64
-    /// KiB.
+    /// `cairnlog verify` finds all damage. A search runs until it has 50 jobs or messages, and a
+    /// link leads to the next ones. After a long search, a list is refreshed less often. Of a
+    /// compressed body, the page decompresses the first 64 KiB.
     ///
     /// If groups consume more than 1,000 topics, their figures are refreshed less often. What
     /// retention has deleted, and new messages in light queues, can then take many minutes to show.

@@ -26,6 +26,9 @@ Output: In scripts, use --json. Errors, warnings and summaries on standard error
 every byte as it is. A command fails if a standard stream that it needs is closed (>&-); use \
 /dev/null instead.
 
+Tasks: In place of an existing topic, each option takes the name of its task, such as mail.send. \
+The output has the topic, mail%2Esend, and so must the lines of append --format jsonl.
+
 A topic, queue or group that does not exist is a failure only for jobs, pause and resume. The \
 other commands say so on standard error.
 

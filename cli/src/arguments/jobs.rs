@@ -32,7 +32,16 @@ pub(crate) struct Jobs {
     #[arg(long, value_name = "N", requires = "state",
           conflicts_with_all = ["change", "id", "series", "workers", "filters"])]
     pub(crate) max: Option<u64>,
-    /// Show one job, with its body and its errors
+    /// Show one job, with its outcome, body, result and errors
+    ///
+    /// The state "finished" does not say that a job has run. Its outcome does: acknowledged, dead,
+    /// cancelled, expired, deleted, dead_letter_deleted or maybe_skipped. A job that was deleted
+    /// while it was scheduled counts as cancelled. Once retention has deleted a job, only its
+    /// result is shown, for as long as that is kept.
+    ///
+    /// A job without a result is maybe_skipped if a filter, the start of its group or a new offset
+    /// can have skipped it, or if an earlier group has finished it. So is a job before the last 256
+    /// runs of deleted or of expired jobs in its queue, if it can be one of them.
     #[arg(long, group = "which")]
     pub(crate) id: Option<String>,
     /// List the recurring jobs

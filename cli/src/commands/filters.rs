@@ -20,6 +20,11 @@ impl Filters {
         &self.0[start..end]
     }
 
+    /// Only a job queue tells this.
+    pub(super) fn has_consumer(&self, group: &str, topic: &str) -> bool {
+        self.of(group, topic).iter().any(|it| it.has_consumer)
+    }
+
     /// The filters without a consumer, for which jobs can wait. A group with a single filter only
     /// lacks a worker.
     pub(super) fn absent(&self, group: &str, topic: &str) -> impl Iterator<Item = &GroupFilter> {

@@ -1,4 +1,4 @@
-//! What `groups` says about jobs: their counts, the state of one, and the dead letters.
+//! What `groups` says about jobs: their counts, and the dead letters.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -69,16 +69,6 @@ pub(crate) fn backlogs(
     topic: Option<&str>,
 ) -> Result<Vec<BacklogRow>, Failure> {
     Ok(reader.backlogs_of(group, topic)?.into_iter().map(Into::into).collect())
-}
-
-pub(super) fn print_state(
-    command: &Groups,
-    options: &StoreOptions,
-    group: &str,
-    id: &str,
-) -> Outcome {
-    let state = open::with_store(&command.dir, options, |store| store.job_state(group, id))?.name();
-    print_result(command, &json!({ "group": group, "id": id, "state": state }), state)
 }
 
 /// Prints the object with `--json`, and else the text.

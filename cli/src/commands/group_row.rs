@@ -13,7 +13,7 @@ pub(crate) struct GroupRow {
     pub(crate) queue_id: i32,
     pub(crate) next_consumed: u64,
     pub(crate) first_offset: Option<u64>,
-    next_offset: Option<u64>,
+    pub(crate) next_offset: Option<u64>,
     pub(crate) lag: Option<u64>,
 }
 

@@ -14,7 +14,7 @@ use serde_json::json;
 
 use super::group_row::{GroupRow, QUEUE_COLUMNS};
 use super::steering::{self, Change};
-use super::{cluster_groups, group_jobs, jobs};
+use super::{cluster_groups, group_jobs, job_report, jobs};
 use crate::arguments::{Groups, ResetTo};
 use crate::failure::{Failure, Outcome, report};
 use crate::output::Output;
@@ -39,7 +39,7 @@ pub(crate) fn run(command: &Groups, options: &StoreOptions) -> Outcome {
     }
     let Some(group) = command.group.as_deref() else { return list(command, options) };
     if let Some(id) = &command.job {
-        return group_jobs::print_state(command, options, group, id);
+        return job_report::print_state(command, options, group, id);
     }
     if let Some(id) = command.retry_dead_letter.as_ref().or(command.delete_dead_letter.as_ref()) {
         return group_jobs::remove_dead_letter(command, options, group, id);
@@ -48,7 +48,7 @@ pub(crate) fn run(command: &Groups, options: &StoreOptions) -> Outcome {
         && let Some(topic) = command.topic.as_deref()
     {
         let change = Change::Unsubscribe(group, topic);
-        jobs::confirm(change, command.yes)?;
+        jobs::confirm(&command.dir, options, change, command.yes)?;
         let done = open::with_store(&command.dir, options, |store| change.apply(store))?;
         return steering::print(command.json, done);
     }

@@ -57,11 +57,16 @@ pub(super) fn job_with_body(info: &JobInfo) -> Value {
     let mut row = job(info);
     let record = info.message.record();
     let body = record.content().unwrap_or_else(|_| record.body().into());
-    match str::from_utf8(&body) {
-        Ok(text) => row["body"] = json!(text),
-        Err(_) => row["body_base64"] = json!(STANDARD.encode(&body)),
-    }
+    add_bytes(&mut row, "body", &body);
     row
+}
+
+/// Adds a field with text. Other bytes go to the field `NAME_base64`.
+pub(super) fn add_bytes(row: &mut Value, name: &str, bytes: &[u8]) {
+    match str::from_utf8(bytes) {
+        Ok(text) => row[name] = json!(text),
+        Err(_) => row[format!("{name}_base64")] = json!(STANDARD.encode(bytes)),
+    }
 }
 
 pub(super) fn series(series: &SeriesInfo) -> Value {

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use cairnlog::{JobPage, JobSet, Result, Store, StoreHandle};
+use cairnlog::{JobInfo, JobPage, JobSet, Result, Store, StoreHandle, StoreReader};
 
 #[derive(Debug, Clone, Copy)]
 pub(super) struct JobSelection<'a> {
@@ -24,6 +24,26 @@ impl JobSelection<'_> {
             Some(key) => store.job_page_with_key(group, topic, set, key, cursor, limit),
             None => store.job_page(group, topic, set, cursor, limit),
         }
+    }
+
+    /// How many jobs a retry or a deletion would change now. Both leave out the runs of series.
+    pub(super) fn count(self, reader: &StoreReader) -> Result<u64> {
+        let Self { group, topic, set, key } = self;
+        if let Some(key) = key {
+            let count = |job: JobInfo| match job.schedule {
+                Some(_) => 0,
+                None => u64::from(job.message.record().message_count()),
+            };
+            return reader.jobs_with_key(group, topic, set, key).map(|job| job.map(count)).sum();
+        }
+        let backlog = reader.backlog(group, topic)?;
+        Ok(match set {
+            JobSet::Ready => backlog.ready,
+            JobSet::Running => backlog.running,
+            JobSet::Retrying => backlog.retrying,
+            JobSet::Dead => backlog.dead,
+            _ => backlog.scheduled.saturating_sub(reader.series(Some(topic))?.len() as u64),
+        })
     }
 
     pub(super) fn retry(self, store: &Store) -> Result<u64> {

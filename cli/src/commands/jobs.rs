@@ -6,9 +6,9 @@ use cairnlog::{GroupBacklog, JobInfo, JobSet, Store, StoreHandle, StoreOptions};
 use serde_json::{Value, json};
 
 use super::filters::{self, Filters};
-use super::job_row::{self, local};
 use super::job_selection::JobSelection;
 use super::steering::{self, Change};
+use super::{job_report, job_row};
 use crate::arguments::{Jobs, Pause};
 use crate::failure::{Failure, Outcome, report};
 use crate::output::Output;
@@ -73,7 +73,7 @@ pub(crate) fn run(command: &Jobs, options: &StoreOptions) -> Outcome {
     };
     match (group, &command.id, command.state) {
         (Some(group), Some(id), _) => {
-            print_job(command, &store, &filters()?, &mut output, group, id)
+            print_job(command, options, &store, &filters()?, &mut output, group, id)
         }
         (Some(group), _, Some(set)) => {
             print_jobs(command, &store, &filters()?, &mut output, group, set)
@@ -127,7 +127,7 @@ fn make(command: &Jobs, options: &StoreOptions, change: Change<'_>) -> Outcome {
         return make(command, options, Change::EndSeries(&run.topic, &key, id));
     }
     if matches!(change, Change::ForgetFilter(..) | Change::Delete(..) | Change::EndSeries(..)) {
-        confirm(change, command.yes)?;
+        confirm(&command.dir, options, change, command.yes)?;
     }
     steering::print(command.json, open::with_store(&command.dir, options, |it| change.apply(it))?)
 }
@@ -137,9 +137,18 @@ fn look_up(dir: &Path, options: &StoreOptions, id: &str) -> Result<Option<JobInf
 }
 
 /// Asks at a terminal before jobs are lost.
-pub(super) fn confirm(change: Change<'_>, is_sure: bool) -> Outcome {
-    if is_sure || !question::can_ask() || question::ask(&format!("{} Continue?", change.effect()))?
-    {
+pub(super) fn confirm(
+    dir: &Path,
+    options: &StoreOptions,
+    change: Change<'_>,
+    is_sure: bool,
+) -> Outcome {
+    if is_sure || !question::can_ask() {
+        return Ok(());
+    }
+    let reader = (!Store::is_cluster(dir)).then(|| open::queues(dir, options)).transpose()?;
+    let effect = reader.map_or_else(|| Ok(change.effect()), |it| change.effect_with_count(&it))?;
+    if question::ask(&format!("{effect} Continue?"))? {
         return Ok(());
     }
     Err(Failure::Failed("nothing was deleted".to_owned()))
@@ -268,47 +277,28 @@ fn write_row(command: &Jobs, output: &mut Output, mut row: Value) -> Outcome {
 
 fn print_job(
     command: &Jobs,
+    options: &StoreOptions,
     store: &StoreHandle,
     filters: &Filters,
     output: &mut Output,
     group: &str,
     id: &str,
 ) -> Outcome {
-    let unknown = || Failure::Failed(format!("group {group} has no job with id {id}"));
-    let job = store.job(group, id)?.ok_or_else(unknown)?;
-    let row = filters.add_to_job(job_row::job_with_body(&job), group, &job);
-    output.summary(command.json, &row, described(&job, &row))
-}
-
-fn described(job: &JobInfo, row: &Value) -> String {
-    let some = |text: String| Some(text).filter(|text| !text.is_empty() && text != "0");
-    let fields = [
-        ("id", Some(job.id.clone())),
-        ("topic", Some(job.topic.clone())),
-        ("state", Some(job.state.name().to_owned())),
-        ("cancelled", job.cancelled.then(|| "yes".to_owned())),
-        ("waits for the filter", row["waits_for_filter"].as_str().map(str::to_owned)),
-        ("due", local(job.due_ms)),
-        ("next run of the series", job_row::series_key(job)),
-        ("schedule", job.schedule.clone()),
-        ("process", job.process.map(|process| process.to_string())),
-        ("running since", job.running_since_ms.and_then(local)),
-        ("failed attempts", Some(job.attempts.to_string())),
-        ("crashes", some(job.crashes.to_string())),
-        ("keys", some(job.message.record().keys().join(" "))),
-        ("body", row["body"].as_str().map(str::to_owned)),
-        ("body in base64", row["body_base64"].as_str().map(str::to_owned)),
-        ("error", if job.errors.is_empty() { job.error.clone() } else { None }),
-    ];
-    let line = |(name, value): (_, Option<String>)| Some(format!("{name}: {}", value?));
-    let mut lines: Vec<_> = fields.into_iter().filter_map(line).collect();
-    for error in &job.errors {
-        let time = local(error.time_ms).unwrap_or_default();
-        lines.push(format!("attempt {} failed at {time}: {}", error.attempt, error.text));
-        lines
-            .extend(error.traceback.iter().flat_map(|it| it.lines()).map(|it| format!("    {it}")));
+    let report = match store {
+        StoreHandle::Reader(reader) => job_report::read(reader, group, id)?,
+        StoreHandle::Store(leader) => {
+            let job = leader.job(group, id)?;
+            let mut report = job_report::read(&open::queues(&command.dir, options)?, group, id)?;
+            job.into_iter().for_each(|job| job_report::add_from_leader(&mut report, job));
+            report
+        }
+    };
+    let of_job = |job: &JobInfo| filters.add_to_job(job_row::job_with_body(job), group, job);
+    let mut row = job_report::row(&report, id, of_job);
+    if let Some(result) = &report.result {
+        job_row::add_bytes(&mut row, "result", result);
     }
-    lines.join("\n")
+    output.summary(command.json, &row, job_report::described(&report, &row))
 }
 
 fn print_series(command: &Jobs, store: &StoreHandle, output: &mut Output) -> Outcome {

@@ -16,6 +16,7 @@ pub(crate) mod groups;
 pub(crate) mod handover;
 pub(crate) mod help;
 pub(crate) mod inspect;
+mod job_report;
 mod job_row;
 mod job_selection;
 pub(crate) mod jobs;

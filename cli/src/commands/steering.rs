@@ -1,12 +1,14 @@
 //! The changes of jobs and groups that the commands and the page make, with what they tell the
 //! user.
 
-use cairnlog::{ConsumerOffsets, JobSet, JobState, Store};
+use cairnlog::{Backlog, ConsumerOffsets, JobSet, JobState, Store, StoreReader};
 use serde_json::json;
 
+use super::filters;
 use super::job_selection::JobSelection;
 use crate::failure::{Failure, Outcome};
 use crate::output::Output;
+use crate::plural::counted;
 
 /// The first field is the group, if the change has one. Then follows a topic or an id.
 #[derive(Debug, Clone, Copy)]
@@ -31,6 +33,11 @@ pub(super) enum Change<'a> {
 
 fn jobs_of(topic: Option<&str>) -> String {
     topic.map_or("jobs".to_owned(), |topic| format!("jobs of topic {topic}"))
+}
+
+/// The sentence with which a question names its number of jobs.
+pub(super) fn concerns(count: u64) -> String {
+    format!("This concerns {} now.", counted(count, "job"))
 }
 
 /// A name with which to look up a scheduled job. Each group has it, also one that does not exist.
@@ -98,6 +105,38 @@ impl Change<'_> {
                 format!("The series {key} of topic {topic} will end.")
             }
         }
+    }
+
+    /// The effect, and the number of jobs that it concerns now.
+    pub(super) fn effect_with_count(self, reader: &StoreReader) -> Result<String, Failure> {
+        let sum = |group, topic, count: fn(Backlog) -> u64| {
+            let rows = reader.backlogs_of(Some(group), topic);
+            rows.map(|rows| rows.iter().map(|row| count(row.counts)).sum())
+        };
+        let count = match self {
+            Self::Pause(group, topic) | Self::Resume(group, topic) => {
+                sum(group, topic, |it| it.ready + it.scheduled)?
+            }
+            Self::Unsubscribe(group, topic) => {
+                sum(group, Some(topic), |it| it.unfinished() + it.dead)?
+            }
+            Self::ForgetFilter(group, topic, filter) => {
+                let rows = filters::rows(reader, Some(group), Some(topic))?;
+                let own = rows.iter().filter(|row| row["filter"] == filter.trim());
+                own.filter_map(|row| row["exclusive"].as_u64()).sum()
+            }
+            Self::Retry(jobs) | Self::Delete(jobs) => jobs.count(reader)?,
+            // The messages of an inner batch share an id.
+            Self::RetryOne(group, id) | Self::DeleteDeadLetter(group, id) => {
+                reader.dead_letters(group)?.iter().filter(|it| it.0 == id).count().max(1) as u64
+            }
+            Self::Cancel(id) => {
+                let job = reader.job(ANY_GROUP, id)?;
+                job.map_or(1, |job| job.message.record().message_count().into())
+            }
+            Self::SkipRun(_) | Self::RunSeries(..) | Self::EndSeries(..) => 1,
+        };
+        Ok(format!("{} {}", self.effect(), concerns(count)))
     }
 
     pub(super) fn apply(self, store: &Store) -> Result<Applied, Failure> {

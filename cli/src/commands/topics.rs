@@ -11,6 +11,7 @@ use super::groups;
 use crate::arguments::TopicList;
 use crate::failure::{Failure, Outcome, report};
 use crate::output::Output;
+use crate::plural::counted;
 use crate::queues::Queues;
 use crate::sys::interrupt;
 use crate::{names, open, question};
@@ -31,9 +32,13 @@ fn remove(command: &TopicList, topic: &str, options: &StoreOptions) -> Outcome {
     }
     if !command.yes && question::can_ask() {
         backlogs.iter().map(BacklogRow::to_string).for_each(|line| report(&line));
+        let counts = backlogs.iter().map(|row| row.counts.unfinished() + row.counts.dead);
+        let jobs = counted(counts.sum::<u64>(), "job");
         let what = if deletes { "with all its jobs" } else { "of all its jobs" };
         let verb = if deletes { "Delete" } else { "Purge" };
-        if !question::ask(&format!("{verb} topic {topic} {what} and dead letters?"))? {
+        if !question::ask(&format!(
+            "In all, that is {jobs}. {verb} topic {topic} {what} and dead letters?"
+        ))? {
             return Err(Failure::Failed("nothing was deleted".to_owned()));
         }
     }

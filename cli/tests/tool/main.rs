@@ -31,6 +31,7 @@ mod sharing;
 mod state_files;
 mod stats;
 mod steering;
+mod task_names;
 mod threads;
 mod typing;
 mod verify;

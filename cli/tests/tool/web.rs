@@ -166,6 +166,89 @@ fn dead_letters_are_changed_by_key_and_by_selection() {
     assert_eq!(store.backlog("g", "mails").unwrap().ready, 3);
 }
 
+#[test]
+fn the_page_its_history_and_the_commands_agree_on_each_outcome() {
+    let (_directory, path) = new_store();
+    let (store, consumer) = job_queue(&path);
+    let job = Message::new("mails", b"job");
+    let add = |job: Message<'_>| store.append(&job).unwrap().offset_message_id();
+    let expired = add(job.expires(Duration::from_millis(1)));
+    store.result("g", &expired, PATIENCE).unwrap_err();
+    let [done, letter, cancelled, deleted] = [job; 4].map(add);
+    assert!(next(&consumer).acknowledge_with_result(b"sent").unwrap());
+    assert!(next(&consumer).give_up().unwrap());
+    drop(consumer);
+    assert!(
+        store.delete_dead_letter("g", &letter).unwrap() && store.cancel_job(&cancelled).unwrap()
+    );
+    assert_eq!(store.delete_jobs("g", "mails", JobSet::Ready).unwrap(), 1);
+    let delayed = add(job.delay(Duration::from_secs(3600)));
+    assert!(store.cancel_job(&delayed).unwrap());
+
+    let web = Web::start(&path);
+    for (id, state, outcome, event) in [
+        (&done, "finished", "acknowledged", "Acknowledged"),
+        (&expired, "finished", "expired", "Expired"),
+        (&letter, "finished", "dead_letter_deleted", "Dead letter, deleted"),
+        (&deleted, "finished", "deleted", "Deleted"),
+        (&cancelled, "cancelled", "cancelled", "Cancelled"),
+        (&delayed, "cancelled", "cancelled", "Cancelled"),
+    ] {
+        let page = web.get(&format!("job?group=g&id={id}"));
+        let [of_jobs, of_groups] =
+            [("jobs", "--id"), ("groups", "--job")].map(|(command, flag)| {
+                json_lines(&run(&[command, &path, "-g", "g", flag, id, "--json"]).stdout).remove(0)
+            });
+        for row in [&page["job"], &of_jobs, &of_groups] {
+            assert_eq!([&row["state"], &row["outcome"]], [state, outcome]);
+        }
+        let text = stdout_of(&run(&["jobs", &path, "-g", "g", "--id", id]));
+        assert!(text.contains(&format!("state: {state}\noutcome: {outcome} (")), "{text}");
+        assert_eq!(text.contains("result: sent"), *id == done);
+        let message = web.get(&format!("message?offset={}", page["message"]["physical_offset"]));
+        assert_eq!(message["life"].as_array().unwrap().last().unwrap()["what"], event);
+    }
+}
+
+#[test]
+fn each_question_names_its_number_of_jobs() {
+    let (_directory, path) = new_store();
+    let (store, _consumer) = job_queue(&path);
+    let [id, ..] = ["ada", "ada", "bob"].map(|key| {
+        let keys = [key];
+        let job = Message::new("mails", b"job").keys(&keys);
+        store.append(&job.delay(Duration::from_secs(3600))).unwrap();
+        store.append(&job).unwrap().offset_message_id()
+    });
+    let series = ["append", &path, "-t", "mails", "--every", "100d", "--keys", "ada"];
+    stdout_of(&run_with_input(&series, b"run\n"));
+    let web = Web::start(&path);
+    for (act, count) in [
+        ("delete_jobs&state=ready", "3 jobs"),
+        ("delete_jobs&state=ready&key=bob", "1 job"),
+        ("retry_jobs&state=scheduled", "3 jobs"),
+        ("retry_jobs&state=scheduled&key=ada", "2 jobs"),
+        ("retry_jobs&state=dead", "0 jobs"),
+        ("unsubscribe", "7 jobs"),
+        ("pause", "7 jobs"),
+        (&format!("cancel_job&id={id}"), "1 job"),
+    ] {
+        let answer = web.ask("POST", "act", &format!("group=g&topic=mails&act={act}"));
+        assert!(answer.to_string().contains(&format!("concerns {count} now")), "{act}: {answer}");
+    }
+}
+
+#[test]
+fn a_search_for_messages_reaches_the_oldest_one_with_a_key() {
+    let (_directory, path) = new_store();
+    let (store, _consumer) = job_queue(&path);
+    let job = Message::new("mail%2Esend", b"job").keys(&["ada"]);
+    store.append(&job.tag("first")).unwrap();
+    store.append_many(&vec![job; 1100], &mut Vec::new()).unwrap();
+    let answer = Web::start(&path).get("messages?topic=mail.send&key=ada&before=1");
+    assert_eq!(answer["rows"][0]["tags"], "first", "{answer}");
+}
+
 /// The whole body has 1.25 GiB, which the library refuses to decompress.
 #[test]
 fn only_the_shown_part_of_a_body_is_decompressed() {

@@ -86,6 +86,41 @@ impl JobState {
     }
 }
 
+/// How a job has ended in one group. [`JobState::Finished`] alone does not say that it has run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum JobOutcome {
+    /// A worker has acknowledged the job.
+    Acknowledged,
+    /// The job is a dead letter.
+    Dead,
+    /// The job was cancelled, replaced or purged, or deleted while it was scheduled.
+    Cancelled,
+    /// Its TTL has ended before a worker took it. It stays ready until a consumer skips it.
+    Expired,
+    /// The job was deleted while it was ready.
+    Deleted,
+    /// The job became a dead letter, and that was deleted.
+    DeadLetterDeleted,
+    /// The job is finished, and the store cannot tell whether it was acknowledged or skipped.
+    MaybeSkipped,
+}
+
+impl JobOutcome {
+    /// The name in lower case, as in `maybe_skipped`.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Acknowledged => "acknowledged",
+            Self::Dead => "dead",
+            Self::Cancelled => "cancelled",
+            Self::Expired => "expired",
+            Self::Deleted => "deleted",
+            Self::DeadLetterDeleted => "dead_letter_deleted",
+            Self::MaybeSkipped => "maybe_skipped",
+        }
+    }
+}
+
 /// Some of the jobs that a group has in a topic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]

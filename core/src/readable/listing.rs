@@ -4,10 +4,9 @@ use std::sync::Arc;
 
 use super::StoreReader;
 use crate::collections::{OrderedMap, OrderedSet};
-use crate::delivery::group::backlog::Selection;
+use crate::delivery::group::backlog::{JobSource, SavedPositions, Selection};
 use crate::delivery::group::{JobInfo, JobPage, has_failed_jobs_of};
-use crate::job_types::jobs::{JobQuery, JobSet, SeriesInfo, WorkerInfo};
-use crate::jobs::result_key;
+use crate::job_types::jobs::{JobQuery, JobSet, JobState, SeriesInfo, WorkerInfo};
 use crate::runtime::error::Result;
 use crate::state::consumer_offsets::check_group;
 
@@ -50,8 +49,11 @@ impl StoreReader {
     fn page_of(&self, jobs: JobQuery<'_>, cursor: Option<&str>, limit: u32) -> Result<JobPage> {
         let selection = Selection::of(jobs)?;
         self.with_jobs(false, |source| {
-            let page = source.page(selection, &self.positions()?, cursor, limit)?;
-            page.read(&|offset| source.read(offset))
+            let positions = self.positions()?;
+            let page = source.page(selection, &positions, cursor, limit)?;
+            let mut page = page.read(&|offset| source.read(offset))?;
+            page.jobs.iter_mut().for_each(|job| self.add_start(&positions, jobs.group, job));
+            Ok(page)
         })
     }
 
@@ -65,27 +67,32 @@ impl StoreReader {
         self.with_jobs(true, |source| {
             let positions = Arc::new(self.positions()?);
             source.jobs.set_groups(&positions);
-            let found = source.job(&*positions, group, id)?;
-            found.map_or(Ok(None), |job| job.read(&|offset| source.read(offset)))
+            self.job_in(source, &positions, group, id)
         })
     }
 
-    /// The result that a group has stored for the job with this id, as long as it is kept.
-    ///
-    /// # Errors
-    ///
-    /// Those of [`StoreReader::backlog`] and [`Store::read`](crate::Store::read).
-    #[doc(hidden)]
-    pub fn stored_result(&self, group: &str, id: &str) -> Result<Option<Vec<u8>>> {
-        let key = result_key(group, id);
-        self.with_jobs(false, |source| {
-            let stored = source.jobs.with(|table| table.result(&key))?;
-            let Some(record) = stored.as_ref().and_then(|it| it.kept_at(self.clock.wall_ms()))
-            else {
-                return Ok(None);
-            };
-            Ok(source.read(record.physical_offset())?.map(|checked| checked.body().to_vec()))
-        })
+    pub(super) fn job_in(
+        &self,
+        source: JobSource<'_>,
+        positions: &SavedPositions,
+        group: &str,
+        id: &str,
+    ) -> Result<Option<JobInfo>> {
+        let found = source.job(positions, group, id)?;
+        let mut job = found.map_or(Ok(None), |job| job.read(&|offset| source.read(offset)))?;
+        job.iter_mut().for_each(|job| self.add_start(positions, group, job));
+        Ok(job)
+    }
+
+    fn add_start(&self, positions: &SavedPositions, group: &str, job: &mut JobInfo) {
+        if job.state == JobState::Running {
+            let message = &job.message;
+            let offset = message.queue_offset().get();
+            let lease =
+                positions.offsets.lease(group, &message.topic(), message.queue_id(), offset);
+            job.running_since_ms =
+                lease.map(|lease| self.clock.wall_ms().saturating_sub_unsigned(lease.age_ms()));
+        }
     }
 
     /// Lists the series; see [`Store::series`](crate::Store::series).

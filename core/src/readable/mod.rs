@@ -5,6 +5,7 @@ mod backlog;
 mod delayed;
 mod filters;
 mod finished;
+pub(crate) mod job_report;
 mod later_records;
 mod listing;
 mod log_tail;

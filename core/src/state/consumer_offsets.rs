@@ -10,6 +10,7 @@ mod subscriptions;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use serde_json::{Map, Value};
 
@@ -23,7 +24,7 @@ use self::skips::Skips;
 pub(crate) use self::starts::Start;
 use self::starts::Starts;
 use self::subscriptions::Subscriptions;
-use super::live::{LivePosition, LivePositions, PendingRetry, RecoveredPosition};
+use super::live::{LeaseTimes, LivePosition, LivePositions, PendingRetry, RecoveredPosition};
 use super::{Content, LOG_END, NOTES, State, file_functions, json};
 use crate::collections::{OffsetSet, OrderedMap, OrderedSet, Sort, json_object};
 use crate::files::codec::is_name;
@@ -110,6 +111,8 @@ pub(super) struct OffsetTable {
     processes: OrderedMap<(String, i32), Vec<u32>>,
     /// The messages of each queue that were running when this was read. They are not saved.
     running: OrderedMap<(String, i32), OffsetSet>,
+    /// Their times, by queue offset.
+    leases: OrderedMap<(String, i32), OrderedMap<u64, LeaseTimes>>,
     /// What a killed process was appending, by key and queue. This is not saved either.
     pending_retries: Vec<(String, i32, PendingRetry)>,
 }
@@ -202,6 +205,7 @@ impl Content for OffsetTable {
             delivery_state: DeliveryStateTable::decode(&notes),
             processes: OrderedMap::new(),
             running: OrderedMap::new(),
+            leases: OrderedMap::new(),
             pending_retries: Vec::new(),
         })
     }
@@ -273,9 +277,12 @@ impl Content for OffsetTable {
         self.pending_retries
             .extend(recovered.pending_retries().map(|one| (key.clone(), queue_id, one)));
         delivery_state.merge_recovered(&recovered);
+        self.note_unrecorded(&key, recovered.unrecorded_before);
         let running = recovered.running(&delivery_state.done);
         if !running.is_empty() {
             self.running.insert((key.clone(), queue_id), running);
+            let leases = recovered.deliveries.into_iter().flat_map(|it| it.leases);
+            self.leases.insert((key.clone(), queue_id), leases.collect());
         }
         self.set(key, queue_id, offset.to_i64(), delivery_state);
     }
@@ -284,17 +291,16 @@ impl Content for OffsetTable {
     fn add(&mut self, mut addition: Self) {
         self.subscriptions.add(addition.subscriptions);
         for (group, topics) in addition.begun {
-            let begun = self.begun.entry(group.clone()).or_default();
             for topic in topics {
                 let key = key_of(&group, &topic);
-                if begun.insert(topic) {
+                if self.begun.entry(group.clone()).or_default().insert(topic) {
                     self.starts.extend(addition.starts.remove(&key).map(|it| (key.clone(), it)));
                     self.skips.extend(addition.skips.remove(&key).map(|it| (key.clone(), it)));
                     let queues = addition.offsets.remove(&key).unwrap_or_default();
                     self.offsets.entry(key).or_default().extend(queues);
                 } else if addition.skips.get(&key) != self.skips.get(&key) {
                     // A consumer has joined with another filter.
-                    self.skips.remove(&key);
+                    self.drop_skips(&key, addition.skips.remove(&key).unwrap_or_default());
                 }
             }
         }
@@ -428,6 +434,38 @@ impl ConsumerOffsets {
     pub(crate) fn running(&self, group: &str, topic: &str, queue_id: i32) -> Vec<Range<u64>> {
         let queue = (key_of(group, topic), queue_id);
         self.0.read(|table| table.running.get(&queue).map_or(Vec::new(), |it| it.runs().collect()))
+    }
+
+    /// The times of a running message, if the process that writes the store has noted them.
+    pub(crate) fn lease(
+        &self,
+        group: &str,
+        topic: &str,
+        queue_id: i32,
+        offset: u64,
+    ) -> Option<LeaseTimes> {
+        let queue = (key_of(group, topic), queue_id);
+        self.0.read(|table| table.leases.get(&queue)?.get(&offset).copied())
+    }
+
+    /// The longest time by which a running message of a queue has outlasted its visibility timeout.
+    /// This counts only while the store is open.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn overdue(&self, group: &str, topic: &str, queue_id: i32) -> Option<Duration> {
+        let queue = (key_of(group, topic), queue_id);
+        let longest_ms = self.0.read(|table| {
+            table.leases.get(&queue)?.values().filter_map(|lease| lease.overdue_ms()).max()
+        });
+        longest_ms.map(Duration::from_millis)
+    }
+
+    /// The number of messages from the offset of a group on that are running or done.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn taken_ahead(&self, group: &str, topic: &str, queue_id: i32) -> u64 {
+        let running = OffsetSet::from_iter(self.running(group, topic, queue_id));
+        running.union(&self.delivery_state(group, topic, queue_id).done).len()
     }
 
     /// Whether a group has acknowledged, sent back or skipped a message.
@@ -621,7 +659,9 @@ impl ConsumerOffsets {
     }
 
     /// Whether a group has begun with a topic, or has an offset in it.
-    pub(crate) fn consumes(&self, group: &str, topic: &str) -> bool {
+    #[doc(hidden)]
+    #[must_use]
+    pub fn consumes(&self, group: &str, topic: &str) -> bool {
         self.has_begun(group, topic) || self.has(group, topic)
     }
 

@@ -21,6 +21,7 @@
 mod attendance;
 mod deliveries;
 mod extra;
+mod leases;
 
 use std::collections::HashMap;
 use std::io;
@@ -33,6 +34,7 @@ use self::deliveries::Deliveries;
 pub(crate) use self::deliveries::Slot;
 use self::extra::Extras;
 pub(crate) use self::extra::{Counts, PendingRetry};
+pub(crate) use self::leases::LeaseTimes;
 use crate::collections::{OffsetSet, OrderedSet};
 use crate::files::config::file::beside;
 use crate::sys::disk::{Access, Disk, IfExists};
@@ -155,6 +157,7 @@ pub(super) struct RecoveredPosition {
     /// In the order of [`Counts::ALL`]. `None` if the process stored none of a kind.
     pub(super) counts: [Option<Vec<(u64, i32)>>; Counts::ALL.len()],
     pub(super) delivered: u64,
+    pub(super) unrecorded_before: u64,
     /// `None` if the process has not stored them all. Versions up to 0.2.0 store none.
     pub(super) deliveries: Option<Deliveries>,
     pub(super) processes: Vec<u32>,
@@ -484,6 +487,7 @@ fn position_at(
     });
     let delivered =
         extras.iter().find_map(|block_index| extra::delivered_at(word, *block_index)).unwrap_or(0);
+    let unrecorded = extras.iter().filter_map(|at| extra::unrecorded_at(word, *at));
     let was_set = word(block_index + WAS_SET_AT) != 0;
     let deliveries = deliveries::read(&word, extras);
     Some(RecoveredPosition {
@@ -494,6 +498,7 @@ fn position_at(
         done,
         counts,
         delivered,
+        unrecorded_before: unrecorded.max().unwrap_or(0),
         deliveries,
         processes,
     })
@@ -551,6 +556,7 @@ mod tests {
             done: OffsetSet::default(),
             counts: Default::default(),
             delivered: 0,
+            unrecorded_before: 0,
             deliveries: None,
             processes: vec![7, 70_000],
         };

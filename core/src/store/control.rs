@@ -51,6 +51,8 @@ impl Store {
     /// not retried, and its key is free when the attempt ends. Dead letters stay, and can be
     /// retried. Reads that belong to no group still return the message.
     ///
+    /// A running job ends as finished if its worker acknowledges it, and otherwise as cancelled.
+    ///
     /// With a key, the call reads all messages of the topic that have this key. The id of a run
     /// that is no longer scheduled cancels only that run, and its series continues.
     ///
@@ -86,6 +88,9 @@ impl Store {
     /// again. A running job is not retried. Its worker can finish it, or ask
     /// [`Delivery::is_cancelled`](crate::Delivery::is_cancelled) and stop. The purge is durable
     /// when this returns.
+    ///
+    /// A running job ends as finished if its worker acknowledges it, and otherwise as cancelled. If
+    /// its unique key counts until it is finished, the key is free only when the attempt ends.
     ///
     /// The messages stay in the log until retention deletes their files. Until then, reads that
     /// belong to no group still return them. Open transactions are not affected.

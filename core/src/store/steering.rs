@@ -89,6 +89,8 @@ impl Store {
     /// - [`JobSet::Scheduled`]: so do they, and jobs with a delay or a time become ready in all
     ///   groups.
     ///
+    /// [`Store::delete_jobs`] says what a failover or a failure of the disk does to such a call.
+    ///
     /// # Errors
     ///
     /// - [`Status::InvalidArgument`]: such jobs do not wait.
@@ -119,6 +121,14 @@ impl Store {
     ///
     /// A scheduled job is cancelled. Any other one counts as finished, so a unique key with a time
     /// limit still counts.
+    ///
+    /// The call changes only the jobs that existed when it began, and each of them once, even if
+    /// the leader changes. If the disk has no room to change them all, it changes none. If the disk
+    /// fails or fills up during the call, repeat it to change the others.
+    ///
+    /// If the offsets cannot be saved afterwards, the call succeeds and the store logs a warning.
+    /// Until the store has saved them, a crash can bring back deleted jobs. That also holds for
+    /// retried dead letters, and for the settings of a deleted topic.
     ///
     /// # Errors
     ///

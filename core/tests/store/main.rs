@@ -33,6 +33,7 @@ mod group_promises;
 mod groups;
 mod hostile;
 mod job_control;
+mod job_reports;
 mod key_limits;
 mod limits_of_consumers;
 mod listeners;

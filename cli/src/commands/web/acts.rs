@@ -10,7 +10,7 @@ use super::life;
 use super::site::{Answer, Asked, Site, text_of};
 use crate::arguments::parse_reset;
 use crate::commands::job_selection::JobSelection;
-use crate::commands::steering::{ANY_GROUP, Change};
+use crate::commands::steering::{ANY_GROUP, Change, concerns};
 use crate::commands::{groups, job_row};
 use crate::failure::Failure;
 use crate::open;
@@ -79,7 +79,7 @@ fn steer(site: &Site, asked: &Asked, store: Option<&Store>) -> Answer {
             }
             _ => String::new(),
         };
-        return Ok(json!({ "will": change.effect() + &others }));
+        return Ok(json!({ "will": change.effect_with_count(&site.queues()?.reader)? + &others }));
     };
     let done = change.apply(store)?.text;
     let (first, rest) = done.split_at(done.ceil_char_boundary(1));
@@ -151,7 +151,8 @@ fn cancel(site: &Site, asked: &Asked, store: Option<&Store>) -> Answer {
         let keys = message.record().keys().join(" ");
         let keys = if keys.is_empty() { keys } else { format!(" with the keys {keys}") };
         let series = message.property("CAIRN_EVERY").map(|_| " The recurring job will end.");
-        let will = format!("This message{keys} will never be delivered to {topic}.");
+        let will =
+            format!("This message{keys} will never be delivered to {topic}. {}", concerns(1));
         return Ok(json!({ "will": will + series.unwrap_or_default() }));
     };
     match store.cancel(&topic, &message.offset_message_id())? {

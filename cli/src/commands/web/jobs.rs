@@ -10,12 +10,14 @@ use super::site::{Answer, Asked, MAX_ROWS, Site};
 use super::views::{PREVIEW_BYTES, has};
 use super::{content, life};
 use crate::commands::group_jobs::{BacklogRow, Counts};
-use crate::commands::{filters, job_row};
+use crate::commands::{filters, job_report, job_row};
 use crate::failure::Failure;
 
-/// The most pages that are read to fill a table. Jobs of other topics or keys can leave
-/// some empty.
-const MAX_PAGES: usize = 20;
+/// The most pages that one request reads. Jobs of other topics or keys can leave them empty, and
+/// the browser then asks for more.
+const MAX_PAGES: usize = 5;
+/// A page that is not full has passed this many jobs, unless it is the last one or has 8 MiB.
+const PASSED_IN_PAGE: usize = 10_000;
 
 /// The counts of each group in each topic. Those that need an operator come first.
 pub(super) fn queues(site: &Site, asked: &Asked) -> Answer {
@@ -62,8 +64,10 @@ pub(super) fn jobs(site: &Site, asked: &Asked) -> Answer {
     let mut rows = Vec::new();
     let mut cursor = asked.text("cursor").map(str::to_owned);
     let filters = site.seen().filters.clone();
+    let max_rows = asked.limit()?;
+    let mut searched = 0;
     for _ in 0..MAX_PAGES {
-        let limit = (MAX_ROWS - rows.len()) as u32;
+        let limit = (max_rows - rows.len()) as u32;
         let from = cursor.as_deref();
         let JobPage { jobs, cursor: next, .. } = match asked.text("key") {
             Some(key) => queues.reader.job_page_with_key(group, topic, set, key, from, limit),
@@ -71,13 +75,15 @@ pub(super) fn jobs(site: &Site, asked: &Asked) -> Answer {
         }?;
         rows.extend(jobs.iter().map(|job| filters.add_to_job(row(job), group, job)));
         cursor = next;
-        if cursor.is_none() || rows.len() == MAX_ROWS {
+        if cursor.is_none() || rows.len() == max_rows {
             break;
         }
+        searched += PASSED_IN_PAGE;
     }
     let all = site.seen().backlogs.clone().unwrap_or_default();
     let own = all.iter().find(|row| row.group.as_deref() == Some(group) && row.topic == topic);
-    Ok(json!({ "rows": rows, "cursor": cursor, "counts": own.map(|row| site.counts_row(row)) }))
+    let counts = own.map(|row| site.counts_row(row));
+    Ok(json!({ "rows": rows, "cursor": cursor, "searched": searched, "counts": counts }))
 }
 
 fn row(job: &JobInfo) -> Value {
@@ -95,13 +101,13 @@ fn row(job: &JobInfo) -> Value {
 pub(super) fn job(site: &Site, asked: &Asked) -> Answer {
     let group = asked.needed("group")?;
     let id = asked.needed("id")?;
-    let unknown = || Failure::failed(id, format!("group {group} has no job with this id"));
-    let reader = &site.queues()?.reader;
-    let job = reader.job(group, id)?.ok_or_else(unknown)?;
-    let mut answer = life::with_history(site, &job.message, Some(group));
-    answer["job"] = job_row::job(&job);
-    answer["job"]["task"] = json!(content::task(&job.message.record()));
-    if let Some(result) = reader.stored_result(group, &job.id)? {
+    let report = job_report::read(&site.queues()?.reader, group, id)?;
+    let message = report.job.as_ref().map(|job| &job.message);
+    let mut answer = message.map_or(json!({}), |it| life::with_history(site, it, Some(group)));
+    answer["job"] = job_report::row(&report, id, job_row::job);
+    answer["job"]["task"] = json!(message.and_then(|message| content::task(&message.record())));
+    answer["explanation"] = json!(report.outcome.map(job_report::explained));
+    if let Some(result) = report.result {
         answer["result"] = content::beginning(result);
     }
     Ok(answer)

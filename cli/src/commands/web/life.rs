@@ -1,15 +1,15 @@
 //! One message, and its history: when it was stored and delivered, and what each group did with it.
 //!
 //! The store keeps no list of this. A delivered message names the record in which it waited, and a
-//! retry names the first attempt. The positions of the groups tell what is done.
+//! retry names the first attempt. The engine says what became of the job in each group.
 
 use std::time::{Duration, Instant};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use cairnlog::{
-    ConsumerOffsets, DelayQuery, MessageView, PROPERTY_ERROR, PROPERTY_REAL_TOPIC,
-    decode_offset_message_id, errors_of,
+    ConsumerOffsets, DelayQuery, JobOutcome, JobReport, JobState, MessageView, PROPERTY_ERROR,
+    PROPERTY_REAL_TOPIC, decode_offset_message_id, errors_of,
 };
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -17,6 +17,7 @@ use serde_json::{Value, json};
 use super::content::{SHOWN_BYTES, decompressed};
 use super::search::Search;
 use super::site::{Answer, Asked, Site};
+use crate::commands::steering::ANY_GROUP;
 use crate::failure::{Failure, Outcome};
 use crate::open;
 use crate::record_json::MessageJson;
@@ -48,6 +49,24 @@ impl Event {
             physical_offset: Some(message.physical_offset().get()),
             ..Self::default()
         }
+    }
+
+    /// The last event of a job.
+    fn present(report: &JobReport) -> Self {
+        let job = report.job.as_ref();
+        let (what, time) = match (report.outcome, report.state) {
+            (Some(JobOutcome::Acknowledged), _) => ("Acknowledged", None),
+            (Some(JobOutcome::Dead), _) => ("Dead letter", None),
+            (Some(JobOutcome::Cancelled), _) => ("Cancelled", None),
+            (Some(JobOutcome::Expired), _) => ("Expired", None),
+            (Some(JobOutcome::Deleted), _) => ("Deleted", None),
+            (Some(JobOutcome::DeadLetterDeleted), _) => ("Dead letter, deleted", None),
+            (Some(JobOutcome::MaybeSkipped), _) => ("Acknowledged or skipped", None),
+            (None, JobState::Scheduled) => ("Next attempt", job.map(|job| job.due_ms)),
+            (None, JobState::Running) => ("Running", job.and_then(|job| job.running_since_ms)),
+            (None, _) => ("Ready", None),
+        };
+        Self { what: what.to_owned(), time, ..Self::default() }
     }
 }
 
@@ -87,18 +106,37 @@ struct Life<'a> {
 impl Life<'_> {
     fn tell(&mut self, message: &MessageView, only: Option<&str>) -> Outcome {
         let first = first_try(message).map(|offset| self.site.message_at(offset)).transpose()?;
-        let Some(first) = self.delivered(first.flatten().unwrap_or_else(|| message.clone()))?
-        else {
-            return Ok(());
+        let oldest = first.flatten().unwrap_or_else(|| message.clone());
+        // If retention has deleted the first record, the oldest one belongs to a group.
+        let delivered = match first_try(&oldest) {
+            Some(_) => None,
+            None => self.delivered(oldest.clone())?,
         };
-        // Read these before the retries. A message is sent back before it counts as done.
+        let first = delivered.unwrap_or(oldest);
+        let groups = only.map_or_else(|| self.groups_of(&first), |it| Ok(vec![it.to_owned()]))?;
+        if groups.is_empty() {
+            let report = self.report(ANY_GROUP, &first)?;
+            let ended = report.filter(|it| it.state == JobState::Cancelled);
+            self.events.extend(ended.as_ref().map(Event::present));
+        }
+        groups.iter().take(MAX_GROUPS).try_for_each(|group| self.in_group(group, &first))
+    }
+
+    fn groups_of(&self, message: &MessageView) -> Result<Vec<String>, Failure> {
+        if let Some(owner) = owner_of(message) {
+            return Ok(vec![owner]);
+        }
+        if waits(message) {
+            return Ok(Vec::new());
+        }
         let offsets = ConsumerOffsets::read(&self.site.dir)?;
-        let has_it = |group: &String| {
-            only.is_none_or(|only| only == group)
-                && offsets.get(group, &first.topic(), first.queue_id()).is_some()
-        };
-        let groups = offsets.groups().into_iter().filter(has_it);
-        groups.take(MAX_GROUPS).try_for_each(|group| self.in_group(&offsets, &group, &first))
+        let mut groups = offsets.groups();
+        groups.retain(|group| offsets.consumes(group, &message.topic()));
+        Ok(groups)
+    }
+
+    fn report(&self, group: &str, message: &MessageView) -> Result<Option<JobReport>, Failure> {
+        Ok(self.site.queues()?.reader.job_report(group, &message.offset_message_id())?)
     }
 
     /// Tells how a message came into its topic. Returns it as it is there, if it has arrived.
@@ -164,8 +202,11 @@ impl Life<'_> {
         number("TIMER_DELIVER_MS").unwrap_or(due_ms).max(0)
     }
 
-    fn in_group(&mut self, offsets: &ConsumerOffsets, group: &str, first: &MessageView) -> Outcome {
-        let is_try = |other: &MessageView| first_try(other) == Some(first.physical_offset().get());
+    fn in_group(&mut self, group: &str, first: &MessageView) -> Outcome {
+        let origin = first_try(first);
+        let from_ms = if origin.is_some() { 0 } else { first.store_timestamp_ms() };
+        let origin = origin.unwrap_or(first.physical_offset().get());
+        let is_try = |other: &MessageView| first_try(other) == Some(origin);
         let retry_topic = format!("{RETRY_TOPIC_PREFIX}{group}");
         let query = DelayQuery { topic: Some(&retry_topic), key: None, limit: MAX_WAITING };
         let waiting = open::reader(&self.site.dir, &self.site.options)?.delays(&query)?;
@@ -173,28 +214,20 @@ impl Life<'_> {
         let waiting = waiting.first.into_iter().map(|delayed| delayed.message);
         let mut attempts: Vec<_> = waiting.filter(is_try).collect();
         for topic in [&retry_topic, &format!("{DEAD_LETTER_TOPIC_PREFIX}{group}")] {
-            let (found, was_cut) = self.search(topic, first.store_timestamp_ms(), &is_try)?;
+            let (found, was_cut) = self.search(topic, from_ms, &is_try)?;
             attempts.extend(found);
             is_cut |= was_cut;
         }
         attempts.sort_by_key(MessageView::physical_offset);
         let causes = attempts.iter().map(|copy| self.cause_of(copy));
         let mut events = causes.collect::<Result<Vec<_>, _>>()?;
-        let last = attempts.last().unwrap_or(first);
-        let is_dead = !attempts.is_empty() && last.topic().starts_with(DEAD_LETTER_TOPIC_PREFIX);
-        let is_done = offsets.is_done(group, &last.topic(), last.queue_id(), last.queue_offset());
-        let (what, time) = if waits(last) {
-            ("Next attempt", Some(self.due_ms(last)))
-        } else if is_dead {
-            (if is_done { "Dead letter, deleted" } else { "Dead letter" }, None)
-        } else if !is_done {
-            ("Ready or running", None)
-        } else if is_cut {
-            ("Acknowledged, skipped or retried: there are too many retries to tell", None)
-        } else {
-            ("Acknowledged or skipped", None)
-        };
-        events.push(Event { what: what.to_owned(), time, ..Event::default() });
+        let report = self.report(group, first)?;
+        let job = report.as_ref().and_then(|report| report.job.as_ref());
+        if is_cut && job.is_some_and(|job| job.attempts as usize > events.len()) {
+            let what = "Attempts are missing: there are too many retries to search".to_owned();
+            events.insert(0, Event { what, ..Event::default() });
+        }
+        events.extend(report.as_ref().map(Event::present));
         let of_group = |event| Event { group: Some(group.to_owned()), ..event };
         self.events.extend(events.into_iter().map(of_group));
         Ok(())
@@ -231,8 +264,13 @@ fn is_delivery_of(waited: &MessageView, message: &MessageView) -> bool {
 /// The physical offset of the message of which this one is a retry or a dead letter.
 fn first_try(message: &MessageView) -> Option<u64> {
     let (_, offset) = decode_offset_message_id(&message.property("ORIGIN_MESSAGE_ID")?)?;
+    owner_of(message).map(|_| offset.get())
+}
+
+/// The group whose retry or dead letter a message is.
+fn owner_of(message: &MessageView) -> Option<String> {
     let waits_for = if waits(message) { message.property(PROPERTY_REAL_TOPIC) } else { None };
     let topic = waits_for.unwrap_or_else(|| message.topic());
     let prefixes = [RETRY_TOPIC_PREFIX, DEAD_LETTER_TOPIC_PREFIX];
-    prefixes.iter().any(|prefix| topic.starts_with(prefix)).then_some(offset.get())
+    prefixes.iter().find_map(|prefix| topic.strip_prefix(prefix)).map(str::to_owned)
 }

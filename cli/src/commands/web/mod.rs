@@ -46,7 +46,7 @@ const PATIENCE: Duration = Duration::from_secs(120);
 
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 /// The files of the page: name, type and content.
-const FILES: [(&str, &str, &str); 13] = [
+const FILES: [(&str, &str, &str); 15] = [
     ("", "text/html; charset=utf-8", include_str!("page/page.html")),
     ("page.css", "text/css; charset=utf-8", include_str!("page/page.css")),
     ("icon.svg", "image/svg+xml", include_str!("page/icon.svg")),
@@ -59,6 +59,8 @@ const FILES: [(&str, &str, &str); 13] = [
     ("log_views.js", SCRIPT, include_str!("page/log_views.js")),
     ("overview.js", SCRIPT, include_str!("page/overview.js")),
     ("parts.js", SCRIPT, include_str!("page/parts.js")),
+    ("pointer.js", SCRIPT, include_str!("page/pointer.js")),
+    ("search.js", SCRIPT, include_str!("page/search.js")),
     ("server.js", SCRIPT, include_str!("page/server.js")),
 ];
 
@@ -161,7 +163,7 @@ fn answer(
         guard::ACT => acts::act,
         _ => return Err(guard::NOT_FOUND),
     };
-    let answer = view(site, &Asked::new(&fields));
+    let answer = view(site, &Asked::new(site, &fields));
     let answer = answer.unwrap_or_else(|failure| json!({ "failure": site::text_of(failure) }));
     Ok(("application/json", answer.to_string()))
 }

@@ -1,5 +1,8 @@
 //! What is wrong with a store, and what to do about it. The worst comes first.
 
+use std::collections::{HashMap, HashSet};
+use std::time::Duration;
+
 use cairnlog::{Condition, JobSet, StoreOptions, is_of_program};
 use jiff::{SignedDuration, Timestamp};
 use serde::Serialize;
@@ -7,14 +10,18 @@ use serde::Serialize;
 use super::site::{Group, Seen};
 use crate::commands::group_jobs::BacklogRow;
 
-/// A group is stalled if its position in a queue has not moved for this long, despite a backlog.
+/// A group is stalled if it has taken none of the ready jobs of a queue for this long.
 const STILL_MS: i64 = 30_000;
+/// A job that has timed out is a problem if it still runs after this time.
+const OVERDUE: Duration = Duration::from_secs(10);
 /// The disk counts as nearly full this many per cent before the store refuses appends.
 const NEARLY: u32 = 5;
 /// From this number on, the retrying jobs of a topic are a problem.
 const MANY_RETRYING: u64 = 10;
 /// The most problems of groups.
 const MAX_OF_GROUPS: usize = 10;
+
+const START_A_WORKER: &str = "No process has the store open. Start a worker.";
 
 #[derive(Default, Serialize)]
 pub(super) struct Problem {
@@ -78,9 +85,13 @@ pub(super) fn find(
     } else if ahead_ms > 1000 {
         add(format!("The clock is {} behind the newest message.", duration(ahead_ms)), advice);
     }
+    let late_ms = seen.first_due_ms.map_or(0, |due_ms| now.saturating_sub(due_ms));
+    if is_job_queue && !condition.is_open && late_ms >= STILL_MS {
+        add(format!("A scheduled job has been due for {}.", duration(late_ms)), START_A_WORKER);
+    }
     let groups = seen.groups.iter().flat_map(|groups| groups.values());
     let mut of_jobs: Vec<_> = groups.flat_map(|group| of_group(group, condition, seen)).collect();
-    if condition.is_open && is_job_queue {
+    if is_job_queue {
         of_jobs.extend(seen.backlogs.iter().flat_map(|rows| rows.iter()).filter_map(without_group));
     }
     // A group that does not work comes before jobs that fail.
@@ -122,7 +133,8 @@ fn of_group(group: &Group, condition: &Condition, seen: &Seen) -> Vec<Problem> {
         let advice = "It gets no jobs of a paused topic until you resume it.";
         found.push(problem((format!("Group {name} is paused."), advice)));
     }
-    found.extend(stall(group, &topics, condition).map(problem));
+    found.extend(stall(group, &topics, condition, seen).map(problem));
+    found.extend(overdue(group).filter(|_| condition.is_open).map(problem));
     for row in topics {
         let topic = &row.topic;
         if condition.is_open
@@ -147,46 +159,68 @@ fn of_group(group: &Group, condition: &Condition, seen: &Seen) -> Vec<Problem> {
     found
 }
 
-/// Finds the queue in which a group has not moved for the longest time.
+/// Finds the ready jobs that a group has not taken for the longest time.
 fn stall(
     group: &Group,
     topics: &[&BacklogRow],
     condition: &Condition,
+    seen: &Seen,
 ) -> Option<(String, &'static str)> {
-    // Cancelled jobs stay in their queues until a consumer skips them.
-    let has_work = |row: &&BacklogRow| !row.paused && row.counts.ready + row.counts.running > 0;
-    if !condition.is_open || !topics.iter().any(has_work) {
-        return None;
+    let name = &group.group;
+    // The counts decide, because cancelled jobs stay in their queues until a consumer skips them.
+    let waiting: HashMap<_, _> = topics
+        .iter()
+        .filter(|row| !row.paused && has_waited(row))
+        .map(|row| (&*row.topic, *row))
+        .collect();
+    let without_worker = |is_unattended: &dyn Fn(&str) -> bool| {
+        let unattended = waiting.values().filter(|row| is_unattended(&row.topic));
+        let row = unattended.max_by_key(|row| (row.oldest_ready_age, &row.topic))?;
+        let time = duration(row.oldest_ready_age.as_millis() as i64);
+        Some(format!("Group {name} has no worker for {}, where a job is {time} old.", row.topic))
+    };
+    if !condition.is_open {
+        return without_worker(&|_| true).map(|what| (what, START_A_WORKER));
+    }
+    let attended = group.queues.iter().filter(|queue| !queue.processes.is_empty());
+    let attended: HashSet<_> = attended.map(|queue| &*queue.row.topic).collect();
+    // A new queue names its processes only after their next poll.
+    let is_unattended =
+        |topic: &str| !attended.contains(topic) && !seen.filters.has_consumer(name, topic);
+    // A broker does not tell its consumers.
+    if condition.metrics.is_some()
+        && let Some(what) = without_worker(&is_unattended)
+    {
+        return Some((what, "No process consumes this topic. Start one, or delete the group."));
     }
     // A queue of retries can belong to any topic.
-    let is_paused = |topic: &str| {
-        topics.iter().any(|row| row.paused && (row.topic == topic || !is_of_program(topic)))
-    };
-    let name = &group.group;
-    let now = Timestamp::now().as_millisecond();
-    let waiting = || {
-        let unpaused = group.queues.iter().filter(|queue| !is_paused(&queue.row.topic));
-        unpaused.filter_map(|queue| Some((queue, queue.oldest?.0)))
-    };
-    // A broker does not tell its consumers.
-    let unattended =
-        waiting().filter(|(queue, _)| condition.metrics.is_some() && queue.processes.is_empty());
-    if let Some((queue, oldest_ms)) = unattended.min_by_key(|(_, oldest_ms)| *oldest_ms)
-        && now - oldest_ms >= STILL_MS
-    {
-        let topic = &queue.row.topic;
-        let time = duration(now - oldest_ms);
-        let what = format!("Group {name} has no worker for {topic}, where a job is {time} old.");
-        return Some((what, "No process consumes this queue. Start one, or delete the group."));
-    }
-    let (queue, _) = waiting().min_by_key(|(queue, _)| queue.still_since)?;
-    let still_ms = now - queue.still_since;
+    let retries_wait = !waiting.is_empty() && !topics.iter().any(|row| row.paused);
+    let has_waiting = |topic| waiting.contains_key(topic) || retries_wait && !is_of_program(topic);
+    let queues = group.queues.iter().filter(|queue| has_waiting(&*queue.row.topic));
+    let still = queues.filter_map(|queue| Some((queue, queue.still_since?)));
+    let (queue, since_ms) = still.min_by_key(|(_, since_ms)| *since_ms)?;
+    let still_ms = Timestamp::now().as_millisecond() - since_ms;
     let topic = &queue.row.topic;
     let id = queue.row.queue_id;
     let time = duration(still_ms);
     let what = format!("Group {name} has not moved in {topic}, queue {id}, for at least {time}.");
-    let advice = "Look at its oldest message, and at the log of the program that has it.";
+    let advice = if topics.iter().any(|row| row.counts.running > 0) {
+        "Ready jobs wait while others run. Look at the running jobs, or add workers."
+    } else {
+        "Look at its oldest message, and at the log of the program that has it."
+    };
     (still_ms >= STILL_MS).then_some((what, advice))
+}
+
+/// Finds a job that still runs after its visibility timeout, because no worker takes it again.
+fn overdue(group: &Group) -> Option<(String, &'static str)> {
+    let queue = group.queues.iter().max_by_key(|queue| queue.overdue)?;
+    let time = duration(queue.overdue.filter(|time| *time >= OVERDUE)?.as_millis() as i64);
+    let name = &group.group;
+    let topic = &queue.row.topic;
+    let what =
+        format!("Group {name} has a job in {topic} that is {time} past its visibility timeout.");
+    Some((what, "Its worker may hang, and no other one takes the job. Look at its log."))
 }
 
 fn duration(ms: i64) -> String {

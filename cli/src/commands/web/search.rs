@@ -11,7 +11,7 @@ use crate::failure::Outcome;
 use crate::open;
 use crate::queues::Queues;
 
-const PATIENCE: Duration = Duration::from_millis(500);
+pub(super) const PATIENCE: Duration = Duration::from_millis(500);
 /// The log can only be read forwards. So it is read in pieces of this size, the last one first.
 const PIECE_BYTES: u64 = 256 << 10;
 
@@ -21,6 +21,10 @@ pub(super) struct Search<'a> {
     /// The first and the last store time.
     pub(super) times: (i64, i64),
     pub(super) deadline: Instant,
+    /// The most messages to find.
+    pub(super) limit: usize,
+    /// The number of messages that it has looked at.
+    pub(super) searched: u64,
     pub(super) found: Vec<MessageView>,
     pub(super) damage: Vec<String>,
     /// Whether the search has ended before the oldest message.
@@ -35,7 +39,17 @@ impl<'a> Search<'a> {
         let deadline = Instant::now() + PATIENCE;
         let found = Vec::new();
         let damage = Vec::new();
-        Self { before, times, deadline, found, damage, is_cut: false, is_wanted }
+        Self {
+            before,
+            times,
+            deadline,
+            limit: MAX_ROWS,
+            searched: 0,
+            found,
+            damage,
+            is_cut: false,
+            is_wanted,
+        }
     }
 
     /// Searches a topic, or the whole log.
@@ -60,10 +74,11 @@ impl<'a> Search<'a> {
             return false;
         }
         self.before = offset;
+        self.searched += 1;
         if counts && time <= self.times.1 && (self.is_wanted)(&message) {
             self.found.push(message);
         }
-        self.is_cut = self.found.len() >= MAX_ROWS || Instant::now() >= self.deadline;
+        self.is_cut = self.found.len() >= self.limit || Instant::now() >= self.deadline;
         !self.is_cut
     }
 

@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use cairnlog::{Condition, LogEntry, LogReader, MessageView, StoreOptions, is_of_program};
 use parking_lot::{Mutex, MutexGuard};
@@ -20,6 +20,7 @@ use crate::commands::job_row;
 use crate::failure::{Failure, Outcome};
 use crate::open;
 use crate::queues::Queues;
+use crate::task_names::TypedNames;
 
 pub(super) type Answer = Result<Value, Failure>;
 
@@ -48,6 +49,8 @@ pub(super) struct Seen {
     pub(super) backlogs: Option<Arc<[BacklogRow]>>,
     /// They are read with the counts.
     pub(super) filters: Arc<Filters>,
+    /// In a closed store, when the first scheduled job is due.
+    pub(super) first_due_ms: Option<i64>,
     pub(super) survey: Option<Survey>,
     /// What could not be read, by the name of the work.
     pub(super) failures: BTreeMap<&'static str, String>,
@@ -77,8 +80,13 @@ pub(super) struct GroupQueue {
     pub(super) oldest: Option<(i64, u64)>,
     /// Why this message cannot be read.
     pub(super) damage: Option<String>,
-    /// Since when messages wait, and the group has not moved.
-    pub(super) still_since: i64,
+    /// The number of messages that are done or running.
+    pub(super) taken: u64,
+    /// Since when the queue has had ready messages, and the group has taken none.
+    pub(super) still_since: Option<i64>,
+    /// By how much a running message has outlasted its visibility timeout.
+    #[serde(skip)]
+    pub(super) overdue: Option<Duration>,
 }
 
 /// What fills the log.
@@ -203,10 +211,20 @@ fn end_of(log: &LogReader) -> u64 {
 pub(super) struct Asked(BTreeMap<String, String>);
 
 impl Asked {
-    pub(super) fn new(encoded: &[u8]) -> Self {
+    pub(super) fn new(site: &Site, encoded: &[u8]) -> Self {
         let fields = form_urlencoded::parse(encoded);
         let fields = fields.map(|(name, value)| (name.into_owned(), value.trim().to_owned()));
-        Self(fields.collect())
+        let mut fields: BTreeMap<_, _> = fields.collect();
+        let mut names = TypedNames { dir: &site.dir, topics: Vec::new(), group: None };
+        for (field, name) in &mut fields {
+            match field.as_str() {
+                "topic" => names.topics.push(name),
+                "group" => names.group = Some(name),
+                _ => {}
+            }
+        }
+        names.resolve(&site.options);
+        Self(fields)
     }
 
     /// Whether the request has a field, which can be empty.
@@ -234,6 +252,11 @@ impl Asked {
         parse: fn(&str) -> Result<T, String>,
     ) -> Result<Option<T>, Failure> {
         self.text(name).map(parse).transpose().map_err(|why| Failure::failed(name, why))
+    }
+
+    /// The most rows of the answer. A search that continues has some already.
+    pub(super) fn limit(&self) -> Result<usize, Failure> {
+        Ok(self.number("limit")?.unwrap_or(MAX_ROWS).clamp(1, MAX_ROWS))
     }
 
     pub(super) fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>, Failure> {

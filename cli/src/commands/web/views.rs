@@ -1,6 +1,7 @@
 //! The answers for the lists of the page. Their fields have the names of the commands' `--json`.
 
 use std::cmp::Reverse;
+use std::time::Instant;
 
 use cairnlog::{
     DelayQuery, Filter, MessageView, PROPERTY_ERROR, Preset, Store, Topics, is_of_program,
@@ -9,20 +10,20 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde_json::{Value, json};
 
-use super::search::Search;
+use super::search::{PATIENCE, Search};
 use super::site::{Answer, Asked, MAX_ROWS, Site};
 use super::{content, problems};
 use crate::arguments::{MessageShape, Query, parse_end_time, parse_time};
 use crate::commands::group_jobs::{BacklogRow, Counts};
 use crate::commands::{query, topics};
 use crate::failure::Failure;
-use crate::open;
 use crate::rocketmq::TIMER_TOPIC;
+use crate::{open, task_names};
 
 /// The most bytes of a body in a list.
 pub(super) const PREVIEW_BYTES: usize = 160;
-/// The most messages with one key.
-const MAX_WITH_KEY: u32 = 1000;
+/// How many messages with a key a search reads first.
+const FIRST_WITH_KEY: u32 = 1000;
 
 /// Leaves out the seconds up to the time `after`, which the page has.
 pub(super) fn now(site: &Site, asked: &Asked) -> Answer {
@@ -103,10 +104,10 @@ pub(super) fn dead_letters(site: &Site, asked: &Asked) -> Answer {
     Ok(json!({ "count": letters.len(), "rows": rows.collect::<Vec<_>>() }))
 }
 
-/// Whether a name has the text that was asked for. The topic of a task has `%2E` for each dot.
+/// Whether a name has the text that was asked for. That can be a part of the name of a task.
 pub(super) fn has(name: &str, asked: &Asked) -> bool {
-    let plain = |text: &str| text.to_lowercase().replace("%2e", ".");
-    asked.text("name").is_none_or(|part| plain(name).contains(&plain(part)))
+    let has_part = |part: &str| name.to_lowercase().contains(&part.to_lowercase());
+    asked.text("name").is_none_or(|part| has_part(part) || has_part(&task_names::escape(part)))
 }
 
 /// The first topics after the name `after`.
@@ -135,6 +136,7 @@ pub(super) fn messages(site: &Site, asked: &Asked) -> Answer {
     };
     let mut search = Search::new(&is_wanted);
     search.before = asked.number("before")?.unwrap_or(u64::MAX);
+    search.limit = asked.limit()?;
     let from = asked.parsed("from", parse_time)?;
     let to = asked.parsed("to", parse_to)?;
     search.times = (from.unwrap_or(0), to.unwrap_or(i64::MAX));
@@ -149,15 +151,23 @@ pub(super) fn messages(site: &Site, asked: &Asked) -> Answer {
     } else if let Some(log) = open::log(&site.dir, &site.options)? {
         let dir = site.dir.clone();
         let (begin, end) = search.times;
-        let max = MAX_WITH_KEY;
+        let max = FIRST_WITH_KEY;
         let shape = MessageShape { json: true, format: None };
-        let query = Query { dir, topic, key, id, begin, end, max, shape };
-        let (found, _) = query::found(&query, &site.options, &log)?;
-        found.into_iter().rev().all(|message| search.look_at(message, true));
+        let mut query = Query { dir, topic, key, id, begin, end, max, shape };
+        loop {
+            let (found, _) = query::found(&query, &site.options, &log)?;
+            let has_older = found.len() > query.max as usize;
+            search.deadline = Instant::now() + PATIENCE;
+            if !found.into_iter().rev().all(|message| search.look_at(message, true)) || !has_older {
+                break;
+            }
+            query.max = query.max.saturating_mul(4);
+        }
     }
     let rows: Vec<_> = search.found.iter().map(row).collect();
     let before = search.is_cut.then_some(search.before);
-    Ok(json!({ "rows": rows, "before": before, "damage": search.damage }))
+    let Search { searched, damage, .. } = search;
+    Ok(json!({ "rows": rows, "before": before, "searched": searched, "damage": damage }))
 }
 
 /// The page shows whole seconds. So a time of day includes the messages that are shown with it.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use cairnlog::{LogReader, Metrics, PhysicalOffset};
+use cairnlog::{DelayQuery, LogReader, Metrics, PhysicalOffset};
 use jiff::Timestamp;
 use serde_json::json;
 
@@ -42,6 +42,10 @@ pub(super) fn start(site: &Arc<Site>) -> Outcome {
         let log = open::log(&site.dir, &site.options)?;
         let retries = log.as_ref().map(LogReader::waiting_retries).transpose()?;
         site.seen().retries = retries.unwrap_or_default();
+        let closed = if site.condition()?.is_open { None } else { log };
+        let query = DelayQuery { topic: None, key: None, limit: 1 };
+        let delayed = closed.map(|log| log.delays(&query)).transpose()?;
+        site.seen().first_due_ms = delayed.and_then(|it| Some(it.first.first()?.deliver_at_ms));
         Ok(())
     })?;
     repeat(site, "the counts of jobs", 1, Site::count_jobs)?;
@@ -131,12 +135,25 @@ fn all_groups(site: &Site, read: &mut Instant, ranges: &mut Ranges) -> Outcome {
                 consumed += row.next_consumed.saturating_sub(from);
                 let still = earlier.filter(|was| from == row.next_consumed && was.oldest.is_some());
                 let processes = offsets.processes(&name, &row.topic, row.queue_id);
-                let still_since = still.map_or(now, |was| was.still_since);
+                let ahead = offsets.taken_ahead(&name, &row.topic, row.queue_id);
+                let taken = row.next_consumed.saturating_add(ahead);
+                let was_still =
+                    earlier.filter(|was| was.taken == taken).and_then(|was| was.still_since);
+                let still_since = (row.next_offset > Some(taken)).then(|| was_still.unwrap_or(now));
+                let overdue = offsets.overdue(&name, &row.topic, row.queue_id);
                 let (oldest, damage) = match still {
                     Some(was) if ranges.is_kept(&row.topic) => (was.oldest, None),
                     _ => oldest(&queues, &row),
                 };
-                own.push(GroupQueue { row, processes, oldest, damage, still_since });
+                own.push(GroupQueue {
+                    row,
+                    processes,
+                    oldest,
+                    damage,
+                    taken,
+                    still_since,
+                    overdue,
+                });
             }
         }
         own.sort_by_key(|queue| Reverse(queue.row.lag));

@@ -5,7 +5,8 @@
 //! find a moving job twice, but it cannot miss one.
 //!
 //! The modules below also list these jobs. `moved.rs` finds those that retention has moved.
-//! `dead_letters.rs` finds, retries and deletes dead letters.
+//! `dead_letters.rs` finds, retries and deletes dead letters. `outcome.rs` finds what became of a
+//! job.
 //!
 //! The queues of a topic and those with its moved jobs are counted by their offsets. Only retries
 //! and dead letters are read, because only their records tell their topic.
@@ -16,6 +17,7 @@ mod filters;
 mod lists;
 mod located;
 pub(super) mod moved;
+pub(crate) mod outcome;
 mod positions;
 mod selection;
 mod snapshot;

@@ -46,7 +46,6 @@ pub use consumers::wake::{ConsumerWait, Polled};
 #[cfg(test)]
 pub(crate) use members::local_consumer::BUSY_QUEUE_WAIT;
 pub(crate) use members::local_consumer::{LocalConsumer, Origin, QueueResumePoint};
-pub(crate) use members::membership::time_to_live;
 pub(crate) use members::prefetch::Used;
 pub(crate) use moves::copies::RetryInDoubt;
 pub(crate) use options::MAX_PREFETCH;

@@ -94,7 +94,7 @@ impl Engine {
             |job: &MessageView| earlier.iter().chain([filter]).any(|it| it.matches(job));
         let mut left = self.continue_group(group, successor, topic, &is_wanted)?;
         left.filters = own.filters;
-        let filters = groups.known_filters(successor, topic);
+        let filters = groups.offsets.known_filters(successor, topic);
         if filters.is_empty() || filters.iter().any(Filter::is_all) {
             return Ok(left);
         }

@@ -209,7 +209,7 @@ impl Engine {
                 continue;
             }
             let left_by = offsets.departure(&options.replaces, topic).map(|it| it.group);
-            let mut filters = groups.known_filters(group, topic);
+            let mut filters = groups.offsets.known_filters(group, topic);
             filters.push(own_filter.clone());
             for (queue_id, range) in groups.ranges_of(&self.writer, topic) {
                 let done = groups.consumed(group, topic, queue_id).done.into_iter().collect();

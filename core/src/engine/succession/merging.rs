@@ -106,7 +106,7 @@ impl Engine {
         let groups = &**self.all_groups()?;
         let offsets = &groups.offsets;
         self.dispatch_appended()?;
-        let filters = groups.known_filters(group, topic);
+        let filters = groups.offsets.known_filters(group, topic);
         let is_wanted =
             |job: &MessageView| filters.is_empty() || filters.iter().any(|it| it.matches(job));
         let mut missing = Vec::new();

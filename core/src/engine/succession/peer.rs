@@ -39,7 +39,7 @@ pub(super) struct Peer<'a> {
 impl<'a> Peer<'a> {
     pub(super) fn new(groups: &'a Groups, name: String, other: &'a str, topic: &'a str) -> Self {
         let start = groups.offsets.start(&name, topic).unwrap_or_default();
-        let filters = groups.known_filters(&name, topic);
+        let filters = groups.offsets.known_filters(&name, topic);
         let has_continued = groups.offsets.has_continued(&name, topic, other);
         let any = || vec![Skip { offsets: 0..start.skipped_before, ..Skip::default() }];
         let parse = |skip: Skip| {

@@ -7,7 +7,7 @@ use std::ops::Range;
 
 use serde_json::{Map, Value, json};
 
-use super::{ConsumerOffsets, Start, key_of};
+use super::{ConsumerOffsets, OffsetTable, Start, key_of};
 use crate::collections::{OrderedMap, OrderedSet, json_object};
 
 const SKIPS: &str = "skips";
@@ -51,6 +51,18 @@ pub(super) fn encode(skips: &Skips, notes: &mut Map<String, Value>) {
     }
 }
 
+impl OffsetTable {
+    /// Drops the list of a group, which lacks the `new` skips. Returns whether it had one.
+    pub(super) fn drop_skips(&mut self, key: &str, new: Vec<Skip>) -> bool {
+        let list = self.skips.remove(key);
+        let had_list = list.is_some();
+        for skip in list.into_iter().flatten().chain(new).filter(|it| !it.except.is_empty()) {
+            self.note_unrecorded(key, skip.offsets.end);
+        }
+        had_list
+    }
+}
+
 impl ConsumerOffsets {
     /// `None` if the store does not know them all.
     pub(crate) fn skips(&self, group: &str, topic: &str) -> Option<Vec<Skip>> {
@@ -63,7 +75,8 @@ impl ConsumerOffsets {
         let skipped_before = if skips { log_end } else { 0 };
         let skip = (skipped_before > 0).then(|| Skip { offsets: 0..log_end, ..Skip::default() });
         self.0.change(|table| {
-            table.starts.insert(key.clone(), Start { log_end, skipped_before });
+            let start = Start { log_end, skipped_before, unrecorded_before: skipped_before };
+            table.starts.insert(key.clone(), start);
             table.skips.insert(key, Vec::from_iter(skip));
             true
         });
@@ -74,11 +87,12 @@ impl ConsumerOffsets {
         let key = key_of(group, topic);
         let log_end = skip.offsets.end;
         self.0.change(|table| {
-            let began = table.starts.get(&key).map_or(log_end, |start| start.log_end);
-            table.starts.insert(key.clone(), Start { log_end: began, skipped_before: log_end });
+            let unknown = Start { log_end, skipped_before: 0, unrecorded_before: log_end };
+            let start = table.starts.get(&key).copied().unwrap_or(unknown);
+            table.starts.insert(key.clone(), Start { skipped_before: log_end, ..start });
             match table.skips.get_mut(&key) {
                 Some(list) if list.len() < MAX_SKIPS => list.push(skip),
-                _ => drop(table.skips.remove(&key)),
+                _ => drop(table.drop_skips(&key, vec![skip])),
             }
             true
         });
@@ -93,6 +107,6 @@ impl ConsumerOffsets {
     /// Call this if a group skips jobs that its list cannot name. Returns whether it had a list.
     pub(crate) fn forget_skips(&self, group: &str, topic: &str) -> bool {
         let key = key_of(group, topic);
-        self.0.change(|table| table.skips.remove(&key).is_some())
+        self.0.change(|table| table.drop_skips(&key, Vec::new()))
     }
 }

@@ -2,12 +2,12 @@
 
 use serde_json::{Map, Value};
 
-use super::{ConsumerOffsets, key_of};
+use super::{ConsumerOffsets, OffsetTable, key_of};
 use crate::collections::{OrderedMap, json_object};
 
 const STARTS: &str = "starts";
 
-/// How a group has begun with a topic. Both fields are physical offsets.
+/// How a group has begun with a topic. All fields are physical offsets.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Start {
     /// The end of the log when the group began, or last went back to the beginning. A later copy in
@@ -16,25 +16,43 @@ pub(crate) struct Start {
     /// The group may have skipped the jobs that came to the topic before this offset. `skips.rs`
     /// can tell which ones.
     pub(crate) skipped_before: u64,
+    /// The same, without the jobs that its positions remember as deleted, and those that its list
+    /// in `skips.rs` names by filters. So nothing tells whether an earlier job was acknowledged.
+    pub(crate) unrecorded_before: u64,
+}
+
+impl Start {
+    /// A physical offset after all jobs, which a broker can still read as a number.
+    pub(crate) const AFTER_ALL: u64 = i64::MAX.cast_unsigned();
 }
 
 /// The keys are `topic@group`.
 pub(super) type Starts = OrderedMap<String, Start>;
 
 pub(super) fn decode(notes: &Value) -> Starts {
-    let start = |(key, pair): (&String, &Value)| {
-        let number = |index: usize| pair.get(index)?.as_u64();
-        Some((key.clone(), Start { log_end: number(0)?, skipped_before: number(1)? }))
+    let start = |(key, fields): (&String, &Value)| {
+        let number = |index: usize| fields.get(index)?.as_u64();
+        let skipped_before = number(1)?;
+        // Versions up to 0.4.0 drop this field.
+        let unrecorded_before = number(2).unwrap_or(skipped_before);
+        Some((key.clone(), Start { log_end: number(0)?, skipped_before, unrecorded_before }))
     };
     notes.get(STARTS).and_then(Value::as_object).into_iter().flatten().filter_map(start).collect()
 }
 
 pub(super) fn encode(starts: &Starts, notes: &mut Map<String, Value>) {
     if !starts.is_empty() {
-        let pair = |(key, it): (&String, &Start)| {
-            (key.clone(), Value::from([it.log_end, it.skipped_before]))
+        let fields = |(key, it): (&String, &Start)| {
+            (key.clone(), Value::from([it.log_end, it.skipped_before, it.unrecorded_before]))
         };
-        notes.insert(STARTS.to_owned(), json_object(starts.iter().map(pair)));
+        notes.insert(STARTS.to_owned(), json_object(starts.iter().map(fields)));
+    }
+}
+
+impl OffsetTable {
+    pub(super) fn note_unrecorded(&mut self, key: &str, before: u64) -> bool {
+        let start = self.starts.get_mut(key).filter(|start| start.unrecorded_before < before);
+        start.map(|start| start.unrecorded_before = before).is_some()
     }
 }
 
@@ -76,6 +94,11 @@ impl ConsumerOffsets {
             table.continued.insert(key_of(group, topic), all);
             true
         });
+    }
+
+    /// Raises [`Start::unrecorded_before`]. Returns whether that is a change.
+    pub(crate) fn note_unrecorded(&self, group: &str, topic: &str, before: u64) -> bool {
+        self.0.change(|table| table.note_unrecorded(&key_of(group, topic), before))
     }
 
     pub(crate) fn set_start(&self, group: &str, topic: &str, start: Option<Start>) {

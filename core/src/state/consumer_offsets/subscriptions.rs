@@ -7,6 +7,7 @@ use serde_json::{Map, Value, json};
 use super::{ConsumerOffsets, LiveOffsets, key_of, split_key};
 use crate::collections::{OrderedMap, OrderedSet};
 use crate::files::config::file::mark_of;
+use crate::filter::Filter;
 use crate::runtime::error::Result;
 
 const ORDERLY: &str = "orderly";
@@ -79,6 +80,12 @@ impl Subscriptions {
 }
 
 impl ConsumerOffsets {
+    /// The filters that a group has had for a topic of a job queue.
+    pub(crate) fn known_filters(&self, group: &str, topic: &str) -> Vec<Filter> {
+        let identities = self.filters(group, topic);
+        identities.iter().filter_map(|identity| Filter::with_identity(identity).ok()).collect()
+    }
+
     /// Whether the last consumers that a group had for a topic were orderly.
     pub(crate) fn is_orderly(&self, group: &str, topic: &str) -> bool {
         self.0.read(|table| table.subscriptions.orderly.contains(&key_of(group, topic)))

@@ -6,7 +6,9 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::time::Instant;
 
+use super::leases::{self, LeaseTimes};
 use super::{Block, CONTENT_AT, KIND_AT, LivePosition, MAX_END};
 use crate::collections::OffsetSet;
 
@@ -69,24 +71,39 @@ impl Slots {
 }
 
 impl LivePosition {
-    /// Stores that a member holds a message. `None` if there is no room for that.
+    /// Stores that a member holds a message. `None` if there is no room for that. A running message
+    /// has a start, and the end of its visibility timeout.
     #[inline]
-    pub(crate) fn hold(&mut self, offsets: &Range<u64>, is_running: bool) -> Option<Slot> {
+    pub(crate) fn hold(
+        &mut self,
+        offsets: &Range<u64>,
+        running: Option<(Instant, Option<Instant>)>,
+    ) -> Option<Slot> {
         let count = offsets.end - offsets.start;
         let fits = offsets.start <= MAX_OFFSET && count <= MAX_COUNT;
         let slot = if fits { self.slot_for(offsets.start) } else { None };
+        if let Some((slot, (since, due))) = slot.zip(running) {
+            self.store_lease(slot, since, due);
+        }
         let slots = &self.extras.slots;
         if let Some(slot) = slot {
             let word = offsets.start << OFFSET_SHIFT | count << COUNT_SHIFT;
-            slots.set(slot, word | u64::from(is_running));
+            slots.set(slot, word | u64::from(running.is_some()));
         } else if let Some(block) = &slots.block {
             block.set(IS_INCOMPLETE_AT, 1);
         }
         slot
     }
 
+    /// Stores the start of a message, and the end of its visibility timeout.
+    #[inline]
+    pub(crate) fn store_lease(&mut self, slot: Slot, since: Instant, due: Option<Instant>) {
+        self.store_times(slot.0 as usize - SLOTS_AT, since, due);
+    }
+
     /// Stores that a prefetched message is running.
-    pub(crate) fn start(&self, slot: Slot) {
+    pub(crate) fn start(&mut self, slot: Slot, since: Instant, due: Option<Instant>) {
+        self.store_lease(slot, since, due);
         let slots = &self.extras.slots;
         slots.set(slot, slots.get(slot) | IS_RUNNING);
     }
@@ -144,6 +161,8 @@ pub(in crate::state) struct Deliveries {
     /// The messages that were delivered, running or not.
     pub(in crate::state) taken: OffsetSet,
     pub(in crate::state) running: OffsetSet,
+    /// The times of the running messages, each with its queue offset.
+    pub(in crate::state) leases: Vec<(u64, LeaseTimes)>,
 }
 
 /// Reads the slots among the extra blocks of a position. `None` if they are missing or incomplete.
@@ -154,9 +173,12 @@ pub(super) fn read(word: &dyn Fn(usize) -> u64, extras: &[usize]) -> Option<Deli
     }
     let length = word(*block_index).min(MAX_END as u64) as usize;
     let all = (SLOTS_AT..length).map(|at| word(block_index + at));
+    let running = all.clone().enumerate().filter(|(_, slot)| slot & IS_RUNNING != 0);
+    let lease = |(number, slot)| Some((slot >> OFFSET_SHIFT, leases::read(word, extras, number)?));
+    let leases = running.filter_map(lease).collect();
     let mut slots: Vec<_> = all.filter(|slot| *slot != 0).collect();
     slots.sort_unstable();
-    let mut deliveries = Deliveries::default();
+    let mut deliveries = Deliveries { leases, ..Deliveries::default() };
     for slot in slots {
         let start = slot >> OFFSET_SHIFT;
         let end = start + (slot >> COUNT_SHIFT & MAX_COUNT);

@@ -6,6 +6,7 @@
 use std::ops::Range;
 
 use super::deliveries::{DELIVERIES, Slots};
+use super::leases::{ClockReading, LEASES};
 use super::{BITS, Block, CONTENT_AT, KIND_AT, LivePosition, MAX_END, OWNER_AT, RING_WORDS};
 
 /// The kind of a ring that is like that of a done block, but larger.
@@ -69,6 +70,8 @@ const MIN_PAIRS: usize = 4;
 
 /// The kind of a block with one word: the queue offset after the last delivered message.
 const DELIVERED: u64 = 5;
+/// The kind of a block with one word: `unrecorded_before` after a new offset of the group.
+const UNRECORDED: u64 = 12;
 
 /// The extra blocks of a position.
 #[derive(Debug, Default)]
@@ -76,7 +79,10 @@ pub(super) struct Extras {
     rings: Vec<Block>,
     counts: [Option<Block>; Counts::ALL.len()],
     delivered: Option<Block>,
+    unrecorded: Option<Block>,
     pub(super) slots: Slots,
+    pub(super) leases: Option<Block>,
+    pub(super) clock: Option<ClockReading>,
 }
 
 impl Extras {
@@ -87,7 +93,9 @@ impl Extras {
             match Counts::ALL.into_iter().find(|counts| *counts as u64 == kind) {
                 Some(counts) => extras.counts[counts.index()] = Some(block),
                 None if kind == DELIVERED => extras.delivered = Some(block),
+                None if kind == UNRECORDED => extras.unrecorded = Some(block),
                 None if kind == DELIVERIES => extras.slots = Slots::new(block),
+                None if kind == LEASES => extras.leases = Some(block),
                 None => extras.rings.push(block),
             }
         }
@@ -159,6 +167,15 @@ impl LivePosition {
         }
     }
 
+    /// Stores the physical offset before which a new offset can have skipped jobs.
+    pub(crate) fn store_unrecorded(&mut self, before: u64) {
+        let fill = |block: &Block| block.set(CONTENT_AT, before.max(block.get(CONTENT_AT)));
+        match &self.extras.unrecorded {
+            Some(block) => fill(block),
+            None => self.extras.unrecorded = self.add_extra(UNRECORDED, CONTENT_AT + 1, fill),
+        }
+    }
+
     /// Adds a block. A reader finds it only after `fill` has stored its content.
     pub(super) fn add_extra(
         &self,
@@ -214,6 +231,11 @@ pub(super) fn counts_at(
 /// The queue offset after the last delivered message. `None` for other kinds of extra blocks.
 pub(super) fn delivered_at(word: impl Fn(usize) -> u64, block_index: usize) -> Option<u64> {
     (word(block_index + KIND_AT) == DELIVERED).then(|| word(block_index + CONTENT_AT))
+}
+
+/// The offset of [`LivePosition::store_unrecorded`]. `None` for other kinds of extra blocks.
+pub(super) fn unrecorded_at(word: impl Fn(usize) -> u64, block_index: usize) -> Option<u64> {
+    (word(block_index + KIND_AT) == UNRECORDED).then(|| word(block_index + CONTENT_AT))
 }
 
 /// Where the ring of an extra block begins, and its number of words. `None` for other kinds.

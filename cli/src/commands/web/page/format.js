@@ -54,5 +54,13 @@ export const bothTimes = (ms) =>
 /** @param {string} text */
 export const capitalized = (text) => text.charAt(0).toUpperCase() + text.slice(1);
 
-/** A task has its name as topic and group, with `%2E` for each dot. @param {string} name */
-export const readable = (name) => name.replaceAll("%2E", ".");
+/** The topic of a task has the special characters of its name as in a URL. @param {string} name */
+export const readable = (name) =>
+  name.replace(/%(?:RETRY|DLQ)%|(?:%[0-9A-F]{2})+/g, (escaped) => {
+    try {
+      const text = decodeURIComponent(escaped);
+      return /[\w\p{C}-]/u.test(text) ? escaped : text;
+    } catch {
+      return escaped;
+    }
+  });

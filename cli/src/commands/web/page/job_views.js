@@ -24,6 +24,7 @@ import {
   table,
   topicLink,
 } from "./parts.js";
+import { searchProgress } from "./search.js";
 import { ask, changes } from "./server.js";
 
 /** @typedef {import("./server.js").Json} Json */
@@ -33,6 +34,15 @@ import { ask, changes } from "./server.js";
 
 /** The states by which jobs are listed. */
 export const STATES = ["ready", "running", "scheduled", "retrying", "dead"];
+const UNFINISHED = ["ready", "running", "scheduled"];
+/** The colour and the name of each outcome that its state does not tell.
+ * @type {Record<string, [string, string]>} */
+const OUTCOMES = {
+  expired: ["retrying", "Expired"],
+  deleted: ["cancelled", "Deleted"],
+  dead_letter_deleted: ["dead", "Dead letter, deleted"],
+  maybe_skipped: ["unknown", "Finished or skipped"],
+};
 
 /** @param {Json} row */
 export const pauseButton = ({ group, topic, paused }) =>
@@ -48,12 +58,24 @@ function jobButtons(group, { id, state, series }) {
   if (state === "dead") {
     return [button("Retry", retry), button("Delete", { act: "delete_one", group, id }, "danger")];
   }
-  const isUnfinished = ["ready", "running", "scheduled"].includes(state);
   return [
     state === "scheduled" && button("Run now", retry),
     series && button("Skip this run", { act: "skip_run", id }),
-    isUnfinished &&
-      button(series ? "End the series" : "Cancel", { act: "cancel_job", id }, "danger"),
+    button(series ? "End the series" : "Cancel", { act: "cancel_job", id }, "danger"),
+  ];
+}
+
+/** The buttons in the view of one job, which stay when its state changes.
+ * @param {string} group @param {Json} job */
+function allJobButtons(group, job) {
+  const { id, state, series } = job;
+  if (series) return jobButtons(group, job);
+  const retry = { act: "retry_one", group, id };
+  return [
+    button("Run now", retry, "", state === "scheduled"),
+    button("Cancel", { act: "cancel_job", id }, "danger", UNFINISHED.includes(state)),
+    button("Retry", retry, "", state === "dead"),
+    button("Delete", { act: "delete_one", group, id }, "danger", state === "dead"),
   ];
 }
 
@@ -102,27 +124,39 @@ function stateTabs(counts, { cursor: _, ...fields }) {
   return make("nav", { class: "tabs", "aria-label": "States" }, ...STATES.map(tab));
 }
 
-/** Buttons for the selected jobs, or else for all jobs of a list.
- * @param {Fields} list @param {string[]} ids */
-function listButtons(list, ids) {
+/** Buttons for the selected jobs, and for all jobs of a list.
+ * @param {Fields} list @param {number} selected @param {boolean} hasJobs */
+function listButtons(list, selected, hasJobs) {
   const { group, state, key } = list;
   const isDead = state === "dead";
   const waits = isDead || state === "scheduled" || state === "retrying";
-  if (ids.length > 0) {
-    const selected = { group, ids: ids.join(",") };
-    const retry = { act: "retry_selected", ...selected };
-    const remove = { act: isDead ? "delete_selected" : "cancel_selected", ...selected };
-    return [
-      quiet(`${ids.length} selected`),
-      waits && button(isDead ? "Retry selected" : "Run selected now", retry, "primary"),
-      button(isDead ? "Delete selected" : "Cancel selected", remove, "danger"),
-    ];
-  }
+  const retry = (/** @type {string} */ which) => (isDead ? `Retry ${which}` : `Run ${which} now`);
+  const remove = { act: isDead ? "delete_selected" : "cancel_selected", group };
   const all = key ? "all with this key" : "all";
   return [
-    waits && button(isDead ? `Retry ${all}` : `Run ${all} now`, { act: "retry_jobs", ...list }),
-    state !== "running" && button(`Delete ${all}`, { act: "delete_jobs", ...list }, "danger"),
+    buttons(
+      waits && button(retry("selected"), { act: "retry_selected", group }, "", selected > 0),
+      button(isDead ? "Delete selected" : "Cancel selected", remove, "danger", selected > 0),
+      make("span", { class: "quiet selected" }, `${selected} selected`),
+    ),
+    buttons(
+      waits && button(retry(all), { act: "retry_jobs", ...list }, "", hasJobs),
+      state !== "running" &&
+        button(`Delete ${all}`, { act: "delete_jobs", ...list }, "danger", hasJobs),
+    ),
   ];
+}
+
+/** @param {Json[]} rows @param {string} state @returns {Columns} */
+function timeColumn(rows, state) {
+  if (state === "scheduled" || state === "retrying") {
+    return { Due: (row) => (row.state === "ready" ? badge("ready") : relativeTime(row.due_ms)) };
+  }
+  if (state !== "running") return { Since: (row) => relativeTime(row.due_ms) };
+  // A writer before version 0.5.0 does not note the start.
+  return rows.some((row) => row.running_since_ms != null)
+    ? { Since: (row) => relativeTime(row.running_since_ms) }
+    : { "Ready at": (row) => relativeTime(row.due_ms) };
 }
 
 /** @param {string[]} ids @param {string} label */
@@ -136,7 +170,6 @@ function checkbox(ids, label) {
 function jobColumns({ rows, counts }, list) {
   const { group, state } = list;
   const has = (/** @type {string} */ name) => rows.some((/** @type {Json} */ row) => row[name]);
-  const isDue = state === "scheduled" || state === "retrying";
   return {
     ...(changes && { Select: (row) => !row.series && checkbox([row.id], `Select job ${row.id}`) }),
     Job: (row) => jobLink(group, row),
@@ -145,8 +178,7 @@ function jobColumns({ rows, counts }, list) {
     ...(has("attempts") && { Attempts: (row) => row.attempts }),
     ...(has("error") && { "Last error": (row) => errorText(row.error) }),
     ...(counts?.absent_filters && { "Waits for the filter": (row) => row.waits_for_filter }),
-    [isDue ? "Due" : "Since"]: (row) =>
-      isDue && row.state === "ready" ? badge("ready") : relativeTime(row.due_ms),
+    ...timeColumn(rows, state),
     ...(changes && { Change: (row) => buttons(...jobButtons(group, row)) }),
   };
 }
@@ -160,17 +192,18 @@ export const jobs = {
   menu: "queues",
   isLive: true,
   search: keySearch,
+  cursor: "cursor",
   load: (fields) => ask("jobs", fields),
   draw(answer, fields) {
-    const { rows, cursor, counts } = answer;
+    const { rows, cursor, counts, isPartial } = answer;
     const { group, topic, state } = fields;
     const key = fields.key?.trim();
     const list = { group, topic, state, ...(key && { key }) };
     // Cancelling the next run of a series would end the series.
     const ids = rows.flatMap((/** @type {Json} */ row) => (row.series ? [] : [row.id]));
-    for (const id of chosen.jobs) if (!ids.includes(id)) chosen.jobs.delete(id);
+    const selected = [...chosen.jobs].filter((id) => ids.includes(id)).length;
     const withKey = key ? ` with the key ${key}` : "";
-    const empty = `No ${state} jobs${withKey}${cursor ? " so far" : ""}.`;
+    const empty = `No ${state} jobs${withKey}${isPartial ? " in the part that was searched" : ""}.`;
     const heads = { Select: checkbox(ids, "Select all jobs of this page") };
     const header = pageHeader(this.title(fields), {
       above: [link("Overview", "queues", {})],
@@ -190,18 +223,19 @@ export const jobs = {
       "header",
       {},
       buttons(keySearch(fields), key && link("All keys", "jobs", { group, topic, state })),
-      (rows.length > 0 || cursor) && buttons(...listButtons(list, [...chosen.jobs])),
     );
     const pages = [
       fields.cursor && link("First", "jobs", list),
-      cursor && link("Next", "jobs", { ...list, cursor }),
+      cursor && !isPartial && link("Next", "jobs", { ...list, cursor }),
     ];
     return [
       header,
-      counts?.absent_filters && problem("Filters without a worker: ", filtersLink(counts)),
       stateTabs(counts, fields),
       card("", [
         toolbar,
+        changes && make("header", {}, ...listButtons(list, selected, rows.length > 0)),
+        searchProgress(answer, "jobs", counts?.[state]),
+        counts?.absent_filters && problem("Filters without a worker: ", filtersLink(counts)),
         table(rows, jobColumns(answer, list), { key: (row) => row.id, empty, heads }),
         pages.some(Boolean) && note(buttons(...pages)),
       ]),
@@ -240,8 +274,10 @@ function attemptsCard(answer) {
     Time: (row) => bothTimes(row.time_ms),
     Error: (row) => errorText(row.text) || quiet("The worker has given no reason."),
   };
+  const isSkipped = answer.job.outcome && answer.job.outcome !== "acknowledged";
   const elsewhere = "The files have no errors of this job. `cairnlog jobs --id` asks its leader.";
   const empty = answer.job.attempts > 0 ? elsewhere : "No attempt has failed.";
+  if (attempts.length === 0 && answer.job.attempts === 0 && isSkipped) return null;
   return card("Failed attempts", [
     table(attempts, columns, { empty }),
     traceback && make("pre", { "aria-label": "Traceback", tabindex: "0" }, traceback),
@@ -251,6 +287,17 @@ function attemptsCard(answer) {
 /** @param {Fields} fields */
 const idSearch = (fields) => searchForm({ id: "Id of a job" }, { group: fields.group }, ["group"]);
 
+/** A job whose records retention has removed. @param {Json} answer @param {Fields} fields */
+const onlyResult = ({ job, result, explanation }, fields) => [
+  pageHeader("Job", {
+    above: [link("Overview", "queues", {})],
+    below: [badge(job.state), " Job ", code(job.id)],
+    tools: [idSearch(fields)],
+  }),
+  note(`${capitalized(explanation)}. The store keeps only its result.`),
+  resultCard(result),
+];
+
 /** @type {View} */
 export const job = {
   title: () => "Job",
@@ -259,29 +306,32 @@ export const job = {
   search: idSearch,
   load: (fields) => ask("job", fields),
   draw(answer, fields) {
+    if (!answer.message) return onlyResult(answer, fields);
     const { group } = fields;
-    const { id, topic, task, state, attempts, crashes, keys, cancelled } = answer.job;
+    const { id, topic, task, state, outcome, attempts, crashes, keys, cancelled } = answer.job;
     const isRetrying = attempts > 0 && (state === "scheduled" || state === "ready");
     const listed = isRetrying ? "retrying" : STATES.includes(state) ? state : "ready";
     const list = { group, topic, state: listed };
     const header = pageHeader(task ?? readable(topic), {
       above: [link("Overview", "queues", {}), link(readable(topic), "jobs", list)],
       below: [
-        badge(state),
+        outcome in OUTCOMES ? badge(...OUTCOMES[outcome]) : badge(state),
         isRetrying && badge("retrying"),
         cancelled && state === "running" && badge("cancelled"),
         " Job ",
         code(id),
       ],
-      tools: jobButtons(group, answer.job),
+      tools: allJobButtons(group, answer.job),
     });
     const timeName = state === "scheduled" ? "Due" : state === "dead" ? "Dead since" : "Ready at";
     const offset = `${answer.message.physical_offset}`;
     const details = facts({
+      Outcome: outcome && `${capitalized(answer.explanation)}.`,
       Topic: topicLink({ topic }),
       Group: groupLink(fields),
       Keys: keyLinks(keys, list) || null,
       [timeName]: bothTimes(answer.job.due_ms),
+      "Running since": bothTimes(answer.job.running_since_ms) || null,
       "Failed attempts": attempts,
       Crashes: crashes || null,
       "Run of series": answer.job.series,

@@ -23,6 +23,7 @@ import {
   table,
   topicLink,
 } from "./parts.js";
+import { searchProgress } from "./search.js";
 import { ask, changes } from "./server.js";
 
 /** @typedef {import("./server.js").Json} Json */
@@ -79,8 +80,11 @@ const isOfAllTopics = ({ topic, id }) => !topic && !id;
 export const messages = {
   title: () => "Messages",
   search: messageSearch,
+  cursor: "before",
   load: (fields) => ask("messages", isOfAllTopics(fields) ? hidingOwn(fields) : fields),
-  draw({ rows, damage, before }, fields) {
+  draw(answer, fields) {
+    const { rows, damage, before, isPartial } = answer;
+    const empty = `No message was found${isPartial ? " in the part that was searched" : ""}.`;
     /** @type {Columns} */
     const columns = {
       Stored: (row) => messageLink(row.store_timestamp, row.physical_offset),
@@ -97,8 +101,9 @@ export const messages = {
       messageSearch(fields),
       ...damage.map((/** @type {string} */ text) => problem(text)),
       card("", [
-        table(rows, columns, { empty: "No message was found." }),
-        before != null && note(link("Search older messages", "messages", older)),
+        searchProgress(answer, "messages"),
+        table(rows, columns, { empty }),
+        before != null && !isPartial && note(link("Search older messages", "messages", older)),
       ]),
     ];
   },

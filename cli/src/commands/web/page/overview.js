@@ -225,7 +225,7 @@ export const group = {
     const isPaused = own.topics.rows.some((/** @type {Json} */ row) => row.paused);
     const tools = [
       button("Pause the group", { act: "pause", group }),
-      isPaused && button("Resume the group", { act: "resume", group }, "primary"),
+      button("Resume the group", { act: "resume", group }, isPaused ? "primary" : "", isPaused),
     ];
     /** @type {Columns} */
     const ofWorker = {

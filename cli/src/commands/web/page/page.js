@@ -5,12 +5,16 @@ import { filters, job, jobs, series } from "./job_views.js";
 import { delayed, message, messages, topics } from "./log_views.js";
 import { group, groups, queues, store } from "./overview.js";
 import { address, chosen, note, pageHeader, problem } from "./parts.js";
+import { changesAction, forgetPointer } from "./pointer.js";
+import { answersOf, stopSearch } from "./search.js";
 import { ask, changes, now, refreshNow } from "./server.js";
 
 /** @typedef {import("./server.js").Fields} Fields */
 /** @typedef {import("./dom.js").Child} Child */
 
 const REFRESH_MS = 2000;
+/** After a long search, a view rests this many times as long as it took. */
+const REST = 10;
 /** @type {Record<string, import("./parts.js").View>} */
 const VIEWS = {
   queues,
@@ -29,8 +33,12 @@ const VIEWS = {
 
 /** Draws the last answer of the present view again. */
 let redraw = () => {};
+/** The timer of a refresh that waits for the mouse to leave a control. */
+let held = 0;
 /** The number of the last call of `follow`. Earlier ones stop. */
 let following = 0;
+/** The number of the last question. A late answer must not replace it with an earlier one. */
+let asking = 0;
 
 function presentView() {
   const [asked, query] = location.hash.slice(1).split("?");
@@ -38,8 +46,28 @@ function presentView() {
   return { name, view: VIEWS[name], fields: Object.fromEntries(new URLSearchParams(query)) };
 }
 
-/** @param {Child[]} content */
-const draw = (content) => update(find("main"), make("main", {}, ...content));
+/** Draws new content, as soon as that leaves the action under the mouse as it is.
+ * @param {() => Child[]} content */
+function show(content) {
+  const made = () => /** @type {HTMLElement} */ (make("main", {}, ...content()));
+  const wanted = made();
+  const mustWait = changesAction(find("main"), wanted);
+  clearTimeout(held);
+  find("#held").hidden = !mustWait;
+  if (mustWait) {
+    held = setTimeout(() => show(content), REFRESH_MS / 2);
+    return;
+  }
+  redraw = () => update(find("main"), made());
+  update(find("main"), wanted);
+  chosen.jobs = new Set(selectedIds());
+}
+
+/** The ids of the selected jobs that the user sees. */
+function selectedIds() {
+  const boxes = [...document.querySelectorAll("td > input:checked")];
+  return [...new Set(boxes.map((box) => box.getAttribute("data-ids") ?? ""))];
+}
 
 function drawStore() {
   const colour = now.state === "closed" ? "scheduled" : "finished";
@@ -57,24 +85,35 @@ async function follow() {
   following += 1;
   const own = following;
   const { view, fields } = presentView();
+  /** @param {() => Child[]} content */
+  const present = (content) => {
+    document.title = [view.title(fields), now.store, "cairnlog"].filter(Boolean).join(" - ");
+    show(content);
+    find("main").ariaBusy = null;
+  };
+  stopSearch(false);
+  let isRefresh = false;
   do {
-    /** @type {() => Child[]} */
-    let content;
+    let restMs = REFRESH_MS;
     try {
       await refreshNow();
       drawStore();
-      const answer = await view.load(fields);
-      content = () => view.draw(answer, fields);
+      for await (const answer of answersOf(view, fields)) {
+        if (own !== following) return;
+        // A refresh keeps the whole list until it has the next one.
+        if (!(isRefresh && answer?.isPartial)) present(() => view.draw(answer, fields));
+        if (answer?.tookMs) restMs = REST * Math.max(REFRESH_MS, answer.tookMs);
+      }
+      isRefresh = true;
     } catch (failure) {
+      if (own !== following) return;
       const text = /** @type {Error} */ (failure).message;
-      content = () => [pageHeader(view.title(fields)), view.search?.(fields), problem(text)];
+      present(() => [pageHeader(view.title(fields)), view.search?.(fields), problem(text)]);
+      isRefresh = false;
+      restMs = REFRESH_MS;
     }
-    if (own !== following) return;
-    document.title = [view.title(fields), now.store, "cairnlog"].filter(Boolean).join(" - ");
-    redraw = () => draw(content());
-    redraw();
-    find("main").ariaBusy = null;
-    do await new Promise((wake) => setTimeout(wake, REFRESH_MS));
+    stopSearch(false);
+    do await new Promise((wake) => setTimeout(wake, restMs));
     while (document.hidden && own === following);
   } while (view.isLive && own === following);
 }
@@ -90,6 +129,10 @@ function open() {
   find("main").replaceChildren(pageHeader(view.title(fields)), note("Reading ..."));
   find("main").ariaBusy = "true";
   redraw = () => {};
+  asking += 1;
+  clearTimeout(held);
+  find("#held").hidden = true;
+  forgetPointer();
   follow();
 }
 
@@ -104,12 +147,15 @@ async function act(fields) {
   const dialog = /** @type {HTMLDialogElement} */ (find("dialog"));
   const tellFailure = (/** @type {Error} */ failure) => tell(failure.message, "dead");
   find("#notice").replaceChildren();
+  asking += 1;
+  const own = asking;
   const plan = await ask("act", fields).catch(tellFailure);
-  if (!plan) return;
+  if (!plan || own !== asking) return;
   find("#will").replaceChildren(plan.will);
   find("#no").onclick = () => dialog.close();
   find("#yes").onclick = async () => {
     dialog.close();
+    forgetPointer();
     const answer = await ask("act", { ...fields, ...plan, sure: "yes" }).catch(tellFailure);
     if (answer) tell(answer.done, "finished");
     chosen.jobs.clear();
@@ -121,8 +167,12 @@ async function act(fields) {
 find("main").addEventListener("click", ({ target }) => {
   const button = target instanceof Element && target.closest("button");
   if (!button) return;
-  const { act: fields, format } = button.dataset;
-  if (fields) act(JSON.parse(fields));
+  const { act: fields, format, search } = button.dataset;
+  if (fields) act({ ...JSON.parse(fields), ids: selectedIds().join(",") });
+  if (search) {
+    stopSearch(search === "stop");
+    redraw();
+  }
   if (format) {
     chosen.formats.set(format, button.textContent ?? "");
     redraw();
@@ -135,6 +185,7 @@ find("main").addEventListener("change", ({ target }) => {
     if (target.checked) chosen.jobs.add(id);
     else chosen.jobs.delete(id);
   }
+  forgetPointer();
   redraw();
 });
 

@@ -13,10 +13,12 @@ import { changes } from "./server.js";
 /**
  * A view loads an answer, and draws it. A live one does so periodically. `menu` is the view whose
  * link is marked, if that is another one. `search` is the form that stays if loading fails.
+ * `cursor` names the field of an answer with which its search continues.
  * @typedef {object} View
  * @property {(fields: Fields) => string} title
  * @property {string} [menu]
  * @property {boolean} [isLive]
+ * @property {string} [cursor]
  * @property {(fields: Fields) => Child} [search]
  * @property {(fields: Fields) => Promise<Json>} load
  * @property {(answer: Json, fields: Fields) => Child[]} draw
@@ -99,9 +101,15 @@ export function card(title, content, ...tools) {
   );
 }
 
-/** A button for a change, if changes are allowed. @param {string} text @param {Fields} act */
-export const button = (text, act, kind = "") =>
-  changes && make("button", { type: "button", class: kind, "data-act": JSON.stringify(act) }, text);
+/**
+ * A button for a change, if changes are allowed. Disable a button that does not apply now, so
+ * that the others keep their places.
+ * @param {string} text @param {Fields} act
+ */
+export function button(text, act, kind = "", isEnabled = true) {
+  const attributes = { class: kind, "data-act": JSON.stringify(act), disabled: !isEnabled && "" };
+  return changes && make("button", { type: "button", ...attributes }, text);
+}
 
 /** @param {Child[]} children */
 export const buttons = (...children) => make("div", { class: "buttons" }, ...children);

@@ -105,7 +105,7 @@ impl JobSource<'_> {
     }
 
     /// Calls `work` with the job table. In a writer, that has the changes of the clock already.
-    fn with_table<T>(&self, mut work: impl FnMut(&mut Table) -> Result<T>) -> Result<T> {
+    pub(crate) fn with_table<T>(&self, mut work: impl FnMut(&mut Table) -> Result<T>) -> Result<T> {
         self.jobs.with(|table| {
             if self.jobs.parts.access == Access::Read {
                 table.follow_clock_in_memory(&self.jobs.parts.clock_steps.hold())?;

@@ -16,12 +16,9 @@ use crate::delivery::group::rules::history::{Crashes, existed_before};
 use crate::delivery::group::rules::order::ConsumeOrder;
 use crate::delivery::group::rules::position::{MemberId, PriorAttempts, Read};
 use crate::delivery::group::rules::rate::instant_and_wall_ms;
-use crate::delivery::group::rules::record::{first_topic, is_of_failed_messages, is_retry};
+use crate::delivery::group::rules::record::{first_topic, is_retry, time_to_live};
 use crate::delivery::group::rules::state::{Address, GroupState, Next, QueueKey, Step, Turn};
 use crate::delivery::read::{QueueBatch, ReadRequest, Reading};
-use crate::files::clock::Clock;
-use crate::files::codec::RecordView;
-use crate::files::codec::properties::PROPERTY_EXPIRES;
 use crate::filter::Filter;
 use crate::jobs::Identity;
 use crate::runtime::error::Result;
@@ -488,27 +485,6 @@ impl Membership {
         let (topic, queue_id) = queue;
         self.writer.topics.end_of(topic, *queue_id)
     }
-}
-
-/// The rest of the TTL of a message that was read from a topic. `None` if it cannot expire.
-#[inline]
-pub(crate) fn time_to_live(
-    topic: &str,
-    message: &MessageView,
-    clock: &dyn Clock,
-) -> Option<Duration> {
-    let left_ms = expires_ms(&message.record())?.saturating_sub(clock.wall_ms());
-    // A message that has failed was first delivered within its TTL.
-    let can_expire = !is_of_failed_messages(topic) || !is_retry(message);
-    can_expire.then(|| Duration::from_millis(left_ms.try_into().unwrap_or(0)))
-}
-
-/// When the TTL of a message ends, in milliseconds since 1970.
-fn expires_ms(record: &RecordView<'_>) -> Option<i64> {
-    // Few other properties have this letter of the name. Splitting the properties of each message
-    // makes a consumer 7 per cent slower.
-    memchr::memchr(b'X', record.properties_raw())?;
-    std::str::from_utf8(record.properties().find(PROPERTY_EXPIRES)?).ok()?.parse().ok()
 }
 
 /// The queue offset of a message in the queue from which it was read.

@@ -226,6 +226,12 @@ impl MovedJobs<'_> {
         let next = groups.offset(group, topic, queue_id);
         let next = next.map(QueueOffset::get);
         let log_end = writer.commit_log.queue().published();
+        if start.is_some() && offset > first {
+            // In either direction, the position can forget which earlier jobs it has skipped.
+            let there = groups.message_at(writer.commit_log.queue(), topic, queue_id, offset);
+            let before = there.map_or(log_end, |message| message.physical_offset().get());
+            groups.note_unrecorded(group, topic, queue_id, before);
+        }
         if !keeps_jobs {
             if offset > next.unwrap_or(first) {
                 groups.offsets.note_skipped(group, topic, log_end);

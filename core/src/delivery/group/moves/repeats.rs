@@ -41,7 +41,7 @@ impl Groups {
             let start = if Some(&*group) == receiver {
                 None
             } else {
-                known.or(Some(Start { log_end, skipped_before: 0 }))
+                known.or(Some(Start { log_end, skipped_before: 0, unrecorded_before: log_end }))
             };
             self.offsets.set_start(&group, topic, start);
             has_changed |= start != known;

@@ -7,7 +7,7 @@ use super::groups::{Group, Groups};
 use crate::commit_log::MessageView;
 use crate::delivery::group::retries::retry::{Deliveries, Retry};
 use crate::delivery::group::rules::history::existed_before;
-use crate::delivery::group::rules::position::{Attempts, MessageState, Position};
+use crate::delivery::group::rules::position::{Attempts, MessageState, Position, Skipped};
 use crate::delivery::group::rules::state::{GroupState, QueueKey};
 use crate::runtime::error::Result;
 use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, RETRY_TOPIC_PREFIX};
@@ -51,14 +51,9 @@ impl QueueAccess<'_> {
         self.position().state(offset)
     }
 
-    /// Like [`Position::has_expired`].
-    pub(crate) fn has_expired(&self, offset: u64) -> Option<bool> {
-        self.position().has_expired(offset)
-    }
-
-    /// Like [`Position::was_deleted`].
-    pub(crate) fn was_deleted(&self, offset: u64) -> Option<bool> {
-        self.position().was_deleted(offset)
+    /// Like [`Position::skipped`].
+    pub(crate) fn skipped(&self, offset: u64) -> Skipped {
+        self.position().skipped(offset)
     }
 
     /// The messages after [`Self::next`] that are done, sorted.

@@ -7,14 +7,9 @@ use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
 
 impl Groups {
-    pub(crate) fn known_filters(&self, group: &str, topic: &str) -> Vec<Filter> {
-        let identities = self.offsets.filters(group, topic);
-        identities.iter().filter_map(|identity| Filter::with_identity(identity).ok()).collect()
-    }
-
     /// The filters of a group with a text, as the log and the tool show it.
     pub(crate) fn filters_named(&self, group: &str, topic: &str, text: &str) -> Vec<Filter> {
-        let mut filters = self.known_filters(group, topic);
+        let mut filters = self.offsets.known_filters(group, topic);
         filters.retain(|filter| filter.to_string().trim() == text.trim());
         filters
     }
@@ -49,7 +44,7 @@ impl Groups {
         if let Some(group) = group {
             let mut state = group.state.lock();
             state.forget_filters(topic);
-            state.keep_for(topic, self.known_filters(name, topic));
+            state.keep_for(topic, self.offsets.known_filters(name, topic));
             state.forget_former(topic, &identity);
             drop(state);
             group.wake_tasks();

@@ -25,7 +25,7 @@ use crate::runtime::error::{Error, Result};
 use crate::runtime::periodic::{Period, PeriodicService, Starter};
 use crate::runtime::service::Signal;
 use crate::runtime::watermark::Watermark;
-use crate::state::consumer_offsets::{LiveOffsets, Skip};
+use crate::state::consumer_offsets::{LiveOffsets, Skip, Start};
 use crate::state::{ConsumerOffsets, Topics};
 use crate::sys::sync::{Condvar, Mutex, RwLock};
 use crate::types::names::{
@@ -375,7 +375,10 @@ impl Groups {
         for (topic, filter) in &options.subscriptions {
             has_changed |= self.offsets.set_orderly(group, topic, state.is_orderly(topic));
             if writer.options.retention_rule != RetentionRule::Jobs {
-                has_changed |= !filter.is_all() && self.offsets.forget_skips(group, topic);
+                if !filter.is_all() {
+                    has_changed |= self.offsets.forget_skips(group, topic);
+                    has_changed |= self.offsets.note_unrecorded(group, topic, Start::AFTER_ALL);
+                }
             } else if !is_retry_topic(topic) {
                 let earlier = self.offsets.filters(group, topic);
                 let is_named = |known: &String| {
@@ -672,6 +675,18 @@ impl Groups {
             self.take_offsets(group, &mut group.state.lock());
         }
         self.offsets.get(group, topic, queue_id)
+    }
+
+    /// Raises [`Start::unrecorded_before`] for a new offset in a queue. Readers see that at once,
+    /// and it survives the process.
+    pub(crate) fn note_unrecorded(&self, group: &str, topic: &str, queue_id: i32, before: u64) {
+        let _active = self.active.lock();
+        if self.offsets.note_unrecorded(group, topic, before)
+            && let Some(live) = &self.live
+            && let Some(mut live) = live.position(group, topic, queue_id)
+        {
+            live.store_unrecorded(before);
+        }
     }
 
     /// Sets the queue offset at which a group resumes. If it has members, they go back to it.

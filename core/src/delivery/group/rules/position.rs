@@ -27,6 +27,7 @@ use std::time::Instant;
 pub(crate) use self::attempts::Attempts;
 use self::blocked::Blocked;
 use self::passed::Expiries;
+pub(crate) use self::skipped::Skipped;
 use self::skipped::SkippedRuns;
 use self::waiting::Waiting;
 use super::by_offset::ByOffset;
@@ -571,12 +572,13 @@ impl Position {
         if let Some(due) = lease.due {
             self.overdue_from = Some(self.overdue_from.map_or(due, |first| first.min(due)));
         }
+        let running = (!lease.is_prefetched).then_some((lease.since, lease.due));
         let message = Unacknowledged {
             end: offsets.end,
             epoch: self.epoch,
             is_retry_pending: false,
             is_old: offsets.start < self.history.delivered,
-            slot: self.live.as_mut().and_then(|live| live.hold(offsets, !lease.is_prefetched)),
+            slot: self.live.as_mut().and_then(|live| live.hold(offsets, running)),
             lease,
         };
         self.history.delivered = self.history.delivered.max(offsets.end);
@@ -636,6 +638,9 @@ impl Position {
         let message = if is_held { self.unacknowledged.get_mut(offset) } else { None };
         if let Some(message) = message.filter(|message| message.lease.due.is_some()) {
             message.lease.due = due;
+            if let Some((live, slot)) = self.live.as_mut().zip(message.slot) {
+                live.store_lease(slot, message.lease.since, due);
+            }
             message.lease.admission.iter().for_each(|admission| admission.extend(due));
             self.overdue_from = [self.overdue_from, due].into_iter().flatten().min();
         }

@@ -4,8 +4,10 @@
 
 use std::borrow::Cow;
 use std::ops::Range;
+use std::time::Duration;
 
 use crate::commit_log::MessageView;
+use crate::files::clock::Clock;
 use crate::files::codec::RecordView;
 use crate::files::codec::pop::{pop_origin, pop_retry_topics};
 use crate::files::codec::properties::{
@@ -130,6 +132,27 @@ pub(in crate::delivery::group) fn first_queue_offset(message: &MessageView) -> O
 /// The end of the TTL of a job, also if one group has taken the job in time.
 pub(crate) fn ttl_end(message: &MessageView) -> Option<Cow<'_, str>> {
     message.property(PROPERTY_EXPIRES).or_else(|| message.property(PROPERTY_TTL_END))
+}
+
+/// The rest of the TTL of a message that was read from a topic. `None` if it cannot expire.
+#[inline]
+pub(crate) fn time_to_live(
+    topic: &str,
+    message: &MessageView,
+    clock: &dyn Clock,
+) -> Option<Duration> {
+    let left_ms = expires_ms(&message.record())?.saturating_sub(clock.wall_ms());
+    // A message that has failed was first delivered within its TTL.
+    let can_expire = !is_of_failed_messages(topic) || !is_retry(message);
+    can_expire.then(|| Duration::from_millis(left_ms.try_into().unwrap_or(0)))
+}
+
+/// When the TTL of a message ends, in milliseconds since 1970.
+fn expires_ms(record: &RecordView<'_>) -> Option<i64> {
+    // Few other properties have this letter of the name. Splitting the properties of each message
+    // makes a consumer 7 per cent slower.
+    memchr::memchr(b'X', record.properties_raw())?;
+    std::str::from_utf8(record.properties().find(PROPERTY_EXPIRES)?).ok()?.parse().ok()
 }
 
 /// Whether the log had a message when it ended at a physical offset. A copy by retention names its

@@ -26,8 +26,8 @@ impl Position {
         let Some(Unacknowledged { lease, slot, .. }) = message else {
             return;
         };
-        if let Some((live, slot)) = self.live.as_ref().zip(*slot) {
-            live.start(slot);
+        if let Some((live, slot)) = self.live.as_mut().zip(*slot) {
+            live.start(slot, now, due);
         }
         lease.is_prefetched = false;
         lease.place = lease.place.as_deref().map(KeyPlace::when_started);

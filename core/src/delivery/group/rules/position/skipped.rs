@@ -9,6 +9,15 @@ use crate::state::Counts;
 /// The most runs of neighbouring messages that are remembered for each reason.
 const MAX_RUNS: usize = 256;
 
+/// What a group remembers of one message. `None` says that it no longer knows.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Skipped {
+    /// For a message whose TTL has ended: whether the group has skipped it, or will do so.
+    pub(crate) has_expired: Option<bool>,
+    /// For a message that is done: whether it was deleted.
+    pub(crate) was_deleted: Option<bool>,
+}
+
 /// The last runs of messages, each with its first queue offset and its number of messages. A run
 /// without messages says that others were forgotten, all of them before its offset.
 #[derive(Debug, Clone, Default)]
@@ -67,19 +76,13 @@ impl Position {
         self.skip(offsets)
     }
 
-    /// Whether the group has skipped a message whose TTL has ended, or will do so. `None` if it no
-    /// longer knows.
-    pub(in crate::delivery::group) fn has_expired(&self, offset: u64) -> Option<bool> {
-        match self.state(offset) {
+    pub(in crate::delivery::group) fn skipped(&self, offset: u64) -> Skipped {
+        let has_expired = match self.state(offset) {
             MessageState::Ready => Some(self.can_expire(&(offset..offset + 1))),
             MessageState::Running => Some(false),
             MessageState::Done => self.expired.contains(offset),
-        }
-    }
-
-    /// Whether a message that is done was deleted. `None` if the group no longer knows.
-    pub(in crate::delivery::group) fn was_deleted(&self, offset: u64) -> Option<bool> {
-        self.deleted.contains(offset)
+        };
+        Skipped { has_expired, was_deleted: self.deleted.contains(offset) }
     }
 
     /// A message that was delivered does not expire.
