@@ -80,3 +80,15 @@ def test_the_buttons_of_a_job_stay_when_it_dies(page, queue):
     queue.worker.poll(1, 60)[0].give_up()
     expect(page.get_by_role("button", name="Cancel")).to_be_disabled()
     assert places(page.locator("main > header button")) == before
+
+
+def test_a_row_that_moves_up_keeps_the_focus(page, queue):
+    queue.store.consumer("other", "u").close()
+    go(page, queue.address, "groups")
+    names = page.locator("[data-label=Group] a")
+    expect(names).to_have_text(["g", "other"])
+    names.last.focus()
+    for _ in range(50):
+        queue.store.append("u", "job")
+    expect(names).to_have_text(["other", "g"])
+    assert page.evaluate("document.activeElement.textContent") == "other"

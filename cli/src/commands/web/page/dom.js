@@ -55,7 +55,8 @@ export function update(shown, wanted) {
   for (const node of [...unused.values()].flat()) node.remove();
   let next = shown.firstChild;
   for (const node of children) {
-    if (node === next) next = next.nextSibling;
+    // A node that moves loses the focus. So that one stays, and the others move behind it.
+    if (node === next || node.contains(document.activeElement)) next = node.nextSibling;
     else shown.insertBefore(node, next);
   }
 }
