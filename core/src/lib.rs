@@ -176,7 +176,7 @@ pub use options::{
 };
 #[doc(hidden)]
 pub use options::{OptionInfo, PropertiesFile, parse_duration};
-pub use outbox::{Dialect, Outbox, Relay, Row, SqlValue, Statement};
+pub use outbox::{Dialect, Outbox, Relay, RelayStop, Row, SqlValue, Statement};
 #[doc(hidden)]
 pub use protocol::remoting::{attach_slave, broker_settings};
 #[doc(hidden)]

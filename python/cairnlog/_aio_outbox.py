@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import math
-import time
 from collections.abc import Callable
 from contextlib import aclosing, suppress
 from typing import TYPE_CHECKING, Any, Self, Unpack
@@ -14,9 +12,9 @@ from . import _sessions
 from ._connections import AsyncClient, BackgroundClient, Pool
 from ._databases import check_async, dialect_of, execute_async, ignoring_unreadable_table
 from ._delegation import ask
-from ._native import Message, OutboxMetrics, OutboxTable, Store
+from ._native import Message, OutboxMetrics, OutboxTable, RelayStop, Store
 from ._waits import LockOfLoop, running_loop
-from .outbox import LAST_PASS_SECONDS, SHORTEST_PAUSE, TABLE, BaseOutbox
+from .outbox import SHORTEST_PAUSE, TABLE, BaseOutbox
 
 if TYPE_CHECKING:
     from ._arguments import MessageFields
@@ -106,14 +104,10 @@ class AsyncOutbox(BaseOutbox):
         async with self._client() as client:
             return await self._relay(client)
 
-    async def _relay(
-        self, client: AsyncClient, defers: bool = False, sends: Callable[[], bool] = lambda: True
-    ) -> int:
+    async def _relay(self, client: AsyncClient, stop: RelayStop | None = None) -> int:
         async with self._relaying.get():
-            relay = (await self._table_of(client)).begin_relay(self._store, defers)
+            relay = (await self._table_of(client)).begin_relay(self._store, stop)
             while statement := relay.statement():
-                if not sends():
-                    relay.stop_sending()
                 await asyncio.to_thread(relay.advance, await client.commit(statement))
             return relay.count()
 
@@ -166,8 +160,7 @@ class _RelayTask:
         self._appended = asyncio.Event()
         self._committed = asyncio.Event()
         self._ending = asyncio.Event()
-        self._is_in_last_pass = False
-        self._sends_until = math.inf
+        self._stop = outbox._new_stop()
         self._loop = asyncio.get_running_loop()
         self._task = self._loop.create_task(self._run(), name="cairnlog-relay")
 
@@ -185,10 +178,10 @@ class _RelayTask:
         self._call(self._task.cancel)
 
     async def end(self) -> None:
-        self._sends_until = time.monotonic() + LAST_PASS_SECONDS
+        seconds = self._stop.request()
         self._call(self._ending.set)
         self.wake()
-        last_pass = asyncio.wait_for(self._task, LAST_PASS_SECONDS + self._outbox._sync_seconds)
+        last_pass = asyncio.wait_for(self._task, seconds)
         with suppress(TimeoutError):
             await asyncio.wrap_future(asyncio.run_coroutine_threadsafe(last_pass, self._loop))
 
@@ -201,31 +194,24 @@ class _RelayTask:
                 self._loop.call_soon_threadsafe(function)
 
     async def _run(self) -> None:
-        while not self._outbox._store.closed:
-            self._is_in_last_pass = self._ending.is_set()
+        while not self._outbox._store.closed and self._stop.begin_pass():
             try:
                 async with aclosing(BackgroundClient(self._outbox._source)) as client:
-                    await self._serve(client)
+                    table = await self._outbox._table_of(client)
+                    await self._pass_and_pause(client, table)
+                    while self._stop.begin_pass():
+                        await self._pass_and_pause(client, table)
                     return
             except Exception:
                 seconds = self._outbox._note_failure()
-            if self._is_in_last_pass:
-                return
             await _wait(self._ending, seconds)
 
-    def _sends(self) -> bool:
-        return time.monotonic() < self._sends_until
-
-    async def _serve(self, client: AsyncClient) -> None:
-        table = await self._outbox._table_of(client)
-        while True:
-            self._appended.clear()
-            self._committed.clear()
-            is_last = self._is_in_last_pass = self._ending.is_set()
-            await self._outbox._relay(client, defers=not is_last, sends=self._sends)
-            self._outbox._failures = 0
-            if is_last:
-                return
+    async def _pass_and_pause(self, client: AsyncClient, table: OutboxTable) -> None:
+        self._appended.clear()
+        self._committed.clear()
+        await self._outbox._relay(client, self._stop)
+        self._outbox._failures = 0
+        if not self._stop.is_requested():
             await _wait(self._appended, table.pause() - SHORTEST_PAUSE)
             await _wait(self._committed, SHORTEST_PAUSE)
 

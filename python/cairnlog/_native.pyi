@@ -1255,8 +1255,8 @@ class OutboxTable:
         """Checks a job. Returns its id, and the statement that inserts it."""
     def begin_check(self, store: Store) -> RelayPass | None:
         """Begins a pass that only warns if the table belongs to another store."""
-    def begin_relay(self, store: Store, defers: bool = False) -> RelayPass:
-        """Begins a pass of the relay. One that `defers` does not wait for the sync of a cluster."""
+    def begin_relay(self, store: Store, stop: RelayStop | None = None) -> RelayPass:
+        """Begins a pass of the relay. A relay in the background has a `stop`."""
     def pause(self) -> float:
         """The seconds to wait before the next pass."""
     def metrics_query(self) -> _Sql:
@@ -1266,14 +1266,28 @@ class OutboxTable:
         """Reads the rows of `metrics_query`."""
 
 @final
+class RelayStop:
+    """The stop of a relay in the background."""
+    def __new__(cls, store: Store, sending: float, syncing: float) -> Self: ...
+    @staticmethod
+    def usual_seconds() -> tuple[float, float]:
+        """The usual seconds for `sending` and `syncing`."""
+    def request(self) -> float:
+        """Asks for a last pass. Returns the seconds to wait for it."""
+    def abandon(self) -> None:
+        """Ends the relay before its next statement."""
+    def is_requested(self) -> bool:
+        """If so, the relay must not pause."""
+    def begin_pass(self) -> bool:
+        """Returns False if the relay must end."""
+
+@final
 class RelayPass:
     """One pass of a relay."""
     def statement(self) -> _Sql | None:
         """The statement to run and commit next. None if the pass has ended."""
     def advance(self, rows: Iterable[Iterable[object]]) -> None:
         """Takes the rows of the statement. Can wait for a sync."""
-    def stop_sending(self) -> None:
-        """Lets the pass only finish the rows that it has sent."""
     def count(self) -> int:
         """The number of rows that this pass has relayed."""
 
@@ -2794,6 +2808,8 @@ class Store(ReadableStore):
         Returns the failure of a write or a sync, or None if the store is not fenced.
         """
     # `make generated` writes up to here.
+    def _leave_series(self, topic: str, key: str) -> None:
+        """On a cluster, this process appends no run of a series until it calls `every` for it."""
     def _is_written_here(self) -> bool:
         """Whether calls need no answer from another process."""
     def _flushed(self) -> Wait:

@@ -21,8 +21,10 @@ from .errors import (
     FlushTimeoutError,
     OutcomeUnknownError,
     StorageError,
+    UnsupportedError,
     WaitTimeoutError,
 )
+from .status import Status
 
 # The properties with which a message may use the reserve of a disk that is too full for new jobs.
 FINISHES = {"CAIRN_FINISHES": "true"}
@@ -60,6 +62,11 @@ os.register_at_fork(after_in_child=_new_lock)
 
 def is_cluster(path: object) -> bool:
     return str(path).strip().lower().startswith("rocketmq:/")
+
+
+def refuse_on_cluster(path: object, what: str) -> None:
+    if is_cluster(path):
+        raise UnsupportedError(f"a cluster does not have {what}", status=Status.UNSUPPORTED)
 
 
 def open_store(path: str | os.PathLike[str], options: Mapping[str, Any]) -> Store:
@@ -140,6 +147,11 @@ def declare_queue(store: Store, topic: str, priorities: int) -> None:
     store.create_topic(topic, priorities=priorities)
     if not is_cluster(store.path) and topic not in store.groups():
         join_queue(store, topic).close()
+
+
+def declared_by_relay(priorities: int) -> dict[str, str]:
+    """The properties of a row whose relay gives its topic so many priorities on a cluster."""
+    return {"CAIRN_TOPIC_PRIORITIES": str(priorities)}
 
 
 def join_queue(store: Store, topic: str, **options: Any) -> Consumer:

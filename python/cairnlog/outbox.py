@@ -14,11 +14,9 @@
 from __future__ import annotations
 
 import atexit
-import math
 import os
 import sys
 import threading
-import time
 from collections.abc import Callable
 from contextlib import closing
 from functools import cache
@@ -28,7 +26,7 @@ from . import _sessions, _uwsgi
 from ._connections import Client, Pool, Source
 from ._databases import Rows, check_blocking, dialect_of, execute, ignoring_unreadable_table
 from ._log import logger
-from ._native import Message, OutboxMetrics, OutboxTable, RelayPass, Store
+from ._native import Message, OutboxMetrics, OutboxTable, RelayPass, RelayStop, Store
 from ._tasks import is_cluster
 
 if TYPE_CHECKING:
@@ -39,11 +37,9 @@ __all__ = ["Outbox"]
 
 TABLE = "cairnlog_outbox"
 SHORTEST_PAUSE = 0.005
-LAST_PASS_SECONDS = 5.0
+LAST_PASS_SECONDS, _SYNC_OF_CLUSTER_SECONDS = RelayStop.usual_seconds()
 # Celery uses the second one.
 PACKAGES_OF_CHILDREN = "multiprocessing", "billiard"
-# A broker syncs every 10 seconds. If a stop did not wait for that, a job would be appended again.
-_SYNC_OF_CLUSTER_SECONDS = 25.0
 # The same failure is logged again after so many passes.
 _QUIET_FAILURES = 60
 
@@ -70,6 +66,9 @@ class BaseOutbox:
         if dialect not in self._tables:
             self._tables.setdefault(dialect, OutboxTable(dialect, self._name))
         return self._tables[dialect]
+
+    def _new_stop(self) -> RelayStop:
+        return RelayStop(self._store, LAST_PASS_SECONDS, self._sync_seconds)
 
     def _note_failure(self) -> float:
         """Logs the present exception. Returns the seconds to wait."""
@@ -139,7 +138,7 @@ class Outbox(BaseOutbox):
         """Checks a job, and inserts it in the transaction of a connection or a session.
 
         The arguments and the errors are those of :meth:`Store.append`. A delay and a TTL begin now.
-        Returns the id that names the job, once it is relayed.
+        Returns the id that names the job, once it is relayed. This never waits for a broker.
 
         Of several binds of a session, this uses the one with the URL of the outbox's engine, or
         else the one whose database has the table. Raises TypeError if that leaves a choice.
@@ -182,17 +181,17 @@ class Outbox(BaseOutbox):
         """
         self._follow_fork()
         with self._client() as client, self._relaying:
-            return self._relay(client.driver().dialect, client.commit, lambda _: True)
+            return self._relay(client.driver().dialect, client.commit)
 
     def _relay(
         self,
         dialect: str,
         commit: Callable[[_Sql], Rows],
-        continues: Callable[[RelayPass], bool],
-        defers: bool = False,
+        continues: Callable[[RelayPass], bool] = lambda _: True,
+        stop: RelayStop | None = None,
         advance: Callable[[RelayPass, Rows], None] = RelayPass.advance,
     ) -> int:
-        relay = self._table(dialect).begin_relay(self._store, defers)
+        relay = self._table(dialect).begin_relay(self._store, stop)
         while (statement := relay.statement()) and continues(relay):
             advance(relay, commit(statement))
         return relay.count()
@@ -257,9 +256,7 @@ class _RelayThread:
         self.appended = threading.Event()
         self._committed = threading.Event()
         self._ending = threading.Event()
-        self._is_abandoned = False
-        self._is_in_last_pass = False
-        self._sends_until = math.inf
+        self._stop = outbox._new_stop()
         self._thread = threading.Thread(target=self._run, name="cairnlog-relay", daemon=True)
         self._thread.start()
 
@@ -268,45 +265,36 @@ class _RelayThread:
         self.appended.set()
 
     def end(self, *, with_last_pass: bool) -> None:
-        self._is_abandoned = not with_last_pass
-        self._sends_until = time.monotonic() + LAST_PASS_SECONDS
+        if not with_last_pass:
+            self._stop.abandon()
+        seconds = self._stop.request()
         self._ending.set()
         self.wake()
-        self._thread.join(LAST_PASS_SECONDS + self._outbox._sync_seconds)
-        self._is_abandoned = True
+        self._thread.join(seconds)
 
     def _run(self) -> None:
-        while not self._outbox._store.closed and not self._is_abandoned:
-            self._is_in_last_pass = self._ending.is_set()
+        while not self._outbox._store.closed and self._stop.begin_pass():
             try:
                 with self._outbox._client(is_background=True) as client:
-                    self._serve(client)
+                    dialect = client.driver().dialect
+                    self._pass_and_pause(client, dialect)
+                    while self._stop.begin_pass():
+                        self._pass_and_pause(client, dialect)
                     return
             except Exception:
                 seconds = self._outbox._note_failure()
-            if self._is_in_last_pass:
-                return
             self._ending.wait(seconds)
 
-    def _continues(self, relay: RelayPass) -> bool:
-        if time.monotonic() >= self._sends_until:
-            relay.stop_sending()
-        return not self._is_abandoned
-
-    def _serve(self, client: Client) -> None:
+    def _pass_and_pause(self, client: Client, dialect: str) -> None:
         outbox = self._outbox
-        dialect = client.driver().dialect
-        while not self._is_abandoned:
-            self.appended.clear()
-            if is_woken := self._committed.is_set():
-                self._committed.clear()
-            is_last = self._is_in_last_pass = self._ending.is_set()
-            if is_woken or is_last or outbox._needs_pass(client):
-                with outbox._relaying:
-                    outbox._relay(dialect, client.commit, self._continues, defers=not is_last)
-            outbox._failures = 0
-            if is_last:
-                return
+        self.appended.clear()
+        if is_woken := self._committed.is_set():
+            self._committed.clear()
+        if is_woken or self._stop.is_requested() or outbox._needs_pass(client):
+            with outbox._relaying:
+                outbox._relay(dialect, client.commit, stop=self._stop)
+        outbox._failures = 0
+        if not self._stop.is_requested():
             self.appended.wait(outbox._table(dialect).pause() - SHORTEST_PAUSE)
             self._committed.wait(SHORTEST_PAUSE)
 

@@ -23,6 +23,7 @@ from typing import Any
 
 from ._event_loop import is_in_event_loop
 from ._native import Delivery, Store
+from ._tasks import refuse_on_cluster
 
 __all__ = ["Drained", "drain"]
 
@@ -55,11 +56,13 @@ def drain(
     When no job is ready, the next one that waits becomes due, also if the listener has appended
     it. Series keep their times; see :meth:`cairnlog.Store.run_series_now`. Rates do not apply.
     Coroutines share one event loop. In a running loop, drain them with ``asyncio.to_thread``.
+    On a cluster, this raises UnsupportedError, and runs no job.
 
       scheduled: whether jobs with a delay or a time become due, too. Otherwise only retries do
       max_attempts: raise RuntimeError after so many calls, because the jobs do not end
       options: those of :meth:`cairnlog.Store.consumer`. A new group begins with the first job
     """
+    refuse_on_cluster(store.path, "drain")
     if not isinstance(topics, Mapping):
         topics = [topics] if isinstance(topics, str) else list(topics)
     waiting, drained = "scheduled" if scheduled else "retrying", Drained()

@@ -83,7 +83,7 @@ mod _native {
     #[pymodule_export]
     use super::metrics::{Histogram, Metrics};
     #[pymodule_export]
-    use super::outbox::{OutboxMetrics, OutboxTable, RelayPass};
+    use super::outbox::{OutboxMetrics, OutboxTable, RelayPass, RelayStop};
     #[pymodule_export]
     use super::positions::Positions;
     #[pymodule_export]

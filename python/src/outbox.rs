@@ -77,10 +77,14 @@ impl OutboxTable {
         Ok((id, sql_of(py, &statement)?))
     }
 
-    /// Begins a pass of the relay. One that `defers` does not wait for the sync of a cluster.
-    #[pyo3(signature = (store, defers=false))]
-    fn begin_relay(&self, store: Py<Store>, defers: bool) -> RelayPass {
-        RelayPass { relay: Mutex::new(self.0.begin_relay().defer_deletes(defers)), store }
+    /// Begins a pass of the relay. A relay in the background has a `stop`.
+    #[pyo3(signature = (store, stop=None))]
+    fn begin_relay(&self, store: Py<Store>, stop: Option<&RelayStop>) -> RelayPass {
+        let relay = match stop {
+            Some(stop) => self.0.begin_relay().until(&stop.0),
+            None => self.0.begin_relay(),
+        };
+        RelayPass { relay: Mutex::new(relay), store }
     }
 
     /// Begins a pass that only warns if the table belongs to another store.
@@ -102,6 +106,46 @@ impl OutboxTable {
     #[staticmethod]
     fn metrics(rows: &Bound<'_, PyAny>) -> PyResult<OutboxMetrics> {
         Outbox::metrics(&rows_of(rows)?).map(OutboxMetrics).or_raise(rows.py())
+    }
+}
+
+/// The stop of a relay in the background.
+#[pyclass(frozen, module = "cairnlog._native")]
+pub(crate) struct RelayStop(cairnlog::RelayStop);
+
+#[pymethods]
+impl RelayStop {
+    #[new]
+    fn new(store: &Store, sending: f64, syncing: f64) -> Self {
+        let [sending, syncing] =
+            [sending, syncing].map(|it| Duration::try_from_secs_f64(it).unwrap_or_default());
+        Self(cairnlog::RelayStop::new(store.engine().path(), sending, syncing))
+    }
+
+    /// The usual seconds for `sending` and `syncing`.
+    #[staticmethod]
+    fn usual_seconds() -> (f64, f64) {
+        (cairnlog::RelayStop::SENDING.as_secs_f64(), cairnlog::RelayStop::SYNCING.as_secs_f64())
+    }
+
+    /// Asks for a last pass. Returns the seconds to wait for it.
+    fn request(&self) -> f64 {
+        self.0.request().as_secs_f64()
+    }
+
+    /// Ends the relay before its next statement.
+    fn abandon(&self) {
+        self.0.abandon();
+    }
+
+    /// If so, the relay must not pause.
+    fn is_requested(&self) -> bool {
+        self.0.is_requested()
+    }
+
+    /// Returns False if the relay must end.
+    fn begin_pass(&self) -> bool {
+        self.0.begin_pass()
     }
 }
 
@@ -132,11 +176,6 @@ impl RelayPass {
         let store = self.store.get().engine();
         let rows = rows_of(rows)?;
         blocking::run(py, || self.lock().advance(store, &rows)).or_raise(py)
-    }
-
-    /// Lets the pass only finish the rows that it has sent.
-    fn stop_sending(&self) {
-        self.lock().stop_sending();
     }
 
     /// The number of rows that this pass has relayed.

@@ -146,6 +146,8 @@ class Cluster:
         work.mkdir(parents=True, exist_ok=True)
         self.work, self.release, self._java_options = work, release, java_options
         self.servers: list[Server] = []
+        self.wrapper: list[str] = []
+        """The words before the command of each further server."""
         ports = [new_port() for _ in range(name_servers)]
         self.name_servers = ";".join(f"127.0.0.1:{port}" for port in ports)
         self.address = f"rocketmq://{self.name_servers}"
@@ -163,7 +165,7 @@ class Cluster:
 
     def _start(self, main: str, conf: Path) -> Server:
         main = f"org.apache.rocketmq.{main}"
-        command = java(self.release, self.work, main)
+        command = [*self.wrapper, *java(self.release, self.work, main)]
         # The last value of an option counts.
         command[command.index(main) : command.index(main)] = self._java_options
         [*_, port] = re.findall(r"^listenPort=(\d+)$", conf.read_text(), re.MULTILINE)

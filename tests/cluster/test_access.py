@@ -5,11 +5,13 @@ SPDX-License-Identifier: Apache-2.0
 
 import re
 import socket
+import sqlite3
 import ssl
 import subprocess
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import suppress
+from contextlib import closing, suppress
+from functools import partial
 
 import pytest
 
@@ -17,7 +19,7 @@ import cairnlog
 from cluster_jobs import take, texts
 from harness.build_outputs import CHECKOUT
 from rocketmq.stock_broker import BROKER_RELEASES
-from servers import LIST_VALUES, SHORT_LIVED, Cluster, wait_for
+from servers import LIST_VALUES, SHORT_LIVED, UPDATE_BROKER, Cluster, wait_for
 
 CREATE_USER, CREATE_ACL = 3001, 3006
 ADMIN = "ada", "pears"
@@ -87,11 +89,11 @@ def add_user(broker, name, policies):
 
 
 @pytest.mark.parametrize("release", BROKER_RELEASES)
-def test_the_rights_that_the_manual_lists_are_enough(release, tmp_path):
+def test_the_rights_that_the_manual_lists_are_enough(release, tmp_path, caplog):
     rights = rights_in_the_manual()
     with Cluster(tmp_path, release) as cluster:
         settings = {**AUTHENTICATION, **AUTHORIZATION, "autoCreateSubscriptionGroup": "false"}
-        broker = cluster.add_broker("a", **settings)
+        broker = cluster.add_broker("a", brokerRole="SYNC_MASTER", **settings)
         cluster.wait_for_masters(1)
 
         def user(*purposes):
@@ -134,6 +136,18 @@ def test_the_rights_that_the_manual_lists_are_enough(release, tmp_path):
         with user("consume", "read and count") as store:
             assert store.read("mails", 0, 0, max_messages=1)[0].text() == "job"
             assert store.backlog("senders", "mails").dead == 1
+        with user("outbox") as store:
+            connect = partial(sqlite3.connect, tmp_path / "shop.db", timeout=60)
+            outbox = cairnlog.Outbox(store, connect)
+            outbox.create_tables()
+            with closing(connect()) as connection, connection:
+                outbox.append(connection, "mails", "relayed")
+            assert broker.ask(UPDATE_BROKER, "inSyncReplicas=2", ADMIN)
+            with outbox:
+                wait_for(lambda: "rows stay in their outbox" in caplog.text)
+                assert "until a slave has their jobs" in caplog.text
+                assert broker.ask(UPDATE_BROKER, "inSyncReplicas=1", ADMIN)
+                wait_for(lambda: outbox.metrics().waiting == 0)
 
 
 def certificate(folder, name, *extensions, signed_by=None):

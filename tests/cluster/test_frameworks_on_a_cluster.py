@@ -4,13 +4,17 @@ SPDX-License-Identifier: Apache-2.0
 """
 
 import json
+import signal
+import sqlite3
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
 
-from servers import LIMIT_SECONDS, Cluster
+import cairnlog
+from cluster_jobs import take
+from servers import LIMIT_SECONDS, Cluster, new_port, wait_for
 
 sys.path.append(str(Path(__file__).parents[1] / "frameworks"))
 from real_workers import Processes, notes
@@ -52,6 +56,16 @@ tasks.note_attempts.using(run_after=later, priority=-100).enqueue()
 with pytest.raises(NotImplementedError):
     result.refresh()
 """
+DJANGO_INSERTS = """
+import django, os
+django.setup()
+from django.core.management import call_command
+from shop import tasks
+call_command("migrate")
+for priority in (-100, 7):
+    tasks.write.using(priority=priority, queue_name="mail.urgent").enqueue(priority)
+os._exit(0)
+"""
 
 
 @pytest.fixture(scope="module")
@@ -88,6 +102,27 @@ def test_celery(cluster, processes, monkeypatch):
     assert notes(3) == ["9", "5", "0"]
     client.communicate("\n", LIMIT_SECONDS)
     assert client.returncode == 0
+
+
+def test_django_inserts_without_a_broker_and_any_relay_adds_the_priorities(
+    cluster, processes, monkeypatch
+):
+    monkeypatch.setenv("DJANGO_SETTINGS_MODULE", "shop.settings")
+    # No name server listens at the first address.
+    for address in (f"rocketmq://127.0.0.1:{new_port()}", cluster.address):
+        monkeypatch.setenv("SHOP_OPTIONS", json.dumps({"path": address, "database": "default"}))
+        cluster.servers[-1].process.send_signal(signal.SIGSTOP)
+        status = processes.start("-c", DJANGO_INSERTS).wait(LIMIT_SECONDS)
+        cluster.servers[-1].process.send_signal(signal.SIGCONT)
+        assert status == 0
+    topic = "django-mail%2Eurgent"
+    with cluster.open(preset="jobs") as store:
+        with cairnlog.Outbox(store, lambda: sqlite3.connect("shop.db", timeout=60)) as outbox:
+            wait_for(lambda: outbox.metrics().waiting == 0)
+        with store.consumer(topic, topic, max_in_flight=4) as consumer:
+            jobs = take(consumer, 4)
+            assert all(job.acknowledge() for job in jobs)
+    assert [job.message.queue_id for job in jobs] == [107, 107, 0, 0]
 
 
 def test_django(cluster, processes, monkeypatch):

@@ -10,6 +10,7 @@ import sqlite3
 import subprocess
 import sys
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from pathlib import Path
 from types import SimpleNamespace
 
@@ -89,6 +90,8 @@ def lived(request, tmp_path_factory):
         ids = add_jobs(store)
         outbox = cairnlog.Outbox(store, connect=lambda: sqlite3.connect(work / "shop.db"))
         outbox.create_tables()
+        with closing(sqlite3.connect(work / "shop.db")) as connection, connection:
+            ids["row"] = outbox.append(connection, "relayed", "job", delay=DAY_SECONDS)
         outbox.relay()
         nightly = {"task": "shop.tasks.add", "schedule": "1d", "args": [1, 2]}
         run_django_worker(path=str(data), recurring={"nightly": nightly})
@@ -159,6 +162,10 @@ def test_an_id_cancels_a_moved_job(lived, store):
     assert store.cancel("reminders", kept_id[:-8] + "00000001") == 0
     assert [store.cancel("reminders", kept_id) for _ in range(2)] == [1, 0]
     assert texts(store.delays("reminders", key="ada").first) == ["stays"]
+
+
+def test_the_id_of_a_row_cancels_its_job(lived, store):
+    assert [store.cancel("relayed", lived.ids["row"]) for _ in range(2)] == [1, 0]
 
 
 def test_a_debounce_key_cancels_its_job(store):

@@ -1,13 +1,18 @@
-"""Messages that a broker accepts one by one are also stored if a program appends many at a time.
+"""Brokers at the limits of their requests, their files and their disks.
 
 SPDX-License-Identifier: Apache-2.0
 """
 
+import os
+import shutil
+from pathlib import Path
+
 import pytest
 
 import cairnlog
+from cluster_jobs import take
 from rocketmq.stock_broker import BROKER_RELEASES
-from servers import Cluster
+from servers import Cluster, wait_for
 
 LIMITS = {"message": {"maxMessageSize": 64 << 10}, "file": {"mappedFileSizeCommitLog": 256 << 10}}
 
@@ -29,3 +34,23 @@ def test_requests_shrink_until_the_broker_takes_them(release, limit, tmp_path):
                 store.append_many([*messages[1000:], too_late])
             store.wait_dispatched(0, 60)
             assert [message.text() for message in store.tail("events", 0, timeout=1)] == texts
+
+
+@pytest.mark.parametrize("release", BROKER_RELEASES)
+def test_a_worker_warns_of_a_full_disk(release, tmp_path, caplog):
+    disk = tmp_path / "disk"
+    disk.mkdir()
+    with Cluster(tmp_path, release) as cluster:
+        mount = 'mount -t tmpfs -o size=400M none "$0" && exec "$@"'
+        cluster.wrapper = ["unshare", "-rm", "sh", "-c", mount, str(disk)]
+        broker = cluster.add_broker("a", storePathRootDir=disk)
+        cluster.wait_for_masters(1)
+        with cluster.open(preset="jobs") as store, store.consumer("g", "jobs") as consumer:
+            store.append("jobs", "job")
+            [job] = take(consumer, 1)
+            mounted = Path(f"/proc/{broker.process.pid}/root{disk}")
+            total, _, free = shutil.disk_usage(mounted)
+            with (mounted / "ballast").open("wb") as ballast:
+                os.posix_fallocate(ballast.fileno(), 0, free - total // 14)
+            assert job.acknowledge()
+            wait_for(lambda: "% full. Above 90%" in caplog.text)

@@ -117,6 +117,19 @@ def test_a_relay_that_nobody_stops_leaves_no_row(two_masters, tmp_path, ending):
     assert outbox.metrics().waiting == 0
 
 
+def test_the_id_of_a_row_cancels_its_job(two_masters, tmp_path):
+    with two_masters.open() as store:
+        outbox = outbox_with_a_row(store, tmp_path / "shop.db", "reminders")
+        with closing(sqlite3.connect(tmp_path / "shop.db")) as connection, connection:
+            ids = [
+                outbox.append(connection, "reminders", it, delay="1h", keys=["k"]) for it in "ab"
+            ]
+        outbox.relay()
+        assert [store.cancel("reminders", ids[0]) for _ in range(2)] == [1, 0]
+        [left] = store.delays("reminders", key="k").first
+        assert (left.message.text(), list(left.message.keys)) == ("b", ["k"])
+
+
 def test_a_row_does_not_wait_for_the_sync_of_another_master(two_masters, tmp_path):
     down = two_masters.servers[-1]
     with two_masters.open(cluster_timeout_ms=10_000) as store:

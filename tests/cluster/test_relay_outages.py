@@ -3,6 +3,7 @@
 SPDX-License-Identifier: Apache-2.0
 """
 
+import multiprocessing
 import shutil
 import signal
 import sqlite3
@@ -24,9 +25,9 @@ LOCK_SECONDS = 30
 class Shop:
     """A database with an outbox, and a broker that syncs only when the test allows it."""
 
-    def __init__(self, cluster, path):
+    def __init__(self, cluster, path, **settings):
         self.cluster = cluster
-        self.broker = cluster.add_broker("a", **NEVER_SYNCS)
+        self.broker = cluster.add_broker("a", **NEVER_SYNCS, **settings)
         self.connect = partial(sqlite3.connect, path, timeout=60)
         cluster.wait_for_masters(1)
         with self.outbox() as outbox:
@@ -131,7 +132,9 @@ def test_far_relays_send_many_rows_in_each_round_trip(shop):
     """With one row in each round trip, this would take twenty minutes."""
     with far_away(shop.cluster.address, 400, 400) as address, ExitStack() as stack:
         outboxes = [stack.enter_context(shop.outbox(address, "60s")) for _ in range(2)]
-        shop.commit(outboxes[0], numbers(0, 2000))
+        shop.commit(outboxes[0], numbers(0, 1000))
+        # The delay of these is over when the relays start.
+        shop.commit(outboxes[0], numbers(1000, 2000), delay=0.001)
         shop.commit(outboxes[0], ["later"] * 1000, delay="1h", keys=["later"])
         for outbox in outboxes:
             outbox.start()
@@ -162,3 +165,48 @@ def test_a_call_that_gives_up_leaves_its_rows_to_the_next_one(shop):
             with suppress(cairnlog.Error):
                 outbox.relay()
     assert shop.stored() == numbers(0, 20)
+
+
+def test_an_insert_needs_no_server(shop):
+    def commit_in_child():
+        shop.commit(outbox, ["child"])
+
+    with shop.outbox(timeout="60s") as outbox:
+        for server in shop.cluster.servers:
+            server.process.send_signal(signal.SIGSTOP)
+        shop.commit(outbox, ["parent"])
+        child = multiprocessing.get_context("fork").Process(target=commit_in_child)
+        child.start()
+        child.join()
+        with closing(shop.connect()) as connection:
+            outbox.append(connection, "new", "urgent", priority=3)
+            with pytest.raises(cairnlog.Error, match="too long"):
+                outbox.append(connection, "x" * 128, "job")
+        for server in shop.cluster.servers:
+            server.process.send_signal(signal.SIGCONT)
+        with outbox:
+            shop.finish(outbox)
+    assert shop.stored() == ["parent", "child"]
+
+
+def test_rows_stay_until_the_slave_has_them_or_is_no_longer_needed(tmp_path, caplog):
+    with Cluster(tmp_path, "550") as cluster:
+        replicas = {"totalReplicas": 2, "inSyncReplicas": 2, "slaveTimeout": 300}
+        shop = Shop(cluster, tmp_path / "shop.db", brokerRole="SYNC_MASTER", **replicas)
+        assert shop.broker.ask(UPDATE_BROKER, SYNCS_SOON)
+        with shop.outbox() as outbox:
+            shop.commit(outbox, numbers(0, 5100))
+            with outbox:
+                wait_for(lambda: "keeps 5000 rows" in caplog.text)
+                wait_for(lambda: "until a slave has their jobs" in caplog.text)
+                assert outbox.metrics().waiting == 5100
+                slave = cluster.add_broker("a", brokerId=1, brokerRole="SLAVE", **replicas)
+                shop.finish(outbox)
+                slave.kill()
+                shop.commit(outbox, ["5100"])
+                wait_for(lambda: len(shop.stored()) == 5101)
+            assert outbox.metrics().waiting == 1
+            with outbox:
+                assert shop.broker.ask(UPDATE_BROKER, "inSyncReplicas=1")
+                shop.finish(outbox)
+        assert shop.stored() == numbers(0, 5101)

@@ -243,8 +243,7 @@ class _Drawing:
         if parent:
             priority = chance.choice([0, priority])
             job = replace(job, priority=priority, key=parent.key, trace=parent.trace)
-        # A row of an outbox cannot be cancelled before its relay has appended it.
-        if job.way != Way.OUTBOX and chance.random() < 0.15:
+        if chance.random() < 0.15:
             return replace(job, delay_seconds=CANCELLED_DELAY_SECONDS)
         job = replace(job, delay_seconds=chance.choice([0, 0, 0, 1, 2]))
         return self._with_script(job, round, generation)

@@ -84,6 +84,7 @@ class Run:
         # Covers the history, and the fields below.
         self._lock = threading.Lock()
         self._results: dict[str, cairnlog.AppendResult] = {}
+        self._row_ids: dict[str, str] = {}
         self._first_queues: dict[str, int] = {}
         self._first_ids: dict[str, str] = {}
         self._owners_of_ids: dict[str, str] = {}
@@ -99,14 +100,14 @@ class Run:
             store = stack.enter_context(self._place.open())
             self._create_topics(store)
             stack.enter_context(self._idle_worker(store))
-            stack.enter_context(self._relays())
-            for number, round in enumerate(self._plan.rounds):
-                self._round = number
-                if round.is_lockstep:
-                    self._lockstep_round(store)
-                else:
-                    self._free_round(store)
-                self._retry_dead_letters(store)
+            with self._relays():
+                for number, round in enumerate(self._plan.rounds):
+                    self._round = number
+                    if round.is_lockstep:
+                        self._lockstep_round(store)
+                    else:
+                        self._free_round(store)
+                    self._retry_dead_letters(store)
             together(partial(self._cancel, store), [it for it in self._jobs if not it.script])
         for job in self._jobs:
             if job.append_names_queue:
@@ -284,8 +285,8 @@ class Run:
             case Way.OUTBOX:
                 outbox = cairnlog.Outbox(store, self._connect)
                 with closing(self._connect()) as connection, connection:
-                    for call in calls:
-                        outbox.append(connection, **call)
+                    for job, call in zip(jobs, calls, strict=True):
+                        self._row_ids[job.name] = outbox.append(connection, **call)
                 return
         with self._lock:
             self._results.update(zip((job.name for job in jobs), results, strict=True))
@@ -302,7 +303,8 @@ class Run:
 
     def _cancel(self, store: cairnlog.Store, job: Job) -> None:
         has_own_key = job.key and job.trace == job.name
-        key = job.key if has_own_key else self._results[job.name].id
+        id = self._row_ids.get(job.name) or self._results[job.name].id
+        key = job.key if has_own_key else id
         counts = [store.cancel(self._prefix + job.topic, key) for _ in range(2)]
         self.history.cancellation[job.name] = Cancellation(*counts)
 

@@ -43,8 +43,7 @@ ONE_CONNECTION = {"min_size": 1, "timeout": 60, "open": False}
 @pytest.fixture(autouse=True)
 def patient_stop(monkeypatch):
     """A busy machine must not cut the last pass short."""
-    for module in ("outbox", "_aio_outbox"):
-        monkeypatch.setattr(f"cairnlog.{module}.LAST_PASS_SECONDS", 120)
+    monkeypatch.setattr("cairnlog.outbox.LAST_PASS_SECONDS", 120)
 
 
 def take(store, count):

@@ -7,6 +7,7 @@
 mod appends;
 mod outbox_row;
 mod sent_row;
+mod warnings;
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -15,6 +16,7 @@ use std::time::Duration;
 pub(crate) use appends::Appends;
 pub(crate) use outbox_row::{OutboxRow, Relayed, RowJob, encode_options, is_of_row};
 pub(crate) use sent_row::{Progress, SentRow};
+pub(crate) use warnings::WarningLimit;
 
 use crate::append::{Caller, Pending};
 use crate::commit_log::recover::RecoveryReport;

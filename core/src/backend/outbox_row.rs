@@ -8,7 +8,9 @@ use crate::append::ANY_QUEUE;
 use crate::collections::{json_fields, json_object};
 use crate::files::clock::{Clock, SystemClock};
 use crate::files::codec::inherited::own_properties;
-use crate::files::codec::properties::{PROPERTY_DELAY, PROPERTY_EXPIRES, PROPERTY_OUTBOX_ID};
+use crate::files::codec::properties::{
+    PROPERTY_DELAY, PROPERTY_EXPIRES, PROPERTY_OUTBOX_ID, PROPERTY_TOPIC_PRIORITIES,
+};
 use crate::job_types::row_id::RowId;
 use crate::jobs::Rule;
 use crate::runtime::error::{Error, Result};
@@ -79,6 +81,10 @@ pub(crate) fn encode_options(message: &Message<'_>, now_ms: i64, level_ms: i64) 
     }
     let due_ms = message.due.at_ms(now_ms).max(now_ms).saturating_add(level_ms);
     let properties = own_properties(message).into_iter().filter(|it| it.0 != PROPERTY_DELAY);
+    // An older relay leaves this property in the job, from which a program can have copied it.
+    let is_copied = message.properties.iter().any(|it| it.0 == PROPERTY_OUTBOX_ID);
+    let for_relay = message.properties.iter().find(|it| it.0 == PROPERTY_TOPIC_PRIORITIES);
+    let properties = properties.chain(for_relay.filter(|_| !is_copied).copied());
     let properties = json_fields(properties.map(|(name, it)| (name.to_owned(), json!(it))));
     let key = match Rule::of_key(message) {
         Some(Rule::Debounce) => "debounce_key",
@@ -135,6 +141,11 @@ impl<'a> RowJob<'a> {
     /// The topic, if the job has a priority above the lowest one.
     pub(crate) fn priority_topic(&self) -> Option<&'a str> {
         (self.options.get("priority")?.as_u64()? > 0).then_some(self.message.topic)
+    }
+
+    /// The number of priorities that a relay to a cluster must give to the topic.
+    pub(crate) fn topic_priorities(&self) -> Option<u32> {
+        self.options.get("properties")?.get(PROPERTY_TOPIC_PRIORITIES)?.as_str()?.parse().ok()
     }
 
     /// The topic and the debounce key, if the job has one.

@@ -16,10 +16,10 @@ pub(crate) enum Progress {
     Sending,
     /// The answer is lost, and the broker does not say whether it has the job. It is asked again.
     InDoubt { overdue_at: Instant, cause: Error },
-    /// The broker has the job, and has not said that it has synced it. It is asked again.
+    /// The broker has the job, and has not said that it is safe. It is asked again.
     Stored { overdue_at: Instant, cause: Error },
-    /// The job is durable.
-    Synced,
+    /// The broker has synced the job, and the slaves that it needs have it.
+    Safe,
     /// No broker has the job.
     Failed(Error),
     /// It was not sent, because an earlier row has failed.

@@ -36,6 +36,14 @@ impl ClusterHandle {
         match *self {}
     }
 
+    pub(crate) fn check_row(&self, _: &Message<'_>) -> Result<i64> {
+        match *self {}
+    }
+
+    pub(crate) fn leave_series(&self, _: &str, _: &str) -> Result<()> {
+        match *self {}
+    }
+
     pub(crate) fn send(&self, _: &Message<'_>, _: &Arc<dyn CompletionSink>, _: u64) -> Result<()> {
         match *self {}
     }

@@ -57,6 +57,16 @@ impl ClusterHandle {
         self.child.get().map_or(&self.cluster, |child| child.last_opened())
     }
 
+    /// Checks the job of an outbox as far as that needs no request, so a child does not connect.
+    /// Returns the delay of its level in milliseconds.
+    pub(crate) fn check_row(&self, message: &Message<'_>) -> Result<i64> {
+        self.last_opened().producer.check_alone(message)
+    }
+
+    pub(crate) fn leave_series(&self, topic: &str, key: &str) -> Result<()> {
+        self.of_this_process().series.leave(topic, key)
+    }
+
     /// Begins an append, and does not wait for its position.
     pub(crate) fn send(
         &self,

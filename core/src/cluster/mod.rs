@@ -23,7 +23,6 @@ mod series;
 mod tests;
 mod timer;
 mod transactions;
-mod warnings;
 
 #[cfg(feature = "fuzzing")]
 pub use client::fuzzing::answered;

@@ -11,7 +11,7 @@ use crate::files::codec::RecordView;
 use crate::files::codec::handover::{
     MOVED_ATTRIBUTE, MovedNote, TimerNote, key_of_all_series, key_of_job, key_of_series,
 };
-use crate::files::codec::properties::PROPERTY_JOB;
+use crate::files::codec::properties::{PROPERTY_JOB, PROPERTY_OUTBOX_ID};
 use crate::job_types::handover::Difference;
 use crate::jobs::{Job, JobProperties, Rule};
 use crate::runtime::error::Result;
@@ -114,6 +114,7 @@ impl Engine {
         let topic = properties.topic();
         let mut keys = Vec::new();
         keys.extend(record.property(PROPERTY_JOB).map(|id| key_of_job(&topic, &id)));
+        keys.extend(record.property(PROPERTY_OUTBOX_ID).map(|id| key_of_job(&topic, &id)));
         keys.extend(properties.caller_key.map(|key| key_of_job(&topic, &text(key))));
         // The note of a series counts only if it is newer than all other runs.
         if let Some(series) = &note.series {

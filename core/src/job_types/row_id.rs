@@ -15,6 +15,12 @@ impl RowId {
         Self(u128::from(now_ms.unsigned_abs()) << 80 | version | variant | random)
     }
 
+    /// The `UNIQ_KEY` of the row's job on a cluster, if the job has a delay.
+    #[cfg(feature = "cluster")]
+    pub(crate) fn broker_key(self) -> String {
+        format!("{:032X}", self.0)
+    }
+
     pub(crate) fn parse(text: &[u8]) -> Option<Self> {
         let add = |sum: u128, (at, byte): (usize, &u8)| match at {
             8 | 13 | 18 | 23 => (*byte == b'-').then_some(sum),

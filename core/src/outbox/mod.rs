@@ -6,6 +6,7 @@ mod relay;
 mod sent;
 mod sql;
 mod state;
+mod stop;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,6 +15,7 @@ pub use relay::Relay;
 pub use sql::{Dialect, Row, SqlValue, Statement};
 use sql::{Tables, wrong_rows};
 use state::{State, random};
+pub use stop::RelayStop;
 
 use crate::backend::encode_options;
 use crate::files::clock::{Clock, SystemClock};
@@ -66,21 +68,29 @@ impl Outbox {
     /// begin now, but a unique key and debounce apply in the relay. Once it is relayed, the id
     /// names it like any other id. Until then, its state is unknown.
     ///
+    /// On a cluster, this makes no request. So only the relay finds out that the topic lacks the
+    /// job's queue or priorities.
+    ///
     /// # Errors
     ///
     /// - Those of [`Store::append`] that concern the message.
     /// - [`Status::InvalidArgument`](crate::Status::InvalidArgument): the message has a field that
     ///   only the copy of a record has, such as `born_host`.
     pub fn insert(&self, store: &Store, message: &Message<'_>) -> Result<(String, Statement)> {
-        let room = "-".repeat(ADDED_BYTES);
-        let properties = [message.properties, &[("-", &room)]].concat();
-        let level_ms = store.backend().check_job(&message.properties(&properties))?;
-        let now_ms = SystemClock.wall_ms();
-        let options = encode_options(message, now_ms, level_ms)?;
+        let (now_ms, options) = checked_options(message, &|job| match store.cluster() {
+            Some(cluster) => cluster.check_row(job),
+            None => store.backend().check_job(job),
+        })?;
         let id = RowId::new(now_ms, u128::from(random()) << 64 | u128::from(random())).to_string();
         let statement = self.0.tables.insert(&id, message.topic, message.body, &options);
         self.0.note_activity();
         Ok((id, statement))
+    }
+
+    /// Makes the checks of [`Outbox::insert`], and on a cluster also asks about the topic.
+    #[doc(hidden)]
+    pub fn check(store: &Store, message: &Message<'_>) -> Result<()> {
+        checked_options(message, &|job| store.backend().check_job(job)).map(drop)
     }
 
     /// Moves the committed rows to a store, and returns their number. A row that the store refuses
@@ -149,4 +159,16 @@ impl Outbox {
             [waiting, refused, age].map(|it| it.integer().unwrap_or(0).max(0).cast_unsigned());
         Ok(OutboxMetrics { waiting, refused, oldest_age: Duration::from_millis(age_ms) })
     }
+}
+
+/// The time of the check, and the column `options`. `check` returns the delay of the job's level.
+fn checked_options(
+    message: &Message<'_>,
+    check: &dyn Fn(&Message<'_>) -> Result<i64>,
+) -> Result<(i64, String)> {
+    let room = "-".repeat(ADDED_BYTES);
+    let properties = [message.properties, &[("-", &room)]].concat();
+    let level_ms = check(&message.properties(&properties))?;
+    let now_ms = SystemClock.wall_ms();
+    Ok((now_ms, encode_options(message, now_ms, level_ms)?))
 }

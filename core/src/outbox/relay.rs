@@ -10,7 +10,8 @@ use on_cluster::OnCluster;
 
 use super::sql::{LeftOut, Row, SqlValue, Statement, wrong_rows};
 use super::state::State;
-use crate::backend::{OutboxRow, Relayed};
+use super::stop::RelayStop;
+use crate::backend::{Backend, OutboxRow, Relayed};
 use crate::commit_log::check_topic;
 use crate::runtime::error::Result;
 use crate::store::Store;
@@ -49,6 +50,7 @@ pub struct Relay {
     mark: u64,
     left_out: LeftOut,
     on_cluster: OnCluster,
+    stop: Option<RelayStop>,
     has_more: bool,
     count: u64,
 }
@@ -64,6 +66,7 @@ impl Relay {
             mark: 0,
             left_out: LeftOut { awaited_topics, sent: Vec::new() },
             on_cluster: OnCluster::default(),
+            stop: None,
             has_more: false,
             count: 0,
         };
@@ -91,6 +94,13 @@ impl Relay {
         self
     }
 
+    /// Makes this the pass of a relay in the background, which keeps the time limits of its stop.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn until(self, stop: &RelayStop) -> Self {
+        Self { stop: Some(stop.clone()), ..self.defer_deletes(!stop.is_in_last_pass()) }
+    }
+
     /// Lets the pass send no further rows, and only finish those that are sent. Call this when the
     /// program must end soon: on a cluster, the next relay would append unfinished rows again.
     pub fn stop_sending(&mut self) {
@@ -100,7 +110,7 @@ impl Relay {
     /// The statement to run next. `None` if the pass has ended.
     #[must_use]
     pub fn statement(&self) -> Option<&Statement> {
-        self.statements.front()
+        self.statements.front().filter(|_| !self.stop.as_ref().is_some_and(RelayStop::is_over))
     }
 
     /// The number of rows that this pass has relayed.
@@ -117,6 +127,9 @@ impl Relay {
     pub fn advance(&mut self, store: &Store, rows: &[Row]) -> Result<()> {
         if self.statements.pop_front().is_none() || !self.statements.is_empty() {
             return Ok(());
+        }
+        if self.stop.as_ref().is_some_and(RelayStop::has_ended_sending) {
+            self.stop_sending();
         }
         self.take_rows(store, rows).inspect_err(|_| self.statements.clear())
     }
@@ -141,7 +154,12 @@ impl Relay {
             // Another store can still claim the table.
             return self.outbox.is_checked.store(false, Ordering::Relaxed);
         };
-        if let Ok(false) = store.backend().has_outbox(&String::from_utf8_lossy(name.bytes())) {
+        // This runs in the transaction of an insert, so a forked child must not connect for it.
+        let backend: &dyn Backend = match store.cluster() {
+            Some(cluster) => cluster.last_opened(),
+            None => store.backend(),
+        };
+        if let Ok(false) = backend.has_outbox(&String::from_utf8_lossy(name.bytes())) {
             tracing::warn!(
                 table = self.outbox.tables.name,
                 "the outbox belongs to another store, so its jobs do not get to this one"
@@ -210,8 +228,10 @@ impl Relay {
     /// Finds further topics for whose priorities rows must wait. Returns whether there are any.
     fn begin_waits(&mut self, store: &Store, batch: &[OutboxRow<'_>]) -> Result<bool> {
         let before = self.left_out.awaited_topics.len();
-        let mut topics: Vec<_> =
-            batch.iter().filter_map(|row| row.decode().ok()?.priority_topic()).collect();
+        let jobs = batch.iter().filter_map(|row| row.decode().ok());
+        let waiting =
+            jobs.filter(|it| store.cluster().is_none() || it.topic_priorities().is_none());
+        let mut topics: Vec<_> = waiting.filter_map(|it| it.priority_topic()).collect();
         topics.sort_unstable();
         topics.dedup();
         for topic in topics {

@@ -12,7 +12,7 @@ use crate::sys::Origin;
 use crate::sys::sync::{Mutex, MutexGuard};
 
 /// Each statement that reads the table names these rows. With more of them, a relay waits.
-const MAX_ROWS: usize = 5000;
+pub(super) const MAX_ROWS: usize = 5000;
 
 #[derive(Debug)]
 struct Row {
@@ -39,7 +39,7 @@ impl Default for Rows {
 #[derive(Debug, Default)]
 pub(super) struct Outcome {
     /// The ids of the rows that can be deleted.
-    pub(super) synced: Vec<String>,
+    pub(super) safe: Vec<String>,
     /// The `seq` and the error of each row that is wrong.
     pub(super) refused: Vec<(i64, String)>,
     /// The `seq` of all these rows.
@@ -59,7 +59,7 @@ pub(super) struct Outcome {
 pub(super) struct Waiting {
     /// Whether one has no answer yet.
     pub(super) for_answer: bool,
-    /// The number of those that wait for their sync, or for a broker that is away.
+    /// The number of those that wait for their sync, for a slave, or for a broker that is away.
     pub(super) for_sync: usize,
     /// Of those, the one that is overdue last: when it is, and why it waits.
     last: Option<(Instant, Error)>,
@@ -75,13 +75,18 @@ impl Waiting {
                     self.last = Some((*overdue_at, cause.clone()));
                 }
             }
-            Progress::Synced | Progress::Failed(_) | Progress::Cancelled => {}
+            Progress::Safe | Progress::Failed(_) | Progress::Cancelled => {}
         }
     }
 
     /// Whether no further rows may be sent.
     pub(super) fn is_full(&self) -> bool {
         self.for_sync >= MAX_ROWS
+    }
+
+    /// Why the newest row waits.
+    pub(super) fn cause(&self) -> Option<&Error> {
+        self.last.as_ref().map(|(_, cause)| cause)
     }
 
     /// Why the rows wait, if all of them are overdue.
@@ -155,14 +160,14 @@ impl SentRows {
         self.lock().by_seq.retain(|seq, row| {
             let progress = row.sent.look(Progress::clone);
             outcome.waiting.add(&progress);
-            if matches!(progress, Progress::Stored { .. } | Progress::Synced) {
+            if matches!(progress, Progress::Stored { .. } | Progress::Safe) {
                 outcome.relayed += u64::from(!std::mem::replace(&mut row.is_counted, true));
             }
             match progress {
                 Progress::Sending | Progress::InDoubt { .. } | Progress::Stored { .. } => {
                     return true;
                 }
-                Progress::Synced => outcome.synced.push(row.id.clone()),
+                Progress::Safe => outcome.safe.push(row.id.clone()),
                 Progress::Failed(error) if is_of_row(&error) => {
                     outcome.refused.push((*seq, error.to_string()));
                 }

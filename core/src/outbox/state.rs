@@ -6,6 +6,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use super::sent::SentRows;
 use super::sql::Tables;
+use crate::backend::WarningLimit;
 use crate::sys::sync::Mutex;
 
 /// The limits of the time between two passes.
@@ -25,6 +26,7 @@ pub(super) struct State {
     /// The topics whose rows with a priority wait, because the topics have no priorities yet.
     pub(super) awaited_topics: Mutex<Vec<String>>,
     pub(super) sent: SentRows,
+    pub(super) halt_warnings: WarningLimit,
     /// When a relay on a cluster has last taken or renewed its lock.
     pub(super) locked_at: Mutex<Option<Instant>>,
     /// The ids of deleted rows that the store could not confirm, as with a full disk.
@@ -44,6 +46,7 @@ impl State {
             is_checked: AtomicBool::new(false),
             awaited_topics: Mutex::default(),
             sent: SentRows::default(),
+            halt_warnings: WarningLimit::default(),
             locked_at: Mutex::default(),
             unconfirmed: Mutex::default(),
             created: Instant::now(),

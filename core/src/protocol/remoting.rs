@@ -67,6 +67,8 @@ pub(crate) enum Request {
     Recall = 370,
     /// Tells a slave of RocketMQ who its master is.
     SetMaster = 906,
+    /// Asks a master how far its slaves are.
+    Slaves = 907,
     Pop = 200_050,
     /// Changes the time for which a popped message is invisible.
     Hide = 200_053,

@@ -50,6 +50,13 @@ impl Store {
         self.backend().cancel(topic, key)
     }
 
+    /// On a cluster, this process appends no run of a series until it calls `every` for it, even if
+    /// it consumes the topic. A directory ignores this.
+    #[doc(hidden)]
+    pub fn leave_series(&self, topic: &str, key: &str) -> Result<()> {
+        self.cluster().map_or(Ok(()), |cluster| cluster.leave_series(topic, key))
+    }
+
     /// Creates a recurring job: appends a message at each time of a schedule. Topic and `key` name
     /// the series: a call for the same ones with another schedule or message replaces it, and a
     /// call with the same ones changes nothing. So the call is idempotent, and a program can make

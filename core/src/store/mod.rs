@@ -307,6 +307,14 @@ impl Store {
         self.last_opened().failure()
     }
 
+    /// `None` for a directory.
+    pub(crate) fn cluster(&self) -> Option<&ClusterHandle> {
+        match &self.kind {
+            Kind::Cluster(handle) => Some(handle),
+            Kind::Exclusive(_) | Kind::Shared(_) => None,
+        }
+    }
+
     /// The files as they were last opened. A forked child does not open a shared store for this.
     fn last_opened(&self) -> &dyn Backend {
         match &self.kind {

@@ -1,11 +1,12 @@
 //! The outbox in each role, with a table in memory. `tests/outbox` has real databases.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use cairnlog::SqlValue::{Integer, Null, Text};
 use cairnlog::{
-    Dialect, Error, JobState, Message, Outbox, Preset, Row, SqlValue, Statement, Status, Store,
-    StoreOptions,
+    Dialect, Error, JobState, Message, Outbox, Preset, RelayStop, Row, SqlValue, Statement, Status,
+    Store, StoreOptions,
 };
 
 use crate::common::{patient_options, wait_until};
@@ -99,4 +100,20 @@ fn a_promoted_slave_knows_the_outbox_and_its_rows() {
     // `promote` would need a free port.
     let promoted = Store::open(second.path(), &options()).unwrap();
     assert_eq!((table.relay(&promoted).unwrap(), table.rows.len()), (0, 0));
+}
+
+#[test]
+fn a_stop_allows_one_last_pass_within_its_time() {
+    let hour = Duration::from_secs(3600);
+    let stop = RelayStop::new("rocketmq://names:9876".as_ref(), Duration::ZERO, hour);
+    assert!(stop.begin_pass() && stop.begin_pass());
+    assert!(stop.request() > hour / 2);
+    assert!(stop.begin_pass() && !stop.begin_pass());
+    let pass = outbox().begin_relay().until(&stop);
+    assert!(pass.statement().is_some());
+    stop.abandon();
+    assert!(pass.statement().is_none());
+
+    let stop = RelayStop::new("directory".as_ref(), Duration::ZERO, hour);
+    assert!(stop.request().is_zero() && !stop.begin_pass());
 }

@@ -114,6 +114,7 @@ macro_rules! native {
                     unsafe PinHandle => long,
                     unsafe OutboxHandle => long,
                     unsafe RelayHandle => long,
+                    unsafe RelayStopHandle => long,
                     unsafe ScratchAddress => long,
                 },
                 static fn $($signature)*
@@ -409,13 +410,29 @@ const NATIVES: &[Entry] = &[
     native! {
         outbox_pause_ms(outbox: OutboxHandle) -> jlong { outbox.get()?.pause().as_millis() as i64 }
     },
+    native! { outbox_check(store: StoreHandle, message: jbyte[]) },
     native! { outbox_metrics_query(outbox: OutboxHandle) -> jbyte[] },
     native! { outbox_metrics(rows: jbyte[], store: jbyte[]) -> jbyte[] },
-    native! { relay_new(outbox: OutboxHandle, defers: jboolean) -> jlong },
+    native! { relay_new(outbox: OutboxHandle) -> jlong },
+    native! { relay_new_until(outbox: OutboxHandle, stop: RelayStopHandle) -> jlong },
     native! { relay_new_check(outbox: OutboxHandle) -> jlong },
-    native! { relay_stop_sending(relay: RelayHandle) },
     native! { relay_release(relay: RelayHandle) { relay.release() } },
     native! { relay_advance(relay: RelayHandle, store: StoreHandle, rows: jbyte[]) -> jbyte[] },
+    native! { relay_stop_new(path: jbyte[]) -> jlong },
+    native! { relay_stop_release(stop: RelayStopHandle) { stop.release() } },
+    native! {
+        relay_stop_request(stop: RelayStopHandle) -> jlong {
+            stop.get()?.request().as_millis() as i64
+        }
+    },
+    native! {
+        relay_stop_is_requested(stop: RelayStopHandle) -> jboolean { stop.get()?.is_requested() }
+    },
+    native! { relay_stop_abandon(stop: RelayStopHandle) { stop.get()?.abandon() } },
+    native! { relay_stop_is_over(stop: RelayStopHandle) -> jboolean { stop.get()?.is_over() } },
+    native! {
+        relay_stop_begin_pass(stop: RelayStopHandle) -> jboolean { stop.get()?.begin_pass() }
+    },
     native! { queue_open(store: StoreHandle, topic: jbyte[], queue_id: jint) -> jlong },
     native! { queue_release(queue: QueueHandle) { queue.release() } },
     hot_native! {

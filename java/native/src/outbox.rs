@@ -1,9 +1,9 @@
 //! The native methods of outboxes. `io.cairnlog.SqlStatement` runs the statements.
 
-use cairnlog::{Outbox, Relay, Result, Row, SqlValue, Statement};
+use cairnlog::{Outbox, Relay, RelayStop, Result, Row, SqlValue, Statement};
 use jni::Env;
 use jni::objects::{JByteArray, JClass};
-use jni::sys::{jboolean, jlong};
+use jni::sys::jlong;
 use parking_lot::Mutex;
 
 use crate::boundary::Outcome;
@@ -14,6 +14,7 @@ use crate::wire::{Reader, Writer};
 
 pub(crate) type OutboxHandle = Handle<Outbox>;
 pub(crate) type RelayHandle = Handle<Mutex<Relay>>;
+pub(crate) type RelayStopHandle = Handle<RelayStop>;
 
 fn write_statement(writer: &mut Writer, statement: &Statement) {
     writer.text(&statement.sql).list(&statement.parameters, |writer, value| {
@@ -69,6 +70,18 @@ pub(crate) fn outbox_insert<'local>(
     byte_array(env, |writer| write_statement(writer.text(&id), &statement))
 }
 
+pub(crate) fn outbox_check<'local>(
+    env: &mut Env<'local>,
+    _class: JClass<'local>,
+    store: StoreHandle,
+    message: JByteArray<'local>,
+) -> Outcome<()> {
+    let store = store.writer()?;
+    let request = env.convert_byte_array(message)?;
+    with_message(&request, UseTopic::Yes, |it| Outbox::check(store, it))?;
+    Ok(())
+}
+
 pub(crate) fn outbox_metrics_query<'local>(
     env: &mut Env<'local>,
     _class: JClass<'local>,
@@ -97,9 +110,17 @@ pub(crate) fn relay_new<'local>(
     _env: &mut Env<'local>,
     _class: JClass<'local>,
     outbox: OutboxHandle,
-    defers: jboolean,
 ) -> Outcome<jlong> {
-    Ok(Handle::give(Mutex::new(outbox.get()?.begin_relay().defer_deletes(defers))))
+    Ok(Handle::give(Mutex::new(outbox.get()?.begin_relay())))
+}
+
+pub(crate) fn relay_new_until<'local>(
+    _env: &mut Env<'local>,
+    _class: JClass<'local>,
+    outbox: OutboxHandle,
+    stop: RelayStopHandle,
+) -> Outcome<jlong> {
+    Ok(Handle::give(Mutex::new(outbox.get()?.begin_relay().until(stop.get()?))))
 }
 
 /// Returns a relay, or zero if no check is needed.
@@ -111,13 +132,13 @@ pub(crate) fn relay_new_check<'local>(
     Ok(outbox.get()?.begin_check().map_or(0, |relay| Handle::give(Mutex::new(relay))))
 }
 
-pub(crate) fn relay_stop_sending<'local>(
-    _env: &mut Env<'local>,
+pub(crate) fn relay_stop_new<'local>(
+    env: &mut Env<'local>,
     _class: JClass<'local>,
-    relay: RelayHandle,
-) -> Outcome<()> {
-    relay.get()?.lock().stop_sending();
-    Ok(())
+    path: JByteArray<'local>,
+) -> Outcome<jlong> {
+    let path = text(env, &path)?;
+    Ok(Handle::give(RelayStop::new(path.as_ref(), RelayStop::SENDING, RelayStop::SYNCING)))
 }
 
 /// Takes the rows of the last statement, or null at the beginning. Returns the number of relayed

@@ -24,7 +24,15 @@ from django.utils.module_loading import import_string
 
 from .._native import Message, Store
 from .._series_keeper import SeriesKeeper
-from .._tasks import FINISHES, ClusterAppend, declare_queue, escape, is_cluster, open_store
+from .._tasks import (
+    FINISHES,
+    ClusterAppend,
+    declare_queue,
+    declared_by_relay,
+    escape,
+    is_cluster,
+    open_store,
+)
 from ..errors import Error
 from ..status import Status
 from . import _settings, _waiting
@@ -329,8 +337,9 @@ class TaskBackend(backends.BaseTaskBackend):
             deliver_at=task.run_after,
         )
         if self._is_on_cluster:
+            for_relay = declared_by_relay(_PRIORITIES) if self.options["database"] else {}
             # A task with a key would wait for its master, although another one is up.
-            return [job(properties=ClusterAppend.new_identity())]
+            return [job(properties=ClusterAppend.new_identity() | for_relay)]
         return [
             first_state(record, is_new=not in_worker),
             job(
@@ -350,19 +359,25 @@ class TaskBackend(backends.BaseTaskBackend):
 
         def checked() -> list[_Sql]:
             outbox = self._open_outbox()
-            self.topic(task.queue_name)
+            if not self._is_on_cluster:
+                self.topic(task.queue_name)
             return outbox._checked_inserts(dialect, messages)
 
-        is_leader = self._store is not None and leads(self._store)
+        store = self._store
+        is_local = store is not None and not store.closed and (self._is_on_cluster or leads(store))
         try:
-            inserts = checked() if is_leader else calls_of(self.options["path"]).call(checked)
-        except NoAnswerError:
+            inserts = checked() if is_local else calls_of(self.options["path"]).call(checked)
+        except (NoAnswerError, Error) as error:
+            # A cluster cannot be opened while its name servers are down.
+            if isinstance(error, Error) and error.status != Status.BROKER_UNAVAILABLE:
+                raise
             inserts = [unchecked_insert(message) for message in messages]
         insert_rows(alias, inserts, self._outbox)
 
     def _enqueue_in_worker(self, record: Record, task: Any, waiter: _waiting.Waiter) -> None:
         """A task must not fail because its successor finds no room: use the reserve, or wait."""
-        waiter.call(lambda: self.topic(task.queue_name))
+        if not (self._is_on_cluster and self.options["database"]):
+            waiter.call(lambda: self.topic(task.queue_name))
         messages = self._messages(record, task, in_worker=True)
         if outbox := self.outbox:
             outbox._enqueue(messages)

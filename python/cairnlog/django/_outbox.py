@@ -105,7 +105,7 @@ class TaskOutbox(Outbox):
         insert_rows(self._alias, inserts, self)
 
     def _checked_inserts(self, dialect: str, messages: Iterable[Message]) -> list[_Sql]:
-        """Can wait for the leader or a broker, and does not use the database."""
+        """Can wait for the leader, and does not use the database."""
         return [self._table(dialect).insert(self._store, message)[1] for message in messages]
 
     def _relay_at_commit(self, connection: Any) -> None:

@@ -336,6 +336,11 @@ impl Store {
         blocking::run(py, || self.engine.submit(&message, sink, token)).or_raise(py)
     }
 
+    /// On a cluster, this process appends no run of a series until it calls `every` for it.
+    fn _leave_series(&self, py: Python<'_>, topic: &str, key: &str) -> PyResult<()> {
+        blocking::run(py, || self.engine.leave_series(topic, key)).or_raise(py)
+    }
+
     /// Whether calls need no answer from another process.
     fn _is_written_here(&self) -> bool {
         self.flushes_itself()

@@ -43,7 +43,7 @@ pub(crate) struct Cluster {
     offsets: Offsets,
     flusher: Arc<Flusher>,
     rows: Arc<Rows>,
-    series: Arc<Series>,
+    pub(super) series: Arc<Series>,
     transactions: Arc<Transactions>,
     consumers: Mutex<Vec<Weak<ClusterConsumer>>>,
     expired: Arc<AtomicU64>,

@@ -22,7 +22,7 @@ impl Relaying for Cluster {
     }
 
     fn has_outbox(&self, outbox: &str) -> Result<bool> {
-        self.client().check().map(|()| outbox == NAME)
+        self.client().check_open().map(|()| outbox == NAME)
     }
 
     /// A broker does not say whether the program or an append has created a topic.
@@ -36,6 +36,7 @@ impl Relaying for Cluster {
     }
 
     fn outbox_mark(&self, outbox: &str) -> Result<u64> {
+        self.client().check()?;
         self.has_outbox(outbox)?.then_some(0).ok_or_else(Relayed::of_another_store)
     }
 

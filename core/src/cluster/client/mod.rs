@@ -4,8 +4,10 @@
 //! other parts avoid such a broker, so that it does not keep them from the others.
 
 mod broker_log;
+mod broker_settings;
 mod certificates;
 mod connection;
+mod disks;
 #[cfg(feature = "fuzzing")]
 pub(super) mod fuzzing;
 mod key_set;
@@ -15,6 +17,7 @@ mod name_servers;
 mod outcome;
 mod peer;
 mod records;
+mod replicas;
 mod request;
 mod routes;
 mod slot;
@@ -28,18 +31,22 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 pub(super) use broker_log::{BrokerLog, SYNC_WITHIN};
+use broker_settings::BrokerSettings;
 pub(super) use certificates::is_of_certificate;
+use disks::Disks;
 pub(super) use key_set::KeySet;
 pub(super) use lock::BrokerLock;
 pub(super) use outcome::{Outcome, is_of_missing_queue, missing_queue, once_stored};
 pub(super) use peer::Peer;
 use peer::Settings;
 pub(super) use records::Records;
+pub(super) use replicas::replicated_end;
 use request::Keys;
 pub(super) use request::{Answer, Call, ConnectionId, code};
 pub(super) use routes::{Queue, Route};
 pub(super) use slot::Slot;
 use tls::Tls;
+pub(super) use topics::check_name;
 
 use super::address::Address;
 use crate::collections::OrderedMap;
@@ -81,6 +88,7 @@ pub(super) struct Client {
     priorities: Mutex<HashMap<String, u32>>,
     key_sets: Mutex<Vec<Arc<KeySet>>>,
     keys: KeyGenerator,
+    disks: Disks,
     threads: Mutex<Vec<(Arc<Signal>, ServiceThread)>>,
     origin: Origin,
 }
@@ -114,12 +122,12 @@ impl Client {
             priorities: Mutex::default(),
             key_sets: Mutex::default(),
             keys,
+            disks: Disks::default(),
             threads: Mutex::default(),
             origin: Origin::here(),
             settings,
         });
         client.present_brokers()?;
-        client.warn_of_async_brokers();
         let own = Arc::clone(&client);
         client
             .spawn("cairn-routes", &client.settings.doubt, move |signal| own.keep_routes(signal))?;
@@ -180,6 +188,11 @@ impl Client {
         if self.is_of_parent() {
             return Err(Error::new(Status::Forked, "this belongs to the parent process"));
         }
+        self.check_open()
+    }
+
+    /// This is enough for a call that takes no lock and makes no request.
+    pub(super) fn check_open(&self) -> Result<()> {
         if self.is_closed() {
             return Err(Error::new(Status::StoreClosed, "the store was closed"));
         }
@@ -277,16 +290,19 @@ impl Client {
             return;
         }
         for broker in self.brokers() {
-            let asked = self.exchange(&broker, &Call::new(Request::Configuration));
-            let settings = asked.map(|mut answer| answer.take_body()).unwrap_or_default();
-            if String::from_utf8_lossy(&settings).contains("flushDiskType=ASYNC_FLUSH") {
-                let broker = &broker.name;
-                tracing::warn!(broker, "flush_mode is sync, but this broker has ASYNC_FLUSH");
-            }
+            let name = broker.name.clone();
+            broker.send(&Call::new(Request::Configuration), move |answer| {
+                let settings = answer.and_then(BrokerSettings::in_answer);
+                if settings.is_ok_and(|it| it.is("flushDiskType", "ASYNC_FLUSH")) {
+                    let broker = name;
+                    tracing::warn!(broker, "flush_mode is sync, but this broker has ASYNC_FLUSH");
+                }
+            });
         }
     }
 
     fn keep_routes(&self, signal: &Signal) {
+        self.warn_of_async_brokers();
         let mut pause = REFRESH_EVERY;
         let mut refreshed_at = Instant::now();
         while signal.wait(Some(pause)) != Wake::Stopped && !signal.rest(RETRY_AFTER) {

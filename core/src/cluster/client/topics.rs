@@ -162,11 +162,7 @@ impl Client {
 
     /// The brokers on which a topic can be created: at least one.
     fn brokers_for(&self, topic: &str) -> Result<Vec<Arc<Peer>>> {
-        check_topic(topic)?;
-        if topic.len() > MAX_TOPIC_BYTES && !topic.starts_with('%') {
-            return Err(Error::new(Status::TopicTooLong, "the topic is too long for a cluster")
-                .expected(format!("at most {MAX_TOPIC_BYTES} bytes"), topic.len()));
-        }
+        check_name(topic)?;
         let probe = Call::new(Request::MaxOffset).on(topic, 0);
         let begin = Instant::now();
         loop {
@@ -200,6 +196,16 @@ impl Client {
         }
         Ok(())
     }
+}
+
+/// Fails if no broker would take a topic with this name.
+pub(in crate::cluster) fn check_name(topic: &str) -> Result<()> {
+    check_topic(topic)?;
+    if topic.len() > MAX_TOPIC_BYTES && !topic.starts_with('%') {
+        return Err(Error::new(Status::TopicTooLong, "the topic is too long for a cluster")
+            .expected(format!("at most {MAX_TOPIC_BYTES} bytes"), topic.len()));
+    }
+    Ok(())
 }
 
 fn no_writable_master(topic: &str) -> Error {

@@ -8,13 +8,13 @@ use std::time::{Duration, Instant};
 use super::Session;
 use super::leases::{Ending, Handle, Job, State};
 use super::sources::LOOK_EVERY;
+use crate::backend::WarningLimit;
 use crate::cluster::client::{
     Peer, is_of_missing_queue, is_unanswered, missing_queue, now_ms, once_stored,
 };
 use crate::cluster::producer::{Producer, Target};
 use crate::cluster::queues::Queues;
 use crate::cluster::retry_queues::RetryQueues;
-use crate::cluster::warnings::WarningLimit;
 use crate::commit_log::MessageView;
 use crate::delivery::group::rules::record::{is_copy_of_delivered, is_retry};
 use crate::delivery::group::{CopyLog, Outcome, Retry, first_topic};

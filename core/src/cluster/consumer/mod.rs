@@ -40,7 +40,7 @@ use super::client::{Client, is_unanswered};
 use super::offsets::Offsets;
 use super::producer::Producer;
 use super::series::Series;
-use super::warnings::WarningLimit;
+use crate::backend::WarningLimit;
 use crate::delivery::group::{
     Backoff, ConsumeMode, ConsumeOrder, ConsumerOptions, ConsumerWait, Delivery, DeliveryOwner,
     Failure, Interrupts, Member, Polled, Receipt, StartFrom,

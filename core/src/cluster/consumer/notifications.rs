@@ -9,11 +9,6 @@ use crate::cluster::client::{Call, Slot, code};
 use crate::protocol::remoting::Request;
 use crate::runtime::error::Result;
 
-/// How long a broker waits with a notification. Its own retries do not end this wait.
-const NOTIFY_WITHIN: Duration = Duration::from_secs(1);
-/// With many priorities, each source adds so much to the wait of those without the retries.
-const NOTIFY_PER_SOURCE: Duration = Duration::from_millis(25);
-
 impl Session {
     /// Asks about all sources whose state is unknown, and waits for the answers.
     pub(super) fn probe(&self) -> Result<()> {
@@ -23,18 +18,16 @@ impl Session {
         answers.iter().try_for_each(|answer| self.client.wait(answer))
     }
 
-    /// Lets the brokers report the next message of each empty source.
+    /// Lets the brokers report the next message of each empty source, and scans the topics.
     pub(super) fn watch(&self, now: Instant) {
         let mut turns = self.turns.lock();
-        let count = u32::try_from(turns.len()).unwrap_or(u32::MAX);
-        let begun = turns.begin_watches(now);
+        let watches = turns.begin_watches(now);
+        let scans = turns.begin_scans(now);
         drop(turns);
-        for turn in begun {
-            let wait = if turn.source.priority > 0 && !self.pops_in_order(&turn.source) {
-                NOTIFY_PER_SOURCE.saturating_mul(count).max(NOTIFY_WITHIN)
-            } else {
-                NOTIFY_WITHIN
-            };
+        for turn in scans {
+            self.notify(turn, Duration::ZERO, Turns::end_scan);
+        }
+        for (turn, wait) in watches {
             self.notify(turn, wait, Turns::end_watch);
         }
     }

@@ -213,6 +213,7 @@ impl Session {
             }
             _ => return Err(answer.refusal()),
         }
+        self.client.watch_disk(&source.broker);
         let mut records = Records::parse(answer.take_body())?;
         let mut all = Vec::with_capacity(records.len());
         for index in 0..records.len() {

@@ -95,7 +95,10 @@ impl Session {
             if searched.is_ok() {
                 turns.drop_all();
             }
-            wanted.into_iter().for_each(|source| turns.add(source));
+            for source in wanted {
+                let is_scanned = source.queue_id != ALL_QUEUES && !self.pops_in_order(&source);
+                turns.add(source, is_scanned);
+            }
         }
         searched.map(drop)
     }

@@ -8,6 +8,10 @@
 //! An empty source gets no POP. A *watch* is a notification that waits at the broker for its next
 //! message. If no watch covers a source, as after a long job, the next poll first sends a *probe*:
 //! a notification that does not wait. All probes together take one round trip.
+//!
+//! A broker tells only one watch of a message, and that can belong to a member that has become
+//! busy. Short watches of all priorities would flood the broker. So these watches are long, and a
+//! frequent *scan* covers them: one probe for all queues of a topic.
 
 use std::time::{Duration, Instant};
 
@@ -24,6 +28,11 @@ const WAKE_WITHIN: Duration = Duration::from_millis(2);
 /// So often, an idle consumer sends a POP to one of its empty sources. If a broker has lost the end
 /// of a queue, only a POP corrects the group's offset. Until then, notifications miss new messages.
 const VERIFY_EVERY: Duration = Duration::from_secs(1);
+/// How long a broker waits with a watch. Its own retries do not end this wait.
+const WATCH_FOR: Duration = Duration::from_secs(1);
+/// Each source adds so much to the watches that scans cover, and to the time between vain probes.
+const TIME_PER_SOURCE: Duration = Duration::from_millis(25);
+const SCAN_EVERY: Duration = Duration::from_millis(700);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum State {
@@ -42,6 +51,8 @@ struct Tracked {
     is_wanted: bool,
     state: State,
     is_watched: bool,
+    /// The index of its topic among the scanned ones.
+    topic: Option<usize>,
     /// Whether it has returned nothing in this sweep.
     has_had_turn: bool,
     /// Counts the hints of new messages. A POP that began before a hint does not disprove it.
@@ -95,6 +106,25 @@ impl Tracked {
     }
 }
 
+/// The sources of one topic on one broker.
+#[derive(Debug)]
+struct ScannedTopic {
+    all_queues: Source,
+    sources: Vec<usize>,
+    /// `None` while a scan is in flight.
+    scan_at: Option<Instant>,
+    /// When a scan has last caused probes, unless a scan or a POP has explained that since. The
+    /// messages can be in the retry queues of other members.
+    doubted_at: Option<Instant>,
+}
+
+impl ScannedTopic {
+    /// For a single source, a short watch costs no more.
+    fn needs_scans(&self) -> bool {
+        self.sources.len() > 1
+    }
+}
+
 /// A request to a source that has begun.
 #[derive(Debug)]
 pub(super) struct Turn {
@@ -121,6 +151,7 @@ pub(super) enum Popped {
 pub(super) struct Turns {
     /// None is ever removed, so an index stays valid.
     all: Vec<Tracked>,
+    topics: Vec<ScannedTopic>,
     next: usize,
     /// How long the last probe took.
     round_trip: Duration,
@@ -137,17 +168,19 @@ impl Turns {
         self.all.iter_mut().for_each(|it| it.is_wanted = false);
     }
 
-    pub(super) fn add(&mut self, source: Source) {
+    pub(super) fn add(&mut self, source: Source, is_scanned: bool) {
         if let Some(known) = self.all.iter_mut().find(|it| it.source.is_same(&source)) {
             known.source = source;
             known.is_wanted = true;
             return;
         }
+        let topic = is_scanned.then(|| self.add_to_topic(&source, self.all.len()));
         self.all.push(Tracked {
             source,
             is_wanted: true,
             state: State::Unknown,
             is_watched: false,
+            topic,
             has_had_turn: false,
             hints: 0,
             pops_in_flight: 0,
@@ -156,6 +189,20 @@ impl Turns {
             not_before: None,
             misses: 0,
         });
+    }
+
+    /// Returns the index of the topic.
+    fn add_to_topic(&mut self, source: &Source, index: usize) -> usize {
+        let all_queues = Source { queue_id: ALL_QUEUES, ..source.clone() };
+        let mut topics = self.topics.iter_mut().enumerate();
+        if let Some((at, topic)) = topics.find(|(_, it)| it.all_queues.is_same(&all_queues)) {
+            topic.sources.push(index);
+            return at;
+        }
+        let scan_at = Some(Instant::now() + SCAN_EVERY);
+        let sources = vec![index];
+        self.topics.push(ScannedTopic { all_queues, sources, scan_at, doubted_at: None });
+        self.topics.len() - 1
     }
 
     /// Chooses the source for a POP of `count` messages.
@@ -208,6 +255,9 @@ impl Turns {
             Popped::Messages { rest } => {
                 it.rest = rest.saturating_sub(it.pops_in_flight);
                 it.forget_misses();
+                if let Some(topic) = it.topic.and_then(|index| self.topics.get_mut(index)) {
+                    topic.doubted_at = None;
+                }
                 return self.begin_sweep();
             }
             // This consumer was in its own way.
@@ -249,13 +299,16 @@ impl Turns {
         }
     }
 
-    /// Chooses the sources that need a watch.
-    pub(super) fn begin_watches(&mut self, now: Instant) -> Vec<Turn> {
+    /// Chooses the sources that need a watch, and how long each may wait.
+    pub(super) fn begin_watches(&mut self, now: Instant) -> Vec<(Turn, Duration)> {
+        let long = time_for(self.all.len()).max(WATCH_FOR);
         let mut turns = Vec::new();
         for (index, it) in self.all.iter_mut().enumerate().filter(|(_, it)| it.is_reachable()) {
             if it.watch_at().is_some_and(|at| at <= now) {
                 it.is_watched = true;
-                turns.push(it.turn(index, now));
+                let topic = it.topic.and_then(|index| self.topics.get(index));
+                let is_covered = topic.is_some_and(ScannedTopic::needs_scans);
+                turns.push((it.turn(index, now), if is_covered { long } else { WATCH_FOR }));
             }
         }
         turns
@@ -273,6 +326,40 @@ impl Turns {
             it.make_ready();
         } else if let State::Empty(at) = &mut it.state {
             *at = again_at.max(now);
+        }
+    }
+
+    /// Chooses the topics whose scan is due. It tells nothing unless all sources seem empty.
+    pub(super) fn begin_scans(&mut self, now: Instant) -> Vec<Turn> {
+        let mut turns = Vec::new();
+        for (index, topic) in self.topics.iter_mut().enumerate() {
+            let sources = topic.sources.iter().filter_map(|index| self.all.get(*index));
+            let mut reachable = sources.filter(|it| it.is_reachable()).peekable();
+            if topic.needs_scans()
+                && topic.scan_at.is_some_and(|at| at <= now)
+                && reachable.peek().is_some()
+                && reachable.all(|it| matches!(it.state, State::Empty(_)))
+            {
+                topic.scan_at = None;
+                turns.push(Turn { source: topic.all_queues.clone(), index, begin: now, hints: 0 });
+            }
+        }
+        turns
+    }
+
+    /// If the topic has messages, the next poll probes its sources.
+    pub(super) fn end_scan(&mut self, turn: &Turn, is_empty: bool) {
+        let Some(topic) = self.topics.get_mut(turn.index) else { return };
+        topic.scan_at = Some(turn.begin + SCAN_EVERY);
+        if is_empty {
+            topic.doubted_at = None;
+        } else if topic.doubted_at.is_none_or(|at| at.elapsed() >= time_for(topic.sources.len())) {
+            topic.doubted_at = Some(turn.begin);
+            for it in self.all.iter_mut().filter(|it| it.topic == Some(turn.index)) {
+                if matches!(it.state, State::Empty(_)) && it.pops_in_flight == 0 {
+                    it.state = State::Unknown;
+                }
+            }
         }
     }
 
@@ -310,6 +397,11 @@ impl Turns {
     /// When there is something to ask, unless an answer arrives before.
     pub(super) fn next_at(&self, now: Instant) -> Instant {
         let times = self.all.iter().flat_map(|it| [it.not_before, it.overlap_at(), it.watch_at()]);
+        let times = times.chain(self.topics.iter().map(|it| it.scan_at));
         times.flatten().filter(|at| *at > now).fold(now + LOOK_EVERY, Instant::min)
     }
+}
+
+fn time_for(sources: usize) -> Duration {
+    TIME_PER_SOURCE.saturating_mul(u32::try_from(sources).unwrap_or(u32::MAX))
 }

@@ -30,7 +30,8 @@ use sender::Sender;
 use target::Selector;
 pub(super) use target::Target;
 
-use super::client::{Client, ConnectionId, Peer, Slot};
+use super::client::{Client, ConnectionId, Peer, Slot, check_name};
+use crate::backend::RowJob;
 use crate::collections::OrderedMap;
 use crate::files::codec::batch::key_of_batch;
 use crate::flush::CompletionSink;
@@ -174,13 +175,16 @@ impl Producer {
     /// broker. Unless this fails, `report` is called once, on any thread.
     pub(super) fn relay(
         &self,
+        row: &RowJob<'_>,
         job: &Message<'_>,
         turn: Turn,
         accepts: &dyn Fn(&Peer) -> Result<()>,
         report: Box<dyn FnOnce(Report<'_>) + Send>,
     ) -> Result<()> {
-        let (encoded, selector) =
-            self.counted(|| Ok((self.encoder.relayed(&self.client, job)?, Selector::of(job)?)))?;
+        let (encoded, selector) = self.counted(|| {
+            Ok((self.encoder.relayed(&self.client, job, row.id)?, Selector::of(job)?))
+        })?;
+        let selector = selector.with_topic_priorities(row.topic_priorities());
         let target = self.known_target(job.topic, selector);
         target.iter().try_for_each(|target| accepts(&target.queue.broker))?;
         self.add_or_route(encoded, target.ok_or(selector), Some(turn), Done::Report(report))
@@ -260,6 +264,16 @@ impl Producer {
 
     pub(super) fn prepare(&self, message: &Message<'_>) -> Result<(Outgoing, Target)> {
         self.counted(|| Ok((self.encode(message)?, self.target_of(message)?)))
+    }
+
+    /// Makes those checks of a message that need neither a request nor a lock. Returns the delay of
+    /// its level in milliseconds.
+    pub(super) fn check_alone(&self, message: &Message<'_>) -> Result<i64> {
+        self.client.check_open()?;
+        self.encode(message)?;
+        Selector::of(message)?;
+        check_name(message.topic)?;
+        self.encoder.level_ms(message)
     }
 
     fn encode(&self, message: &Message<'_>) -> Result<Outgoing> {

@@ -15,6 +15,7 @@ use crate::files::codec::properties::{
     PROPERTY_UNIQUE_KEY, PropertyIter, PropertySource,
 };
 use crate::files::codec::record::sys_flag;
+use crate::job_types::row_id::RowId;
 use crate::options::delay_levels::{DEFAULT_DELAY_LEVELS, DelayLevels};
 use crate::protocol::remoting::Request;
 use crate::runtime::error::{Error, Result, unsupported};
@@ -45,6 +46,8 @@ pub(in crate::cluster) struct Outgoing {
     is_direct: bool,
     /// Whether it can be an item of a batch with its neighbours.
     can_join: bool,
+    /// From this time on, it can be one nevertheless, because its delay is over.
+    joins_from_ms: Option<i64>,
     /// Whether it must be stored after the earlier messages for its queue.
     is_ordered: bool,
     /// The value of `UNIQ_KEY`.
@@ -74,17 +77,36 @@ impl Encoder {
         message: &Message<'_>,
         more: &[(&str, &str)],
     ) -> Result<Outgoing> {
-        self.with_properties(client, message, &own_properties(message), more)
+        let mut own = own_properties(message);
+        if message.due != Due::Now && are_passed_on(&|name| has(message.properties, name)) {
+            // The timer would cancel all messages with this key that are due in the same second.
+            own.retain(|(name, _)| *name != PROPERTY_UNIQUE_KEY);
+        }
+        self.with_properties(client, message, &own, more)
     }
 
     /// Encodes the job of an outbox. It keeps the properties that its row has given it, but not
     /// the key of another job: a search for that key would return only the newest messages.
-    pub(super) fn relayed(&self, client: &Client, job: &Message<'_>) -> Result<Outgoing> {
+    pub(super) fn relayed(
+        &self,
+        client: &Client,
+        job: &Message<'_>,
+        id: RowId,
+    ) -> Result<Outgoing> {
+        let key = id.broker_key();
         let mut own = job.properties.to_vec();
         if are_passed_on(&|name| has(job.properties, name)) {
             own.retain(|(name, _)| *name != PROPERTY_UNIQUE_KEY);
         }
-        self.with_properties(client, job, &own, &[])
+        if job.due == Due::Now {
+            return self.with_properties(client, job, &own, &[]);
+        }
+        if !has(&own, PROPERTY_UNIQUE_KEY) {
+            // A broker indexes this property, so `cancel` finds the job by the id of its row.
+            own.push((PROPERTY_UNIQUE_KEY, &key));
+        }
+        let joins_from_ms = fits_into_batch(job).then(|| job.due.at_ms(now_ms()));
+        Ok(Outgoing { joins_from_ms, ..self.with_properties(client, job, &own, &[])? })
     }
 
     /// Checks a new message, and encodes it with these properties in the place of its own.
@@ -104,9 +126,6 @@ impl Encoder {
         let mut own = own.to_vec();
         if !are_passed_on(&|name| has(message.properties, name)) {
             check_names(&|name| has(&own, name))?;
-        } else if message.due != Due::Now {
-            // The timer would cancel all messages with this key that are due in the same second.
-            own.retain(|(name, _)| *name != PROPERTY_UNIQUE_KEY);
         }
         own.retain(|(name, _)| !is_priority(name));
         if message.priority > 0 {
@@ -186,12 +205,8 @@ impl Encoder {
             reconsume_times: message.reconsume_times,
             batch: None,
             is_direct,
-            can_join: is_direct
-                && more.is_empty()
-                && waits(message)
-                && (message.sys_flag, message.reconsume_times) == (0, 0)
-                && message.born_timestamp_ms.is_none()
-                && !message.topic.starts_with(RETRY_TOPIC_PREFIX),
+            can_join: is_direct && more.is_empty() && fits_into_batch(message),
+            joins_from_ms: None,
             is_ordered: !waits_in_timer,
             key,
         })
@@ -246,6 +261,14 @@ impl Encoder {
         let properties = String::new();
         Ok(Outgoing { body, properties, batch: Some(count as u32), can_join: false, ..head })
     }
+}
+
+/// Whether the item of a batch can have all fields of a message, except its delay.
+fn fits_into_batch(message: &Message<'_>) -> bool {
+    waits(message)
+        && (message.sys_flag, message.reconsume_times) == (0, 0)
+        && message.born_timestamp_ms.is_none()
+        && !message.topic.starts_with(RETRY_TOPIC_PREFIX)
 }
 
 fn encode_properties(source: &PropertySource<'_>) -> Result<String> {
@@ -316,7 +339,7 @@ impl Outgoing {
     }
 
     pub(super) fn can_join(&self) -> bool {
-        self.can_join
+        self.can_join || self.joins_from_ms.is_some_and(|due_ms| due_ms <= now_ms())
     }
 
     pub(super) fn is_ordered(&self) -> bool {

@@ -12,7 +12,14 @@ use crate::types::status::Status;
 
 /// The fields of a message that decide about its queue.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Selector {
+pub(super) struct Selector {
+    wanted: Wanted,
+    /// The topic must first get so many priorities, unless it has them.
+    topic_priorities: Option<u32>,
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Wanted {
     Number(i32),
     Any { priority: u32, key_hash: Option<usize> },
 }
@@ -32,34 +39,50 @@ impl Selector {
     pub(super) fn of(message: &Message<'_>) -> Result<Self> {
         let Message { topic, queue_id, priority, keys, .. } = *message;
         check_topic(topic)?;
-        if queue_id != ANY_QUEUE && priority == 0 {
-            return check_queue_id(queue_id).map(|_| Self::Number(queue_id));
-        }
-        let key_hash = keys.first().map(|key| java_hash(key).unsigned_abs() as usize);
-        Ok(Self::Any { priority, key_hash })
+        let wanted = if queue_id != ANY_QUEUE && priority == 0 {
+            check_queue_id(queue_id).map(|_| Wanted::Number(queue_id))?
+        } else {
+            let key_hash = keys.first().map(|key| java_hash(key).unsigned_abs() as usize);
+            Wanted::Any { priority, key_hash }
+        };
+        Ok(Self { wanted, topic_priorities: None })
+    }
+
+    pub(super) fn with_topic_priorities(self, topic_priorities: Option<u32>) -> Self {
+        Self { topic_priorities, ..self }
+    }
+
+    fn lacks_priorities(self, route: &Route) -> bool {
+        let has = |count| route.queues.iter().any(|it| it.id.unsigned_abs() + 1 >= count);
+        self.topic_priorities.is_some_and(|count| !route.has_priorities || !has(count))
     }
 
     /// Creates the topic if necessary.
     pub(super) fn find(self, client: &Client, topic: &str) -> Result<Target> {
+        if let Some(count) = self.topic_priorities
+            && client.route(topic)?.is_none_or(|route| self.lacks_priorities(&route))
+        {
+            client.create_topic(topic, count, true)?;
+        }
         let mut route = client.ensure_topic(topic)?;
         if let Some(target) = self.choose(&route) {
             return Ok(target);
         }
-        if !route.has_priorities && matches!(self, Self::Any { priority: 1.., .. }) {
+        if !route.has_priorities && matches!(self.wanted, Wanted::Any { priority: 1.., .. }) {
             client.restore_priorities(topic)?;
         }
         // Another program may have changed the topic a moment ago.
         route = client.fresh_route(topic)?.unwrap_or(route);
-        self.choose(&route).ok_or_else(|| match self {
-            Self::Any { priority: 1.., .. } if !route.has_priorities => Error::new(
+        self.choose(&route).ok_or_else(|| match self.wanted {
+            Wanted::Any { priority: 1.., .. } if !route.has_priorities => Error::new(
                 Status::InvalidArgument,
                 format!("topic {topic:?} has no priorities: create it with priorities"),
             ),
-            Self::Any { .. } => {
+            Wanted::Any { .. } => {
                 let what = format!("no broker has the permission to take this message of {topic}");
                 Error::new(Status::NotWriteable, what)
             }
-            Self::Number(number) => {
+            Wanted::Number(number) => {
                 Error::new(Status::QueueIdIllegal, format!("{topic} has no queue {number}"))
                     .advise("on a cluster, give the topic its queues with create_topic")
             }
@@ -68,10 +91,11 @@ impl Selector {
 
     /// A key has one queue, whichever brokers are up. Other messages take turns on those that are.
     pub(super) fn choose(self, route: &Route) -> Option<Target> {
-        let (priority, key_hash) = match self {
-            Self::Number(number) => return Some(self.target(Target::at(route, number)?)),
-            Self::Any { priority: 1.., .. } if !route.has_priorities => return None,
-            Self::Any { priority, key_hash } => (priority, key_hash),
+        let (priority, key_hash) = match self.wanted {
+            _ if self.lacks_priorities(route) => return None,
+            Wanted::Number(number) => return Some(self.target(Target::at(route, number)?)),
+            Wanted::Any { priority: 1.., .. } if !route.has_priorities => return None,
+            Wanted::Any { priority, key_hash } => (priority, key_hash),
         };
         let used = || route.for_keys.iter().filter_map(|it| Some((*it, route.queue(*it)?)));
         let highest = used().map(|(_, queue)| queue.id).max()?;

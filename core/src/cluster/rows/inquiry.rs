@@ -1,13 +1,15 @@
-//! Asks one broker about the jobs of outboxes, on a thread of its own, until it has synced each of
-//! them or is known to lack it.
+//! Asks one broker about the jobs of outboxes, on a thread of its own, until each is safe or the
+//! broker is known to lack it. A job is safe if the broker has synced it, and as many slaves have
+//! it as an append needs.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use crate::backend::{Progress, SentRow};
-use crate::cluster::client::{BrokerLog, Client, ConnectionId, Peer, SYNC_WITHIN, unless_denied};
+use crate::backend::{Progress, SentRow, WarningLimit};
+use crate::cluster::client::{
+    BrokerLog, Client, ConnectionId, Peer, SYNC_WITHIN, replicated_end, unless_denied,
+};
 use crate::cluster::queues::Queues;
-use crate::cluster::warnings::WarningLimit;
 use crate::collections::Sort;
 use crate::commit_log::MessageView;
 use crate::files::codec::properties::PROPERTY_OUTBOX_ID;
@@ -31,11 +33,26 @@ pub(super) struct Job {
     pub(super) row: Arc<SentRow>,
 }
 
+/// What is known about a job on the slaves that its broker needs, if any.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Slaves {
+    /// The broker has acknowledged the append.
+    HaveIt,
+    /// They have it when they are at this physical offset. No answer has the size of a record, so
+    /// this is the lowest end of the log that the broker has reported since.
+    MustReach(u64),
+}
+
+impl Slaves {
+    pub(super) const UNKNOWN: Self = Self::MustReach(u64::MAX);
+}
+
 /// A job that the broker has stored.
 #[derive(Debug)]
 struct Stored {
     job: Job,
     physical_offset: u64,
+    slaves: Slaves,
     /// Where the broker has last said that it has the job.
     seen_on: ConnectionId,
     overdue_at: Instant,
@@ -100,12 +117,18 @@ impl Inquiry {
         Instant::now() + SYNC_WITHIN + self.client().timeout
     }
 
-    pub(super) fn add_stored(&self, job: Job, physical_offset: u64, seen_on: ConnectionId) {
+    pub(super) fn add_stored(
+        &self,
+        job: Job,
+        physical_offset: u64,
+        seen_on: ConnectionId,
+        slaves: Slaves,
+    ) {
         let overdue_at = self.overdue_at();
         let what = format!("the broker {} has not synced the messages", self.broker.name);
         job.row.set(Progress::Stored { overdue_at, cause: Error::new(Status::FlushTimeout, what) });
         job.row.set_doubted_broker(None);
-        self.jobs.lock().stored.push(Stored { job, physical_offset, seen_on, overdue_at });
+        self.jobs.lock().stored.push(Stored { job, physical_offset, slaves, seen_on, overdue_at });
         self.signal.wakeup();
     }
 
@@ -129,7 +152,7 @@ impl Inquiry {
                 continue;
             }
             let asked = self.find_unanswered(&mut jobs.unanswered, signal);
-            if let Err(error) = asked.and_then(|()| self.find_synced(&mut jobs.stored)) {
+            if let Err(error) = asked.and_then(|()| self.find_safe(&mut jobs.stored)) {
                 self.note_failure(&jobs, &error);
             }
             let are_left = !jobs.is_empty();
@@ -165,7 +188,7 @@ impl Inquiry {
             let first = jobs.len() - offsets.len();
             for (Unanswered { job, error, .. }, offset) in jobs.drain(first..).zip(offsets) {
                 match offset {
-                    Some(offset) => self.add_stored(job, offset, connection),
+                    Some(offset) => self.add_stored(job, offset, connection, Slaves::UNKNOWN),
                     None => job.row.set(Progress::Failed(error)),
                 }
             }
@@ -206,8 +229,8 @@ impl Inquiry {
         Ok(offsets)
     }
 
-    /// Removes the jobs from the list that the broker has synced or lost.
-    fn find_synced(&self, jobs: &mut Vec<Stored>) -> Result<()> {
+    /// Removes the jobs from the list that are safe, or that the broker has lost.
+    fn find_safe(&self, jobs: &mut Vec<Stored>) -> Result<()> {
         if jobs.is_empty() {
             return Ok(());
         }
@@ -217,10 +240,45 @@ impl Inquiry {
         let checked = self.check_records(&mut unsure, log.connection, jobs);
         jobs.append(&mut unsure);
         checked?;
-        for synced in jobs.extract_if(.., |it| it.physical_offset < log.synced) {
-            synced.job.row.set(Progress::Synced);
+        let asked = self.ask_about_slaves(jobs, &log);
+        let replicated = asked.as_ref().copied().unwrap_or(0);
+        let is_replicated = |it: &Stored| match it.slaves {
+            Slaves::HaveIt => true,
+            Slaves::MustReach(end) => end <= replicated,
+        };
+        for safe in jobs.extract_if(.., |it| it.physical_offset < log.synced && is_replicated(it)) {
+            safe.job.row.set(Progress::Safe);
         }
+        asked?;
+        self.note_late_slaves(&jobs.iter().filter(|it| !is_replicated(it)).collect::<Vec<_>>());
         Ok(())
+    }
+
+    /// Returns the physical offset up to which the slaves have the log, if a job waits for them.
+    fn ask_about_slaves(&self, jobs: &mut [Stored], log: &BrokerLog) -> Result<u64> {
+        let mut is_needed = false;
+        for one in jobs {
+            if let Slaves::MustReach(end) = &mut one.slaves {
+                is_needed = true;
+                // With a transient store pool, the reported end can be before the job.
+                if one.physical_offset < log.end {
+                    *end = log.end.min(*end);
+                }
+            }
+        }
+        if is_needed { replicated_end(self.client(), &self.broker, log.connection) } else { Ok(0) }
+    }
+
+    fn note_late_slaves(&self, jobs: &[&Stored]) {
+        let broker = &self.broker.name;
+        if !jobs.is_empty() && self.warnings.allows() {
+            tracing::warn!(broker, "rows stay in their outbox until a slave has their jobs");
+        }
+        let what = format!("a slave of the broker {broker} lacks the messages");
+        let cause = Error::new(Status::ReplicaTimeout, what);
+        for Stored { job, overdue_at, .. } in jobs {
+            job.row.set(Progress::Stored { overdue_at: *overdue_at, cause: cause.clone() });
+        }
     }
 
     /// Moves the jobs that the broker still has from `unsure` to `present`. The others fail.

@@ -8,7 +8,7 @@ mod inquiry;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use inquiry::{Inquiry, Job};
+use inquiry::{Inquiry, Job, Slaves};
 
 use super::client::Peer;
 use super::producer::{Cancellation, Report};
@@ -41,13 +41,14 @@ impl Rows {
         };
         let cancellation = Cancellation::new();
         for (index, (columns, row)) in rows.iter().enumerate() {
-            let sent = columns.decode().and_then(|job| {
-                job.with_message(&[], |message| {
+            let sent = columns.decode().and_then(|decoded| {
+                decoded.with_message(&[], |message| {
                     let own = Arc::clone(self);
-                    let id = job.id_text.to_owned();
+                    let id = decoded.id_text.to_owned();
                     let job = Job { id, topic: message.topic.to_owned(), row: Arc::clone(row) };
                     let report = Box::new(move |report: Report<'_>| own.note(job, report));
-                    self.queues.producer.relay(message, cancellation.turn(index), &accepts, report)
+                    let turn = cancellation.turn(index);
+                    self.queues.producer.relay(&decoded, message, turn, &accepts, report)
                 })
             });
             if let Err(error) = sent {
@@ -59,8 +60,10 @@ impl Rows {
     fn note(&self, job: Job, report: Report<'_>) {
         let row = Arc::clone(&job.row);
         let noted = match report {
-            Report::Stored { appended, by, on, .. } => {
-                self.inquiry_of(by).map(|it| it.add_stored(job, appended.physical_offset.get(), on))
+            Report::Stored { appended, late, by, on } => {
+                let slaves = if late.is_some() { Slaves::UNKNOWN } else { Slaves::HaveIt };
+                let offset = appended.physical_offset.get();
+                self.inquiry_of(by).map(|it| it.add_stored(job, offset, on, slaves))
             }
             Report::Unknown { error, broker, key } => {
                 self.inquiry_of(broker).map(|it| it.add_unanswered(job, key, error))

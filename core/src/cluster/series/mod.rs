@@ -18,8 +18,8 @@ use super::client::{now_ms, once_stored};
 use super::offsets::Offsets;
 use super::producer::Producer;
 use super::queues::SERIES_TOPIC;
-use super::warnings::WarningLimit;
-use crate::collections::OrderedMap;
+use crate::backend::WarningLimit;
+use crate::collections::{OrderedMap, OrderedSet};
 use crate::delivery::delay::Recurrence;
 use crate::runtime::error::{Error, Result, unsupported};
 use crate::runtime::service::{Signal, Wake};
@@ -48,6 +48,8 @@ pub(super) struct Series {
 struct State {
     /// By the name of their group.
     kept: OrderedMap<String, Kept>,
+    /// The groups of the series that this process leaves to others.
+    left: OrderedSet<String>,
     /// The number of consumers of each topic.
     consumed: OrderedMap<String, usize>,
     listed_at: Option<Instant>,
@@ -112,9 +114,20 @@ impl Series {
                 table.begin(&group, &job, first_ms)?
             }
         };
+        self.state.lock().left.remove(&group);
         self.state.lock().kept.insert(group, Kept { job, due_ms, is_own: true });
         drop(changing);
         self.start().map(|()| AppendResult { is_repeated, ..AppendResult::NOWHERE })
+    }
+
+    /// Stops keeping a series in this process, until the next call of `every` for it.
+    pub(super) fn leave(&self, topic: &str, key: &str) -> Result<()> {
+        self.offsets.client.check()?;
+        let group = group_of(topic, key);
+        let mut state = self.state.lock();
+        state.kept.remove(&group);
+        state.left.insert(group);
+        Ok(())
     }
 
     /// Ends a series in all processes. Returns whether there was one.
@@ -246,7 +259,8 @@ impl Series {
                 let known = self.state.lock().kept.get(&group).map(|it| it.job.fingerprint);
                 if known != Some(listed)
                     && let Some(job) = table.job(&group)?.filter(|it| Some(it.fingerprint) != known)
-                    && let State { kept, consumed, .. } = &mut *self.state.lock()
+                    && let State { kept, consumed, left, .. } = &mut *self.state.lock()
+                    && !left.contains(&group)
                     && consumed.contains_key(&topic)
                     && kept.get(&group).map(|it| it.job.fingerprint) == known
                 {

@@ -353,3 +353,32 @@ fn the_retries_of_several_jobs_do_not_wait_for_the_answers_to_each_other() {
         assert_eq!(retried.join().unwrap().unwrap_err().status(), Status::OutcomeUnknown);
     });
 }
+
+#[test]
+fn a_scan_finds_a_job_of_which_no_watch_is_told() {
+    let broker = Broker::with_priorities();
+    let has_job = Arc::new(AtomicBool::new(false));
+    let seen = Arc::clone(&has_job);
+    broker.on_fields(&[Request::Notify], move |fields| {
+        let is_asked =
+            fields["topic"] == "t" && ["-1", "9"].iter().any(|it| fields["queueId"] == *it);
+        let has_one = is_asked && seen.load(Ordering::SeqCst);
+        match fields["pollTime"].as_str() {
+            Some("0") => Reply::fields(json!({ "hasMsg": has_one.to_string() })),
+            _ => Reply::Bytes(Vec::new()),
+        }
+    });
+    let store = open(&broker.address, 600_000);
+    let consumer = join(&store);
+    assert!(consumer.poll(1, Duration::ZERO).unwrap().is_empty());
+    let probes_of = |topic: &str| {
+        let mut seen = broker.seen(Request::Notify);
+        seen.retain(|(it, _)| {
+            it["topic"] == topic && it["queueId"] == "9" && it["pollTime"] == "0"
+        });
+        seen.len()
+    };
+    has_job.store(true, Ordering::SeqCst);
+    wait_until(|| consumer.poll(1, Duration::ZERO).unwrap().is_empty() && probes_of("t") > 1);
+    assert_eq!(probes_of("%CAIRN_RETRY%g"), 1);
+}

@@ -43,8 +43,8 @@ impl Reply {
     }
 }
 
-/// Gets the number of earlier requests of its kind.
-type Script = Box<dyn FnMut(usize) -> Reply + Send>;
+/// Gets the number of earlier requests of its kind, and the fields of this one.
+type Script = Box<dyn FnMut(usize, &Value) -> Reply + Send>;
 
 #[derive(Default)]
 pub(super) struct State {
@@ -110,10 +110,23 @@ impl Broker {
     pub(super) fn on(
         &self,
         requests: &[Request],
-        script: impl FnMut(usize) -> Reply + Send + 'static,
+        mut script: impl FnMut(usize) -> Reply + Send + 'static,
     ) {
+        self.add_script(requests, Box::new(move |count, _| script(count)));
+    }
+
+    /// Like [`Broker::on`], with a script that gets the fields of each request.
+    pub(super) fn on_fields(
+        &self,
+        requests: &[Request],
+        script: impl Fn(&Value) -> Reply + Send + 'static,
+    ) {
+        self.add_script(requests, Box::new(move |_, fields| script(fields)));
+    }
+
+    fn add_script(&self, requests: &[Request], script: Script) {
         let codes = requests.iter().map(|request| *request as i64).collect();
-        self.state.lock().scripts.insert(0, (codes, 0, Box::new(script)));
+        self.state.lock().scripts.insert(0, (codes, 0, script));
     }
 
     pub(super) fn stored(&self) -> Vec<String> {
@@ -169,7 +182,7 @@ fn serve(mut socket: &TcpStream, state: &Mutex<State>) -> Option<()> {
     let script = state.scripts.iter_mut().find(|it| it.0.contains(&request.code().unwrap()));
     let reply = script.map_or(Reply::Usual, |(_, count, script)| {
         *count += 1;
-        script(*count - 1)
+        script(*count - 1, request.fields())
     });
     let usual =
         (!matches!(reply, Reply::With(..) | Reply::Refusal(..))).then(|| state.work(&request));

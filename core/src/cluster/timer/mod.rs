@@ -21,8 +21,10 @@ use crate::delivery::delay::{DelayedMessage, DelayedMessages};
 use crate::files::codec::handover::{TimerNote, key_of_job};
 use crate::files::codec::properties::{
     PROPERTY_CALLER_KEY, PROPERTY_CANCELS, PROPERTY_DELIVER_MS, PROPERTY_DUE, PROPERTY_JOB,
-    PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_TIMER_DELAY_MS, PROPERTY_UNIQUE_KEY,
+    PROPERTY_OUTBOX_ID, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_TIMER_DELAY_MS,
+    PROPERTY_UNIQUE_KEY,
 };
+use crate::job_types::row_id::RowId;
 use crate::jobs::JobProperties;
 use crate::protocol::remoting::Request;
 use crate::runtime::error::Result;
@@ -136,6 +138,10 @@ impl Timers<'_> {
                 same.retain(|it| it.physical_offset() == message.physical_offset());
                 found.extend(same);
             }
+            if let Some(row) = RowId::parse(key.as_bytes()) {
+                let relayed = self.records(&broker, &row.broker_key(), Wanted::NotDue)?;
+                found.extend(relayed.into_iter().filter(|job| had_name(job, key)));
+            }
             for note in self.notes(&broker, topic, key)? {
                 let noted = self.records(&broker, &note.broker_key, Wanted::NotDue)?;
                 found.extend(noted.into_iter().filter(|job| had_name(job, key)));
@@ -190,10 +196,10 @@ impl Timers<'_> {
     }
 }
 
-/// Whether a job had this id, unique key or debounce key in a directory.
+/// Whether a job had this id, unique key or debounce key in a directory or an outbox.
 fn had_name(job: &MessageView, name: &str) -> bool {
     let has = |property| job.property(property).is_some_and(|value| value == name);
-    has(PROPERTY_JOB) || has(PROPERTY_CALLER_KEY)
+    has(PROPERTY_JOB) || has(PROPERTY_CALLER_KEY) || has(PROPERTY_OUTBOX_ID)
 }
 
 /// Whether a directory has scheduled a message as a run of this series.

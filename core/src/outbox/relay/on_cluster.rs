@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use super::{Relay, Step};
 use crate::backend::{OutboxRow, Relayed};
-use crate::outbox::sent::{Outcome, Waiting};
+use crate::outbox::sent::{MAX_ROWS, Outcome, Waiting};
 use crate::runtime::error::{Error, Result};
 use crate::store::Store;
 
@@ -97,14 +97,15 @@ impl Relay {
         let deadline = Instant::now() + LONGEST_WAIT;
         let sent = &self.outbox.sent;
         sent.wait(deadline, &|waiting| self.can_leave(waiting));
-        let Outcome { synced, refused, ended, relayed, are_released, failure, waiting } =
+        let Outcome { safe, refused, ended, relayed, are_released, failure, waiting } =
             sent.take_outcome();
         self.count += relayed;
         self.has_more |= are_released;
         self.note_failure(failure);
+        self.warn_of_halt(&waiting);
         let waits = self.must_wait(waiting);
         refused.iter().for_each(|(seq, error)| self.refuse(*seq, error));
-        self.statements.extend(self.outbox.tables.deletes(&synced));
+        self.statements.extend(self.outbox.tables.deletes(&safe));
         if ended.len() == self.outbox.sent.seqs().len() {
             self.statements.push_back(self.outbox.tables.unlock(&self.lock_name()));
         } else {
@@ -119,6 +120,20 @@ impl Relay {
         }
         self.step = Step::Ended { seqs: ended, waits };
         Ok(())
+    }
+
+    fn warn_of_halt(&self, waiting: &Waiting) {
+        if let Some(cause) = waiting.cause()
+            && waiting.is_full()
+            && self.outbox.halt_warnings.allows()
+        {
+            tracing::warn!(
+                table = self.outbox.tables.name,
+                %cause,
+                "the relay keeps {MAX_ROWS} rows whose jobs are not safe yet, and sends no more \
+                 until they are"
+            );
+        }
     }
 
     fn note_failure(&mut self, failure: Option<Error>) {

@@ -122,6 +122,8 @@ pub const PROPERTY_RUNNING: &str = "CAIRN_RUNNING";
 pub const PROPERTY_OUTBOX_ID: &str = "CAIRN_OUTBOX_ID";
 /// The property of such a job with the number of its outbox in this store.
 pub const PROPERTY_OUTBOX: &str = "CAIRN_OUTBOX";
+/// The property of a row with which a relay to a cluster gives the topic so many priorities.
+pub const PROPERTY_TOPIC_PRIORITIES: &str = "CAIRN_TOPIC_PRIORITIES";
 /// The property with the CRC of the whole record. It is always the last one.
 pub const PROPERTY_RECORD_CRC: &str = "__CRC32#";
 

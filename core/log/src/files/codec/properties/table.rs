@@ -136,6 +136,7 @@ const TABLE: &[(&str, &[Handling])] = &[
     // Outboxes, and the results of jobs.
     (name::PROPERTY_OUTBOX, &[NotAppended]),
     (name::PROPERTY_OUTBOX_ID, &[NotInherited]),
+    (name::PROPERTY_TOPIC_PRIORITIES, &[NotInherited]),
     (name::PROPERTY_FINISHES, &[NotAppended]),
     (name::PROPERTY_RESULT, &[ComparedInSeries]),
     // Transactions.

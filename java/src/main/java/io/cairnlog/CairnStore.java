@@ -911,4 +911,8 @@ public final class CairnStore extends ReadableStore {
     Checks.releaseExiting();
     closeStore();
   }
+
+  boolean isCluster() {
+    return directory().startsWith("rocketmq:");
+  }
 }

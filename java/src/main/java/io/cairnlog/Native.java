@@ -4,7 +4,7 @@ package io.cairnlog;
 /** The native methods of the engine. */
 final class Native {
   /** A hash of these methods and the version of their formats. The library must have the same. */
-  static final int ABI_VERSION = 796283730;
+  static final int ABI_VERSION = 524457213;
 
   private Native() {}
 
@@ -200,19 +200,35 @@ final class Native {
 
   static native long outboxPauseMs(long outbox);
 
+  static native void outboxCheck(long store, byte[] message);
+
   static native byte[] outboxMetricsQuery(long outbox);
 
   static native byte[] outboxMetrics(byte[] rows, byte[] store);
 
-  static native long relayNew(long outbox, boolean defers);
+  static native long relayNew(long outbox);
+
+  static native long relayNewUntil(long outbox, long stop);
 
   static native long relayNewCheck(long outbox);
-
-  static native void relayStopSending(long relay);
 
   static native void relayRelease(long relay);
 
   static native byte[] relayAdvance(long relay, long store, byte[] rows);
+
+  static native long relayStopNew(byte[] path);
+
+  static native void relayStopRelease(long stop);
+
+  static native long relayStopRequest(long stop);
+
+  static native boolean relayStopIsRequested(long stop);
+
+  static native void relayStopAbandon(long stop);
+
+  static native boolean relayStopIsOver(long stop);
+
+  static native boolean relayStopBeginPass(long stop);
 
   static native long queueOpen(long store, byte[] topic, int queueId);
 

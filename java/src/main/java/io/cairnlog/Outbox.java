@@ -1,6 +1,5 @@
 package io.cairnlog;
 
-import io.cairnlog.OutboxTable.Course;
 import java.sql.Connection;
 import java.sql.SQLException;
 import java.util.ArrayList;
@@ -94,7 +93,7 @@ public final class Outbox implements AutoCloseable {
 
   /**
    * Checks a job, and inserts it. Its delay and its TTL begin now. If the table belongs to another
-   * store, the log has a warning.
+   * store, the log has a warning. This never waits for a broker.
    *
    * @param connection that of your transaction. This neither commits nor closes it. In Spring, get
    *     it with {@code DataSourceUtils.getConnection}
@@ -116,14 +115,13 @@ public final class Outbox implements AutoCloseable {
 
   /**
    * Checks a job as {@link #append} does, but needs no database and stores nothing. If you append a
-   * job to the store after a commit, call this before the commit.
+   * job to the store after a commit, call this before the commit. On a cluster, this also asks
+   * the broker about the topic.
    *
    * @throws CairnException if {@link #append} would refuse the message
    */
   public static void check(CairnStore store, Message message) {
-    try (OutboxTable any = new OutboxTable("sqlite", "cairnlog_outbox")) {
-      any.check(store, message);
-    }
+    OutboxTable.check(store, message);
   }
 
   /**
@@ -158,7 +156,7 @@ public final class Outbox implements AutoCloseable {
    */
   public long relay() throws SQLException {
     try (OwnConnection own = database.connect(false)) {
-      return table(own.connection).relay(store, own.connection, false, () -> Course.CONTINUE);
+      return table(own.connection).relay(store, own.connection);
     }
   }
 

@@ -7,7 +7,6 @@ import java.sql.SQLException;
 import java.util.Arrays;
 import java.util.List;
 import java.util.concurrent.locks.ReentrantLock;
-import java.util.function.Supplier;
 
 /** The engine's outbox for one kind of database. */
 final class OutboxTable extends NativeHandle {
@@ -30,35 +29,41 @@ final class OutboxTable extends NativeHandle {
   }
 
   String insert(CairnStore store, Connection connection, Message message) throws SQLException {
-    ByteBuffer result = Wire.reader(check(store, message));
+    byte[] request = encode(message);
+    ByteBuffer result =
+        Wire.reader(store.call(opened -> call(own -> Native.outboxInsert(own, opened, request))));
     String id = Wire.readText(result);
     new SqlStatement(result).run(connection);
     return id;
   }
 
-  /** Checks a job. Returns its id and the statement that inserts it, encoded. */
-  byte[] check(CairnStore store, Message message) {
+  static void check(CairnStore store, Message message) {
+    byte[] request = encode(message);
+    store.run(opened -> Native.outboxCheck(opened, request));
+  }
+
+  private static byte[] encode(Message message) {
     int capacity = Math.toIntExact(message.encodedBytes());
     ByteBuffer encoded = ByteBuffer.allocate(capacity).order(ByteOrder.LITTLE_ENDIAN);
     message.write(encoded);
-    byte[] request = Arrays.copyOf(encoded.array(), encoded.position());
-    return store.call(opened -> call(own -> Native.outboxInsert(own, opened, request)));
+    return Arrays.copyOf(encoded.array(), encoded.position());
   }
 
-  /** What a pass does at its next statement. */
-  enum Course {
-    CONTINUE,
-    /** It only finishes the rows that it has sent. */
-    STOP_SENDING,
-    END
+  /** Makes one pass, which waits for the sync of a cluster. */
+  long relay(CairnStore store, Connection connection) throws SQLException {
+    return runAlone(Native::relayNew, store, connection);
   }
 
-  /** Makes one pass. One that {@code defers} does not wait for the sync of a cluster. */
-  long relay(CairnStore store, Connection connection, boolean defers, Supplier<Course> course)
+  /** Makes one pass of a relay in the background. */
+  void relay(CairnStore store, Connection connection, RelayStop stop) throws SQLException {
+    runAlone(own -> stop.call(until -> Native.relayNewUntil(own, until)), store, connection);
+  }
+
+  private long runAlone(Call<Long> begin, CairnStore store, Connection connection)
       throws SQLException {
     relaying.lock();
     try {
-      return runPass(call(own -> Native.relayNew(own, defers)), store, connection, course);
+      return runPass(call(begin), store, connection);
     } finally {
       relaying.unlock();
     }
@@ -71,7 +76,7 @@ final class OutboxTable extends NativeHandle {
       return;
     }
     try {
-      runPass(check, store, connection, () -> Course.CONTINUE);
+      runPass(check, store, connection);
     } catch (SQLException failure) {
       // A program may be allowed only to insert. Other failures, such as a deadlock, can have
       // rolled its transaction back. SQLite has no states.
@@ -83,8 +88,7 @@ final class OutboxTable extends NativeHandle {
   }
 
   /** Runs the statements of a pass, and releases it. */
-  private static long runPass(
-      long relay, CairnStore store, Connection connection, Supplier<Course> course)
+  private static long runPass(long relay, CairnStore store, Connection connection)
       throws SQLException {
     try {
       byte[] rows = null;
@@ -92,12 +96,8 @@ final class OutboxTable extends NativeHandle {
         byte[] given = rows;
         ByteBuffer next = Wire.reader(store.call(at -> Native.relayAdvance(relay, at, given)));
         long count = next.getLong();
-        Course now = course.get();
-        if (!next.hasRemaining() || now == Course.END) {
+        if (!next.hasRemaining()) {
           return count;
-        }
-        if (now == Course.STOP_SENDING) {
-          Native.relayStopSending(relay);
         }
         rows = new SqlStatement(next).run(connection);
       }

@@ -50,6 +50,7 @@ public final class Testing {
    *
    * @param options the group and its topics. A new group begins with the first job
    * @throws IllegalStateException after 10,000 calls, because the jobs do not end
+   * @throws CairnException {@link Status#UNSUPPORTED} on a cluster, before any job has run
    */
   public static Drained drain(CairnStore store, ConsumerOptions options, MessageListener listener) {
     return drain(store, Map.of(options, listener));
@@ -61,6 +62,10 @@ public final class Testing {
    * #drain(CairnStore, ConsumerOptions, MessageListener)}.
    */
   public static Drained drain(CairnStore store, Map<ConsumerOptions, MessageListener> listeners) {
+    if (store.isCluster()) {
+      throw new CairnException.Failure(Status.UNSUPPORTED, "a cluster does not have drain")
+          .toException();
+    }
     Drained drained = new Drained();
     Map<Consumer, MessageListener> consumers = new LinkedHashMap<>();
     try {

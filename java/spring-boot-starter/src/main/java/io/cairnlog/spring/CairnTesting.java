@@ -57,6 +57,7 @@ public class CairnTesting {
    * @throws IllegalStateException in a transaction, or after 10,000 attempts
    */
   public synchronized List<JobInfo> drain() {
+    refuseCluster();
     Assert.state(
         !TransactionSynchronizationManager.isActualTransactionActive(),
         "drain cannot run in a transaction, because its jobs exist only after the commit: remove"
@@ -92,6 +93,7 @@ public class CairnTesting {
    * CairnStore#scan()}, still return the old messages.
    */
   public synchronized void reset() {
+    refuseCluster();
     boolean wasRunning = lifecycle.isRunning();
     lifecycle.stop();
     try {
@@ -107,6 +109,11 @@ public class CairnTesting {
         lifecycle.start();
       }
     }
+  }
+
+  /** Without listeners, a drain only checks the kind of store. */
+  private void refuseCluster() {
+    Testing.drain(store, Map.of());
   }
 
   /** A topic whose jobs are all scheduled has had no message yet. */
