@@ -149,9 +149,11 @@ def declare_queue(store: Store, topic: str, priorities: int) -> None:
         join_queue(store, topic).close()
 
 
-def declared_by_relay(priorities: int) -> dict[str, str]:
+def declared_by_relay(properties: Mapping[str, str], priorities: int) -> dict[str, str]:
     """The properties of a row whose relay gives its topic so many priorities on a cluster."""
-    return {"CAIRN_TOPIC_PRIORITIES": str(priorities)}
+    # With the id of another row, the insert would take the new property for a copied one.
+    own = {name: value for name, value in properties.items() if name != "CAIRN_OUTBOX_ID"}
+    return own | {"CAIRN_TOPIC_PRIORITIES": str(priorities)}
 
 
 def join_queue(store: Store, topic: str, **options: Any) -> Consumer:

@@ -1,6 +1,7 @@
 """A seeded workload has the same history in a directory and on a stock broker, near and far.
 
 The first seed is CAIRNLOG_SEED. SEEDS=20 seeds run on RocketMQ 5.5.0, and three of them on 5.3.3.
+A fifth of them also deploy a program with tasks.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -8,6 +9,7 @@ SPDX-License-Identifier: Apache-2.0
 import os
 import traceback
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 
 import pytest
 
@@ -19,6 +21,7 @@ from workload_history import as_on_a_cluster, differences, expected_history
 from workload_plan import ORDERLY, WORKERS, draw_plan
 from workload_run import Run
 from workload_stores import InDirectory, OnCluster
+from workload_tasks import Deployments, draw_versions, expected_attempts
 
 SEEDS = int(os.getenv("SEEDS") or 20)
 SEEDS_OF_RELEASES = {"550": SEEDS, "533": min(SEEDS, 3)}
@@ -83,21 +86,42 @@ def report(heading, faults):
     return "\n".join([heading, *faults[:FAULTS_SHOWN], *rest])
 
 
-@pytest.mark.parametrize("release", SEEDS_OF_RELEASES)
-def test_a_workload_has_the_same_history_in_a_directory_and_on_a_broker(release, tmp_path):
-    seeds = range(first_seed(), first_seed() + SEEDS_OF_RELEASES[release])
-    with Cluster(tmp_path / "cluster", release) as cluster:
+@contextmanager
+def near_and_far(work, release):
+    with Cluster(work / "cluster", release) as cluster:
         broker = cluster.add_broker("a", **SYNCS_SOON)
         cluster.wait_for_masters(1)
-        with (
-            far_away(cluster.address, 0, LONGEST_ROUND_TRIP_MS) as far,
-            ThreadPoolExecutor(SEEDS_AT_ONCE) as threads,
-        ):
-            places = {
+        with far_away(cluster.address, 0, LONGEST_ROUND_TRIP_MS) as far:
+            yield {
                 "near": OnCluster(cluster.names[0], broker, cluster.address),
                 "far": OnCluster(cluster.names[0], broker, far),
             }
-            checks = list(threads.map(lambda it: check_seed(it, places, tmp_path / str(it)), seeds))
+
+
+@pytest.mark.parametrize("release", SEEDS_OF_RELEASES)
+def test_a_workload_has_the_same_history_in_a_directory_and_on_a_broker(release, tmp_path):
+    seeds = range(first_seed(), first_seed() + SEEDS_OF_RELEASES[release])
+    with near_and_far(tmp_path, release) as places, ThreadPoolExecutor(SEEDS_AT_ONCE) as threads:
+        checks = list(threads.map(lambda it: check_seed(it, places, tmp_path / str(it)), seeds))
     reports = [report(*it) for check in checks for it in check.items() if it[1]]
     if reports:
         pytest.fail("\n\n".join(reports), pytrace=False)
+
+
+@pytest.mark.parametrize("release", SEEDS_OF_RELEASES)
+def test_tasks_have_the_same_attempts_through_deployments(release, tmp_path):
+    with (
+        near_and_far(tmp_path, release) as places,
+        cairnlog.Store.open(tmp_path / "store", preset="jobs") as store,
+        ThreadPoolExecutor(3 * SEEDS_AT_ONCE) as threads,
+    ):
+        runs = {
+            (seed, name): threads.submit(
+                Deployments(place, f"{name}{seed}-", tmp_path).run, draw_versions(seed)
+            )
+            for seed in range(first_seed(), first_seed() + SEEDS_OF_RELEASES[release], 5)
+            for name, place in {"directory": InDirectory(store), **places}.items()
+        }
+    for (seed, name), run in runs.items():
+        print(f"CAIRNLOG_SEED={seed} SEEDS=1: {name}")
+        assert run.result() == expected_attempts(draw_versions(seed))

@@ -337,9 +337,11 @@ class TaskBackend(backends.BaseTaskBackend):
             deliver_at=task.run_after,
         )
         if self._is_on_cluster:
-            for_relay = declared_by_relay(_PRIORITIES) if self.options["database"] else {}
+            properties = ClusterAppend.new_identity()
+            if self.options["database"]:
+                properties = declared_by_relay(properties, _PRIORITIES)
             # A task with a key would wait for its master, although another one is up.
-            return [job(properties=ClusterAppend.new_identity() | for_relay)]
+            return [job(properties=properties)]
         return [
             first_state(record, is_new=not in_worker),
             job(

@@ -6,6 +6,7 @@ import asyncio
 from typing import TYPE_CHECKING, Any, Generic, Literal, ParamSpec, TypedDict, TypeVar, Unpack
 
 from .._native import Store
+from .._tasks import declared_by_relay, refuse_on_cluster
 from ..errors import InvalidArgumentError
 from ..outbox import BaseOutbox, Outbox
 from . import _loading
@@ -98,6 +99,9 @@ class Enqueuer(Generic[_P, _R_co]):
         task = self._task
         _loading.refuse_in_script("enqueue")
         task._registry._check_not_displaced(task)
+        for name in ("unique_key", "debounce_key"):
+            if self._options.get(name) is not None:
+                refuse_on_cluster(task._registry._source.path, name)
         call = task._signature.bind(arguments, named)
         properties = task._signature.properties_of(call)
         if task._identity.mark:
@@ -106,10 +110,21 @@ class Enqueuer(Generic[_P, _R_co]):
 
     def _fields(self, keys: list[str], job: NewJob) -> dict[str, Any]:
         fields = {name: it for name, it in self._options.items() if name not in _OF_OUTBOX}
-        return {**fields, "keys": keys, "properties": job.properties or None}
+        properties = job.properties
+        if self._leaves_topic_to_relay():
+            properties = declared_by_relay(properties, PRIORITIES)
+        return {**fields, "keys": keys, "properties": properties or None}
+
+    def _leaves_topic_to_relay(self) -> bool:
+        """An insert must not wait for a broker."""
+        return self._options.get("outbox") is not None and self._task._registry._is_on_cluster
 
     def _store(self) -> Store:
-        store = self._task._registry._store_with(self._task)
+        if self._leaves_topic_to_relay():
+            self._task._signature.check()
+            store = self._task._registry.store
+        else:
+            store = self._task._registry._store_with(self._task)
         outbox = self._options.get("outbox")
         if outbox is not None and outbox._store.path != store.path:
             raise invalid(f"the outbox belongs to {outbox._store.path}, not to {store.path}")

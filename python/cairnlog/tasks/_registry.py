@@ -95,8 +95,7 @@ class Registry:
                 return task
         return None
 
-    def _chosen(self, names: Iterable[str] | None) -> list[Definition]:
-        """Fails before a worker takes a job that it cannot read."""
+    def _named(self, names: Iterable[str] | None) -> list[Definition]:
         by_name = {task.name: task for task in self._tasks.values()}
         if not by_name:
             raise invalid("there is no task: import the modules that define them")
@@ -104,7 +103,6 @@ class Registry:
         for name in chosen:
             if name not in by_name:
                 raise invalid(f"there is no task {name!r}, only {', '.join(by_name)}")
-            self._store_with(by_name[name])
         return [by_name[name] for name in chosen]
 
     def _store_with(self, task: Definition) -> Store:

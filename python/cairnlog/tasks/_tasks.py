@@ -12,8 +12,7 @@ from .._event_loop import is_in_event_loop
 from .._native import Delivery, Store
 from .._pacing import Loads, PacedListener
 from .._series_keeper import SeriesKeeper
-from ..errors import UnsupportedError
-from ..status import Status
+from .._tasks import refuse_on_cluster
 from ..testing import Drained, drain
 from . import _loading
 from ._attempt import loop_on_this_thread
@@ -43,6 +42,8 @@ THREADS = 8
 _SERIES_KEY = "periodic"
 # With these options of a consumer, an idle worker may be unable to take a job.
 _OF_ONE_WORKER = ("competing", "order", "max_per_second")
+# A cluster would refuse these options of a consumer only after the worker has stored its series.
+_OF_DIRECTORY = ("replaces", "continues", "group_max_in_flight", "group_rate", "key_max_in_flight")
 # The options of a consumer that follow from those of the tasks.
 _OF_TASKS = (
     "retry_delays",
@@ -142,9 +143,7 @@ class Tasks(Registry):
         if function is None:
             return partial(self.task, **options)
         task: Task[..., Any, Any] = Task(self, function, options)
-        if task._key_max_in_flight and self._is_on_cluster:
-            what = f"task {task.name}: a cluster does not have key_max_in_flight"
-            raise UnsupportedError(what, status=Status.UNSUPPORTED)
+        self._check_limit(task)
         self._add(task)
         self._schedules.pop(task.topic, None)
         return task
@@ -199,6 +198,24 @@ class Tasks(Registry):
         tasks = self._chosen(only)
         return self._start(tasks, threads, self._children_for(tasks))
 
+    def _check_limit(self, task: Definition) -> None:
+        if task._key_max_in_flight:
+            refuse_on_cluster(self._source.path, f"key_max_in_flight (task {task.name})")
+
+    def _chosen(self, names: Iterable[str] | None) -> list[Definition]:
+        """Creates the topics of a worker's tasks, unless the store would refuse that worker."""
+        tasks = self._named(names)
+        for name in filter(self._consumer_options.get, _OF_DIRECTORY):
+            refuse_on_cluster(self._source.path, name)
+        for task in tasks:
+            self._check_limit(task)
+            _, overlap = self._schedules.get(task.topic, (None, True))
+            if not overlap:
+                refuse_on_cluster(self._source.path, f"overlap=False (task {task.name})")
+        for task in tasks:
+            self._store_with(task)
+        return tasks
+
     def _children_for(
         self,
         tasks: list[Definition],
@@ -247,6 +264,7 @@ class Tasks(Registry):
         Delays and time limits do not apply. The arguments are those of
         :func:`cairnlog.testing.drain`.
         """
+        refuse_on_cluster(self._source.path, "drain")
         tasks = self._chosen(None)
         if is_in_event_loop() and any(inspect.iscoroutinefunction(it._function) for it in tasks):
             raise RuntimeError("drain would block the event loop: await asyncio.to_thread(drain)")
@@ -279,6 +297,8 @@ class Tasks(Registry):
         limited = [task for task in tasks if task._key_max_in_flight]
         return {
             "auto_extend": True,
+            # In a directory, the first enqueue has begun the group.
+            **({"start_from": "first"} if self._is_on_cluster else {}),
             **self._consumer_options,
             "max_reconsume_times": max((task._max_retries for task in tasks), default=0),
             "topic_key_max_in_flight": ",".join(
@@ -306,7 +326,11 @@ class Tasks(Registry):
                 raise invalid(f"task {task.name}: use overlap=False in place of key_max_in_flight")
             run = store.every(schedule, task.topic, {}, key=_SERIES_KEY, keys=keys, overlap=overlap)
             return not run.repeated
-        if self._is_on_cluster or all(it.key != _SERIES_KEY for it in store.series(task.topic)):
+        if self._is_on_cluster:
+            # Processes append the runs there, so these end with the last one that has the schedule.
+            store._leave_series(task.topic, _SERIES_KEY)
+            return False
+        if all(it.key != _SERIES_KEY for it in store.series(task.topic)):
             return False
         return store.cancel(task.topic, _SERIES_KEY) > 0
 

@@ -1,0 +1,112 @@
+"""What `Tasks` does only on a cluster. `workload_tasks.py` has what is the same in a directory.
+
+SPDX-License-Identifier: Apache-2.0
+"""
+
+import signal
+import sqlite3
+import subprocess
+import sys
+from contextlib import closing
+from functools import partial
+
+import pytest
+
+import cairnlog
+from cairnlog.testing import drain
+from cluster_jobs import take
+from servers import Cluster, wait_for
+
+WITH_TIME_LIMIT = """
+import cairnlog, time
+tasks = cairnlog.Tasks({address!r}, group="children")
+
+@tasks.task(name="limited-time", time_limit=5, retry_delays=[1])
+def first():
+    if cairnlog.tasks.current_job().reconsume_times == 0:
+        time.sleep(3600)
+    successor.enqueue()
+
+@tasks.task
+def successor():
+    open("successor", "w").close()
+"""
+
+
+@pytest.fixture(scope="module")
+def cluster(tmp_path_factory):
+    with Cluster(tmp_path_factory.mktemp("cluster"), "550") as cluster:
+        cluster.add_broker("a", flushCommitLogThoroughInterval=500)
+        cluster.wait_for_masters(1)
+        yield cluster
+
+
+@pytest.fixture
+def store(cluster):
+    with cluster.open(preset="jobs") as store:
+        yield store
+
+
+def nothing() -> None:
+    pass
+
+
+def test_the_relay_creates_the_topic_of_a_task(cluster, store, tmp_path):
+    connect = partial(sqlite3.connect, tmp_path / "shop.db")
+    broker = cluster.servers[-1].process
+    broker.send_signal(signal.SIGSTOP)
+    try:
+        with cluster.open() as own, closing(connect()) as connection, connection:
+            outbox = cairnlog.Outbox(own, connect)
+            outbox.create_tables()
+            task = cairnlog.Tasks(own).task(nothing, name="relayed")
+            for priority in (0, 9):
+                task.using(outbox=outbox, connection=connection, priority=priority).enqueue()
+    finally:
+        broker.send_signal(signal.SIGCONT)
+    assert cairnlog.Outbox(store, connect).relay() == 2
+    with store.consumer("tasks", "relayed", max_in_flight=2) as consumer:
+        messages = [job.message for job in take(consumer, 2)]
+    assert [it.queue_id for it in messages] == [9, 0]
+    assert "CAIRN_TOPIC_PRIORITIES" not in messages[0].properties
+
+
+def test_a_refused_call_has_no_effect(store):
+    tasks = cairnlog.Tasks(store)
+    task = tasks.periodic("1s", name="refused")(nothing)
+    tasks.periodic("1s", name="refused-alone", overlap=False)(nothing)
+    limited = cairnlog.Tasks(store, consumer_options={"group_max_in_flight": 1})
+    limited.periodic("1s", name="limited")(nothing)
+    ran = []
+    store.append("real", "job")
+    for call in (
+        tasks.drain,
+        tasks.worker,
+        limited.worker,
+        task.using(unique_key="k").enqueue,
+        task.using(debounce_key="k", delay=5).enqueue,
+        partial(drain, store, "g", "real", ran.append),
+    ):
+        with pytest.raises(cairnlog.UnsupportedError):
+            call()
+    assert not ran and not {"refused", "limited"} & set(store.topics())
+
+
+def test_a_new_group_gets_the_jobs_that_are_older_than_its_first_worker(cluster):
+    ran = []
+    with cluster.open() as without_preset:
+        tasks = cairnlog.Tasks(without_preset, group="late")
+        tasks.task(lambda: ran.append(1), name="early").enqueue()
+        with tasks.worker():
+            wait_for(lambda: ran)
+
+
+def test_a_task_with_a_time_limit_fails_and_is_retried_in_a_child(cluster, store, tmp_path):
+    (tmp_path / "app.py").write_text(WITH_TIME_LIMIT.format(address=cluster.address))
+    store.append("limited-time", {})
+    command = [sys.executable, "-m", "cairnlog", "worker", "app:tasks", "--processes", "2"]
+    with subprocess.Popen(command, cwd=tmp_path) as worker:
+        try:
+            wait_for((tmp_path / "successor").exists)
+        finally:
+            worker.terminate()
