@@ -41,7 +41,7 @@ __all__ = [
     "_restore", "AppendResult", "Backlog", "BackupReport", "Batch", "CompletionGroup", "Consumer",
     "DelayedMessage", "DelayedMessages", "Delivery", "Filter", "GroupProgress", "Histogram",
     "JobError", "JobInfo", "JobPage", "SeriesInfo", "WorkerInfo",
-    "OutboxMetrics", "OutboxTable", "RelayPass",
+    "OutboxMetrics", "OutboxTable", "RelayPass", "RelayStop",
     "ListenerLoop", "ListenerState", "MappedBytes", "Message", "MessageView",
     "Metrics", "Positions", "QueueAppender", "QueueRange", "ReadableStore", "RecoveryProgress",
     "RecoveryReport", "RemovedFiles", "ReplicationPeer", "ReplicationStatus", "Scan", "Store",
