@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import inspect
 import json
+from collections import OrderedDict
 from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Iterator
 from concurrent.futures import Future
 from contextlib import contextmanager, suppress
@@ -175,7 +176,7 @@ class Signature:
         return unknown
 
     def call_in(self, given: dict[str, Any], message: MessageView) -> Arguments:
-        call = self._signature.bind_partial()
+        call = inspect.BoundArguments(self._signature, OrderedDict())
         for name, value in given.items():
             if name not in self._signature.parameters:
                 raise TypeError(f"task {self._task}: this worker knows no argument {name!r}")
@@ -188,6 +189,8 @@ class Signature:
                 self._outer.bind(*arguments, **named)
                 return arguments, named
         call.apply_defaults()
+        if len(call.arguments) == len(self._signature.parameters):
+            return call.args, call.kwargs
         return self.bind(call.args, call.kwargs).given
 
     def _in_form(self, call: inspect.BoundArguments, form: str) -> Arguments:

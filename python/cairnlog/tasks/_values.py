@@ -25,6 +25,7 @@ _SURROGATE_PAIR = re.compile(r"[\ud800-\udbff][\udc00-\udfff]")
 # Python's limit for the digits of an integer is never below this.
 _SHORT_INT_BITS = 2000
 _REFUSALS = (ValueError, TypeError, OverflowError, RecursionError)
+_ENCODER = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"))
 _typed_dict_lock = threading.RLock()
 
 
@@ -47,11 +48,7 @@ def converter_for(annotation: Any) -> Converter:
 
 def dumps(value: Any) -> bytes:
     # A lone surrogate has no UTF-8, and Python escapes it as JSON does.
-    return _text_of(value).encode(errors="backslashreplace")
-
-
-def _text_of(value: Any) -> str:
-    return json.dumps(value, ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+    return _ENCODER.encode(value).encode(errors="backslashreplace")
 
 
 def _shown(value: Any) -> str:
@@ -80,7 +77,13 @@ def _is_plain(annotation: Any) -> bool:
 
 
 def _fits(annotation: Any, value: Any) -> bool:
-    kind, arguments = get_origin(annotation) or annotation, get_args(annotation)
+    kind: Any
+    arguments: tuple[Any, ...]
+    if type(annotation) is type:
+        # The functions of `typing` would take most of the time.
+        kind, arguments = annotation, ()
+    else:
+        kind, arguments = get_origin(annotation) or annotation, get_args(annotation)
     if kind in (Any, object):
         # A tuple would arrive as a list, and a member of an enum as its value.
         return type(value) in _PLAIN and type(value) is not object and _fits(type(value), value)
@@ -204,7 +207,7 @@ class _Pydantic:
             return self._adapter.validate_json(json.dumps(value))
         except ValueError as error:
             with suppress(*_REFUSALS):
-                text = _text_of(value)
+                text = _ENCODER.encode(value)
                 if _SURROGATE.search(text):
                     # The parser of pydantic refuses it.
                     return self._extended_reader.validate_python(value, strict=False)
