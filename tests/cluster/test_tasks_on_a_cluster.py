@@ -92,13 +92,39 @@ def test_a_refused_call_has_no_effect(store):
     assert not ran and not {"refused", "limited"} & set(store.topics())
 
 
-def test_a_new_group_gets_the_jobs_that_are_older_than_its_first_worker(cluster):
+def test_the_inserting_process_creates_the_topic_for_a_relay_that_cannot(store, tmp_path):
+    connect = partial(sqlite3.connect, tmp_path / "shop.db")
+    outbox = cairnlog.Outbox(store, connect)
+    outbox.create_tables()
+    task = cairnlog.Tasks(store).task(nothing, name="inserted")
+    with closing(connect()) as connection, connection:
+        task.using(outbox=outbox, connection=connection).enqueue()
+    wait_for(lambda: "inserted" in store.topics())
+
+
+def test_the_row_of_a_task_does_not_wait_with_a_plain_one(store, tmp_path, monkeypatch):
+    monkeypatch.setattr("cairnlog.tasks._enqueuer.declare_in_background", lambda *_: None)
+    connect = partial(sqlite3.connect, tmp_path / "shop.db")
+    outbox = cairnlog.Outbox(store, connect)
+    outbox.create_tables()
+    task = cairnlog.Tasks(store).task(nothing, name="mixed")
+    with closing(connect()) as connection, connection:
+        outbox.append(connection, "mixed", {}, priority=3)
+        task.using(outbox=outbox, connection=connection, priority=9).enqueue()
+    with outbox:
+        wait_for(lambda: outbox.metrics().waiting == 0)
+
+
+def test_without_the_preset_a_new_group_repeats_no_job(cluster):
     ran = []
     with cluster.open() as without_preset:
-        tasks = cairnlog.Tasks(without_preset, group="late")
-        tasks.task(lambda: ran.append(1), name="early").enqueue()
-        with tasks.worker():
-            wait_for(lambda: ran)
+        for group in ("old", "renamed"):
+            tasks = cairnlog.Tasks(without_preset, group=group)
+            task = tasks.task(lambda name: ran.append([name]), name="once")
+            with tasks.worker(1):
+                task.enqueue(group)
+                wait_for(lambda group=group: [group] in ran)
+    assert ran == [["old"], ["renamed"]]
 
 
 def test_a_task_with_a_time_limit_fails_and_is_retried_in_a_child(cluster, store, tmp_path):

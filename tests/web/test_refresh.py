@@ -64,6 +64,16 @@ def test_a_row_stays_while_the_mouse_is_on_its_button(page, queue, row):
     expect(page.locator("tbody tr")).to_have_count(39)
 
 
+@pytest.mark.parametrize("control", ["td button", "td input"])
+def test_a_row_stays_behind_a_question_and_after_a_tick(page, queue, control):
+    go(page, queue.address, "jobs", **READY)
+    page.locator(control).nth(1).click()
+    expect(page.locator("dialog[open], td input:checked")).to_be_visible()
+    queue.worker.poll(1, 60)[0].acknowledge()
+    expect(page.get_by_text("Move the mouse away")).to_be_visible()
+    expect(page.locator("tbody tr")).to_have_count(40)
+
+
 def test_pause_does_not_become_resume(page, queue):
     go(page, queue.address, "jobs", **READY)
     page.get_by_role("button", name="Pause").hover()

@@ -229,8 +229,7 @@ impl Relay {
     fn begin_waits(&mut self, store: &Store, batch: &[OutboxRow<'_>]) -> Result<bool> {
         let before = self.left_out.awaited_topics.len();
         let jobs = batch.iter().filter_map(|row| row.decode().ok());
-        let waiting =
-            jobs.filter(|it| store.cluster().is_none() || it.topic_priorities().is_none());
+        let waiting = jobs.filter(|it| it.topic_priorities().is_none());
         let mut topics: Vec<_> = waiting.filter_map(|it| it.priority_topic()).collect();
         topics.sort_unstable();
         topics.dedup();

@@ -2,6 +2,7 @@
 
 use std::str::FromStr;
 
+use crate::files::codec::properties::PROPERTY_TOPIC_PRIORITIES;
 use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
 
@@ -220,8 +221,15 @@ impl Tables {
             Dialect::Mariadb => ("options REGEXP ?".to_owned(), expression),
         };
         let marks = vec!["?"; awaited_topics.len()].join(", ");
-        let sql = format!("{waits} AND NOT (topic IN ({marks}) AND {has_priority})");
-        statement(sql, awaited_topics.iter().map(|topic| text(topic)).chain([text(pattern)]))
+        // The row of a task never waits, because it gives the topic its priorities.
+        let of_task = format!("%\"{PROPERTY_TOPIC_PRIORITIES}\"%");
+        let sql = format!(
+            "{waits} AND NOT (topic IN ({marks}) AND {has_priority} AND options NOT LIKE ?)"
+        );
+        statement(
+            sql,
+            awaited_topics.iter().map(|topic| text(topic)).chain([text(pattern), text(&of_task)]),
+        )
     }
 
     /// Returns the name of the outbox, or no row.

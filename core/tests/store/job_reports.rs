@@ -19,6 +19,7 @@ in_each_role!(
     a_job_that_a_filter_has_skipped_is_no_success,
     a_job_before_the_start_or_a_new_offset_is_no_success,
     a_job_that_an_earlier_group_has_deleted_is_no_success,
+    a_moved_or_failed_job_before_a_new_offset_is_no_success,
     a_running_job_has_its_start,
     a_job_is_overdue_when_its_present_timeout_has_ended,
 );
@@ -196,6 +197,24 @@ fn a_job_that_an_earlier_group_has_deleted_is_no_success() {
         drop(consumer);
         assert_eq!(outcome(path, "new", &deleted), Some(JobOutcome::MaybeSkipped), "{way}");
         assert_eq!(outcome(path, "new", &left), Some(JobOutcome::Acknowledged), "{way}");
+    }
+}
+
+fn a_moved_or_failed_job_before_a_new_offset_is_no_success() {
+    for has_failed in [false, true] {
+        let directory = tempfile::tempdir().unwrap();
+        let store = open(directory.path());
+        let consumer = join(&store, &[]);
+        let id = add(&store, job());
+        assert!(!has_failed || next(&consumer).retry_after(Duration::ZERO).unwrap());
+        drop(consumer);
+        delete_files(&store);
+        wait_until(|| store.job_state("g", &id).unwrap() == JobState::Ready);
+        let copy = store.job("g", &id).unwrap().unwrap().message;
+        let after = QueueOffset::new(copy.queue_offset().get() + 1);
+        store.commit_offset("g", &copy.topic(), copy.queue_id(), after).unwrap();
+        store.persist_offsets().unwrap();
+        assert_eq!(outcome(directory.path(), "g", &id), Some(JobOutcome::MaybeSkipped));
     }
 }
 

@@ -297,8 +297,6 @@ class Tasks(Registry):
         limited = [task for task in tasks if task._key_max_in_flight]
         return {
             "auto_extend": True,
-            # In a directory, the first enqueue has begun the group.
-            **({"start_from": "first"} if self._is_on_cluster else {}),
             **self._consumer_options,
             "max_reconsume_times": max((task._max_retries for task in tasks), default=0),
             "topic_key_max_in_flight": ",".join(

@@ -140,7 +140,10 @@ impl Timers<'_> {
             }
             if let Some(row) = RowId::parse(key.as_bytes()) {
                 let relayed = self.records(&broker, &row.broker_key(), Wanted::NotDue)?;
-                found.extend(relayed.into_iter().filter(|job| had_name(job, key)));
+                let id = key.to_ascii_lowercase();
+                found.extend(
+                    relayed.into_iter().filter(|it| had_name(it, key) || had_name(it, &id)),
+                );
             }
             for note in self.notes(&broker, topic, key)? {
                 let noted = self.records(&broker, &note.broker_key, Wanted::NotDue)?;

@@ -185,7 +185,6 @@ find("main").addEventListener("change", ({ target }) => {
     if (target.checked) chosen.jobs.add(id);
     else chosen.jobs.delete(id);
   }
-  forgetPointer();
   redraw();
 });
 

@@ -16,28 +16,34 @@ function actionOf(control) {
   return control.closest("[data-act]")?.getAttribute("data-act") ?? control.ariaLabel;
 }
 
+/** Also finds a control behind a question. @param {HTMLElement} view @param {string} selector */
+function underPointer(view, selector) {
+  if (!pointer) return undefined;
+  const { x, y } = pointer;
+  return [...view.querySelectorAll(selector)].find((one) => {
+    const box = one.getBoundingClientRect();
+    const isInColumn = box.width > 0 && box.left - 1 <= x && x <= box.right + 1;
+    return isInColumn && box.top - 1 <= y && y <= box.bottom + 1;
+  });
+}
+
 /**
  * Whether the mouse is on a control of `shown`, and `wanted` has another action in that place.
  * @param {HTMLElement} shown @param {HTMLElement} wanted
  */
 export function changesAction(shown, wanted) {
-  const under = pointer && document.elementFromPoint(pointer.x, pointer.y);
-  const control = under?.closest("main :is(a, button, input)");
-  if (!pointer || !control) {
+  const control = underPointer(shown, ACTIONS) ?? underPointer(shown, "a, button, input");
+  if (!control) {
     shown.style.minHeight = "";
     return false;
   }
-  const { x, y } = pointer;
   const { left, top, width } = shown.getBoundingClientRect();
   // Otherwise a view that gets shorter would scroll.
   shown.style.minHeight = `${innerHeight - top}px`;
   const place = { left: `${left}px`, top: `${top}px`, width: `${width}px` };
   Object.assign(wanted.style, place, { position: "fixed", visibility: "hidden" });
   document.body.append(wanted);
-  const next = [...wanted.querySelectorAll(ACTIONS)].find((one) => {
-    const box = one.getBoundingClientRect();
-    return box.left - 1 <= x && x <= box.right + 1 && box.top - 1 <= y && y <= box.bottom + 1;
-  });
+  const next = underPointer(wanted, ACTIONS);
   wanted.remove();
   return actionOf(next) !== actionOf(control);
 }

@@ -167,7 +167,9 @@ impl Outcomes<'_> {
         // The group has left the topic, reads its queues itself, or is one of a broker.
         let Some(start) = offsets.start(group, topic) else { return true };
         if identity.group.is_some() && is_retry(job) {
-            return job.physical_offset().get() < start.log_end && offsets.has_left(group, topic);
+            let at = job.physical_offset().get();
+            return at < start.unrecorded_before
+                || at < start.log_end && offsets.has_left(group, topic);
         }
         let came_at = came_at(job);
         let is_unwanted = |filters: Vec<Filter>| {

@@ -1,6 +1,8 @@
 //! The jobs that retention has moved out of a queue count as its beginning. A group gets them if it
 //! begins there or goes back there, and skips them if it goes past it.
 
+use std::ops::Range;
+
 use crate::collections::Sort;
 use crate::commit_log::{MessageView, find_at, read_at};
 use crate::delivery::dispatch::Dispatcher;
@@ -10,14 +12,15 @@ use crate::delivery::group::registry::groups::Groups;
 use crate::delivery::group::retries::retry::Retry;
 use crate::delivery::group::rules::position::MessageState;
 use crate::delivery::group::rules::record::{
-    first_queue_offset, is_copy_in_own_queue, is_moved_unfailed, queue_offsets,
+    came_at, first_queue_offset, is_copy_in_own_queue, is_moved_unfailed, queue_offsets,
 };
 use crate::job_types::jobs::JobSet;
+use crate::jobs::Identity;
 use crate::options::RetentionRule;
 use crate::runtime::error::Result;
 use crate::state::RetryQueue;
 use crate::state::consumer_offsets::{Departure, Start};
-use crate::types::names::{RETRY_TOPIC_PREFIX, group_of_failed};
+use crate::types::names::{RETRY_TOPIC_PREFIX, group_of_failed, group_of_retries};
 use crate::types::offset::{PhysicalOffset, QueueOffset};
 use crate::types::status::Status;
 use crate::writer::Writer;
@@ -219,6 +222,10 @@ impl MovedJobs<'_> {
         let first = groups.queues.find(topic, queue_id).map_or(0, |queue| queue.range().start);
         let start = groups.offsets.start(group, topic);
         let keeps_jobs = writer.options.retention_rule == RetentionRule::Jobs;
+        if group_of_retries(topic) == Some(group) {
+            let next = groups.offset(group, topic, queue_id).map_or(first, QueueOffset::get);
+            self.note_skipped_copies(queue_id, next.max(first)..offset.get());
+        }
         if !keeps_jobs && start.is_none() || writer.commit_log.is_copy() {
             return Ok(());
         }
@@ -260,6 +267,20 @@ impl MovedJobs<'_> {
             groups.offsets.end_wait(None, topic, queue_id, &(offset..u64::MAX).into());
         }
         Ok(())
+    }
+
+    /// The retry topic has no start of its own, so that of each job's topic gets the note.
+    fn note_skipped_copies(&self, queue_id: i32, offsets: Range<u64>) {
+        let Self { writer, groups, group, topic, .. } = *self;
+        let log = writer.commit_log.queue();
+        for copy in offsets.filter_map(|at| groups.message_at(log, topic, queue_id, at)) {
+            let at = if is_moved_unfailed(&copy) {
+                came_at(&copy)
+            } else {
+                copy.physical_offset().get()
+            };
+            groups.offsets.note_unrecorded(group, Identity::of(&copy.record()).topic, at + 1);
+        }
     }
 
     fn skip(&self, queue_id: i32) -> Result<()> {
