@@ -434,7 +434,8 @@ def test_a_wrong_max_crashes_is_named(app, wrong):
 @pytest.mark.parametrize("how", ["limit", "full"])
 def test_a_worker_loses_nothing_on_a_full_disk(processes, how):
     Path("disk").mkdir()
-    mount = 'mount -t tmpfs -o size=200M none disk && exec "$@"'
+    # A tenth must be more than what the program leaves, plus the store's reserve of 16 MiB.
+    mount = 'mount -t tmpfs -o size=400M none disk && exec "$@"'
     program = sys.executable, str(Path(__file__).with_name("celery_on_a_full_disk.py")), how
     command = "unshare", "-rm", "sh", "-c", mount, "-"
     if not shutil.which("unshare") or subprocess.run([*command, "true"]).returncode:

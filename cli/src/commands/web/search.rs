@@ -78,7 +78,9 @@ impl<'a> Search<'a> {
         if counts && time <= self.times.1 && (self.is_wanted)(&message) {
             self.found.push(message);
         }
-        self.is_cut = self.found.len() >= self.limit || Instant::now() >= self.deadline;
+        // On a busy machine, finding the first message can take all the time.
+        let is_late = self.searched >= MAX_ROWS as u64 && Instant::now() >= self.deadline;
+        self.is_cut = self.found.len() >= self.limit || is_late;
         !self.is_cut
     }
 
