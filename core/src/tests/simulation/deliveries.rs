@@ -73,6 +73,10 @@ impl Run {
         if start < end {
             for message in self.store().scan(PhysicalOffset::new(start))? {
                 let message = message?;
+                // The look for a lost id can append a clock note. The next call takes that.
+                if message.physical_offset().get() >= end {
+                    break;
+                }
                 self.used_ids.borrow_mut().add(self.store(), &message)?;
                 // Audits check what retention has moved.
                 let is_moved =

@@ -55,3 +55,18 @@ fn the_copy_of_a_delay_from_an_earlier_boot_follows_the_clock() {
         }
     }
 }
+
+#[test]
+fn a_clock_note_after_a_lost_job_has_a_new_id() {
+    let ops = [
+        Append(JOB),
+        Poll(0, 1),
+        Reply(0, WithResult(12000)),
+        SetClock(Secs(15)),
+        Poll(4, 1),
+        Append(Job { expires: Some(Days(14)), ..JOB }),
+        Restart(Stop { how: Kill, reboots: true, ..STOP }),
+        Append(JOB),
+    ];
+    check(Setup { has_filters: true, ..SETUP }, &ops);
+}
