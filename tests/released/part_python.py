@@ -47,6 +47,7 @@ INTERNAL = re.compile(
     r"^cairnlog\.django\._(attempt|child|child_command|settings|worker)\."
     r"|^cairnlog\.(django\._forks|tasks\._task) failed to import"
     r"|^cairnlog\.tasks\._(attempt|registry|signature|worker)\."
+    r"|^cairnlog\._native\.(OutboxTable\.begin_relay|RelayPass\.stop_sending) "
     r"|^cairnlog\.celery\._transport\.Channel\.descriptors "
     r"|^cairnlog\.django\._backend\.Task\.__slots__ "
     r"|^cairnlog\.django\._results\.TaskResults\.first_state "
