@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use cairnlog::{
     ANY_QUEUE, Consumer, ConsumerOptions, DelayQuery, Delivery, Message, StartFrom, Status, Store,
+    StoreOptions,
 };
 
 use crate::common::LONG;
@@ -116,4 +117,35 @@ fn a_topic_can_get_priorities_when_it_has_consumers() {
     assert_eq!([0; 3].map(|_| next(&consumer).message().queue_id()), [3, 1, 0]);
     let error = store.create_priority_topic("jobs", 0).unwrap_err();
     assert!(error.to_string().contains("number of priorities"), "{error}");
+}
+
+/// All jobs are ready before the first poll. So a member that has got a plain job finds no urgent
+/// one later, even if another member was reading the urgent queue at that moment.
+#[test]
+fn members_that_poll_at_once_pass_no_urgent_message() {
+    const MEMBERS: usize = 4;
+    const EACH: usize = 1000;
+    for group_max_in_flight in [0, MEMBERS] {
+        let directory = tempfile::tempdir().unwrap();
+        let store = Store::open(directory.path(), &StoreOptions::default()).unwrap();
+        store.create_priority_topic("jobs", 3).unwrap();
+        for number in 0..MEMBERS * EACH {
+            append(&store, number as u32 % 3);
+        }
+        assert!(store.wait_dispatched(store.committed_offset(), LONG).unwrap());
+        let mut options = ConsumerOptions::of_topic("jobs");
+        options.start_from = StartFrom::First;
+        options.group_max_in_flight = group_max_in_flight;
+        let members = [(); MEMBERS].map(|()| store.consumer("workers", options.clone()).unwrap());
+        std::thread::scope(|scope| {
+            for member in &members {
+                scope.spawn(|| {
+                    let jobs = (0..EACH).map(|_| next(member));
+                    let finished = jobs.inspect(|job| assert!(member.acknowledge(job)));
+                    let priorities: Vec<_> = finished.map(|job| body(&job)).collect();
+                    assert!(priorities.is_sorted_by(|earlier, later| earlier >= later));
+                });
+            }
+        });
+    }
 }

@@ -305,7 +305,7 @@ impl LocalConsumer {
         self.take_for(Purpose::Poll, self.member.options.per_poll(asked), now, deadline)
     }
 
-    /// Messages of the first queue that has any.
+    /// Messages of the first queue that has any. The queues are in the order of their priorities.
     pub(super) fn take_for(
         &self,
         purpose: Purpose,
@@ -318,8 +318,12 @@ impl LocalConsumer {
         let mut failure = None;
         let mut busy_since = None;
         loop {
-            let mut is_busy = false;
-            for step in self.member.round(now) {
+            let mut busy_priority = None;
+            for step @ (priority, _) in self.member.round(now) {
+                // The other thread may leave a message that is more urgent than all that follow.
+                if busy_priority.is_some_and(|busy| busy != priority) {
+                    break;
+                }
                 let mut next = group.state.lock().next_turn(id, step, purpose, self.member.now());
                 while let Next::Turn(turn) = next {
                     let source = turn.source;
@@ -334,7 +338,9 @@ impl LocalConsumer {
                         }
                     };
                 }
-                is_busy |= matches!(next, Next::Busy);
+                if matches!(next, Next::Busy) {
+                    busy_priority = Some(priority);
+                }
             }
             let mut state = group.state.lock();
             if state.needs_new_round(id) {
@@ -344,7 +350,7 @@ impl LocalConsumer {
                 let now = Instant::now();
                 deadline <= now && *busy_since.get_or_insert(now) + BUSY_QUEUE_WAIT <= now
             };
-            if !is_busy || deadline.is_some_and(is_over) {
+            if busy_priority.is_none() || deadline.is_some_and(is_over) {
                 return failure.map_or_else(|| Ok(Vec::new()), Err);
             }
             // Another thread is reading a queue, and may leave messages there for this one.
