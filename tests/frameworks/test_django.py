@@ -267,6 +267,20 @@ def test_recurring_tasks_follow_the_settings(project):
     assert [run.every[:9] for run in store().delays().first] == ["0 3 * * *"]
 
 
+def test_a_worker_stores_the_schedules_of_a_subclass(project):
+    Path("own_settings.py").write_text(
+        "from shop.settings import *\nTASKS['default']['BACKEND'] = 'own_backend.Backend'\n"
+    )
+    Path("own_backend.py").write_text(
+        "from cairnlog.django import TaskBackend\n"
+        "class Backend(TaskBackend):\n"
+        "    def schedule_recurring(self):\n"
+        "        self.store.every('1h', 'reports', 'hourly', key='own')\n"
+    )
+    project.run_ready_tasks("--settings", "own_settings")
+    assert [series.key for series in store().series()] == ["own"]
+
+
 def test_the_restart_of_an_old_worker_does_not_end_a_schedule_for_good(project):
     def start(**recurring):
         project.configure(recurring=recurring)

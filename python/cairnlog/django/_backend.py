@@ -175,6 +175,7 @@ class TaskBackend(backends.BaseTaskBackend):
         self._store: Store | None = None
         self._outbox: TaskOutbox | None = None
         self._declared: set[_Declaration] = set()
+        self._has_changed_series = False
         self._is_on_cluster = is_cluster(self.options["path"])
         self.supports_get_result = not self._is_on_cluster
 
@@ -262,22 +263,9 @@ class TaskBackend(backends.BaseTaskBackend):
 
     def schedule_recurring(self) -> None:
         """Makes the recurring jobs of the store those of the option `recurring`."""
-        self._store_series()
-
-    def _series_keeper(self) -> SeriesKeeper:
-        """The worker of any queue stores the schedules of all."""
-        store = self.store
-
-        def groups() -> list[str]:
-            return [name for name in store.groups() if name.startswith(TOPIC_PREFIX)]
-
-        return SeriesKeeper(store, "django", groups, self._store_series)
-
-    def _store_series(self) -> bool:
-        """Returns whether a series has changed."""
         if self._is_on_cluster:
-            return False
-        wanted, has_changed = set(), False
+            return
+        wanted = set()
         for name, series in self.options["recurring"].items():
             task = import_string(series["task"]).using(backend=self.alias)
             record = _record_of(task, series.get("args", ()), series.get("kwargs", {}))
@@ -292,11 +280,25 @@ class TaskBackend(backends.BaseTaskBackend):
                 overlap=False,
             )
             wanted.add((topic, key))
-            has_changed |= not placed.repeated
+            self._has_changed_series |= not placed.repeated
         for run in self.store.delays(key=_RECURRING, limit=_MAX_RECURRING).first:
             if run.every and (run.topic, run.message.keys[0]) not in wanted:
-                has_changed |= self.store.cancel(run.topic, run.message.keys[0]) > 0
-        return has_changed
+                self._has_changed_series |= self.store.cancel(run.topic, run.message.keys[0]) > 0
+
+    def _series_keeper(self) -> SeriesKeeper:
+        """The worker of any queue stores the schedules of all."""
+        store = self.store
+
+        def groups() -> list[str]:
+            return [name for name in store.groups() if name.startswith(TOPIC_PREFIX)]
+
+        return SeriesKeeper(store, "django", groups, self._store_series)
+
+    def _store_series(self) -> bool:
+        """Returns whether a series has changed. A subclass can override `schedule_recurring`."""
+        self._has_changed_series = False
+        self.schedule_recurring()
+        return self._has_changed_series
 
     def _end_handed_over(self, topics: Sequence[str]) -> None:
         """Ends the recurring jobs that a cluster has got from a directory."""

@@ -111,7 +111,9 @@ class Worker:
                     consumer._note_stop()
 
     def _update_series(self) -> None:
-        if not self._backend._is_on_cluster:
+        if self._backend._is_on_cluster:
+            self._backend.schedule_recurring()
+        else:
             series = self._backend._series_keeper()
             series.update()
             series.keep(lambda: self.is_stopping)
