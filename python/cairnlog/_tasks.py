@@ -9,13 +9,11 @@ import threading
 import time
 import uuid
 from collections.abc import Callable, Mapping
-from contextlib import suppress
 from datetime import timedelta
 from typing import Any, TypeVar
 from urllib.parse import unquote
 
 from ._native import Consumer, Message, MessageView, Store
-from ._threads import new_thread
 from .errors import (
     BusyError,
     Error,
@@ -49,7 +47,6 @@ TRANSIENT = (
 _MAX_BACKOFF_SECONDS = 1.0
 _Value = TypeVar("_Value")
 _log = logging.getLogger("cairnlog")
-_tried_topics: set[tuple[str, str]] = set()
 _stores: dict[str, Store] = {}
 _lock = threading.Lock()
 
@@ -150,20 +147,6 @@ def declare_queue(store: Store, topic: str, priorities: int) -> None:
     store.create_topic(topic, priorities=priorities)
     if not is_cluster(store.path) and topic not in store.groups():
         join_queue(store, topic).close()
-
-
-def declare_in_background(store: Store, topic: str, priorities: int) -> None:
-    """Tries once to create a topic on a cluster. The relay may be too old, or lack the right."""
-
-    def declare() -> None:
-        with suppress(Error):
-            store.create_topic(topic, priorities=priorities)
-
-    if (name := (str(store.path), topic)) not in _tried_topics:
-        _tried_topics.add(name)
-        # No thread can start while Python exits.
-        with suppress(RuntimeError):
-            new_thread(declare, "cairnlog-topic").start()
 
 
 def declared_by_relay(properties: Mapping[str, str], priorities: int) -> dict[str, str]:

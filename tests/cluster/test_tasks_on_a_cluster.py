@@ -3,11 +3,13 @@
 SPDX-License-Identifier: Apache-2.0
 """
 
+import multiprocessing
 import signal
 import sqlite3
 import subprocess
 import sys
-from contextlib import closing
+import threading
+from contextlib import closing, contextmanager
 from functools import partial
 
 import pytest
@@ -51,19 +53,26 @@ def nothing() -> None:
     pass
 
 
-def test_the_relay_creates_the_topic_of_a_task(cluster, store, tmp_path):
-    connect = partial(sqlite3.connect, tmp_path / "shop.db")
+@contextmanager
+def inserting_alone(cluster, connect):
+    """Yields a store, an outbox and a transaction of a program that ends without a broker."""
     broker = cluster.servers[-1].process
     broker.send_signal(signal.SIGSTOP)
     try:
         with cluster.open() as own, closing(connect()) as connection, connection:
             outbox = cairnlog.Outbox(own, connect)
             outbox.create_tables()
-            task = cairnlog.Tasks(own).task(nothing, name="relayed")
-            for priority in (0, 9):
-                task.using(outbox=outbox, connection=connection, priority=priority).enqueue()
+            yield own, outbox, connection
     finally:
         broker.send_signal(signal.SIGCONT)
+
+
+def test_the_relay_creates_the_topic_of_a_task(cluster, store, tmp_path):
+    connect = partial(sqlite3.connect, tmp_path / "shop.db")
+    with inserting_alone(cluster, connect) as (own, outbox, connection):
+        task = cairnlog.Tasks(own).task(nothing, name="relayed")
+        for priority in (0, 9):
+            task.using(outbox=outbox, connection=connection, priority=priority).enqueue()
     assert cairnlog.Outbox(store, connect).relay() == 2
     with store.consumer("tasks", "relayed", max_in_flight=2) as consumer:
         messages = [job.message for job in take(consumer, 2)]
@@ -92,26 +101,38 @@ def test_a_refused_call_has_no_effect(store):
     assert not ran and not {"refused", "limited"} & set(store.topics())
 
 
-def test_the_inserting_process_creates_the_topic_for_a_relay_that_cannot(store, tmp_path):
+@pytest.mark.parametrize("start", [threading.Thread, multiprocessing.get_context("fork").Process])
+def test_the_inserting_process_creates_topics_for_a_relay_that_cannot(store, tmp_path, start):
     connect = partial(sqlite3.connect, tmp_path / "shop.db")
     outbox = cairnlog.Outbox(store, connect)
     outbox.create_tables()
-    task = cairnlog.Tasks(store).task(nothing, name="inserted")
-    with closing(connect()) as connection, connection:
-        task.using(outbox=outbox, connection=connection).enqueue()
-    wait_for(lambda: "inserted" in store.topics())
+    plain, of_task = f"plain-{start.__name__}", f"task-{start.__name__}"
+    task = cairnlog.Tasks(store).task(nothing, name=of_task)
+    may_end = multiprocessing.get_context("fork").Event()
+
+    def insert():
+        with closing(connect()) as connection, connection:
+            outbox.append(connection, plain, "job")
+            task.using(outbox=outbox, connection=connection).enqueue()
+        may_end.wait()
+
+    inserter = start(target=insert)
+    inserter.start()
+    try:
+        wait_for(lambda: {plain, of_task} <= set(store.topics()))
+    finally:
+        may_end.set()
+        inserter.join()
+    assert store.append(of_task, {}, priority=9).queue_id == 9
 
 
-def test_the_row_of_a_task_does_not_wait_with_a_plain_one(store, tmp_path, monkeypatch):
-    monkeypatch.setattr("cairnlog.tasks._enqueuer.declare_in_background", lambda *_: None)
+def test_the_row_of_a_task_does_not_wait_with_a_plain_one(cluster, store, tmp_path):
     connect = partial(sqlite3.connect, tmp_path / "shop.db")
-    outbox = cairnlog.Outbox(store, connect)
-    outbox.create_tables()
-    task = cairnlog.Tasks(store).task(nothing, name="mixed")
-    with closing(connect()) as connection, connection:
+    with inserting_alone(cluster, connect) as (own, outbox, connection):
+        task = cairnlog.Tasks(own).task(nothing, name="mixed")
         outbox.append(connection, "mixed", {}, priority=3)
         task.using(outbox=outbox, connection=connection, priority=9).enqueue()
-    with outbox:
+    with cairnlog.Outbox(store, connect) as outbox:
         wait_for(lambda: outbox.metrics().waiting == 0)
 
 

@@ -14,6 +14,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 pub(crate) use appends::Appends;
+#[cfg(feature = "cluster")]
+pub(crate) use outbox_row::topic_priorities_of;
 pub(crate) use outbox_row::{OutboxRow, Relayed, RowJob, encode_options, is_of_row};
 pub(crate) use sent_row::{Progress, SentRow};
 pub(crate) use warnings::WarningLimit;

@@ -68,6 +68,13 @@ pub(crate) fn is_of_row(error: &Error) -> bool {
         || [Status::Unsupported, Status::BrokerRefused].contains(&error.status())
 }
 
+/// The number of priorities that the topic of a new row must get on a cluster.
+pub(crate) fn topic_priorities_of<'m>(message: &Message<'m>) -> Option<&'m str> {
+    let value = |name| message.properties.iter().find(|it| it.0 == name).map(|it| it.1);
+    // An older relay leaves this property in the job, from which a program can have copied it.
+    value(PROPERTY_TOPIC_PRIORITIES).filter(|_| value(PROPERTY_OUTBOX_ID).is_none())
+}
+
 /// The column `options` for a message that was checked at `now_ms`. Its level waits for `level_ms`.
 pub(crate) fn encode_options(message: &Message<'_>, now_ms: i64, level_ms: i64) -> Result<String> {
     let is_copy = message.born_timestamp_ms.is_some()
@@ -81,10 +88,8 @@ pub(crate) fn encode_options(message: &Message<'_>, now_ms: i64, level_ms: i64) 
     }
     let due_ms = message.due.at_ms(now_ms).max(now_ms).saturating_add(level_ms);
     let properties = own_properties(message).into_iter().filter(|it| it.0 != PROPERTY_DELAY);
-    // An older relay leaves this property in the job, from which a program can have copied it.
-    let is_copied = message.properties.iter().any(|it| it.0 == PROPERTY_OUTBOX_ID);
-    let for_relay = message.properties.iter().find(|it| it.0 == PROPERTY_TOPIC_PRIORITIES);
-    let properties = properties.chain(for_relay.filter(|_| !is_copied).copied());
+    let for_relay = topic_priorities_of(message).map(|count| (PROPERTY_TOPIC_PRIORITIES, count));
+    let properties = properties.chain(for_relay);
     let properties = json_fields(properties.map(|(name, it)| (name.to_owned(), json!(it))));
     let key = match Rule::of_key(message) {
         Some(Rule::Debounce) => "debounce_key",

@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::backend::Backend;
 use crate::flush::CompletionSink;
@@ -37,6 +38,14 @@ impl ClusterHandle {
     }
 
     pub(crate) fn check_row(&self, _: &Message<'_>) -> Result<i64> {
+        match *self {}
+    }
+
+    pub(crate) fn create_topic_of_row(&self, _: &Message<'_>) {
+        match *self {}
+    }
+
+    pub(crate) fn close(&self, _: Duration) -> Result<()> {
         match *self {}
     }
 

@@ -6,7 +6,8 @@ use std::time::Duration;
 
 use super::address::Address;
 use super::backend::Cluster;
-use crate::backend::Backend;
+use super::row_topics::RowTopics;
+use crate::backend::{Backend, topic_priorities_of};
 use crate::flush::CompletionSink;
 use crate::options::StoreOptions;
 use crate::runtime::error::Result;
@@ -16,6 +17,7 @@ use crate::types::message::Message;
 pub(crate) struct ClusterHandle {
     cluster: Arc<Cluster>,
     child: OnceLock<Box<Self>>,
+    row_topics: RowTopics,
 }
 
 impl ClusterHandle {
@@ -33,7 +35,8 @@ impl ClusterHandle {
     }
 
     fn connect(address: Address, options: StoreOptions) -> Result<Self> {
-        Ok(Self { cluster: Arc::new(Cluster::open(address, options)?), child: OnceLock::new() })
+        let cluster = Arc::new(Cluster::open(address, options)?);
+        Ok(Self { cluster, child: OnceLock::new(), row_topics: RowTopics::new() })
     }
 
     /// A child connects anew at its first call, unless the store was closed. If that fails, the
@@ -61,6 +64,24 @@ impl ClusterHandle {
     /// Returns the delay of its level in milliseconds.
     pub(crate) fn check_row(&self, message: &Message<'_>) -> Result<i64> {
         self.last_opened().producer.check_alone(message)
+    }
+
+    /// Begins to create the topic of a row. A plain row with a priority waits for the program.
+    pub(crate) fn create_topic_of_row(self: &Arc<Self>, message: &Message<'_>) {
+        let priorities = topic_priorities_of(message).and_then(|count| count.parse().ok());
+        if message.priority == 0 || priorities.is_some() {
+            self.row_topics.create(self, (message.topic.to_owned(), priorities));
+        }
+    }
+
+    pub(crate) fn close(&self, grace: Duration) -> Result<()> {
+        // A listener can still insert a row.
+        self.last_opened().finish_listeners(grace);
+        self.row_topics.finish();
+        let closed = self.last_opened().close(Duration::ZERO);
+        self.row_topics.stop_and_join();
+        // In a child, that thread can have connected meanwhile.
+        closed.and(self.last_opened().close(Duration::ZERO))
     }
 
     pub(crate) fn leave_series(&self, topic: &str, key: &str) -> Result<()> {

@@ -17,6 +17,7 @@ mod offsets;
 mod producer;
 mod queues;
 mod retry_queues;
+mod row_topics;
 mod rows;
 mod series;
 #[cfg(test)]

@@ -68,8 +68,8 @@ impl Outbox {
     /// begin now, but a unique key and debounce apply in the relay. Once it is relayed, the id
     /// names it like any other id. Until then, its state is unknown.
     ///
-    /// On a cluster, this makes no request. So only the relay finds out that the topic lacks the
-    /// job's queue or priorities.
+    /// On a cluster, this waits for no server, and creates a new topic in the background. So only
+    /// the relay finds out that the topic lacks the job's queue or priorities.
     ///
     /// # Errors
     ///
@@ -81,6 +81,9 @@ impl Outbox {
             Some(cluster) => cluster.check_row(job),
             None => store.backend().check_job(job),
         })?;
+        if let Some(cluster) = store.cluster() {
+            cluster.create_topic_of_row(message);
+        }
         let id = RowId::new(now_ms, u128::from(random()) << 64 | u128::from(random())).to_string();
         let statement = self.0.tables.insert(&id, message.topic, message.body, &options);
         self.0.note_activity();

@@ -308,7 +308,7 @@ impl Store {
     }
 
     /// `None` for a directory.
-    pub(crate) fn cluster(&self) -> Option<&ClusterHandle> {
+    pub(crate) fn cluster(&self) -> Option<&Arc<ClusterHandle>> {
         match &self.kind {
             Kind::Cluster(handle) => Some(handle),
             Kind::Exclusive(_) | Kind::Shared(_) => None,
@@ -488,7 +488,7 @@ impl Store {
     /// - [`Status::WaitTimeout`]: the leader of a shared store is stopped, so nothing was synced.
     /// - [`Status::Forked`]: only the process that opened an exclusive store can close it.
     pub fn close(&self) -> Result<()> {
-        self.last_opened().close(LISTENER_GRACE)
+        self.close_within(LISTENER_GRACE)
     }
 
     /// The first step of [`Store::close`]: consumers get no more messages, and listeners have up to
@@ -507,7 +507,15 @@ impl Store {
     /// Like [`Store::close`], for a caller that has waited for the listeners itself.
     #[doc(hidden)]
     pub fn close_without_waiting(&self) -> Result<()> {
-        self.last_opened().close(Duration::ZERO)
+        self.close_within(Duration::ZERO)
+    }
+
+    /// `grace` is the time that running listeners get.
+    fn close_within(&self, grace: Duration) -> Result<()> {
+        match self.cluster() {
+            Some(cluster) => cluster.close(grace),
+            None => self.last_opened().close(grace),
+        }
     }
 }
 

@@ -27,7 +27,6 @@ from .._series_keeper import SeriesKeeper
 from .._tasks import (
     FINISHES,
     ClusterAppend,
-    declare_in_background,
     declare_queue,
     declared_by_relay,
     escape,
@@ -364,9 +363,7 @@ class TaskBackend(backends.BaseTaskBackend):
 
         def checked() -> list[_Sql]:
             outbox = self._open_outbox()
-            if self._is_on_cluster:
-                declare_in_background(self.store, topic_of(task.queue_name), _PRIORITIES)
-            else:
+            if not self._is_on_cluster:
                 self.topic(task.queue_name)
             return outbox._checked_inserts(dialect, messages)
 
@@ -383,9 +380,7 @@ class TaskBackend(backends.BaseTaskBackend):
 
     def _enqueue_in_worker(self, record: Record, task: Any, waiter: _waiting.Waiter) -> None:
         """A task must not fail because its successor finds no room: use the reserve, or wait."""
-        if self._is_on_cluster and self.options["database"]:
-            declare_in_background(self.store, topic_of(task.queue_name), _PRIORITIES)
-        else:
+        if not (self._is_on_cluster and self.options["database"]):
             waiter.call(lambda: self.topic(task.queue_name))
         messages = self._messages(record, task, in_worker=True)
         if outbox := self.outbox:

@@ -6,7 +6,7 @@ import asyncio
 from typing import TYPE_CHECKING, Any, Generic, Literal, ParamSpec, TypedDict, TypeVar, Unpack
 
 from .._native import Store
-from .._tasks import declare_in_background, declared_by_relay, refuse_on_cluster
+from .._tasks import declared_by_relay, refuse_on_cluster
 from ..errors import InvalidArgumentError
 from ..outbox import BaseOutbox, Outbox
 from . import _loading
@@ -123,7 +123,6 @@ class Enqueuer(Generic[_P, _R_co]):
         if self._leaves_topic_to_relay():
             self._task._signature.check()
             store = self._task._registry.store
-            declare_in_background(store, self._task.topic, PRIORITIES)
         else:
             store = self._task._registry._store_with(self._task)
         outbox = self._options.get("outbox")

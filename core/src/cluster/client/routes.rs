@@ -48,6 +48,11 @@ pub(super) type Reports = OrderedMap<String, Option<Share>>;
 type Listed = OrderedMap<String, (Share, bool)>;
 
 impl Route {
+    /// Whether the topic has fewer priorities than this.
+    pub(in crate::cluster) fn lacks_priorities(&self, count: u32) -> bool {
+        !self.has_priorities || self.queues.iter().all(|it| it.id.unsigned_abs() + 1 < count)
+    }
+
     pub(in crate::cluster) fn queue(&self, number: i32) -> Option<&Queue> {
         self.queues.get(usize::try_from(number).ok()?)
     }

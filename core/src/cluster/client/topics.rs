@@ -68,6 +68,20 @@ impl Client {
         route.ok_or_else(|| Error::new(Status::BrokerRefused, what()))
     }
 
+    /// Like [`Client::ensure_topic`], but the topic first gets so many priorities if it lacks them.
+    pub(in crate::cluster) fn ensure_topic_with(
+        &self,
+        topic: &str,
+        priorities: Option<u32>,
+    ) -> Result<Arc<Route>> {
+        if let Some(count) = priorities
+            && self.route(topic)?.is_none_or(|route| route.lacks_priorities(count))
+        {
+            self.create_topic(topic, count, true)?;
+        }
+        self.ensure_topic(topic)
+    }
+
     /// Fails if a new topic could be in several clusters.
     fn check_one_cluster(&self, topic: &str) -> Result<()> {
         let clusters: OrderedSet<_> = self.brokers().iter().map(|it| it.cluster.clone()).collect();

@@ -52,19 +52,9 @@ impl Selector {
         Self { topic_priorities, ..self }
     }
 
-    fn lacks_priorities(self, route: &Route) -> bool {
-        let has = |count| route.queues.iter().any(|it| it.id.unsigned_abs() + 1 >= count);
-        self.topic_priorities.is_some_and(|count| !route.has_priorities || !has(count))
-    }
-
     /// Creates the topic if necessary.
     pub(super) fn find(self, client: &Client, topic: &str) -> Result<Target> {
-        if let Some(count) = self.topic_priorities
-            && client.route(topic)?.is_none_or(|route| self.lacks_priorities(&route))
-        {
-            client.create_topic(topic, count, true)?;
-        }
-        let mut route = client.ensure_topic(topic)?;
+        let mut route = client.ensure_topic_with(topic, self.topic_priorities)?;
         if let Some(target) = self.choose(&route) {
             return Ok(target);
         }
@@ -92,7 +82,9 @@ impl Selector {
     /// A key has one queue, whichever brokers are up. Other messages take turns on those that are.
     pub(super) fn choose(self, route: &Route) -> Option<Target> {
         let (priority, key_hash) = match self.wanted {
-            _ if self.lacks_priorities(route) => return None,
+            _ if self.topic_priorities.is_some_and(|count| route.lacks_priorities(count)) => {
+                return None;
+            }
             Wanted::Number(number) => return Some(self.target(Target::at(route, number)?)),
             Wanted::Any { priority: 1.., .. } if !route.has_priorities => return None,
             Wanted::Any { priority, key_hash } => (priority, key_hash),
