@@ -30,7 +30,8 @@ T = TypeVar("T")
 
 # Whatever takes longer hangs.
 LIMIT_SECONDS = 180
-SHORT_LIVED = ("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xss256k")
+# A broker needs the optimizing compiler: it counts its whole timer for each question of a relay.
+SHORT_LIVED = ("-XX:+UseSerialGC", "-Xss256k")
 # A developer's disk may be fuller than a broker normally allows.
 FOR_TESTS = {"diskMaxUsedSpaceRatio": 95, "diskSpaceWarningLevelRatio": 99}
 # With their defaults, these two keep a core busy.
