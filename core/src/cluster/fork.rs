@@ -69,9 +69,17 @@ impl ClusterHandle {
     /// Begins to create the topic of a row. A plain row with a priority waits for the program.
     pub(crate) fn create_topic_of_row(self: &Arc<Self>, message: &Message<'_>) {
         let priorities = topic_priorities_of(message).and_then(|count| count.parse().ok());
-        if message.priority == 0 || priorities.is_some() {
-            self.row_topics.create(self, (message.topic.to_owned(), priorities));
+        if message.priority > 0 && priorities.is_none() {
+            return;
         }
+        let own = Arc::downgrade(self);
+        let attempt = move |topic: &str, priorities| match own.upgrade() {
+            Some(own) => {
+                own.of_this_process().client().ensure_topic_with(topic, priorities).map(drop)
+            }
+            None => Ok(()),
+        };
+        self.row_topics.create((message.topic.to_owned(), priorities), Box::new(attempt));
     }
 
     pub(crate) fn close(&self, grace: Duration) -> Result<()> {

@@ -6,7 +6,6 @@
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
-use super::ClusterHandle;
 use crate::collections::OrderedMap;
 use crate::runtime::error::Result;
 use crate::runtime::service::{OnDemandThread, ServiceThread, Signal, Wake};
@@ -21,6 +20,8 @@ const CLOSING_WAIT: Duration = Duration::from_secs(1);
 
 /// A topic, and the number of priorities that it must have.
 type Topic = (String, Option<u32>);
+/// Creates a topic unless it exists.
+type Attempt = Box<dyn Fn(&str, Option<u32>) -> Result<()> + Send>;
 
 pub(super) struct RowTopics {
     origin: Origin,
@@ -49,8 +50,8 @@ impl RowTopics {
         &self.creator
     }
 
-    /// Returns at once.
-    pub(super) fn create(&self, cluster: &Arc<ClusterHandle>, topic: Topic) {
+    /// Returns at once. The thread uses the `attempt` of the first call for all topics.
+    pub(super) fn create(&self, topic: Topic, attempt: Attempt) {
         let creator = self.of_this_process();
         let mut attempts = creator.attempts.lock();
         let is_recent =
@@ -59,7 +60,7 @@ impl RowTopics {
             return;
         }
         attempts.retain(|_, ended| is_recent(ended));
-        let start = |signal| start_thread(Arc::downgrade(creator), Arc::downgrade(cluster), signal);
+        let start = |signal| start_thread(Arc::downgrade(creator), attempt, signal);
         // Without a thread, the relay still creates the topic.
         if creator.thread.wakeup(start).is_ok() {
             attempts.insert(topic, None);
@@ -96,14 +97,14 @@ impl Drop for RowTopics {
 
 fn start_thread(
     creator: Weak<Creator>,
-    cluster: Weak<ClusterHandle>,
+    attempt: Attempt,
     signal: Arc<Signal>,
 ) -> Result<ServiceThread> {
     let run = move |signal: &Signal| {
         while signal.wait(None) == Wake::Notified
-            && let Some((creator, cluster)) = creator.upgrade().zip(cluster.upgrade())
+            && let Some(creator) = creator.upgrade()
         {
-            creator.try_all(&cluster);
+            creator.try_all(&attempt);
         }
     };
     let on_panic = |message: String| tracing::error!(message, "cairn-topics panicked");
@@ -111,12 +112,11 @@ fn start_thread(
 }
 
 impl Creator {
-    fn try_all(&self, cluster: &ClusterHandle) {
+    fn try_all(&self, attempt: &Attempt) {
         while let Some(topic) = self.next() {
             let (name, priorities) = &topic;
             // The relay reports what it cannot do, and only that holds back a row.
-            let client = cluster.of_this_process().client();
-            if let Err(error) = client.ensure_topic_with(name, *priorities) {
+            if let Err(error) = attempt(name, *priorities) {
                 tracing::debug!(%error, topic = name, "the topic of a row is left to the relay");
             }
             self.attempts.lock().insert(topic, Some(Instant::now()));
