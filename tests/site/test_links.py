@@ -36,7 +36,8 @@ def test_a_fault_is_found(tmp_path, markup, problem):
 
 def test_each_public_module_of_python_is_in_the_reference():
     package = ROOT / "python/cairnlog"
-    sources = [*package.glob("[a-z]*.py"), *(one.parent for one in package.glob("*/__init__.py"))]
+    folders = [one.parent for one in package.glob("[a-z]*/__init__.py")]
+    sources = [*package.glob("[a-z]*.py"), *folders]
     start = (package / "__init__.py").read_text()
     others = {one.stem for one in sources if f"\nfrom .{one.stem} import " not in start}
     assert others <= set(MODULES)

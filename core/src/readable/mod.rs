@@ -39,6 +39,8 @@ use crate::state::Topics;
 use crate::sys::disk::OsDisk;
 use crate::types::names::TIMER_TOPIC;
 use crate::types::offset::{PhysicalOffset, QueueOffset};
+#[cfg(doc)]
+use crate::types::status::Status;
 use crate::writer::Writer;
 
 /// The methods that read. [`Store`](crate::Store) and [`StoreReader`] both have them.

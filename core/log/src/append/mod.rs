@@ -3,7 +3,7 @@
 //!
 //! 1. *Refuse* it if the store is closed or fenced, if the disk is too full, or if it must wait
 //!    for slaves and there are too few.
-//! 2. *Choose its queue*, and classify it ([`MessageKind`]). A job goes to the engine (`jobs.rs`).
+//! 2. *Choose its queue*, and classify it (`MessageKind`). A job goes to the engine (`jobs.rs`).
 //! 3. *Check it*, and compute its size and its CRC, while other threads can append. For a message
 //!    with only a body, most of this is known already.
 //! 4. *Lock the log*, take the next queue offset, and encode the record where the log keeps it: in

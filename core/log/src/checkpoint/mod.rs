@@ -2,8 +2,8 @@
 //!
 //! The file has 4096 bytes. The first 40 bytes are RocketMQ's five fields. RocketMQ does not change
 //! the bytes after 2048, so cairnlog keeps blocks of its own there: [`Notes`], their write limit,
-//! [`HostNote`], the number of the store's format, [`KnownClock`], the files of the index,
-//! [`LogLocations`] and [`RetentionNote`]. Each has a checksum.
+//! `HostNote`, the number of the store's format, [`KnownClock`], the files of the index,
+//! `LogLocations` and `RetentionNote`. Each has a checksum.
 
 mod format;
 mod host;
@@ -98,7 +98,7 @@ pub struct Notes {
     pub host: Option<HostNote>,
     pub retention: RetentionNote,
     /// Whether the store is a copy that was never opened. This is not stored. It is derived from
-    /// [`LogLocations::identity`], which does not name the checkpoint file of a copy.
+    /// `LogLocations::identity`, which does not name the checkpoint file of a copy.
     pub copied: bool,
 }
 

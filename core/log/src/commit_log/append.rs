@@ -148,7 +148,7 @@ const NOTHING: u8 = 2;
 #[derive(Debug, Clone, Copy)]
 pub enum Publish {
     AtOnce,
-    /// Together with the next ones, by [`LockedLog::publish`].
+    /// Together with the next ones, by `LockedLog::publish`.
     Later,
 }
 

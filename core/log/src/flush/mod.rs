@@ -1,8 +1,8 @@
 //! The services that write and sync the log.
 //!
-//! They know positions and files, but not messages. A store runs either [`GroupCommitService`] or
-//! [`FlushRealTimeService`], and only this one moves the durable position. Both make the same
-//! [runs](FlushRuns), at different times. In pool mode, `CommitRealTimeService` runs beside them.
+//! They know positions and files, but not messages. A store runs either `GroupCommitService` or
+//! `FlushRealTimeService`, and only this one moves the durable position. Both make the same
+//! runs, at different times. In pool mode, `CommitRealTimeService` runs beside them.
 //!
 //! The first failure raises the fence. All waiting callers then get the error, and no write or sync
 //! is retried.
@@ -47,7 +47,7 @@ use crate::sys::Moment;
 use crate::sys::sync::Mutex;
 use crate::types::status::Status;
 
-/// The running [`GroupCommitService`] or [`FlushRealTimeService`], for its callers.
+/// The running `GroupCommitService` or `FlushRealTimeService`, for its callers.
 #[derive(Debug)]
 pub struct FlushService {
     runs: Arc<FlushRuns>,

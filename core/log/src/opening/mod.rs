@@ -8,7 +8,7 @@
 //!    after that. Otherwise, and in a copy of an open store, it reads the whole log.
 //! 3. *Read the log* to its last good record, and decide what the bytes after it mean. Nothing is
 //!    changed until here, so an opening that refuses damage leaves the store as it was.
-//! 4. *Write `abort`*. From now on, a crash counts as one. Choose the [store host](store_host).
+//! 4. *Write `abort`*. From now on, a crash counts as one. Choose the store host.
 //! 5. *Cut* what is after the end of the log. After a crash, sync the log above the durable offset.
 //!    Only then write the checkpoint of this opening.
 //! 6. *Start* the services that create log files and sync them.

@@ -107,12 +107,12 @@ impl DueTimes {
     }
 }
 
-/// The encoded [`OWN_DELAY`] property.
+/// The encoded `OWN_DELAY` property.
 pub fn encode_own_delay(delay: Duration) -> Vec<u8> {
     format!("{OWN_DELAY}{}\u{2}", milliseconds(delay)).into_bytes()
 }
 
-/// Encoded properties, followed by [`BEGIN`] if there is a time for it.
+/// Encoded properties, followed by `BEGIN` if there is a time for it.
 pub fn with_begin(own_delay: &[u8], begin_ms: Option<i64>) -> Cow<'_, [u8]> {
     let with = |ms| [own_delay, format!("{BEGIN}{ms}\u{2}").as_bytes()].concat().into();
     begin_ms.map_or(own_delay.into(), with)
@@ -139,7 +139,7 @@ pub(crate) fn has_own_delay(record: &RecordView<'_>) -> bool {
     split_own_delay(record).0.is_some()
 }
 
-/// The properties of a record without [`OWN_DELAY`] and [`BEGIN`].
+/// The properties of a record without `OWN_DELAY` and `BEGIN`.
 pub fn without_own_delay<'a>(record: &RecordView<'a>) -> &'a [u8] {
     split_own_delay(record).2
 }

@@ -70,7 +70,7 @@ pub(crate) fn small<T: TryFrom<u64>>(text: &str) -> Parsed<T> {
     T::try_from(positive(text)?).map_err(|_| format!("1 to {limit}"))
 }
 
-/// A count of 0 or more, with the units of [`size`].
+/// A count of 0 or more, with the units of `size`.
 pub fn count(text: &str) -> Parsed<usize> {
     let count = size(text).ok().and_then(|count| usize::try_from(count).ok());
     count.ok_or_else(|| format!("a number from 0 to {}, as in 1000 or 4K", usize::MAX))

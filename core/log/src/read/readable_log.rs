@@ -70,7 +70,7 @@ impl ReadableLog {
         PhysicalOffset::new(self.files.min_offset())
     }
 
-    /// The physical offset after the last byte that was appended. For a [`StoreReader`], after the
+    /// The physical offset after the last byte that was appended. For a `StoreReader`, after the
     /// last byte that can be read.
     #[must_use]
     pub fn max_offset(&self) -> PhysicalOffset {

@@ -2,7 +2,7 @@
 //!
 //! - **The pending magic** is for a kill, and for readers in other processes. The first record has
 //!   it until the last record is written. Then one byte turns it into the right magic.
-//! - **The [batch mark](super::record::batch_mark)** is for a power failure and for slaves, which
+//! - **The batch mark** is for a power failure and for slaves, which
 //!   can get any part of a write. Each record but the last has it for ever, and it says that
 //!   another record of its batch follows.
 

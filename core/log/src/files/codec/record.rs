@@ -111,7 +111,7 @@ pub struct NewRecord<'a> {
 /// this size is computed under the append lock, over all of its bytes.
 const JOINED_FROM_BYTES: u32 = 4096;
 
-/// The fields of a record that the caller of [`NewRecord::unmeasured`] sets.
+/// The fields of a record that the caller of `NewRecord::unmeasured` sets.
 #[derive(Debug, Clone, Copy)]
 pub struct RecordFields<'a> {
     pub topic: &'a [u8],

@@ -2,9 +2,9 @@
 //!
 //! | Space | Counts as | Module |
 //! |---|---|---|
-//! | the *reserve* after the end of the log | free | [`reserves`] |
-//! | the *ballast* of a job queue | used, but retention has it | [`ballast`] |
-//! | the *room of retention* for its copies | free, but not for appends | [`retention_room`] |
+//! | the *reserve* after the end of the log | free | `reserves` |
+//! | the *ballast* of a job queue | used, but retention has it | `ballast` |
+//! | the *room of retention* for its copies | free, but not for appends | `retention_room` |
 
 pub(crate) mod ballast;
 mod reserves;

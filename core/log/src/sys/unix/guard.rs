@@ -4,7 +4,7 @@
 //! through a mapping raises SIGBUS. By default, this ends the process. If the page belongs to one
 //! of our mappings, the handler in this module puts a page of zeros in its place and records the
 //! loss for that mapping. After each access, the code that used the mapping checks this record
-//! ([`Guard::lost`]) and discards what it read or wrote. Every other SIGBUS goes to the handler
+//! (`Guard::lost`) and discards what it read or wrote. Every other SIGBUS goes to the handler
 //! that was installed before.
 //!
 //! The handler runs on any thread, between any two instructions. So it takes no lock, allocates no
