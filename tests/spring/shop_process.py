@@ -169,3 +169,8 @@ class Shop:
         with closing(self.connect()) as connection:
             connection.request("GET", f"/actuator/{path}")
             return json.load(connection.getresponse())
+
+    def methods_of_begun_requests(self) -> list[str]:
+        """The HTTP methods of all requests that have reached the application."""
+        tags = self.actuator("metrics/http.server.requests.active")["availableTags"]
+        return next(tag["values"] for tag in tags if tag["tag"] == "method")

@@ -53,9 +53,8 @@ def test_a_kill_and_a_shutdown_during_jobs_lose_nothing(deployment: Deployment, 
         headers = {"Content-Type": "application/json", "Content-Length": str(len(body))}
         slow.request("POST", "/orders", headers={**headers, "Expect": "100-continue"})
         assert slow.sock.recv(1024).startswith(b"HTTP/1.1 100")
-        # Tomcat sends that answer before it counts the request. The question is a request, too.
-        active = "metrics/http.server.requests.active"
-        wait_until(lambda: shop.actuator(active)["measurements"][0]["value"] == 2)
+        # Tomcat sends that answer before it counts the request, which is the only POST so far.
+        wait_until(lambda: "POST" in shop.methods_of_begun_requests())
         shop.process.terminate()
         shop.await_log("Commencing graceful shutdown")
         deployment.tool("append", "-t", "notices", text="late").check_returncode()
