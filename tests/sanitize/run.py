@@ -239,6 +239,9 @@ def part_environment(tools: Tools, part: str, reports: Path) -> dict[str, str]:
         environment["ASAN_OPTIONS"] += ":detect_leaks=0"
         # Some programs end with an open store, whose finished threads are not joined yet.
         environment["TSAN_OPTIONS"] += ":report_thread_leaks=0"
+        # Some programs limit their memory, and expect the error OUT_OF_MEMORY.
+        for options in ("ASAN_OPTIONS", "TSAN_OPTIONS"):
+            environment[options] += ":allocator_may_return_null=1"
         environment["LD_PRELOAD"] = tools.runtime
         environment["PYTHONMALLOC"] = "malloc"
     return environment
