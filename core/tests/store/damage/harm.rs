@@ -64,6 +64,10 @@ impl Harm {
         if kind == Kind::Delete || !matches!(kind, Kind::FlipBit(_)) && random.random_ratio(1, 3) {
             harm.at = 0;
         }
+        if let Kind::Zero(bytes) = kind {
+            let rest = scene.files[&harm.path].size_bytes.saturating_sub(harm.at);
+            harm.kind = Kind::Zero(bytes.min(rest));
+        }
         harm
     }
 
@@ -82,7 +86,6 @@ impl Harm {
     pub(super) fn apply(&self, scene: &Scene) {
         let path = scene.path().join(&self.path);
         let file = std::fs::File::options().read(true).write(true).open(&path).unwrap();
-        let rest = file.metadata().unwrap().len().saturating_sub(self.at);
         match self.kind {
             Kind::FlipBit(bit) => {
                 let mut byte = [0];
@@ -90,7 +93,7 @@ impl Harm {
                 file.write_all_at(&[byte[0] ^ 1 << bit][..read], self.at).unwrap();
             }
             Kind::Zero(bytes) => {
-                let zeros = vec![0; usize::try_from(bytes.min(rest)).unwrap()];
+                let zeros = vec![0; usize::try_from(bytes).unwrap()];
                 file.write_all_at(&zeros, self.at).unwrap();
             }
             Kind::PutBack => scene.earlier_files[&self.path].write(&path),

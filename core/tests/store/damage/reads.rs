@@ -15,6 +15,7 @@ use super::scene::{Original, QUEUES, Scene};
 use crate::common::LONG;
 
 const SHORT: Duration = Duration::from_millis(20);
+const INDEX_ENTRY_BYTES: u64 = 20;
 
 /// The right answers of a store that has got a harm.
 pub(super) struct Expected<'a> {
@@ -199,9 +200,9 @@ impl<'a> Expected<'a> {
     }
 
     fn check_look_ups(&self, store: &ReadableStore) {
-        // The index has no checksums. A changed slot or time looks like that of another key.
+        // The index has no checksums. A changed slot, time or link looks like that of another key.
         let is_unnoticed = self.harm.is_in("index")
-            && matches!(self.harm.kind, Kind::FlipBit(_) | Kind::Zero(..512));
+            && matches!(self.harm.kind, Kind::FlipBit(_) | Kind::Zero(..INDEX_ENTRY_BYTES));
         for original in self.required.iter().filter(|it| !it.key.is_empty()) {
             let is_it = |it: &Original| it.range == original.range;
             let found = store.query_key(&original.topic, &original.key, 0, i64::MAX, 9);

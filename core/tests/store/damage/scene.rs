@@ -37,7 +37,7 @@ pub(super) struct Original {
 pub(super) struct SavedFile {
     /// The bytes before the zeros at its end.
     pub(super) used: Vec<u8>,
-    size_bytes: u64,
+    pub(super) size_bytes: u64,
 }
 
 impl SavedFile {
