@@ -172,8 +172,7 @@ fn the_next_leader_learns_of_a_stop() {
     consumer.note_stop();
     leader.close().unwrap();
     assert!(jobs[0].extend(Duration::from_secs(1)));
-    std::fs::remove_file(scene.path().join("socket")).unwrap();
-    let killed = scene.copy();
+    let killed = scene.copy_shared();
     let store = killed.open().unwrap();
     let _running = take(&store, "t", &["job"]);
     assert_eq!(store.job("t", &jobs[0].id()).unwrap().unwrap().crashes, 0);

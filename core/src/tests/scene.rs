@@ -11,7 +11,7 @@ use super::fault_disk::{FaultDisk, TestClock};
 use crate::backup::copy::copy_directories;
 use crate::checkpoint::{self, Notes};
 use crate::opening::Environment;
-use crate::sys::disk::OsDisk;
+use crate::sys::disk::{Disk, IfExists, OsDisk};
 use crate::{FlushMode, Message, PhysicalOffset, Result, Store, StoreOptions};
 
 /// The size of the log files in these tests.
@@ -94,11 +94,32 @@ impl Scene {
     /// Returns a scene with a copy of the directory as it is now. This is the state after a kill of
     /// the process.
     pub(super) fn copy(&self) -> Self {
-        let copy = Arc::new(tempfile::tempdir().unwrap());
+        let copy = self.in_new_directory();
         copy_directories(&OsDisk, self.path(), copy.path(), &[""]).unwrap();
+        copy
+    }
+
+    /// Like [`Self::copy`], but leaves out the socket of a shared store. Removing the socket first
+    /// would not help, because the leader makes it again.
+    pub(super) fn copy_shared(&self) -> Self {
+        let copy = self.in_new_directory();
+        for name in OsDisk.names(self.path()).unwrap() {
+            let name = name.to_str().unwrap();
+            let source = self.path().join(name);
+            if source.is_dir() {
+                copy_directories(&OsDisk, self.path(), copy.path(), &[name]).unwrap();
+            } else if source.is_file() {
+                std::fs::copy(source, copy.path().join(name)).if_exists().unwrap();
+            }
+        }
+        copy
+    }
+
+    fn in_new_directory(&self) -> Self {
+        let directory = Arc::new(tempfile::tempdir().unwrap());
         Self {
-            disk: FaultDisk::keeping(&copy),
-            directory: copy,
+            disk: FaultDisk::keeping(&directory),
+            directory,
             clock: self.clock.clone(),
             options: self.options.clone(),
             boot_id: self.boot_id,
