@@ -19,6 +19,8 @@ use crate::{
 const MAX_UNFINISHED: usize = 1000;
 /// The store is stuck if so many hours in a row finish no job and take no new one.
 const MAX_IDLE_HOURS: u32 = 12;
+/// With less free space, the disk counts as completely full.
+const FULL_BYTES: u64 = 64 << 10;
 
 pub(super) struct Job {
     pub(super) offset: u64,
@@ -105,6 +107,10 @@ impl<'d> Load<'d> {
                 _ => self.pass_time(5000),
             }
             self.retain();
+            // A store that has filled its disk by itself must open again.
+            if !foreign_grows && self.disk.usage().available_bytes < FULL_BYTES {
+                self.restart();
+            }
         }
         self.read();
         self.held = None;
@@ -240,6 +246,8 @@ impl<'d> Load<'d> {
 
     fn restart(&mut self) {
         self.unless_full(self.store.close());
+        // Until the reader looks, the files that retention has just deleted keep their space.
+        self.let_reader_look();
         self.store = open(self.disk, &self.options, &self.clock);
     }
 }
