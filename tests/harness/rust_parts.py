@@ -29,13 +29,15 @@ SLOW = (
     "cli/tool/verify::a_store_that_is_being_written_has_no_findings",
 )
 
-# These try many cases. A sanitizer slows them down several times, so `make sanitize` runs them and
-# the slow tests only with ALL=1.
+# These try many cases or much data. A sanitizer slows them down several times, so `make sanitize`
+# runs them and the slow tests only with ALL=1.
 HEAVY = (
     f"{_ENGINE}tests::simulation::random_plans",
     f"{_ENGINE}tests::faults::*",
     f"{_ENGINE}tests::index::*",
     f"{_ENGINE}tests::many_queues::*",
+    "*::each_ring_keeps_its_messages_in_each_lap",
+    "*::a_file_beyond_the_limit_is_not_taken_into_memory",
     "cli/tool/limits::*",
     "cli/tool/*every_fixture*",
     "cli/tool/reading::keys_and_ids_of_fixtures_lead_to_the_manifest_s_records",
@@ -47,8 +49,6 @@ HEAVY = (
 NOT_QUICK = (
     "*kill*",
     f"{_ENGINE}tests::parallel_recovery::*",
-    "*::each_ring_keeps_its_messages_in_each_lap",
-    "*::a_file_beyond_the_limit_is_not_taken_into_memory",
     "*::no_move_is_missed_by_a_task",
 )
 
