@@ -21,9 +21,9 @@ import shlex
 import signal
 import subprocess
 import sys
-import threading
 import time
 from collections.abc import Sequence
+from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -85,6 +85,14 @@ def make(part: Part, log: Path, variables: Sequence[str]) -> Result:
     return Result(process.returncode, text, seconds, usage.ru_utime + usage.ru_stime)
 
 
+def result_of(future: Future[Result]) -> Result:
+    """Returns how a part ended. A part that could not start has failed."""
+    try:
+        return future.result()
+    except OSError as error:
+        return Result(1, f"error: {error}", 0, 0)
+
+
 def collide(one: Part, other: Part) -> bool:
     """Whether two parts must not run together. The pieces of a target share its directories."""
     share_files = one.target == other.target and not (one.is_isolated and other.is_isolated)
@@ -92,7 +100,12 @@ def collide(one: Part, other: Part) -> bool:
 
 
 class Run:
-    """The parts that are waiting, running and done."""
+    """The parts that are waiting, running and done.
+
+    Only the main thread starts parts and judges their results, because Python handles signals
+    there. Another thread could see a part end by Ctrl-C, and start the next one before the handler
+    has run.
+    """
 
     def __init__(
         self, parts: list[Part], logs: Path, progress: Progress, record: Record | None = None
@@ -101,7 +114,7 @@ class Run:
         self.record = record
         self.progress = progress
         self.waiting = parts
-        self.running: list[Part] = []
+        self.running: dict[Future[Result], Part] = {}
         self.passed: list[str] = []
         self.failed: dict[str, list[str]] = {}
         """For each part, the lines of its output that name a failure."""
@@ -109,80 +122,78 @@ class Run:
         """For each part that has started, the command that repeats it."""
         self.left_out: list[str] = []
         self.is_stopped = False
-        self._changed = threading.Condition()
+        self._seeds: dict[str, int] = {}
+        """The seeds of the parts whose start is in the record."""
 
     def work(self) -> None:
-        """Runs parts until none is left."""
-        while part := self._next():
-            # A build is not recorded, because each run must make sure that it is complete.
-            record = None if part in BUILDS else self.record
-            try:
-                result = self._run(part, record)
-            except OSError as error:
-                result = Result(1, f"error: {error}", 0, 0)
-            self._end(part, result)
+        """Runs parts until none is left. After Ctrl-C, it only waits for those that are running."""
+        # The terminal sends Ctrl-C to the running parts, too.
+        earlier_handler = signal.signal(signal.SIGINT, self._stop)
+        with ThreadPoolExecutor(LANES) as lanes:
+            self._fill(lanes)
+            while self.running:
+                ended, _ = wait(self.running, return_when=FIRST_COMPLETED)
+                for future in ended:
+                    self._end(self.running.pop(future), result_of(future))
+                self._fill(lanes)
+        signal.signal(signal.SIGINT, earlier_handler)
 
-    def _run(self, part: Part, record: Record | None) -> Result:
-        seed = record.begin(part.name) if record else 0
-        variables = [*record.parameters, f"SEED={seed}"] if record else []
-        self.commands[part.name] = shlex.join(["make", *part.arguments, *variables])
-        result = make(part, self.logs / f"{part.name}.log", variables)
-        with self._changed:
-            # After Ctrl-C, a part may have ended early with the status 0.
-            if record and result.status == 0 and not self.is_stopped:
-                self._note_pass(record, part, seed, result)
-        return result
+    def _stop(self, *_: object) -> None:
+        self.is_stopped = True
 
-    def stop(self) -> None:
-        """Lets no other part begin."""
-        with self._changed:
-            self.is_stopped = True
-            self.waiting.clear()
-            self._changed.notify_all()
+    def _fill(self, lanes: ThreadPoolExecutor) -> None:
+        """Starts as many parts as can run now."""
+        while len(self.running) < LANES and not self.is_stopped and (part := self._next()):
+            self._start(part, lanes)
+        self.progress.running(" and ".join(part.name for part in self.running.values()))
 
     def _next(self) -> Part | None:
-        with self._changed:
-            while self.waiting:
-                unbuilt = {part.name for part in self.waiting + self.running}
-                for part in self.waiting:
-                    collides = any(collide(part, other) for other in self.running)
-                    if not collides and not unbuilt.intersection(part.after):
-                        self.waiting.remove(part)
-                        self.running.append(part)
-                        self._show()
-                        return part
-                self._changed.wait()
+        unbuilt = {part.name for part in [*self.waiting, *self.running.values()]}
+        for part in self.waiting:
+            collides = any(collide(part, other) for other in self.running.values())
+            if not collides and not unbuilt.intersection(part.after):
+                return part
         return None
 
-    def _note_pass(self, record: Record, part: Part, seed: int, result: Result) -> None:
-        if not record.note_pass(part.name, seed, LEFT_OUT.findall(result.output)):
-            self.progress.say(f"{part.name} is not recorded, because the tree has changed")
+    def _start(self, part: Part, lanes: ThreadPoolExecutor) -> None:
+        variables = []
+        # A build is not recorded, because each run must make sure that it is complete.
+        if self.record and part not in BUILDS:
+            self._seeds[part.name] = self.record.begin(part.name)
+            variables = [*self.record.parameters, f"SEED={self._seeds[part.name]}"]
+        self.commands[part.name] = shlex.join(["make", *part.arguments, *variables])
+        self.waiting.remove(part)
+        self.running[lanes.submit(make, part, self.logs / f"{part.name}.log", variables)] = part
 
     def _end(self, part: Part, result: Result) -> None:
-        with self._changed:
-            self.running.remove(part)
-            self.left_out += LEFT_OUT.findall(result.output)
-            took = f"{clock(result.seconds)} (processor time {clock(result.processor_seconds)})"
-            if result.status == -signal.SIGINT:
-                # The main thread may not have handled the same signal yet.
-                self.stop()
-            elif result.status == 0:
-                self.passed.append(part.name)
-                self.progress.say(f"{part.name} passed in {took}")
-            elif not self.is_stopped:
-                self.failed[part.name] = FAILURE.findall(result.output)[:SUMMARY_LINES]
-                end = "\n".join(result.output.splitlines()[-SHOWN_LINES:])
-                self.progress.say(f"{part.name} FAILED after {took}:\n{end}\n")
-                hindered = [other for other in self.waiting if part.name in other.after]
-                for other in hindered:
-                    self.waiting.remove(other)
-                    self.failed[other.name] = []
-                    self.progress.say(f"{other.name} cannot run without {part.name}")
-            self._show()
-            self._changed.notify_all()
+        # After Ctrl-C, a part may have ended early with any status, also with 0.
+        if self.is_stopped:
+            return
+        left_out = LEFT_OUT.findall(result.output)
+        self.left_out += left_out
+        took = f"{clock(result.seconds)} (processor time {clock(result.processor_seconds)})"
+        if result.status == 0:
+            self._note_pass(part, left_out)
+            self.progress.say(f"{part.name} passed in {took}")
+        else:
+            end = "\n".join(result.output.splitlines()[-SHOWN_LINES:])
+            self.progress.say(f"{part.name} FAILED after {took}:\n{end}\n")
+            self._note_failure(part, result)
 
-    def _show(self) -> None:
-        self.progress.running(" and ".join(part.name for part in self.running))
+    def _note_pass(self, part: Part, left_out: Sequence[str]) -> None:
+        self.passed.append(part.name)
+        if self.record is None or part in BUILDS:
+            return
+        if not self.record.note_pass(part.name, self._seeds[part.name], left_out):
+            self.progress.say(f"{part.name} is not recorded, because the tree has changed")
+
+    def _note_failure(self, part: Part, result: Result) -> None:
+        self.failed[part.name] = FAILURE.findall(result.output)[:SUMMARY_LINES]
+        hindered = [other for other in self.waiting if part.name in other.after]
+        for other in hindered:
+            self.waiting.remove(other)
+            self.failed[other.name] = []
+            self.progress.say(f"{other.name} cannot run without {part.name}")
 
 
 def missing(needs: set[str]) -> dict[str, list[str]]:
@@ -233,16 +244,6 @@ def parameters() -> list[str]:
     return [f"{name}={os.environ[name]}" for name in PARAMETERS if os.environ.get(name)]
 
 
-def run_lanes(run: Run) -> None:
-    # The terminal sends Ctrl-C to the running parts, too.
-    signal.signal(signal.SIGINT, lambda *_: run.stop())
-    lanes = [threading.Thread(target=run.work) for _ in range(LANES)]
-    for lane in lanes:
-        lane.start()
-    for lane in lanes:
-        lane.join()
-
-
 def report_record(record: Record, wanted: Sequence[Part], progress: Progress) -> bool:
     """Says what the long tier still lacks. Returns whether the wanted parts have all passed."""
     changed = record.changed_files or record.tree.changed_files()
@@ -277,7 +278,7 @@ def main() -> int:
             progress.say(f"have passed on this tree before: {' '.join(earlier)}")
         progress.say(f"{len(parts)} parts; their output is in {logs.relative_to(ROOT)}")
         run = Run(parts, logs, progress, record)
-        run_lanes(run)
+        run.work()
         if run.is_stopped:
             return 128 + signal.SIGINT
         left_out = [why for reasons in absent.values() for why in reasons]

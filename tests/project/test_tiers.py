@@ -9,9 +9,9 @@ from __future__ import annotations
 
 import json
 import re
+import signal
 import subprocess
-import threading
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import wait
 
 import pytest
 
@@ -20,7 +20,6 @@ from harness.build_outputs import CHECKOUT
 from harness.progress import Progress
 from harness.tiers import BUILDS, COMMANDS, PARAMETERS, TIERS, Part
 
-MAX_SECONDS = 120
 MAKEFILE = (CHECKOUT / "Makefile").read_text()
 PREREQUISITES = {
     target: words.split() for target, words in re.findall(r"^([a-z-]+):(.*)$", MAKEFILE, re.M)
@@ -109,34 +108,49 @@ def test_the_manual_names_the_parts_of_each_tier(tier):
     ids=["the first is alone", "the second is alone", "pieces of one target"],
 )
 def test_a_part_waits_for_one_that_it_must_not_run_beside(monkeypatch, tmp_path, one, other):
-    has_started = threading.Event()
-    may_end = threading.Event()
-    is_waiting = threading.Event()
+    assert parts_that_run_together(monkeypatch, tmp_path, [one, other])[0] == [one.name]
+
+
+def test_other_parts_run_together_as_far_as_there_are_lanes(monkeypatch, tmp_path):
+    monkeypatch.setattr(run, "LANES", 2)
+    parts = [Part("a"), Part("b", ("a",)), Part("c"), Part("d")]
+    assert parts_that_run_together(monkeypatch, tmp_path, parts)[0] == ["a", "c"]
+
+
+def parts_that_run_together(monkeypatch, logs, parts):
+    """Runs the parts, which all pass. Returns the running ones for each time that the run waits."""
+    together = []
+
+    def observed_wait(running, **options):
+        together.append([part.name for part in running.values()])
+        return wait(running, **options)
+
+    monkeypatch.setattr(run, "wait", observed_wait)
+    monkeypatch.setattr(run, "make", lambda *_: run.Result(0, "", 0, 0))
+    with Progress() as progress:
+        tier = run.Run(list(parts), logs, progress)
+        tier.work()
+    assert sorted(tier.passed) == sorted(part.name for part in parts)
+    return together
+
+
+@pytest.mark.parametrize("status", [0, 2, -signal.SIGINT])
+def test_no_part_begins_after_ctrl_c_with_whatever_status_make_ends(monkeypatch, tmp_path, status):
     started = []
 
-    class Observed(threading.Condition):
-        def wait(self, timeout=None):
-            is_waiting.set()
-            return super().wait(timeout)
-
     def make(part, *_):
-        started.append(part)
-        has_started.set()
-        assert may_end.wait(MAX_SECONDS)
-        return run.Result(0, "", 0, 0)
+        started.append(part.name)
+        # This signal does not wake the main thread, so the part ends before the handler runs.
+        signal.raise_signal(signal.SIGINT)
+        return run.Result(status, "", 0, 0)
 
     monkeypatch.setattr(run, "make", make)
-    with Progress() as progress, ThreadPoolExecutor(2) as pool:
-        tier = run.Run([one, other], tmp_path, progress)
-        tier._changed = Observed()
-        lanes = [pool.submit(tier.work) for _ in range(2)]
-        assert has_started.wait(MAX_SECONDS)
-        assert is_waiting.wait(MAX_SECONDS)
-        assert started == [one]
-        may_end.set()
-        for lane in lanes:
-            lane.result()
-    assert tier.passed == [one.name, other.name]
+    monkeypatch.setattr(run, "LANES", 1)
+    with Progress() as progress:
+        tier = run.Run([Part("a"), Part("b")], tmp_path, progress)
+        tier.work()
+    assert tier.is_stopped
+    assert (started, tier.passed, tier.failed) == (["a"], [], {})
 
 
 def test_the_summary_names_the_tests_that_have_failed(monkeypatch, tmp_path):
