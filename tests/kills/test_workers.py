@@ -5,6 +5,7 @@ SPDX-License-Identifier: Apache-2.0
 
 from __future__ import annotations
 
+import asyncio
 import subprocess
 import sys
 
@@ -12,6 +13,7 @@ import pytest
 
 from harness.build_outputs import CHECKOUT
 from workers import run, scenario
+from workers.crashes import Crashes
 from workers.judge import Job, Judge, Position, Record, Tally
 from workers.model import COUNTED, MAX_CRASHES, Model, TrackedJob
 
@@ -21,6 +23,24 @@ def test_a_short_run_passes():
     subprocess.run(
         [sys.executable, "-m", "workers.run", *words], cwd=CHECKOUT / "tests", check=True
     )
+
+
+def test_a_poll_without_room_lets_a_pause_begin_and_its_worker_finish_other_jobs(tmp_path):
+    class Blocked:
+        name = "blocked"
+
+        async def call(self, command):
+            assert not refusals, "the poll was repeated in one step"
+            raise scenario.NoRoom("poll", "DISPATCH_BLOCKED")
+
+    refusals = []
+    crashes = Crashes(tmp_path, run.parse(["crashes", "--languages", "python"]))
+    crashes.refused = lambda *refusal: refusals.append(refusal)
+    crashes.may_step.set()
+    with crashes.journal, crashes.errors:
+        assert asyncio.run(crashes.take(Blocked(), 1, 0)) == []
+    assert refusals == [("poll", "DISPATCH_BLOCKED")]
+    assert crashes.steps == 0
 
 
 # The worker in Python with a defect, for each job whose name has a 7.

@@ -139,13 +139,18 @@ class Crashes(Scenario):
                 return
 
     async def take(self, worker: Worker, slot: int, timeout_ms: int) -> list[TrackedJob]:
-        async with self.step():
-            match await self.insist(worker, f"poll {slot} {timeout_ms}"):
-                case [name, attempt, is_redelivery]:
-                    job = self.model.polled(worker.name, name, int(attempt), is_redelivery == "1")
-                    return [job]
-                case _:
-                    return []
+        """Polls once. Repeating a poll until the disk has room would hold up a pause, which stops
+        the workers that can make room."""
+        try:
+            async with self.step():
+                match await worker.call(f"poll {slot} {timeout_ms}"):
+                    case [name, attempt, redelivered]:
+                        job = self.model.polled(worker.name, name, int(attempt), redelivered == "1")
+                        return [job]
+        except NoRoom as error:
+            self.refused(error.call, error.status)
+            await asyncio.sleep(timeout_ms / 1000)
+        return []
 
     async def end_attempt(
         self, worker: Worker, slot: int, job: TrackedJob, call: str, delay_ms: int = 0
