@@ -189,6 +189,15 @@ def test_an_insert_needs_no_server(shop):
     assert shop.stored() == ["parent", "child"]
 
 
+def test_the_topic_of_a_row_from_an_outage_is_created_without_a_relay(shop):
+    with shop.outbox() as outbox, shop.cluster.open() as store:
+        shop.broker.kill()
+        shop.commit(outbox, ["only"])
+        shop.broker.start()
+        shop.cluster.wait_for_masters(1)
+        wait_for(lambda: "jobs" in store.topics())
+
+
 def test_rows_stay_until_the_slave_has_them_or_is_no_longer_needed(tmp_path, caplog):
     with Cluster(tmp_path, "550") as cluster:
         replicas = {"totalReplicas": 2, "inSyncReplicas": 2, "slaveTimeout": 300}

@@ -12,10 +12,11 @@ use crate::runtime::service::{OnDemandThread, ServiceThread, Signal, Wake};
 use crate::sys::Origin;
 use crate::sys::sync::{Condvar, Mutex};
 
-/// After this time, the next row of a topic causes another attempt. The last one may have failed,
-/// or an operator may have deleted the topic.
-const TRY_AGAIN_AFTER: Duration = Duration::from_secs(10);
-/// For so long, closing waits for the attempts. A short program would otherwise end before them.
+/// After this time, a failed attempt is repeated. No further row may come to cause one.
+const RETRY_AFTER: Duration = Duration::from_secs(2);
+/// After this time, the next row of a topic causes a new attempt. An operator may have deleted it.
+const CHECK_AGAIN_AFTER: Duration = Duration::from_secs(10);
+/// For so long, closing waits for first attempts. A short program would otherwise end before them.
 const CLOSING_WAIT: Duration = Duration::from_secs(1);
 
 /// A topic, and the number of priorities that it must have.
@@ -29,10 +30,33 @@ pub(super) struct RowTopics {
     child: OnceLock<Box<Self>>,
 }
 
+/// How the last attempt for a topic has ended. Topics get their attempts in this order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Outcome {
+    /// The first attempt waits or runs.
+    Pending,
+    FailedAt(Instant),
+    SucceededAt(Instant),
+}
+
+impl Outcome {
+    fn is_outdated(self) -> bool {
+        matches!(self, Self::SucceededAt(ended) if ended.elapsed() >= CHECK_AGAIN_AFTER)
+    }
+
+    /// The time until the next attempt. `None` if the topic needs none.
+    fn due_in(self) -> Option<Duration> {
+        match self {
+            Self::Pending => Some(Duration::ZERO),
+            Self::FailedAt(ended) => Some(RETRY_AFTER.saturating_sub(ended.elapsed())),
+            Self::SucceededAt(_) => None,
+        }
+    }
+}
+
 #[derive(Default)]
 struct Creator {
-    /// When the last attempt for each topic has ended. `None` while it waits or runs.
-    attempts: Mutex<OrderedMap<Topic, Option<Instant>>>,
+    attempts: Mutex<OrderedMap<Topic, Outcome>>,
     attempt_ended: Condvar,
     thread: OnDemandThread,
 }
@@ -54,25 +78,23 @@ impl RowTopics {
     pub(super) fn create(&self, topic: Topic, attempt: Attempt) {
         let creator = self.of_this_process();
         let mut attempts = creator.attempts.lock();
-        let is_recent =
-            |ended: &Option<Instant>| ended.is_none_or(|ended| ended.elapsed() < TRY_AGAIN_AFTER);
-        if attempts.get(&topic).is_some_and(is_recent) {
+        if attempts.get(&topic).is_some_and(|outcome| !outcome.is_outdated()) {
             return;
         }
-        attempts.retain(|_, ended| is_recent(ended));
+        attempts.retain(|_, outcome| !outcome.is_outdated());
         let start = |signal| start_thread(Arc::downgrade(creator), attempt, signal);
         // Without a thread, the relay still creates the topic.
         if creator.thread.wakeup(start).is_ok() {
-            attempts.insert(topic, None);
+            attempts.insert(topic, Outcome::Pending);
         }
     }
 
-    /// Waits briefly for the attempts that have not ended.
+    /// Waits briefly for the first attempts that have not ended.
     pub(super) fn finish(&self) {
         let creator = self.of_this_process();
         let deadline = Instant::now() + CLOSING_WAIT;
         let mut attempts = creator.attempts.lock();
-        while attempts.values().any(Option::is_none)
+        while attempts.values().any(|outcome| *outcome == Outcome::Pending)
             && let Some(left) = deadline.checked_duration_since(Instant::now())
         {
             creator.attempt_ended.wait_for(&mut attempts, left);
@@ -101,10 +123,11 @@ fn start_thread(
     signal: Arc<Signal>,
 ) -> Result<ServiceThread> {
     let run = move |signal: &Signal| {
-        while signal.wait(None) == Wake::Notified
+        let mut pause = None;
+        while signal.wait(pause) != Wake::Stopped
             && let Some(creator) = creator.upgrade()
         {
-            creator.try_all(&attempt);
+            pause = creator.try_all(&attempt);
         }
     };
     let on_panic = |message: String| tracing::error!(message, "cairn-topics panicked");
@@ -112,20 +135,30 @@ fn start_thread(
 }
 
 impl Creator {
-    fn try_all(&self, attempt: &Attempt) {
-        while let Some(topic) = self.next() {
-            let (name, priorities) = &topic;
-            // The relay reports what it cannot do, and only that holds back a row.
-            if let Err(error) = attempt(name, *priorities) {
-                tracing::debug!(%error, topic = name, "the topic of a row is left to the relay");
+    /// Makes the attempts that are due. Returns the time until the next one.
+    fn try_all(&self, attempt: &Attempt) -> Option<Duration> {
+        loop {
+            let (topic, due_in) = self.next()?;
+            if !due_in.is_zero() {
+                return Some(due_in);
             }
-            self.attempts.lock().insert(topic, Some(Instant::now()));
+            let (name, priorities) = &topic;
+            let outcome = match attempt(name, *priorities) {
+                Ok(()) => Outcome::SucceededAt(Instant::now()),
+                Err(error) => {
+                    // The relay reports what it cannot do, and only that holds back a row.
+                    tracing::debug!(%error, topic = name, "cannot create the topic of a row yet");
+                    Outcome::FailedAt(Instant::now())
+                }
+            };
+            self.attempts.lock().insert(topic, outcome);
             self.attempt_ended.notify_all();
         }
     }
 
-    fn next(&self) -> Option<Topic> {
+    fn next(&self) -> Option<(Topic, Duration)> {
         let attempts = self.attempts.lock();
-        attempts.iter().find(|(_, ended)| ended.is_none()).map(|(topic, _)| topic.clone())
+        let (topic, outcome) = attempts.iter().min_by_key(|(_, outcome)| **outcome)?;
+        Some((topic.clone(), outcome.due_in()?))
     }
 }

@@ -1,4 +1,4 @@
-//! A change of a topic keeps the queues that another program has given it meanwhile.
+//! Creating a topic while another program changes it, or while a broker refuses.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use serde_json::json;
 
 use super::scripted::{Broker, Reply};
-use super::{LONG, open};
+use super::{LONG, job, open, wait_until};
 use crate::protocol::remoting::Request;
 
 /// The numbers of readable queues that `create_topic` writes, if `lock` answers for the lock. The
@@ -36,4 +36,20 @@ fn a_topic_is_read_again_with_its_lock() {
 #[test]
 fn a_user_without_the_right_for_the_lock_can_create_a_topic() {
     assert_eq!(written_with(|_| Reply::code(16)), ["9"]);
+}
+
+#[test]
+fn the_topic_of_a_row_is_tried_again_without_another_row() {
+    const SYSTEM_ERROR: i64 = 1;
+    const NO_TOPIC: i64 = 17;
+    let broker = Broker::start();
+    broker.on(&[Request::Route, Request::Topic], |_| Reply::code(NO_TOPIC));
+    broker.on(&[Request::CreateTopic], |count| match count {
+        0 => Reply::code(SYSTEM_ERROR),
+        _ => Reply::Usual,
+    });
+    let store = open(&broker.address, LONG.as_millis() as u64);
+    store.cluster().unwrap().create_topic_of_row(&job("only"));
+    wait_until(|| broker.seen(Request::CreateTopic).len() == 2);
+    store.close().unwrap();
 }
