@@ -28,7 +28,7 @@ pub(crate) fn index_start(
         // The checkpoint has 0 also for an index without keys. If the record at 0 has keys, they
         // were in an index file that is missing.
         None if noted == 0 => keys_at(log, 0) > 0,
-        Some(end) if end == noted => keys_at(log, noted) > index.keys_of_last()? as usize,
+        Some(end) if end == noted => keys_at(log, noted) > index.keys_at_borders(noted)?,
         _ => true,
     };
     let from = end.unwrap_or(0).clamp(log.min_offset(), queues.position);

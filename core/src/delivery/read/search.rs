@@ -86,7 +86,7 @@ impl Search<'_> {
     }
 
     /// Adds the newest messages of a topic that the index names. Returns the parts of the log whose
-    /// index files have shown damage.
+    /// index files have shown damage or are gone.
     fn search_index(
         &self,
         reading: &Reading,

@@ -12,6 +12,8 @@
 //! - The end of the last file tells which keys are in the index. So records can be indexed again
 //!   from any earlier position in the log: keys that are in the index are skipped one by one.
 //! - Under a heavy load, the newest keys are [`pending`]: they wait, and are written together.
+//! - Retention may remove a file at any time, also from another process. So a listed file that is
+//!   not found is no error.
 //!
 //! Entries contain only hashes, and times in whole seconds. So the caller of a query must compare
 //! the topic, key and time of the records that it finds.
@@ -123,13 +125,12 @@ impl Index {
             match (entry.is_file, entry.size_bytes) {
                 (false, _) => {}
                 (true, 0) => writer.unfinished.push(path),
-                (true, size) => {
-                    let file = IndexFile::open(&*disk, path.clone(), size, settings)?;
-                    match file {
-                        Some(file) => files.push(Arc::new(file)),
-                        None => writer.unfinished.push(path),
-                    }
-                }
+                (true, size) => match IndexFile::open(&*disk, path.clone(), size, settings) {
+                    Ok(Some(file)) => files.push(Arc::new(file)),
+                    Ok(None) => writer.unfinished.push(path),
+                    Err(error) if error.is_not_found() => {}
+                    Err(error) => return Err(error),
+                },
             }
         }
         // RocketMQ uses the same two numbers for all files, and finds nothing in a file with
@@ -221,12 +222,6 @@ impl Index {
         Ok(())
     }
 
-    /// How many keys the files have of their last record.
-    pub(crate) fn keys_of_last(&self) -> Result<u32> {
-        let last = self.last_record(&mut self.writer.lock())?;
-        Ok(last.map_or(0, |last| last.keys))
-    }
-
     /// The last record with keys in the index. The first call reads it from the files.
     fn last_record(&self, writer: &mut Writer) -> Result<Option<LastRecord>> {
         if let Some(last) = writer.last {
@@ -294,7 +289,10 @@ impl Index {
         let mut forced = self.forced.lock();
         let files = self.files.read().clone();
         for file in &files {
-            let header = file.sync(&*self.disk)?;
+            let header = match file.sync(&*self.disk) {
+                Err(error) if error.is_not_found() => continue,
+                synced => synced?,
+            };
             if !header.is_empty() {
                 *forced = Some(header.end_ms);
             }
@@ -330,7 +328,7 @@ impl Index {
     /// Some of these records may have another key with the same hash, or a time outside the range.
     /// No record with the key and the time is missing, as long as store times never decrease along
     /// the log. But records can be missing in the parts of the log that this returns, because their
-    /// files have shown damage.
+    /// files have shown damage or are gone.
     pub(crate) fn query(
         &self,
         query: &KeyQuery<'_>,
@@ -367,7 +365,7 @@ impl Index {
             match visited {
                 Ok(ControlFlow::Continue(())) => {}
                 Ok(ControlFlow::Break(())) => break,
-                Err(_) if !self.has(file) => {} // Removed in the meantime, with its records.
+                Err(error) if error.is_not_found() => broken.push(file.header().part()),
                 Err(error) => return Err(error),
             }
         }
@@ -408,10 +406,6 @@ impl Index {
         self.files.read().iter().filter(|file| file.keeps_reader()).count()
     }
 
-    fn has(&self, file: &Arc<IndexFile>) -> bool {
-        self.files.read().iter().any(|listed| Arc::ptr_eq(listed, file))
-    }
-
     /// Removes files whose records are all below `min_offset`, oldest first, but never the newest
     /// file. A file that cannot be removed stays in the index. Returns the number of removed files.
     pub(crate) fn remove_before(&self, min_offset: u64) -> Result<u64> {
@@ -427,13 +421,8 @@ impl Index {
             let Some(oldest) = oldest else {
                 return Ok(removed);
             };
-            // Takes the file out of the list first, because a reader that does not find the file
-            // checks the list.
+            self.remove_file(oldest.path())?;
             self.files.write().remove(0);
-            if let Err(error) = self.remove_file(oldest.path()) {
-                self.files.write().insert(0, oldest);
-                return Err(error);
-            }
             removed += 1;
         }
     }

@@ -5,6 +5,7 @@ mod faults;
 mod format;
 mod geometry;
 mod model;
+mod removal;
 
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
