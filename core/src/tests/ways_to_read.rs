@@ -1,6 +1,8 @@
 //! Compares all ways to read, in the writer, a client and a reader: what is visible when, and what
 //! happens after retention.
 
+use std::fs::File;
+use std::io::Write;
 use std::sync::Arc;
 use std::task::{Context, Waker};
 use std::time::Duration;
@@ -185,6 +187,26 @@ fn a_limit_from_before_a_reboot_does_not_stop_a_tail() {
     std::fs::write(&metrics, old).unwrap();
     let reader = Store::open_reader(scene.path(), &scene.options).unwrap();
     assert_eq!(reader.follow("t", START, Filter::all()).unwrap().count(), 1);
+}
+
+#[test]
+fn a_damaged_limit_holds_back_no_message_that_the_checkpoint_calls_durable() {
+    let scene = Scene::new(FlushMode::Sync);
+    let metrics = scene.path().join("metrics");
+    let first = Processes::open(&scene, false).writer;
+    let old = std::fs::read(&metrics).unwrap();
+    first.append(&Message::new("t", b"durable")).unwrap();
+    first.close().unwrap();
+    let Processes { reader, writer, .. } = Processes::open(&scene, false);
+    let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::First);
+    writer.append(&Message::new("t", b"waits").wait_store_ok(false)).unwrap();
+    // The writer has the file mapped, so it must keep its length.
+    File::options().write(true).open(&metrics).unwrap().write_all(&old).unwrap();
+    let mut tail = reader.follow("t", START, Filter::all()).unwrap();
+    assert_eq!(tail.next().unwrap().unwrap().body(), b"durable");
+    assert!(tail.next_timeout(Duration::from_millis(5)).unwrap().is_none());
+    gate.open();
+    assert_eq!(tail.next_timeout(PATIENCE).unwrap().unwrap().body(), b"waits");
 }
 
 #[test]

@@ -9,7 +9,6 @@ use crate::commit_log::FollowLog;
 use crate::runtime::error::Result;
 use crate::runtime::watermark::Watermark;
 use crate::sys::boot_id;
-use crate::sys::sync::Mutex;
 
 /// The least time between two readings of the checkpoint, while messages wait for their sync.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -53,8 +52,8 @@ impl FollowLog for DurableThere {
         let Self(follower) = self;
         match follower.writer().and_then(|writer| writer.tail_limit()) {
             Some(limit) if limit >= follower.log.committed().get() => limit,
-            Some(limit) if !follower.is_left_over(limit) => limit,
-            Some(_) | None => u64::MAX,
+            Some(limit) => follower.check_limit(limit),
+            None => u64::MAX,
         }
     }
 
@@ -67,27 +66,36 @@ impl FollowLog for DurableThere {
     }
 }
 
-/// When the checkpoint was last read, and the limit that it showed to be left over.
+/// The result of the last comparison of a limit with the checkpoint.
 #[derive(Debug, Default)]
-pub(super) struct LeftOver(Mutex<(Option<Instant>, Option<u64>)>);
+pub(super) struct CheckedLimit {
+    checked_at: Option<Instant>,
+    shown: u64,
+    effective: u64,
+}
 
 impl LogFollower {
-    /// Whether a limit says nothing about the present log: since its writer has ended, the machine
-    /// was rebooted, the store was copied, or RocketMQ has continued it.
-    fn is_left_over(&self, limit: u64) -> bool {
-        let (checked, left_over) = &mut *self.left_over.0.lock();
-        if *left_over != Some(limit) && checked.is_none_or(|at| at.elapsed() >= CHECK_INTERVAL) {
-            *checked = Some(Instant::now());
+    /// The limit that holds while the file `metrics` shows one before the end of the log.
+    ///
+    /// The file has no checksum, so a limit is at least the durable offset of the checkpoint. It
+    /// says nothing about the present log if, since its writer has ended, the machine was rebooted,
+    /// the store was copied, or RocketMQ has continued it.
+    fn check_limit(&self, shown: u64) -> u64 {
+        let mut last = self.checked_limit.lock();
+        if last.shown != shown {
+            (last.shown, last.effective) = (shown, shown);
+        }
+        let is_due = || last.checked_at.is_none_or(|at| at.elapsed() >= CHECK_INTERVAL);
+        if last.effective < self.log.committed().get() && is_due() {
+            last.checked_at = Some(Instant::now());
             // The file may have been deleted, and the next writer then has another one.
             self.writer.lock().take();
-            let read = checkpoint::read(self.log.disk(), &self.store_path);
-            if let Ok(Some(checkpoint)) = read
-                && !checkpoint.notes.is_some_and(is_of_this_boot)
-            {
-                *left_over = Some(limit);
+            if let Ok(Some(checkpoint)) = checkpoint::read(self.log.disk(), &self.store_path) {
+                let notes = checkpoint.notes.filter(|notes| is_of_this_boot(*notes));
+                last.effective = notes.map_or(u64::MAX, |notes| notes.durable_offset.max(shown));
             }
         }
-        *left_over == Some(limit)
+        last.effective
     }
 }
 

@@ -16,7 +16,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
-use super::durable::LeftOver;
 use super::{KnownEnds, LogFollower};
 use crate::checkpoint;
 use crate::commit_log::last_shutdown::{LastShutdown, ends_in_zero};
@@ -93,7 +92,7 @@ impl LogFollower {
             log: Arc::new(log),
             writer: Mutex::default(),
             durable: Default::default(),
-            left_over: LeftOver::default(),
+            checked_limit: Mutex::default(),
             listed: Mutex::new(Instant::now()),
             spin: Duration::from_micros(options.reader_spin_us as u64),
             spinning: Mutex::default(),

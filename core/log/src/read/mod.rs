@@ -39,7 +39,7 @@ pub struct LogFollower {
     /// Tells of new messages. `None` until a wait has found it.
     writer: Mutex<Option<Arc<RemoteWriter>>>,
     durable: end::KnownDurable,
-    left_over: durable::LeftOver,
+    checked_limit: Mutex<durable::CheckedLimit>,
     /// Set in a shared store.
     leader: OnceLock<Weak<dyn KnownEnds>>,
     /// The reason why the log can no longer be followed.

@@ -18,6 +18,7 @@ const SHORT: Duration = Duration::from_millis(20);
 const INDEX_ENTRY_BYTES: u64 = 20;
 
 /// The right answers of a store that has got a harm.
+#[derive(Clone)]
 pub(super) struct Expected<'a> {
     scene: &'a Scene,
     harm: &'a Harm,
@@ -117,7 +118,13 @@ impl<'a> Expected<'a> {
     }
 
     pub(super) fn check_reader(mut self, reader: &StoreReader) {
-        self.check_log(reader);
+        self.check_reads_of_log(reader);
+        let mut of_tail = self.clone();
+        if self.harm.is_in("metrics") {
+            // The limit for tails looks as if the writer was killed before it had synced the rest.
+            of_tail.required.retain(|it| it.range.start < self.scene.durable);
+        }
+        of_tail.check_tail_of_topic(reader);
         if !self.scene.options.consume_queue_enable {
             return;
         }
@@ -154,16 +161,24 @@ impl<'a> Expected<'a> {
     }
 
     pub(super) fn check_log(&self, store: &ReadableStore) {
+        self.check_reads_of_log(store);
+        self.check_tail_of_topic(store);
+    }
+
+    fn check_tail_of_topic(&self, store: &ReadableStore) {
+        let tail = store.follow("pears", PhysicalOffset::new(0), Filter::default());
+        if let Some(mut tail) = self.answer("follow", tail) {
+            self.follow("follow", |it| it.topic == "pears", || tail.next_timeout(SHORT));
+        }
+    }
+
+    fn check_reads_of_log(&self, store: &ReadableStore) {
         let first = store.min_offset();
         self.compare("scan", |_| true, store.scan(first).and_then(Iterator::collect));
         let pears = |it: &Original| it.topic == "pears";
         let of_topic = store.scan_topic("pears", first).and_then(Iterator::collect);
         self.compare("scan_topic", pears, of_topic);
         self.compare("read_log", |_| true, read_log(store));
-        let tail = store.follow("pears", PhysicalOffset::new(0), Filter::default());
-        if let Some(mut tail) = self.answer("follow", tail) {
-            self.follow("follow", pears, || tail.next_timeout(SHORT));
-        }
         for original in &self.required {
             let found = store.read_at(PhysicalOffset::new(original.range.start));
             self.compare("read_at", |it| it.range == original.range, found.map(|it| vec![it]));
