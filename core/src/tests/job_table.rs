@@ -1,13 +1,19 @@
 //! The job table with damaged files, with the records of brokers and older versions, and with the
 //! ids of jobs. The simulation has its mixes with other features.
 
+use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
+use super::fault_disk::{Call, Hits};
 use super::scene::{Scene, fill, wait_for_queues};
 use crate::files::clock::Clock;
+use crate::indexes::sorted_set::{Entry, SortedSet};
+use crate::sys::disk::Disk;
 use crate::types::names::TIMER_TOPIC;
 use crate::{
-    ConsumerOptions, DelayQuery, FlushMode, Message, QueueOffset, StartFrom, Store, encode_batch,
+    ConsumerOptions, DelayQuery, FlushMode, Message, QueueOffset, StartFrom, Status, Store,
+    encode_batch,
 };
 
 const HOUR: Duration = Duration::from_secs(3600);
@@ -32,6 +38,42 @@ fn as_broker(store: &Store, topic: &str, key: &str, out_ms: i64, more: &[(&str, 
     let mut message = Message::new(topic, key.as_bytes()).properties(&properties);
     (message.born_timestamp_ms, message.born_host) = (Some(7), "10.0.0.1:4711".parse().ok());
     store.append(&message).unwrap();
+}
+
+/// A set with one run of several blocks, whose sync has failed. Also returns the path of the run.
+fn set_after_a_failed_sync(scene: &Scene) -> (SortedSet, PathBuf) {
+    let disk: Arc<dyn Disk> = Arc::new(scene.disk.clone());
+    let mut set = SortedSet::open(&disk, scene.path().join("jobtable"), &[]).unwrap();
+    (0..42).for_each(|number| set.insert(Entry(0, [number; 3])));
+    set.flush(&|_| false).unwrap();
+    scene.disk.fail(Call::SyncAll, "jobtable", Hits::First, libc::EIO);
+    set.sync(&set.content().clone()).unwrap_err();
+    let run = scene.disk.calls(Call::SyncAll, "jobtable").remove(0);
+    scene.disk.forget_calls();
+    (set, run)
+}
+
+#[test]
+fn a_run_is_written_again_after_a_failed_sync() {
+    let scene = Scene::new(FlushMode::Async);
+    let (mut set, run) = set_after_a_failed_sync(&scene);
+    let before = std::fs::read(&run).unwrap();
+    set.sync(&set.content().clone()).unwrap();
+    let made = scene.disk.made();
+    let before_sync = made.iter().take_while(|made| made.call != Call::SyncAll);
+    let writes = before_sync.filter(|made| made.call == Call::WriteAt);
+    assert!(writes.flat_map(|made| made.bytes.clone()).eq(0..before.len() as u64));
+    assert_eq!(scene.disk.count(Call::SyncAll, "jobtable"), 1);
+    assert_eq!(std::fs::read(&run).unwrap(), before);
+}
+
+#[test]
+fn a_run_whose_pages_were_dropped_after_a_failed_sync_is_damaged() {
+    let scene = Scene::new(FlushMode::Async);
+    let (mut set, run) = set_after_a_failed_sync(&scene);
+    std::fs::write(&run, vec![0; std::fs::read(&run).unwrap().len()]).unwrap();
+    let error = set.sync(&set.content().clone()).unwrap_err();
+    assert_eq!((error.status(), error.path()), (Status::Corruption, Some(&*run)));
 }
 
 #[test]

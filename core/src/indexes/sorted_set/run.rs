@@ -6,6 +6,7 @@
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::{Change, Entry};
 use crate::runtime::error::{Error, OrFail, Result};
@@ -46,6 +47,7 @@ pub(super) struct Run {
     index: Vec<(Entry, u32)>,
     /// Blocks with their numbers, the one that was used last first.
     cache: Mutex<Vec<(usize, Changes)>>,
+    sync_failed: AtomicBool,
 }
 
 pub(super) fn path_of(directory: &Path, number: u64) -> PathBuf {
@@ -79,6 +81,10 @@ fn take_entry(bytes: &[u8]) -> Option<(Entry, &[u8])> {
 }
 
 impl Run {
+    fn new(id: RunId, path: PathBuf, file: Box<dyn DiskFile>, index: Vec<(Entry, u32)>) -> Self {
+        Self { id, path, file, index, cache: Mutex::default(), sync_failed: AtomicBool::new(false) }
+    }
+
     /// Fails with [`Status::Corruption`] if the file is not this run.
     pub(super) fn open(disk: &dyn Disk, directory: &Path, id: RunId) -> Result<Self> {
         let path = path_of(directory, id.number);
@@ -100,11 +106,40 @@ impl Run {
         let index: Option<_> = bytes.chunks_exact(INDEX_ITEM_BYTES).map(item).collect();
         let index = if crc::sum(&bytes) == id.index_crc { index } else { None };
         let index = index.ok_or_else(|| damaged(&path))?;
-        Ok(Self { id, path, file, index, cache: Mutex::default() })
+        Ok(Self::new(id, path, file, index))
     }
 
+    /// After a sync that failed, the system may take the pages for written. So the next one writes
+    /// them again, or fails with [`Status::Corruption`] if the system has dropped them.
     pub(super) fn sync(&self) -> Result<()> {
-        self.file.sync_all().or_fail("cannot sync", &self.path)
+        if self.sync_failed.load(Ordering::Relaxed) {
+            self.write_again()?;
+        }
+        let synced = self.file.sync_all().or_fail("cannot sync", &self.path);
+        self.sync_failed.store(synced.is_err(), Ordering::Relaxed);
+        synced
+    }
+
+    fn write_again(&self) -> Result<()> {
+        let mut written = 0;
+        let mut write = |bytes: &[u8]| -> Result<()> {
+            self.file.write_all_at(bytes, written).or_fail("cannot write", &self.path)?;
+            written += bytes.len() as u64;
+            Ok(())
+        };
+        for number in 0..self.index.len() {
+            write(self.read(number..number + 1)?.as_flattened())?;
+        }
+        write(&self.encode_index())
+    }
+
+    fn encode_index(&self) -> Vec<u8> {
+        let mut bytes = Vec::with_capacity(self.index.len() * INDEX_ITEM_BYTES);
+        for (first, crc) in &self.index {
+            bytes.extend_from_slice(&encode((*first, 0))[..ENTRY_BYTES]);
+            bytes.extend_from_slice(&crc.to_be_bytes());
+        }
+        bytes
     }
 
     /// The changes of a block, from the cache if it is there. Empty after the last one.
@@ -212,8 +247,7 @@ impl RunWriter {
         let path = path_of(directory, number);
         let file = disk.create(&path, 0).or_fail("cannot create", &path)?;
         let id = RunId { number, changes: 0, removals: 0, index_crc: 0 };
-        let run = Run { id, path, file, index: Vec::new(), cache: Mutex::default() };
-        Ok(Self { run, buffer: Vec::new(), written: 0 })
+        Ok(Self { run: Run::new(id, path, file, Vec::new()), buffer: Vec::new(), written: 0 })
     }
 
     pub(super) fn number(&self) -> u64 {
@@ -260,10 +294,7 @@ impl RunWriter {
     /// Completes the file, but does not sync it.
     pub(super) fn finish(mut self) -> Result<Run> {
         self.write_blocks()?;
-        for (first, crc) in &self.run.index {
-            self.buffer.extend_from_slice(&encode((*first, 0))[..ENTRY_BYTES]);
-            self.buffer.extend_from_slice(&crc.to_be_bytes());
-        }
+        self.buffer = self.run.encode_index();
         self.run.id.index_crc = crc::sum(&self.buffer);
         self.write_buffer()?;
         self.run.index.shrink_to_fit();
