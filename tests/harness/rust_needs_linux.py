@@ -75,6 +75,7 @@ _TESTS_BY_FEATURE = {
     "O_TMPFILE": _in("sys::disk::tests", "a_file_is_never_seen_shorter_than_it_was_made"),
     "SEEK_DATA": (
         *_in("tests::index::geometry", "a_search_ends_where_it_has_read_enough"),
+        *_in("tests::write_limit", "the_limit_follows_the_system_that_the_store_is_on"),
         "cli/tool/missing_parts::an_index_file_that_was_cut_short_is_noticed",
     ),
     "fallocate": (

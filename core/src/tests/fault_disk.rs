@@ -159,6 +159,8 @@ struct Shared {
     use_percent: Mutex<Vec<(String, u64)>>,
     /// Whether the disk says that it ignores letter case.
     ignores_case: AtomicBool,
+    /// Whether the disk calls each file data as a whole.
+    hides_holes: AtomicBool,
     /// Whether the disk distinguishes a file from its copies.
     identifies_files: AtomicBool,
     /// Whether it seems that a whole file system can be synced at once.
@@ -265,6 +267,11 @@ impl FaultDisk {
     /// Makes the disk say that it ignores letter case. It still has a file for each name.
     pub(super) fn ignore_case(&self) {
         self.0.ignores_case.store(true, Ordering::Relaxed);
+    }
+
+    /// Makes the disk call each file data as a whole, as gVisor does.
+    pub(super) fn hide_holes(&self) {
+        self.0.hides_holes.store(true, Ordering::Relaxed);
     }
 
     /// From now on, a store notices that it is a copy.
@@ -455,6 +462,9 @@ impl DiskFile for FaultFile {
 
     fn data_ranges(&self, range: Range<u64>) -> io::Result<Vec<Range<u64>>> {
         self.shared.meet(Call::DataRanges, &self.path)?;
+        if self.shared.hides_holes.load(Ordering::Relaxed) {
+            return Ok(vec![range]);
+        }
         self.file.data_ranges(range)
     }
 

@@ -79,6 +79,7 @@ mod tried_again;
 mod unwaited;
 mod warnings;
 mod ways_to_read;
+mod write_limit;
 
 pub(crate) use warnings::warnings_of;
 

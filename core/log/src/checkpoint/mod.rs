@@ -22,7 +22,6 @@ use crate::files::clock::{KeepClock, KnownClock};
 use crate::files::codec::read_i64;
 use crate::files::mapped::{MAX_SEGMENT_SIZE_BYTES, MIN_SEGMENT_SIZE_BYTES, RemovedEnds};
 use crate::runtime::error::{OrFail, Result};
-use crate::sys::FINDS_HOLES;
 use crate::sys::disk::{Access, Disk, IfExists, OsDisk};
 use crate::sys::sync::Mutex;
 use crate::types::names::CHECKPOINT_FILE;
@@ -91,8 +90,8 @@ pub struct Notes {
     /// The fingerprint of the index files up to `index_end`. `None` without an index, and if a
     /// version before 0.4.0 wrote the file.
     pub index_files: Option<u32>,
-    /// The log has only zeros from this physical offset on. Kept where the system cannot find the
-    /// holes of a file. `None` if another program may have written to the log since.
+    /// The log has only zeros from this physical offset on. Kept where the system hides the holes
+    /// of a file. `None` if another program may have written to the log since.
     pub write_limit: Option<u64>,
     /// `None` if a version before 0.3.0 wrote the file.
     pub host: Option<HostNote>,
@@ -256,15 +255,25 @@ impl CheckpointFile {
 
 impl WriteLimit for CheckpointFile {
     fn raise(&self, end: u64) -> Result<()> {
-        if FINDS_HOLES {
-            return Ok(());
-        }
         let mut content = self.content.lock();
         if content.1.write_limit.is_none_or(|limit| end <= limit) {
             return Ok(());
         }
         let limit = Some(end.next_multiple_of(LIMIT_STEP_BYTES));
         self.write_changed(&mut content, |_, notes| notes.write_limit = limit)
+    }
+
+    fn keep(&self, end: u64) {
+        // The file is right with this limit and without it, so the next write is soon enough.
+        self.content.lock().1.write_limit.get_or_insert(end);
+    }
+
+    fn remove(&self) -> Result<()> {
+        let mut content = self.content.lock();
+        if content.1.write_limit.is_none() {
+            return Ok(());
+        }
+        self.write_changed(&mut content, |_, notes| notes.write_limit = None)
     }
 }
 

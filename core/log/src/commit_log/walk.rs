@@ -10,7 +10,6 @@ use crate::files::codec::record::{
 };
 use crate::files::mapped::{MappedFile, MappedFileQueue, Pin};
 use crate::runtime::error::{Error, OrFail, Result};
-use crate::sys::FINDS_HOLES;
 use crate::sys::disk::{Access, IfExists};
 use crate::types::status::Status;
 
@@ -228,15 +227,17 @@ pub fn damage_at(file: &MappedFile, offset: u64, what: &'static str) -> Error {
 /// The range of the log from the first to the last byte that is not zero, looking from `from` on.
 /// `None` if there are only zeros.
 ///
-/// The search ends soon after the write limit in the `notes`, unless it shows that the limit is
-/// wrong.
+/// Where the system hides the holes of a file, the search ends soon after the write limit in the
+/// `notes`, unless it shows that the limit is wrong.
 pub fn used_range(
     queue: &MappedFileQueue,
     from: u64,
     notes: Option<Notes>,
 ) -> Result<Option<Range<u64>>> {
-    let limit = notes.and_then(|notes| notes.write_limit).filter(|it| !FINDS_HOLES && from <= *it);
-    if let Some(limit) = limit {
+    let limit = notes.and_then(|notes| notes.write_limit).filter(|it| from <= *it);
+    if let Some(limit) = limit
+        && queue.last().is_some_and(|last| last.hides_holes_after(from))
+    {
         let used = used_within(queue, from..limit.saturating_add(SEARCHED_PAST_LIMIT))?;
         if used.as_ref().is_none_or(|used| used.end <= limit) {
             return Ok(used);

@@ -57,7 +57,7 @@ use crate::runtime::metrics::Recorder;
 use crate::runtime::paths;
 use crate::runtime::progress::Reporter;
 use crate::sys::disk::{Access, Disk, Entry, OsDisk, missing_directories};
-use crate::sys::{FINDS_HOLES, boot_time_s, guard};
+use crate::sys::{boot_time_s, guard};
 use crate::types::names::CHECKPOINT_FILE;
 use crate::types::offset::host::own_host;
 use crate::types::status::Status;
@@ -253,11 +253,12 @@ fn recover<D: DerivedFiles>(
         ..before.retention
     };
     log.set_removed_ends(retention.removed_ends);
+    let hides_holes = log.last().is_some_and(|last| last.hides_holes_after(plan.end));
     let mut notes = Notes {
         segment_size_bytes: size,
         durable_offset: plan.end,
         boot_id,
-        write_limit: (!FINDS_HOLES).then_some(plan.end),
+        write_limit: hides_holes.then_some(plan.end),
         host: Some(host),
         retention,
         ..before

@@ -28,10 +28,10 @@ pub use system::{
 };
 pub use system::{Event, Origin, path_from_bytes};
 pub(crate) use system::{
-    FINDS_HOLES, HAS_LARGE_FOLIOS, LAST_BYTE, LockRefused, MAX_RESERVED_AT_ONCE, NoFork,
-    ProgramSignals, SYNC_COVERS_MAPPINGS, boot_time_s, check_file_limit, coarse_monotonic_ms,
-    has_open, is_alive, is_other_byte_locked, is_unfinished_copy, lock_length, new_memory,
-    open_directory, ordinary_stack_bytes, reached_mapping_limit,
+    HAS_LARGE_FOLIOS, LAST_BYTE, LockRefused, MAX_RESERVED_AT_ONCE, NoFork, ProgramSignals,
+    SYNC_COVERS_MAPPINGS, boot_time_s, check_file_limit, coarse_monotonic_ms, has_open, is_alive,
+    is_other_byte_locked, is_unfinished_copy, lock_length, new_memory, open_directory,
+    ordinary_stack_bytes, reached_mapping_limit,
 };
 use system::{Kernel, Os, Waiters};
 pub(crate) use ticks::{Moment, ticks};

@@ -63,6 +63,10 @@ const LEAST_POPULATED_SYNC_BYTES: u64 = 96 << 10;
 pub trait WriteLimit: std::fmt::Debug + Send + Sync {
     /// After this, the log may be written up to the physical offset `end`.
     fn raise(&self, end: u64) -> Result<()>;
+    /// Begins to keep a limit, unless there is one. The log may be written up to `end` already.
+    fn keep(&self, end: u64);
+    /// After this, the log may be written anywhere, and [`WriteLimit::raise`] does nothing.
+    fn remove(&self) -> Result<()>;
 }
 
 #[derive(Debug)]
@@ -569,6 +573,17 @@ impl Allocator {
         error.advise("free space, or create a new store with a smaller segment_size_bytes")
     }
 
+    /// Keeps a write limit if recovery would otherwise have to read all of this new file.
+    fn choose_write_limit(&self, new: &MappedFile) {
+        let limit = &self.settings.write_limit;
+        if new.hides_holes_after(new.start()) {
+            let current = self.state.lock().current.as_ref().map(|it| it.file.reserved_end());
+            limit.keep(current.unwrap_or(new.start()));
+        } else if let Err(error) = limit.remove() {
+            tracing::debug!(target: TARGET, %error, "the write limit stays");
+        }
+    }
+
     /// Creates the file that starts at `start`, unless it was already created.
     fn make(&self, start: u64) -> Result<()> {
         // An appender may have taken the file since the caller looked at the state.
@@ -589,6 +604,7 @@ impl Allocator {
         }
         let file = Arc::new(self.create_where_room_is(start)?);
         settings.space.note_created(&file);
+        self.choose_write_limit(&file);
         if settings.warm && file.reserved_end() == file.end() {
             file.region().populate(0..file.index(file.end()));
             if let Err(error) = file.region().lock() {

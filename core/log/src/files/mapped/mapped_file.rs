@@ -22,6 +22,8 @@ use crate::types::status::Status;
 /// The least time between two changes of a file's modification time, because the sync after a
 /// change also writes the inode. The kernel's own times are about as coarse.
 const TOUCH_INTERVAL: Duration = Duration::from_millis(10);
+/// Reading so many zeros takes about as long as the syncs that would avoid it.
+const CHEAP_SEARCH_BYTES: u64 = 4 << 20;
 
 /// What is known about the modification time of a file.
 #[derive(Debug, Default)]
@@ -266,6 +268,15 @@ impl MappedFile {
     /// The physical offset up to which disk space is reserved.
     pub(crate) fn reserved_end(&self) -> u64 {
         self.start + self.reserved.load(Ordering::Acquire)
+    }
+
+    /// Whether a search for the data after the end of the log would have to read much of this file.
+    /// This is so if the system calls its last byte data, as macOS and gVisor do for each file.
+    pub(crate) fn hides_holes_after(&self, log_end: u64) -> bool {
+        let last_byte = self.size_bytes() - 1..self.size_bytes();
+        let find_data = || self.disk.open(&self.path, Access::Read)?.data_ranges(last_byte);
+        self.end().saturating_sub(log_end) > CHEAP_SEARCH_BYTES
+            && find_data().is_ok_and(|data| !data.is_empty())
     }
 
     pub fn region(&self) -> &Region {

@@ -52,8 +52,6 @@ pub use socket::{
     send_at_once, socket_pair, stop_reading,
 };
 
-/// Whether `DiskFile::data_ranges` leaves out the parts of a file that were never written.
-pub(crate) const FINDS_HOLES: bool = Os::FINDS_HOLES;
 /// Whether the page cache may keep a file in pieces of many pages, which become dirty as a whole.
 pub(crate) const HAS_LARGE_FOLIOS: bool = Os::HAS_LARGE_FOLIOS;
 /// Whether the sync of a file includes what was stored into its mappings.

@@ -22,7 +22,7 @@ use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, 
 use rustix::thread::futex::{self, Flags};
 use rustix::time::{ClockId, clock_gettime};
 
-use super::{Kernel, procfs};
+use super::{Kernel, page_cache, procfs};
 use crate::sys::open_directory;
 
 /// The least space to reserve in one call after a signal interrupted a longer one.
@@ -36,7 +36,6 @@ const TMPFS_MAGIC: u32 = 0x0102_1994;
 pub(in crate::sys) struct Linux;
 
 impl Kernel for Linux {
-    const FINDS_HOLES: bool = true;
     const HAS_LARGE_FOLIOS: bool = true;
     const SYNC_COVERS_MAPPINGS: bool = true;
     const SYNCS_IN_TWO_STEPS: bool = false;
@@ -221,7 +220,7 @@ impl Kernel for Linux {
         };
         Self::unmap_pages(mapping, range.clone());
         advise(range.clone(), rustix::fs::Advice::DontNeed);
-        let first = end_of_cached(mapping, range.clone());
+        let first = page_cache::end_of_cached(file, range.clone()).unwrap_or(range.end);
         let is_read = (first..range.end).step_by(READ_AHEAD_BYTES).all(|start| {
             advise(start..range.end.min(start + READ_AHEAD_BYTES), rustix::fs::Advice::WillNeed)
         });
@@ -310,22 +309,6 @@ impl Kernel for Linux {
     fn peer_process(socket: &UnixStream) -> Option<u32> {
         procfs::peer_process(socket)
     }
-}
-
-/// The end of the last page of a range that is in the page cache, or the range's start if none is.
-/// The range's end if that is unknown. The range begins at a page, and has at most 1024 pages.
-fn end_of_cached(mapping: &MmapRaw, range: Range<usize>) -> usize {
-    // SAFETY: the call only reads a setting.
-    let page_bytes = unsafe { libc::sysconf(libc::_SC_PAGESIZE) } as usize;
-    let mut states = [0; 1024];
-    let Some(states) = states.get_mut(..range.len().div_ceil(page_bytes)) else { return range.end };
-    let address = mapping.as_mut_ptr().wrapping_add(range.start).cast();
-    // SAFETY: the call writes one byte for each page, and does not access the mapping.
-    if unsafe { libc::mincore(address, range.len(), states.as_mut_ptr()) } != 0 {
-        return range.end;
-    }
-    let pages = states.iter().rposition(|state| state & 1 != 0).map_or(0, |last| last + 1);
-    range.end.min(range.start + pages * page_bytes)
 }
 
 /// Whether the program has called `mlockall` with `MCL_FUTURE`. No call tells that, but the kernel

@@ -6,6 +6,8 @@
 mod linux;
 #[cfg(any(target_os = "macos", cairnlog_portable))]
 mod macos;
+#[cfg(not(any(target_os = "macos", cairnlog_portable)))]
+mod page_cache;
 #[cfg(target_os = "linux")]
 mod procfs;
 
@@ -33,7 +35,6 @@ use rustix::net::{RecvFlags, SendFlags};
 pub(in crate::sys) trait Kernel {
     // Files. The constants are explained where `unix` exports them.
 
-    const FINDS_HOLES: bool;
     const HAS_LARGE_FOLIOS: bool;
     const SYNC_COVERS_MAPPINGS: bool;
     const SYNCS_IN_TWO_STEPS: bool;

@@ -36,7 +36,6 @@ const LINK_AND_NAME_BYTES: usize = 48;
 pub(in crate::sys) struct MacOs;
 
 impl Kernel for MacOs {
-    const FINDS_HOLES: bool = false;
     const HAS_LARGE_FOLIOS: bool = false;
     const SYNC_COVERS_MAPPINGS: bool = false;
     const SYNCS_IN_TWO_STEPS: bool = true;
