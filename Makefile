@@ -250,8 +250,8 @@ cross:
 portable: venv
 	PYTHONPATH=tests $(venv)/bin/python tests/portable/run.py $(if $(NAME),--only $(NAME)) $(PIECE)
 
-# Builds the last release and 0.2.0 from git, once. Shares stores with the last release, as its
-# leader and its client. Also checks how a later format can keep both out.
+# Builds the last release, 0.4.0 and 0.2.0 from git, once. Shares stores with the last release, as
+# its leader and its client. Also checks how a later format can keep that release and 0.2.0 out.
 mixed-versions: python-package
 	PYTHONPATH=tests $(PYTHON) tests/mixed/versions.py
 	$(pytest)

@@ -1,19 +1,18 @@
 """The small C library does what the full one does without queues, and each continues the other's
-stores. So do stock RocketMQ and the last release.
+stores. So do stock RocketMQ and released versions.
 
 SPDX-License-Identifier: Apache-2.0
 """
 
 import os
 import shutil
-import signal
 import subprocess
 import sys
-from pathlib import Path
 
 import pytest
 
-from harness.build_outputs import built, c_program
+from harness.build_outputs import built
+from lite.steps import FILE_BYTES, MANY, Library
 from mixed.versions import version
 from rocketmq.stock_broker import StockBroker
 from rocketmq.stock_judge import RELEASES, judge
@@ -23,30 +22,7 @@ MODES = [
     "flush_mode=sync",
     "transient_store_pool_enable=true transient_store_pool_size=2",
 ]
-FILE_BYTES = 1 << 20
-PATIENT = "sync_flush_timeout_ms=60s page_cache_busy_timeout_ms=60s"
-# So many messages are enough for the queue offsets to be saved.
-MANY = 4500
 QUEUES = "consume_queue_enable=true"
-
-
-class Library:
-    """steps.c with one of the libraries."""
-
-    def __init__(self, folder, name, options):
-        self.command = c_program(Path(__file__).with_name("steps.c"), folder, library=name)
-        self.options = f"segment_size_bytes={FILE_BYTES} {PATIENT} {options}"
-        self.errors = ""
-
-    def run(self, store, steps, options="", before=()):
-        """Returns what the opening and each step have printed."""
-        options = "\n".join(f"{self.options} {options}".split())
-        command = [*before, *self.command, store, options, *steps.split()]
-        ended = subprocess.run(command, capture_output=True, text=True, timeout=300, check=False)
-        self.errors = ended.stderr
-        assert ended.returncode == (-signal.SIGKILL if "kill" in steps else 0), self.errors
-        lines = ([word.split("=") for word in line.split()] for line in ended.stdout.splitlines())
-        return [{name: int(it) if it.isdigit() else it for name, it in line} for line in lines]
 
 
 @pytest.fixture(scope="module")
@@ -263,13 +239,14 @@ os._exit(0)
 
 
 @pytest.mark.part("mixed-versions")
+@pytest.mark.parametrize("release", ["old", "0.4.0"])
 @pytest.mark.parametrize("truncates", [False, True])
-def test_the_last_release_continues_a_killed_store(lite, tmp_path, truncates):
+def test_a_release_continues_a_killed_store(lite, tmp_path, release, truncates):
     lite.run(tmp_path, f"append={MANY} flush kill")
     saved = (tmp_path / "topicqueuetable").read_bytes()
     kept = damage_second_file(tmp_path) if truncates else MANY
     command = [sys.executable, "-c", OLD_WRITER, tmp_path, str(MANY)]
-    subprocess.run(command, env=version("old").environment(), check=True)
+    subprocess.run(command, env=version(release).environment(), check=True)
     # A power failure can undo its removal.
     (tmp_path / "topicqueuetable").write_bytes(saved)
     opened, scanned = lite.run(tmp_path, "scan")

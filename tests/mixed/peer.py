@@ -126,6 +126,13 @@ class Peer:
                 raise
         return outbox.metrics().waiting
 
+    def note_stop(self, topic: str) -> None:
+        """Tells the store of a stop, as the workers of the frameworks do."""
+        self.consumers[topic]._note_stop()
+
+    def crashes(self, topic: str, job_id: str) -> int:
+        return int(self.store.job(topic, job_id).crashes)
+
     def is_cancelled(self, job_id: str) -> bool:
         return self.running[job_id].cancelled
 

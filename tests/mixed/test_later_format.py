@@ -31,7 +31,7 @@ from peers import MAX_SECONDS, QUEUE, CallError, Peers
 MARKER = "needs-a-later-cairnlog"
 SHARING_BYTE = 2
 # The protocols that each release speaks.
-PROTOCOLS = {"old": "6 to 9", "0.2.0": "6 to 7"}
+PROTOCOLS = {"old": "6 to 10", "0.2.0": "6 to 7"}
 LATER_PROTOCOL = 99
 # The offset of the record of the format in the checkpoint; see docs/internals/formats.md.
 FORMAT_AT = 2160

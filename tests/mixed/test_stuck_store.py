@@ -1,5 +1,5 @@
-"""A store whose index has filled the disk under the last release gets free, and a broker can take
-it over.
+"""A store whose index has filled the disk under version 0.4.0 gets free, and a broker can take it
+over.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -44,7 +44,7 @@ find . -name broker.conf -exec cat {} +
 
 @pytest.mark.needs_linux("a mount in a namespace")
 def test_a_stuck_store_recovers_and_can_be_handed_over(tmp_path):
-    old, new = version("old"), version("new")
+    old, new = version("0.4.0"), version("new")
     (tmp_path / "disk").mkdir()
     arguments = [sys.executable, BUFFER, old.packages, new.packages, new.tool]
     command = ["unshare", "-rm", "sh", "-c", STEPS, *arguments]

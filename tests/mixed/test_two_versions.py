@@ -310,6 +310,19 @@ def test_both_versions_share_the_limit_of_a_key(peers: Peers, first: str) -> Non
     assert client.take("hooks") == (waiting, 0)
 
 
+@each_leader
+def test_a_kill_after_a_stop_is_no_crash_in_the_other_version(peers: Peers, first: str) -> None:
+    leader, client = pair(peers, first)
+    ids = {topic: append(leader, topic, "job") for topic in ("stopped", "crashed")}
+    for topic, job in ids.items():
+        assert client.take(topic) == (job, 0)
+    client.note_stop("stopped")
+    client.kill()
+    for topic, crashes in (("stopped", 0), ("crashed", 1)):
+        assert leader.take(topic) == (ids[topic], 0)
+        assert leader.crashes(topic, ids[topic]) == crashes
+
+
 def test_later_calls_fail_while_the_leader_lacks_them(peers: Peers) -> None:
     old = peers.open("0.2.0", **QUEUE)
     new = peers.open("new")

@@ -1,7 +1,8 @@
 """The versions that share a store in these tests: released ones, and this checkout.
 
-A release is built from git, without optimization. Only its Python package and its tool are kept, in
-target/mixed-versions, so that later runs build nothing. Run this file to build all releases.
+A release is built from git, without optimization. Only its Python package, its tool and its small C
+library are kept, in target/mixed-versions, so that later runs build nothing. Run this file to build
+all releases.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -22,7 +23,9 @@ from harness.systems import shared_library
 
 COMMITS = {
     # The last release.
-    "old": "9a6c58a7be57d157ca4e6060788d92f3b9ca3918",
+    "old": "83ac274985629eb6c14c84ef579fc90c6d787d73",
+    # The last release whose index can fill a small disk, and that saves no queue offsets in a sync.
+    "0.4.0": "9a6c58a7be57d157ca4e6060788d92f3b9ca3918",
     # The last release that reads no format number, and that reads all retry queues of a cluster.
     # It is also the leader that lacks the calls of later protocols.
     "0.2.0": "72ff93a9466e68de3e6991d25520be75f4f3076c",
@@ -65,7 +68,12 @@ def build_release(commit: str) -> None:
     subprocess.run(["tar", "-xmf", "-"], input=archive, cwd=tree, check=True)
     command = [os.environ.get("CARGO", "cargo"), "build", "--locked", "--lib", "--bins"]
     command += ["-p", "cairnlog-python", "-p", "cairnlog-cli", f"--target-dir={WORK / 'target'}"]
-    command += [f"--config=profile.dev.package.{name}.opt-level=0" for name in OPTIMIZED]
+    optimized = list(OPTIMIZED)
+    has_small_library = (tree / "ffi" / "lite").exists()
+    if has_small_library:
+        command += ["-p", "cairnlog-lite"]
+        optimized.append("cairnlog-log")
+    command += [f"--config=profile.dev.package.{name}.opt-level=0" for name in optimized]
     variables = {"PYO3_BUILD_EXTENSION_MODULE": "1", "PYO3_NO_PYTHON": "1"}
     variables["CARGO_INCREMENTAL"] = "0"
     subprocess.run(command, cwd=tree, env=os.environ | variables, check=True)
@@ -74,6 +82,8 @@ def build_release(commit: str) -> None:
     shutil.copytree(tree / "python" / "cairnlog", package)
     shutil.copy(outputs / shared_library("_native"), package / "_native.abi3.so")
     shutil.copy(outputs / "cairnlog", results)
+    if has_small_library:
+        shutil.copy(outputs / shared_library("cairnlog_lite"), results)
     results.rename(directory_of(commit))
 
 
