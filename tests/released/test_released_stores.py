@@ -23,6 +23,7 @@ from cairnlog import MessageView, ReadableStore, Store, StoreReader
 from fixtures.moment import OTHER_BOOT_ID, compile_library, environment_at
 from forked_checks import run_check, start_server
 from harness.build_outputs import built
+from lite.steps import BODY_BYTES, MANY, Library
 
 FIXTURES = Path(__file__).parents[1] / "fixtures"
 MANIFESTS = sorted(FIXTURES.glob("format-*/*/manifest.json"))
@@ -34,6 +35,7 @@ STEERED_STORES = [kept for kept, manifest in CONTENTS.items() if manifest.get("k
 BATCH_STORES = [kept for kept, manifest in CONTENTS.items() if manifest.get("kind") == "batches"]
 HISTORY_STORES = [kept for kept, manifest in CONTENTS.items() if manifest.get("kind") == "history"]
 WORKER_STORES = [kept for kept, manifest in CONTENTS.items() if manifest.get("kind") == "workers"]
+LITE_STORES = [kept for kept, manifest in CONTENTS.items() if manifest.get("kind") == "lite"]
 TASK_STORES = [kept for kept, manifest in CONTENTS.items() if "ids" in manifest]
 # A message must become visible within this time on a busy machine, in seconds.
 PATIENCE = 60
@@ -209,7 +211,7 @@ def go_on(store: Store, manifest: dict[str, Any]) -> None:
 
 def test_there_are_stores_of_each_format() -> None:
     tested = STORES + JOB_STORES + PRESET_STORES + STEERED_STORES + TASK_STORES
-    tested += BATCH_STORES + HISTORY_STORES + WORKER_STORES
+    tested += BATCH_STORES + HISTORY_STORES + WORKER_STORES + LITE_STORES
     counts = Counter(path.parent.name for path in tested)
     assert counts == {
         "format-1": 7,
@@ -219,6 +221,7 @@ def test_there_are_stores_of_each_format() -> None:
         "format-4-72ff93a": 16,
         "format-4-a4c7c0d": 20,
         "format-4-9a6c58a": 25,
+        "format-4-83ac274": 27,
     }
 
 
@@ -285,6 +288,61 @@ def test_a_marked_batch_is_kept_whole_or_not_at_all(
         assert found == [(body, 0) for body in expected]
         assert store.append("batches", "one more", queue_id=0).queue_offset == len(expected)
     copy.verify()
+
+
+@pytest.fixture(scope="module")
+def small_library(tmp_path_factory: pytest.TempPathFactory) -> Library:
+    return Library(tmp_path_factory.mktemp("lite"), "cairnlog-lite", "")
+
+
+@pytest.mark.parametrize("where", ["original", "copy"])
+@pytest.mark.parametrize("kept", LITE_STORES, ids=name_of)
+def test_the_small_library_continues_its_store(
+    kept: Path, where: str, small_library: Library, tmp_path: Path
+) -> None:
+    """The step `scan` compares the body of each message."""
+    copy = Copy(kept, tmp_path)
+    count, ends = copy.manifest["message_count"], copy.manifest["queue_ends"]
+    if where == "original":
+        copy.pass_for_the_original()
+    said = small_library.run(copy.path, "scan reader append @early append close")
+    assert {line["status"] for line in said} == {"OK"}, small_library.errors
+    opened, scanned, read, appended, _, appended_early, _ = said
+    assert (scanned["count"], read["count"]) == (count, count)
+    assert (appended["next"], appended_early["next"]) == (ends["t"] + 1, ends["early"] + 1)
+    if where == "original":
+        assert opened["checked"] < MANY, "recovery has not used the saved queue offsets"
+    copy.verify()
+
+
+@pytest.mark.parametrize("kept", LITE_STORES, ids=name_of)
+def test_the_engine_builds_the_queues_of_a_store_of_the_small_library(
+    kept: Path, tmp_path: Path
+) -> None:
+    copy = Copy(kept, tmp_path)
+    count, ends = copy.manifest["message_count"], copy.manifest["queue_ends"]
+    copy.verify()
+    copy.options["consume_queue_enable"] = True
+    with copy.open() as store:
+        report = store.recovery_report
+        assert report.clean_stop == (copy.manifest["closed"] == "clean shutdown")
+        assert (report.damage, report.bytes_set_aside) == (None, 0)
+        assert store.min_offset == copy.manifest["min_offset"]
+        for offset in range(ends["t"] - count, ends["t"]):
+            with store.read("t", 0, offset, max_messages=1) as batch:
+                assert batch[0].text() == str(offset).ljust(BODY_BYTES)
+        for topic, end in ends.items():
+            assert store.append(topic, "one more", queue_id=0).queue_offset == end
+    copy.verify()
+
+
+@pytest.mark.parametrize("kept", LITE_STORES, ids=name_of)
+def test_the_tool_builds_no_queues_in_a_store_of_the_small_library(
+    kept: Path, tmp_path: Path
+) -> None:
+    copy = Copy(kept, tmp_path)
+    output_of([built("cairnlog"), "recover", copy.path], None)
+    assert not (copy.path / "consumequeue").exists()
 
 
 @pytest.fixture(scope="module")
