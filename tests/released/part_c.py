@@ -1,7 +1,8 @@
 """C and C++: symbols, layouts, and programs that are compiled with the headers of a release.
 
 A test in C is a whole program here, because its functions share their store. With other headers,
-the same source is another program.
+the same source is another program. The small library has the same headers as the full one, and a
+part of its symbols.
 """
 
 from __future__ import annotations
@@ -11,6 +12,7 @@ import shutil
 import sys
 import tempfile
 from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
 from functools import partial
 from hashlib import sha256
 from pathlib import Path
@@ -37,13 +39,55 @@ EXAMPLES = ("ffi/examples/*.c", "ffi/examples/*.cc")
 TESTS = ("tests/c/test_*.c", "tests/c/*.cc")
 # These programs need each other, and one of them does not end.
 ONLY_COMPILED = ("ffi/examples/mailer/*.c", "ffi/examples/mailer/*.cc")
+# These programs need only the log. They also run with the small library, as in ../c/run.sh.
+ONLY_LOG = (
+    "ffi/examples/cursor.c",
+    "ffi/examples/errors.c",
+    "ffi/examples/key_value.c",
+    "ffi/examples/quickstart.c",
+    "ffi/examples/replay.c",
+    "tests/c/log_classes.cc",
+    "tests/c/test_async.c",
+    "tests/c/test_cancel.c",
+    "tests/c/test_cursor.c",
+    "tests/c/test_shortened.c",
+    "tests/c/test_store.c",
+    "tests/c/test_structs.c",
+)
 COMPILERS = {".c": ["cc", "-std=c11", "-D_POSIX_C_SOURCE=200809L"], ".cc": ["c++", "-std=c++17"]}
+
+
+@dataclass(frozen=True)
+class Library:
+    """The full or the small library."""
+
+    name: str
+    symbols: str
+    """The file that lists its symbols. A release without this file lacks the library."""
+    programs: tuple[str, ...]
+    flags: tuple[str, ...] = ()
+
+    @property
+    def file(self) -> Path:
+        """The shared library of this checkout."""
+        return BUILT / f"lib{self.name.replace('-', '_')}.so"
+
+
+LIBRARIES = (
+    Library("cairnlog", "ffi/abi/symbols.txt", (*EXAMPLES, *TESTS)),
+    Library("cairnlog-lite", "ffi/abi/symbols-lite.txt", ONLY_LOG, ("-DONLY_LOG",)),
+)
+
+
+def libraries_of(release: Release) -> list[Library]:
+    return [library for library in LIBRARIES if (release.tree / library.symbols).exists()]
 
 
 def jobs(releases: Sequence[Release], is_full: bool) -> Iterator[tuple[Release, Job]]:
     choice = Choice()
-    for source in files(ROOT, *EXAMPLES, *TESTS):
-        choice.is_new(program_code(ROOT, source))
+    for library in LIBRARIES:
+        for source in files(ROOT, *library.programs):
+            choice.is_new((library.name, *program_code(ROOT, source)))
     for release in releases:
         yield release, partial(interface, release)
         if not (is_full or release.is_newest):
@@ -55,7 +99,8 @@ def jobs(releases: Sequence[Release], is_full: bool) -> Iterator[tuple[Release, 
             if is_full or not is_in_checkout(release, source):
                 yield release, partial(compiles, release, source)
         if is_full:
-            yield from run_jobs(release, choice)
+            for library in libraries_of(release):
+                yield from run_jobs(release, library, choice)
 
 
 def is_in_checkout(release: Release, source: Path) -> bool:
@@ -67,17 +112,18 @@ def is_in_checkout(release: Release, source: Path) -> bool:
     return True
 
 
-def run_jobs(release: Release, choice: Choice) -> Iterator[tuple[Release, Job]]:
+def run_jobs(release: Release, library: Library, choice: Choice) -> Iterator[tuple[Release, Job]]:
+    work = release.work / f"lib{library.name}"
+    work.mkdir()
     # Programs ask for the library by its soname.
-    (release.work / "c").mkdir()
-    for name in ("libcairnlog.so", "libcairnlog.so.0"):
-        (release.work / "c" / name).symlink_to(BUILT / "libcairnlog.so")
-    sources = files(release.tree, *EXAMPLES)
-    if release.is_newest:
-        sources += files(release.tree, *TESTS)
-    for source in sources:
-        if choice.is_new(program_code(release.tree, source)):
-            yield release, partial(runs, release, source)
+    for name in (f"lib{library.name}.so", f"lib{library.name}.so.0"):
+        (work / name).symlink_to(library.file)
+    examples = files(release.tree, *EXAMPLES)
+    for source in files(release.tree, *library.programs):
+        if not (release.is_newest or source in examples):
+            continue
+        if choice.is_new((library.name, *program_code(release.tree, source))):
+            yield release, partial(runs, release, source, library, work)
 
 
 def program_code(root: Path, source: Path) -> tuple[str, ...]:
@@ -107,9 +153,10 @@ def prototypes(root: Path) -> Iterator[str]:
 
 
 def interface(release: Release) -> Iterator[Outcome]:
-    listed = (release.tree / "ffi/abi/symbols.txt").read_text().split()
-    exported = must(["nm", "-D", "--defined-only", BUILT / "libcairnlog.so"]).split()
-    yield lost("ffi/abi/symbols.txt", listed, exported)
+    for library in libraries_of(release):
+        listed = (release.tree / library.symbols).read_text().split()
+        exported = must(["nm", "-D", "--defined-only", library.file]).split()
+        yield lost(library.symbols, listed, exported)
     yield lost("ffi/abi/layout.txt", layout(release.tree), layout(ROOT))
     yield lost("include/cairnlog.h", prototypes(release.tree), prototypes(ROOT))
 
@@ -126,13 +173,13 @@ def compiles(release: Release, source: Path) -> Iterator[Outcome]:
     yield outcome(f"{source.relative_to(release.tree)} with the new headers", run(command))
 
 
-def runs(release: Release, source: Path) -> Iterator[Outcome]:
-    """Compiles a program with its own headers, and runs it with the library of this checkout."""
-    name = str(source.relative_to(release.tree))
-    work = release.work / "c"
+def runs(release: Release, source: Path, library: Library, work: Path) -> Iterator[Outcome]:
+    """Compiles a program with its own headers, and runs it with a library of this checkout."""
+    name = f"{source.relative_to(release.tree)} with {library.name}"
     program = work / source.stem
     command = compiler(release, source, release.tree / "include")
-    command += [f"-L{work}", "-lcairnlog", f"-Wl,-rpath,{work}", "-pthread", "-o", program]
+    command += [*library.flags, f"-L{work}", f"-l{library.name}", f"-Wl,-rpath,{work}"]
+    command += ["-pthread", "-o", program]
     ended = run(command)
     if not ended[0]:
         with tempfile.TemporaryDirectory() as store:

@@ -1,7 +1,8 @@
-"""Rust: the defaults of the engine, and the programs of a release, compiled with this engine.
+"""Rust: the defaults, the log's documented items, and the programs of a release with these crates.
 
-Rust has no list of an interface to compare. So the compiler checks the engine's tests and examples
-and two bindings of each release. It makes code only for the programs that run.
+The engine has no list of an interface to compare. So the compiler checks the tests and examples and
+two bindings of each release. It makes code only for the programs that run. The small library is not
+among these bindings, because it uses hidden items of the log, which any version can change.
 """
 
 from __future__ import annotations
@@ -9,6 +10,7 @@ from __future__ import annotations
 import re
 import runpy
 import shutil
+import sys
 import tomllib
 from collections.abc import Iterator, Sequence
 from functools import partial
@@ -34,12 +36,15 @@ from checkout import (
 )
 from choice import Choice, Chosen, Sources, tests_in
 from definitions import IN_EACH_ROLE
+from documented_items import documented_items
 
 # The tests of a release compare their own version with that of the tool, which is this one.
 VERSION = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]["version"]
 VERSION_PARTS = [f"CARGO_PKG_VERSION_{part}" for part in ("MAJOR", "MINOR", "PATCH")]
 # These use nearly every function that the engine has.
 LIBRARIES = ("ffi/src/lib.rs", "java/native/src/lib.rs")
+# The directories of the engine and the log, and their names in a program.
+CRATES = {"core": "cairnlog", "core/log": "cairnlog_log"}
 CHECK_ONLY = "--emit=metadata"
 # The test that runs the examples and compares their output. It needs no other file.
 EXAMPLES_TEST = "tests/**/examples.rs"
@@ -47,10 +52,11 @@ EXAMPLES_TEST = "tests/**/examples.rs"
 
 def jobs(releases: Sequence[Release], is_full: bool) -> Iterator[tuple[Release, Job]]:
     crates()
-    now = defaults()
+    lists = {"defaults.txt": defaults(), "log-items.txt": log_items()}
     for release in releases:
-        recorded = (release.tree / "defaults.txt").read_text().splitlines()
-        yield release, partial(list, [lost("defaults", recorded, now)])
+        for listed in files(release.tree, *lists):
+            recorded = listed.read_text().splitlines()
+            yield release, partial(list, [lost(listed.name, recorded, lists[listed.name])])
         for calls in files(release.notes, "*.rs"):
             copied = Path(shutil.copy(calls, release.tree / "core"))
             yield release, partial(checked, release, copied, "--crate-type=lib")
@@ -60,11 +66,13 @@ def jobs(releases: Sequence[Release], is_full: bool) -> Iterator[tuple[Release, 
             yield release, partial(checked, release, release.tree / library, "--crate-type=lib")
         for example in files(release.tree / "core/examples", "*.rs", "mailer/*.rs"):
             yield release, partial(checked, release, example)
-        for main in programs(release.tree / "core"):
-            yield release, partial(checked, release, main, "--test")
+        for package in files(release.tree, *CRATES):
+            for main in programs(package):
+                yield release, partial(checked, release, main, "--test")
     if is_full:
         yield from example_jobs(releases)
-        yield from suite_jobs(releases, "core")
+        for directory in CRATES:
+            yield from suite_jobs(releases, directory)
 
 
 def example_jobs(releases: Sequence[Release]) -> Iterator[tuple[Release, Job]]:
@@ -126,7 +134,8 @@ def rustc(source: Path, output: Path, *flags: str, compiler: str = "rustc") -> E
     """Compiles a file of a release against the crates of this checkout."""
     package = package_of(source)
     manifest = tomllib.loads((package / "Cargo.toml").read_text())
-    needed = {"cairnlog": "cairnlog"} if package.name == "core" else {}
+    own = manifest["package"]["name"].replace("-", "_")
+    needed = {own: own} if own in CRATES.values() else {}
     for kind in ("dependencies", "dev-dependencies"):
         for name, wanted in manifest.get(kind, {}).items():
             needed[name.replace("-", "_")] = wanted.get("package", name).replace("-", "_")
@@ -227,9 +236,9 @@ def examples(release: Release, main: Path, tests: list[str]) -> Iterator[Outcome
 
 
 def documented(root: Path) -> set[str]:
-    """The examples in the comments of the engine, with their fences."""
+    """The examples in the comments of the engine and the log, with their fences."""
     found: set[str] = set()
-    for path in files(root, "core/src/**/*.rs"):
+    for path in files(root, *(f"{directory}/src/**/*.rs" for directory in CRATES)):
         lines = re.findall(r"^ *//[/!] ?(.*)$", path.read_text(), re.MULTILINE)
         found.update(re.findall(r"```[\w,]*\n.*?```", "\n".join(lines), re.DOTALL))
     return {example for example in found if not example.startswith("```text")}
@@ -240,7 +249,7 @@ def documentation(release: Release, chosen: list[str]) -> Iterator[Outcome]:
     source = release.tree / "core/documented.rs"
     source.write_text("".join(f"//! {line}\n" for line in "\n\n".join(chosen).splitlines()))
     ended = rustc(source, release.work / "documented", "--test", compiler="rustdoc")
-    yield outcome("the examples in the comments of core/src", ended)
+    yield outcome("the examples in the comments of core", ended)
 
 
 def defaults() -> list[str]:
@@ -250,3 +259,14 @@ def defaults() -> list[str]:
     WORK.mkdir(parents=True, exist_ok=True)
     must([*command, "--extern", engine, HERE / "defaults.rs", "-o", binary])
     return must([binary]).splitlines()
+
+
+def log_items() -> list[str]:
+    """The documented items of this checkout's crate `cairnlog-log`, as in log-items.txt."""
+    package, pages = ROOT / "core/log", WORK / "log-pages"
+    features = tomllib.loads((package / "Cargo.toml").read_text())["features"]["default"]
+    flags = ["--crate-name=cairnlog_log", *(f'--cfg=feature="{name}"' for name in features)]
+    status, output = rustc(package / "src/lib.rs", pages, *flags, compiler="rustdoc")
+    if status:
+        sys.exit(f"released: rustdoc failed:\n{output[-4000:]}")
+    return documented_items(pages / "cairnlog_log")

@@ -3,9 +3,10 @@
     python3 tests/released/run.py [--all] [--verbose] [PART...]
     python3 tests/released/run.py --record DIRECTORY
 
-Each run compares the flags, the defaults and the C ABI of every release with those of this
-checkout. For the newest release it also compares Python and Java, and compiles its programs, which
-come from git. That covers most of the earlier releases, too, because it has kept their interfaces.
+Each run compares the flags, the defaults, the ABI of both C libraries and the documented items of
+the crate `cairnlog-log` of every release with those of this checkout. For the newest release it
+also compares Python and Java, and compiles its programs, which come from git. That covers most of
+the earlier releases, too, because it has kept their interfaces.
 It leaves out the programs in C and C++ that this checkout has unchanged, and so compiles anyway.
 The run starts none of these programs, because they have short time limits that cannot be changed
 any more. So its result does not depend on the speed of the machine.
@@ -18,20 +19,21 @@ Each release has a directory here:
 
     flags.txt          the flags of its tool
     defaults.txt       the defaults of its engine
-    others.rs          calls of the functions in Rust that no program of the release calls
+    log-items.txt      the documented items of its crate `cairnlog-log`, from 0.5.0 on
+    others.rs          calls of the engine's functions that no program of the release calls
     differences.toml   what is meant to differ now, if anything does
 
-A [[difference]] replaces the text `old` by `new` in a `file` of the release or in one of the two
-lists, and gives its `reason`. Change only the expectation that differs, so that all others are
-still tested.
+A [[difference]] replaces the text `old` by `new` in a `file` of the release or in one of its lists,
+and gives its `reason`. Change only the expectation that differs, so that all others are still
+tested.
 
 To add a release:
 
-1. Write the two lists with --record at its commit. Delete the private fields from defaults.txt.
+1. Write the lists with --record at its commit. Delete the private fields from defaults.txt.
 2. Add the commit to RELEASES, and move `is_newest` to it.
 3. If a test of the release before it has no successor, copy it into the tests of this checkout.
    Then delete the differences that only the tests of that release need.
-4. Add its stores (../fixtures/README.md), and name its commit in ../mixed/versions.py.
+4. Name its commit in ../mixed/versions.py, and add its stores (../fixtures/README.md).
 5. Name its protocols in ../mixed/test_later_format.py and in docs/internals/architecture.md.
 """
 
@@ -55,7 +57,8 @@ from checkout import BUILT, CORES, WORK, Job, Outcome, Release, leave_out, run
 
 # The newest is first, so that of several equal examples the newest one runs.
 RELEASES = (
-    Release("9a6c58a7be57d157ca4e6060788d92f3b9ca3918", is_newest=True),
+    Release("83ac274985629eb6c14c84ef579fc90c6d787d73", is_newest=True),
+    Release("9a6c58a7be57d157ca4e6060788d92f3b9ca3918"),
     Release("a4c7c0dcb02de46feee14703409f7160a3a7ce2c"),
     Release("72ff93a9466e68de3e6991d25520be75f4f3076c"),
     Release("6d55f12f741a6c84f1d9d1962ab63248365b25c5"),
@@ -122,7 +125,11 @@ def check(parts: Sequence[str], is_full: bool, is_verbose: bool) -> int:
 def record(directory: Path) -> None:
     """Writes the lists of this checkout, for a new release."""
     directory.mkdir(exist_ok=True)
-    lists = {"flags.txt": part_tool.flags(BUILT / "cairnlog"), "defaults.txt": part_rust.defaults()}
+    lists = {
+        "flags.txt": part_tool.flags(BUILT / "cairnlog"),
+        "defaults.txt": part_rust.defaults(),
+        "log-items.txt": part_rust.log_items(),
+    }
     for name, lines in lists.items():
         (directory / name).write_text("".join(f"{line}\n" for line in lines))
 
