@@ -21,6 +21,10 @@ use crate::types::status::Status;
 /// The thread rests at least this many times as long as it looks.
 const REST: u32 = 4;
 
+/// After the log and its writer have been quiet for so long, the thread still looks at both in each
+/// interval, but checks each task only once in this time. That can read the files of a queue.
+const QUIET: Duration = Duration::from_secs(1);
+
 /// The waiting tasks, and the thread that looks for them.
 #[derive(Debug, Default)]
 pub(super) struct TailPoller {
@@ -132,13 +136,26 @@ impl Follower {
     fn look_out(&self) {
         let mut end = self.log.committed().get();
         let writer = self.writer();
+        let mut last_signals = None;
+        let mut changed_at = Instant::now();
+        let mut checked_at = changed_at;
         loop {
             let signals = writer.as_ref().map(|writer| (writer, writer.signals()));
             let begin = Instant::now();
             self.look();
             let before = std::mem::replace(&mut end, self.log.committed().get());
+            let seen = signals.map(|(_, seen)| seen);
+            if std::mem::replace(&mut last_signals, seen) != seen || before < end {
+                changed_at = begin;
+            }
+            let checks = begin - changed_at < QUIET || begin - checked_at >= QUIET;
             let mut awaited = std::mem::take(&mut self.poller.state.lock().awaited);
-            awaited.retain(|awaited| !self.is_over(awaited));
+            if checks || self.is_closed() {
+                checked_at = begin;
+                awaited.retain(|awaited| !self.is_over(awaited));
+            } else {
+                awaited.retain(|awaited| awaited.mark.strong_count() > 0);
+            }
             // With many tasks one look takes long, so the rest grows with it.
             thread::sleep(begin.elapsed() * REST);
             let mut state = self.poller.state.lock();
