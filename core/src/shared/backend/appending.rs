@@ -282,6 +282,10 @@ impl Appending for Shared {
         let (is_durable, stored) = self.store(rest, when, limit.unwrap_or(Limit::NONE), results);
         let last = AppendResult::latest(results.iter().skip(before));
         if is_durable {
+            // The end in the leader's answer can be from before it has committed these records.
+            if let (Some(last), Ok(())) = (last, &stored) {
+                self.view.note_record(last.physical_offset);
+            }
             return (Pending::done(), stored);
         }
         let Some(last) = last else {

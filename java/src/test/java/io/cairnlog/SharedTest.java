@@ -209,6 +209,20 @@ class SharedTest extends StoreTestCase {
     }
   }
 
+  /** A client lists the log files only at intervals, unless it knows that it lacks a record. */
+  @Test
+  void aClientReadsItsDurableAppendInANewFileAtOnce() {
+    StoreOptions.Builder options = small().segmentSizeBytes(1 << 16);
+    try (StoreKind.Opened opened = StoreKind.SYNC_CLIENT.open(directory, options)) {
+      for (int file = 0; file < 20; file++) {
+        long offset = opened.store.append(Message.of(TOPIC, new byte[40_000])).physicalOffset();
+        try (MessageBatch batch = opened.store.readAt(offset)) {
+          assertEquals(40_000, batch.get(0).bodySizeBytes());
+        }
+      }
+    }
+  }
+
   /** Interrupts calls beside a stopped leader, on virtual threads if there are any. */
   static final class GivingUp {
     public static void main(String[] arguments) throws Exception {
