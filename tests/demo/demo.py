@@ -4,8 +4,8 @@
 
 Builds the tool and stores the lines of a text durably. Kills the writer halfway, opens the store
 again, and shows that no acknowledged line is lost. Then reads the same store from C, Python and
-Java, and consumes it in a group that loses a member. Also runs the first program of the README.
-`make demo` runs this program.
+Java, and consumes it in a group that loses a member. Also runs the first program of the README
+in each language. `make demo` runs this program.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tests"))
 
-from harness.build_outputs import c_program, java_program  # noqa: E402
+from harness.build_outputs import QUICK_JVM, c_program, java_program  # noqa: E402
 from harness.progress import Progress  # noqa: E402
 from harness.systems import shared_library  # noqa: E402
 
@@ -239,18 +239,6 @@ def python_package() -> dict[str, str]:
     return {"PYTHONPATH": str(package.parent)}
 
 
-def run_first_program(progress: Progress, package: dict[str, str]) -> None:
-    """Runs the first program of the README as it is printed: append and flush with the defaults."""
-    readme = (ROOT / "README.md").read_text(encoding="utf-8")
-    program = readme.partition("```python\n")[2].partition("```")[0]
-    with contextlib.chdir(WORK):
-        printed = run([sys.executable, "-c", program], package).stdout.decode()
-    stored = run([TOOL, "cat", WORK / "events"]).stdout.decode().strip()
-    if not stored or stored not in printed:
-        sys.exit(f"demo: the README's first program has stored {stored!r}, and printed {printed!r}")
-    progress.say(f"the README's first program appended, flushed and read back: {stored}")
-
-
 def read_in_java() -> bytes:
     return run([*java_program(PROGRAMS / "Write.java", WORK), STORE]).stdout
 
@@ -278,6 +266,58 @@ def consume(progress: Progress, package: dict[str, str]) -> None:
         sys.exit("demo: the groups have not consumed everything")
 
 
+# --- The first program of the README ----------------------------------------------------------
+
+
+def from_readme(language: str) -> str:
+    """The first program of the README in a language, as it is printed."""
+    readme = (ROOT / "README.md").read_text(encoding="utf-8")
+    return readme.partition(f"```{language}\n")[2].partition("```")[0]
+
+
+def first_in_python() -> list[str]:
+    return [sys.executable, "-c", from_readme("python")]
+
+
+def first_in_c() -> list[str]:
+    source = WORK / "first.c"
+    source.write_text(from_readme("c"))
+    return c_program(source, WORK)
+
+
+def first_in_java() -> list[str]:
+    """Compiles the program as a module that requires only cairnlog's. Returns its command."""
+    sources = WORK / "first-sources"
+    sources.mkdir()
+    (sources / "module-info.java").write_text("module first { requires io.cairnlog; }\n")
+    # A module has no unnamed package.
+    (sources / "First.java").write_text("package first;\n" + from_readme("java"))
+    modules = WORK / "modules"
+    javac: list[str | Path] = ["javac", *(f"-J{option}" for option in QUICK_JVM)]
+    javac += ["--release", "11", "-encoding", "UTF-8"]
+    library = sorted((ROOT / "java" / "src" / "main").rglob("*.java"))
+    run([*javac, "-d", modules / "io.cairnlog", *library])
+    run([*javac, "-p", modules / "io.cairnlog", "-d", modules / "first", *sources.iterdir()])
+    native = f"-Dio.cairnlog.library.path={DEBUG / shared_library('cairnlog_jni')}"
+    return ["java", native, "--module-path", str(modules), "--module", "first/first.First"]
+
+
+def run_first_program(
+    progress: Progress,
+    language: str,
+    command: list[str],
+    environment: Mapping[str, str] | None = None,
+) -> None:
+    """Runs a program that appends and flushes with the defaults, on a new store."""
+    shutil.rmtree(WORK / "events", ignore_errors=True)
+    with contextlib.chdir(WORK):
+        printed = run([*command], environment).stdout.decode()
+    stored = run([TOOL, "cat", WORK / "events"]).stdout.decode()
+    if not stored or stored != printed:
+        sys.exit(f"demo: the program in {language} stored {stored!r}, and printed {printed!r}")
+    progress.say(f"the README's first program in {language}: {stored.strip()}")
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--file", help="a text file; default: the engine's source code")
@@ -300,10 +340,13 @@ def main() -> None:
         bodies = run([sys.executable, PROGRAMS / "write.py", STORE], package).stdout
         check_equal("Python", bodies, lines)
         progress.say(f"Python read all {len(lines):,} lines")
-        run_first_program(progress, package)
         if not left_out():
             check_equal("Java", read_in_java(), lines)
             progress.say(f"Java read all {len(lines):,} lines")
+        run_first_program(progress, "Python", first_in_python(), package)
+        run_first_program(progress, "C", first_in_c())
+        if not left_out():
+            run_first_program(progress, "Java (module path)", first_in_java())
         progress.running("consuming in a group")
         consume(progress, package)
         run([TOOL, "verify", STORE])
