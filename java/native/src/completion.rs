@@ -1,8 +1,8 @@
-//! Passes completed asynchronous appends to Java.
+//! Passes completed asynchronous appends to Java, and the tokens of woken [waits](crate::waits).
 //!
 //! The store's completion thread puts each group into an unbounded queue, so it never waits. One
-//! daemon thread of the Java package takes whole groups and gives them to the executors. No engine
-//! thread is ever attached to the virtual machine, because such a thread could keep it from ending.
+//! daemon thread of the Java package takes whole groups. No engine thread is ever attached to the
+//! virtual machine, because such a thread could keep it from ending.
 
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Arc, LazyLock};
@@ -17,12 +17,17 @@ use crate::diagnostics::MAX_WAIT;
 use crate::outcome::write_append_result;
 use crate::wire::Writer;
 
-/// The largest number of groups that one call takes from the queue.
-const MAX_GROUPS_PER_CALL: usize = 64;
+/// The largest number of events that one call takes from the queue.
+const MAX_EVENTS_PER_CALL: usize = 64;
+
+enum Event {
+    Completed(Vec<Completion>),
+    Woken(u64),
+}
 
 struct Queue {
-    sender: Sender<Vec<Completion>>,
-    receiver: Mutex<Receiver<Vec<Completion>>>,
+    sender: Sender<Event>,
+    receiver: Mutex<Receiver<Event>>,
 }
 
 static QUEUE: LazyLock<Queue> = LazyLock::new(|| {
@@ -30,12 +35,21 @@ static QUEUE: LazyLock<Queue> = LazyLock::new(|| {
     Queue { sender, receiver: Mutex::new(receiver) }
 });
 
+fn send(event: Event) {
+    // The receiver is never dropped, so this cannot fail.
+    let _ = QUEUE.sender.send(event);
+}
+
+/// Tells Java that the wait with this token may be over.
+pub(crate) fn wake(token: u64) {
+    send(Event::Woken(token));
+}
+
 struct QueueSink;
 
 impl CompletionSink for QueueSink {
     fn complete(&self, group: Vec<Completion>) {
-        // The receiver is never dropped, so this cannot fail.
-        let _ = QUEUE.sender.send(group);
+        send(Event::Completed(group));
     }
 }
 
@@ -63,29 +77,38 @@ fn write_completion(writer: &mut Writer, completion: &Completion) {
     }
 }
 
-/// Waits for completions, and returns all that are there, in order. None if there are none within
-/// [`MAX_WAIT`].
-fn take_completions() -> Vec<Completion> {
+/// Waits for events, and returns the completions and the woken tokens, in order. Both are empty if
+/// there is no event within [`MAX_WAIT`].
+fn take_events() -> (Vec<Completion>, Vec<u64>) {
     let receiver = QUEUE.receiver.lock();
-    let mut taken = receiver.recv_timeout(MAX_WAIT).unwrap_or_default();
-    for group in receiver.try_iter().take(MAX_GROUPS_PER_CALL) {
-        taken.extend(group);
+    let first = receiver.recv_timeout(MAX_WAIT).ok();
+    let mut completions = Vec::new();
+    let mut woken = Vec::new();
+    for event in first.into_iter().chain(receiver.try_iter()).take(MAX_EVENTS_PER_CALL) {
+        match event {
+            Event::Completed(group) => completions.extend(group),
+            Event::Woken(token) => woken.push(token),
+        }
     }
-    taken
+    (completions, woken)
 }
 
 pub(crate) fn await_completions<'local>(
     env: &mut Env<'local>,
     _class: JClass<'local>,
 ) -> Outcome<JByteArray<'local>> {
-    let completions = take_completions();
-    if completions.is_empty() {
+    let (completions, woken) = take_events();
+    if completions.is_empty() && woken.is_empty() {
         return Ok(JByteArray::null());
     }
-    let mut writer = Writer::with_capacity(4 + completions.len() * 72);
+    let mut writer = Writer::with_capacity(8 + completions.len() * 72 + woken.len() * 8);
     writer.count(completions.len());
     for completion in &completions {
         write_completion(&mut writer, completion);
+    }
+    writer.count(woken.len());
+    for token in woken {
+        writer.i64(token.cast_signed());
     }
     Ok(env.byte_array_from_slice(writer.as_slice())?)
 }
@@ -101,8 +124,11 @@ mod tests {
         let completion =
             |token| Completion { token, result: Err(Error::new(Status::Fenced, "a sync failed")) };
         completion_sink().complete(vec![completion(1), completion(2)]);
+        wake(4);
         completion_sink().complete(vec![completion(3)]);
-        let tokens: Vec<_> = take_completions().iter().map(|done| done.token).collect();
+        let (completions, woken) = take_events();
+        let tokens: Vec<_> = completions.iter().map(|done| done.token).collect();
         assert_eq!(tokens, [1, 2, 3]);
+        assert_eq!(woken, [4]);
     }
 }

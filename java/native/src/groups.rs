@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairnlog::{Consumer, ConsumerOptions, Delivery, Error, Result, Status};
+use cairnlog::{Consumer, ConsumerOptions, Delivery, Error, Polled, Result, Status};
 use jni::Env;
 use jni::objects::{JByteArray, JClass};
 use jni::sys::{jboolean, jint, jlong};
@@ -14,6 +14,7 @@ use crate::interrupts::answered;
 use crate::queues::read_filter;
 use crate::reading::Given;
 use crate::values::{byte_array, limit, milliseconds, queue_offset, text};
+use crate::waits::Wait;
 use crate::wire::Reader;
 
 pub(crate) fn not_negative(value: i64, what: &'static str) -> Result<u64> {
@@ -49,14 +50,18 @@ pub(crate) fn consumer_open<'local>(
     Ok(Handle::give(Arc::new(store.writer()?.consumer(group, options)?)))
 }
 
-fn poll(consumer: &Consumer, max_messages: jint, wait: Duration) -> Result<Vec<Delivery>> {
+fn poll_limit(max_messages: jint) -> Result<usize> {
     let max_messages = limit(max_messages, "max of a poll is negative")?;
     if max_messages == 0 {
         return Err(
             Error::new(Status::InvalidArgument, "max of a poll is 0").expected("at least 1", 0)
         );
     }
-    let deliveries = consumer.poll(max_messages, wait)?;
+    Ok(max_messages)
+}
+
+fn poll(consumer: &Consumer, max_messages: jint, wait: Duration) -> Result<Vec<Delivery>> {
+    let deliveries = consumer.poll(poll_limit(max_messages)?, wait)?;
     if deliveries.is_empty() && consumer.is_at_end() {
         let what = if consumer.is_closed() { "consumer" } else { "store" };
         return Err(Error::new(Status::StoreClosed, format!("the {what} was closed")));
@@ -77,6 +82,23 @@ pub(crate) fn consumer_poll<'local>(
         return Ok(JByteArray::null());
     }
     Given::handed_out(deliveries).give(env)
+}
+
+/// Returns the messages that the consumer received. If there are none, writes 0 in place of the
+/// handle of their batch, and then the handle of a wait.
+pub(crate) fn consumer_poll_async<'local>(
+    env: &mut Env<'local>,
+    _class: JClass<'local>,
+    consumer: ConsumerHandle,
+    max_messages: jint,
+) -> Outcome<JByteArray<'local>> {
+    match consumer.get()?.poll_async(poll_limit(max_messages)?)? {
+        Polled::Messages(deliveries) => Given::handed_out(deliveries).give(env),
+        Polled::Nothing(wait) => byte_array(env, |writer| {
+            let due = wait.due();
+            writer.i64(0).i64(Handle::give(Wait::for_change(wait, due)));
+        }),
+    }
 }
 
 pub(crate) fn consumer_seek<'local>(

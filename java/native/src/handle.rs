@@ -23,7 +23,7 @@ use jni::sys::jlong;
 static LIVE: AtomicI64 = AtomicI64::new(0);
 
 /// The number of objects that Java refers to: stores, queues, tails, consumers, listeners,
-/// checkers, batches and pins.
+/// checkers, waits, batches and pins.
 pub(crate) fn live_objects() -> i64 {
     LIVE.load(Ordering::Acquire)
 }

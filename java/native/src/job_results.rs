@@ -1,6 +1,6 @@
 //! The native methods that store the results of jobs, and wait for them.
 
-use cairnlog::{PolledResult, ResultWait};
+use cairnlog::PolledResult;
 use jni::Env;
 use jni::objects::{JByteArray, JClass};
 use jni::sys::{jboolean, jint};
@@ -9,8 +9,7 @@ use crate::boundary::Outcome;
 use crate::handle::{Handle, StoreHandle};
 use crate::reading::BatchHandle;
 use crate::values::{byte_array, text};
-
-pub(crate) type ResultWaitHandle = Handle<ResultWait>;
+use crate::waits::Wait;
 
 pub(crate) fn batch_acknowledge_with_result<'local>(
     env: &mut Env<'local>,
@@ -35,7 +34,10 @@ pub(crate) fn store_poll_result<'local>(
     let polled = store.writer()?.poll_result(&text(env, &group)?, &text(env, &id)?)?;
     byte_array(env, |writer| {
         match polled {
-            PolledResult::Unfinished(wait) => writer.i64(Handle::give(wait)),
+            PolledResult::Unfinished(wait) => {
+                let due = wait.due();
+                writer.i64(Handle::give(Wait::for_change(wait, Some(due))))
+            }
             PolledResult::Finished(result) => {
                 writer.i64(0).flag(result.is_some()).bytes(&result.unwrap_or_default())
             }

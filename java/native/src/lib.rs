@@ -33,4 +33,5 @@ mod scratch;
 mod store;
 mod transactions;
 mod values;
+mod waits;
 mod wire;

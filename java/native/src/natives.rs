@@ -43,10 +43,11 @@ use crate::scratch::*;
 use crate::store::*;
 use crate::transactions::*;
 use crate::values::{byte_array, milliseconds, physical_offset};
+use crate::waits::*;
 
 /// Count this up when the bytes of a request or result change, or the meaning of an argument. A new
 /// method or a changed signature changes [`ABI_VERSION`] without it.
-const FORMAT_VERSION: u32 = 17;
+const FORMAT_VERSION: u32 = 18;
 
 /// The library and the Java package fit each other only if they have the same number.
 const ABI_VERSION: jint =
@@ -109,7 +110,7 @@ macro_rules! native {
                     unsafe ConsumerHandle => long,
                     unsafe ListenerHandle => long,
                     unsafe CheckerHandle => long,
-                    unsafe ResultWaitHandle => long,
+                    unsafe WaitHandle => long,
                     unsafe BatchHandle => long,
                     unsafe PinHandle => long,
                     unsafe OutboxHandle => long,
@@ -254,6 +255,40 @@ const NATIVES: &[Entry] = &[
         }
     },
     native! {
+        store_flush_async(store: StoreHandle) -> jlong {
+            Handle::give(Wait::for_sync(store.writer()?.begin_flush()?))
+        }
+    },
+    native! {
+        store_wait_durable_async(store: StoreHandle, end: jlong) -> jlong {
+            Handle::give(Wait::for_sync(store.writer()?.wait_durable_async(physical_offset(end)?)?))
+        }
+    },
+    native! {
+        store_wait_dispatched_async(store: StoreHandle, end: jlong) -> jlong {
+            let future = store.writer()?.wait_dispatched_async(physical_offset(end)?)?;
+            Handle::give(Wait::for_position(future))
+        }
+    },
+    native! {
+        store_wait_readable_async(store: StoreHandle, offset: jlong) -> jlong {
+            let future = store.get()?.wait_readable_async(physical_offset(offset)?)?;
+            Handle::give(Wait::for_position(future))
+        }
+    },
+    native! {
+        store_wait_for_tail_async(store: StoreHandle, offset: jlong) -> jlong {
+            let future = store.get()?.wait_for_tail_async(physical_offset(offset)?)?;
+            Handle::give(Wait::for_position(future))
+        }
+    },
+    native! {
+        store_wait_message_async(
+            store: StoreHandle, topic: jbyte[], queue_id: jint, offset: jlong) -> jlong
+    },
+    native! { wait_poll(wait: WaitHandle, token: jlong) -> jlong },
+    native! { wait_release(wait: WaitHandle) { wait.release() } },
+    native! {
         store_begin_transaction(
             store: StoreHandle, scratch: ScratchAddress, length: jint, capacity: jint)
     },
@@ -276,6 +311,7 @@ const NATIVES: &[Entry] = &[
     native! {
         consumer_poll(consumer: ConsumerHandle, max_messages: jint, limit_ms: jlong) -> jbyte[]
     },
+    native! { consumer_poll_async(consumer: ConsumerHandle, max_messages: jint) -> jbyte[] },
     native! {
         consumer_acknowledge(
             consumer: ConsumerHandle, batch: BatchHandle, index: jint) -> jboolean {
@@ -314,12 +350,6 @@ const NATIVES: &[Entry] = &[
         batch_acknowledge_with_result(batch: BatchHandle, index: jint, result: jbyte[]) -> jboolean
     },
     native! { store_poll_result(store: StoreHandle, group: jbyte[], id: jbyte[]) -> jbyte[] },
-    native! {
-        result_wait_for(wait: ResultWaitHandle, limit_ms: jlong) -> jboolean {
-            wait.get()?.wait_for(milliseconds(limit_ms))
-        }
-    },
-    native! { result_wait_release(wait: ResultWaitHandle) { wait.release() } },
     native! {
         batch_give_up(batch: BatchHandle, index: jint) -> jboolean {
             batch.get()?.delivery(index)?.give_up()?

@@ -1,10 +1,13 @@
 package io.cairnlog;
 
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.CompletionException;
-import java.util.concurrent.Executor;
 
-/** Passes a message to the engine in one call, through {@link Scratch} memory. */
+/**
+ * Passes a message to the engine in one call, through {@link Scratch} memory.
+ *
+ * <p>Call these methods on the thread of the program, and lend a thread only for the native method.
+ * The body of a message can be a buffer that no other thread may read.
+ */
 final class Appending {
   private Appending() {}
 
@@ -15,9 +18,20 @@ final class Appending {
     void call(long scratch, int length, int capacity);
   }
 
+  /** The same, with the handle of the store. */
+  interface AppendTo {
+    void call(long store, long scratch, int length, int capacity);
+  }
+
   /** A native method that appends asynchronously. The token identifies the future. */
   interface AppendAsync {
     void call(long scratch, int length, int capacity, long token);
+  }
+
+  /** Returns an append that a platform thread makes for a virtual one. */
+  static Append on(CairnStore store, AppendTo append) {
+    return (scratch, length, capacity) ->
+        store.run(handle -> append.call(handle, scratch, length, capacity));
   }
 
   static AppendResult append(Message message, Append append) {
@@ -45,20 +59,16 @@ final class Appending {
 
   /** Appends and waits without a platform thread. No pool of the program completes the future. */
   static AppendResult appendAndPark(Message message, AppendAsync append) {
-    try {
-      return appendAsync(message, Runnable::run, append).join();
-    } catch (CompletionException failed) {
-      throw LentThreads.thrown(failed.getCause());
-    }
+    return LentThreads.join(appendAsync(message, Completer.DIRECT, append));
   }
 
   static CompletableFuture<AppendResult> appendAsync(
-      Message message, Executor executor, AppendAsync append) {
+      Message message, Completer completer, AppendAsync append) {
     try (Scratch scratch = scratchFor(message)) {
       CompletableFuture<AppendResult> future = new CompletableFuture<>();
       message.write(scratch.buffer());
       // Register the future first, because its completion can arrive before the call returns.
-      long token = Completions.expect(future, executor);
+      long token = Completions.expect(future, completer);
       try {
         append.call(scratch.address(), scratch.length(), scratch.capacity(), token);
       } catch (Throwable refused) {

@@ -7,8 +7,10 @@ import java.time.ZoneOffset;
 import java.util.List;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.Set;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.Executor;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.Semaphore;
 
 /**
  * A store, open for reading and writing. Most programs need only these methods:
@@ -31,8 +33,8 @@ import java.util.concurrent.Executor;
  * #transactions transactions}
  * <li>Removing jobs: {@link #cancel(String, String, boolean) cancel}, {@link #purgeTopic
  * purgeTopic}, {@link #deleteTopic deleteTopic}
- * <li>Waiting: {@link #flush flush}, {@link #waitDurable waitDurable}, {@link #waitDispatched
- * waitDispatched}
+ * <li>Waiting: {@link #flush flush}, {@link #flushAsync flushAsync}, {@link #waitDurable
+ * waitDurable}, {@link #waitDispatched waitDispatched}
  * <li>Old files and copies: {@link #removeExpired removeExpired}, {@link #removeConsumed
  * removeConsumed}, {@link #removeBefore removeBefore}, {@link #backup backup}, {@link #promote
  * promote}
@@ -49,12 +51,21 @@ import java.util.concurrent.Executor;
  * are then only logged. Messages that you have read stay valid after closing.
  */
 public final class CairnStore extends ReadableStore {
-  private final Executor completionExecutor;
+  /**
+   * Stops the relays of outboxes. This class must not name theirs, because they need the optional
+   * module java.sql.
+   */
+  final Set<Runnable> beforeClose = ConcurrentHashMap.newKeySet();
+
+  private final Completer completer;
   private final boolean hasExitHook;
+
+  /** Limits the platform threads on which virtual ones close consumers. */
+  private final Semaphore closingThreads = new Semaphore(16);
 
   private CairnStore(long store, Path directory, StoreOptions options) {
     super(store, directory, "store");
-    this.completionExecutor = options.completionExecutor();
+    this.completer = Completer.of(options.completionExecutor());
     this.hasExitHook = options.hasExitHook();
   }
 
@@ -178,9 +189,9 @@ public final class CairnStore extends ReadableStore {
    *     that the message exceeds
    */
   public AppendResult append(Message message) {
-    if (LentThreads.isVirtual() && appendsWait()) {
-      return isRemote()
-          ? call(store -> append(message))
+    if (appendBlocksCarrier()) {
+      return needsLentThread()
+          ? Appending.append(message, Appending.on(this, Native::storeAppend))
           : Appending.appendAndPark(message, this::submit);
     }
     long store = enter();
@@ -244,13 +255,10 @@ public final class CairnStore extends ReadableStore {
     byte[] scheduleBytes = Wire.utf8(schedule);
     byte[] zoneBytes = Wire.utf8(nameOf(zone));
     byte[] keyBytes = Wire.utf8(key);
-    return call(
-        store ->
-            Appending.append(
-                message,
-                (scratch, length, capacity) ->
-                    Native.storeEvery(
-                        store, scratch, length, capacity, scheduleBytes, zoneBytes, keyBytes)));
+    Appending.AppendTo every =
+        (store, scratch, length, capacity) ->
+            Native.storeEvery(store, scratch, length, capacity, scheduleBytes, zoneBytes, keyBytes);
+    return Appending.append(message, Appending.on(this, every));
   }
 
   /** The name of a zone for the store. The database names whole hours, with the other sign. */
@@ -271,9 +279,14 @@ public final class CairnStore extends ReadableStore {
     return "Etc/GMT" + (hours > 0 ? "-" : "+") + Math.abs(hours);
   }
 
-  /** Whether an append waits for a sync, for slaves or for another process. */
-  boolean appendsWait() {
-    return callHere(Native::storeAppendsWait);
+  /** Whether this thread is virtual, and an append waits for a sync, slaves or another process. */
+  boolean appendBlocksCarrier() {
+    return LentThreads.isVirtual() && callOr(Native::storeAppendsWait, () -> false);
+  }
+
+  /** Closes a consumer. This does not wait for other calls, which a stalled leader can hold up. */
+  void closeConsumer(Runnable close) {
+    LentThreads.run(close, closingThreads);
   }
 
   boolean hasExitHook() {
@@ -284,22 +297,24 @@ public final class CairnStore extends ReadableStore {
    * Appends a message and returns at once. The future completes when the message is as safe as
    * after {@link #append}.
    *
-   * <p>All futures of one sync complete together, in one task on the executor of the options. If
-   * one of your callbacks waits, the next futures wait, too: attach such a callback with an {@code
-   * Async} method. Cancelling a future does not remove the message.
+   * <p>The future completes on a daemon thread of cairnlog, unless you set {@link
+   * StoreOptions.Builder#completionExecutor}. Its callbacks may wait, and may use the store: other
+   * futures then complete on other threads. So callbacks can run in any order. Cancelling a future
+   * does not remove the message.
    *
    * @return completes with the position of the message, or with a {@link CairnException} if the
    *     sync fails. That is the cause of the exception from {@link CompletableFuture#join}
    * @throws CairnException if the message is refused, as {@link #append}
    */
   public CompletableFuture<AppendResult> appendAsync(Message message) {
-    if (LentThreads.isVirtual() && isRemote()) {
-      return call(store -> appendAsync(message));
-    }
-    return Appending.appendAsync(message, completionExecutor, this::submit);
+    return Appending.appendAsync(message, completer, this::submit);
   }
 
   private void submit(long scratch, int length, int capacity, long token) {
+    if (needsLentThread()) {
+      run(store -> Native.storeAppendAsync(store, scratch, length, capacity, token));
+      return;
+    }
     long store = enter();
     try {
       Native.storeAppendAsync(store, scratch, length, capacity, token);
@@ -317,10 +332,6 @@ public final class CairnStore extends ReadableStore {
    *     of the messages that are in the log
    */
   public List<AppendResult> appendAll(List<Message> messages) {
-    return call(store -> appendAll(store, messages));
-  }
-
-  private static List<AppendResult> appendAll(long store, List<Message> messages) {
     long results = (long) messages.size() * AppendResult.BYTES;
     long request = 4;
     for (Message message : messages) {
@@ -329,7 +340,8 @@ public final class CairnStore extends ReadableStore {
     try (Scratch scratch = Scratch.withCapacity(Math.max(request, results))) {
       scratch.buffer().putInt(messages.size());
       messages.forEach(message -> message.write(scratch.buffer()));
-      Native.storeAppendAll(store, scratch.address(), scratch.length(), scratch.capacity());
+      Appending.on(this, Native::storeAppendAll)
+          .call(scratch.address(), scratch.length(), scratch.capacity());
       scratch.buffer().clear().limit((int) results);
       return AppendResult.readRemaining(scratch.buffer());
     }
@@ -344,7 +356,7 @@ public final class CairnStore extends ReadableStore {
    *     otherwise as {@link #append}
    */
   public AppendResult appendBatch(EncodedBatch batch) {
-    return call(store -> appendEncoded(store, batch, false));
+    return appendEncoded(batch, false);
   }
 
   /**
@@ -358,7 +370,7 @@ public final class CairnStore extends ReadableStore {
    * @throws CairnException {@link Status#UNSUPPORTED} on a cluster; otherwise as {@link #append}
    */
   public AppendResult appendIf(Message message, long queueOffset) {
-    return call(store -> Appending.append(message, conditional(store, false, queueOffset)));
+    return Appending.append(message, conditional(false, queueOffset));
   }
 
   /**
@@ -369,12 +381,14 @@ public final class CairnStore extends ReadableStore {
    * @throws ConflictException if the queue is at another queue offset; nothing was stored
    */
   public AppendResult appendBatchIf(EncodedBatch batch, long queueOffset) {
-    return call(store -> Appending.append(batch, conditional(store, true, queueOffset)));
+    return Appending.append(batch, conditional(true, queueOffset));
   }
 
-  private static Appending.Append conditional(long store, boolean isBatch, long queueOffset) {
-    return (scratch, length, capacity) ->
-        Native.storeAppendIf(store, scratch, length, capacity, isBatch, queueOffset);
+  private Appending.Append conditional(boolean isBatch, long queueOffset) {
+    return Appending.on(
+        this,
+        (store, scratch, length, capacity) ->
+            Native.storeAppendIf(store, scratch, length, capacity, isBatch, queueOffset));
   }
 
   /**
@@ -386,14 +400,14 @@ public final class CairnStore extends ReadableStore {
    *     if the topic has single messages; otherwise as {@link #append}
    */
   public AppendResult appendInnerBatch(EncodedBatch batch) {
-    return call(store -> appendEncoded(store, batch, true));
+    return appendEncoded(batch, true);
   }
 
-  private static AppendResult appendEncoded(long store, EncodedBatch batch, boolean inner) {
-    return Appending.append(
-        batch,
-        (scratch, length, capacity) ->
-            Native.storeAppendBatch(store, scratch, length, capacity, inner));
+  private AppendResult appendEncoded(EncodedBatch batch, boolean inner) {
+    Appending.AppendTo append =
+        (store, scratch, length, capacity) ->
+            Native.storeAppendBatch(store, scratch, length, capacity, inner);
+    return Appending.append(batch, Appending.on(this, append));
   }
 
   /**
@@ -407,7 +421,7 @@ public final class CairnStore extends ReadableStore {
   public QueueAppender queue(String topic, int queueId) {
     byte[] topicBytes = Wire.utf8(topic);
     long queue = call(store -> Native.queueOpen(store, topicBytes, queueId));
-    return new QueueAppender(queue, this, topic, queueId, completionExecutor);
+    return new QueueAppender(queue, this, topic, queueId, completer);
   }
 
   /**
@@ -450,7 +464,11 @@ public final class CairnStore extends ReadableStore {
    * @throws CairnException {@link Status#INVALID_ARGUMENT} in a store without queues
    */
   public boolean waitDispatched(long endOffset, Duration limit) {
-    return waitInSlices(limit, (store, ms) -> Native.storeWaitDispatched(store, endOffset, ms));
+    WaitSlice slice = (store, ms) -> Native.storeWaitDispatched(store, endOffset, ms);
+    // No broker tells when it has dispatched, so a thread must ask.
+    return isCluster()
+        ? waitInSlices(limit, slice)
+        : await(limit, slice, store -> Native.storeWaitDispatchedAsync(store, endOffset));
   }
 
   /**
@@ -463,7 +481,10 @@ public final class CairnStore extends ReadableStore {
    * @throws CairnException if a sync failed
    */
   public boolean waitDurable(long endOffset, Duration limit) {
-    return waitInSlices(limit, (store, ms) -> Native.storeWaitDurable(store, endOffset, ms));
+    return await(
+        limit,
+        (store, ms) -> Native.storeWaitDurable(store, endOffset, ms),
+        store -> Native.storeWaitDurableAsync(store, endOffset));
   }
 
   /**
@@ -474,6 +495,23 @@ public final class CairnStore extends ReadableStore {
    */
   public void flush() {
     run(Native::storeFlush);
+  }
+
+  /**
+   * Starts a {@link #flush} and returns at once. No thread waits for the sync, and flushes that
+   * overlap share one.
+   *
+   * <p>The future completes on the same threads as that of {@link #appendAsync}, also if the store
+   * is closed meanwhile. Cancelling it does not stop the sync.
+   *
+   * @return completes when all messages are durable that were appended before the call, or with a
+   *     {@link CairnException} if the sync fails. That is the cause of the exception from {@link
+   *     CompletableFuture#join}
+   * @throws StoreFencedException if an earlier write or sync failed
+   * @throws StoreClosedException if the store is closed
+   */
+  public CompletableFuture<Void> flushAsync() {
+    return AsyncFlush.of(new Wait(callHere(Native::storeFlushAsync)), completer);
   }
 
   /** Returns the positions of the log. */
@@ -907,7 +945,7 @@ public final class CairnStore extends ReadableStore {
       return;
     }
     Listeners.finish(this);
-    RelayThread.stopAllOf(this);
+    beforeClose.forEach(Runnable::run);
     Checks.releaseExiting();
     closeStore();
   }

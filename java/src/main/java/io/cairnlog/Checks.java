@@ -29,9 +29,9 @@ final class Checks extends Thread {
   }
 
   /** Sets the checker of a store and starts the thread that calls it. */
-  static void start(long store, TransactionChecker application) {
+  static void start(CairnStore store, TransactionChecker application) {
     Objects.requireNonNull(application, "checker");
-    long checker = Native.storeSetTransactionChecker(store);
+    long checker = store.call(Native::storeSetTransactionChecker);
     try {
       new Checks(checker, application).start();
     } catch (Throwable failure) {

@@ -7,92 +7,100 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.Executor;
-import java.util.concurrent.ForkJoinPool;
-import java.util.concurrent.RejectedExecutionException;
 import java.util.concurrent.atomic.AtomicLong;
 
 /**
- * The futures of asynchronous appends.
+ * The futures of asynchronous appends, and the wakers of {@link Wait}s. The engine knows each by a
+ * token.
  *
- * <p>One daemon thread takes completions from the engine, in groups. It gives the
- * completions of each executor to that executor as one task. It does not complete futures itself,
- * so that it never waits for an application.
+ * <p>One daemon thread takes completions from the engine, in groups, and gives them to their {@link
+ * Completer}s. It runs no code of a program, so that it never waits for one.
  */
 final class Completions {
   private static final AtomicLong NEXT_TOKEN = new AtomicLong();
-  private static final Map<Long, Waiting> WAITING = new ConcurrentHashMap<>();
+  private static final Map<Long, Append> APPENDS = new ConcurrentHashMap<>();
+  private static final Map<Long, Runnable> WAKERS = new ConcurrentHashMap<>();
 
   private static final EngineThread THREAD =
-      new EngineThread("cairnlog-completions", Native::awaitCompletions, Completions::deliver);
-
-  /**
-   * Completes futures if the application names no executor. This is the common pool, unless the
-   * machine was started with a common pool without threads.
-   */
-  private static final Executor DEFAULT =
-      Integer.getInteger("java.util.concurrent.ForkJoinPool.common.parallelism", 1) > 0
-          ? ForkJoinPool.commonPool()
-          : new CompletableFuture<Void>().defaultExecutor();
+      new EngineThread(
+          "cairnlog-completions",
+          Native::awaitCompletions,
+          Completions::deliver,
+          () -> waiting() > 0);
 
   private Completions() {}
 
-  /** A future and the executor that completes it. */
-  private static final class Waiting {
+  private static final class Append {
     private final CompletableFuture<AppendResult> future;
-    private final Executor executor;
+    private final Completer completer;
 
-    Waiting(CompletableFuture<AppendResult> future, Executor executor) {
+    Append(CompletableFuture<AppendResult> future, Completer completer) {
       this.future = future;
-      this.executor = executor;
+      this.completer = completer;
     }
   }
 
   /** Keeps a future until its completion arrives. Returns the token that identifies it. */
-  static long expect(CompletableFuture<AppendResult> future, Executor executor) {
-    THREAD.start();
+  static long expect(CompletableFuture<AppendResult> future, Completer completer) {
+    return register(APPENDS, new Append(future, completer));
+  }
+
+  /** Keeps a waker, which must not block, until {@link #forget}. Returns its token. */
+  static long expect(Runnable waker) {
+    return register(WAKERS, waker);
+  }
+
+  private static <T> long register(Map<Long, T> known, T added) {
     long token = NEXT_TOKEN.incrementAndGet();
-    WAITING.put(token, new Waiting(future, executor));
+    // This comes first, so that a thread that is about to end stays.
+    known.put(token, added);
+    try {
+      THREAD.start();
+    } catch (Throwable noThread) {
+      known.remove(token);
+      throw noThread;
+    }
     return token;
   }
 
-  /** Forgets a future whose append was refused. */
+  /** Forgets a waker, or a future whose append was refused. */
   static void forget(long token) {
-    WAITING.remove(token);
+    WAKERS.remove(token);
+    APPENDS.remove(token);
   }
 
-  /** The number of futures whose completion has not arrived. */
+  /** The number of wakers, and of futures whose completion has not arrived. */
   static int waiting() {
-    return WAITING.size();
+    return APPENDS.size() + WAKERS.size();
   }
 
-  private static void deliver(ByteBuffer group) {
-    Map<Executor, List<Runnable>> byExecutor = new IdentityHashMap<>();
-    for (int left = group.getInt(); left > 0; left--) {
-      Waiting waiting = WAITING.remove(group.getLong());
-      int statusCode = group.getInt();
+  private static void deliver(ByteBuffer events) {
+    completeAppends(events);
+    for (int left = events.getInt(); left > 0; left--) {
+      Runnable waker = WAKERS.get(events.getLong());
+      if (waker != null) {
+        waker.run();
+      }
+    }
+  }
+
+  private static void completeAppends(ByteBuffer events) {
+    Map<Completer, List<Runnable>> groups = new IdentityHashMap<>();
+    for (int left = events.getInt(); left > 0; left--) {
+      Append append = APPENDS.remove(events.getLong());
+      int statusCode = events.getInt();
       Runnable completion;
       if (statusCode == Status.OK.code()) {
-        AppendResult result = AppendResult.read(group);
-        completion = () -> waiting.future.complete(result);
+        AppendResult result = AppendResult.read(events);
+        completion = () -> append.future.complete(result);
       } else {
-        CairnException failure = CairnException.read(statusCode, group, true);
-        completion = () -> waiting.future.completeExceptionally(failure);
+        CairnException failure = CairnException.read(statusCode, events, true);
+        completion = () -> append.future.completeExceptionally(failure);
       }
-      if (waiting != null) {
-        byExecutor.computeIfAbsent(waiting.executor, any -> new ArrayList<>()).add(completion);
+      if (append != null) {
+        groups.computeIfAbsent(append.completer, any -> new ArrayList<>()).add(completion);
       }
     }
-    byExecutor.forEach(Completions::hand);
-  }
-
-  private static void hand(Executor executor, List<Runnable> group) {
-    Runnable task = () -> group.forEach(Runnable::run);
-    try {
-      (executor == ForkJoinPool.commonPool() ? DEFAULT : executor).execute(task);
-    } catch (RejectedExecutionException shutDown) {
-      // The application shut its executor down, but its threads may still wait for the futures.
-      DEFAULT.execute(task);
-    }
+    groups.forEach(Completer::complete);
   }
 }

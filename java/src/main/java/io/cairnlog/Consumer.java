@@ -7,8 +7,12 @@ import java.util.Collections;
 import java.util.List;
 import java.util.Objects;
 import java.util.concurrent.CancellationException;
+import java.util.concurrent.Semaphore;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.Lock;
 import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.LongConsumer;
+import java.util.function.Supplier;
 
 /**
  * A member of a consumer group that polls for messages.
@@ -40,6 +44,11 @@ public final class Consumer extends NativeHandle {
 
   /** The number of calls of {@link #interrupt}. */
   private long interrupts;
+
+  private final Parking.Parked parked = new Parking.Parked();
+
+  /** One virtual thread at a time waits for messages, so that a message does not wake them all. */
+  private final Semaphore turn = new Semaphore(1);
 
   Consumer(long consumer, CairnStore store, ConsumerOptions options) {
     super(new State(consumer, ExitHook::release, "consumer"));
@@ -80,7 +89,10 @@ public final class Consumer extends NativeHandle {
   public List<Delivery> poll(int max, Duration limit) {
     boolean wasInterrupted = Thread.currentThread().isInterrupted();
     long before = interrupts();
-    byte[] given = Waiting.inSlices(limit, milliseconds -> pollOnce(max, milliseconds, before));
+    byte[] given =
+        Waiting.parks(limit) && !wasInterrupted
+            ? pollParked(max, limit, before)
+            : Waiting.inSlices(limit, milliseconds -> pollSlice(max, milliseconds, before));
     if (given == null && wasInterrupted && Waiting.waits(limit)) {
       throw new CancellationException("the thread is interrupted, so it cannot wait for messages");
     }
@@ -102,12 +114,54 @@ public final class Consumer extends NativeHandle {
   }
 
   /** Waits for one slice of a poll. Returns null if there is no message. */
-  private byte[] pollOnce(int max, long milliseconds, long interruptsBefore) {
-    // Between two slices this thread misses an interrupt that ends the poll of another thread.
+  private byte[] pollSlice(int max, long milliseconds, long interruptsBefore) {
     boolean missed = interrupts() != interruptsBefore;
+    long waitMs = missed ? 0 : milliseconds;
+    return pollOnce(missed, () -> callBoth(consumer -> Native.consumerPoll(consumer, max, waitMs)));
+  }
+
+  /** Waits on a virtual thread. Returns null if there is no message. */
+  private byte[] pollParked(int max, Duration limit, long interruptsBefore) {
+    long start = System.nanoTime();
+    long limitNanos = Waiting.nanos(limit);
     try {
-      byte[] given =
-          callBoth(consumer -> Native.consumerPoll(consumer, max, missed ? 0 : milliseconds));
+      if (!turn.tryAcquire(limitNanos, TimeUnit.NANOSECONDS)) {
+        return pollSlice(max, 0, interruptsBefore);
+      }
+    } catch (InterruptedException interrupted) {
+      Thread.currentThread().interrupt();
+      return null;
+    }
+    try {
+      return Parking.until(
+          store,
+          parked,
+          Duration.ofNanos(limitNanos - (System.nanoTime() - start)),
+          wait -> pollOnce(interrupts() != interruptsBefore, () -> takeOrWait(max, wait)));
+    } finally {
+      turn.release();
+    }
+  }
+
+  private byte[] takeOrWait(int max, LongConsumer wait) {
+    byte[] given = callBoth(consumer -> Native.consumerPollAsync(consumer, max));
+    ByteBuffer handles = Wire.reader(given);
+    if (handles.getLong() != 0) {
+      return given;
+    }
+    wait.accept(handles.getLong());
+    return null;
+  }
+
+  /**
+   * Asks the engine once. Returns null if there is no message.
+   *
+   * @param missed whether there was an interrupt while this thread was not in the engine. The
+   *     engine forgets one that has ended the poll of another thread
+   */
+  private static byte[] pollOnce(boolean missed, Supplier<byte[]> poll) {
+    try {
+      byte[] given = poll.get();
       if (given != null || !missed) {
         return given;
       }
@@ -144,6 +198,7 @@ public final class Consumer extends NativeHandle {
     } finally {
       interrupting.unlock();
     }
+    parked.wakeAll();
   }
 
   /**
@@ -266,7 +321,12 @@ public final class Consumer extends NativeHandle {
    */
   @Override
   public void close() {
-    LentThreads.run(() -> closeWith(Native::consumerClose));
+    store.closeConsumer(() -> closeWith(this::wakeAndClose));
+  }
+
+  private void wakeAndClose(long consumer) {
+    parked.wakeAll();
+    Native.consumerClose(consumer);
   }
 
   @Override

@@ -70,32 +70,26 @@ public final class ConsumerGroups {
   public Optional<byte[]> result(String group, String id, Duration limit) {
     byte[] groupBytes = Wire.utf8(group);
     byte[] idBytes = Wire.utf8(id);
-    long start = System.nanoTime();
-    while (true) {
-      ByteBuffer polled =
-          Wire.reader(store.call(handle -> Native.storePollResult(handle, groupBytes, idBytes)));
-      long wait = polled.getLong();
-      if (wait == 0) {
-        return Wire.readFlag(polled) ? Optional.of(Wire.readBytes(polled)) : Optional.empty();
-      }
-      if (!mayHaveEnded(wait, limit.minusNanos(System.nanoTime() - start))) {
-        boolean isInterrupted = Thread.currentThread().isInterrupted();
-        Status status = isInterrupted ? Status.INTERRUPTED : Status.WAIT_TIMEOUT;
-        String why = isInterrupted ? "the thread was interrupted" : "the time ran out";
-        throw new CairnException.Failure(status, why + " before job " + id + " was finished")
-            .toException();
-      }
+    Parking.Look<ByteBuffer> look =
+        wait -> {
+          byte[] given = store.call(handle -> Native.storePollResult(handle, groupBytes, idBytes));
+          ByteBuffer polled = Wire.reader(given);
+          long unfinished = polled.getLong();
+          if (unfinished == 0) {
+            return polled;
+          }
+          wait.accept(unfinished);
+          return null;
+        };
+    ByteBuffer result = Parking.until(store, store.parked, limit, look);
+    if (result == null) {
+      boolean isInterrupted = Thread.currentThread().isInterrupted();
+      Status status = isInterrupted ? Status.INTERRUPTED : Status.WAIT_TIMEOUT;
+      String why = isInterrupted ? "the thread was interrupted" : "the time ran out";
+      throw new CairnException.Failure(status, why + " before job " + id + " was finished")
+          .toException();
     }
-  }
-
-  /** Waits until it is time to look at a job again, and releases the wait. */
-  private static boolean mayHaveEnded(long wait, Duration limit) {
-    try {
-      return Waiting.waits(limit)
-          && Waiting.inSlices(limit, ms -> Native.resultWaitFor(wait, ms) ? true : null) != null;
-    } finally {
-      Native.resultWaitRelease(wait);
-    }
+    return Wire.readFlag(result) ? Optional.of(Wire.readBytes(result)) : Optional.empty();
   }
 
   // `make generated` writes from here on, from tools/bindings/table.py.

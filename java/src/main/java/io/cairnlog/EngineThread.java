@@ -3,6 +3,7 @@ package io.cairnlog;
 import java.nio.ByteBuffer;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.concurrent.atomic.AtomicInteger;
+import java.util.function.BooleanSupplier;
 import java.util.function.Consumer;
 import java.util.function.LongSupplier;
 import java.util.function.Supplier;
@@ -20,13 +21,24 @@ final class EngineThread {
   private final String name;
   private final Supplier<byte[]> source;
   private final Consumer<ByteBuffer> receiver;
+  private final BooleanSupplier expectsMore;
   private final AtomicBoolean running = new AtomicBoolean();
 
   /** {@code source} waits for up to a second, and then returns null. */
   EngineThread(String name, Supplier<byte[]> source, Consumer<ByteBuffer> receiver) {
+    this(name, source, receiver, () -> false);
+  }
+
+  /** While {@code expectsMore} is true, the thread also stays without a store. */
+  EngineThread(
+      String name,
+      Supplier<byte[]> source,
+      Consumer<ByteBuffer> receiver,
+      BooleanSupplier expectsMore) {
     this.name = name;
     this.source = source;
     this.receiver = receiver;
+    this.expectsMore = expectsMore;
   }
 
   /** Opens a store. {@link #release} must follow. */
@@ -62,10 +74,7 @@ final class EngineThread {
       return;
     }
     try {
-      Thread thread = new Thread(this::run, name);
-      thread.setDaemon(true);
-      thread.setContextClassLoader(null);
-      thread.start();
+      OwnThreads.newThread(this::run, name).start();
     } catch (Throwable failure) {
       running.set(false);
       throw failure;
@@ -78,7 +87,7 @@ final class EngineThread {
         byte[] taken = source.get();
         if (taken != null) {
           receiver.accept(Wire.reader(taken));
-        } else if (USERS.get() == 0 && ends()) {
+        } else if (!isNeeded() && ends()) {
           return;
         }
       } catch (Throwable failure) {
@@ -99,6 +108,10 @@ final class EngineThread {
   /** Decides whether the thread ends. A store that was opened meanwhile may rely on it. */
   private boolean ends() {
     running.set(false);
-    return USERS.get() == 0 || !running.compareAndSet(false, true);
+    return !isNeeded() || !running.compareAndSet(false, true);
+  }
+
+  private boolean isNeeded() {
+    return USERS.get() > 0 || expectsMore.getAsBoolean();
   }
 }

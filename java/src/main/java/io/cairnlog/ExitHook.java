@@ -20,7 +20,7 @@ final class ExitHook {
   static synchronized void add(long consumer) {
     CONSUMERS.add(consumer);
     if (hook == null) {
-      hook = new Thread(ExitHook::run, "cairnlog-exit");
+      hook = OwnThreads.newThread(ExitHook::run, "cairnlog-exit");
       try {
         Runtime.getRuntime().addShutdownHook(hook);
       } catch (IllegalStateException ending) {

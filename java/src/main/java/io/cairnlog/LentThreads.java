@@ -3,13 +3,12 @@ package io.cairnlog;
 import java.lang.invoke.MethodHandle;
 import java.lang.invoke.MethodHandles;
 import java.lang.invoke.MethodType;
+import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.ExecutionException;
-import java.util.concurrent.ExecutorService;
+import java.util.concurrent.CompletionException;
+import java.util.concurrent.Executor;
+import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.Semaphore;
-import java.util.concurrent.SynchronousQueue;
-import java.util.concurrent.ThreadPoolExecutor;
-import java.util.concurrent.TimeUnit;
 import java.util.function.Supplier;
 
 /**
@@ -20,22 +19,12 @@ final class LentThreads {
   /** {@code Thread.isVirtual}, which Java has from version 21 on; null before. */
   private static final MethodHandle IS_VIRTUAL = find();
 
+  private static final Executor POOL = OwnThreads.newPool("cairnlog-wait");
+
+  /** The call that a thread of the pool is making. */
+  private static final ThreadLocal<Lent<?>> CURRENT = new ThreadLocal<>();
+
   private LentThreads() {}
-
-  /** The threads. Each ends after a second without work. */
-  private static final class Pool {
-    static final ExecutorService THREADS =
-        new ThreadPoolExecutor(
-            0, Integer.MAX_VALUE, 1, TimeUnit.SECONDS, new SynchronousQueue<>(), Pool::thread);
-
-    private Pool() {}
-
-    private static Thread thread(Runnable work) {
-      Thread thread = new Thread(work, "cairnlog-wait");
-      thread.setDaemon(true);
-      return thread;
-    }
-  }
 
   private static MethodHandle find() {
     try {
@@ -60,15 +49,26 @@ final class LentThreads {
 
   /** Like {@link #call(Supplier)}, for a call without a result. */
   static void run(Runnable wait) {
-    call(
-        () -> {
-          wait.run();
-          return null;
-        });
+    call(withoutResult(wait));
+  }
+
+  /** Like {@link #call(Supplier, Semaphore)}, for a call without a result. */
+  static void run(Runnable wait, Semaphore threads) {
+    call(withoutResult(wait), threads);
+  }
+
+  private static Supplier<Void> withoutResult(Runnable wait) {
+    return () -> {
+      wait.run();
+      return null;
+    };
   }
 
   /** Like {@link #call(Supplier)}, but first waits for one of a limited number of threads. */
   static <T> T call(Supplier<T> wait, Semaphore threads) {
+    if (!isVirtual()) {
+      return wait.get();
+    }
     try {
       threads.acquire();
     } catch (InterruptedException e) {
@@ -85,33 +85,41 @@ final class LentThreads {
 
   /** Makes a call that waits, on a platform thread if the current one is virtual. */
   static <T> T call(Supplier<T> wait) {
-    if (!isVirtual()) {
-      return wait.get();
-    }
-    Lent<T> lent = new Lent<>(wait);
-    CompletableFuture<T> result = CompletableFuture.supplyAsync(lent, Pool.THREADS);
-    boolean interrupted = false;
+    return isVirtual() ? new Lent<>(wait).result() : wait.get();
+  }
+
+  /** Runs a callback of the present call on the thread of the program that has made the call. */
+  static <T> T callBack(Supplier<T> callback) {
+    Lent<?> lent = CURRENT.get();
+    return lent == null
+        ? callback.get()
+        : join(CompletableFuture.supplyAsync(callback, lent.forCaller::add));
+  }
+
+  /** Waits for the result of a call on another thread. An interrupt does not end the wait. */
+  static <T> T join(CompletableFuture<T> result) {
     try {
-      // An interrupt is passed on, and the call still has its result, so that no message is lost.
-      while (true) {
-        try {
-          return result.get();
-        } catch (InterruptedException e) {
-          interrupted = true;
-          lent.interrupt();
-        }
+      return result.join();
+    } catch (CompletionException failed) {
+      Throwable failure = failed.getCause();
+      if (failure instanceof Error) {
+        throw (Error) failure;
       }
-    } catch (ExecutionException failed) {
-      throw thrown(failed.getCause());
-    } finally {
-      if (interrupted) {
-        Thread.currentThread().interrupt();
+      if (failure instanceof CairnException) {
+        // The stack of the other thread does not show which call of the program has failed.
+        failure.fillInStackTrace();
       }
+      throw (RuntimeException) failure;
     }
   }
 
   /** A call on a thread of the pool. The pool clears an interrupt before the next call. */
-  private static final class Lent<T> implements Supplier<T> {
+  private static final class Lent<T> {
+    private static final Runnable END = () -> {};
+
+    /** The callbacks that the virtual thread must run, and then {@link #END}. */
+    private final BlockingQueue<Runnable> forCaller = new LinkedBlockingQueue<>();
+
     private final Supplier<T> call;
     private Thread thread;
     private boolean interrupted;
@@ -120,13 +128,43 @@ final class LentThreads {
       this.call = call;
     }
 
-    @Override
-    public T get() {
-      runOn(Thread.currentThread());
+    /** Passes an interrupt on, and still waits for the result, so that no message is lost. */
+    T result() {
+      interrupted = Thread.currentThread().isInterrupted();
+      CompletableFuture<T> result = CompletableFuture.supplyAsync(this::make, POOL);
+      for (Runnable task = nextTask(); task != END; task = nextTask()) {
+        task.run();
+      }
+      return join(result);
+    }
+
+    private Runnable nextTask() {
+      boolean wasInterrupted = false;
       try {
+        while (true) {
+          try {
+            return forCaller.take();
+          } catch (InterruptedException e) {
+            wasInterrupted = true;
+            interrupt();
+          }
+        }
+      } finally {
+        if (wasInterrupted) {
+          Thread.currentThread().interrupt();
+        }
+      }
+    }
+
+    private T make() {
+      try {
+        CURRENT.set(this);
+        runOn(Thread.currentThread());
         return call.get();
       } finally {
         runOn(null);
+        CURRENT.remove();
+        forCaller.add(END);
       }
     }
 
@@ -137,19 +175,11 @@ final class LentThreads {
       }
     }
 
-    synchronized void interrupt() {
+    private synchronized void interrupt() {
       interrupted = true;
       if (thread != null) {
         thread.interrupt();
       }
     }
-  }
-
-  /** Returns the exception of a call that was made elsewhere, or throws its error. */
-  static RuntimeException thrown(Throwable failure) {
-    if (failure instanceof Error) {
-      throw (Error) failure;
-    }
-    return (RuntimeException) failure;
   }
 }

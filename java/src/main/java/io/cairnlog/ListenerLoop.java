@@ -1,5 +1,7 @@
 package io.cairnlog;
 
+import java.util.concurrent.Semaphore;
+
 /** The engine's loop of a listener. It decides what the threads of a {@link PushConsumer} do. */
 final class ListenerLoop extends NativeHandle {
   private static final ConsumeStatus[] STATUSES = ConsumeStatus.values();
@@ -7,13 +9,16 @@ final class ListenerLoop extends NativeHandle {
   /** The state after the engine's loop was released. */
   private volatile ListenerState last;
 
+  /** Virtual threads wait in the engine one at a time, so that they need one platform thread. */
+  private final Semaphore turn = new Semaphore(1);
+
   ListenerLoop(long loop) {
     super(new State(loop, Native::listenerRelease, "listener"));
   }
 
   /** Waits for the messages of a thread's next call. Null if the thread must end. */
   byte[] next(int thread) {
-    return LentThreads.call(() -> call(loop -> Native.listenerNext(loop, thread)));
+    return LentThreads.call(() -> call(loop -> Native.listenerNext(loop, thread)), turn);
   }
 
   /** Returns the status of a call that has thrown an exception, and notes that as its error. */

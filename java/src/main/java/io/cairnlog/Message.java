@@ -32,7 +32,7 @@ public final class Message {
   /** Null if the message has nothing but a {@link #plainBody}. */
   private final @Nullable ByteBuffer body;
 
-  /** The body of a message from {@link #of}, or else null. */
+  /** The body of a message that {@link #of} has made of an array or a text, or else null. */
   final byte @Nullable [] plainBody;
 
   /** Everything except the body, encoded for the engine. */
@@ -46,21 +46,25 @@ public final class Message {
     head = builder.encodeHead();
   }
 
-  private Message(Message like, byte[] plainBody) {
+  private Message(Message like, @Nullable ByteBuffer body, byte @Nullable [] plainBody) {
     topic = like.topic;
     queueId = like.queueId;
-    body = null;
+    this.body = body;
     this.plainBody = plainBody;
     head = like.head;
   }
 
   private static Message plain(String topic, byte[] body) {
+    return new Message(empty(topic), null, Objects.requireNonNull(body, "body"));
+  }
+
+  private static Message empty(String topic) {
     int place = Objects.requireNonNull(topic, "topic").hashCode() & EMPTY.length - 1;
     Message empty = EMPTY[place];
     if (empty == null || !empty.topic.equals(topic)) {
       empty = EMPTY[place] = builder(topic).build();
     }
-    return new Message(empty, Objects.requireNonNull(body, "body"));
+    return empty;
   }
 
   /**
@@ -114,6 +118,16 @@ public final class Message {
    */
   public static Message of(String topic, byte[] body) {
     return plain(topic, body);
+  }
+
+  /**
+   * Makes a message without tag, keys and properties.
+   *
+   * @param body the body: the bytes that remain in the buffer now, at least 1; not copied. The
+   *     position of the buffer does not change, and moving it later does not change the message
+   */
+  public static Message of(String topic, ByteBuffer body) {
+    return new Message(empty(topic), Objects.requireNonNull(body, "body").slice(), null);
   }
 
   /**

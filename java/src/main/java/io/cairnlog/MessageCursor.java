@@ -167,6 +167,7 @@ public final class MessageCursor implements AutoCloseable {
     if (tail != null) {
       tail.close();
     }
+    source.parked.wakeAll();
   }
 
   @Override

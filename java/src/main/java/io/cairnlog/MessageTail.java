@@ -25,7 +25,7 @@ public final class MessageTail extends NativeHandle
   MessageTail(long tail, ReadableStore store, String topic, int queueId, long from) {
     super(new State(tail, Native::tailRelease, "tail"));
     this.topic = topic;
-    this.source = new RecordSource(store, this, queueId == Message.ANY_QUEUE ? null : topic, from);
+    this.source = new RecordSource(store, this, topic, queueId, from);
     this.ahead = new ReadAhead(source);
   }
 
@@ -82,6 +82,13 @@ public final class MessageTail extends NativeHandle
    */
   public Optional<MessageView> next(Duration limit) {
     return ahead.next(limit);
+  }
+
+  /** Closes the tail. A thread that waits in it gets a {@link StoreClosedException}. */
+  @Override
+  public void close() {
+    super.close();
+    source.parked.wakeAll();
   }
 
   @Override

@@ -4,7 +4,7 @@ package io.cairnlog;
 /** The native methods of the engine. */
 final class Native {
   /** A hash of these methods and the version of their formats. The library must have the same. */
-  static final int ABI_VERSION = 524457213;
+  static final int ABI_VERSION = 1268384225;
 
   private Native() {}
 
@@ -91,6 +91,22 @@ final class Native {
 
   static native boolean storeWaitDispatched(long store, long end, long limitMs);
 
+  static native long storeFlushAsync(long store);
+
+  static native long storeWaitDurableAsync(long store, long end);
+
+  static native long storeWaitDispatchedAsync(long store, long end);
+
+  static native long storeWaitReadableAsync(long store, long offset);
+
+  static native long storeWaitForTailAsync(long store, long offset);
+
+  static native long storeWaitMessageAsync(long store, byte[] topic, int queueId, long offset);
+
+  static native long waitPoll(long wait, long token);
+
+  static native void waitRelease(long wait);
+
   static native void storeBeginTransaction(long store, long scratch, int length, int capacity);
 
   static native byte[] storeCommitTransaction(long store, long half);
@@ -121,6 +137,8 @@ final class Native {
 
   static native byte[] consumerPoll(long consumer, int maxMessages, long limitMs);
 
+  static native byte[] consumerPollAsync(long consumer, int maxMessages);
+
   static native boolean consumerAcknowledge(long consumer, long batch, int index);
 
   static native boolean consumerRetryLater(long consumer, long batch, int index);
@@ -134,10 +152,6 @@ final class Native {
   static native boolean batchAcknowledgeWithResult(long batch, int index, byte[] result);
 
   static native byte[] storePollResult(long store, byte[] group, byte[] id);
-
-  static native boolean resultWaitFor(long wait, long limitMs);
-
-  static native void resultWaitRelease(long wait);
 
   static native boolean batchGiveUp(long batch, int index);
 

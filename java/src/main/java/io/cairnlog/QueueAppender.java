@@ -4,7 +4,6 @@ import java.lang.ref.Reference;
 import java.nio.ByteBuffer;
 import java.util.Objects;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.Executor;
 
 /**
  * A topic and queue to append to, from {@link CairnStore#queue}. Does not keep its store open:
@@ -17,15 +16,14 @@ public final class QueueAppender extends NativeHandle {
   private final CairnStore store;
   private final String topic;
   private final int queueId;
-  private final Executor completionExecutor;
+  private final Completer completer;
 
-  QueueAppender(
-      long queue, CairnStore store, String topic, int queueId, Executor completionExecutor) {
+  QueueAppender(long queue, CairnStore store, String topic, int queueId, Completer completer) {
     super(new State(queue, Native::queueRelease, "queue appender"));
     this.store = store;
     this.topic = topic;
     this.queueId = queueId;
-    this.completionExecutor = completionExecutor;
+    this.completer = completer;
   }
 
   /** Returns the topic. */
@@ -46,12 +44,16 @@ public final class QueueAppender extends NativeHandle {
    * @throws CairnException as {@link CairnStore#append}
    */
   public AppendResult append(Message message) {
-    if (LentThreads.isVirtual() && store.appendsWait()) {
-      return store.isRemote()
-          ? store.call(opened -> append(message))
+    if (store.appendBlocksCarrier()) {
+      return store.needsLentThread()
+          ? Appending.append(message, this::appendOnLentThread)
           : Appending.appendAndPark(message, this::submit);
     }
     return message.plainBody == null ? appendEncoded(message) : appendPlain(message.plainBody);
+  }
+
+  private void appendOnLentThread(long scratch, int length, int capacity) {
+    store.run(opened -> run(queue -> Native.queueAppend(queue, scratch, length, capacity)));
   }
 
   private AppendResult appendPlain(byte[] body) {
@@ -87,7 +89,7 @@ public final class QueueAppender extends NativeHandle {
   /** Like {@link #appendBody(byte[])}, for a part of an array. */
   public long appendBody(byte[] bytes, int offset, int length) {
     Objects.checkFromIndexSize(offset, length, bytes.length);
-    if (LentThreads.isVirtual() && store.appendsWait()) {
+    if (store.appendBlocksCarrier()) {
       return appendBody(ByteBuffer.wrap(bytes, offset, length));
     }
     try (Scratch scratch = Scratch.withCapacity(Math.max(length, AppendResult.BYTES))) {
@@ -101,8 +103,8 @@ public final class QueueAppender extends NativeHandle {
    * afterwards, but no other thread may use it meanwhile.
    */
   public long appendBody(ByteBuffer body) {
-    if (LentThreads.isVirtual() && store.appendsWait()) {
-      return append(Message.builder(topic, body).build()).physicalOffset();
+    if (store.appendBlocksCarrier()) {
+      return append(Message.of(topic, body)).physicalOffset();
     }
     try (Scratch scratch = Scratch.withCapacity(Math.max(body.remaining(), AppendResult.BYTES))) {
       int position = body.position();
@@ -131,13 +133,14 @@ public final class QueueAppender extends NativeHandle {
    * @throws CairnException if the message is refused, as {@link CairnStore#append}
    */
   public CompletableFuture<AppendResult> appendAsync(Message message) {
-    if (LentThreads.isVirtual() && store.isRemote()) {
-      return store.call(opened -> appendAsync(message));
-    }
-    return Appending.appendAsync(message, completionExecutor, this::submit);
+    return Appending.appendAsync(message, completer, this::submit);
   }
 
   private void submit(long scratch, int length, int capacity, long token) {
+    if (store.needsLentThread()) {
+      store.run(opened -> submit(scratch, length, capacity, token));
+      return;
+    }
     long queue = enter();
     try {
       Native.queueAppendAsync(queue, scratch, length, capacity, token);

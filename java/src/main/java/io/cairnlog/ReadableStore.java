@@ -13,11 +13,15 @@ import java.util.OptionalLong;
 import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Semaphore;
+import java.util.concurrent.TimeUnit;
+import java.util.function.Supplier;
 
 /** The methods for reading a store, for {@link CairnStore} and {@link StoreReader}. */
 public abstract class ReadableStore extends NativeHandle {
   /** For messages, which must not keep their store from being garbage collected. */
   final WeakReference<ReadableStore> weakly = new WeakReference<>(this);
+
+  final Parking.Parked parked = new Parking.Parked();
 
   private final Path directory;
   /** What removes the metrics of this store from JMX. */
@@ -25,6 +29,9 @@ public abstract class ReadableStore extends NativeHandle {
 
   /** Limits the platform threads that virtual ones have in calls of this store. */
   private final Semaphore lentThreads = new Semaphore(256);
+
+  /** Limits the parked threads that look at the same time, because one message wakes them all. */
+  private final Semaphore looks = new Semaphore(16);
 
   ReadableStore(long store, Path directory, String name) {
     super(new State(store, EngineThread::release, name));
@@ -41,21 +48,44 @@ public abstract class ReadableStore extends NativeHandle {
 
   /** Makes a call that waits only if it must ask another process. */
   final <T> T callBriefly(Call<T> call) {
-    return LentThreads.isVirtual() && isRemote() ? call(call) : callHere(call);
+    return needsLentThread() ? call(call) : callHere(call);
   }
 
-  /** Whether the store is a client of a shared store or of a cluster. */
-  final boolean isRemote() {
-    return callHere(Native::storeIsRemote);
+  /** Whether this thread is virtual, and the store is a client of a shared store or a cluster. */
+  final boolean needsLentThread() {
+    return LentThreads.isVirtual() && callOr(Native::storeIsRemote, () -> false);
+  }
+
+  /**
+   * Makes a look of {@link Parking}. If that needs a platform thread, it first waits for its turn,
+   * but not beyond its limit, because a stalled leader holds up the others.
+   */
+  final <T> T look(long limitNanos, Supplier<T> look) throws InterruptedException {
+    boolean hasTurn =
+        needsLentThread()
+            && !Thread.currentThread().isInterrupted()
+            && looks.tryAcquire(limitNanos, TimeUnit.NANOSECONDS);
+    try {
+      return look.get();
+    } finally {
+      if (hasTurn) {
+        looks.release();
+      }
+    }
   }
 
   /** Closes the store, and removes its metrics from JMX. */
   final void closeStore() {
     try {
-      LentThreads.run(() -> closeWith(Native::storeClose));
+      LentThreads.run(() -> closeWith(this::wakeAndClose));
     } finally {
       metricsEnds.forEach(this::endMetrics);
     }
+  }
+
+  private void wakeAndClose(long store) {
+    parked.wakeAll();
+    Native.storeClose(store);
   }
 
   private void endMetrics(Runnable end) {
@@ -104,7 +134,7 @@ public abstract class ReadableStore extends NativeHandle {
    * @return the iterator, for one thread
    */
   public final LogScan scan(long from) {
-    return new LogScan(new RecordSource(this, null, null, from));
+    return new LogScan(new RecordSource(this, from));
   }
 
   /** Returns an iterator over the messages of the log, from the oldest one on. For one thread. */
@@ -184,7 +214,7 @@ public abstract class ReadableStore extends NativeHandle {
 
   /** Like {@link #scan(long)}, but allocates nothing for a message. */
   public final MessageCursor cursor(long from) {
-    return new MessageCursor(new RecordSource(this, null, null, from), null);
+    return new MessageCursor(new RecordSource(this, from), null);
   }
 
   /** Like {@link #follow(String, long, Filter)}, but allocates nothing for a message. */
@@ -200,7 +230,7 @@ public abstract class ReadableStore extends NativeHandle {
   private MessageTail openTail(String topic, int queueId, long offset, Filter filter) {
     Wire.Writer request = new Wire.Writer().putText(topic).putInt(queueId).putLong(offset);
     filter.write(request);
-    return call(
+    return callBriefly(
         store ->
             new MessageTail(
                 Native.tailOpen(store, request.toBytes()), this, topic, queueId, offset));
@@ -330,9 +360,10 @@ public abstract class ReadableStore extends NativeHandle {
    */
   public final boolean waitMessage(String topic, int queueId, long offset, Duration limit) {
     byte[] topicBytes = Wire.utf8(topic);
-    return waitInSlices(
+    return await(
         limit,
-        (store, ms) -> Native.storeWaitMessage(store, topicBytes, queueId, offset, ms));
+        (store, ms) -> Native.storeWaitMessage(store, topicBytes, queueId, offset, ms),
+        store -> Native.storeWaitMessageAsync(store, topicBytes, queueId, offset));
   }
 
   /**
@@ -342,7 +373,10 @@ public abstract class ReadableStore extends NativeHandle {
    * @return false if the time ran out
    */
   public final boolean waitReadable(long physicalOffset, Duration limit) {
-    return waitInSlices(limit, (store, ms) -> Native.storeWaitReadable(store, physicalOffset, ms));
+    return await(
+        limit,
+        (store, ms) -> Native.storeWaitReadable(store, physicalOffset, ms),
+        store -> Native.storeWaitReadableAsync(store, physicalOffset));
   }
 
   /** Like {@link #waitReadable}, but as one slice of a longer wait. */
@@ -351,11 +385,33 @@ public abstract class ReadableStore extends NativeHandle {
   }
 
   /** One slice of a wait in the engine, see {@link Waiting}. */
-  interface Wait {
+  interface WaitSlice {
     boolean forMilliseconds(long store, long milliseconds);
   }
 
-  final boolean waitInSlices(Duration limit, Wait wait) {
+  /**
+   * Waits in slices, or on a virtual thread for a {@link Wait}. Returns false if the time ran out.
+   *
+   * @param begin returns the handle of that wait
+   */
+  final boolean await(Duration limit, WaitSlice slice, Call<Long> begin) {
+    if (!Waiting.parks(limit)) {
+      return waitInSlices(limit, slice);
+    }
+    Parking.Look<Boolean> look =
+        wait ->
+            callBriefly(
+                store -> {
+                  if (slice.forMilliseconds(store, 0)) {
+                    return true;
+                  }
+                  wait.accept(begin.with(store));
+                  return null;
+                });
+    return Parking.until(this, parked, limit, look) != null;
+  }
+
+  final boolean waitInSlices(Duration limit, WaitSlice wait) {
     Boolean happened =
         Waiting.inSlices(
             limit,

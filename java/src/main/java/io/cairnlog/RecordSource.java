@@ -6,6 +6,7 @@ import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.Arrays;
 import java.util.function.BooleanSupplier;
+import java.util.function.LongConsumer;
 
 /**
  * Copies the next records of the log or of a tail to the heap, with one native call for many. The
@@ -19,6 +20,7 @@ final class RecordSource {
   private static final int MAX_LARGE_BYTES = 1 << 20;
 
   final ReadableStore store;
+  final Parking.Parked parked = new Parking.Parked();
 
   /** The engine's tail. Null for the log. */
   private final @Nullable NativeHandle tail;
@@ -28,6 +30,8 @@ final class RecordSource {
 
   /** The same in UTF-8, or empty. */
   private final byte[] queueTopicBytes;
+
+  private final int queueId;
 
   private long nextOffset;
 
@@ -45,11 +49,22 @@ final class RecordSource {
   /** Whether {@link #read} has stopped at once, at a record that only {@link #readLarge} takes. */
   boolean isAtLarge;
 
+  /** Reads the log. */
+  RecordSource(ReadableStore store, long from) {
+    this(store, null, null, Message.ANY_QUEUE, from);
+  }
+
+  /** Reads a tail: of a whole topic if the queue is {@link Message#ANY_QUEUE}. */
   RecordSource(
-      ReadableStore store, @Nullable NativeHandle tail, @Nullable String queueTopic, long from) {
+      ReadableStore store,
+      @Nullable NativeHandle tail,
+      @Nullable String topic,
+      int queueId,
+      long from) {
     this.store = store;
     this.tail = tail;
-    this.queueTopic = queueTopic;
+    this.queueId = queueId;
+    this.queueTopic = queueId == Message.ANY_QUEUE ? null : topic;
     this.queueTopicBytes = queueTopic == null ? new byte[0] : queueTopic.getBytes(UTF_8);
     this.nextOffset = from;
   }
@@ -87,7 +102,7 @@ final class RecordSource {
    * @param reuses whether they replace the last ones in their array, and include large ones
    */
   boolean read(boolean reuses) {
-    if (LentThreads.isVirtual() && store.isRemote()) {
+    if (store.needsLentThread()) {
       return store.call(opened -> read(reuses));
     }
     int needed = copy(Scratch.MAX_KEPT_BYTES, reuses);
@@ -168,10 +183,35 @@ final class RecordSource {
     if (unlessQueueIsLost(reads)) {
       return true;
     }
-    Waiting.Slice<Boolean> slice =
-        milliseconds -> unlessQueueIsLost(() -> waitAndRead(milliseconds, reads)) ? true : null;
+    Boolean found =
+        Waiting.parks(limit)
+            ? Parking.until(store, parked, limit, wait -> readOrWait(reads, wait))
+            : Waiting.inSlices(limit, milliseconds -> slice(milliseconds, reads) ? true : null);
     // The last read reports a queue that is still lost.
-    return Waiting.inSlices(limit, slice) != null || isQueueLost && reads.getAsBoolean();
+    return found != null || isQueueLost && reads.getAsBoolean();
+  }
+
+  private boolean slice(long milliseconds, BooleanSupplier reads) {
+    return unlessQueueIsLost(() -> waitAndRead(milliseconds, reads));
+  }
+
+  private @Nullable Boolean readOrWait(BooleanSupplier reads, LongConsumer wait) {
+    // Only a slice with time left logs that the tail waits for a lost queue.
+    if (unlessQueueIsLost(reads) || isQueueLost && slice(1, reads)) {
+      return true;
+    }
+    wait.accept(store.callBriefly(this::beginWait));
+    return null;
+  }
+
+  /** Returns the handle of a {@link Wait} for the next record. */
+  private long beginWait(long opened) {
+    if (tail == null) {
+      return Native.storeWaitReadableAsync(opened, nextOffset);
+    }
+    return queueTopic == null
+        ? Native.storeWaitForTailAsync(opened, nextOffset)
+        : Native.storeWaitMessageAsync(opened, queueTopicBytes, queueId, nextOffset);
   }
 
   /** Returns false in place of the failure, if a writer must build the queue again. */

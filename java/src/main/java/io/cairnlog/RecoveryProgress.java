@@ -14,17 +14,20 @@ public final class RecoveryProgress {
     this.bytesTotal = bytesTotal;
   }
 
-  /** Calls the listener for progress.rs. Returns whether to call it again. Throws nothing. */
+  /** Calls the listener for progress.rs. Returns whether to call it again. */
   private static boolean tell(
       RecoveryProgressListener listener, int phase, long bytesDone, long bytesTotal) {
-    RecoveryProgress progress = null;
+    RecoveryProgress progress = new RecoveryProgress(PHASES[phase], bytesDone, bytesTotal);
+    return LentThreads.callBack(() -> progress.tell(listener));
+  }
+
+  private boolean tell(RecoveryProgressListener listener) {
     try {
-      progress = new RecoveryProgress(PHASES[phase], bytesDone, bytesTotal);
-      listener.told(progress);
+      listener.told(this);
       return true;
     } catch (Throwable failure) {
       Diagnostics.report(
-          "the listener failed that was told " + progress + "; it is told nothing more", failure);
+          "the listener failed that was told " + this + "; it is told nothing more", failure);
       return false;
     }
   }

@@ -2,8 +2,6 @@ package io.cairnlog;
 
 import java.sql.Connection;
 import java.sql.SQLException;
-import java.util.Set;
-import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 
@@ -12,8 +10,6 @@ final class RelayThread {
   private static final long SHORTEST_PAUSE_MS = 5;
   /** The same failure is logged again after so many passes. */
   private static final int QUIET_FAILURES = 60;
-
-  private static final Set<RelayThread> ON_CLUSTERS = ConcurrentHashMap.newKeySet();
 
   /** Gives the engine's outbox for a database. */
   interface Tables {
@@ -27,6 +23,7 @@ final class RelayThread {
   private final Semaphore appended = new Semaphore(0);
   private final Semaphore committed = new Semaphore(0);
   private final RelayStop stop;
+  private final Runnable atClose = this::stop;
 
   RelayThread(CairnStore store, Database database, Tables tables) {
     this.store = store;
@@ -39,13 +36,9 @@ final class RelayThread {
   void start() {
     thread.start();
     if (store.isCluster()) {
-      ON_CLUSTERS.add(this);
+      // The relay must delete the rows that wait for a sync before the cluster is closed.
+      store.beforeClose.add(atClose);
     }
-  }
-
-  /** Lets the relays of a cluster delete the rows that wait for a sync, before it is closed. */
-  static void stopAllOf(CairnStore closing) {
-    ON_CLUSTERS.stream().filter(relay -> relay.store == closing).forEach(RelayThread::stop);
   }
 
   void noteAppend() {
@@ -73,7 +66,7 @@ final class RelayThread {
       Thread.currentThread().interrupt();
     }
     stop.abandon();
-    ON_CLUSTERS.remove(this);
+    store.beforeClose.remove(atClose);
   }
 
   private void run() {

@@ -8,13 +8,12 @@ import java.util.LinkedHashMap;
 import java.util.Map;
 import java.util.Objects;
 import java.util.concurrent.Executor;
-import java.util.concurrent.ForkJoinPool;
 import java.util.stream.Collectors;
 
 /** The options of a store. They take effect when the store is opened. */
 public final class StoreOptions {
   private final Map<String, String> values;
-  private final Executor completionExecutor;
+  private final @Nullable Executor completionExecutor;
   private final boolean hasExitHook;
   private final RecoveryProgressListener recoveryProgressListener;
 
@@ -35,7 +34,7 @@ public final class StoreOptions {
     return new Builder();
   }
 
-  Executor completionExecutor() {
+  @Nullable Executor completionExecutor() {
     return completionExecutor;
   }
 
@@ -71,7 +70,7 @@ public final class StoreOptions {
    */
   public static final class Builder {
     private final Map<String, String> values = new LinkedHashMap<>();
-    private Executor completionExecutor = ForkJoinPool.commonPool();
+    private @Nullable Executor completionExecutor;
     private boolean hasExitHook = true;
     private RecoveryProgressListener recoveryProgressListener;
 
@@ -136,11 +135,12 @@ public final class StoreOptions {
     }
 
     /**
-     * Sets where the futures of {@link CairnStore#appendAsync} complete. All futures of one sync
-     * complete in one task.
+     * Sets where the futures of {@link CairnStore#appendAsync} and {@link CairnStore#flushAsync}
+     * complete. Futures that are ready together complete in one task. So if one of your callbacks
+     * waits, the next futures wait, too: attach such a callback with an {@code Async} method.
      *
-     * @param executor default {@link ForkJoinPool#commonPool()}. If that has no threads, the task
-     *     gets a thread of its own
+     * @param executor by default, and if it refuses a task, daemon threads of cairnlog complete the
+     *     futures
      */
     public Builder completionExecutor(Executor executor) {
       completionExecutor = Objects.requireNonNull(executor, "executor");

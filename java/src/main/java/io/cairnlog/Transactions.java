@@ -24,12 +24,7 @@ public final class Transactions {
    *     {@link CairnStore#append}
    */
   public AppendResult begin(Message message) {
-    return store.call(
-        handle ->
-            Appending.append(
-                message,
-                (scratch, length, capacity) ->
-                    Native.storeBeginTransaction(handle, scratch, length, capacity)));
+    return Appending.append(message, Appending.on(store, Native::storeBeginTransaction));
   }
 
   /**
@@ -67,7 +62,7 @@ public final class Transactions {
    * @throws CairnException {@link Status#INVALID_ARGUMENT} in a store without queues
    */
   public void setChecker(TransactionChecker checker) {
-    store.run(handle -> Checks.start(handle, checker));
+    Checks.start(store, checker);
   }
 
   // `make generated` writes from here on, from tools/bindings/table.py.

@@ -22,6 +22,11 @@ final class Waiting {
     T forMilliseconds(long milliseconds);
   }
 
+  /** Whether a wait of this thread uses {@link Parking} in place of slices. */
+  static boolean parks(Duration limit) {
+    return waits(limit) && LentThreads.isVirtual();
+  }
+
   /**
    * Runs slices until one has a result. Returns null after the time ran out or after an interrupt.
    */

@@ -11,11 +11,34 @@ import java.nio.ReadOnlyBufferException;
 import java.util.ArrayList;
 import java.util.List;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.EnumSource;
 
-/** Buffers over the log file are read-only, and valid while any view of them is reachable. */
+/**
+ * A buffer can be a body. Buffers over the log file are read-only, and valid while any view of them
+ * is reachable.
+ */
 class BufferTest extends StoreTestCase {
   private static String text(ByteBuffer buffer) {
     return UTF_8.decode(buffer.duplicate()).toString();
+  }
+
+  @ParameterizedTest
+  @EnumSource(mode = EnumSource.Mode.EXCLUDE, names = "CONFINED")
+  void aMessageHasTheBytesThatRemainedInItsBuffer(Body body) {
+    ByteBuffer buffer = body.make();
+    int position = buffer.position();
+    Message message = Message.of(TOPIC, buffer);
+    assertEquals(position, buffer.position());
+    buffer.clear();
+    assertEquals(Body.TEXT, text(message.body()));
+    try (CairnStore store = openSmall();
+        QueueAppender queue = store.queue(TOPIC, 0)) {
+      store.append(message);
+      queue.append(message);
+      assertEquals(List.of(Body.TEXT, Body.TEXT), bodies(store));
+    }
+    assertEquals(0, buffer.position());
   }
 
   @Test

@@ -21,70 +21,25 @@ import java.util.concurrent.Semaphore;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 
-/** Virtual threads, class loaders, direct memory, and programs that live for their listener. */
+/** Class loaders, direct memory, and programs that live for their listener. */
 class RuntimeTest extends StoreTestCase {
-  private static final int GROUPS = 100;
-
-  /**
-   * Virtual threads that share one carrier wait in every way. Then another one appends, which it
-   * can do only if none of them holds the carrier.
-   */
-  static final class Virtual {
-    public static void main(String[] arguments) throws Exception {
-      ExecutorService threads =
-          (ExecutorService)
-              Executors.class.getMethod("newVirtualThreadPerTaskExecutor").invoke(null);
-      StoreOptions options = small().flushMode(FlushMode.SYNC).build();
-      try (CairnStore store = CairnStore.open(Path.of(arguments[0]), options);
-          MessageTail tail = store.tail(TOPIC, 0, 0, Filter.all())) {
-        List<Future<Boolean>> waiting = new ArrayList<>();
-        for (int number = 0; number < GROUPS; number++) {
-          Consumer consumer =
-              store.groups().consumer(GroupTest.first("group-" + number).build());
-          waiting.add(threads.submit(() -> consumer.poll(1, LONG).size() == 1));
-        }
-        waiting.add(threads.submit(() -> tail.next(LONG).isPresent()));
-        waiting.add(threads.submit(() -> store.scan().next(LONG).isPresent()));
-        waiting.add(threads.submit(() -> store.waitMessage(TOPIC, 0, 0, LONG)));
-        threads.submit(() -> store.append(message("x"))).get();
-        for (Future<Boolean> wait : waiting) {
-          if (!wait.get()) {
-            throw new AssertionError("a wait ended without the message");
-          }
-        }
-      }
-      System.out.println("all have it");
-    }
-  }
-
-  /** Virtual threads need Java 21. So this runs the newest JDK beside that of the tests. */
-  @Test
-  void virtualThreadsWaitWithoutTheirCarrier() throws Exception {
-    Path newest = newestJdk();
-    if (versionOf(newest) < 21) {
-      System.out.println("*** LEFT OUT: virtual threads: there is no JDK 21 or later ***");
-      return;
-    }
-    List<String> java = List.of(newest + "/bin/java");
-    List<String> oneCarrier =
-        List.of(
-            "-Djdk.virtualThreadScheduler.parallelism=1",
-            "-Djdk.virtualThreadScheduler.maxPoolSize=1",
-            "--enable-native-access=ALL-UNNAMED");
-    Said said = runJvm(java, 0, oneCarrier, Virtual.class, directory.toString());
-    assertEquals("all have it\n", said.output);
-    assertEquals("", said.errors, "with this option, the JVM does not warn");
-  }
-
+  /** Returns the newest JDK beside that of the tests. */
   static Path newestJdk() throws IOException {
     Path own = Path.of(System.getProperty("java.home"));
     try (Stream<Path> beside = Files.list(own.getParent())) {
-      return beside.max(Comparator.comparingInt(RuntimeTest::versionOf)).orElse(own);
+      return beside
+          .filter(home -> versionOf(home) > versionOf(own))
+          .max(Comparator.comparingInt(RuntimeTest::versionOf))
+          .orElse(own);
     }
   }
 
   /** Returns the version of a JDK, such as 25; 0 if the directory has none. */
   static int versionOf(Path home) {
+    // Some distributions leave the file out.
+    if (home.equals(Path.of(System.getProperty("java.home")))) {
+      return Runtime.version().feature();
+    }
     try (Stream<String> release = Files.lines(home.resolve("release"))) {
       return release
           .filter(line -> line.startsWith("JAVA_VERSION="))

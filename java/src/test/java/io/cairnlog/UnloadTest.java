@@ -59,6 +59,7 @@ class UnloadTest extends StoreTestCase {
                 });
         store.append(Message.of("t", "20 pears"));
         store.appendAsync(Message.of("t", "3 plums")).join();
+        store.flushAsync().join();
         done.await();
         try {
           store.readAt(7);
