@@ -2,7 +2,7 @@
 //! directories. It gives new ones the owner and permissions of the directory around them.
 
 use std::ffi::OsStr;
-use std::fs::File;
+use std::fs::{File, Metadata};
 use std::io;
 use std::os::fd::BorrowedFd;
 use std::os::unix::ffi::OsStrExt;
@@ -176,8 +176,17 @@ pub(crate) fn is_unfinished_copy(name: &OsStr) -> bool {
 }
 
 /// Gives a path the owner and group of a file, as far as this process may do that.
-pub fn give_owner_of(file: &std::fs::Metadata, path: &Path) {
-    let _ = chown(path, Some(file.uid()), Some(file.gid()));
+pub fn give_owner_of(file: &Metadata, path: &Path) {
+    if !has_owner_of(file, path) {
+        let _ = chown(path, Some(file.uid()), Some(file.gid()));
+    }
+}
+
+/// Whether a path has the owner and group of a file. Ask this before changing them, because the
+/// filters of many services kill a process that calls `chown`.
+pub(super) fn has_owner_of(file: &Metadata, path: &Path) -> bool {
+    path.symlink_metadata()
+        .is_ok_and(|found| found.uid() == file.uid() && found.gid() == file.gid())
 }
 
 /// Gives a file the owner and group of another one, as far as this process may do that, and its

@@ -12,6 +12,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::FileType;
 use rustix::net::{Shutdown, SocketAddrUnix, shutdown};
 
+use super::at::has_owner_of;
 use super::own::{Own, avoiding_stdio};
 use super::{Kernel, Os};
 use crate::sys::disk::ForeignEntry;
@@ -103,10 +104,11 @@ impl StoreSocket {
 /// permissions.
 fn share_as_directory(socket: &Path, directory: &fs::Metadata) -> io::Result<()> {
     let group = Some(directory.gid());
-    let given =
-        lchown(socket, Some(directory.uid()), group).or_else(|_| lchown(socket, None, group));
+    let same_group = has_owner_of(directory, socket)
+        || lchown(socket, Some(directory.uid()), group).is_ok()
+        || lchown(socket, None, group).is_ok();
     // Another group must not get the permissions of that of the directory.
-    let max = if given.is_ok() { 0o666 } else { 0o606 };
+    let max = if same_group { 0o666 } else { 0o606 };
     fs::set_permissions(socket, Permissions::from_mode(directory.mode() & max))
 }
 
