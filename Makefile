@@ -155,6 +155,11 @@ lint:
 	$(CARGO) clippy $(all) --all-targets -- -D warnings
 	$(CARGO) clippy $(all) --test cluster -- -D warnings
 
+# Traces loads of the log with strace. Compares their system calls with the list in the reference,
+# and that list with systemd's filter for services.
+system-calls: python-package
+	$(pytest) -o python_files=test_system_calls.py
+
 # Opens the stores of the released versions, compares their interfaces, and compiles the programs of
 # the newest one. ALL=1 does so for all, and runs their examples and the tests of the newest one.
 released: python-package
@@ -244,6 +249,13 @@ cross:
 	RUSTFLAGS='-Ctarget-feature=-crt-static -Dwarnings' \
 		$(CARGO) check $(all) --exclude cairnlog-bench --exclude cairnlog-test-soak \
 		--all-targets $(addprefix --target ,$(other_systems))
+
+# Runs the README's programs and the tests of the log with three JDKs, three CPythons, under
+# systemd's filter, and on aarch64 under QEMU. Variables name the runtimes; tests/README.md lists
+# them. NAME=... runs only the tests whose name contains it.
+hosts: python-package
+	@$(test_module) hosts.runtimes $(PIECE)
+	$(pytest) $(if $(NAME),-k "$(NAME)")
 
 # Runs the tests in Rust and Python on the code for macOS, and imitates the rules of its kernel.
 # NAME=... runs only the tests in Rust whose name contains it.

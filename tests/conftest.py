@@ -47,6 +47,7 @@ PARTS_OF_FILES = {
     "cluster/test_two_masters.py": "cluster.two-masters",
     "cluster/test_workload.py": "cluster.workload-{release}",
     "cluster/*.py": "cluster.frameworks",
+    "hosts/*.py": "hosts.{piece}",
     "mixed/*.py": "mixed-versions",
     "frameworks/test_webhooks.py": "webhooks",
     "frameworks/*.py": "frameworks",

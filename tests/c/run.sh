@@ -11,8 +11,8 @@
 # headers.
 #
 # Without it, the example key_value.c is killed KILLS=20 times, and some programs run under
-# ThreadSanitizer with the library as it is. Those that need only the log also run with the small
-# library, for which ONLY_LOG is defined.
+# ThreadSanitizer with the library as it is. Those in lite.txt need only the log. They also run with
+# the small library, for which ONLY_LOG is defined.
 #
 # BUILD_DIR holds the shared and the static library. The default is target/release, or target/debug
 # if there is no release build.
@@ -246,13 +246,9 @@ lite() {
     step install-lite ffi/install.sh "$work/lite" "$build" cairnlog-lite
     flags="-DONLY_LOG $warnings $include"
     small="-L$work/lite/lib -lcairnlog-lite -Wl,-rpath,$work/lite/lib -pthread"
-    for file in async cancel cursor shortened store structs; do
-        source=tests/c/test_$file.c
-        compile_and_run $source lite cc -std=c11 $posix $flags $source $small
-    done
-    for file in cursor errors key_value quickstart replay; do
-        source=ffi/examples/$file.c
-        compile_and_run $source lite cc -std=c11 $posix $flags $source $small
+    programs=$(cat tests/c/lite.txt)
+    for source in $programs; do
+        compile_and_run "$source" lite cc -std=c11 $posix $flags "$source" $small
     done
     source=tests/c/log_classes.cc
     compile_and_run $source lite c++ -std=c++17 $flags $source $small

@@ -22,6 +22,8 @@ cmake|check test-long|-|cmake|cmake|cmake|the tests of the installed C library
 pkg-config|check test-long|-|pkg-config|pkgconf-pkg-config|pkgconf|the installed C library
 rustup|check test-long|-|-|-|-|more components of the compiler
 npm|check|-|npm|nodejs-npm|node|the lints of JavaScript
+strace|check|strace|strace|strace|-|the trace of system calls
+systemd-analyze|check|strace|systemd|systemd|-|the system calls that a service may make
 valgrind|test-long|valgrind|valgrind|valgrind|valgrind|the counts of instructions
 npm|test-long|node|npm|nodejs-npm|node|the example in Node.js
 chromium|test-long|chromium|chromium|chromium|chromium|the web page and site; CHROMIUM=... names one

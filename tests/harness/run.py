@@ -31,6 +31,7 @@ from harness.progress import Progress, clock
 from harness.resuming import Record, Tree
 from harness.scratch import new_directory, remove_directory
 from harness.tiers import BUILDS, PARAMETERS, TIERS, Part
+from hosts import runtimes
 from rocketmq.stock_judge import why_not as why_no_stock_store
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -211,6 +212,9 @@ def missing(needs: set[str]) -> dict[str, list[str]]:
         ended = subprocess.run(probe, cwd=tests, capture_output=True, text=True, check=False)
         if ended.returncode != 0:
             found["sanitize"] = [ended.stderr.strip()]
+    for piece in runtimes.PIECES:
+        if reasons := runtimes.missing_for(piece):
+            found[f"hosts.{piece}"] = reasons
     return {need: reasons for need, reasons in found.items() if need in needs}
 
 

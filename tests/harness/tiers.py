@@ -10,6 +10,8 @@ from __future__ import annotations
 
 from dataclasses import dataclass, replace
 
+from hosts import runtimes
+
 
 @dataclass(frozen=True)
 class Part:
@@ -58,6 +60,7 @@ _PROGRAMS = ("programs",)
 _PACKAGE = ("venv", "programs", "python-package")
 _STOCK = (*_PACKAGE, "stock-judge")
 _ALL = ("ALL=1",)
+_HOSTS = [f"hosts.{piece}" for piece in runtimes.PIECES]
 
 # In each tier, the slowest parts start first.
 TIERS: dict[str, tuple[Part, ...]] = {
@@ -73,6 +76,7 @@ TIERS: dict[str, tuple[Part, ...]] = {
         Part("c", _PROGRAMS),
         Part("project", _PACKAGE),
         Part("first-steps", _PACKAGE, needs=("java",)),
+        Part("system-calls", _PACKAGE, needs=("strace",), on_disk=True),
         Part("python-types", _PACKAGE),
         Part("lint"),
         Part("crash", _PACKAGE, size=("KILLS=40",)),
@@ -111,6 +115,7 @@ TIERS: dict[str, tuple[Part, ...]] = {
             "crashes", "full-disk-crashes", "full-disk"
         ),
         Part("installed", ("venv",), size=_ALL, needs=("java",)),
+        *(Part(name, _PACKAGE, needs=(name,), on_disk=True) for name in _HOSTS),
         Part("fuzz"),
         Part("soak", _PROGRAMS),
         *Part("compat", _STOCK, needs=("stock",)).in_pieces("handover", "brokers", "stores"),

@@ -53,7 +53,7 @@ def test_every_python_package_is_pinned_by_hash() -> None:
             assert re.match(r"[\w.-]+==[\w.]+ ", entry), entry
             assert "--hash=sha256:" in entry, entry
         for line in (ROOT / name).read_text("utf-8").splitlines():
-            pinned = re.fullmatch(r"([\w-]+)(?:\[[\w-]+\])?(==[\w.]+)", line)
+            pinned = re.fullmatch(r"([\w-]+)(?:\[[\w-]+\])?(==[\w.]+)(?: ; .+)?", line)
             assert pinned, line
             found = f"\n{locked}".find(f"\n{pinned[1]}{pinned[2]} ")
             assert found >= 0, f"{name} was changed: run tools/supply/lock.sh"

@@ -67,6 +67,7 @@ nav:
       - Metrics: reference/metrics.md
       - reference/guarantees.md
       - reference/groups.md
+      - reference/system-calls.md
       - Calls on a cluster: reference/cluster.md
   - Project:
       - Changelog: changelog.md
