@@ -44,14 +44,13 @@ Errors. All exceptions derive from :class:`Error`. Diagnostics go to the logger 
 ``asyncio`` use :mod:`cairnlog.aio`.
 """
 
-import atexit as _atexit
 import copyreg as _copyreg
 from collections.abc import Sequence as _Sequence
 from inspect import isgetsetdescriptor as _isgetsetdescriptor
 from types import SimpleNamespace as _SimpleNamespace
 from typing import Any as _Any
 
-from . import _diagnostics, _native, push
+from . import _exit, _native
 from ._native import (
     AppendResult,
     Backlog,
@@ -230,13 +229,4 @@ def _reduce(result: object) -> _Any:
 for _name in _native.RESTORED:
     _copyreg.pickle(getattr(_native, _name), _reduce)
 
-
-def _at_exit() -> None:
-    # The order matters. First end the consumers, because their threads call Python code. Then close
-    # the stores, while the logging thread can still log the last lines of their threads.
-    push._close_all()
-    _native.close_all()
-    _diagnostics.stop()
-
-
-_atexit.register(_at_exit)
+_exit.register()

@@ -12,6 +12,7 @@ from __future__ import annotations
 import os
 import signal
 import threading
+from _thread import LockType
 
 from . import _native, _uwsgi
 from ._log import logger
@@ -37,6 +38,16 @@ _lock = new_lock()
 _thread: Thread | None = None
 
 
+def _new_signal() -> LockType:
+    """Makes a lock that one thread releases to wake another one."""
+    lock = new_lock()
+    lock.acquire()
+    return lock
+
+
+_paused, _resumed = _new_signal(), _new_signal()
+
+
 def start() -> None:
     """Starts the logging thread, once per process."""
     global _thread
@@ -54,6 +65,10 @@ def start() -> None:
             try:
                 thread.start()
                 _thread = thread
+            except RuntimeError:
+                # From Python 3.12 on, no thread can start at the exit. `stop` logs the lines.
+                if threading.main_thread().is_alive():
+                    raise
             finally:
                 signal.pthread_sigmask(signal.SIG_SETMASK, before)
 
@@ -63,16 +78,32 @@ def _start_after_master() -> None:
     start()
 
 
-def stop() -> None:
-    """Logs the remaining lines and ends the thread."""
+def pause() -> None:
+    """Logs the queued lines. Later ones stay in the queue until `stop`."""
     _native.stop_diagnostics()
+    if _thread is not None:
+        _paused.acquire(timeout=_STOP_SECONDS)
+
+
+def stop() -> None:
+    """Logs the remaining lines after `pause`, and ends the thread."""
+    _resumed.release()
     with _lock:
         thread = _thread
-    if thread is not None and thread.ident != threading.get_ident():
+    if thread is None:
+        _log_lines()
+    elif thread.ident != threading.get_ident():
         thread.join(_STOP_SECONDS)
 
 
 def _run() -> None:
+    _log_lines()
+    _paused.release()
+    _resumed.acquire()
+    _log_lines()
+
+
+def _log_lines() -> None:
     while True:
         taken = _native.next_diagnostics(_REFRESH_SECONDS)
         if taken is None:
@@ -86,10 +117,11 @@ def _run() -> None:
 
 
 def _after_fork_in_child() -> None:
-    global _lock, _thread
+    global _lock, _thread, _paused, _resumed
     _native.begin_child()
     _lock = new_lock()
     _thread = None
+    _paused, _resumed = _new_signal(), _new_signal()
 
 
 if hasattr(os, "register_at_fork"):

@@ -92,7 +92,7 @@ fn push(line: Line) {
         return;
     }
     let mut queue = lock();
-    if queue.stopped || queue.lines.len() >= MAX_QUEUED_LINES {
+    if queue.lines.len() >= MAX_QUEUED_LINES {
         DROPPED.fetch_add(1, Ordering::Relaxed);
         return;
     }
@@ -223,7 +223,7 @@ fn take(timeout: Duration) -> Option<Vec<Line>> {
     (!stopped).then(|| queue.lines.drain(..).collect())
 }
 
-/// Stops taking new diagnostics. `next_diagnostics` still returns those that are queued.
+/// From now on, `next_diagnostics` returns what is queued, and does not wait for more.
 #[pyfunction]
 pub(crate) fn stop_diagnostics(py: Python<'_>) {
     py.detach(|| lock().stopped = true);
