@@ -30,7 +30,8 @@ from .outcome import ReadOutcome
 from .progress import RecoveryPhase
 from .push import PushConsumer
 
-_Body: TypeAlias = ReadableBuffer | str | dict[str, Any] | list[Any]
+# A TypedDict is a mapping for type checkers, and no dict.
+_Body: TypeAlias = ReadableBuffer | str | Mapping[str, Any] | list[Any]
 _Sql: TypeAlias = tuple[str, tuple[int | str | bytes, ...]]
 _Type: TypeAlias = type[BaseException] | None
 _Raised: TypeAlias = BaseException | None
@@ -49,6 +50,7 @@ __all__ = [
     "Wait", "Wakeups", "backup", "begin_child", "close_all", "encode_batch", "hold_locks",
     "next_diagnostics", "print_diagnostics", "release_locks", "seconds", "set_diagnostics_level",
     "stop_diagnostics", "suspend_all", "watch_forks", "guard_forks", "run_tool",
+    "PendingAppends", "take_messages", "timeout_seconds",
 ]  # fmt: skip
 
 VERSION: str
@@ -1450,6 +1452,14 @@ class Wait:
         """Ends the wait. A second call does nothing."""
 
 @final
+class PendingAppends:
+    """An `append_many` whose messages are in the log, and whose sync may still be running."""
+    def results(self) -> list[AppendResult] | None:
+        """Returns or raises what `append_many` does. Returns None while that would still wait."""
+    def synced(self) -> Wait:
+        """Returns a wait for the sync. It does not know the time limit of the append."""
+
+@final
 class QueueAppender:
     """Appends messages to one queue, from `Store.queue`. The topic and the queue are checked
     only once, which saves time when you append many messages.
@@ -2196,8 +2206,8 @@ class Store(ReadableStore):
         In a store with `flush_mode="sync"` it is on the disk and survives a power failure.
 
           topic: 1 to 255 ASCII letters, digits and the characters % - _ |
-          body: bytes, text, or a dict or list that becomes JSON; 1 byte to
-              max_message_size_bytes
+          body: text, a buffer without objects, or a mapping or list that becomes JSON; 1 byte
+              to max_message_size_bytes
           queue_id: number of the queue inside the topic; 0 or more; default None: queue 0,
               unless `create_topic` gave the topic more queues
           tag: text that filters can select by; default None
@@ -2495,6 +2505,10 @@ class Store(ReadableStore):
         Stops at the first message that fails. The `results` of the exception then have the
         positions of the messages before it.
         """
+    def _begin_append_many(self, messages: Iterable[Message]) -> PendingAppends:
+        """Appends as `append_many` does, and leaves the wait for the sync to the caller."""
+    def _give_up_on_stalled_leader(self) -> None:
+        """From now on, calls fail if the leader is stalled, as they do during `close`."""
     def _append_to_group(self, group: CompletionGroup, token: int, message: Message) -> None:
         """Appends a message. The store passes the result to `group`, with `token`."""
     def queue(self, topic: str, queue_id: int) -> QueueAppender:
@@ -3054,6 +3068,16 @@ class Store(ReadableStore):
 def seconds(given: _Seconds) -> float:
     """Returns the seconds of a number, a timedelta, or a text such as "30s"."""
 
+def timeout_seconds(given: _Seconds) -> float:
+    """Returns the seconds of the argument `timeout`, with the errors of the store's methods. A
+    negative time counts as 0.
+    """
+
+def take_messages(messages: Iterable[Message], taken: list[Message]) -> bool:
+    """Moves messages from an iterator to a list, for two milliseconds. Returns whether the
+    iterator has ended. The errors are those of the argument of `Store.append_many`.
+    """
+
 def close_all() -> None:
     """Closes every open store of this process. The package calls it at exit, while Python still
     runs, so that no thread of a store outlives the interpreter.
@@ -3104,4 +3128,4 @@ def next_diagnostics(timeout: float) -> tuple[list[tuple[int, str, str]], int] |
     """
 
 def stop_diagnostics() -> None:
-    """Stops taking new diagnostics. `next_diagnostics` still returns those that are queued."""
+    """From now on, `next_diagnostics` returns what is queued, and does not wait for more."""

@@ -11,12 +11,15 @@ import itertools
 from typing import TYPE_CHECKING
 from weakref import WeakKeyDictionary
 
-from ._native import Store, Wait, Wakeups, seconds
+from ._native import AppendResult, PendingAppends, Store, Wait, Wakeups, seconds, timeout_seconds
 from .errors import WaitTimeoutError
 from .status import Status
 
 if TYPE_CHECKING:
     from ._arguments import Seconds
+
+# How often a task that waits for a sync looks whether the time limit of its append is over.
+_LOOK_SECONDS = 0.1
 
 
 class _Loop:
@@ -65,7 +68,9 @@ def running_loop() -> asyncio.AbstractEventLoop | None:
 
 def end_of(timeout: Seconds | None) -> float | None:
     """Returns when a wait that begins now must end, on the clock of the running loop."""
-    return None if timeout is None else asyncio.get_running_loop().time() + seconds_of(timeout)
+    if timeout is None:
+        return None
+    return asyncio.get_running_loop().time() + timeout_seconds(timeout)
 
 
 def seconds_of(timeout: Seconds) -> float:
@@ -95,6 +100,13 @@ async def woken(wait: Wait, end: float | None) -> bool:
     finally:
         del known.waiting[number]
         wait.close()
+
+
+async def results_in_loop(pending: PendingAppends) -> list[AppendResult]:
+    """Waits as :meth:`cairnlog.Store.append_many` does, without a thread."""
+    while (results := pending.results()) is None:
+        await woken(pending.synced(), end_of(_LOOK_SECONDS))
+    return results
 
 
 async def result_in_loop(

@@ -23,7 +23,9 @@ from weakref import WeakSet
 
 from ._aio_consumers import AsyncConsumer, AsyncPushConsumer
 from ._aio_outbox import AsyncOutbox, stop_relays_of
-from ._delegation import ask, in_thread, like
+from ._append_order import AppendOrder
+from ._append_turn import Turn
+from ._delegation import ask, in_thread, like, returns_coroutine
 from ._event_loop import ListenerInLoop
 from ._native import (
     AppendResult,
@@ -33,6 +35,7 @@ from ._native import (
     Message,
     MessageView,
     Metrics,
+    PendingAppends,
     Positions,
     ReadableStore,
     RecoveryReport,
@@ -43,9 +46,10 @@ from ._native import (
     StoreStats,
     Tail,
     Wait,
+    timeout_seconds,
 )
 from ._pages import all_jobs_in_loop
-from ._waits import end_of, result_in_loop, running_loop, woken
+from ._waits import end_of, result_in_loop, results_in_loop, running_loop, woken
 from .errors import CorruptionError, InvalidArgumentError
 
 if TYPE_CHECKING:
@@ -75,13 +79,18 @@ _F = TypeVar("_F", bound=_Outcome)
 _P = ParamSpec("_P")
 
 
+def _checked(timeout: Seconds | None) -> float | None:
+    """Raises the error of a wrong timeout at the call that names it, and not at the first wait."""
+    return None if timeout is None else timeout_seconds(timeout)
+
+
 def _iterator(
     method: Callable[Concatenate[Any, _P], Tail | Scan], *, waits: bool = True
 ) -> Callable[Concatenate[Any, _P], AsyncTail]:
     """Returns a method that opens an iterator as ``method`` does, but waits in the loop."""
 
     def call(self: Any, /, *arguments: Any, **named: Any) -> AsyncTail:
-        timeout = named.pop("timeout", None) if waits else 0
+        timeout = _checked(named.pop("timeout", None)) if waits else 0
         begin = partial(getattr(self._native, method.__name__), *arguments, **named)
         # On a cluster, this asks the brokers.
         is_remote = method.__name__ == "tail" and str(self.path).startswith("rocketmq:")
@@ -238,8 +247,9 @@ class AsyncStore(AsyncReadableStore):
     same names.
 
     An append copies the message on the loop's own thread, which takes microseconds. Then it waits
-    without a thread. One sync covers many appends and wakes the loop only once. Reads and all other
-    calls that can wait run in the loop's default executor.
+    without a thread. One sync covers many appends and wakes the loop only once. A thread of this
+    object writes long lists. Reads and all other calls that can wait run in the loop's default
+    executor. A negative timeout counts as 0.
 
     In a shared store, as with ``preset="jobs"``, :meth:`append` needs the answer of the leader
     before it returns, so it blocks the loop while the leader is stopped. :meth:`send` does not, and
@@ -252,10 +262,7 @@ class AsyncStore(AsyncReadableStore):
         self._store = store
         self._waiting: dict[int, _Outcome] = {}
         self._tokens = itertools.count()
-        # One thread keeps the order of appends that wait for a leader, and leaves the loop's
-        # executor to the program. It starts with its first append.
-        self._sender = ThreadPoolExecutor(1, "cairnlog-send")
-        self._sent: set[Future[None]] = set()
+        self._order = AppendOrder(store._is_written_here)
         self._group = CompletionGroup(partial(_forward, self._waiting))
 
     @classmethod
@@ -313,6 +320,9 @@ class AsyncStore(AsyncReadableStore):
         order of the calls. Await the result, or give it to a task, to know that it is safe: with
         ``flush_mode="sync"`` it then survives a power failure. If the wait is cancelled, the
         message stays in the log.
+
+        If an earlier :meth:`append_many` or :meth:`send` is still writing, this blocks the loop
+        until their messages are in the log. :meth:`send` does not.
         """
         message = Message(
             topic,
@@ -328,6 +338,7 @@ class AsyncStore(AsyncReadableStore):
 
     def append_message(self, message: Message) -> _Appended:
         """Appends a :class:`cairnlog.Message`, as :meth:`append` does."""
+        self._order.finish()
         if loop := running_loop():
             return _Appended(self._begin_append(message, loop.create_future()))
         # The loop begins later, as in `asyncio.run(store.append(...))`.
@@ -351,54 +362,50 @@ class AsyncStore(AsyncReadableStore):
         Nothing is appended before you await it. Messages get to the log in the order in which their
         calls begin. If the call is cancelled, the message may or may not be in the log.
         """
-        return (await self.append_many([Message(topic, body, **fields)]))[0]
+        future: asyncio.Future[AppendResult] = asyncio.get_running_loop().create_future()
 
-    async def append_many(self, messages: Iterable[Message]) -> list[AppendResult]:
+        def write(messages: list[Message]) -> None:
+            self._begin_append(messages[0], future)
+
+        await self._order.write(Turn(write, [Message(topic, body, **fields)]))
+        return await future
+
+    @returns_coroutine
+    def append_many(self, messages: Iterable[Message]) -> Coroutine[Any, Any, list[AppendResult]]:
         """Appends messages in order and awaits all of them. It never blocks the loop.
 
-        Stops at the first message that is refused. Awaits those before it, then raises. This is
-        faster than a task for each message."""
-        futures: list[asyncio.Future[AppendResult]] = []
-        try:
-            if self._is_here() and not self._sent:
-                loop = asyncio.get_running_loop()
-                futures.extend(self._begin_append(one, loop.create_future()) for one in messages)
-            else:
-                await self._begin_in_thread(list(messages), futures)
-        except asyncio.CancelledError:
-            raise
-        except BaseException:
-            await asyncio.gather(*futures)
-            raise
-        return [await futures[0]] if len(futures) == 1 else list(await asyncio.gather(*futures))
+        Results and errors are those of :meth:`cairnlog.Store.append_many`. This is faster than a
+        task for each message.
 
-    async def _begin_in_thread(
-        self, messages: list[Message], futures: list[asyncio.Future[AppendResult]]
-    ) -> None:
-        """Adds a future for each message that is appended."""
-        loop = asyncio.get_running_loop()
-        expected = [loop.create_future() for _ in messages]
+        The call begins when you await it or give it to a task. No later append, flush or close
+        overtakes it. If it is cancelled, its messages may or may not be in the log."""
+        turn = Turn(self._store._begin_append_many, messages)
+        coroutine = self._append_many(turn)
+        coroutine.__qualname__ = "AsyncStore.append_many"  # type: ignore[attr-defined]
+        self._order.announce(turn, coroutine)
+        return coroutine
 
-        def begin() -> None:
-            futures.extend(map(self._begin_append, messages, expected))
+    async def _append_many(self, turn: Turn[PendingAppends]) -> list[AppendResult]:
+        pending = await self._order.write(turn)
+        # Other tasks also run if there is nothing to wait for.
+        await asyncio.sleep(0)
+        return await results_in_loop(pending)
 
-        if self.closed:
-            return begin()
-        sent = self._sender.submit(begin)
-        self._sent.add(sent)
-        sent.add_done_callback(self._sent.discard)
-        return await asyncio.wrap_future(sent)
+    async def _after_appends_here(self) -> None:
+        if self._is_here():
+            await self._order.wait()
 
-    append_if = in_thread(Store.append_if)
-    append_batch = in_thread(Store.append_batch)
-    append_batch_if = in_thread(Store.append_batch_if)
-    append_inner_batch = in_thread(Store.append_inner_batch)
-    every = in_thread(Store.every)
+    append_if = in_thread(Store.append_if, appends=True)
+    append_batch = in_thread(Store.append_batch, appends=True)
+    append_batch_if = in_thread(Store.append_batch_if, appends=True)
+    append_inner_batch = in_thread(Store.append_inner_batch, appends=True)
+    every = in_thread(Store.every, appends=True)
     cancel = in_thread(Store.cancel)
     create_topic = in_thread(Store.create_topic)
 
     async def flush(self) -> None:
         """Makes everything durable that was appended before this call."""
+        await self._order.wait()
         await woken(await ask(self._is_here(), self._store._flushed), None)
 
     async def wait_durable(self, offset: int, timeout: Seconds | None = None) -> None:
@@ -420,7 +427,8 @@ class AsyncStore(AsyncReadableStore):
         **options: Any,
     ) -> AsyncConsumer:
         """Joins a consumer group. The arguments are those of :meth:`cairnlog.Store.consumer`."""
-        join = self._store.consumer
+        join, timeout = self._store.consumer, _checked(timeout)
+        await self._after_appends_here()
         consumer = await asyncio.to_thread(join, group, topics, filter=filter, **options)
         return AsyncConsumer(consumer, timeout)
 
@@ -448,6 +456,7 @@ class AsyncStore(AsyncReadableStore):
         """
         if not callable(listener):
             raise TypeError(f"listener must be callable: found {listener!r}")
+        await self._after_appends_here()
         call = ListenerInLoop(listener, asyncio.get_running_loop())
         options |= {"threads": concurrency, "max_batch": max_batch, "filter": filter}
         subscribe: Any = partial(self._store.subscribe, **options)
@@ -457,8 +466,8 @@ class AsyncStore(AsyncReadableStore):
         """Waits for the result of a job without a thread, as :meth:`cairnlog.Store.result` does."""
         return await result_in_loop(self._store, group, id, timeout)
 
-    begin_transaction = in_thread(Store.begin_transaction)
-    commit_transaction = in_thread(Store.commit_transaction)
+    begin_transaction = in_thread(Store.begin_transaction, appends=True)
+    commit_transaction = in_thread(Store.commit_transaction, appends=True)
     set_transaction_checker = in_thread(Store.set_transaction_checker)
     # `make generated` writes from here on, from tools/bindings/table.py.
     purge_topic = in_thread(Store.purge_topic)
@@ -548,13 +557,31 @@ class AsyncStore(AsyncReadableStore):
     async def close(self) -> None:
         """Makes everything durable and closes the store. Appends that still wait are completed."""
         await stop_relays_of(self._store)
+        await self._close(self._store.close)
+
+    async def __aexit__(self, *exception: object) -> None:
+        await self._close(partial(self._store.__exit__, *exception))  # type: ignore[arg-type]
+
+    async def _close(self, close: Callable[[], None]) -> None:
+        await self._order.start_tasks()
+        appended = self._order.mark()
+        if not appended.done():
+            # Otherwise an earlier append would wait for a stopped leader, and this call with it.
+            self._store._give_up_on_stalled_leader()
+
+        def close_after_appends() -> None:
+            appended.result()
+            try:
+                close()
+            finally:
+                self._order.close()
+
         # Calls that wait for a stopped leader can have all threads of the loop's executor.
         closer = ThreadPoolExecutor(1, "cairnlog-close")
         try:
-            await asyncio.get_running_loop().run_in_executor(closer, self._store.close)
+            await asyncio.get_running_loop().run_in_executor(closer, close_after_appends)
         finally:
             closer.shutdown(wait=False)
-            self._sender.shutdown(wait=not self._sent)
 
 
 class AsyncTail:
@@ -619,6 +646,8 @@ class AsyncTail:
             self._arrivals.add(arrival)
             if not await woken(arrival, end):
                 break
+            # Beside a fast writer, the wait is always over at once. Other tasks must still run.
+            await asyncio.sleep(0)
             # A new message is in memory.
             await ask(self._is_here(), self._tail._read_ahead)
         self._note_offset()

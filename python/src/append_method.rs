@@ -24,7 +24,7 @@ macro_rules! append_method {
                 &self,
                 py: Python<'_>,
                 $($topic: &str,)?
-                body: $crate::message::Body<'_>,
+                body: $crate::body::Body<'_>,
                 $($queue_id: Option<i32>,)?
                 tag: Option<Bound<'_, pyo3::types::PyString>>,
                 keys: Option<$crate::message::Keys>,

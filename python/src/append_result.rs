@@ -6,6 +6,8 @@ use cairnlog::{PhysicalOffset, QueueOffset};
 use pyo3::prelude::*;
 use pyo3::types::{PyList, PyTuple, PyType};
 
+use crate::threads::share_interpreter;
+
 /// The position of an appended message or batch, in the log and in its queue.
 ///
 /// A delayed message is first stored in a queue of the topic "rmq_sys_wheel_timer", or of
@@ -31,7 +33,8 @@ pub(crate) fn list(
     py: Python<'_>,
     results: Vec<cairnlog::AppendResult>,
 ) -> PyResult<Bound<'_, PyList>> {
-    let made = results.into_iter().map(|result| {
+    let made = results.into_iter().enumerate().map(|(index, result)| {
+        share_interpreter(py, index);
         let object = Bound::new(py, AppendResult::from(result))?;
         // SAFETY: the object is alive, and its type takes part in garbage collection. The
         // interpreter untracks the object again when it is freed, which is allowed.

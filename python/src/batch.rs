@@ -138,18 +138,15 @@ impl Batch {
         let Ok(position) = index.extract::<isize>() else {
             return self.list(py)?.as_any().get_item(index);
         };
-        let found = match &*self.lock() {
-            Some(messages) => {
-                let from_end = messages.len().checked_sub(position.unsigned_abs());
-                let position = if position < 0 { from_end } else { usize::try_from(position).ok() };
-                position
-                    .and_then(|position| messages.get(position))
-                    .cloned()
-                    .ok_or_else(|| PyIndexError::new_err("the index is outside the batch"))
-            }
-            None => return Err(closed(py, "the batch was closed")),
-        };
-        Ok(Bound::new(py, MessageView::from(found?))?.into_any())
+        let found = self.lock().as_ref().map(|messages| {
+            let from_end = messages.len().checked_sub(position.unsigned_abs());
+            let position = if position < 0 { from_end } else { usize::try_from(position).ok() };
+            position.and_then(|position| messages.get(position)).cloned()
+        });
+        let found = found
+            .ok_or_else(|| closed(py, "the batch was closed"))?
+            .ok_or_else(|| PyIndexError::new_err("the index is outside the batch"))?;
+        Ok(Bound::new(py, MessageView::from(found))?.into_any())
     }
 
     fn __iter__<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyIterator>> {

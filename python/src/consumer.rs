@@ -15,8 +15,8 @@ use pyo3::types::{PyDict, PyMapping, PyString, PyTuple};
 
 use crate::argument::keyword;
 use crate::blocking::{self, Limit};
+use crate::body::Body;
 use crate::errors::{OrRaise, causes, exception, invalid_argument, is_failure, is_stop, traceback};
-use crate::message::Body;
 use crate::read::{self, FilterArgument};
 use crate::shutdown;
 use crate::store::Store;

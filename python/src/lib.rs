@@ -10,12 +10,14 @@
 #[cfg(panic = "abort")]
 compile_error!("the Python module turns panics into exceptions: build it with panic = \"unwind\"");
 
+mod append_many;
 mod append_method;
 mod append_result;
 mod argument;
 mod backup;
 mod batch;
 mod blocking;
+mod body;
 mod checker;
 mod completion;
 mod consumer;
@@ -56,6 +58,8 @@ use pyo3::prelude::*;
 mod _native {
     use pyo3::prelude::*;
 
+    #[pymodule_export]
+    use super::append_many::{PendingAppends, take_messages};
     #[pymodule_export]
     use super::append_result::AppendResult;
     #[pymodule_export]
@@ -107,7 +111,7 @@ mod _native {
     #[pymodule_export]
     use super::tail::Tail;
     #[pymodule_export]
-    use super::time::seconds;
+    use super::time::{seconds, timeout_seconds};
     #[pymodule_export]
     use super::tool::run_tool;
     #[pymodule_export]

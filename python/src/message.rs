@@ -8,57 +8,16 @@ use cairnlog::{ANY_QUEUE, Due, Error, Status};
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
 use pyo3::pybacked::{PyBackedBytes, PyBackedStr};
-use pyo3::types::{PyBytes, PyDict, PyList, PyMapping, PyMemoryView, PyString};
+use pyo3::sync::critical_section::with_critical_section;
+use pyo3::types::{PyBytes, PyDict, PyMapping, PyString};
 
 use crate::append_result::host;
 use crate::argument::keyword;
+use crate::body::Body;
 use crate::errors::{OrRaise, exception, invalid_argument};
 use crate::options::address;
+use crate::threads::share_interpreter;
 use crate::time::{Delay, Moment};
-
-/// The bytes of a body. `bytes` are used directly. Any other buffer is copied, because its owner
-/// could change it while the engine reads it without the interpreter's lock. Text becomes UTF-8,
-/// and a dict or list becomes JSON.
-pub(crate) struct Body<'py>(Bound<'py, PyBytes>);
-
-impl Body<'_> {
-    /// The bytes. They never change.
-    pub(crate) fn as_bytes(&self) -> &[u8] {
-        self.0.as_bytes()
-    }
-}
-
-impl<'py> FromPyObject<'_, 'py> for Body<'py> {
-    type Error = PyErr;
-
-    fn extract(object: Borrowed<'_, 'py, PyAny>) -> PyResult<Self> {
-        if let Ok(bytes) = object.cast::<PyBytes>() {
-            return Ok(Self(bytes.to_owned()));
-        }
-        let py = object.py();
-        if let Ok(text) = object.cast::<PyString>() {
-            return Ok(Self(text.encode_utf8()?));
-        }
-        if object.is_instance_of::<PyDict>() || object.is_instance_of::<PyList>() {
-            let json = py.import("json")?;
-            let options = PyDict::new(py);
-            options.set_item("ensure_ascii", false)?;
-            options.set_item("separators", (",", ":"))?;
-            let text = json.call_method("dumps", (object,), Some(&options))?;
-            return Ok(Self(text.cast_into::<PyString>()?.encode_utf8()?));
-        }
-        let copied = PyMemoryView::from(&object)
-            .map_err(|_| {
-                let kind = object.get_type().name().map(|name| name.to_string());
-                let kind = kind.unwrap_or_default();
-                PyTypeError::new_err(format!(
-                    "must be text, bytes, another buffer, or a dict or list, not {kind}"
-                ))
-            })?
-            .call_method0("tobytes")?;
-        Ok(Self(copied.cast_into::<PyBytes>()?))
-    }
-}
 
 /// Keys: several strings, not a single one. They are boxed, like properties, because few messages
 /// have them. Moving an unused vector costs as much as moving a used one.
@@ -89,7 +48,10 @@ impl FromPyObject<'_, '_> for Properties {
             PyResult::Ok((name.extract()?, value.extract()?))
         };
         if let Ok(dict) = object.cast::<PyDict>() {
-            return Ok(Self(Box::new(dict.iter().map(pair).collect::<PyResult<_>>()?)));
+            // Without the interpreter's lock, another thread could change the dict meanwhile.
+            let pairs: PyResult<_> =
+                with_critical_section(&dict, || dict.iter().map(pair).collect());
+            return Ok(Self(Box::new(pairs?)));
         }
         let items = object.cast::<PyMapping>()?.items()?;
         let items = items.iter().map(|item| pair(item.extract()?));
@@ -533,14 +495,26 @@ impl Message {
 
 /// Takes messages from a Python iterable, and keeps them while the engine reads them.
 /// `argument` is the name for errors.
-pub(crate) fn collect<'py>(
+pub(crate) fn collect(
     argument: &'static str,
-    messages: &Bound<'py, PyAny>,
-) -> PyResult<Vec<PyRef<'py, Message>>> {
-    keyword(argument, messages, || {
-        let messages = messages.try_iter()?;
-        messages.map(|message| Ok(message?.cast_into::<Message>()?.borrow())).collect()
-    })
+    messages: &Bound<'_, PyAny>,
+) -> PyResult<Vec<Py<Message>>> {
+    let take = |(index, message): (usize, PyResult<Bound<'_, PyAny>>)| {
+        share_interpreter(messages.py(), index);
+        Ok(message?.cast_into::<Message>()?.unbind())
+    };
+    keyword(argument, messages, || messages.try_iter()?.enumerate().map(take).collect())
+}
+
+/// Calls `append` with the engine's messages. This needs no interpreter.
+pub(crate) fn lend_all<T>(
+    messages: &[Py<Message>],
+    append: impl FnOnce(&[cairnlog::Message<'_>]) -> T,
+) -> T {
+    let messages = messages.iter().map(Py::get);
+    let lists: Vec<_> = messages.clone().map(Message::lists).collect();
+    let lent: Vec<_> = messages.zip(&lists).map(|(message, lists)| message.lend(lists)).collect();
+    append(&lent)
 }
 
 /// Encodes `Message` objects for `Store.append_batch` and `Store.append_inner_batch`.
@@ -560,10 +534,7 @@ pub(crate) fn encode_batch<'py>(
     messages: &Bound<'py, PyAny>,
 ) -> PyResult<Bound<'py, PyBytes>> {
     let messages = collect("messages", messages)?;
-    let lists: Vec<_> = messages.iter().map(|message| message.lists()).collect();
-    let lent: Vec<_> =
-        messages.iter().zip(&lists).map(|(message, lists)| message.lend(lists)).collect();
-    let items = cairnlog::encode_batch(&lent).or_raise(py)?;
+    let items = lend_all(&messages, cairnlog::encode_batch).or_raise(py)?;
     // Unlike `PyBytes::new`, this raises MemoryError.
     PyBytes::new_with(py, items.len(), |bytes| {
         bytes.copy_from_slice(&items);

@@ -1,5 +1,5 @@
-//! The threads that count when the interpreter exits: the one on which it exits, those on which the
-//! stores run callbacks, and the one that logs.
+//! How threads share the interpreter. Some count when it exits: the one on which it exits, those on
+//! which the stores run callbacks, and the one that logs.
 
 use std::cell::Cell;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
@@ -27,6 +27,16 @@ pub(crate) fn deliver<T>(callback: impl FnOnce(Python<'_>) -> T) -> Option<T> {
     let outcome = Python::try_attach(callback);
     COMPLETING.set(false);
     outcome
+}
+
+/// Lets other threads run from time to time, in a loop over many objects of Python. Otherwise a
+/// long list would stop an event loop on another thread.
+#[inline]
+pub(crate) fn share_interpreter(py: Python<'_>, index: usize) {
+    const OBJECTS_PER_TURN: usize = 1 << 16;
+    if (index + 1).is_multiple_of(OBJECTS_PER_TURN) {
+        py.detach(|| ());
+    }
 }
 
 /// Makes this thread the package's logging thread.

@@ -7,6 +7,8 @@ use pyo3::exceptions::{PyTypeError, PyValueError};
 use pyo3::prelude::*;
 use pyo3::types::{PyDateTime, PyDelta, PyString};
 
+use crate::argument::keyword;
+
 /// How long to wait, as [`seconds`] reads it. `None` inside if it is too long for a [`Duration`],
 /// so that there is no limit.
 pub(crate) struct Timeout(Option<Duration>);
@@ -63,6 +65,16 @@ pub(crate) fn seconds(given: &Bound<'_, PyAny>) -> PyResult<f64> {
         Ok(duration) => duration.call_method0("total_seconds")?.extract(),
         Err(_) => given.extract().map_err(|_| wrong(given, "a number of seconds or a timedelta")),
     }
+}
+
+/// Returns the seconds of the argument `timeout`, with the errors of the store's methods. A
+/// negative time counts as 0.
+#[pyfunction]
+pub(crate) fn timeout_seconds(given: &Bound<'_, PyAny>) -> PyResult<f64> {
+    keyword("timeout", given, || {
+        let seconds = seconds(given)?;
+        if seconds < 0.0 { Ok(0.0) } else { given.extract::<Timeout>().map(|_| seconds) }
+    })
 }
 
 /// Other text counts as a wrong type, as it does for a number.

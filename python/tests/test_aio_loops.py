@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import asyncio
+import threading
 from collections.abc import Coroutine, Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Any, TypeVar
 
@@ -63,9 +65,14 @@ def test_a_consumer_keeps_the_poll_of_a_loop_that_has_ended(opened: AsyncStore) 
     consumer = in_new_loop(opened.consumer("g", "orders", start_from="first"))
 
     async def cancel_a_poll() -> None:
+        # The poll cannot end while the only thread of the executor waits.
+        loop, is_cancelled = asyncio.get_running_loop(), threading.Event()
+        loop.set_default_executor(ThreadPoolExecutor(1))
+        loop.run_in_executor(None, is_cancelled.wait, LONG)
         poll = asyncio.create_task(consumer.poll())
         await asyncio.sleep(0)
         assert poll.cancel()
+        is_cancelled.set()
 
     async def interrupt_two_polls() -> None:
         polls = asyncio.gather(consumer.poll(), consumer.poll())

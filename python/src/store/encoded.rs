@@ -1,13 +1,15 @@
 //! Appends batches, which are encoded already or are a list of messages.
 
 use cairnlog::{ANY_QUEUE, EncodedBatch, Error, Message, QueueOffset, Status, Store};
+use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyMemoryView, PyString};
 
 use crate::append_result::AppendResult;
 use crate::blocking::acknowledged;
+use crate::body::Body;
 use crate::errors::OrRaise;
-use crate::message::{Body, Fields, collect};
+use crate::message::{Fields, collect, lend_all};
 
 /// How to store a batch.
 #[derive(Clone, Copy)]
@@ -42,18 +44,20 @@ pub(super) fn append_items(
         return append(EncodedBatch { shared, items: items.extract::<Body<'_>>()?.as_bytes() });
     }
     let messages = collect("items", items)?;
-    let lists: Vec<_> = messages.iter().map(|message| message.lists()).collect();
-    let lent: Vec<_> =
-        messages.iter().zip(&lists).map(|(message, lists)| message.lend(lists)).collect();
-    let shared = lent.iter().try_fold(shared, with_fields_of).or_raise(py)?;
-    append(EncodedBatch { shared, items: &store.encode_batch(&lent).or_raise(py)? })
+    let encode = |lent: &[Message<'_>]| -> cairnlog::Result<_> {
+        Ok((lent.iter().try_fold(shared, with_fields_of)?, store.encode_batch(lent)?))
+    };
+    let (shared, items) = lend_all(&messages, encode).or_raise(py)?;
+    append(EncodedBatch { shared, items: &items })
 }
 
 /// Whether an argument is taken as the bytes of a batch, and not as messages.
 fn is_encoded(items: &Bound<'_, PyAny>) -> bool {
+    // A buffer with numpy's dates gives no memoryview, but raises another error.
+    let is_no_buffer = |error: PyErr| error.is_instance_of::<PyTypeError>(items.py());
     items.is_instance_of::<PyString>()
         || items.is_instance_of::<PyDict>()
-        || PyMemoryView::from(items).is_ok()
+        || !PyMemoryView::from(items).is_err_and(is_no_buffer)
 }
 
 /// Adds the queue and the system flag of a message to what a batch shares. Fails if the message

@@ -11,6 +11,7 @@ mod writable;
 
 use std::ops::Deref;
 use std::path::Path;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
@@ -130,6 +131,8 @@ pub(crate) struct Store {
     future_sink: Arc<dyn CompletionSink>,
     /// The process that opened the store, if it is shared.
     shared_by: Option<u32>,
+    /// Whether calls no longer wait for a stalled leader.
+    given_up: Arc<AtomicBool>,
     /// When `close` began to wait for listeners.
     closing_since: OnceLock<Instant>,
 }

@@ -12,13 +12,15 @@ use pyo3::types::{PyDict, PyList, PyString, PyTuple, PyType};
 
 use super::encoded::{BatchKind, append_items};
 use super::{ReadableStore, Store, StoreReader};
-use crate::append_result::{self, AppendResult};
-use crate::blocking::{self, Limit, acknowledged, finish};
+use crate::append_many::{self, PendingAppends};
+use crate::append_result::AppendResult;
+use crate::blocking::{self, Limit, acknowledged};
+use crate::body::Body;
 use crate::checker::Checker;
 use crate::completion::{CompletionGroup, FutureSink};
 use crate::consumer::{self, Consumer};
 use crate::errors::{OrRaise, invalid_argument, is_failure};
-use crate::message::{Body, CommonFields, Keys, Properties, RareFields, collect};
+use crate::message::{CommonFields, Keys, Properties, RareFields};
 use crate::metrics::Metrics;
 use crate::options::from_keywords;
 use crate::positions::Positions;
@@ -67,8 +69,8 @@ impl Store {
         let futures = Arc::new(FutureSink::default());
         let future_sink: Arc<dyn CompletionSink> = Arc::clone(&futures) as _;
         let readable = ReadableStore::new(Arc::clone(&engine) as _);
-        let store =
-            Self { engine, futures, future_sink, shared_by, closing_since: OnceLock::new() };
+        let closing_since = OnceLock::new();
+        let store = Self { engine, futures, future_sink, shared_by, given_up, closing_since };
         Py::new(py, PyClassInitializer::from(readable).add_subclass(store))
     }
 
@@ -178,35 +180,13 @@ impl Store {
     ///
     /// Stops at the first message that fails. The `results` of the exception then have the
     /// positions of the messages before it.
-    fn append_many<'py>(
-        &self,
-        py: Python<'py>,
-        messages: &Bound<'py, PyAny>,
-    ) -> PyResult<Bound<'py, PyList>> {
-        let messages = collect("messages", messages)?;
-        let lists: Vec<_> = messages.iter().map(|message| message.lists()).collect();
-        let lent: Vec<_> =
-            messages.iter().zip(&lists).map(|(message, lists)| message.lend(lists)).collect();
-        let mut results = Vec::with_capacity(lent.len());
-        let (pending, refused, first) = blocking::run(py, || {
-            let (pending, refused) = self.engine.begin_append_many(&lent, &mut results);
-            let first = pending.wait_for(blocking::SLICE);
-            (pending, refused, first)
-        })?;
-        let waited = finish(py, &pending, first);
-        let results = append_result::list(py, results)?;
-        let error = match (waited, refused.or_raise(py)) {
-            (Ok(()), Ok(())) => return Ok(results),
-            (Ok(()), Err(error)) | (Err(error), Ok(())) => error,
-            (Err(error), Err(refusal)) => {
-                error.set_cause(py, Some(refusal));
-                error
-            }
-        };
-        if error.is_instance_of::<pyo3::exceptions::PyException>(py) {
-            error.value(py).setattr("results", results)?;
-        }
-        Err(error)
+    fn append_many(&self, messages: &Bound<'_, PyAny>) -> PyResult<Py<PyList>> {
+        append_many::append(&self.engine, messages)
+    }
+
+    /// Appends as `append_many` does, and leaves the wait for the sync to the caller.
+    fn _begin_append_many(&self, messages: &Bound<'_, PyAny>) -> PyResult<PendingAppends> {
+        append_many::begin(&self.engine, messages)
     }
 
     /// Appends a message only if it gets this queue offset, so only if no other message was
@@ -339,6 +319,11 @@ impl Store {
     /// On a cluster, this process appends no run of a series until it calls `every` for it.
     fn _leave_series(&self, py: Python<'_>, topic: &str, key: &str) -> PyResult<()> {
         blocking::run(py, || self.engine.leave_series(topic, key)).or_raise(py)
+    }
+
+    /// From now on, calls fail if the leader is stalled, as they do during `close`.
+    fn _give_up_on_stalled_leader(&self) {
+        self.given_up.store(true, Ordering::Relaxed);
     }
 
     /// Whether calls need no answer from another process.
@@ -486,7 +471,8 @@ impl Store {
     ) -> PyResult<Bound<'py, PyAny>> {
         let py = slf.py();
         if !listener.is_callable() {
-            return Err(PyTypeError::new_err("listener must be callable"));
+            let what = format!("listener must be callable: found {listener:?}");
+            return Err(PyTypeError::new_err(what));
         }
         if !(1..=1024).contains(&threads) || max_batch == Some(0) {
             let what = format!(

@@ -1,0 +1,58 @@
+//! The bytes that an argument gives as a body. `cairnlog._bodies` has the rules for the rare kinds.
+
+use pyo3::intern;
+use pyo3::prelude::*;
+use pyo3::sync::PyOnceLock;
+use pyo3::types::{PyByteArray, PyBytes, PyMemoryView, PyString};
+
+use crate::view::MappedBytes;
+
+static BYTES_OF: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
+
+/// The bytes of a body. `bytes` are used directly. Any other buffer is copied, because its owner
+/// could change it while the engine reads it. Text becomes UTF-8, and a mapping or list becomes
+/// JSON.
+pub(crate) struct Body<'py>(pub(crate) Bound<'py, PyBytes>);
+
+impl Body<'_> {
+    /// The bytes. They never change.
+    pub(crate) fn as_bytes(&self) -> &[u8] {
+        self.0.as_bytes()
+    }
+}
+
+impl<'py> FromPyObject<'_, 'py> for Body<'py> {
+    type Error = PyErr;
+
+    fn extract(object: Borrowed<'_, 'py, PyAny>) -> PyResult<Self> {
+        if let Ok(bytes) = object.cast::<PyBytes>() {
+            return Ok(Self(bytes.to_owned()));
+        }
+        if let Ok(text) = object.cast::<PyString>() {
+            return Ok(Self(text.encode_utf8()?));
+        }
+        convert(&object).map(Self)
+    }
+}
+
+#[inline(never)]
+fn convert<'py>(object: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyBytes>> {
+    let py = object.py();
+    let bytes = if has_only_bytes(object) {
+        PyMemoryView::from(object)?.call_method0(intern!(py, "tobytes"))?
+    } else {
+        BYTES_OF.import(py, "cairnlog._bodies", "bytes_of")?.call1((object,))?
+    };
+    Ok(bytes.cast_into()?)
+}
+
+/// Whether this is one of the usual buffers, which cannot hold objects.
+fn has_only_bytes(object: &Bound<'_, PyAny>) -> bool {
+    if object.is_instance_of::<PyMemoryView>() {
+        let owner = object.getattr(intern!(object.py(), "obj"));
+        return owner.is_ok_and(|owner| has_only_bytes(&owner));
+    }
+    object.is_exact_instance_of::<PyBytes>()
+        || object.is_exact_instance_of::<PyByteArray>()
+        || object.is_exact_instance_of::<MappedBytes>()
+}
