@@ -62,12 +62,14 @@ def open_files(directory: Path) -> list[str]:
 def engine_threads() -> list[str]:
     """The names of the engine's threads in this process. Empty on other systems than Linux."""
     names = []
+    # From 3.14 on, Python gives the system the names of its threads. This one runs until the exit.
+    logging_thread = "cairnlog-diagnostics"[:15]
     for task in TASKS.iterdir() if USES_LINUX else ():
         try:
             name = (task / "comm").read_text().strip()
         except OSError:
             continue
-        if name.startswith("cairn"):
+        if name.startswith("cairn") and name != logging_thread:
             names.append(name)
     return names
 

@@ -2,8 +2,8 @@
 
     python3 tools/supply/dist.py [PLATFORM...]
 
-For each platform: a wheel for Python and an archive with the C library. The tool is one program for
-each system and processor, on Linux a static one. One jar has the native libraries of all platforms.
+For each platform: two wheels for Python and an archive with the C library. The tool is one program
+for each system and processor, on Linux a static one. One jar has the libraries of all platforms.
 It is in a Maven repository, `dist/maven`. The sources are packed for cargo and for pip.
 Zig compiles for glibc 2.17 and later, for musl, for macOS, and for the other processor.
 
@@ -85,6 +85,10 @@ class Platform:
         return WORK / ("static" if static else "shared") / self.target / "release"
 
 
+# The arguments of maturin for each stable ABI. `abi3` is for CPython 3.11 and later with the global
+# lock, and `abi3t` for CPython 3.15 and later, also without it. The interpreter need not exist.
+PYTHON_ABIS = {"abi3": (), "abi3t": ("--features", "abi3t", "--interpreter", "python3.15t")}
+
 STARTER = "cairnlog-spring-boot-starter"
 DEPLOY = "org.apache.maven.plugins:maven-deploy-plugin:3.1.3:deploy-file"
 JAVA_GOALS = (
@@ -129,16 +133,18 @@ def cargo(platform: Platform, *crates: str, static: bool = False, profile: str =
     return platform.output(static).with_name(profile)
 
 
-def wheel(platform: Platform, texts: dict[str, str]) -> None:
-    """Builds the wheel for all versions of Python from 3.11 on, and adds the licences."""
-    words = (VENV / "maturin", "build", "--zig", "--locked", "--release")
-    place = ("--manifest-path", "python/Cargo.toml", "--out", WORK / "wheel" / platform.name)
+def wheel(platform: Platform, abi: str, texts: dict[str, str]) -> None:
+    """Builds the wheel for one of the stable ABIs of Python, and adds the licences."""
+    output = WORK / "wheel" / platform.name / abi
+    words = (VENV / "maturin", "build", "--zig", "--locked", "--release", *PYTHON_ABIS[abi])
+    place = ("--manifest-path", "python/Cargo.toml", "--out", output)
     options = ("--target", platform.target, "--compatibility", platform.wheel)
     run(*words, *place, *options, environment=platform.environment(static=False))
-    (built,) = (WORK / "wheel" / platform.name).glob("*.whl")
+    (built,) = output.glob("*.whl")
     run(VENV / "wheel", "unpack", "--dest", built.parent, built)
     directory = built.parent / f"cairnlog-{VERSION}"
-    platform.strip(directory / "cairnlog" / "_native.abi3.so")
+    (module,) = (directory / "cairnlog").glob("_native.*.so")
+    platform.strip(module)
     licences = directory / f"cairnlog-{VERSION}.dist-info" / "licenses"
     licences.mkdir(exist_ok=True)
     write(texts, licences)
@@ -330,7 +336,8 @@ def main() -> None:
     texts_of_tool = {f"share/doc/cairnlog/{name}": text for name, text in texts.items()} | pages()
     for platform in platforms:
         natives[platform.name] = libraries(platform, texts)
-        wheel(platform, texts)
+        for abi in PYTHON_ABIS:
+            wheel(platform, abi, texts)
         if platform.is_musl or platform.is_macos:
             tool(platform, texts_of_tool)
     jars(natives, texts)
