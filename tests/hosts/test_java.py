@@ -7,7 +7,9 @@ from __future__ import annotations
 
 import os
 import re
+import shutil
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 
 import pytest
@@ -125,29 +127,33 @@ def joined(*paths: Path) -> str:
     return os.pathsep.join(map(str, paths))
 
 
-@pytest.fixture(scope="module")
-def jdks() -> dict[str, Jdk]:
-    """Builds the jar as users do, and gets JUnit. `jdk` fills the result."""
+@cache
+def build_jar_and_get_junit() -> None:
     maven = ["mvn", "-q", "-B", "-f", "java/pom.xml", f"-Dmaven.repo.local={CHECKOUT}/target/m2"]
     maven += [f"-Dcairnlog.output={BUILD}", f"-Dcairnlog.native.dir={native_library().parent}"]
     copy = ["org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy", f"-Dartifact={LAUNCHER}"]
     run(*maven, "package", "-DskipTests", *copy, "-Dmdep.stripVersion")
-    return {}
+
+
+@cache
+def prepare_jdk(piece: str) -> Jdk:
+    build_jar_and_get_junit()
+    jdk = Jdk(RUNTIMES[piece].path(), WORK / piece)
+    version = run(jdk.home / "bin" / "javac", "-version")
+    assert re.match(rf"javac {piece.removeprefix('java-')}\b", version)
+    shutil.rmtree(jdk.folder, ignore_errors=True)
+    jdk.folder.mkdir()
+    jdk.compile_first_module(piece in WITH_VIRTUAL_THREADS)
+    jdk.link("first-image", "first")
+    jdk.link("test-image", MODULES_OF_TESTS)
+    if piece in WITH_VIRTUAL_THREADS:
+        jdk.compile_extension()
+    return jdk
 
 
 @pytest.fixture
-def jdk(piece: str, jdks: dict[str, Jdk], tmp_path_factory: pytest.TempPathFactory) -> Jdk:
-    if piece not in jdks:
-        jdk = Jdk(RUNTIMES[piece].path(), tmp_path_factory.mktemp(piece))
-        version = run(jdk.home / "bin" / "javac", "-version")
-        assert re.match(rf"javac {piece.removeprefix('java-')}\b", version)
-        jdk.compile_first_module(piece in WITH_VIRTUAL_THREADS)
-        jdk.link("first-image", "first")
-        jdk.link("test-image", MODULES_OF_TESTS)
-        if piece in WITH_VIRTUAL_THREADS:
-            jdk.compile_extension()
-        jdks[piece] = jdk
-    return jdks[piece]
+def jdk(piece: str) -> Jdk:
+    return prepare_jdk(piece)
 
 
 def native_library() -> Path:
