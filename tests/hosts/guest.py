@@ -27,8 +27,7 @@ DISK_BYTES = 8 << 30
 HANG_SECONDS = 900
 END = re.compile(r"(.*)-- status (\d+) --\n")
 
-INIT = """\
-#!/bin/busybox sh
+INIT = """#!/bin/busybox sh
 set -e
 /bin/busybox --install -s /bin
 mkdir -p /proc /sys /dev /tmp /var/tmp
