@@ -55,9 +55,11 @@ const LEAST_POPULATED_BYTES: u64 = 1 << 20;
 /// The service populates only this much after the opening, until half of it is used. The first
 /// append waits for these pages, and its sync writes them.
 const FIRST_POPULATED_BYTES: u64 = 64 << 10;
-/// The service populates small folios only for syncs of this size. For fewer pages, waking it costs
-/// as much as their faults.
+/// After each sync of this size, the service populates small folios. For fewer pages, waking it
+/// costs as much as their faults. Such syncs have zeros ahead, which it populates together.
 const LEAST_POPULATED_SYNC_BYTES: u64 = 96 << 10;
+/// The service populates small folios in steps of this size, because appends can overtake it.
+const POPULATED_STEP_BYTES: u64 = 64 << 10;
 
 /// Stores how far the log can have been written, so that recovery need not read the rest.
 pub trait WriteLimit: std::fmt::Debug + Send + Sync {
@@ -439,7 +441,7 @@ impl Allocator {
         self.queue.write_policy().demand(self.queue.unsynced_bytes())
     }
 
-    /// Keeps small folios ahead of `position`, and takes the page faults for the next two syncs.
+    /// Keeps small folios ahead of `position`, and takes the page faults for the next syncs.
     fn prepare_small_folios(&self, current: &AppendTarget, position: u64, sync_bytes: u64) {
         let policy = self.queue.write_policy();
         let due = self.small_folios.lock().extend(policy, &current.file, position);
@@ -451,10 +453,21 @@ impl Allocator {
             state.populate_ahead = LEAST_POPULATED_BYTES;
             state.populated = position;
         }
-        if sync_bytes >= LEAST_POPULATED_SYNC_BYTES {
-            let end = (position + 2 * sync_bytes).min(small.end).min(current.file.reserved_end());
-            current.populate(position.max(small.start)..end);
+        let zeros_end = policy.take_zeros_to_populate();
+        let wanted = if sync_bytes >= LEAST_POPULATED_SYNC_BYTES {
             self.wake_past(position, position + sync_bytes);
+            position..position + 2 * sync_bytes
+        } else if let Some(zeros_end) = zeros_end {
+            // The sync of the next zeros would write the pages before them, if these were dirty.
+            position + sync_bytes..zeros_end.saturating_sub(sync_bytes)
+        } else {
+            return;
+        };
+        let end = wanted.end.min(small.end).min(current.file.reserved_end());
+        for start in (wanted.start.max(small.start)..end).step_by(POPULATED_STEP_BYTES as usize) {
+            // A page that is synced already would be written again.
+            let start_now = start.max(self.queue.published());
+            current.populate(start_now..end.min(start + POPULATED_STEP_BYTES));
         }
     }
 

@@ -424,8 +424,8 @@ impl MappedFile {
 
     /// Like [`MappedFile::sync`], but for a range of physical offsets, and for new zeros after it.
     /// Memory that was populated further ahead need not be written, and appends to it take no page
-    /// faults because of this sync.
-    pub fn sync_range(&self, range: Range<u64>) -> Result<()> {
+    /// faults because of this sync. Returns the end of the zeros, if there were any.
+    pub fn sync_range(&self, range: Range<u64>) -> Result<Option<u64>> {
         debug_assert!(self.start <= range.start && range.end <= self.end(), "{range:?}");
         let end = range.end.max(self.unsynced_zeros_end.swap(0, Ordering::Relaxed));
         let indexes = self.index(range.start)..self.index(end);
@@ -436,7 +436,8 @@ impl MappedFile {
             }
             handle.sync_range(&self.region, indexes)?;
             handle.length()
-        })
+        })?;
+        Ok((end > range.end).then_some(end))
     }
 
     /// Whether the sync of this range must set the modification time.

@@ -605,12 +605,13 @@ impl MappedFileQueue {
             return Ok(false);
         }
         let mut position = from;
+        let mut zeros_end = None;
         while position < to {
             let file = self.find(position).ok_or_else(|| missing(position))?;
             let end = to.min(file.end());
             self.syncs.fetch_add(1, Ordering::Relaxed);
             match self.staging() {
-                None => file.sync_range(position..end)?,
+                None => zeros_end = file.sync_range(position..end)?,
                 // Also syncs the zeros that were written ahead. Then the blocks for the next groups
                 // are already written.
                 Some(_) => file.sync(position..end)?,
@@ -623,6 +624,9 @@ impl MappedFileQueue {
             position = end;
         }
         self.write_policy.note_sync(from..to, self.published(), Instant::now());
+        if let Some(end) = zeros_end {
+            self.write_policy.note_synced_zeros(end);
+        }
         Ok(true)
     }
 

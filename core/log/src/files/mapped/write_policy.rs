@@ -74,6 +74,8 @@ struct History {
     pace: Option<(u64, Instant)>,
     wants_small_folios: bool,
     small_folios_expire: Option<Instant>,
+    /// The end of zeros that are synced, and whose page faults are not taken yet.
+    zeros_to_populate: Option<u64>,
 }
 
 impl History {
@@ -87,7 +89,11 @@ impl History {
 }
 
 /// Without [`WritePolicy::enable`], all records are stored into the mapping.
+///
+/// Aligned so that it shares no cache line with the list of files. Readers lock that list, and each
+/// append reads and writes this struct.
 #[derive(Debug, Default)]
+#[repr(align(128))]
 pub(crate) struct WritePolicy {
     /// The number of appends since the opening.
     appends: AtomicU64,
@@ -234,6 +240,21 @@ impl WritePolicy {
         }
     }
 
+    /// Notes that the last sync has also covered zeros up to a physical offset. It has protected
+    /// their pages from writes, so an append to the mapping would take a page fault for each.
+    pub(super) fn note_synced_zeros(&self, end: u64) {
+        let mut history = self.history.lock();
+        if history.wants_small_folios && self.prefers_writes_until.load(Relaxed) == 0 {
+            history.zeros_to_populate = Some(end);
+            self.report_change();
+        }
+    }
+
+    /// The end of the zeros whose page faults are due. Returns it only once.
+    pub(crate) fn take_zeros_to_populate(&self) -> Option<u64> {
+        self.history.lock().zeros_to_populate.take()
+    }
+
     fn allow_writes(&self, count: u64, log_end: u64) {
         self.allows_writes_until.store(self.appends.load(Relaxed) + count, Relaxed);
         self.writes_end.store(log_end + BULK_BYTES, Relaxed);
@@ -370,6 +391,24 @@ mod tests {
         log.now += Duration::from_secs(10);
         log.pause = Duration::ZERO;
         assert_eq!(log.append(10_000, 200), MAX_WRITES + LEAST_WRITES, "a burst after a pause");
+    }
+
+    #[test]
+    fn synced_zeros_are_populated_once_and_only_for_appends_to_the_mapping() {
+        let to_populate = |count, size, pause| {
+            let mut log = Log { pause, ..Log::new() };
+            log.repeat(count, size);
+            log.policy.wake_at.store(u64::MAX, Relaxed);
+            log.policy.note_synced_zeros(1 << 20);
+            let end = log.policy.take_zeros_to_populate();
+            assert_eq!(log.policy.wake_at.load(Relaxed) == 0, end.is_some());
+            assert_eq!(log.policy.take_zeros_to_populate(), None);
+            end
+        };
+        assert_eq!(to_populate(32, 1000, Duration::ZERO), Some(1 << 20));
+        assert_eq!(to_populate(1, 1000, Duration::ZERO), None);
+        assert_eq!(to_populate(4, LARGE_RECORD_BYTES, Duration::ZERO), None);
+        assert_eq!(to_populate(32, 1000, TIME_OF_SLOW_APPEND), None);
     }
 
     #[test]
