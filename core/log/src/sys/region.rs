@@ -180,6 +180,19 @@ impl Region {
         }
     }
 
+    /// Populates a range of a mapped file again, if the kernel has written it back meanwhile. A
+    /// write would then take a fault for each page, and after the unmapping only for each folio.
+    pub(crate) fn populate_again(&self, range: Range<usize>) {
+        if let (Owner::Mapping(mapping), Some(_)) = (&self.owner, &self.guard)
+            && !range.is_empty()
+            && range.end <= self.length
+            && Os::is_write_protected(mapping, range.end - 1)
+        {
+            Os::unmap_pages(mapping, range.clone());
+            self.populate(range);
+        }
+    }
+
     /// Calls `msync` for a range. First unmaps its whole pages, which the next access maps again.
     pub fn sync(&self, range: Range<usize>) -> io::Result<()> {
         match (&self.owner, &self.guard) {

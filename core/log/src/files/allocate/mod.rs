@@ -471,7 +471,8 @@ impl Allocator {
         }
     }
 
-    /// Takes the page faults ahead of `position`, starting where the last call stopped.
+    /// Takes the page faults ahead of `position`, starting where the last call stopped. After a
+    /// pause, the pages before that may need them again.
     ///
     /// Creating the next file may take as long as a sync. So if it is due, this first populates
     /// more memory for a fast appender.
@@ -492,6 +493,9 @@ impl Allocator {
             ahead *= POPULATED_BEFORE_A_FILE;
         }
         let file = &current.file;
+        if current.buffer.is_none() {
+            file.region().populate_again(file.index(position)..file.index(from));
+        }
         let to = (position + ahead).min(file.reserved_end());
         if to > from {
             current.populate(from..to);

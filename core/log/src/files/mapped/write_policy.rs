@@ -89,11 +89,7 @@ impl History {
 }
 
 /// Without [`WritePolicy::enable`], all records are stored into the mapping.
-///
-/// Aligned so that it shares no cache line with the list of files. Readers lock that list, and each
-/// append reads and writes this struct.
 #[derive(Debug, Default)]
-#[repr(align(128))]
 pub(crate) struct WritePolicy {
     /// The number of appends since the opening.
     appends: AtomicU64,

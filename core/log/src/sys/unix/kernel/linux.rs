@@ -200,6 +200,10 @@ impl Kernel for Linux {
         let _ = mapping.advise_range(Advice::PopulateWrite, range.start, range.len());
     }
 
+    fn is_write_protected(mapping: &MmapRaw, index: usize) -> bool {
+        page_cache::takes_write_fault(mapping, index).unwrap_or(false)
+    }
+
     /// Before the kernel writes back a page that is mapped for writing, it must protect the page
     /// from writes. For each such page, it interrupts all processors that run this process. Without
     /// the unmapping, a writer after the range was interrupted 250 times per MiB.

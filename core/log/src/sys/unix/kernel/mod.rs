@@ -114,6 +114,10 @@ pub(in crate::sys) trait Kernel {
     }
     /// Takes the page faults of a range for writing.
     fn populate(_mapping: &MmapRaw, _range: Range<usize>) {}
+    /// Whether a page needs [`Kernel::populate`] again, because the kernel has written it back.
+    fn is_write_protected(_mapping: &MmapRaw, _index: usize) -> bool {
+        false
+    }
     /// Removes pages of a file from the page tables, so that their sync costs less.
     fn unmap_pages(_mapping: &MmapRaw, _range: Range<usize>) {}
     /// See `DiskFile::make_folios_small`.

@@ -1,8 +1,8 @@
-//! Finds out which parts of a file Linux has in its page cache.
+//! Finds out which pages of a file Linux has cached, and which it has written back.
 //!
 //! `mincore` and `cachestat` would tell that, but systemd's usual filter kills a process that calls
-//! them. So this reads single pages through a mapping, and counts the *major* page faults of its
-//! thread. The kernel counts one for each page that was not cached.
+//! them. So this accesses single pages through a mapping, and counts the page faults of its thread.
+//! The kernel calls a fault *major* if its page was not cached.
 #![allow(unsafe_code, reason = "the kernel reads the mapping, and fills a struct")]
 
 use std::fs::File;
@@ -30,15 +30,23 @@ pub(super) fn end_of_cached(file: &File, range: Range<usize>) -> io::Result<usiz
     })?;
     // Otherwise a fault would read ahead, in large folios.
     mapping.advise(Advice::Random)?;
-    let mut faults = major_faults()?;
+    let mut faults = thread_usage()?.ru_majflt;
     for index in (0..mapping.len()).step_by(PIECE_BYTES).rev() {
         read_page(&mapping, index);
-        let before = std::mem::replace(&mut faults, major_faults()?);
+        let before = std::mem::replace(&mut faults, thread_usage()?.ru_majflt);
         if faults == before {
             return Ok(range.end.min(range.start + index + PIECE_BYTES));
         }
     }
     Ok(range.start)
+}
+
+/// Takes the fault that a write to a page would take, and returns whether there was one.
+pub(super) fn takes_write_fault(mapping: &MmapRaw, index: usize) -> io::Result<bool> {
+    let faults = || thread_usage().map(|usage| usage.ru_minflt + usage.ru_majflt);
+    let before = faults()?;
+    mapping.advise_range(Advice::PopulateWrite, index, 1)?;
+    Ok(faults()? != before)
 }
 
 /// Lets the kernel read the word at the beginning of a page, by waiting no time for it. If the page
@@ -51,15 +59,15 @@ fn read_page(mapping: &MmapRaw, index: usize) {
     Waiters.wait(word, u32::MAX, Some(Duration::ZERO));
 }
 
-/// The number of major page faults that this thread has taken.
-fn major_faults() -> io::Result<libc::c_long> {
+/// The counters of this thread.
+fn thread_usage() -> io::Result<libc::rusage> {
     let mut usage = MaybeUninit::<libc::rusage>::zeroed();
     // SAFETY: the call writes only to the struct.
     if unsafe { libc::getrusage(libc::RUSAGE_THREAD, usage.as_mut_ptr()) } != 0 {
         return Err(io::Error::last_os_error());
     }
     // SAFETY: the struct has only numbers, and was zeroed.
-    Ok(unsafe { usage.assume_init() }.ru_majflt)
+    Ok(unsafe { usage.assume_init() })
 }
 
 #[cfg(test)]
@@ -88,6 +96,18 @@ mod tests {
         // Nothing is known about a file in memory.
         let expected = if Os::is_in_memory(&file) { 8 * MIB } else { mapped + PIECE_BYTES };
         assert_eq!(found, expected);
+    }
+
+    #[test]
+    fn a_page_that_was_written_back_takes_a_fault_again() {
+        let file = file_on_disk();
+        let mapping = MmapRaw::map_raw(&file).unwrap();
+        let takes_fault = || takes_write_fault(&mapping, MIB).unwrap();
+        assert!(takes_fault());
+        // The thread can take other faults, and the kernel can write the page back by itself.
+        assert!((0..1000).any(|_| !takes_fault()));
+        file.sync_data().unwrap();
+        assert!(takes_fault() || Os::is_in_memory(&file));
     }
 
     #[test]
