@@ -50,7 +50,8 @@ from inspect import isgetsetdescriptor as _isgetsetdescriptor
 from types import SimpleNamespace as _SimpleNamespace
 from typing import Any as _Any
 
-from . import _exit, _native
+# Only the native module uses `_bodies` and `_pages`. Tools that freeze a program find them here.
+from . import _bodies, _exit, _native, _pages  # noqa: F401
 from ._native import (
     AppendResult,
     Backlog,

@@ -3,84 +3,153 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Collection, Iterable
+from abc import ABC, abstractmethod
+from collections.abc import Callable, Collection, Iterable, Iterator
 from concurrent.futures import Future
-from contextlib import suppress
-from typing import Generic, TypeVar
+from contextlib import contextmanager
+from typing import Generic, TypeAlias, TypeVar
 
-from ._native import Message, take_messages
+from ._native import AppendResult, Message, PendingAppends, Store
+from ._waits import results_in_loop
+from .errors import Error
 
 _T = TypeVar("_T")
+_Sent: TypeAlias = asyncio.Future[AppendResult]
 
 # The loop's own thread writes up to so many messages and bytes, in about a millisecond.
 _SHORT_MESSAGES = 256
 _SHORT_BYTES = 1 << 20
+# The bodies that an iterator may give before they are written.
+_HELD_BYTES = 16 << 20
 
 
-class Turn(Generic[_T]):
-    """Takes the messages of a call, and gives them to the function that writes them."""
+class Turn(ABC, Generic[_T]):
+    """Takes the messages of a call on the thread of its loop, and writes them on any thread."""
 
-    def __init__(self, write: Callable[[list[Message]], _T], messages: Iterable[Message]) -> None:
+    def __init__(self) -> None:
         self.outcome: Future[_T] = Future()
-        #: The loop in which the call has begun. None before that.
-        self.loop: asyncio.AbstractEventLoop | None = None
-        #: Whether the iterator is running. It can make calls of its own.
-        self.is_taking = False
-        self._write = write
-        self._rest: Iterable[Message] | None = messages
+        self.has_begun = False
         self._taken: list[Message] = []
-        self._error: BaseException | None = None
 
-    @property
-    def is_complete(self) -> bool:
-        """Whether all messages are taken."""
-        return self._rest is None
+    @abstractmethod
+    def take(self) -> None:
+        """Gets the messages from the arguments, which the program may change afterwards."""
+
+    @abstractmethod
+    def _write(self) -> _T:
+        """Writes the messages that were taken."""
 
     @property
     def is_short(self) -> bool:
         """Whether writing takes only a moment."""
-        if not self.is_complete or len(self._taken) > _SHORT_MESSAGES:
+        if len(self._taken) > _SHORT_MESSAGES:
             return False
         return sum(len(one.body) for one in self._taken if type(one) is Message) <= _SHORT_BYTES
 
-    def take_some(self) -> None:
-        """Copies a collection, which the program may change later. Runs an iterator for a moment.
-
-        If the iterator fails, its exception is the outcome, and nothing is written."""
-        if (rest := self._rest) is None:
-            return
-        self.is_taking, self._rest = True, None
-        try:
-            if isinstance(rest, Collection):
-                self._taken = list(rest)
-                return
-            # `take_messages` fails again, and names the argument.
-            with suppress(TypeError):
-                rest = iter(rest)
-            self._rest = rest
-            if take_messages(rest, self._taken):
-                self._rest = None
-        except BaseException as error:
-            self._rest, self._error = None, error
-            if not isinstance(error, Exception):
-                raise
-        finally:
-            self.is_taking = False
-
-    def stop_taking(self) -> None:
-        """Leaves the other messages in the iterator."""
-        self._rest = None
-
-    def write(self) -> _T:
-        """Writes the messages that were taken."""
-        if self._error is not None:
-            raise self._error
-        return self._write(self._taken)
+    def commit(self) -> bool:
+        """Lets no cancellation stop the writing from now on. Returns False if one has."""
+        return self.outcome.running() or self.outcome.set_running_or_notify_cancel()
 
     def run(self) -> None:
         """Writes the messages and sets the outcome, unless that was cancelled."""
-        if self.outcome.running() or self.outcome.set_running_or_notify_cancel():
+        if self.commit():
             try:
-                self.outcome.set_result(self.write())
+                self.outcome.set_result(self._write())
             except BaseException as error:
                 self.outcome.set_exception(error)
+
+
+class SendTurn(Turn[_Sent]):
+    """A call of ``send``. Its outcome is the future of the append."""
+
+    def __init__(
+        self, make: Callable[[], Message], append: Callable[[Message, _Sent], _Sent]
+    ) -> None:
+        super().__init__()
+        self._make, self._append = make, append
+
+    def take(self) -> None:
+        self._taken = [self._make()]
+        self._sent: _Sent = asyncio.get_running_loop().create_future()
+
+    def _write(self) -> _Sent:
+        return self._append(self._taken[0], self._sent)
+
+
+class ManyTurn(Turn[PendingAppends]):
+    """A call of ``append_many``."""
+
+    def __init__(
+        self, store: Store, messages: Iterable[Message], wait_for_earlier: Callable[[], None]
+    ) -> None:
+        super().__init__()
+        self._store, self._messages, self._wait_for_earlier = store, messages, wait_for_earlier
+        #: The results of the messages that were written while the iterator ran.
+        self._results: list[AppendResult] = []
+        self._iterator_error: BaseException | None = None
+
+    def take(self) -> None:
+        """Runs an iterator to its end. If it fails, the messages that it has given are kept."""
+        try:
+            iterator = iter(self._messages)
+        except TypeError:
+            # This raises the error that names the argument.
+            self._store._begin_append_many(self._messages)
+            raise
+        if isinstance(self._messages, Collection):
+            with self._keeping_iterator_error():
+                self._taken.extend(iterator)
+        else:
+            while self._take_part(iterator):
+                self._write_part()
+
+    def _take_part(self, iterator: Iterator[Message]) -> bool:
+        """Takes messages, and returns whether they must be written before the iterator goes on."""
+        held_bytes = 0
+        with self._keeping_iterator_error():
+            for message in iterator:
+                if type(message) is not Message:
+                    # This raises the error that names the argument.
+                    self._store._begin_append_many([message])
+                self._taken.append(message)
+                held_bytes += len(message.body)
+                # The loop must not wait for another process.
+                if held_bytes > _HELD_BYTES and self._store._is_written_here():
+                    return True
+        return False
+
+    def _write_part(self) -> None:
+        self.commit()
+        self._wait_for_earlier()
+        with self._adding_earlier_results():
+            self._results += self._store.append_many(self._taken)
+        self._taken = []
+
+    def _write(self) -> PendingAppends:
+        return self._store._begin_append_many(self._taken)
+
+    async def results(self, pending: PendingAppends) -> list[AppendResult]:
+        """Waits until the messages are safe. Raises the error of the store, or of the iterator."""
+        with self._adding_earlier_results():
+            results = await results_in_loop(pending)
+        if self._iterator_error is not None:
+            raise self._iterator_error
+        return self._results + results
+
+    @contextmanager
+    def _keeping_iterator_error(self) -> Iterator[None]:
+        try:
+            yield
+        except BaseException as error:
+            if not self._taken:
+                raise
+            self._iterator_error = error
+
+    @contextmanager
+    def _adding_earlier_results(self) -> Iterator[None]:
+        try:
+            yield
+        except Error as error:
+            if self._results:
+                error.results = [*self._results, *error.results]
+            raise

@@ -76,14 +76,17 @@ def _handlers_of(logger: logging.Logger) -> Iterator[logging.Handler]:
 
 
 def _needs_no_store(handler: Any) -> bool:
-    """Whether a handler has only code of Python's library, which writes to a file or nowhere."""
-    if type(handler).__module__ not in ("logging", "logging.handlers"):
-        return False
+    """Whether a handler writes with the code of Python's library, to a file or nowhere."""
+    for name in ("handle", "emit", "flush", "close"):
+        method = getattr(handler, name, None)
+        if getattr(method, "__module__", None) not in ("logging", "logging.handlers"):
+            return False
+    if isinstance(handler, logging.StreamHandler):
+        # A file handler has no stream before it has opened its file.
+        return isinstance(getattr(handler, "stream", None), io.TextIOWrapper | None)
     if hasattr(handler, "target"):
         return _needs_no_store(handler.target)
-    if isinstance(handler, logging.FileHandler | logging.NullHandler):
-        return True
-    return isinstance(getattr(handler, "stream", None), io.TextIOWrapper)
+    return isinstance(handler, logging.NullHandler)
 
 
 def _begin(kept: list[_StoreCloser]) -> None:

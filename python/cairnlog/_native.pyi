@@ -50,7 +50,7 @@ __all__ = [
     "Wait", "Wakeups", "backup", "begin_child", "close_all", "encode_batch", "hold_locks",
     "next_diagnostics", "print_diagnostics", "release_locks", "seconds", "set_diagnostics_level",
     "stop_diagnostics", "suspend_all", "watch_forks", "guard_forks", "run_tool",
-    "PendingAppends", "take_messages", "timeout_seconds",
+    "PendingAppends", "timeout_seconds",
 ]  # fmt: skip
 
 VERSION: str
@@ -3071,11 +3071,6 @@ def seconds(given: _Seconds) -> float:
 def timeout_seconds(given: _Seconds) -> float:
     """Returns the seconds of the argument `timeout`, with the errors of the store's methods. A
     negative time counts as 0.
-    """
-
-def take_messages(messages: Iterable[Message], taken: list[Message]) -> bool:
-    """Moves messages from an iterator to a list, for two milliseconds. Returns whether the
-    iterator has ended. The errors are those of the argument of `Store.append_many`.
     """
 
 def close_all() -> None:

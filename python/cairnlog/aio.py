@@ -24,7 +24,7 @@ from weakref import WeakSet
 from ._aio_consumers import AsyncConsumer, AsyncPushConsumer
 from ._aio_outbox import AsyncOutbox, stop_relays_of
 from ._append_order import AppendOrder
-from ._append_turn import Turn
+from ._append_turn import ManyTurn, SendTurn
 from ._delegation import ask, in_thread, like, returns_coroutine
 from ._event_loop import ListenerInLoop
 from ._native import (
@@ -35,7 +35,6 @@ from ._native import (
     Message,
     MessageView,
     Metrics,
-    PendingAppends,
     Positions,
     ReadableStore,
     RecoveryReport,
@@ -49,7 +48,7 @@ from ._native import (
     timeout_seconds,
 )
 from ._pages import all_jobs_in_loop
-from ._waits import end_of, result_in_loop, results_in_loop, running_loop, woken
+from ._waits import end_of, result_in_loop, running_loop, woken
 from .errors import CorruptionError, InvalidArgumentError
 
 if TYPE_CHECKING:
@@ -91,6 +90,7 @@ def _iterator(
 
     def call(self: Any, /, *arguments: Any, **named: Any) -> AsyncTail:
         timeout = _checked(named.pop("timeout", None)) if waits else 0
+        self._catch_up()
         begin = partial(getattr(self._native, method.__name__), *arguments, **named)
         # On a cluster, this asks the brokers.
         is_remote = method.__name__ == "tail" and str(self.path).startswith("rocketmq:")
@@ -110,6 +110,12 @@ class AsyncReadableStore:
     def _is_here(self) -> bool:
         """Whether calls need no answer from another process."""
         return not isinstance(self._native, Store) or self._native._is_written_here()
+
+    def _catch_up(self) -> None:
+        """Blocks until the appends that have begun are in the log, if this process writes it."""
+
+    async def _after_appends_here(self) -> None:
+        """Waits for the earlier appends, if this process writes the log."""
 
     @property
     def closed(self) -> bool:
@@ -135,6 +141,7 @@ class AsyncReadableStore:
     def max_offset(self) -> int:
         """The physical offset after the last byte of the log. For a reader: after the last byte
         that it can read."""
+        self._catch_up()
         return self._native.max_offset
 
     read_at = in_thread(ReadableStore.read_at)
@@ -165,6 +172,7 @@ class AsyncReadableStore:
         """The jobs that a group has in a topic, from all pages of :meth:`job_page`.
 
         With ``key``, these are only the jobs that have it among their keys."""
+        self._catch_up()
         return all_jobs_in_loop(self._native, group, topic, state, key)
 
     async def wait_message(
@@ -183,6 +191,7 @@ class AsyncReadableStore:
         self, timeout: Seconds | None, begin: Callable[[], Wait], is_there: Callable[[], bool]
     ) -> bool:
         end = end_of(timeout)
+        await self._after_appends_here()
         while await woken(await ask(self._is_here(), begin), end):
             # Raises if the store was closed.
             if await ask(self._is_here(), is_there):
@@ -251,6 +260,10 @@ class AsyncStore(AsyncReadableStore):
     object writes long lists. Reads and all other calls that can wait run in the loop's default
     executor. A negative timeout counts as 0.
 
+    If this process writes the store, a call sees the messages of the appends that have begun. So
+    what you do not await, such as :meth:`scan`, :attr:`max_offset` or :attr:`store`, blocks the
+    loop while a long list is written.
+
     In a shared store, as with ``preset="jobs"``, :meth:`append` needs the answer of the leader
     before it returns, so it blocks the loop while the leader is stopped. :meth:`send` does not, and
     neither does any ``async`` method.
@@ -300,6 +313,7 @@ class AsyncStore(AsyncReadableStore):
     @property
     def store(self) -> Store:
         """The :class:`cairnlog.Store` that this object uses."""
+        self._catch_up()
         return self._store
 
     def append(
@@ -356,40 +370,52 @@ class AsyncStore(AsyncReadableStore):
             raise
         return future
 
-    async def send(self, topic: str, body: _Body, **fields: Any) -> AppendResult:
+    @returns_coroutine
+    def send(self, topic: str, body: _Body, **fields: Any) -> Coroutine[Any, Any, AppendResult]:
         """Appends one message like :meth:`append`, but never blocks the loop.
 
-        Nothing is appended before you await it. Messages get to the log in the order in which their
-        calls begin. If the call is cancelled, the message may or may not be in the log.
+        Nothing is appended before you await it or give it to a task. Messages get to the log in the
+        order in which their calls begin. If the call is cancelled, the message may or may not be in
+        the log.
         """
-        future: asyncio.Future[AppendResult] = asyncio.get_running_loop().create_future()
+        turn = SendTurn(partial(Message, topic, body, **fields), self._begin_append)
+        coroutine = self._send(turn)
+        coroutine.__qualname__ = "AsyncStore.send"  # type: ignore[attr-defined]
+        self._order.announce(turn, coroutine)
+        return coroutine
 
-        def write(messages: list[Message]) -> None:
-            self._begin_append(messages[0], future)
-
-        await self._order.write(Turn(write, [Message(topic, body, **fields)]))
-        return await future
+    async def _send(self, turn: SendTurn) -> AppendResult:
+        sent = await self._order.write(turn)
+        return await sent
 
     @returns_coroutine
     def append_many(self, messages: Iterable[Message]) -> Coroutine[Any, Any, list[AppendResult]]:
-        """Appends messages in order and awaits all of them. It never blocks the loop.
+        """Appends messages in order and awaits all of them. Other tasks run while it writes a list.
 
         Results and errors are those of :meth:`cairnlog.Store.append_many`. This is faster than a
         task for each message.
 
         The call begins when you await it or give it to a task. No later append, flush or close
-        overtakes it. If it is cancelled, its messages may or may not be in the log."""
-        turn = Turn(self._store._begin_append_many, messages)
+        overtakes it. A cancellation never stores only a part of the messages.
+
+        An iterator runs to its end when the call begins, and no other task runs meanwhile. If this
+        process writes the store, each 16 MiB of its bodies are stored before it goes on. If it
+        fails, the messages that it has given are stored before its exception is raised. ``Store``
+        stores none of them."""
+        turn = ManyTurn(self._store, messages, self._order.finish_begun_here)
         coroutine = self._append_many(turn)
         coroutine.__qualname__ = "AsyncStore.append_many"  # type: ignore[attr-defined]
         self._order.announce(turn, coroutine)
         return coroutine
 
-    async def _append_many(self, turn: Turn[PendingAppends]) -> list[AppendResult]:
+    async def _append_many(self, turn: ManyTurn) -> list[AppendResult]:
         pending = await self._order.write(turn)
         # Other tasks also run if there is nothing to wait for.
         await asyncio.sleep(0)
-        return await results_in_loop(pending)
+        return await turn.results(pending)
+
+    def _catch_up(self) -> None:
+        self._order.finish_begun_here()
 
     async def _after_appends_here(self) -> None:
         if self._is_here():
@@ -413,6 +439,7 @@ class AsyncStore(AsyncReadableStore):
 
         Raises WaitTimeoutError if ``timeout`` seconds pass. None means no limit."""
         end = end_of(timeout)
+        await self._after_appends_here()
         if not await woken(await ask(self._is_here(), self._store._durable, offset), end):
             # Raises the error.
             await ask(self._is_here(), self._store.wait_durable, offset, 0)
@@ -464,6 +491,7 @@ class AsyncStore(AsyncReadableStore):
 
     async def result(self, group: str, id: str, timeout: Seconds | None = None) -> bytes | None:
         """Waits for the result of a job without a thread, as :meth:`cairnlog.Store.result` does."""
+        await self._after_appends_here()
         return await result_in_loop(self._store, group, id, timeout)
 
     begin_transaction = in_thread(Store.begin_transaction, appends=True)
@@ -515,6 +543,7 @@ class AsyncStore(AsyncReadableStore):
     def dispatched_offset(self) -> int:
         """Everything before this physical offset is dispatched: consumers and ``query_key`` find
         it."""
+        self._catch_up()
         return self._store.dispatched_offset
 
     @property
@@ -525,6 +554,7 @@ class AsyncStore(AsyncReadableStore):
     @property
     def failure(self) -> Error | None:
         """The failure after which the store refuses writes, or None."""
+        self._catch_up()
         return self._store.failure
 
     @property
@@ -534,24 +564,29 @@ class AsyncStore(AsyncReadableStore):
 
     def replication_status(self) -> ReplicationStatus:
         """The role of the store in replication, and the lag of its slaves, or its own lag."""
+        self._catch_up()
         return self._store.replication_status()
 
     promote = in_thread(Store.promote)
 
     def positions(self) -> Positions:
         """The physical offsets of the log at this moment."""
+        self._catch_up()
         return self._store.positions()
 
     def next_queue_offset(self, topic: str, queue_id: int) -> int:
         """The queue offset that the next message of a queue gets; 0 for an unknown queue."""
+        self._catch_up()
         return self._store.next_queue_offset(topic, queue_id)
 
     def stats(self) -> StoreStats:
         """Counters of the store, from the time it was opened."""
+        self._catch_up()
         return self._store.stats()
 
     def metrics(self) -> Metrics:
         """The metrics of the store since it was opened."""
+        self._catch_up()
         return self._store.metrics()
 
     async def close(self) -> None:

@@ -3,21 +3,17 @@
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use cairnlog::{Pending, Store};
 use pyo3::exceptions::PyException;
 use pyo3::prelude::*;
 use pyo3::types::PyList;
 
-use crate::argument::keyword;
 use crate::errors::OrRaise;
-use crate::message::{Message, collect, lend_all};
+use crate::message::{collect, lend_all};
 use crate::wait::Wait;
 use crate::{append_result, blocking};
-
-/// How long `take_messages` holds an event loop.
-const TAKING_TIME: Duration = Duration::from_millis(2);
 
 /// The messages of a list that are in the log, and why the next one is not.
 struct Written {
@@ -99,23 +95,4 @@ impl PendingAppends {
         let pending = Arc::clone(&self.pending);
         Wait::to_look(poll_fn(move |context| Pin::new(&mut *lock(&pending)).poll(context)))
     }
-}
-
-/// Moves messages from an iterator to a list, for two milliseconds. Returns whether the iterator
-/// has ended. The errors are those of the argument of `Store.append_many`.
-#[pyfunction]
-pub(crate) fn take_messages(
-    messages: &Bound<'_, PyAny>,
-    taken: &Bound<'_, PyList>,
-) -> PyResult<bool> {
-    let end = Instant::now() + TAKING_TIME;
-    keyword("messages", messages, || {
-        for message in messages.try_iter()? {
-            taken.append(message?.cast_into::<Message>()?)?;
-            if Instant::now() >= end {
-                return Ok(false);
-            }
-        }
-        Ok(true)
-    })
 }

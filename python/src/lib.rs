@@ -59,7 +59,7 @@ mod _native {
     use pyo3::prelude::*;
 
     #[pymodule_export]
-    use super::append_many::{PendingAppends, take_messages};
+    use super::append_many::PendingAppends;
     #[pymodule_export]
     use super::append_result::AppendResult;
     #[pymodule_export]

@@ -23,8 +23,8 @@ EARLY = Message("orders", "early")
 MANY = 1000
 
 
-def slow_iterator() -> Iterator[Message]:
-    """Needs several slices, and only works on the thread of the loop."""
+def generator() -> Iterator[Message]:
+    """Is slow, and only works on the thread of the loop."""
     for number in range(MANY):
         assert threading.current_thread() is threading.main_thread()
         if number % 250 == 0:
@@ -61,7 +61,7 @@ LATER_CALLS: dict[str, Callable[[AsyncStore], Awaitable[object]]] = {
 
 @pytest.mark.parametrize("later", LATER_CALLS)
 @pytest.mark.parametrize("has_started", [False, True])
-@pytest.mark.parametrize("messages", [lambda: [EARLY] * MANY, slow_iterator], ids=["list", "slow"])
+@pytest.mark.parametrize("messages", [lambda: [EARLY] * MANY, generator], ids=["list", "lazy"])
 def test_no_later_call_overtakes(
     opened: Store, messages: Callable[[], Iterable[Message]], has_started: bool, later: str
 ) -> None:
@@ -82,8 +82,8 @@ def test_no_later_call_overtakes(
     asyncio.run(main())
 
 
-@pytest.mark.parametrize("messages", [lambda: [EARLY] * MANY, slow_iterator], ids=["list", "slow"])
-def test_nothing_of_a_cancelled_call_comes_later(
+@pytest.mark.parametrize("messages", [lambda: [EARLY] * MANY, generator], ids=["list", "lazy"])
+def test_a_cancelled_call_stores_all_or_nothing_and_nothing_later(
     opened: Store, messages: Callable[[], Iterable[Message]]
 ) -> None:
     async def main() -> None:
@@ -95,8 +95,8 @@ def test_nothing_of_a_cancelled_call_comes_later(
             await store.append("orders", "late")
 
     asyncio.run(main())
-    *earlier, last = texts(opened)
-    assert (set(earlier) <= {"early"}, last) == (True, "late")
+    whole = ["early"] * MANY + ["late"]
+    assert texts(opened) in ([whole] if opened._is_written_here() else [whole, ["late"]])
 
 
 def test_a_call_that_has_not_begun_appends_nothing(store: Store) -> None:
@@ -113,6 +113,7 @@ def test_a_call_that_has_not_begun_appends_nothing(store: Store) -> None:
     asyncio.run(main())
     assert texts(store) == ["early", "late"]
     assert inspect.iscoroutinefunction(AsyncStore.append_many)
+    assert inspect.iscoroutinefunction(AsyncStore.send)
 
 
 def test_the_loop_runs_while_a_long_list_is_written(
@@ -147,30 +148,122 @@ def test_the_loop_runs_while_a_long_list_is_written(
     asyncio.run(main())
 
 
-def test_the_loop_runs_between_the_messages_of_an_iterator(store: Store) -> None:
+def test_an_iterator_runs_in_one_step(opened: Store) -> None:
     async def main() -> None:
-        has_run = asyncio.Event()
-
-        def until_the_loop_has_run() -> Iterator[Message]:
-            asyncio.get_running_loop().call_soon(has_run.set)
-            for _ in range(LONG * 1000):
-                if has_run.is_set():
-                    # The iterator can append, too.
-                    wrapped.append("orders", "inside")
-                    return
-                time.sleep(0.001)
-                yield EARLY
-
-        async with AsyncStore(store) as wrapped:
-            await wrapped.append_many(until_the_loop_has_run())
+        async with AsyncStore(opened) as store:
+            buffer = dict.fromkeys(range(20 * MANY), "early")
+            messages = (Message("orders", text) for text in buffer.values())
+            task = asyncio.create_task(store.append_many(messages))
+            await asyncio.sleep(0)
+            buffer.clear()
+            assert len(await task) == 20 * MANY
 
     asyncio.run(main())
-    assert "inside" in texts(store)
 
 
-def test_the_next_loop_finishes_an_iterator(store: Store) -> None:
+def test_other_threads_append_while_an_iterator_runs(opened: Store) -> None:
+    store = AsyncStore(opened)
+
+    def waiting_for_a_thread() -> Iterator[Message]:
+        yield from generator()
+        thread = threading.Thread(target=store.append, args=("audit", "thread"), daemon=True)
+        thread.start()
+        thread.join(LONG)
+        assert not thread.is_alive()
+        store.append("audit", "iterator")
+        yield from generator()
+
+    async def main() -> None:
+        async with store:
+            await asyncio.gather(
+                store.append_many(generator()), store.append_many(waiting_for_a_thread())
+            )
+            assert store.next_queue_offset("audit", 0) == 2
+
+    asyncio.run(main())
+    assert len(texts(opened)) == 3 * MANY
+
+
+def test_large_bodies_are_written_while_the_iterator_runs(open_store: OpenStore) -> None:
+    store = open_store(segment_size_bytes="32M")
+
+    def large() -> Iterator[Message]:
+        for number in range(20):
+            assert number - store.next_queue_offset("large", 0) <= 16
+            yield Message("large", b"x" * (1 << 20))
+
+    async def main() -> None:
+        async with AsyncStore(store) as wrapped:
+            early, late = await asyncio.gather(
+                wrapped.append_many([EARLY] * MANY), wrapped.append_many(large())
+            )
+            assert early[-1].physical_offset < late[0].physical_offset
+            assert [result.queue_offset for result in late] == list(range(20))
+
+    asyncio.run(main())
+
+
+def test_tasks_keep_their_order_if_an_append_starts_them(opened: Store) -> None:
+    async def main() -> None:
+        def appending() -> Iterator[Message]:
+            store.append("audit", "x")
+            yield Message("orders", "2")
+
+        async with AsyncStore(opened) as store, asyncio.TaskGroup() as tasks:
+            tasks.create_task(store.send("orders", "1"))
+            tasks.create_task(store.append_many(appending()))
+            tasks.create_task(store.send("orders", "3"))
+            tasks.create_task(store.append_many([Message("orders", "4")]))
+            tasks.create_task(store.send("orders", "6"))
+            await store.append("orders", "5")
+
+    asyncio.run(main())
+    assert texts(opened) == list("123456")
+
+
+LOOKS: dict[str, Callable[[AsyncStore], object]] = {
+    "store": lambda store: store.store,
+    "scan": lambda store: store.scan(),
+    "tail": lambda store: store.tail("orders"),
+    "tail_log": lambda store: store.tail_log(0),
+    "jobs": lambda store: store.jobs("billing", "orders"),
+    "max_offset": lambda store: store.max_offset,
+    "next_queue_offset": lambda store: store.next_queue_offset("orders", 0),
+    "positions": lambda store: store.positions(),
+    "stats": lambda store: store.stats(),
+    "metrics": lambda store: store.metrics(),
+    "wait_message": lambda store: store.wait_message("orders", 0, 0, 0),
+    "wait_durable": lambda store: store.wait_durable(0),
+}
+
+
+@pytest.mark.parametrize("look", LOOKS)
+def test_a_look_at_the_log_waits_for_a_list_that_has_begun(store: Store, look: str) -> None:
+    async def main() -> None:
+        wrapped, is_awaited = AsyncStore(store), threading.Event()
+        order, mark = wrapped._order, wrapped._order.mark
+
+        def release_and_mark() -> Any:
+            is_awaited.set()
+            return mark()
+
+        # The thread writes only when a call waits for it.
+        order._thread.submit(is_awaited.wait, LONG)
+        order.mark = release_and_mark  # type: ignore[method-assign]
+        async with wrapped:
+            task = asyncio.create_task(wrapped.append_many([EARLY] * MANY))
+            await asyncio.sleep(0)
+            if inspect.isawaitable(seen := LOOKS[look](wrapped)):
+                await seen
+            assert store.next_queue_offset("orders", 0) == MANY
+            await task
+
+    asyncio.run(main())
+
+
+def test_the_next_loop_finishes_a_call(store: Store) -> None:
     wrapped, loop = AsyncStore(store), asyncio.new_event_loop()
-    task = loop.create_task(wrapped.append_many(slow_iterator()))
+    task = loop.create_task(wrapped.append_many(generator()))
     loop.call_soon(loop.stop)
     loop.run_forever()
     asyncio.run(wrapped.close())
@@ -185,6 +278,9 @@ def test_closing_does_not_wait_for_a_stopped_leader(directory: Path, start: Star
         store = await AsyncStore.open(directory, **SHARED)
         leader.stop()
         task = asyncio.create_task(store.append_many([EARLY]))
+        await asyncio.sleep(0)
+        # This does not wait for the append.
+        assert store.store.path == directory
         outcomes = await asyncio.gather(store.close(), task, return_exceptions=True)
         assert isinstance(outcomes[1], cairnlog.Error)
         assert store.closed

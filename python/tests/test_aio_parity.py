@@ -36,11 +36,6 @@ FIRST = "7F00000100002A9F0000000000000000"
 FAR = 1 << 40
 
 
-def failing() -> Iterator[Message]:
-    yield GOOD
-    raise LookupError("no more orders")
-
-
 # Each entry makes one call. Later entries use what earlier ones have stored.
 TABLE: list[Callable[[Any], Any]] = [
     lambda store: store.append("orders", "x", tag="new", keys=["key"], flag=3),
@@ -62,8 +57,8 @@ TABLE: list[Callable[[Any], Any]] = [
     lambda store: store.append_many([GOOD, EMPTY, GOOD]),
     lambda store: store.append_many([GOOD] * 300 + [EMPTY, GOOD]),
     lambda store: store.append_many([GOOD, "x"]),
-    lambda store: store.append_many(iter([GOOD, "x"])),
-    lambda store: store.append_many(failing()),
+    lambda store: store.append_many(iter(["x", GOOD])),
+    lambda store: store.append_many(iter([GOOD, EMPTY, GOOD])),
     lambda store: store.append_many(GOOD),
     lambda store: store.append_many(messages=(GOOD,)),
     lambda store: store.append_if("account", "x", 0),
@@ -278,6 +273,41 @@ def test_each_call_has_the_outcome_of_the_store(
             if one != other
         ]
         assert not differences, "\n".join(differences)
+
+
+def failing() -> Iterator[Message]:
+    yield GOOD
+    raise LookupError("no more orders")
+
+
+@pytest.mark.parametrize("messages", [failing, lambda: iter([GOOD, "x"])])
+def test_only_the_async_store_keeps_what_a_failing_iterator_gave(
+    store: Store, messages: Callable[[], Iterator[Any]]
+) -> None:
+    outcomes = []
+    for front, stored in (store, 0), (AsyncStore(store), 1):
+        outcomes.append(asyncio.run(outcome_of(lambda it: it.append_many(messages()), front)))
+        assert store.next_queue_offset("orders", 0) == stored
+    assert outcomes[0] == outcomes[1]
+
+
+@pytest.mark.parametrize("flush_mode", ["async", "sync"])
+@pytest.mark.parametrize("rest", [[], [EMPTY], [EMPTY] + [GOOD] * 9], ids=["good", "last", "early"])
+def test_an_iterator_that_is_written_in_parts_has_the_outcome_of_the_store(
+    open_store: OpenStore,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+    rest: list[Message],
+    flush_mode: str,
+) -> None:
+    def outcome_in(front: Any) -> str:
+        outcome = asyncio.run(outcome_of(lambda it: it.append_many(iter([GOOD] * 9 + rest)), front))
+        assert front.next_queue_offset("orders", 0) == 9
+        return repr(outcome).replace(str(front.path), "store")
+
+    monkeypatch.setattr("cairnlog._append_turn._HELD_BYTES", 3)
+    plain, wrapped = (open_store(tmp_path / name, flush_mode=flush_mode) for name in "ab")
+    assert outcome_in(AsyncStore(wrapped)) == outcome_in(plain)
 
 
 def test_the_table_has_each_call() -> None:

@@ -149,6 +149,7 @@ def test_a_hook_from_before_logging_finds_the_store_closed(tmp_path: Path) -> No
     [
         "logging.FileHandler(file, 'w')",
         "logging.handlers.MemoryHandler(100, 99, logging.FileHandler(file, 'w'))",
+        "type('Own', (logging.FileHandler,), {'format': lambda _, it: it.getMessage()})(file, 'w')",
         "type('Own', (logging.StreamHandler,), {})(open(file, 'w'))",
         # Its store is closed, so the error goes to the standard error output.
         "type('Own', (logging.Handler,), {'emit': lambda *_: store.append('log', 'x')})()",
