@@ -16,8 +16,12 @@ pub(crate) fn create_like(path: &Path, old: Option<Metadata>) -> io::Result<File
     let mode = if old.is_some() { 0o600 } else { 0o666 };
     let file = File::options().write(true).create_new(true).mode(mode).open(path)?;
     if let Some(old) = old {
-        // Only root can give a file to another user.
-        let _ = fchown(&file, Some(old.uid()), Some(old.gid()));
+        // The filters of many services kill a process that calls `fchown`.
+        let new = file.metadata()?;
+        if (new.uid(), new.gid()) != (old.uid(), old.gid()) {
+            // Only root can give a file to another user.
+            let _ = fchown(&file, Some(old.uid()), Some(old.gid()));
+        }
         file.set_permissions(old.permissions())?;
     }
     Ok(file)

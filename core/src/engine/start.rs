@@ -10,6 +10,7 @@ use super::Engine;
 use crate::delivery::delay::{ScheduleMessageService, Scheduled};
 use crate::delivery::group::{Groups, Popped, PoppedSource};
 use crate::delivery::transaction::Transactions;
+use crate::indexes::consume_queue::StaleUnits;
 use crate::jobs::Endings;
 use crate::jobs::{Jobs, JobsParts, Levels};
 use crate::opening::{Dispatching, EngineFiles, QueueServices, Recovered};
@@ -39,7 +40,7 @@ pub(super) fn start(opening: Opening<EngineFiles>) -> Result<Engine> {
         let sync = &services.flush.sync;
         Some(QueueServices::start(&recovered, found, offsets, settings, sync, &mut reporter)?)
     } else {
-        found.queues.cut(&emptied)?;
+        found.queues.cut(&emptied, StaleUnits::Anywhere)?;
         None
     };
     // The log reserves disk space, so the queues must get theirs first.

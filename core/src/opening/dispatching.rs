@@ -10,7 +10,7 @@ use crate::delivery::dispatch::{
     DispatchLimit, DispatchParts, Dispatcher, QueueFlusher, ReputMessageService,
     start_flush_consume_queue,
 };
-use crate::indexes::consume_queue::ConsumeQueues;
+use crate::indexes::consume_queue::{ConsumeQueues, StaleUnits};
 use crate::indexes::index::Index;
 use crate::options::delay_levels::DueTimes;
 use crate::runtime::error::Result;
@@ -41,7 +41,11 @@ impl Dispatching {
         let Recovered { options, log, topics, checkpoint, fence, metrics, .. } = recovered;
         let FoundQueues { queues, left_out, start, dispatch_from: from, trusted, .. } = found;
         let index = found.uses_index.then_some(found.index);
-        queues.cut(&left_out)?;
+        let is_clean = trusted && recovered.before.clean_stop;
+        queues.cut(
+            &left_out,
+            if is_clean { StaleUnits::WithoutGaps } else { StaleUnits::Anywhere },
+        )?;
         let limit = if options.reads_only_durable() {
             DispatchLimit::Durable
         } else {

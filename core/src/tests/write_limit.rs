@@ -4,7 +4,7 @@
 use std::fs::OpenOptions;
 use std::os::unix::fs::FileExt;
 
-use super::fault_disk::FaultDisk;
+use super::fault_disk::{Call, FaultDisk};
 use super::scene::{Scene, eventually};
 use crate::checkpoint;
 use crate::sys::disk::OsDisk;
@@ -90,6 +90,39 @@ fn a_log_that_was_opened_at_the_end_of_a_file_gets_a_limit_with_the_next_one() {
     append_and_close(&scene, 62 * MIB);
     let end = append_and_close(&scene, 3 * MIB);
     assert!(!opening_finds_byte_at(&scene, end + 2 * MIB));
+}
+
+/// Gives the checkpoint another inode number, as a copy or a new sandbox does.
+fn replace_checkpoint(scene: &Scene) {
+    let [checkpoint, copy] = ["checkpoint", "copy"].map(|name| scene.path().join(name));
+    std::fs::copy(&checkpoint, &copy).unwrap();
+    std::fs::rename(copy, checkpoint).unwrap();
+}
+
+#[test]
+fn the_limit_holds_for_a_copy_only_if_the_store_was_closed() {
+    let scene = scene_without_holes();
+    scene.disk.identify_files();
+    let end = append_and_close(&scene, 100);
+    replace_checkpoint(&scene);
+    assert!(!opening_finds_byte_at(&scene, end + 2 * MIB));
+    replace_checkpoint(&scene);
+    std::fs::write(scene.path().join("abort"), "1").unwrap();
+    assert!(opening_finds_byte_at(&scene, end + 2 * MIB));
+}
+
+#[test]
+fn an_opening_of_a_closed_store_reads_little_of_a_queue_file() {
+    let reads = |file_bytes| {
+        let mut scene = scene_without_holes();
+        scene.options.consume_queue_file_size_bytes = file_bytes;
+        append_and_close(&scene, 100);
+        scene.disk.forget_calls();
+        scene.open().unwrap().close().unwrap();
+        scene.disk.count(Call::ReadAt, "consumequeue")
+    };
+    // The search for the end of the queue takes one more read for each doubling.
+    assert!(reads(20_000_000) < reads(200_000) + 30);
 }
 
 #[test]

@@ -20,6 +20,7 @@ use std::sync::Arc;
 use crate::files::allocate::WriteLimit;
 use crate::files::clock::{KeepClock, KnownClock};
 use crate::files::codec::read_i64;
+use crate::files::lock::AbortMarker;
 use crate::files::mapped::{MAX_SEGMENT_SIZE_BYTES, MIN_SEGMENT_SIZE_BYTES, RemovedEnds};
 use crate::runtime::error::{OrFail, Result};
 use crate::sys::disk::{Access, Disk, IfExists, OsDisk};
@@ -340,10 +341,16 @@ pub fn read(disk: &dyn Disk, store_path: &Path) -> Result<Option<Checkpoint>> {
     if let (Some(notes), Some(noted)) = (&mut notes, noted) {
         notes.copied = disk.identity(&path).is_some_and(|identity| identity != noted);
     }
-    if let Some(notes) = notes.as_mut().filter(|notes| !notes.copied) {
-        let limit = read_i64(&bytes, LIMIT_AT).map(i64::cast_unsigned);
-        notes.write_limit =
-            limit.filter(|limit| block(LIMIT_AT).starts_with(&encode_limit(&bytes, *limit)));
+    if let Some(notes) = &mut notes {
+        // The log of a copy can be ahead of its checkpoint, unless the store was closed. Each new
+        // sandbox of gVisor has other inode numbers, so there a store looks like a copy.
+        let is_closed = || matches!(AbortMarker::exists(disk, store_path), Ok(false));
+        let is_current =
+            |limit: &u64| !notes.copied || *limit == notes.durable_offset && is_closed();
+        notes.write_limit = read_i64(&bytes, LIMIT_AT)
+            .map(i64::cast_unsigned)
+            .filter(|limit| block(LIMIT_AT).starts_with(&encode_limit(&bytes, *limit)))
+            .filter(is_current);
     }
     let clock = set_clock::decode(block(CLOCK_AT)).unwrap_or_default();
     Ok(Some(Checkpoint { fields, notes, clock, locations }))

@@ -406,7 +406,7 @@ impl QueueFiles {
     /// Durably removes the units from `end` on: zeros the rest of the file that contains `end`, and
     /// deletes the later files. The log was cut there, so the next appends will write records at
     /// the positions to which the old units point.
-    pub(super) fn cut(&self, end: u64) -> Result<()> {
+    pub(super) fn cut(&self, end: u64, stale: StaleUnits) -> Result<()> {
         let end_bytes = end * self.unit_bytes();
         let starts = self.starts.read().clone();
         for start in starts.into_iter().rev() {
@@ -416,7 +416,7 @@ impl QueueFiles {
             }
             let path = self.path(start);
             let from = end_bytes - start;
-            zero_behind(&*self.shared.disk, &path, from, self.directory.file_bytes)
+            zero_behind(&*self.shared.disk, &path, from..self.directory.file_bytes, stale)
                 .or_fail("cannot cut", &path)?;
             break;
         }
@@ -458,14 +458,29 @@ impl QueueFiles {
     }
 }
 
+/// Where a file can have units after the end of its queue.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum StaleUnits {
+    /// A crash or damage can have left gaps between them.
+    Anywhere,
+    /// After a clean shutdown, they have no gaps. So the search need not read the rest of the file
+    /// where the system hides its holes.
+    WithoutGaps,
+}
+
 /// Overwrites a part of a file with zeros where it has other bytes, and syncs the file if it
 /// changed.
-fn zero_behind(disk: &dyn Disk, path: &Path, from: u64, to: u64) -> std::io::Result<()> {
+fn zero_behind(
+    disk: &dyn Disk,
+    path: &Path,
+    behind: Range<u64>,
+    stale: StaleUnits,
+) -> std::io::Result<()> {
     let file = disk.open(path, Access::Write)?;
     let mut buffer = vec![0; 1 << 16];
     let mut changed = false;
-    for range in file.data_ranges(from..to)? {
-        let mut position = range.start.max(from);
+    for range in file.data_ranges(behind.clone())? {
+        let mut position = range.start.max(behind.start);
         while position < range.end {
             let max = usize::try_from(range.end - position).unwrap_or(usize::MAX);
             let max = max.min(buffer.len());
@@ -479,6 +494,8 @@ fn zero_behind(disk: &dyn Disk, path: &Path, from: u64, to: u64) -> std::io::Res
                 part.fill(0);
                 file.write_all_at(part, position)?;
                 changed = true;
+            } else if stale == StaleUnits::WithoutGaps {
+                break;
             }
             position += count as u64;
         }

@@ -31,6 +31,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+pub(crate) use files::StaleUnits;
 use files::{QueueDirectory, QueueFilesContext};
 pub(crate) use follow::FollowedLog;
 use handles::HandleCache;
@@ -377,7 +378,7 @@ impl ConsumeQueues {
 
     /// Durably removes everything after the end of each queue, and the files of the directories
     /// that [`ConsumeQueues::load`] did not use.
-    pub(crate) fn cut(&self, left_out: &DiscardedQueues) -> Result<()> {
+    pub(crate) fn cut(&self, left_out: &DiscardedQueues, stale: StaleUnits) -> Result<()> {
         let disk = &*self.shared.disk;
         if let [first, ..] = &left_out.damaged[..] {
             let queues = left_out.damaged.len();
@@ -391,7 +392,7 @@ impl ConsumeQueues {
                 disk.remove_durably(&path).or_fail("cannot remove", &path)?;
             }
         }
-        self.all().iter().try_for_each(|queue| queue.cut_behind_end())
+        self.all().iter().try_for_each(|queue| queue.cut_behind_end(stale))
     }
 
     /// Warns about queue offsets that the log skips, if the last call did not.

@@ -9,7 +9,7 @@ use std::sync::Arc;
 pub(super) use follow::Followed;
 
 use super::FoundQueue;
-use super::files::{QueueFiles, QueueFilesContext, Run};
+use super::files::{QueueFiles, QueueFilesContext, Run, StaleUnits};
 use super::unit::{DecodedUnit, Unit, Units, partition_point, put_filler};
 use crate::files::codec::{MAX_BATCH_MESSAGES, QueueKind, fnv_1a};
 use crate::runtime::error::Result;
@@ -460,7 +460,7 @@ impl ConsumeQueue {
     }
 
     /// Durably removes everything after the queue's end.
-    pub(super) fn cut_behind_end(&self) -> Result<()> {
-        self.files.cut(self.end.load(Ordering::Acquire))
+    pub(super) fn cut_behind_end(&self, stale: StaleUnits) -> Result<()> {
+        self.files.cut(self.end.load(Ordering::Acquire), stale)
     }
 }
