@@ -298,9 +298,9 @@ public final class CairnStore extends ReadableStore {
    * after {@link #append}.
    *
    * <p>The future completes on a daemon thread of cairnlog, unless you set {@link
-   * StoreOptions.Builder#completionExecutor}. Its callbacks may wait, and may use the store: other
-   * futures then complete on other threads. So callbacks can run in any order. Cancelling a future
-   * does not remove the message.
+   * StoreOptions.Builder#completionExecutor}. Its callbacks may wait, and may use the store: later
+   * futures then complete on other threads, and can overtake it. Cancelling a future does
+   * not remove the message.
    *
    * @return completes with the position of the message, or with a {@link CairnException} if the
    *     sync fails. That is the cause of the exception from {@link CompletableFuture#join}

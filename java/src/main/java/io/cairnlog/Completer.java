@@ -15,7 +15,7 @@ interface Completer {
   /** Returns the completer for the executor of a store's options, which may name none. */
   static Completer of(@Nullable Executor executor) {
     return executor == null || hasNoThreads(executor)
-        ? DefaultCompleter.INSTANCE
+        ? new DefaultCompleter()
         : new ExecutorCompleter(executor);
   }
 

@@ -72,7 +72,8 @@ public final class ConsumerGroups {
     byte[] idBytes = Wire.utf8(id);
     Parking.Look<ByteBuffer> look =
         wait -> {
-          byte[] given = store.call(handle -> Native.storePollResult(handle, groupBytes, idBytes));
+          byte[] given =
+              store.callBriefly(handle -> Native.storePollResult(handle, groupBytes, idBytes));
           ByteBuffer polled = Wire.reader(given);
           long unfinished = polled.getLong();
           if (unfinished == 0) {

@@ -12,6 +12,7 @@ import java.util.concurrent.Executor;
  */
 final class ExecutorCompleter implements Completer {
   private final Executor executor;
+  private final Completer fallback = new DefaultCompleter();
   private List<Runnable> waiting = new ArrayList<>();
   private boolean hasThread;
 
@@ -42,7 +43,7 @@ final class ExecutorCompleter implements Completer {
       executor.execute(() -> group.forEach(Runnable::run));
     } catch (Throwable refused) {
       // The program has shut its executor down, but its threads may still wait for the futures.
-      DefaultCompleter.INSTANCE.complete(group);
+      fallback.complete(group);
     }
   }
 

@@ -37,15 +37,25 @@ final class OwnThreads {
   }
 
   private static Thread newDetached(Runnable work, String name) {
-    ThreadGroup root = Thread.currentThread().getThreadGroup();
-    while (root.getParent() != null) {
-      root = root.getParent();
+    try {
+      ThreadGroup root = Thread.currentThread().getThreadGroup();
+      while (root.getParent() != null) {
+        root = root.getParent();
+      }
+      Thread thread = newDaemon(root, work, name);
+      thread.setContextClassLoader(ClassLoader.getSystemClassLoader());
+      return thread;
+    } catch (SecurityException forbidden) {
+      // A security manager can keep the thread from leaving the program's group.
+      return newDaemon(null, work, name);
     }
+  }
+
+  private static Thread newDaemon(@Nullable ThreadGroup group, Runnable work, String name) {
     boolean inheritsThreadLocals = false;
-    Thread thread = new Thread(root, work, name, 0, inheritsThreadLocals);
+    Thread thread = new Thread(group, work, name, 0, inheritsThreadLocals);
     thread.setDaemon(true);
     thread.setPriority(Thread.NORM_PRIORITY);
-    thread.setContextClassLoader(ClassLoader.getSystemClassLoader());
     return thread;
   }
 }

@@ -30,6 +30,12 @@ public abstract class ReadableStore extends NativeHandle {
   /** Limits the platform threads that virtual ones have in calls of this store. */
   private final Semaphore lentThreads = new Semaphore(256);
 
+  /**
+   * The same for reads and polls. They have threads of their own, so that appends which wait for a
+   * stalled leader do not keep them beyond their limit of time.
+   */
+  private final Semaphore briefThreads = new Semaphore(256);
+
   /** Limits the parked threads that look at the same time, because one message wakes them all. */
   private final Semaphore looks = new Semaphore(16);
 
@@ -48,7 +54,9 @@ public abstract class ReadableStore extends NativeHandle {
 
   /** Makes a call that waits only if it must ask another process. */
   final <T> T callBriefly(Call<T> call) {
-    return needsLentThread() ? call(call) : callHere(call);
+    return needsLentThread()
+        ? LentThreads.call(() -> callHere(call), briefThreads)
+        : callHere(call);
   }
 
   /** Whether this thread is virtual, and the store is a client of a shared store or a cluster. */

@@ -103,7 +103,7 @@ final class RecordSource {
    */
   boolean read(boolean reuses) {
     if (store.needsLentThread()) {
-      return store.call(opened -> read(reuses));
+      return store.callBriefly(opened -> read(reuses));
     }
     int needed = copy(Scratch.MAX_KEPT_BYTES, reuses);
     while (needed > 0 && reuses) {

@@ -16,6 +16,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ForkJoinPool;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.LockSupport;
 import java.util.function.Supplier;
 import org.junit.jupiter.api.Test;
 
@@ -92,12 +93,11 @@ class CompletionThreadsTest extends StoreTestCase {
   void aCallbackCanWaitForAFutureOfItsOwnGroup() throws Exception {
     CompletableFuture<Void> later = new CompletableFuture<>();
     CompletableFuture<Void> done = new CompletableFuture<>();
-    DefaultCompleter.INSTANCE.complete(
-        List.of(() -> done.complete(later.join()), () -> later.complete(null)));
+    new DefaultCompleter()
+        .complete(List.of(() -> done.complete(later.join()), () -> later.complete(null)));
     get(done);
   }
 
-  /** At one new thread in each tick, the first group would take hours. */
   @Test
   void aLaterGroupOvertakesManyCallbacksThatWait() throws Exception {
     CompletableFuture<Void> later = new CompletableFuture<>();
@@ -107,9 +107,31 @@ class CompletionThreadsTest extends StoreTestCase {
           later.join();
           done.countDown();
         };
-    DefaultCompleter.INSTANCE.complete(Collections.nCopies((int) done.getCount(), waits));
-    DefaultCompleter.INSTANCE.complete(List.of(() -> later.complete(null)));
+    Completer completer = new DefaultCompleter();
+    completer.complete(Collections.nCopies((int) done.getCount(), waits));
+    completer.complete(List.of(() -> later.complete(null)));
     await(done);
+  }
+
+  /** Each callback adds the next group, so the backlog never ends. */
+  @Test
+  void aGroupIsNotOvertakenForAsLongAsTheLoadLasts() throws Exception {
+    Completer completer = new DefaultCompleter();
+    CountDownLatch first = new CountDownLatch(100);
+    Runnable load =
+        new Runnable() {
+          @Override
+          public void run() {
+            LockSupport.parkNanos(TimeUnit.MILLISECONDS.toNanos(2));
+            if (first.getCount() > 0) {
+              completer.complete(List.of(this));
+            }
+          }
+        };
+    for (long left = first.getCount(); left > 0; left--) {
+      completer.complete(List.of(load, first::countDown));
+    }
+    await(first);
   }
 
   @Test

@@ -10,6 +10,7 @@ import java.io.IOException;
 import java.io.InputStreamReader;
 import java.lang.ProcessBuilder.Redirect;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Arrays;
 import java.util.List;
@@ -262,7 +263,11 @@ class SharedTest extends StoreTestCase {
       }
       // With one carrier, a call begins only if none of those before holds it.
       began.await();
-      get(threads.submit(() -> {}));
+      // More appends than the store lends threads to do not keep a wait beyond its limit.
+      for (int number = 0; number < 300; number++) {
+        threads.submit(() -> store.append(job));
+      }
+      assertFalse(get(threads.submit(() -> store.waitReadable(1L << 40, Duration.ofMillis(1)))));
       threads.shutdownNow();
       for (Future<Boolean> isInterrupted : areInterrupted) {
         assertTrue(get(isInterrupted));
