@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::{fs, io};
 
 use rustix::fs::{CWD, Mode, OFlags, fstat, openat};
-use rustix::io::fcntl_dupfd_cloexec;
+use rustix::io::{Errno, fcntl_dupfd_cloexec};
 
 use super::inherited::NotInherited;
 use super::{Kernel, Os};
@@ -112,19 +112,22 @@ impl<T: AsFd> Own<T> {
         self.opened.as_fd()
     }
 
-    /// The file or socket. Fails if the descriptor leads to another one, or was closed.
+    /// The file or socket. Fails if the descriptor leads to another one or was closed, and if the
+    /// disk fails.
     pub fn get(&self) -> io::Result<&T> {
-        if self.is_own() {
-            return Ok(&self.opened);
-        }
-        Err(self.lost())
+        self.look(false).map(|_| &*self.opened)
     }
 
     /// The length of the file. Fails as [`Own::get`] does, with one system call for both.
     pub(super) fn length(&self) -> io::Result<u64> {
-        match look_at(self.opened.as_fd(), true) {
+        self.look(true)
+    }
+
+    /// Checks the descriptor, and returns the length of its file if that is wanted.
+    fn look(&self, wants_length: bool) -> io::Result<u64> {
+        match look_at(self.opened.as_fd(), wants_length) {
             Ok((identity, length)) if identity == self.identity => Ok(length),
-            Err(error) if self.is_own() => Err(error),
+            Err(error) if !is_closed(&error) => Err(error),
             _ => Err(self.lost()),
         }
     }
@@ -153,8 +156,11 @@ impl<T: AsFd> Own<T> {
         fs::metadata(path).is_ok_and(|found| (found.dev(), found.ino()) == self.identity)
     }
 
+    /// Also true if the disk cannot tell. After a failure of its device, XFS answers no question
+    /// about a file, and cannot be unmounted while one is open.
     pub(super) fn is_own(&self) -> bool {
-        identity(self.opened.as_fd()).is_ok_and(|found| found == self.identity)
+        let found = identity(self.opened.as_fd());
+        found.map_or_else(|error| !is_closed(&error), |found| found == self.identity)
     }
 }
 
@@ -167,6 +173,11 @@ impl<T: AsFd> Drop for Own<T> {
             unsafe { ManuallyDrop::drop(&mut self.opened) };
         }
     }
+}
+
+/// Whether an error says that a descriptor is not open.
+fn is_closed(error: &io::Error) -> bool {
+    Errno::from_io_error(error) == Some(Errno::BADF)
 }
 
 /// The device and the inode number of an open file.
@@ -191,9 +202,9 @@ pub fn avoiding_stdio<T>(open: impl FnOnce() -> io::Result<T>) -> io::Result<T> 
         return open();
     }
     // SAFETY: the call only reads flags. For a closed descriptor it returns an error.
-    let is_closed = |number| unsafe { libc::fcntl(number, libc::F_GETFD) } == -1;
+    let is_free = |number| unsafe { libc::fcntl(number, libc::F_GETFD) } == -1;
     let mut busy = Vec::new();
-    for _ in (0..FIRST_NUMBER).filter(|number| is_closed(*number)) {
+    for _ in (0..FIRST_NUMBER).filter(|number| is_free(*number)) {
         busy.extend(openat(CWD, "/", Os::UNUSABLE | OFlags::CLOEXEC, Mode::empty()));
     }
     open()
