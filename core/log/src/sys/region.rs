@@ -180,39 +180,41 @@ impl Region {
         }
     }
 
-    /// Populates a range of a mapped file again, if the kernel has written it back meanwhile. A
-    /// write would then take a fault for each page, and after the unmapping only for each folio.
-    pub(crate) fn populate_again(&self, range: Range<usize>) {
-        if let (Owner::Mapping(mapping), Some(_)) = (&self.owner, &self.guard)
+    /// Whether the kernel has written back a populated page of a mapped file. This populates it.
+    pub(crate) fn is_written_back(&self, index: usize) -> bool {
+        self.file_mapping()
+            .is_some_and(|mapping| index < self.length && Os::is_write_protected(mapping, index))
+    }
+
+    /// Unmaps the pages of a file. The next access maps them again.
+    pub(crate) fn unmap(&self, range: Range<usize>) {
+        if let Some(mapping) = self.file_mapping()
             && !range.is_empty()
             && range.end <= self.length
-            && Os::is_write_protected(mapping, range.end - 1)
         {
-            Os::unmap_pages(mapping, range.clone());
-            self.populate(range);
+            Os::unmap_pages(mapping, range);
+        }
+    }
+
+    fn file_mapping(&self) -> Option<&MmapRaw> {
+        match (&self.owner, &self.guard) {
+            (Owner::Mapping(mapping), Some(_)) => Some(mapping),
+            _ => None,
         }
     }
 
     /// Calls `msync` for a range. First unmaps its whole pages, which the next access maps again.
     pub fn sync(&self, range: Range<usize>) -> io::Result<()> {
-        match (&self.owner, &self.guard) {
-            (Owner::Mapping(mapping), Some(_)) => {
-                let [start, end] =
-                    [range.start, range.end].map(|at| at & !(PAGE_BYTES as usize - 1));
-                if start < end {
-                    Os::unmap_pages(mapping, start..end);
-                }
-                uninterrupted(|| mapping.flush_range(range.start, range.len()))
-            }
-            // There is no file to sync.
-            _ => Ok(()),
-        }
+        let Some(mapping) = self.file_mapping() else { return Ok(()) };
+        let [start, end] = [range.start, range.end].map(|at| at & !(PAGE_BYTES as usize - 1));
+        self.unmap(start..end);
+        uninterrupted(|| mapping.flush_range(range.start, range.len()))
     }
 
     /// See `DiskFile::make_folios_small`. The region maps this file.
     pub(super) fn make_folios_small(&self, file: &File, range: Range<usize>) -> usize {
-        match (&self.owner, &self.guard) {
-            (Owner::Mapping(mapping), Some(_)) if !range.is_empty() && range.end <= self.length => {
+        match self.file_mapping() {
+            Some(mapping) if !range.is_empty() && range.end <= self.length => {
                 Os::make_folios_small(file, mapping, range)
             }
             _ => range.end,

@@ -19,7 +19,7 @@ use burst::Burst;
 use reserve::WithoutAppends;
 use small_folios::SmallFolios;
 
-use crate::files::mapped::write_policy::{BULK_BYTES, Demand};
+use crate::files::mapped::write_policy::{BULK_BYTES, Demand, LARGE_FOLIO_BYTES};
 use crate::files::mapped::{
     MappedFile, MappedFileQueue, PoolBuffer, QueuePaths, TransientStorePool,
 };
@@ -265,6 +265,12 @@ impl NextFiles {
         self.next.as_ref().is_some_and(made) || self.current.as_ref().is_some_and(made)
     }
 
+    /// Forgets what was populated, and how fast the appender was.
+    fn populate_from(&mut self, position: u64) {
+        self.populated = position;
+        self.populate_ahead = LEAST_POPULATED_BYTES;
+    }
+
     fn adopt(&mut self, target: AppendTarget, position: u64) {
         self.first.get_or_insert(position);
         self.populated = position;
@@ -447,12 +453,8 @@ impl Allocator {
         let due = self.small_folios.lock().extend(policy, &current.file, position);
         self.wake_past(position, due.min(self.queue.durable().get() + BULK_BYTES));
         let small = policy.small_folios();
-        {
-            // The memory that was populated for an import is evicted, or will be.
-            let mut state = self.state.lock();
-            state.populate_ahead = LEAST_POPULATED_BYTES;
-            state.populated = position;
-        }
+        // The memory that was populated for an import is evicted, or will be.
+        self.state.lock().populate_from(position);
         let zeros_end = policy.take_zeros_to_populate();
         let wanted = if sync_bytes >= LEAST_POPULATED_SYNC_BYTES {
             self.wake_past(position, position + sync_bytes);
@@ -471,12 +473,27 @@ impl Allocator {
         }
     }
 
-    /// Takes the page faults ahead of `position`, starting where the last call stopped. After a
-    /// pause, the pages before that may need them again.
+    /// Begins to populate anew if the kernel has written the populated memory back, as after a
+    /// pause. An append would then take a fault for each page, and after the unmapping only for
+    /// each folio.
+    fn forget_written_back(&self, file: &MappedFile, position: u64) {
+        let populated = self.state.lock().populated;
+        // The folio at the end of the log says nothing, because each sync writes it.
+        let next_folio = position + LARGE_FOLIO_BYTES;
+        if next_folio < populated && file.region().is_written_back(file.index(next_folio)) {
+            file.region().unmap(file.index(position)..file.index(populated));
+            self.state.lock().populate_from(position);
+        }
+    }
+
+    /// Takes the page faults ahead of `position`, starting where the last call stopped.
     ///
     /// Creating the next file may take as long as a sync. So if it is due, this first populates
     /// more memory for a fast appender.
     fn populate(&self, current: &AppendTarget, position: u64, next_is_due: bool) {
+        if current.buffer.is_none() {
+            self.forget_written_back(&current.file, position);
+        }
         let (from, mut ahead) = {
             let mut state = self.state.lock();
             let used = position.saturating_sub(state.first.unwrap_or_default());
@@ -493,9 +510,6 @@ impl Allocator {
             ahead *= POPULATED_BEFORE_A_FILE;
         }
         let file = &current.file;
-        if current.buffer.is_none() {
-            file.region().populate_again(file.index(position)..file.index(from));
-        }
         let to = (position + ahead).min(file.reserved_end());
         if to > from {
             current.populate(from..to);
