@@ -104,7 +104,7 @@ class ManyTurn(Turn[PendingAppends]):
                 self._write_part()
 
     def _take_part(self, iterator: Iterator[Message]) -> bool:
-        """Takes messages, and returns whether they must be written before the iterator goes on."""
+        """Takes messages, and returns whether to write them before the iterator continues."""
         held_bytes = 0
         with self._keeping_iterator_error():
             for message in iterator:

@@ -399,7 +399,7 @@ class AsyncStore(AsyncReadableStore):
         overtakes it. A cancellation never stores only a part of the messages.
 
         An iterator runs to its end when the call begins, and no other task runs meanwhile. If this
-        process writes the store, each 16 MiB of its bodies are stored before it goes on. If it
+        process writes the store, each 16 MiB of its bodies are stored before it continues. If it
         fails, the messages that it has given are stored before its exception is raised. ``Store``
         stores none of them."""
         turn = ManyTurn(self._store, messages, self._order.finish_begun_here)
