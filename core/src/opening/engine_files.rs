@@ -1,8 +1,9 @@
 //! Recovers queues, index and state files together with the log.
 
 use std::path::Path;
+use std::sync::Arc;
 
-use cairnlog_log::opening::{DerivedFiles, FoundLog};
+use cairnlog_log::opening::{DerivedFiles, FoundLog, check_has_only_log};
 
 use super::queues::{FoundQueues, raise_next_offsets};
 use super::state_files::StateFiles;
@@ -15,6 +16,7 @@ use crate::options::{RetentionRule, Role, StoreOptions};
 use crate::replication::adopt_options;
 use crate::retention::warn_of_new_retention;
 use crate::runtime::error::Result;
+use crate::state::ConsumerOffsets;
 use crate::sys::disk::Disk;
 
 /// The files that the engine keeps beside the log.
@@ -87,6 +89,10 @@ impl DerivedFiles for EngineFiles {
             }
             notes.retention.has_deleted_finished = true;
         }
+        // A backup is what its store is.
+        if !options.consume_queue_enable && !options.is_of_backup {
+            notes.retention.is_log_alone = notes.retention.is_log_alone || has_only_log(found);
+        }
         if before.created && queues.uses_index {
             notes.index_files = Some(queues.index.fingerprint(notes.index_end));
         }
@@ -99,4 +105,10 @@ impl DerivedFiles for EngineFiles {
         }
         Ok(())
     }
+}
+
+/// Whether a store has no queues, and nothing that shows that it has lost them.
+fn has_only_log(FoundLog { disk, path, .. }: FoundLog<'_>) -> bool {
+    check_has_only_log(&**disk, path).is_ok()
+        && ConsumerOffsets::load(Arc::clone(disk), path).is_ok_and(|it| it.groups().is_empty())
 }

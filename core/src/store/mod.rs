@@ -257,7 +257,7 @@ impl Store {
         shared::options_in_effect(path, options)
     }
 
-    /// Whether a store belongs to a program with the log alone, which queues would lock out.
+    /// Whether a store is a log without queues by the choice of its program.
     #[doc(hidden)]
     pub fn is_log_alone(path: impl AsRef<Path>) -> Result<bool> {
         cairnlog_log::opening::is_log_alone(path.as_ref())

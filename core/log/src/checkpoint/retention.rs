@@ -14,8 +14,8 @@ pub struct RetentionNote {
     pub(crate) removed_ends: RemovedEnds,
     /// Whether the store was ever opened with automatic retention under the rule `jobs`.
     pub has_deleted_finished: bool,
-    /// Whether the log has opened the store without the engine, and no opening had queues since.
-    pub(crate) is_log_alone: bool,
+    /// Whether the store had only its log at an opening without queues, and none had queues since.
+    pub is_log_alone: bool,
 }
 
 impl RetentionNote {

@@ -101,14 +101,15 @@ impl DerivedFiles for NoDerivedFiles {
     }
 }
 
-/// Whether a store belongs to a program without the engine, which queues would lock out.
+/// Whether a store is a log without queues by the choice of its program, and has not lost them.
 pub fn is_log_alone(store: &Path) -> Result<bool> {
     let notes = checkpoint::read_if_possible(&OsDisk, store)?.and_then(|found| found.notes);
     // RocketMQ builds queues, and does not clear the flag.
     Ok(notes.is_some_and(|notes| notes.retention.is_log_alone) && !has_queues(&OsDisk, store))
 }
 
-fn check_has_only_log(disk: &dyn Disk, store: &Path) -> Result<()> {
+/// Fails if a store has more than a log, or needs more.
+pub fn check_has_only_log(disk: &dyn Disk, store: &Path) -> Result<()> {
     refuse_dledger(disk, store, None)?;
     if has_queues(disk, store) || disk.has_directory(&store.join(INDEX_DIRECTORY)) {
         return Err(

@@ -27,7 +27,7 @@ use std::time::Duration;
 
 use created::CreatedPaths;
 pub(crate) use derived::NoDerivedFiles;
-pub use derived::{DerivedFiles, FoundLog, is_log_alone};
+pub use derived::{DerivedFiles, FoundLog, check_has_only_log, is_log_alone};
 use recovered::Buffers;
 pub(crate) use recovered::LogServices;
 pub use recovered::{Environment, Opening, Recovered};
