@@ -75,6 +75,9 @@ impl ReadableStore {
     /// no queues tell that.
     fn has_lost_since(&self, topic: &str, from: PhysicalOffset) -> Result<Option<bool>> {
         let Some(reading) = &self.reading else { return Ok(None) };
+        if reading.follows_log_alone()? {
+            return Ok(None);
+        }
         let first = self.log.min_offset();
         // With queues, retention removes only what the checkpoint says is dispatched.
         let known = checkpoint::read_if_possible(self.log.disk(), self.path())?;

@@ -46,6 +46,10 @@ use crate::types::status::Status;
 ///   skips only messages that the log does not have. But if the reader has found the queue so and
 ///   no writer has the store open, a call that needs these files fails with [`Status::Corruption`].
 ///   A tail first waits for a writer as long as its timeout allows.
+/// - The store has no queues, because its writer has `consume_queue_enable` off. The calls that
+///   read or list queues fail with [`Status::Corruption`], as if their files were lost. A tail of a
+///   queue first waits as long as its timeout allows, because a later writer can build them. Scans,
+///   tails of topics and searches by key or id read the log, and work.
 /// - A record is damaged. The calls that need it fail with [`Status::Corruption`]. The log never
 ///   seems to end before the offset up to which it is durable.
 /// - Another directory, such as a backup, takes the place of the store. If its log has everything
@@ -197,6 +201,12 @@ impl StoreReader {
         }
         let before = match options.retention_rule {
             RetentionRule::Age => before,
+            // Without queues, there are no jobs.
+            RetentionRule::Jobs
+                if !options.consume_queue_enable && self.follower.is_log_alone()? =>
+            {
+                end
+            }
             RetentionRule::Jobs => before.max(self.first_unfinished()?),
         };
         let paths = paths_of(self.path(), options);

@@ -408,8 +408,8 @@ fn queues_are_seen_when_they_come() {
         (batch.outcome(), batch.messages().len(), batch.next_offset())
     };
     assert_eq!(reader.scan(PhysicalOffset::new(0)).unwrap().count(), 1);
-    assert_eq!(read(0), (ReadOutcome::NoMatchedLogicQueue, 0, 0));
-    assert_eq!(reader.topics().unwrap(), Vec::<String>::new());
+    assert!(reader.read(&ReadRequest::new("t", 0, 0)).unwrap_err().is_of_lost_queue());
+    assert!(reader.topics().unwrap_err().is_of_lost_queue());
     store.close().unwrap();
     drop(store);
     std::thread::scope(|scope| {

@@ -1,7 +1,7 @@
 //! Queues whose files were lost while no process had the store open for writing.
 //!
 //! The next writer builds them again. Until then, a reader must not take such a queue for shorter
-//! than it is.
+//! than it is. The same holds for each queue of a store that is written without queues.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -10,6 +10,7 @@ use super::Follower;
 use crate::checkpoint;
 use crate::collections::OrderedMap;
 use crate::commit_log::Walk;
+use crate::commit_log::presence::has_queues;
 use crate::files::codec::MAX_INDEX;
 use crate::files::codec::record::CrcCheck;
 use crate::files::lock::is_locked;
@@ -34,7 +35,7 @@ impl LostQueueWait {
             return Err(error);
         }
         if !self.0.swap(true, Ordering::Relaxed) {
-            tracing::warn!(%error, "a tail waits until a writer has built its queue again");
+            tracing::warn!(%error, "a tail waits until a writer has built its queue");
         }
         Ok(())
     }
@@ -45,11 +46,30 @@ impl Follower {
         self.accepts_lost_queues.store(true, Ordering::Relaxed);
     }
 
-    /// Fails if a queue has lost a message, and no writer is there to build it again. `is_needed`
-    /// gets the topic, the queue id, and the queue offset of the last such message.
+    /// Whether the store is written without queues. Each opening for writing can change that.
+    pub(crate) fn is_log_alone(&self) -> Result<bool> {
+        let disk = self.log.disk();
+        if has_queues(disk, &self.store_path) {
+            return Ok(false);
+        }
+        let known = checkpoint::read_if_possible(disk, &self.store_path)?;
+        Ok(known.and_then(|known| known.notes).is_some_and(|notes| notes.retention.is_log_alone))
+    }
+
+    /// Fails if the store is written without queues. Also fails if a queue has lost a message, and
+    /// no writer is there to build it again. `is_needed` gets the topic, the queue id, and the
+    /// queue offset of the last such message.
     pub(crate) fn check_queues(&self, is_needed: impl Fn(&str, i32, u64) -> bool) -> Result<()> {
         if self.accepts_lost_queues.load(Ordering::Relaxed) {
             return Ok(());
+        }
+        if !self.is_closed() && !self.has_leader() && self.is_log_alone()? {
+            let what = "the store has no queues, because its writer has consume_queue_enable off, \
+                        as cairnlog-lite always has. Scan or follow its log, or turn that option \
+                        on if you need a queue";
+            return Err(Error::new(Status::Corruption, what)
+                .at_path(&self.store_path)
+                .advise(ADVICE_FOR_LOST_QUEUE));
         }
         let lost = match self.lost.get() {
             Some(lost) => lost,

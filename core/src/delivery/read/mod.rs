@@ -627,7 +627,14 @@ impl Reading {
         }
     }
 
-    /// Fails if files of a topic's queues are lost, or of one of them, or of any queue.
+    /// Whether another process writes the store, and does that without queues.
+    pub(crate) fn follows_log_alone(&self) -> Result<bool> {
+        let Source::Follower(follower) = &self.source else { return Ok(false) };
+        follower.is_log_alone()
+    }
+
+    /// Fails if the store is written without queues. Also fails if files of a topic's queues are
+    /// lost, or of one of them, or of any queue.
     pub(crate) fn check_queues(&self, topic: Option<&str>, queue_id: Option<i32>) -> Result<()> {
         let Source::Follower(follower) = &self.source else { return Ok(()) };
         follower.check_queues(|lost_topic, lost_id, _| {
