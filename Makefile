@@ -358,6 +358,12 @@ powercut: programs
 		CAIRNLOG_POWERCUT_REPORT=$(CURDIR)/target/powercut.json \
 		$(CARGO) test $(all) --lib tests::powercut -- --nocapture
 
+# Cuts the power CUTS=420 times below ext4 and XFS, on a disk that records its writes. NAME=... runs
+# only the runs of tests/powerfail/scenarios.py whose name contains it, such as `xfs` or
+# `same-boot`. Needs root, FUSE and loop devices. Writes target/powerfail.json.
+powerfail: programs
+	$(test_module) powerfail.run --cuts $(or $(CUTS),420) $(if $(NAME),--only $(NAME))
+
 # Lets every call of every operation fail, once, twice and for ever, with every error. Then lets the
 # system fail: full disks, limits, removed directories. ROUNDS=5 tries 5 failures at each call.
 # ALL=1 tries everything. Writes target/faults.json.

@@ -32,6 +32,7 @@ from harness.resuming import Record, Tree
 from harness.scratch import new_directory, remove_directory
 from harness.tiers import BUILDS, PARAMETERS, TIERS, Part
 from hosts import runtimes
+from powerfail.needs import missing as missing_for_powerfail
 from rocketmq.stock_judge import why_not as why_no_stock_store
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -212,6 +213,8 @@ def missing(needs: set[str]) -> dict[str, list[str]]:
         ended = subprocess.run(probe, cwd=tests, capture_output=True, text=True, check=False)
         if ended.returncode != 0:
             found["sanitize"] = [ended.stderr.strip()]
+    if "powerfail" in needs and (reasons := missing_for_powerfail()):
+        found["powerfail"] = reasons
     for piece in runtimes.PIECES:
         if reasons := runtimes.missing_for(piece):
             found[f"hosts.{piece}"] = reasons
