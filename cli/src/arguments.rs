@@ -28,7 +28,7 @@ pub(crate) use self::brokers::{
 };
 pub(crate) use self::command::Command;
 pub(crate) use self::doctor::Doctor;
-pub(crate) use self::groups::{Consume, Groups, TopicList};
+pub(crate) use self::groups::{Consume, Groups, Member, TopicList};
 pub(crate) use self::jobs::{JobResult, Jobs, Pause, Work};
 pub(crate) use self::later::{Cancel, Delays, parse_delay, parse_deliver_at, parse_expires};
 pub(crate) use self::usage::parse;

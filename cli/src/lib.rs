@@ -11,12 +11,15 @@
 
 mod arguments;
 mod broker;
+mod command_store;
 mod commands;
 mod conf;
 mod failure;
 mod formats;
 mod latency;
 mod launcher;
+mod log_alone;
+mod log_search;
 mod names;
 mod open;
 mod output;

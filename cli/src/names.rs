@@ -3,10 +3,11 @@
 
 use std::path::Path;
 
-use cairnlog::Topics;
+use cairnlog::{Store, StoreOptions, Topics};
 
 use crate::failure::{Outcome, cannot_read, report};
 use crate::formats::consume_queue::ConsumeQueues;
+use crate::log_search::{LogSearch, is_for};
 
 /// The text for a topic that the store does not have.
 pub(crate) fn no_topic(store: &Path, topic: &str) -> String {
@@ -14,13 +15,25 @@ pub(crate) fn no_topic(store: &Path, topic: &str) -> String {
 }
 
 /// Reports if the store does not have this topic, or not this queue of the topic.
-pub(crate) fn check_topic(store: &Path, topic: &str, queue_id: Option<i32>) -> Outcome {
+pub(crate) fn check_topic(
+    store: &Path,
+    options: &StoreOptions,
+    topic: &str,
+    queue_id: Option<i32>,
+) -> Outcome {
     let queues = ConsumeQueues::of_topic(store, topic).map_err(cannot_read(store))?.queues;
-    if queues.is_empty() && Topics::read(store)?.get(topic).is_none() {
+    let mut has_topic = !queues.is_empty();
+    let mut has_queue = queues.iter().any(|queue| Some(queue.queue_id) == queue_id);
+    if Store::is_log_alone(store)? {
+        let found = LogSearch { dir: store, options }.first(&mut |record| {
+            has_topic |= is_for(record, topic);
+            queue_id.map_or(has_topic, |id| record.topic() == topic && record.queue_id() == id)
+        })?;
+        has_queue = found.is_some();
+    }
+    if !has_topic && Topics::read(store)?.get(topic).is_none() {
         report(&no_topic(store, topic));
-    } else if let Some(queue_id) = queue_id
-        && !queues.iter().any(|queue| queue.queue_id == queue_id)
-    {
+    } else if let Some(queue_id) = queue_id.filter(|_| !has_queue) {
         let dir = store.display();
         report(&format!("{dir}: queue {queue_id} of topic {topic} never had a message"));
     }

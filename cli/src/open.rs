@@ -1,4 +1,5 @@
-//! How commands open a store, or read one that may be in use.
+//! How commands open a store, or read one that may be in use. Only [`with_queues`] gives queues to
+//! a store of [the log alone](crate::log_alone).
 
 use std::path::Path;
 use std::thread;
@@ -6,7 +7,9 @@ use std::time::Duration;
 
 use cairnlog::{ConsumerOffsets, LogReader, Status, Store, StoreOptions, StoreReader};
 
+use crate::command_store::CommandStore;
 use crate::failure::Failure;
+use crate::log_alone;
 use crate::sys::interrupt;
 
 /// Directories in `config/` where RocketMQ 5 stores offsets if `configManagerVersion` selects
@@ -16,8 +19,22 @@ const OFFSET_DATABASES: [&str; 2] = ["consumerOffsets", "rdb"];
 /// Opens a store so that programs can share it meanwhile. Where no store can be shared, as on a
 /// network file system, the command has it alone.
 pub(crate) fn joined(path: &Path, options: &StoreOptions) -> Result<Store, Failure> {
+    shared_if_possible(path, log_alone::options_for(path, options)?)
+}
+
+/// Opens an existing store of the log alone so that it gets queues. This is for [`CommandStore`].
+pub(crate) fn with_queues(path: &Path, options: &StoreOptions) -> Result<Store, Failure> {
+    let mut options = options.clone();
+    options.create_if_missing = false;
+    // If another command leads without queues, it builds them only for more than maintenance.
+    if !Store::is_shared(path) {
+        options.for_maintenance();
+    }
+    shared_if_possible(path, options)
+}
+
+fn shared_if_possible(path: &Path, options: StoreOptions) -> Result<Store, Failure> {
     let path = path.to_owned();
-    let options = options.clone();
     unless_interrupted(move || Store::open_shared_if_possible(path, &options))
 }
 
@@ -35,10 +52,10 @@ pub(crate) fn offsets(store: &Path) -> Result<ConsumerOffsets, Failure> {
     Ok(offsets)
 }
 
-/// Opens a store just as the options say.
+/// Opens a store that is shared only if the options say so.
 pub(crate) fn store(path: &Path, options: &StoreOptions) -> Result<Store, Failure> {
+    let options = log_alone::options_for(path, options)?;
     let path = path.to_owned();
-    let options = options.clone();
     unless_interrupted(move || Store::open(path, &options))
 }
 
@@ -69,17 +86,17 @@ pub(crate) fn maintained(path: &Path, options: &StoreOptions) -> Result<Store, F
 pub(crate) fn with_store<T, E: Into<Failure>>(
     dir: &Path,
     options: &StoreOptions,
-    work: impl FnOnce(&Store) -> Result<T, E>,
+    work: impl FnOnce(&mut CommandStore) -> Result<T, E>,
 ) -> Result<T, Failure> {
-    let store = maintained(dir, options)?;
-    let done = work(&store).map_err(Into::into);
+    let mut store = CommandStore::open(dir, options, maintained)?;
+    let done = work(&mut store).map_err(Into::into);
     let closed = store.close();
     done.and_then(|done| Ok(closed.map(|()| done)?))
 }
 
 /// Opens an existing store for work that needs the files alone. It deletes no old files.
 pub(crate) fn alone(path: &Path, options: &StoreOptions) -> Result<Store, Failure> {
-    let mut options = Store::options_in_effect(path, options)?;
+    let mut options = Store::options_in_effect(path, &log_alone::options_for(path, options)?)?;
     options.for_maintenance();
     options.retention_enable = false;
     options.create_if_missing = false;
@@ -96,10 +113,10 @@ pub(crate) fn without_work(options: &StoreOptions) -> StoreOptions {
     options
 }
 
-/// Turns the queues off for a store of cairnlog-lite, unless `--conf` decides. Its program could
-/// not open a store with queues.
+/// Turns the queues off for a store of the log alone. This is for a command that never needs them,
+/// and whose plan depends on the options.
 pub(crate) fn keep_log_alone(store: &Path, options: &mut StoreOptions) -> cairnlog::Result<()> {
-    if !options.is_named("consume_queue_enable") && Store::is_log_alone(store)? {
+    if log_alone::is_kept(store, options)? {
         options.consume_queue_enable = false;
     }
     Ok(())
@@ -112,11 +129,29 @@ fn inheriting(store: &Path, options: &StoreOptions) -> StoreOptions {
 }
 
 /// Opens a store for reading by queue. Other processes may write to it.
+///
+/// In a store of the log alone, the reader finds jobs, but its queues are empty. The caller must
+/// look in the log, as [`Queues`](crate::queues::Queues) does.
 pub(crate) fn queues(store: &Path, options: &StoreOptions) -> cairnlog::Result<StoreReader> {
     let mut options = inheriting(store, options);
     // The commands must also work if the key index is damaged.
     options.message_index_enable = false;
-    Store::open_reader(store, &options)
+    store_reader(store, &options)
+}
+
+/// Like [`queues`], but the reader uses the key index if there is one.
+pub(crate) fn with_index(store: &Path, options: &StoreOptions) -> cairnlog::Result<StoreReader> {
+    let mut options = options.clone();
+    options.message_index_enable = true;
+    store_reader(store, &options)
+}
+
+fn store_reader(store: &Path, options: &StoreOptions) -> cairnlog::Result<StoreReader> {
+    let reader = Store::open_reader(store, options)?;
+    if Store::is_log_alone(store)? {
+        reader.accept_lost_queues();
+    }
+    Ok(reader)
 }
 
 /// How long a store may take after it was opened to dispatch all records.

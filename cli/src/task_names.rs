@@ -8,6 +8,7 @@ use std::path::Path;
 use cairnlog::{ConsumerOffsets, Store, StoreOptions, Topics};
 
 use crate::formats::consume_queue::ConsumeQueues;
+use crate::log_search::LogSearch;
 use crate::open;
 
 /// The names that a user has typed for a store.
@@ -34,7 +35,7 @@ impl TypedNames<'_> {
                     let queues = open::with_store(dir, options, |store| store.queues_of(name));
                     return queues.is_ok_and(|queues| !queues.is_empty());
                 }
-                has_topic(dir, name) || counts_jobs && has_backlog(dir, options, name)
+                has_topic(dir, options, name) || counts_jobs && has_backlog(dir, options, name)
             });
         }
         if let Some(group) = group {
@@ -69,9 +70,11 @@ fn is_legal(name: &str) -> bool {
     name.bytes().all(|byte| is_plain(byte) || b"%|".contains(&byte))
 }
 
-fn has_topic(dir: &Path, topic: &str) -> bool {
+fn has_topic(dir: &Path, options: &StoreOptions, topic: &str) -> bool {
+    let is_in_log = || LogSearch { dir, options }.has_topic(topic).unwrap_or(false);
     ConsumeQueues::of_topic(dir, topic).is_ok_and(|found| !found.queues.is_empty())
         || Topics::read(dir).is_ok_and(|topics| topics.get(topic).is_some())
+        || Store::is_log_alone(dir).unwrap_or(false) && is_in_log()
 }
 
 /// A topic can have scheduled jobs or a group before it has a queue.

@@ -171,16 +171,39 @@ def test_the_tool_does_not_cut_a_closed_store_at_old_damage(lite, tmp_path):
     assert lite.run(tmp_path, "")[0]["next"] == 600
 
 
-def test_the_tool_builds_queues_on_request_and_for_the_full_library(lite, full, tmp_path):
+@pytest.mark.parametrize("ending", ["close", "kill"])
+def test_a_command_without_work_for_queues_builds_none(lite, full, tmp_path, ending):
+    lines = tmp_path / "lines"
+    lines.write_text("3 plums\n")
+    for name, library in [("lite", lite), ("full", full)]:
+        store = tmp_path / name
+        library.run(store, f"append {ending}")
+        tool("append", store, "-t", "t", lines)
+        tool("append", store, "-t", "new orders", lines, status=1)
+        tool("consume", store, "-t", "ordres", "-g", "audit")
+        tool("cancel", store, "t", "ada", status=1)
+        tool("recover", store)
+        assert lite.run(store, "append")[-1] == {"next": 3, "status": "OK"}
+
+
+def test_the_refusal_names_the_way_back(lite, tmp_path):
+    lite.run(tmp_path, "append=3 close")
+    tool("consume", tmp_path, "-t", "t", "-g", "audit")
+    assert statuses(lite.run(tmp_path, "append")) == ["UNSUPPORTED"]
+    assert "delete consumequeue/, batchconsumequeue/ and index/" in lite.errors
+    for name in ("consumequeue", "batchconsumequeue", "index"):
+        shutil.rmtree(tmp_path / name, ignore_errors=True)
+    assert lite.run(tmp_path, "append")[-1] == {"next": 4, "status": "OK"}
+
+
+def test_the_tool_builds_queues_on_request_and_if_they_are_lost(lite, tmp_path):
     conf = tmp_path / "store.conf"
     conf.write_text(QUEUES)
     lite.run(tmp_path / "lite", "append")
     tool("--conf", conf, "recover", tmp_path / "lite")
     shutil.rmtree(tmp_path / "lite" / "consumequeue")
-    full.run(tmp_path / "full", "append")
-    for store in (tmp_path / "lite", tmp_path / "full"):
-        tool("recover", store)
-        assert (store / "consumequeue").is_dir()
+    tool("recover", tmp_path / "lite")
+    assert (tmp_path / "lite" / "consumequeue").is_dir()
 
 
 def test_the_tool_deletes_files_with_the_queues_turned_off(full, tmp_path):

@@ -26,6 +26,9 @@ Output: In scripts, use --json. Errors, warnings and summaries on standard error
 every byte as it is. A command fails if a standard stream that it needs is closed (>&-); use \
 /dev/null instead.
 
+A store without queues, such as one of cairnlog-lite, gets them only from a command that has work \
+for them, which then says so. If --conf names consume_queue_enable, that decides.
+
 Tasks: In place of an existing topic, each option takes the name of its task, such as mail.send. \
 The output has the topic, mail%2Esend, and so must the lines of append --format jsonl.
 

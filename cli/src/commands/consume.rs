@@ -14,7 +14,9 @@ use std::time::{Duration, Instant};
 
 use cairnlog::{Consumer, ConsumerOptions, Delivery, Preset, Store, StoreOptions};
 
+use super::first_message::wait_for_queues;
 use crate::arguments::Consume;
+use crate::command_store::CommandStore;
 use crate::failure::{Failure, Outcome, report};
 use crate::output::Output;
 use crate::sys::interrupt;
@@ -37,8 +39,8 @@ pub(crate) fn run(command: &Consume, options: &StoreOptions) -> Outcome {
     let consumer_options = command.member.options(defaults)?;
     let reads_ahead =
         Store::options_in_effect(&command.member.dir, options)?.preset != Preset::Jobs;
-    let store = open::existing(&command.member.dir, options)?;
-    let consumed = consume(command, &store, consumer_options, reads_ahead);
+    let mut store = CommandStore::open(&command.member.dir, options, open::existing)?;
+    let consumed = consume(command, &mut store, consumer_options, reads_ahead);
     // This also makes the last acknowledgements durable.
     let closed = store.close();
     consumed?;
@@ -47,10 +49,19 @@ pub(crate) fn run(command: &Consume, options: &StoreOptions) -> Outcome {
 
 fn consume(
     command: &Consume,
-    store: &Store,
-    options: ConsumerOptions,
+    store: &mut CommandStore,
+    mut options: ConsumerOptions,
     reads_ahead: bool,
 ) -> Outcome {
+    let patience =
+        if command.follow { Duration::MAX } else { Duration::from_millis(command.timeout) };
+    let check = || {
+        interrupt::check()?;
+        pipe::check_reader()
+    };
+    if !wait_for_queues(store, &command.member, &mut options, patience, &check)? {
+        return Ok(());
+    }
     open::wait_dispatched(store)?;
     // On a cluster, the consumer creates its topics.
     let is_cluster = Store::is_cluster(&command.member.dir);
@@ -64,7 +75,7 @@ fn consume(
     let consumer = store.consumer(&command.member.group, options)?;
     if !is_cluster {
         for topic in &command.member.topics {
-            names::check_topic(&command.member.dir, topic, None)?;
+            names::check_topic(&command.member.dir, store.search().options, topic, None)?;
         }
     }
     let mut printed = Printed::new();

@@ -2,13 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairnlog::{DelayOffsets, DelayQuery, Store, StoreOptions};
+use cairnlog::{DelayOffsets, DelayQuery, JobInfo, JobState, RecordView, Store, StoreOptions};
 use serde::Serialize;
 
 use super::job_row::local;
+use super::steering::ANY_GROUP;
 use crate::arguments::{Cancel, Delays};
 use crate::failure::{Failure, Outcome, cannot_read, report};
 use crate::formats::consume_queue::{ConsumeQueue, ConsumeQueues, Unit};
+use crate::log_search::LogSearch;
 use crate::open;
 use crate::output::Output;
 use crate::plural::counted_as;
@@ -106,8 +108,12 @@ fn list(command: &Delays, options: &StoreOptions) -> Outcome {
 
 pub(crate) fn cancel(command: &Cancel, options: &StoreOptions) -> Outcome {
     let cancel = if command.ready { Store::cancel_ready } else { Store::cancel };
-    let cancel = |store: &Store| cancel(store, &command.topic, &command.key);
-    let cancelled = open::with_store(&command.dir, options, cancel)?;
+    let cancelled = open::with_store(&command.dir, options, |store| -> Result<_, Failure> {
+        if !store.has_queues_if(|log| has_job_to_cancel(command, log))? {
+            return Ok(0);
+        }
+        Ok(cancel(store, &command.topic, &command.key)?)
+    })?;
     if cancelled == 0 {
         let what = if command.ready {
             format!("no job with key {} is scheduled or ready", command.key)
@@ -118,6 +124,32 @@ pub(crate) fn cancel(command: &Cancel, options: &StoreOptions) -> Outcome {
     }
     report(&format!("{cancelled} cancelled"));
     Ok(())
+}
+
+fn has_job_to_cancel(command: &Cancel, log: LogSearch<'_>) -> Result<bool, Failure> {
+    let Cancel { topic, key, ready, .. } = command;
+    if *ready {
+        Store::check_topic(topic)?;
+    }
+    let can_cancel = |job: JobInfo| {
+        let waits = job.state == JobState::Scheduled || *ready && job.state == JobState::Ready;
+        job.topic == *topic && (waits || job.schedule.is_some())
+    };
+    if Store::check_job_id(key).is_ok()
+        && log.reader()?.job(ANY_GROUP, key)?.is_some_and(can_cancel)
+    {
+        return Ok(true);
+    }
+    let query = DelayQuery { topic: Some(topic), key: Some(key), limit: 0 };
+    if let Some(reader) = open::log(log.dir, log.options)?
+        && reader.delays(&query)?.count > 0
+    {
+        return Ok(true);
+    }
+    let mut has_key = |record: &RecordView<'_>| {
+        record.topic() == *topic && (record.has_key(key) || record.has_unique_key(key))
+    };
+    Ok(*ready && log.first(&mut has_key)?.is_some())
 }
 
 /// When the message at a queue offset is due. The library does not say this, but the unit of the

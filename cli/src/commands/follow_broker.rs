@@ -8,7 +8,7 @@ use cairnlog::{ReplicationStatus, Role, Store, StoreOptions};
 use crate::arguments::FollowBroker;
 use crate::failure::{Failure, Outcome};
 use crate::sys::interrupt;
-use crate::{open, progress};
+use crate::{log_alone, open, progress};
 
 /// The port on which a broker answers by default.
 const BROKER_PORT: u16 = 10911;
@@ -20,6 +20,12 @@ pub(crate) fn run(command: &FollowBroker, mut options: StoreOptions) -> Outcome 
         Some((_, port)) if port.parse::<u16>().is_ok() => command.broker.clone(),
         _ => format!("{}:{BROKER_PORT}", command.broker),
     };
+    // Only a store with queues can compare its log with that of the broker.
+    if log_alone::is_kept(&command.dir, &options)? {
+        let why = "this is the log of a program that keeps no queues, and a copy needs them; name \
+                   a new directory, or set consume_queue_enable=true in the file of --conf";
+        return Err(Failure::failed(command.dir.display(), why));
+    }
     options.role = Role::Slave;
     options.master_address.clone_from(&broker);
     options.ha_master_address.clear();

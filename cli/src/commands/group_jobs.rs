@@ -132,7 +132,10 @@ pub(super) fn remove_dead_letter(
 ) -> Outcome {
     let deletes = command.delete_dead_letter.is_some();
     let remove = if deletes { Store::delete_dead_letter } else { Store::retry_dead_letter };
-    if !open::with_store(&command.dir, options, |store| remove(store, group, id))? {
+    let is_removed = open::with_store(&command.dir, options, |store| -> Result<_, Failure> {
+        Ok(store.has_queues_if(|log| log.has_dead_letters(group))? && remove(store, group, id)?)
+    })?;
+    if !is_removed {
         return Err(no_dead_letter(group, id));
     }
     let (done, text) = if deletes {

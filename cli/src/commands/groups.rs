@@ -16,7 +16,9 @@ use super::group_row::{GroupRow, QUEUE_COLUMNS};
 use super::steering::{self, Change};
 use super::{cluster_groups, group_jobs, job_report, jobs};
 use crate::arguments::{Groups, ResetTo};
+use crate::command_store::CommandStore;
 use crate::failure::{Failure, Outcome, report};
+use crate::log_search::LogSearch;
 use crate::output::Output;
 use crate::queues::Queues;
 use crate::rocketmq::{PROPERTY_STORED, RETRY_TOPIC_PREFIX};
@@ -26,9 +28,13 @@ use crate::{names, open};
 pub(crate) fn run(command: &Groups, options: &StoreOptions) -> Outcome {
     if let (Some(to), Some(group), Some(topic)) = (command.reset_to, &command.group, &command.topic)
     {
-        let store = open::maintained(&command.dir, options)?;
-        reset(&store, command, (group, topic), to)?;
-        store.close()?;
+        open::with_store(&command.dir, options, |store| {
+            store.has_queues_if(|log| {
+                targets_in_log(log, topic, command.queue, to)?;
+                Ok(Store::check_group(group).map(|()| true)?)
+            })?;
+            reset(store, command, (group, topic), to)
+        })?;
     }
     let only_lists = command.reset_to.is_some() || !command.writes() && command.job.is_none();
     if only_lists && Store::is_cluster(&command.dir) {
@@ -59,7 +65,9 @@ pub(crate) fn run(command: &Groups, options: &StoreOptions) -> Outcome {
         return list(command, options);
     }
     let (object, text) = if command.delete {
-        let was_known = open::with_store(&command.dir, options, |it| it.delete_group(group))?;
+        let was_known = open::with_store(&command.dir, options, |store| -> Result<_, Failure> {
+            Ok(store.has_queues_if(|log| log.has_group(group))? && store.delete_group(group)?)
+        })?;
         let text = if was_known {
             format!("group {group} is deleted")
         } else {
@@ -67,17 +75,32 @@ pub(crate) fn run(command: &Groups, options: &StoreOptions) -> Outcome {
         };
         (json!({ "group": group, "deleted": u8::from(was_known) }), text)
     } else {
-        let count = open::with_store(&command.dir, options, |store| match &command.topic {
-            // The dead-letter topic itself has all of them.
-            Some(topic) if topic.strip_prefix("%DLQ%") != Some(group) => {
-                store.retry_jobs(group, topic, JobSet::Dead)
-            }
-            _ => store.retry_dead_letters(group),
-        })?;
+        let topic = command.topic.as_deref();
+        let count =
+            open::with_store(&command.dir, options, |it| retry_dead_letters(it, group, topic))?;
         let text = format!("group {group} gets {count} dead letters again");
         (json!({ "group": group, "retried": count }), text)
     };
     group_jobs::print_result(command, &object, &text)
+}
+
+/// Retries the dead letters of one topic or of all, and returns their number.
+pub(super) fn retry_dead_letters(
+    store: &mut CommandStore,
+    group: &str,
+    topic: Option<&str>,
+) -> Result<u64, Failure> {
+    // The dead-letter topic itself has all of them.
+    let topic = topic.filter(|topic| topic.strip_prefix("%DLQ%") != Some(group));
+    let has_queues = store.has_queues_if(|log| {
+        Store::check_group(group).and(topic.map_or(Ok(()), Store::check_topic))?;
+        log.has_dead_letters(group)
+    })?;
+    Ok(match topic {
+        _ if !has_queues => 0,
+        Some(topic) => store.retry_jobs(group, topic, JobSet::Dead)?,
+        None => store.retry_dead_letters(group)?,
+    })
 }
 
 /// Sets a group's offsets. If the offset for one queue is invalid, changes none.
@@ -143,33 +166,65 @@ pub(crate) fn targets(
     queue: Option<i32>,
     to: ResetTo,
 ) -> Result<Vec<(i32, QueueOffset)>, Failure> {
-    let queues = store.queues_of(topic)?;
-    if queues.is_empty() {
+    let mut ranges = Vec::new();
+    for queue_id in store.queues_of(topic)? {
+        ranges.extend(store.queue_range(topic, queue_id)?.map(|range| (queue_id, range)));
+    }
+    choose_targets(dir, topic, ranges, queue, to, &|queue_id, time_ms| {
+        Ok(store.offset_at_time(topic, queue_id, time_ms, TimeBoundary::Lower)?)
+    })
+}
+
+/// Like [`targets`], for a store of the log alone.
+pub(crate) fn targets_in_log(
+    log: LogSearch<'_>,
+    topic: &str,
+    queue: Option<i32>,
+    to: ResetTo,
+) -> Result<Vec<(i32, QueueOffset)>, Failure> {
+    let queues = Queues::open(log.dir, log.options)?;
+    choose_targets(log.dir, topic, ranges_of(&queues, topic)?, queue, to, &|queue_id, time_ms| {
+        let first = log.first(&mut |record| {
+            let is_of_queue = record.topic() == topic && record.queue_id() == queue_id;
+            is_of_queue && record.store_timestamp_ms() >= time_ms
+        })?;
+        let end = QueueOffset::new(queues.range(topic, queue_id)?.end);
+        Ok(Some(first.map_or(end, |first| first.queue_offset())))
+    })
+}
+
+/// `at_time` finds the first queue offset of a queue with a store time, or a later one.
+fn choose_targets(
+    dir: &Path,
+    topic: &str,
+    ranges: QueueRanges,
+    queue: Option<i32>,
+    to: ResetTo,
+    at_time: &dyn Fn(i32, i64) -> Result<Option<QueueOffset>, Failure>,
+) -> Result<Vec<(i32, QueueOffset)>, Failure> {
+    if ranges.is_empty() {
         return Err(Failure::Failed(names::no_topic(dir, topic)));
     }
     let mut targets = Vec::new();
-    for queue_id in queues {
-        if queue.is_none_or(|wanted| wanted == queue_id)
-            && let Some(range) = store.queue_range(topic, queue_id)?
-        {
-            let target = match to {
-                ResetTo::First => range.start,
-                ResetTo::Last => range.end,
-                ResetTo::Offset(offset) => QueueOffset::new(offset),
-                ResetTo::TimeMs(time) => store
-                    .offset_at_time(topic, queue_id, time, TimeBoundary::Lower)?
-                    .unwrap_or(range.start),
-            };
-            if !(range.start..=range.end).contains(&target) {
-                let what = format!("cannot set the queue offset in {topic} queue {queue_id}");
-                let why = format!(
-                    "expected {} to {}, found {target}; write @ before a time",
-                    range.start, range.end
-                );
-                return Err(Failure::failed(what, why));
-            }
-            targets.push((queue_id, target));
+    for (queue_id, range) in ranges {
+        if queue.is_some_and(|wanted| wanted != queue_id) {
+            continue;
         }
+        let target = match to {
+            ResetTo::First => range.start,
+            ResetTo::Last => range.end,
+            ResetTo::Offset(offset) => QueueOffset::new(offset),
+            ResetTo::TimeMs(time_ms) => at_time(queue_id, time_ms)?.unwrap_or(range.start),
+        };
+        if !(range.start..=range.end).contains(&target) {
+            let what = format!("cannot set the queue offset in {topic} queue {queue_id}");
+            let why = format!(
+                "expected {} to {}, found {target}; write @ before a time",
+                range.start, range.end
+            );
+            return Err(Failure::failed(what, why));
+        }
+        targets.push((queue_id, target));
     }
     if targets.is_empty() {
         return Err(Failure::failed(topic, "the topic has no such queue"));

@@ -1,12 +1,13 @@
 //! What became of one job, as the commands print it and as the page shows it.
 
-use cairnlog::{JobInfo, JobOutcome, JobReport, JobState, StoreOptions, StoreReader};
+use cairnlog::{JobInfo, JobOutcome, JobReport, JobState, Store, StoreOptions, StoreReader};
 use serde_json::{Value, json};
 
 use super::group_jobs::print_result;
 use super::job_row::local;
 use crate::arguments::Groups;
 use crate::failure::{self, Failure, Outcome};
+use crate::log_search::LogSearch;
 use crate::open;
 
 /// Fails if the store has neither the job nor its result.
@@ -87,6 +88,16 @@ pub(super) fn described(report: &JobReport, row: &Value) -> String {
     lines.join("\n")
 }
 
+/// Like [`Store::job_state`], for a store of the log alone.
+pub(super) fn state_in_log(
+    log: LogSearch<'_>,
+    group: &str,
+    id: &str,
+) -> cairnlog::Result<JobState> {
+    Store::check_group(group).and(Store::check_job_id(id))?;
+    Ok(log.reader()?.job_report(group, id)?.map_or(JobState::Unknown, |report| report.state))
+}
+
 /// The answer of `groups --job`.
 pub(super) fn print_state(
     command: &Groups,
@@ -94,7 +105,13 @@ pub(super) fn print_state(
     group: &str,
     id: &str,
 ) -> Outcome {
-    let state = open::with_store(&command.dir, options, |store| store.job_state(group, id))?;
+    let state = open::with_store(&command.dir, options, |store| {
+        if store.is_log_alone() {
+            state_in_log(store.search(), group, id)
+        } else {
+            store.job_state(group, id)
+        }
+    })?;
     let found = open::queues(&command.dir, options)?.job_report(group, id)?;
     let outcome = found.filter(|it| it.state == state).and_then(|it| it.outcome);
     let name = state.name();

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use cairnlog::{GroupBacklog, JobInfo, JobSet, Store, StoreHandle, StoreOptions};
+use cairnlog::{GroupBacklog, JobInfo, JobSet, Store, StoreHandle, StoreOptions, StoreReader};
 use serde_json::{Value, json};
 
 use super::filters::{self, Filters};
@@ -24,9 +24,15 @@ pub(crate) fn pause(command: &Pause, options: &StoreOptions, pauses: bool) -> Ou
     let change = if pauses { Change::Pause(group, topic) } else { Change::Resume(group, topic) };
     let done = open::with_store(&command.dir, options, |store| {
         // A misspelt name must not look like a pause, or like its end.
-        let was_paused = !pauses && store.backlog(group, topic.unwrap_or(group))?.paused;
+        let reader = store.is_log_alone().then(|| store.search().reader()).transpose()?;
+        let own = topic.unwrap_or(group);
+        let backlog = || {
+            reader.as_ref().map_or_else(|| store.backlog(group, own), |it| it.backlog(group, own))
+        };
+        let was_paused = !pauses && backlog()?.paused;
         if !was_paused {
-            topics_of(&store.backlogs()?, group, topic)?;
+            let all = reader.as_ref().map_or_else(|| store.backlogs(), StoreReader::backlogs)?;
+            topics_of(&all, group, topic)?;
         }
         change.apply(store)
     })?;
@@ -160,7 +166,8 @@ fn source(dir: &Path, options: &StoreOptions, asks_leader: bool) -> Result<Store
     if Store::is_cluster(dir) {
         return open::maintained(dir, options).map(StoreHandle::Store);
     }
-    match (asks_leader && Store::is_shared(dir)).then(|| open::maintained(dir, options)) {
+    let asks_leader = asks_leader && Store::is_shared(dir) && !Store::is_log_alone(dir)?;
+    match asks_leader.then(|| open::maintained(dir, options)) {
         Some(Ok(store)) => Ok(StoreHandle::Store(store)),
         _ => Ok(StoreHandle::Reader(open::queues(dir, options)?)),
     }

@@ -9,6 +9,7 @@ pub(crate) mod consume;
 pub(crate) mod delays;
 pub(crate) mod doctor;
 mod filters;
+mod first_message;
 pub(crate) mod follow_broker;
 mod group_jobs;
 mod group_row;

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::io::{self, IsTerminal};
 
-use cairnlog::{LogEntry, LogReader, MessageView, RecordView, Store, StoreOptions};
+use cairnlog::{LogEntry, LogReader, MessageView, RecordView, StoreOptions};
 use jiff::Timestamp;
 
 use crate::arguments::Query;
@@ -15,7 +15,7 @@ use crate::{names, open};
 
 pub(crate) fn run(command: &Query, options: &StoreOptions) -> Outcome {
     let Some(log) = open::log(&command.dir, options)?.filter(|log| !log.files().is_empty()) else {
-        return tell_none(command);
+        return tell_none(command, options);
     };
     let (mut found, damaged) = found(command, options, &log)?;
     let is_cut = found.len() > command.max as usize;
@@ -39,7 +39,7 @@ pub(crate) fn run(command: &Query, options: &StoreOptions) -> Outcome {
     }
     // This reports the damage if the end of the log is missing.
     Queues::open(&command.dir, options)?.check()?;
-    if found.is_empty() { tell_none(command) } else { Ok(()) }
+    if found.is_empty() { tell_none(command, options) } else { Ok(()) }
 }
 
 /// The messages in the order of the log, and whether the search has met damage.
@@ -55,23 +55,20 @@ pub(crate) fn found(
     }
 }
 
-fn tell_none(command: &Query) -> Outcome {
+fn tell_none(command: &Query, options: &StoreOptions) -> Outcome {
     match (&command.id, &command.topic) {
         (Some(id), _) => {
             Err(Failure::failed(command.dir.display(), format!("no message has id {id}")))
         }
         (None, topic) => {
-            names::check_topic(&command.dir, topic.as_deref().unwrap_or_default(), None)
+            names::check_topic(&command.dir, options, topic.as_deref().unwrap_or_default(), None)
         }
     }
 }
 
 /// Finds messages through the index, and in the part of the log that is not indexed yet.
 fn find(command: &Query, options: &StoreOptions) -> cairnlog::Result<Vec<MessageView>> {
-    let mut options = options.clone();
-    // This makes the reader use the index if there is one.
-    options.message_index_enable = true;
-    let reader = Store::open_reader(&command.dir, &options)?;
+    let reader = open::with_index(&command.dir, options)?;
     let topic = command.topic.as_deref();
     let found = match (&command.id, topic) {
         (Some(id), Some(topic)) => reader.find_by_message_id(topic, id)?,

@@ -2,12 +2,13 @@
 
 use std::time::Duration;
 
-use cairnlog::StoreOptions;
+use cairnlog::{Store, StoreOptions};
 
 use crate::arguments::Serve;
-use crate::failure::{Outcome, report};
-use crate::open;
+use crate::command_store::CommandStore;
+use crate::failure::{Failure, Outcome, report};
 use crate::sys::interrupt;
+use crate::{log_alone, open};
 
 /// How often to check for Ctrl-C.
 const LOOK: Duration = Duration::from_millis(50);
@@ -15,10 +16,32 @@ const LOOK: Duration = Duration::from_millis(50);
 pub(crate) fn run(command: &Serve, options: &StoreOptions) -> Outcome {
     let mut options = options.clone();
     options.shared = true;
-    let store = open::store(&command.dir, &options)?;
+    let store = open_for_programs(command, &options)?;
     report(&format!("{} is open for other programs; Ctrl-C ends this", command.dir.display()));
+    let mut with_settings = None;
     while !interrupt::interrupted() {
         std::thread::sleep(LOOK);
+        // A store of the log alone keeps the settings only when a program has decided whether it
+        // has queues.
+        if store.is_log_alone()
+            && with_settings.is_none()
+            && log_alone::is_kept_by_tool(&command.dir, &options).is_ok_and(|is_kept| !is_kept)
+        {
+            with_settings = Some(open::store(&command.dir, &options)?);
+        }
     }
-    Ok(store.close()?)
+    let closed = with_settings.map_or(Ok(()), |second| second.close());
+    Ok(closed.and(store.close())?)
+}
+
+fn open_for_programs(command: &Serve, options: &StoreOptions) -> Result<CommandStore, Failure> {
+    let mut store = CommandStore::open(&command.dir, options, open::store)?;
+    if store.is_log_alone() {
+        let in_effect = Store::options_in_effect(&command.dir, options)?;
+        // To run retention without queues, it would have to turn them off for all programs.
+        if in_effect.retention_enable || log_alone::need_queues(&in_effect) {
+            store.need_queues()?;
+        }
+    }
+    Ok(store)
 }

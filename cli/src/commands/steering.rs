@@ -4,9 +4,11 @@
 use cairnlog::{Backlog, ConsumerOffsets, JobSet, JobState, Store, StoreReader};
 use serde_json::json;
 
-use super::filters;
 use super::job_selection::JobSelection;
+use super::{filters, job_report};
+use crate::command_store::CommandStore;
 use crate::failure::{Failure, Outcome};
+use crate::log_search::LogSearch;
 use crate::output::Output;
 use crate::plural::counted;
 
@@ -44,9 +46,16 @@ pub(super) fn concerns(count: u64) -> String {
 pub(super) const ANY_GROUP: &str = "any";
 
 /// Ends pauses, and says which.
-fn resume(store: &Store, group: &str, topic: Option<&str>) -> Result<String, Failure> {
+fn resume(
+    store: &Store,
+    has_queues: bool,
+    group: &str,
+    topic: Option<&str>,
+) -> Result<String, Failure> {
     let paused = ConsumerOffsets::read(store.path()).map(|offsets| offsets.paused_topics(group));
-    store.resume(group, topic)?;
+    if has_queues {
+        store.resume(group, topic)?;
+    }
     let done = format!("group {group} gets {} again", jobs_of(topic));
     let name = |topic: String| match &*topic {
         "*" => "the whole group".to_owned(),
@@ -139,11 +148,24 @@ impl Change<'_> {
         Ok(format!("{} {}", self.effect(), concerns(count)))
     }
 
-    pub(super) fn apply(self, store: &Store) -> Result<Applied, Failure> {
-        let one = |found: bool, done: String, missing: String| {
-            if found { Ok(Applied { count: 1, text: done }) } else { Err(Failure::Failed(missing)) }
+    pub(super) fn apply(self, store: &mut CommandStore) -> Result<Applied, Failure> {
+        let has_queues = store.has_queues_if(|log| self.finds_work(log))?;
+        // The message of a failure names it.
+        let state = match self {
+            Self::RetryOne(group, id) if has_queues => store.job_state(group, id)?,
+            Self::RetryOne(group, id) => job_report::state_in_log(store.search(), group, id)?,
+            _ => JobState::Unknown,
         };
-        let many = |count, jobs: JobSelection<'_>, done: &str| {
+        let store: &Store = store;
+        let one = |change: &dyn Fn() -> cairnlog::Result<bool>, done: String, missing: String| {
+            if has_queues && change()? {
+                Ok(Applied { count: 1, text: done })
+            } else {
+                Err(Failure::Failed(missing))
+            }
+        };
+        let many = |change: &dyn Fn() -> cairnlog::Result<u64>, jobs: JobSelection<'_>, done| {
+            let count = if has_queues { change()? } else { 0 };
             Ok(Applied { count, text: format!("{jobs} that were {done}: {count}") })
         };
         match self {
@@ -153,60 +175,101 @@ impl Change<'_> {
                 Ok(Applied { count: 1, text })
             }
             Self::Resume(group, topic) => {
-                Ok(Applied { count: 1, text: resume(store, group, topic)? })
+                Ok(Applied { count: 1, text: resume(store, has_queues, group, topic)? })
             }
             Self::ForgetFilter(group, topic, filter) => one(
-                store.forget_filter(group, topic, filter)?,
+                &|| store.forget_filter(group, topic, filter),
                 format!("group {group} no longer has the filter \"{filter}\" for topic {topic}"),
                 format!("group {group} has no filter \"{filter}\" for topic {topic}"),
             ),
-            Self::Unsubscribe(group, topic) => {
-                // A group that was deleted or replaced can still have dead letters of the topic.
-                let has_letters = store.backlog(group, topic).is_ok_and(|it| it.dead > 0);
-                one(
-                    store.unsubscribe(group, topic)? || has_letters,
-                    format!("group {group} no longer has topic {topic}"),
-                    format!("group {group} has no topic {topic}"),
-                )
-            }
-            Self::Retry(jobs) => many(jobs.retry(store)?, jobs, "made ready"),
-            Self::Delete(jobs) => many(jobs.delete(store)?, jobs, "deleted"),
+            Self::Unsubscribe(group, topic) => one(
+                &|| {
+                    // A group that was deleted or replaced can still have dead letters there.
+                    let has_letters = store.backlog(group, topic).is_ok_and(|it| it.dead > 0);
+                    Ok(store.unsubscribe(group, topic)? || has_letters)
+                },
+                format!("group {group} no longer has topic {topic}"),
+                format!("group {group} has no topic {topic}"),
+            ),
+            Self::Retry(jobs) => many(&|| jobs.retry(store), jobs, "made ready"),
+            Self::Delete(jobs) => many(&|| jobs.delete(store), jobs, "deleted"),
             Self::RetryOne(group, id) => {
-                let state = store.job_state(group, id)?;
                 let retry =
                     if state == JobState::Dead { Store::retry_dead_letter } else { Store::run_now };
                 one(
-                    retry(store, group, id)?,
+                    &|| retry(store, group, id),
                     format!("group {group} gets the job now"),
                     format!("job {id} does not wait in group {group}: it is {}", state.name()),
                 )
             }
             Self::DeleteDeadLetter(group, id) => one(
-                store.delete_dead_letter(group, id)?,
+                &|| store.delete_dead_letter(group, id),
                 "the dead letter is deleted".to_owned(),
                 format!("group {group} has no dead letter with id {id}"),
             ),
             Self::Cancel(id) => one(
-                store.cancel_job(id)?,
+                &|| store.cancel_job(id),
                 "the job is cancelled".to_owned(),
                 format!("no unfinished job has the id {id}"),
             ),
             Self::SkipRun(id) => one(
-                store.skip_run(id)?,
+                &|| store.skip_run(id),
                 "the run is skipped, and its series continues".to_owned(),
                 format!("job {id} is not the next run of a series"),
             ),
             Self::RunSeries(topic, key) => one(
-                store.run_series_now(topic, key)?,
+                &|| store.run_series_now(topic, key),
                 format!("the series {key} has an extra run"),
                 format!("topic {topic} has no series with the key {key}"),
             ),
             Self::EndSeries(topic, key, id) => one(
-                store.cancel(topic, id)? > 0,
+                &|| Ok(store.cancel(topic, id)? > 0),
                 format!("the series {key} has ended"),
                 format!("the series {key} has changed meanwhile, so look at it again"),
             ),
         }
+    }
+
+    /// Whether a store of the log alone has something that the change concerns.
+    fn finds_work(self, log: LogSearch<'_>) -> Result<bool, Failure> {
+        let check = |group, topic: Option<&str>| {
+            Store::check_group(group).and(topic.map_or(Ok(()), Store::check_topic))
+        };
+        let job = |id| Store::check_job_id(id).and_then(|()| log.reader()?.job(ANY_GROUP, id));
+        let is_unfinished = |state| matches!(state, JobState::Ready | JobState::Scheduled);
+        Ok(match self {
+            // A pause also holds for a group that begins later.
+            Self::Pause(group, topic) => check(group, topic).map(|()| true)?,
+            Self::Resume(group, topic) => {
+                check(group, topic)?;
+                !ConsumerOffsets::read(log.dir)?.paused_topics(group).is_empty()
+            }
+            Self::ForgetFilter(group, topic, _) => {
+                check(group, Some(topic))?;
+                log.has_group(group)?
+            }
+            Self::Unsubscribe(group, topic) => {
+                check(group, Some(topic))?;
+                log.has_group(group)? || log.has_dead_letters(group)?
+            }
+            Self::Retry(jobs) | Self::Delete(jobs) => {
+                let has_jobs = jobs.count(&log.reader()?)? > 0;
+                has_jobs && (jobs.set == JobSet::Scheduled || log.has_group(jobs.group)?)
+            }
+            Self::RetryOne(group, id) => {
+                let state = job_report::state_in_log(log, group, id)?;
+                matches!(state, JobState::Scheduled | JobState::Dead)
+            }
+            Self::DeleteDeadLetter(group, _) => log.has_dead_letters(group)?,
+            Self::Cancel(id) => job(id)?.is_some_and(|job| is_unfinished(job.state)),
+            Self::SkipRun(id) | Self::EndSeries(.., id) => {
+                job(id)?.is_some_and(|job| job.schedule.is_some())
+            }
+            Self::RunSeries(topic, key) => {
+                Store::check_topic(topic)?;
+                log.reader()?.series(Some(topic))?.iter().any(|series| series.key == key)
+            }
+        })
     }
 }
 

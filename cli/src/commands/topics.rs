@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 
-use cairnlog::{QueueOffset, StoreOptions, Topics};
+use cairnlog::{QueueOffset, Store, StoreOptions, Topics};
 use serde::Serialize;
 
 use super::group_jobs::{self, BacklogRow};
@@ -28,7 +28,7 @@ fn remove(command: &TopicList, topic: &str, options: &StoreOptions) -> Outcome {
     let backlogs = group_jobs::backlogs(&open::queues(&command.dir, options)?, None, Some(topic))?;
     let deletes = command.delete.is_some();
     if !deletes && backlogs.is_empty() {
-        names::check_topic(&command.dir, topic, None)?;
+        names::check_topic(&command.dir, options, topic, None)?;
     }
     if !command.yes && question::can_ask() {
         backlogs.iter().map(BacklogRow::to_string).for_each(|line| report(&line));
@@ -42,17 +42,20 @@ fn remove(command: &TopicList, topic: &str, options: &StoreOptions) -> Outcome {
             return Err(Failure::Failed("nothing was deleted".to_owned()));
         }
     }
-    let text = open::with_store(&command.dir, options, |store| {
-        if deletes {
-            store.delete_topic(topic).map(|was_known| {
-                if was_known {
-                    format!("topic {topic} is deleted")
-                } else {
-                    format!("there is no topic {topic}")
-                }
-            })
+    let text = open::with_store(&command.dir, options, |store| -> Result<_, Failure> {
+        let has_queues = store.has_queues_if(|log| {
+            Store::check_purge(topic)?;
+            Ok(Topics::read(log.dir)?.get(topic).is_some() || log.has_topic(topic)?)
+        })?;
+        if !deletes {
+            if has_queues {
+                store.purge_topic(topic)?;
+            }
+            Ok(format!("topic {topic} is purged"))
+        } else if has_queues && store.delete_topic(topic)? {
+            Ok(format!("topic {topic} is deleted"))
         } else {
-            store.purge_topic(topic).map(|()| format!("topic {topic} is purged"))
+            Ok(format!("there is no topic {topic}"))
         }
     })?;
     Output::only_line(text)

@@ -1,15 +1,18 @@
 //! Shared code for the tests of the tool: runs the real binary, makes stores, sends signals.
 #![allow(dead_code, reason = "no test file uses all of it")]
 
+pub(crate) mod forms;
+
 use std::collections::BTreeMap;
 use std::fs;
 use std::io::{Read, Write};
+use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
-use cairnlog::{Store, StoreOptions};
+use cairnlog::{Role, Store, StoreOptions};
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -40,6 +43,22 @@ pub(crate) fn held(store: &str) -> Store {
     let mut options = StoreOptions::default();
     options.segment_size_bytes = 64 << 10;
     Store::open(store, &options).unwrap()
+}
+
+/// Opens a master on two free ports. Returns the address on which it answers requests.
+pub(crate) fn open_master(path: &str) -> (Store, String) {
+    let mut options = StoreOptions::default();
+    options.segment_size_bytes = 64 * 1024;
+    options.role = Role::AsyncMaster;
+    loop {
+        // Another program can take the port, or have the one before.
+        let free = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+        options.ha_listen_port = free.port().into();
+        match Store::open(path, &options) {
+            Err(error) if error.to_string().contains("cannot listen") => {}
+            opened => return (opened.unwrap(), format!("127.0.0.1:{}", free.port() - 1)),
+        }
+    }
 }
 
 /// Starts the tool with pipes for its input and its output.

@@ -15,6 +15,7 @@
 
 #[path = "../common/mod.rs"]
 mod common;
+mod log_alone;
 mod scene;
 mod table;
 
@@ -196,42 +197,50 @@ fn judge(base: &Base, damage: &Damage, at: &str) -> Outcome {
     outcome
 }
 
+/// Runs so many cases on several threads. Returns the numbers of those that fail. Their assertions
+/// have printed the reasons.
+fn failures(count: usize, run_case: &(dyn Fn(usize) + Sync)) -> Vec<usize> {
+    let next = AtomicUsize::new(0);
+    let failed = Mutex::new(Vec::new());
+    std::thread::scope(|scope| {
+        for _ in 0..4 {
+            scope.spawn(|| {
+                let numbers = std::iter::repeat_with(|| next.fetch_add(1, Ordering::Relaxed));
+                for number in numbers.take_while(|number| *number < count) {
+                    if catch_unwind(AssertUnwindSafe(|| run_case(number))).is_err() {
+                        failed.lock().unwrap().push(number);
+                    }
+                }
+            });
+        }
+    });
+    failed.into_inner().unwrap()
+}
+
 #[test]
 fn damage_is_found_or_harmless() {
     let bases = [Base::closed(), Base::killed()];
     let table = table::all(&bases[0]);
     assert!(table.len() > 150, "{} kinds of damage", table.len());
     let work: Vec<_> = bases.iter().flat_map(|base| table.iter().map(move |d| (base, d))).collect();
-    let next = AtomicUsize::new(0);
     let totals = Mutex::new([0usize; 5]);
-    let failed = Mutex::new(Vec::new());
-    std::thread::scope(|scope| {
-        for _ in 0..4 {
-            scope.spawn(|| {
-                while let Some((base, damage)) = work.get(next.fetch_add(1, Ordering::Relaxed)) {
-                    let at = format!("{} store, {}", base.name, damage.name);
-                    match catch_unwind(AssertUnwindSafe(|| judge(base, damage, &at))) {
-                        Ok(outcome) => {
-                            let mut totals = totals.lock().unwrap();
-                            totals[0] += 1;
-                            totals[1] += usize::from(outcome.found);
-                            totals[2] += usize::from(outcome.refused.is_some());
-                            totals[3] += usize::from(outcome.lost > 0);
-                            totals[4] += outcome.errors;
-                        }
-                        // The failed assertion has printed the reason.
-                        Err(_) => failed.lock().unwrap().push(at),
-                    }
-                }
-            });
-        }
+    let name = |number: usize| format!("{} store, {}", work[number].0.name, work[number].1.name);
+    let failed = failures(work.len(), &|number| {
+        let (base, damage) = work[number];
+        let outcome = judge(base, damage, &name(number));
+        let mut totals = totals.lock().unwrap();
+        totals[0] += 1;
+        totals[1] += usize::from(outcome.found);
+        totals[2] += usize::from(outcome.refused.is_some());
+        totals[3] += usize::from(outcome.lost > 0);
+        totals[4] += outcome.errors;
     });
     let [cases, found, refused, losing, errors] = totals.into_inner().unwrap();
     println!(
         "{cases} damaged stores: {found} found by verify, {refused} refused at first, {losing} \
          lost messages, {errors} errors while reading, no wrong message"
     );
-    let failed = failed.into_inner().unwrap();
+    let failed: Vec<_> = failed.into_iter().map(name).collect();
     assert!(failed.is_empty(), "{} cases failed: {failed:#?}", failed.len());
     assert_eq!(cases, work.len());
 }

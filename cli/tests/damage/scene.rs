@@ -28,6 +28,8 @@ pub(crate) struct Base {
     pub(crate) originals: BTreeMap<u64, Original>,
     /// The checkpoint from the time when the store had no messages.
     pub(crate) early_checkpoint: Vec<u8>,
+    /// The id of the first message.
+    pub(crate) first_id: String,
 }
 
 /// Options for small files, so that there are several of each kind.
@@ -37,6 +39,12 @@ pub(crate) fn options() -> StoreOptions {
     options.consume_queue_file_size_bytes = 160;
     options.max_hash_slot_num = 20;
     options.max_index_num = 40;
+    options
+}
+
+fn options_of_log() -> StoreOptions {
+    let mut options = options();
+    options.consume_queue_enable = false;
     options
 }
 
@@ -63,9 +71,9 @@ pub(crate) fn log_bytes(store: &Path) -> Vec<u8> {
 }
 
 impl Base {
-    fn filled(name: &'static str) -> (Self, Store) {
+    fn filled(name: &'static str, options: &StoreOptions) -> (Self, Store) {
         let directory = tempfile::tempdir().unwrap();
-        let store = Store::open(directory.path().join("open"), &options()).unwrap();
+        let store = Store::open(directory.path().join("open"), options).unwrap();
         let early_checkpoint = fs::read(directory.path().join("open/checkpoint")).unwrap();
         let mut originals = BTreeMap::new();
         for number in 0..MESSAGES {
@@ -80,17 +88,29 @@ impl Base {
             };
             originals.insert(placed.physical_offset.get(), original);
         }
-        let dispatched = store.wait_dispatched(store.max_offset(), PATIENCE).unwrap();
-        assert!(dispatched && store.max_offset() > PhysicalOffset::new(2 * 64 * 1024));
-        store.commit_offset("billing", "orders", 0, QueueOffset::new(7)).unwrap();
-        store.persist_offsets().unwrap();
+        assert!(store.max_offset() > PhysicalOffset::new(2 * 64 * 1024));
+        if options.consume_queue_enable {
+            assert!(store.wait_dispatched(store.max_offset(), PATIENCE).unwrap());
+            store.commit_offset("billing", "orders", 0, QueueOffset::new(7)).unwrap();
+            store.persist_offsets().unwrap();
+        }
         store.flush().unwrap();
-        (Self { name, directory, originals, early_checkpoint }, store)
+        let first_id = store.read_at(PhysicalOffset::new(0)).unwrap().offset_message_id();
+        (Self { name, directory, originals, early_checkpoint, first_id }, store)
     }
 
     /// A store that was closed.
     pub(crate) fn closed() -> Self {
-        let (base, store) = Self::filled("a closed");
+        Self::closed_with(&options())
+    }
+
+    /// Like [`Self::closed`], without queues.
+    pub(crate) fn closed_log() -> Self {
+        Self::closed_with(&options_of_log())
+    }
+
+    fn closed_with(options: &StoreOptions) -> Self {
+        let (base, store) = Self::filled("a closed", options);
         store.close().unwrap();
         copy_tree(&base.directory.path().join("open"), &base.path());
         base
@@ -98,12 +118,26 @@ impl Base {
 
     /// A store as a killed writer leaves it. Its checkpoint says that all records were dispatched.
     pub(crate) fn killed() -> Self {
-        let (base, store) = Self::filled("a killed");
+        let (base, store) = Self::filled("a killed", &options());
         let noted = base.directory.path().join("open/checkpoint");
         let dispatched = store.max_offset().get().to_be_bytes();
         // This field is the offset up to which all records are dispatched.
         crate::common::wait_until("the checkpoint is written", || {
             fs::read(&noted).unwrap()[2048 + 32..2048 + 40] == dispatched
+        });
+        copy_tree(&base.directory.path().join("open"), &base.path());
+        store.close().unwrap();
+        base
+    }
+
+    /// A store without queues as a killed writer leaves it. Its checkpoint has the end of the log.
+    pub(crate) fn killed_log() -> Self {
+        let (base, store) = Self::filled("a killed", &options_of_log());
+        let noted = base.directory.path().join("open/checkpoint");
+        let durable = store.max_offset().get().to_be_bytes();
+        // This field is the offset up to which the log is durable.
+        crate::common::wait_until("the checkpoint is written", || {
+            fs::read(&noted).unwrap()[2048 + 16..2048 + 24] == durable
         });
         copy_tree(&base.directory.path().join("open"), &base.path());
         store.close().unwrap();

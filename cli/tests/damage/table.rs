@@ -315,12 +315,18 @@ fn state(base: &Base, all: &mut Vec<Damage>) {
     }
 }
 
-/// All damages in the table.
-pub(crate) fn all(base: &Base) -> Vec<Damage> {
+/// The damages of the log itself.
+pub(crate) fn of_log(base: &Base) -> Vec<Damage> {
     let mut all = vec![damage("nothing", Found::OrHarmless, |_: &Path| {})];
     record_flips(base, &mut all);
     log_files(base, &mut all);
     tails(base, &mut all);
+    all
+}
+
+/// All damages in the table.
+pub(crate) fn all(base: &Base) -> Vec<Damage> {
+    let mut all = of_log(base);
     queues(&mut all);
     index(&mut all);
     state(base, &mut all);

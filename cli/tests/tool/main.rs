@@ -21,6 +21,7 @@ mod interrupted;
 mod jobs;
 mod later_format;
 mod limits;
+mod log_alone;
 mod missing_parts;
 mod reading;
 mod recover;

@@ -8,23 +8,7 @@ use std::thread;
 
 use crate::common::*;
 use crate::typing::at_terminal;
-use cairnlog::{Message, PropertiesFile, Role, Store, StoreOptions};
-
-/// Opens a master on two free ports. Returns the address on which it answers requests.
-fn open_master(path: &str) -> (Store, String) {
-    let mut options = StoreOptions::default();
-    options.segment_size_bytes = 64 * 1024;
-    options.role = Role::AsyncMaster;
-    loop {
-        // Another program can take the port, or have the one before.
-        let free = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-        options.ha_listen_port = free.port().into();
-        match Store::open(path, &options) {
-            Err(error) if error.to_string().contains("cannot listen") => {}
-            opened => return (opened.unwrap(), format!("127.0.0.1:{}", free.port() - 1)),
-        }
-    }
-}
+use cairnlog::{Message, PropertiesFile};
 
 #[test]
 fn a_running_program_is_copied_and_its_copies_are_shown() {

@@ -263,3 +263,49 @@ fn only_the_shown_part_of_a_body_is_decompressed() {
     let shown = STANDARD.decode(one["decompressed_base64"].as_str().unwrap()).unwrap();
     assert_eq!((shown, &one["is_cut"]), (vec![b'a'; 65_536], &Value::from(true)));
 }
+
+#[test]
+fn the_page_finds_the_topics_of_a_running_program_without_queues() {
+    let (_directory, path) = new_store();
+    let mut options = StoreOptions::default();
+    options.segment_size_bytes = 64 << 10;
+    let log = cairnlog_log::Log::open(&path, &options).unwrap();
+    let web = Web::start(&path);
+    for count in 1..=2 {
+        log.append(&Message::new("orders", b"20 pears")).unwrap();
+        wait_until("the page has the message", || {
+            web.get("topics")["rows"][0]["messages"] == count
+                && web.get("messages?topic=orders")["rows"].as_array().unwrap().len() == count
+        });
+    }
+}
+
+#[test]
+fn only_an_act_with_work_gives_queues_to_a_log() {
+    let (_directory, path) = new_store();
+    let mut options = StoreOptions::default();
+    options.segment_size_bytes = 64 << 10;
+    let log = cairnlog_log::Log::open(&path, &options).unwrap();
+    let id = log.append(&Message::new("orders", b"20 pears")).unwrap().offset_message_id();
+    log.close().unwrap();
+    let mut server = spawn_piped(&["serve", &path]);
+    BufReader::new(server.stderr.as_mut().unwrap()).read_line(&mut String::new()).unwrap();
+    let web = Web::start(&path);
+    let asked = web.ask("POST", "act", "act=reset&group=g&topic=orders&position=last");
+    assert_eq!(asked["targets"], "[[0,1]]");
+    for fields in [
+        "act=retry&group=g".to_owned(),
+        "act=resume&group=g".to_owned(),
+        "act=unsubscribe&group=g&topic=orders".to_owned(),
+        "act=delete_jobs&group=g&topic=orders&state=ready".to_owned(),
+        "act=reset&group=g&topic=orders&targets=[[0,2]]".to_owned(),
+        format!("act=retry_selected&group=g&ids={id}"),
+        format!("act=skip_run&id={id}"),
+    ] {
+        web.act(&fields);
+        assert!(Store::is_log_alone(&path).unwrap(), "{fields}");
+    }
+    assert_eq!(web.act(&format!("act=cancel_job&id={id}"))["done"], "The job is cancelled.");
+    interrupt(&server);
+    assert!(server.wait().unwrap().success());
+}

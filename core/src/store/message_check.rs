@@ -9,7 +9,8 @@ use crate::options::size_limit::new_file_bytes;
 use crate::runtime::error::Result;
 use crate::runtime::paths;
 use crate::state::Topics;
-use crate::types::message::Message;
+use crate::types::message::{Due, Message};
+use crate::types::names::{SCHEDULE_TOPIC, TIMER_TOPIC};
 use crate::writer::{check_message, priorities_of};
 
 /// Checks messages as an append does, without opening or creating their store.
@@ -48,5 +49,17 @@ impl MessageCheck {
             priorities_of(Some(topics), message.topic)?;
         }
         Ok(())
+    }
+
+    /// Whether only a store with queues can do what a message asks for: delay it, give it a
+    /// priority, or find its unique key.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn needs_queues(&self, message: &Message<'_>) -> bool {
+        message.due != Due::Now
+            || message.priority > 0
+            || message.unique_key.is_some()
+            || [SCHEDULE_TOPIC, TIMER_TOPIC].contains(&message.topic)
+            || self.builder.level(message, message.topic).is_ok_and(|level| level > 0)
     }
 }

@@ -2,6 +2,7 @@
 //! passes them to the [`Backend`].
 
 mod appends;
+mod argument_check;
 mod backlog;
 mod control;
 mod delayed;

@@ -8,6 +8,7 @@
 mod acknowledgement;
 mod check;
 mod copy;
+mod destination;
 mod fields;
 mod input;
 mod message;
@@ -29,6 +30,7 @@ use parking_lot::Mutex;
 use serde::Serialize;
 
 use self::acknowledgement::{Acknowledgements, Totals};
+use self::destination::Destination;
 use self::input::{InputProgress, Reader};
 use self::message::Shared;
 use self::window::Event;
@@ -38,7 +40,7 @@ use crate::failure::{Failure, Outcome, report};
 use crate::latency::human;
 use crate::plural::{counted, counted_as};
 use crate::sys::{closed, interrupt};
-use crate::{open, progress, threads};
+use crate::{progress, threads};
 
 /// The most chunks that are read ahead.
 const CHUNKS_AHEAD: usize = 16;
@@ -61,7 +63,7 @@ pub(crate) fn run(command: &Append, mut options: StoreOptions) -> Outcome {
     let in_effect = Store::options_in_effect(&command.dir, &options)?;
     let max_line_bytes = max_line_bytes(command.format, in_effect.max_message_size_bytes);
     check::run(command, &in_effect, max_line_bytes)?;
-    let store = Arc::new(open::joined(&command.dir, &options)?);
+    let destination = Arc::new(Destination::open(command, &options, &in_effect)?);
     let acknowledgements = if command.ids {
         Acknowledgements::of_ids()
     } else {
@@ -70,7 +72,7 @@ pub(crate) fn run(command: &Append, mut options: StoreOptions) -> Outcome {
     let acknowledgements = match acknowledgements {
         Ok(acknowledgements) => Arc::new(acknowledgements),
         Err(failure) => {
-            store.close()?;
+            destination.store().close()?;
             return Err(failure);
         }
     };
@@ -79,17 +81,14 @@ pub(crate) fn run(command: &Append, mut options: StoreOptions) -> Outcome {
     }
     let started = Instant::now();
     let progress = Arc::new(InputProgress::default());
-    let prepared = match (&command.topic, command.priorities) {
-        (Some(topic), Some(count)) => store.create_priority_topic(topic, count),
-        _ => Ok(()),
-    };
-    let append = || append_all(command, &store, &acknowledgements, max_line_bytes, &progress);
-    let mut ran = prepared.map_err(Failure::from).and_then(|()| append());
-    let closed = store.close();
-    let elapsed = started.elapsed();
+    let append = || append_all(command, &destination, &acknowledgements, max_line_bytes, &progress);
+    let mut ran = destination.begin().and_then(|()| append());
     if ran.is_ok() && progress.bytes.load(Ordering::Relaxed) == 0 {
         ran = check_last_key(command);
     }
+    ran = ran.and_then(|()| destination.finish());
+    let closed = destination.store().close();
+    let elapsed = started.elapsed();
     let summary = acknowledgements.totals(|totals| Summary::new(totals, elapsed, &progress));
     let written = match (&ran, summary) {
         (Err(Failure::ClosedPipe), _) | (_, None) => Ok(()),
@@ -200,7 +199,7 @@ fn max_line_bytes(format: Format, max_message_size_bytes: u32) -> usize {
 
 fn append_all(
     command: &Append,
-    store: &Arc<Store>,
+    destination: &Arc<Destination>,
     acknowledgements: &Arc<Acknowledgements>,
     max_line_bytes: usize,
     progress: &Arc<InputProgress>,
@@ -211,7 +210,7 @@ fn append_all(
     let (finished_sender, finished) = channel();
     let (event_sender, events) = channel();
     let worker = Worker {
-        store: Arc::clone(store),
+        destination: Arc::clone(destination),
         shared: Shared::new(command),
         format: command.format,
         every: command.every.clone(),

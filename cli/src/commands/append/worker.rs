@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 
 use super::acknowledgement::{Acknowledged, Acknowledgements};
 use super::copy::{self, Kind};
+use super::destination::Destination;
 use super::input::{Chunk, Line};
 use super::message::{JsonMessage, Shared};
 use super::window::{Event, InFlight, Sink, Window};
@@ -62,7 +63,7 @@ struct Pipeline {
 /// The data of an appending thread. Each thread has a clone.
 #[derive(Clone)]
 pub(crate) struct Worker {
-    pub(crate) store: Arc<Store>,
+    pub(crate) destination: Arc<Destination>,
     pub(crate) shared: Shared,
     pub(crate) format: Format,
     /// The schedule that makes each message a recurring job.
@@ -125,7 +126,7 @@ impl Worker {
             .with_message(&self.shared, line.ordinal, |message| match Kind::of(message) {
                 Kind::Plain => self.append(message, line, pipeline),
                 kind => {
-                    self.append_and_wait(message, line, || copy::append(&self.store, kind, message))
+                    self.append_and_wait(message, line, |store| copy::append(store, kind, message))
                 }
             })
             .map_err(|why| wrong(line, why))?
@@ -151,15 +152,16 @@ impl Worker {
             return self.append_every(schedule, message, line);
         }
         if let Some(offset) = self.queue_offset.get() {
-            return self.append_and_wait(message, line, || {
-                let placed = self.store.append_if(message, QueueOffset::new(offset))?;
+            return self.append_and_wait(message, line, |store| {
+                let placed = store.append_if(message, QueueOffset::new(offset))?;
                 self.queue_offset.set(Some(offset + u64::from(!placed.is_repeated)));
                 Ok(placed)
             });
         }
         let Some(pipeline) = pipeline else {
-            return self.append_and_wait(message, line, || self.store.append(message));
+            return self.append_and_wait(message, line, |store| store.append(message));
         };
+        self.destination.prepare(message, line.number, None)?;
         let in_flight = InFlight {
             line: line.number,
             body_bytes: message.body.len() as u64,
@@ -170,7 +172,7 @@ impl Worker {
             return Ok(());
         };
         let appended =
-            self.try_while_busy(line, || self.store.submit(message, &pipeline.sink, token));
+            self.try_while_busy(line, |store| store.submit(message, &pipeline.sink, token));
         if let Err(failure) = appended {
             pipeline.window.give_back(token);
             return Err(failure);
@@ -182,15 +184,16 @@ impl Worker {
     fn append_every(&self, schedule: &str, message: &Message<'_>, line: &Line) -> Outcome {
         let key = self.shared.series_key(message, self.format, line.ordinal);
         let key = key.map_err(|why| wrong(line, why.to_owned()))?;
-        self.append_and_wait(message, line, || self.store.every(schedule, key, message))
+        self.append_and_wait(message, line, |store| store.every(schedule, key, message))
     }
 
     fn append_and_wait(
         &self,
         message: &Message<'_>,
         line: &Line,
-        append: impl Fn() -> StoreResult<AppendResult>,
+        append: impl Fn(&Store) -> StoreResult<AppendResult>,
     ) -> Outcome {
+        self.destination.prepare(message, line.number, self.queue_offset.get())?;
         let started = Instant::now();
         let placed = self.try_while_busy(line, append)?;
         self.acknowledgements.add(&Acknowledged {
@@ -205,11 +208,11 @@ impl Worker {
     fn try_while_busy<T>(
         &self,
         line: &Line,
-        append: impl Fn() -> StoreResult<T>,
+        append: impl Fn(&Store) -> StoreResult<T>,
     ) -> Result<T, Failure> {
         let started = Instant::now();
         loop {
-            let error = match append() {
+            let error = match append(&self.destination.store()) {
                 Ok(placed) => return Ok(placed),
                 Err(error) => error,
             };
@@ -222,7 +225,7 @@ impl Worker {
     }
 }
 
-fn refused(line: u64, error: &Error) -> Failure {
+pub(super) fn refused(line: u64, error: &Error) -> Failure {
     let mut why = error.to_string();
     if let Some(placed) = error.appended() {
         why.push_str(&format!(

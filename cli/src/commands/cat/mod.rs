@@ -88,7 +88,7 @@ fn in_log_order(
             && !printer.topic_seen
         {
             printer.topic_seen = true;
-            names::check_topic(&command.dir, topic, command.queue)?;
+            names::check_topic(&command.dir, options, topic, command.queue)?;
         }
         if !command.follow || printer.left == 0 {
             return Ok(());

@@ -27,9 +27,9 @@ pub(super) enum Feature {
 
 impl Feature {
     /// The features of a store's groups, and of the records that its log still has.
-    pub(super) fn all_of(store: &Store) -> Result<BTreeSet<Self>, Failure> {
+    pub(super) fn all_of(store: &Store, groups: &[String]) -> Result<BTreeSet<Self>, Failure> {
         let mut used = BTreeSet::from([Self::Appends]);
-        used.extend((!store.groups()?.is_empty()).then_some(Self::Groups));
+        used.extend((!groups.is_empty()).then_some(Self::Groups));
         for message in store.scan(store.min_offset())? {
             interrupt::check()?;
             // The broker meets a damaged record, too. `verify` reports it.

@@ -14,6 +14,7 @@ mod plan;
 mod spreading;
 mod steps;
 mod survey;
+mod survey_of_log;
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -24,6 +25,7 @@ use cairnlog::{Role, Store, StoreOptions};
 use self::plan::Plan;
 use self::survey::{Files, Survey};
 use crate::arguments::Handover;
+use crate::command_store::CommandStore;
 use crate::failure::{Failure, Outcome, report};
 use crate::output::Output;
 use crate::plural::counted_as;
@@ -55,7 +57,7 @@ pub(crate) fn run(command: &Handover, conf: Option<&Path>) -> Outcome {
         contents::decide(&mut plan, survey);
         plan
     };
-    let mut survey = Survey::take(open::alone(dir, &open::without_work(&alone))?, &alone)?;
+    let mut survey = take_survey(command, dir, &given, &alone)?;
     let mut plan = decide(earlier, &survey);
     let own_file = dir.join(CONF).canonicalize().ok();
     if let Some(other) = conf.filter(|it| own_file.is_none() || it.canonicalize().ok() != own_file)
@@ -98,6 +100,24 @@ pub(crate) fn run(command: &Handover, conf: Option<&Path>) -> Outcome {
         broker::print_start(&mut output, "mqbroker", &root, CONF, paths.are_ascii)?;
     }
     flushed.and(output.flush())
+}
+
+/// A store of the log alone gets queues here, unless the command only checks. `given` are the
+/// options without the settings of the store.
+fn take_survey(
+    command: &Handover,
+    dir: &Path,
+    given: &StoreOptions,
+    in_effect: &StoreOptions,
+) -> Result<Survey, Failure> {
+    let mut given = open::without_work(given);
+    given.role = Role::None;
+    let mut store = CommandStore::open(dir, &given, open::alone)?;
+    if command.check && store.is_log_alone() {
+        return survey_of_log::take(&store, in_effect);
+    }
+    store.need_queues()?;
+    Survey::take(&store, in_effect)
 }
 
 /// Completes what a broker and its clients read in the store.

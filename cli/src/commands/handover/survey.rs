@@ -54,16 +54,16 @@ pub(super) struct Files {
 
 impl Survey {
     /// Asks the store, closes it, and reads its files.
-    pub(super) fn take(store: Store, options: &StoreOptions) -> Result<Self, Failure> {
+    pub(super) fn take(store: &Store, options: &StoreOptions) -> Result<Self, Failure> {
         let dir = &store.path().to_owned();
         let settings = store.settings_for_broker()?;
         let waiting = store.delays(&DelayQuery { limit: 0, ..DelayQuery::default() })?.count;
         let open_transactions = store.open_transactions()?.len();
         let topics = store.topics()?;
         let log_file_bytes = store.segment_size_bytes();
-        let features = Feature::all_of(&store)?;
-        let differences = steps::differences_of(&store)?;
-        let in_first_queue = spreading::in_first_queue(&store)?;
+        let features = Feature::all_of(store, &store.groups()?)?;
+        let differences = steps::differences_of(store)?;
+        let in_first_queue = spreading::in_first_queue(store)?;
         // From now on, the files say what a broker needs to know.
         store.close()?;
 

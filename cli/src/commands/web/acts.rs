@@ -3,16 +3,18 @@
 
 use std::collections::BTreeSet;
 
-use cairnlog::{ConsumerOffsets, PROPERTY_REAL_TOPIC, Preset, QueueOffset, Store};
+use cairnlog::{ConsumerOffsets, JobState, PROPERTY_REAL_TOPIC, Preset, QueueOffset, Store};
 use serde_json::json;
 
 use super::life;
 use super::site::{Answer, Asked, Site, text_of};
-use crate::arguments::parse_reset;
+use crate::arguments::{ResetTo, parse_reset};
+use crate::command_store::CommandStore;
 use crate::commands::job_selection::JobSelection;
 use crate::commands::steering::{ANY_GROUP, Change, concerns};
 use crate::commands::{groups, job_row};
 use crate::failure::Failure;
+use crate::log_search::LogSearch;
 use crate::open;
 
 pub(super) fn act(site: &Site, asked: &Asked) -> Answer {
@@ -40,7 +42,7 @@ pub(super) fn act(site: &Site, asked: &Asked) -> Answer {
     done
 }
 
-fn steer(site: &Site, asked: &Asked, store: Option<&Store>) -> Answer {
+fn steer(site: &Site, asked: &Asked, store: Option<&mut CommandStore>) -> Answer {
     let field = |name| asked.needed(name);
     let jobs = || -> Result<_, Failure> {
         let set = field("state")?.parse()?;
@@ -87,7 +89,7 @@ fn steer(site: &Site, asked: &Asked, store: Option<&Store>) -> Answer {
 }
 
 /// Changes the jobs in the field `ids`, one by one. A job that cannot be changed stops no other.
-fn change_selected(site: &Site, asked: &Asked, store: Option<&Store>) -> Answer {
+fn change_selected(site: &Site, asked: &Asked, store: Option<&mut CommandStore>) -> Answer {
     let group = asked.needed("group")?;
     let ids: Vec<_> = asked.needed("ids")?.split(',').collect();
     let act = asked.needed("act")?;
@@ -100,7 +102,7 @@ fn change_selected(site: &Site, asked: &Asked, store: Option<&Store>) -> Answer 
         let others = warning_of_batches(site, group, &ids)?;
         return Ok(json!({ "will": format!("{will}. Selected jobs: {}.{others}", ids.len()) }));
     };
-    let change = |id| match act {
+    let mut change = |id| match act {
         "retry_selected" => Change::RetryOne(group, id).apply(store),
         "delete_selected" => Change::DeleteDeadLetter(group, id).apply(store),
         _ if site.queues()?.reader.job(group, id)?.is_some_and(|job| job.schedule.is_some()) => {
@@ -131,7 +133,7 @@ fn warning_of_batches(site: &Site, group: &str, ids: &[&str]) -> Result<String, 
     ))
 }
 
-fn retry(site: &Site, asked: &Asked, store: Option<&Store>) -> Answer {
+fn retry(site: &Site, asked: &Asked, store: Option<&mut CommandStore>) -> Answer {
     let group = asked.needed("group")?;
     let Some(store) = store else {
         let count = site.queues()?.reader.dead_letters(group)?.len();
@@ -140,11 +142,11 @@ fn retry(site: &Site, asked: &Asked, store: Option<&Store>) -> Answer {
         );
         return Ok(json!({ "will": will }));
     };
-    let count = store.retry_dead_letters(group)?;
+    let count = groups::retry_dead_letters(store, group, None)?;
     Ok(json!({ "done": format!("Dead letters that group {group} retries: {count}.") }))
 }
 
-fn cancel(site: &Site, asked: &Asked, store: Option<&Store>) -> Answer {
+fn cancel(site: &Site, asked: &Asked, store: Option<&mut CommandStore>) -> Answer {
     let message = life::asked_for(site, asked)?;
     let topic = message.property(PROPERTY_REAL_TOPIC).unwrap_or_default();
     let Some(store) = store else {
@@ -155,37 +157,56 @@ fn cancel(site: &Site, asked: &Asked, store: Option<&Store>) -> Answer {
             format!("This message{keys} will never be delivered to {topic}. {}", concerns(1));
         return Ok(json!({ "will": will + series.unwrap_or_default() }));
     };
-    match store.cancel(&topic, &message.offset_message_id())? {
-        0 => Err(Failure::failed(topic, "the message is no longer scheduled")),
-        _ => Ok(json!({ "done": "The message is cancelled." })),
+    let id = message.offset_message_id();
+    let has_queues = store.has_queues_if(|log| {
+        Ok(log.reader()?.job(ANY_GROUP, &id)?.is_some_and(|job| job.state == JobState::Scheduled))
+    })?;
+    if has_queues && store.cancel(&topic, &id)? > 0 {
+        return Ok(json!({ "done": "The message is cancelled." }));
     }
+    Err(Failure::failed(topic, "the message is no longer scheduled"))
 }
 
 /// The second request names the queue offsets that the first one has found. Otherwise `last` would
 /// skip more messages than the user was told.
-fn reset(site: &Site, asked: &Asked, store: Option<&Store>) -> Answer {
+fn reset(site: &Site, asked: &Asked, store: Option<&mut CommandStore>) -> Answer {
     let group = asked.needed("group")?;
     let topic = asked.needed("topic")?;
     if let Some(store) = store {
         let targets = asked.parsed("targets", |text| {
             serde_json::from_str::<Vec<(i32, u64)>>(text).map_err(|error| error.to_string())
         })?;
-        for (queue_id, offset) in targets.unwrap_or_default() {
-            store.commit_offset(group, topic, queue_id, QueueOffset::new(offset))?;
+        let targets = targets.unwrap_or_default();
+        let has_queues = store.has_queues_if(|log| {
+            Store::check_group(group)?;
+            for (queue_id, offset) in &targets {
+                groups::targets_in_log(log, topic, Some(*queue_id), ResetTo::Offset(*offset))?;
+            }
+            Ok(!targets.is_empty())
+        })?;
+        if has_queues {
+            for (queue_id, offset) in targets {
+                store.commit_offset(group, topic, queue_id, QueueOffset::new(offset))?;
+            }
+            store.persist_offsets()?;
         }
-        store.persist_offsets()?;
         return Ok(json!({ "done": format!("The position of group {group} is set.") }));
     }
     let to =
         parse_reset(asked.needed("position")?).map_err(|why| Failure::failed("position", why))?;
     let offsets = ConsumerOffsets::read(&site.dir)?;
-    let queues = site.queues()?;
+    let queues = site.all_queues()?;
+    let queue = asked.number("queue")?;
+    let found = if Store::is_log_alone(&site.dir)? {
+        let log = LogSearch { dir: &site.dir, options: &site.options };
+        groups::targets_in_log(log, topic, queue, to)?
+    } else {
+        groups::targets(&queues.reader, &site.dir, topic, queue, to)?
+    };
     let mut skipped = 0;
     let mut again = 0;
     let mut targets = Vec::new();
-    for (queue_id, target) in
-        groups::targets(&queues.reader, &site.dir, topic, asked.number("queue")?, to)?
-    {
+    for (queue_id, target) in found {
         let next = offsets.get(group, topic, queue_id).unwrap_or_default().get();
         let next = next.max(queues.range(topic, queue_id)?.start);
         let target = target.get();

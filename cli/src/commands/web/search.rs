@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use cairnlog::MessageView;
+use cairnlog::{MessageView, Store};
 
 use super::site::{MAX_ROWS, Site, first_in, piece};
 use crate::failure::Outcome;
@@ -54,6 +54,9 @@ impl<'a> Search<'a> {
 
     /// Searches a topic, or the whole log.
     pub(super) fn run(&mut self, site: &Site, topic: Option<&str>) -> Outcome {
+        if Store::is_log_alone(&site.dir)? {
+            return self.in_log(site, topic);
+        }
         match (topic, site.queues()) {
             (Some(topic), Ok(queues)) if queues.undispatched_ids(topic).next().is_none() => {
                 self.in_queues(&queues, topic)

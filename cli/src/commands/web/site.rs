@@ -8,7 +8,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use cairnlog::{Condition, LogEntry, LogReader, MessageView, StoreOptions, is_of_program};
+use cairnlog::{Condition, LogEntry, LogReader, MessageView, Store, StoreOptions, is_of_program};
 use parking_lot::{Mutex, MutexGuard};
 use serde::Serialize;
 use serde_json::Value;
@@ -155,6 +155,14 @@ impl Site {
         let queues = Arc::new(open(&self.dir, &self.options)?);
         *kept = Some((closed, Arc::clone(&queues)));
         Ok(queues)
+    }
+
+    /// Like [`Self::queues`], but reads the whole log if its program keeps no queues.
+    pub(super) fn all_queues(&self) -> Result<Arc<Queues>, Failure> {
+        if Store::is_log_alone(&self.dir)? && self.condition()?.is_open {
+            return Ok(Arc::new(Queues::open(&self.dir, &self.options)?));
+        }
+        self.queues()
     }
 
     /// The log, with the physical offsets of its records. It is in parts if files are missing.

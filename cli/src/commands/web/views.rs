@@ -112,7 +112,7 @@ pub(super) fn has(name: &str, asked: &Asked) -> bool {
 
 /// The first topics after the name `after`.
 pub(super) fn topics(site: &Site, asked: &Asked) -> Answer {
-    let queues = site.queues()?;
+    let queues = site.all_queues()?;
     let configs = Topics::read(&site.dir)?;
     let mut names = topics::names(&queues, &configs)?;
     names.retain(|name| has(name, asked) && asked.shows(name));

@@ -20,7 +20,9 @@ use parking_lot::Mutex;
 use self::error_output::ErrorOutput;
 use self::forwarder::Forwarder;
 use self::result_output::ResultOutput;
+use super::first_message::wait_for_queues;
 use crate::arguments::Work;
+use crate::command_store::CommandStore;
 use crate::failure::{Failure, Outcome};
 use crate::sys::process::{self, Guard, Running};
 use crate::sys::{interrupt, pipe};
@@ -48,16 +50,25 @@ pub(crate) fn run(command: &Work, options: &StoreOptions) -> Outcome {
         return Err(Failure::Usage("wrong usage: a cluster stores no results".to_owned()));
     }
     let open = if command.preset.is_given() { open::joined } else { open::existing };
-    let store = open(&command.member.dir, options)?;
-    let worked = work(command, &store, consumer_options);
+    let mut store = CommandStore::open(&command.member.dir, options, open)?;
+    let worked = work(command, &mut store, consumer_options);
     let closed = store.close();
     worked.and_then(|()| Ok(closed?))
 }
 
-fn work(command: &Work, store: &Store, options: ConsumerOptions) -> Outcome {
+fn work(command: &Work, store: &mut CommandStore, mut options: ConsumerOptions) -> Outcome {
     let member = &command.member;
+    let patience = command.idle.unwrap_or(Duration::MAX);
+    match wait_for_queues(store, member, &mut options, patience, &|| Ok(interrupt::check()?)) {
+        Ok(true) => {}
+        // A signal is the usual end of a worker.
+        Ok(false) | Err(Failure::Interrupted) => return Ok(()),
+        Err(failure) => return Err(failure),
+    }
     if !command.preset.is_given() && !Store::is_cluster(&member.dir) {
-        member.topics.iter().try_for_each(|topic| names::check_topic(&member.dir, topic, None))?;
+        for topic in &member.topics {
+            names::check_topic(&member.dir, store.search().options, topic, None)?;
+        }
     }
     let worker = Arc::new(Worker {
         command: command.command.clone(),

@@ -17,6 +17,9 @@ use crate::runtime::error::{Result, needs_engine};
 use crate::sys::disk::{Access, Disk, OsDisk};
 use crate::types::names::INDEX_DIRECTORY;
 
+const WAY_BACK: &str = "use the full library, cairnlog; or, if no program needs the queues, \
+    delete consumequeue/, batchconsumequeue/ and index/ in the closed store";
+
 /// A store as it is before its opening changes anything.
 #[derive(Clone, Copy)]
 pub struct FoundLog<'a> {
@@ -111,13 +114,13 @@ pub fn is_log_alone(store: &Path) -> Result<bool> {
 /// Fails if a store has more than a log, or needs more.
 pub fn check_has_only_log(disk: &dyn Disk, store: &Path) -> Result<()> {
     refuse_dledger(disk, store, None)?;
-    if has_queues(disk, store) || disk.has_directory(&store.join(INDEX_DIRECTORY)) {
-        return Err(
-            needs_engine("writing to a store that has queues or a key index").at_path(store)
-        );
-    }
+    // This comes first, because a job queue has no way back.
     if stored_preset(disk, store)? == Preset::Jobs {
         return Err(needs_engine("writing to a store with the preset jobs").at_path(store));
+    }
+    if has_queues(disk, store) || disk.has_directory(&store.join(INDEX_DIRECTORY)) {
+        let error = needs_engine("writing to a store that has queues or a key index");
+        return Err(error.at_path(store).advise(WAY_BACK));
     }
     Ok(())
 }

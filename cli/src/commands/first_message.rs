@@ -1,0 +1,64 @@
+//! Lets `consume` and `work` wait in a store of the log alone, until it has a message for them.
+
+use std::thread;
+use std::time::{Duration, Instant};
+
+use cairnlog::{ConsumerOptions, PhysicalOffset, RecordView, StartFrom, Store};
+
+use crate::arguments::Member;
+use crate::command_store::CommandStore;
+use crate::failure::{Failure, Outcome, report};
+use crate::log_search::is_for;
+use crate::names;
+
+/// How often to look for new messages.
+const LOOK: Duration = Duration::from_millis(50);
+
+/// Returns true when the store has queues, and false if none of the topics gets a message within
+/// `patience`. Stops waiting if `check` fails.
+pub(super) fn wait_for_queues(
+    store: &mut CommandStore,
+    member: &Member,
+    options: &mut ConsumerOptions,
+    patience: Duration,
+    check: &dyn Fn() -> Outcome,
+) -> Result<bool, Failure> {
+    if !store.is_log_alone() {
+        return Ok(true);
+    }
+    Store::check_consumer(&member.group, options)?;
+    let mut searched = store.max_offset();
+    // Retention may have removed all messages of a topic.
+    let is_used = |topic: &String| store.next_queue_offset(topic, 0).get() > 0;
+    if !member.topics.iter().any(is_used) && !has_message(store, member, PhysicalOffset::new(0))? {
+        member.topics.iter().for_each(|topic| report(&names::no_topic(&member.dir, topic)));
+        let begun = Instant::now();
+        while !store.has_got_queues()? {
+            let end = store.max_offset();
+            if end > searched && has_message(store, member, searched)? {
+                break;
+            }
+            searched = end;
+            let left = patience.saturating_sub(begun.elapsed());
+            if left.is_zero() {
+                return Ok(false);
+            }
+            check()?;
+            thread::sleep(LOOK.min(left));
+        }
+        // The topics were empty when the command began, so all their messages are new.
+        if options.start_from == StartFrom::Last {
+            options.set("start_from", "first")?;
+        }
+    }
+    store.need_queues().map(|()| true)
+}
+
+fn has_message(
+    store: &CommandStore,
+    member: &Member,
+    from: PhysicalOffset,
+) -> Result<bool, Failure> {
+    let mut is_wanted = |record: &RecordView<'_>| member.topics.iter().any(|it| is_for(record, it));
+    Ok(store.search().first_from(from, &mut is_wanted)?.is_some())
+}
