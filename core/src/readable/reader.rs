@@ -32,8 +32,8 @@ use crate::types::status::Status;
 /// soon as the record is complete. It sees a message in a queue when the writer has dispatched it;
 /// in a store with [`FlushMode::Sync`](crate::FlushMode::Sync) the message is durable by then.
 ///
-/// Calls that wait poll again after 0.2 ms. While the log does not grow, the interval doubles, up
-/// to 50 ms.
+/// On Linux, the writer wakes the calls that wait. They also poll, every 0.2 ms at first. While the
+/// log does not grow, the interval doubles, up to 50 ms.
 ///
 /// The writer can close the store, crash, and open it again; the reader continues. These things can
 /// happen:

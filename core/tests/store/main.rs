@@ -45,6 +45,7 @@ mod preset;
 mod priorities;
 mod queues;
 mod reader;
+mod reader_with_damaged_metrics;
 mod reader_without_queues;
 mod recurring;
 mod replication;

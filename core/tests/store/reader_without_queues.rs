@@ -7,8 +7,8 @@ use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use cairnlog::{
-    Filter, Message, PhysicalOffset, QueueOffset, ReadOutcome, ReadRequest, Result, RetentionRule,
-    Status, Store, StoreOptions, StoreReader, TimeBoundary,
+    Filter, FlushMode, Message, PhysicalOffset, QueueOffset, ReadOutcome, ReadRequest, Result,
+    RetentionRule, Status, Store, StoreOptions, StoreReader, TimeBoundary,
 };
 use tempfile::tempdir;
 
@@ -148,4 +148,28 @@ fn a_tail_ends_when_its_reader_is_closed() {
         scope.spawn(|| reader.close());
         assert!(tail.next_timeout(Duration::MAX).unwrap().is_none());
     });
+}
+
+fn assert_append_signals(store: &Store) {
+    let signals = || std::fs::read(store.path().join("metrics")).unwrap()[32..36].to_vec();
+    for _ in 0..3 {
+        // A writer signals once in each millisecond.
+        std::thread::sleep(Duration::from_millis(2));
+        let before = signals();
+        store.append(&order()).unwrap();
+        wait_until(|| signals() != before);
+    }
+}
+
+#[test]
+fn the_leader_of_a_shared_store_signals() {
+    for flush_mode in [FlushMode::Async, FlushMode::Sync] {
+        let directory = tempdir().unwrap();
+        let mut options = without_queues();
+        options.shared = true;
+        options.flush_mode = flush_mode;
+        for store in &[(); 2].map(|()| Store::open(directory.path(), &options).unwrap()) {
+            assert_append_signals(store);
+        }
+    }
 }

@@ -22,7 +22,7 @@ use crate::files::mapped::{
 use crate::options::{Role, StoreOptions};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::fence::Fence;
-use crate::runtime::metrics::{Measured, Recorder};
+use crate::runtime::metrics::{Measured, Recorder, RemoteReaders};
 use crate::sys::Moment;
 use crate::sys::region::Region;
 use crate::types::offset::{AppendResult, PhysicalOffset, QueueOffset};
@@ -81,6 +81,7 @@ pub struct CommitLogParts {
     pub fence: Arc<Fence>,
     pub clock: Arc<dyn Clock>,
     pub metrics: Arc<Recorder>,
+    pub readers: RemoteReaders,
     /// The store time of the newest record.
     pub last_timestamp_ms: i64,
 }
@@ -88,14 +89,20 @@ pub struct CommitLogParts {
 impl CommitLogParts {
     /// Commits everything published to the page cache. A failure fences the store.
     fn commit(&self) -> Result<()> {
-        self.queue.commit(0).map(|_| ()).inspect_err(|error| self.fence.raise(error))
+        if self.queue.commit(0).inspect_err(|error| self.fence.raise(error))? {
+            self.readers.committed(self.queue.committed().get());
+        }
+        Ok(())
     }
 
     /// Publishes the log up to a position. `is_cached` says that the records are already in the
-    /// page cache.
+    /// page cache. `now_ms` is the time of the clock.
     #[inline(always)]
-    fn publish(&self, position: u64, is_cached: bool) {
+    fn publish(&self, position: u64, is_cached: bool, now_ms: i64) {
         self.queue.publish(position, is_cached);
+        if is_cached {
+            self.readers.committed_at(position, now_ms);
+        }
         self.allocate.appended_to(position);
     }
 
@@ -164,6 +171,7 @@ pub struct LockedLog<'l> {
 impl CommitLog {
     pub fn new(parts: CommitLogParts, options: &StoreOptions) -> Self {
         let position = parts.queue.published();
+        parts.metrics.show_write_end(position);
         let target = parts
             .queue
             .last()
@@ -502,6 +510,7 @@ impl LockedLog<'_> {
         let write_target = if MAPPED {
             WriteTarget::Mapping(&target.file)
         } else {
+            parts.metrics.show_write_end(first + size);
             WriteTarget::find(parts, target, first, size)?
         };
         let mut pending = None;
@@ -538,7 +547,7 @@ impl LockedLog<'_> {
             (Publish::Later, WriteTarget::Mapping(_) | WriteTarget::Through(..)) => {
                 self.unpublished_ms = Some((now_ms, store_timestamp_ms));
             }
-            _ => parts.publish(state.position, write_target.commits_at_once()),
+            _ => parts.publish(state.position, write_target.commits_at_once(), now_ms),
         }
         Ok(AppendResult {
             physical_offset: PhysicalOffset::new(first),
@@ -574,6 +583,7 @@ impl LockedLog<'_> {
         if written > target.file.reserved_end() {
             parts.allocate.wait_reserved(&target.file, written)?;
         }
+        parts.metrics.show_write_end(end);
         let write_target = WriteTarget::find(parts, target, first, u64::from(length))?;
         let mut writer = write_target.writer(parts, first, length)?;
         if let Some((size, rest)) = bytes.split_first_chunk() {
@@ -590,7 +600,7 @@ impl LockedLog<'_> {
         write_target.complete(parts, written)?;
         state.position = end;
         state.last_timestamp_ms = state.last_timestamp_ms.max(newest_ms);
-        parts.publish(end, write_target.commits_at_once());
+        parts.publish(end, write_target.commits_at_once(), parts.clock.wall_ms());
         drop(write_target);
         if is_full {
             state.target = None;
@@ -608,8 +618,8 @@ impl LockedLog<'_> {
     /// Publishes the records that were written so far.
     #[inline(always)]
     pub fn publish(&mut self) {
-        if self.unpublished_ms.take().is_some() {
-            self.log.parts.publish(self.state.position, true);
+        if let Some((now_ms, _)) = self.unpublished_ms.take() {
+            self.log.parts.publish(self.state.position, true, now_ms);
         }
     }
 
@@ -686,6 +696,7 @@ fn roll(parts: &CommitLogParts, state: &mut AppendState) -> Result<()> {
     let next = parts.allocate.take(start)?;
     if let Some(finished) = &state.target {
         let room = u32::try_from(finished.file.end() - state.position).unwrap_or(u32::MAX);
+        parts.metrics.show_write_end(start);
         let write_target =
             WriteTarget::find(parts, finished, state.position, u64::from(BLANK_BYTES))?;
         let mut writer = write_target.writer(parts, state.position, BLANK_BYTES)?;

@@ -40,7 +40,7 @@ use crate::files::mapped::MappedFileQueue;
 use crate::options::{FlushMode, StoreOptions};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::fence::Fence;
-use crate::runtime::metrics::{Measured, Recorder};
+use crate::runtime::metrics::{Measured, Recorder, RemoteReaders};
 use crate::runtime::replica_acks::ReplicaAcks;
 use crate::runtime::service::{ServiceThread, Signal};
 use crate::sys::Moment;
@@ -108,6 +108,7 @@ impl FlushServices {
             completions: Arc::clone(&completions),
             moved: Arc::clone(&moved),
             metrics: Arc::clone(metrics),
+            readers: RemoteReaders::new(metrics, options),
             copies: Arc::clone(&acknowledged.copies),
             synced_messages: AtomicU64::new(0),
             limits_tails: options.reads_only_durable(),
@@ -160,6 +161,7 @@ struct FlushContext {
     /// Woken each time the durable position has moved.
     moved: Arc<Signal>,
     metrics: Arc<Recorder>,
+    readers: RemoteReaders,
     copies: Arc<ReplicaAcks>,
     /// How many messages were appended before the last sync.
     synced_messages: AtomicU64,
@@ -172,15 +174,17 @@ struct FlushContext {
 impl FlushContext {
     /// Shows the durable position to tails in other processes, if they must stop there.
     fn limit_tails(&self, durable: u64) {
-        if self.limits_tails {
-            self.metrics.limit_tails(durable);
-        }
+        self.metrics.limit_tails(self.limits_tails.then_some(durable));
     }
 
     /// Commits if at least `least_pages` pages are waiting, or any byte if that is 0. True if the
     /// committed position moved.
     fn commit(&self, least_pages: u64) -> Result<bool> {
-        self.guarded(|| self.queue.commit(least_pages))
+        let moved = self.guarded(|| self.queue.commit(least_pages))?;
+        if moved {
+            self.readers.committed(self.queue.committed().get());
+        }
+        Ok(moved)
     }
 
     /// Syncs if at least `least_pages` committed pages are waiting, or any byte if that is 0. True
@@ -196,6 +200,9 @@ impl FlushContext {
             let before = self.synced_messages.swap(messages, Ordering::Relaxed);
             self.metrics.measured(Measured::GroupSize, messages.saturating_sub(before), 1);
             self.moved.wakeup();
+            if self.limits_tails {
+                self.readers.synced();
+            }
         }
         saver.iter_mut().for_each(|saver| saver.after_sync(&self.queue));
         Ok(moved)

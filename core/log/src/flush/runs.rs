@@ -318,9 +318,10 @@ mod tests {
     use super::*;
     use crate::files::mapped::MappedFileQueue;
     use crate::flush::{Acknowledged, Completion, CompletionSink, Completions, PendingCompletion};
+    use crate::options::StoreOptions;
     use crate::runtime::error::Error;
     use crate::runtime::fence::Fence;
-    use crate::runtime::metrics::Recorder;
+    use crate::runtime::metrics::{Recorder, RemoteReaders};
     use crate::sys::disk::OsDisk;
     use crate::types::offset::{AppendResult, PhysicalOffset, QueueOffset};
     use crate::types::status::Status;
@@ -354,13 +355,15 @@ mod tests {
         let copies = Arc::default();
         let acknowledged = Acknowledged { log, waits_for_sync: true, copies };
         let completions = Arc::new(Completions::new(acknowledged, Arc::clone(&fence)));
+        let metrics = Arc::new(Recorder::new(&OsDisk, Path::new("/nowhere")).unwrap());
         let context = FlushContext {
             offsets_saver: Mutex::default(),
             queue,
             fence,
             completions,
             moved: Arc::default(),
-            metrics: Arc::new(Recorder::new(&OsDisk, Path::new("/nowhere")).unwrap()),
+            readers: RemoteReaders::new(&metrics, &StoreOptions::default()),
+            metrics,
             copies: Arc::default(),
             synced_messages: AtomicU64::default(),
             limits_tails: false,

@@ -18,6 +18,7 @@ use crate::options::{Preset, RetentionRule, Role, StoreOptions};
 use crate::read::ReadableLog;
 use crate::removal::Remover;
 use crate::runtime::error::{Error, Result, needs_engine};
+use crate::runtime::metrics::RemoteReaders;
 use crate::runtime::paths;
 use crate::sys::Origin;
 use crate::sys::sync::Mutex;
@@ -114,6 +115,7 @@ fn new_appender(recovered: &Recovered, services: LogServices) -> Result<Appender
         fence: Arc::clone(fence),
         clock: Arc::clone(clock),
         metrics: Arc::clone(metrics),
+        readers: RemoteReaders::new(metrics, options),
         last_timestamp_ms: plan.last_timestamp_ms,
     };
     let commit_log = CommitLog::new(parts, &of_records);

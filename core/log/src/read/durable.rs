@@ -6,12 +6,13 @@ use std::time::{Duration, Instant};
 use super::LogFollower;
 use crate::checkpoint::{self, Notes, UNTRUSTED_CACHE};
 use crate::commit_log::FollowLog;
+use crate::files::lock::is_locked;
 use crate::runtime::error::Result;
 use crate::runtime::watermark::Watermark;
 use crate::sys::boot_id;
 
 /// The least time between two readings of the checkpoint, while messages wait for their sync.
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The durable end of a log that this process writes.
 #[derive(Debug)]
@@ -77,22 +78,26 @@ pub(super) struct CheckedLimit {
 impl LogFollower {
     /// The limit that holds while the file `metrics` shows one before the end of the log.
     ///
-    /// The file has no checksum, so a limit is at least the durable offset of the checkpoint. It
-    /// says nothing about the present log if, since its writer has ended, the machine was rebooted,
-    /// the store was copied, or RocketMQ has continued it.
+    /// The file may be damaged or old, so a limit is at least the durable offset of the checkpoint.
+    /// It says nothing about the present log if, since its writer has ended, the machine was
+    /// rebooted, the store was copied, or RocketMQ has continued it. Neither does a file that is
+    /// older than the log, unless a writer is there whose checkpoint will raise the limit.
     fn check_limit(&self, shown: u64) -> u64 {
         let mut last = self.checked_limit.lock();
         if last.shown != shown {
             (last.shown, last.effective) = (shown, shown);
         }
         let is_due = || last.checked_at.is_none_or(|at| at.elapsed() >= CHECK_INTERVAL);
-        if last.effective < self.log.committed().get() && is_due() {
+        let end = self.log.committed().get();
+        if last.effective < end && is_due() {
             last.checked_at = Some(Instant::now());
-            // The file may have been deleted, and the next writer then has another one.
-            self.writer.lock().take();
             if let Ok(Some(checkpoint)) = checkpoint::read(self.log.disk(), &self.store_path) {
                 let notes = checkpoint.notes.filter(|notes| is_of_this_boot(*notes));
                 last.effective = notes.map_or(u64::MAX, |notes| notes.durable_offset.max(shown));
+            }
+            let is_outdated = self.find_writer_again().is_none_or(|it| it.is_older_than(end));
+            if is_outdated && !is_locked(&self.store_path) {
+                last.effective = last.effective.max(end);
             }
         }
         last.effective

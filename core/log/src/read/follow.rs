@@ -8,8 +8,8 @@
 //! file, and about once per second. If the log was removed or replaced for three seconds, all calls
 //! fail. A copy of the same log, such as a restored backup, is followed. After a crash of the
 //! writer, everything that was read stays. Only if the next writer cuts the log (`damage_policy`),
-//! the reader may find damage, and must be opened again. [`super::end`] keeps damage from ending
-//! the log.
+//! the reader may find damage, and must be opened again. [`super::walk`] decides which records are
+//! complete. [`super::end`] keeps damage from ending the log.
 
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -18,11 +18,9 @@ use std::time::{Duration, Instant};
 
 use super::{KnownEnds, LogFollower};
 use crate::checkpoint;
-use crate::commit_log::last_shutdown::{LastShutdown, ends_in_zero};
+use crate::commit_log::last_shutdown::LastShutdown;
 use crate::commit_log::presence::{has_store, not_found};
 use crate::commit_log::{FollowLog, open_log, paths_of};
-use crate::files::codec::RecordView;
-use crate::files::codec::record::{CrcCheck, Parsed, parse};
 use crate::files::lock::{AbortMarker, is_locked};
 use crate::files::mapped::{FoundFile, MappedFile, list_files};
 use crate::options::StoreOptions;
@@ -91,6 +89,8 @@ impl LogFollower {
             store_path: path,
             log: Arc::new(log),
             writer: Mutex::default(),
+            activity: Mutex::default(),
+            incomplete: Mutex::default(),
             durable: Default::default(),
             checked_limit: Mutex::default(),
             listed: Mutex::new(Instant::now()),
@@ -101,6 +101,7 @@ impl LogFollower {
             failure: OnceLock::new(),
             closed: AtomicBool::new(false),
         };
+        follower.find_writer_again();
         follower.find_end(before);
         if follower.log.min_offset() > 0 {
             follower.read_removed_ends();
@@ -165,10 +166,16 @@ impl LogFollower {
     /// The writer, if it tells this process of new messages.
     pub fn writer(&self) -> Option<Arc<RemoteWriter>> {
         let mut writer = self.writer.lock();
-        if writer.is_none() {
+        if writer.is_none() && !self.is_closed() {
             *writer = RemoteWriter::find(self.log.disk(), &self.store_path).map(Arc::new);
         }
         writer.clone()
+    }
+
+    /// Maps the file `metrics` again. If it was deleted, the next writer has another one.
+    pub(super) fn find_writer_again(&self) -> Option<Arc<RemoteWriter>> {
+        self.writer.lock().take();
+        self.writer()
     }
 
     /// Looks until `there` is true: when the writer tells of new messages, and at intervals that
@@ -177,8 +184,8 @@ impl LogFollower {
     pub fn wait(&self, deadline: Option<Instant>, there: impl Fn() -> bool) -> bool {
         let mut pause = LEAST_PAUSE;
         let mut end = self.log.committed().get();
-        let writer = self.writer();
         loop {
+            let writer = self.writer();
             // This comes first, so that no message is missed that comes after the look.
             let signals = writer.as_ref().map(|writer| (writer, writer.signals()));
             if there() {
@@ -187,6 +194,9 @@ impl LogFollower {
             let now = Instant::now();
             if self.is_closed() || deadline.is_some_and(|deadline| deadline <= now) {
                 return false;
+            }
+            if self.may_grow_without_signal(signals.map(|(_, seen)| seen)) {
+                pause = LEAST_PAUSE;
             }
             let left = deadline.map_or(MAX_PAUSE, |deadline| deadline - now);
             match signals {
@@ -221,68 +231,6 @@ impl LogFollower {
             }
         }
         self.wait(deadline, there)
-    }
-
-    /// Moves the readable end past the records that were stored after it. Stops before a marked
-    /// batch that lacks its end, because recovery will remove it. The log is known to keep
-    /// everything before `kept`.
-    pub(super) fn walk(&self, listed: &mut Instant, kept: u64) -> Stop {
-        let mut end = self.log.committed().get();
-        loop {
-            // The next writer may remove a file without a record and create it again. So such a
-            // file is mapped again until it has one.
-            let at_file = end.is_multiple_of(self.log.file_size_bytes());
-            if at_file && self.log.size_stored_at(end) == 0 {
-                self.list(listed, LIST_SOON);
-                end = end.max(self.log.committed().get());
-            }
-            let Some(file) = self.log.find(end) else {
-                return Stop { position: end, has_size: false };
-            };
-            if file.size_stored_at(end) == 0 {
-                return Stop { position: end, has_size: false };
-            }
-            let before = end;
-            let mut position = end;
-            while let Some((next, is_continued)) = self.behind(&file, position) {
-                position = next;
-                if !is_continued || next <= kept {
-                    end = next;
-                }
-            }
-            if end > before {
-                self.log.follow_to(end);
-            }
-            if end < file.end() {
-                let has_size = file.size_stored_at(position) != 0 && !file.is_pending_at(position);
-                return Stop { position, has_size };
-            }
-        }
-    }
-
-    /// The end of the record or blank at a position, and whether it has the batch mark. `None` if
-    /// the file has no complete one there.
-    fn behind(&self, file: &MappedFile, position: u64) -> Option<(u64, bool)> {
-        let bytes = file.stored_at(position)?;
-        let end = position + bytes.len() as u64;
-        // If a writer stores the size last, the whole record is there. RocketMQ and writers that
-        // copy a buffer to the file do not. Their record is complete if another one follows. If
-        // none follows, the CRC must be right. It may cover only the body, so the bytes after the
-        // body must not end in zeros.
-        let last = if end < file.end() {
-            file.size_stored_at(end) == 0
-        } else {
-            self.log.size_stored_at(end) == 0
-        };
-        let crc = if last { CrcCheck::Verify } else { CrcCheck::Skip };
-        match parse(bytes, position, crc) {
-            Ok(Parsed::Record(layout)) if layout.size as usize == bytes.len() => {
-                let record = RecordView::new(bytes, layout);
-                (!last || !ends_in_zero(&record)).then(|| (end, record.has_batch_mark()))
-            }
-            Ok(Parsed::Blank(_)) => (end == file.end()).then_some((end, false)),
-            _ => None,
-        }
     }
 
     /// Updates the known files, if the last listing is older than `interval`. If the files cannot

@@ -1,10 +1,12 @@
 //! Reads the log, which this process writes or another one. `commit_log/scan.rs` has the iterator.
 
+mod activity;
 mod durable;
 mod end;
 mod follow;
 mod read_only_log;
 mod readable_log;
+mod walk;
 mod watcher;
 
 use std::path::PathBuf;
@@ -36,8 +38,11 @@ pub struct LogFollower {
     /// The time since which the files on disk belong to another log.
     exchanged: Mutex<Option<Instant>>,
     pub store_path: PathBuf,
-    /// Tells of new messages. `None` until a wait has found it.
+    /// Tells of new messages. `None` while the store has no file `metrics`.
     writer: Mutex<Option<Arc<RemoteWriter>>>,
+    activity: Mutex<activity::Activity>,
+    /// The position of a record that may still be written, and when it was first seen.
+    incomplete: Mutex<Option<(u64, Instant)>>,
     durable: end::KnownDurable,
     checked_limit: Mutex<durable::CheckedLimit>,
     /// Set in a shared store.

@@ -135,11 +135,11 @@ impl Follower {
     /// Runs the thread. It ends when no task has waited for a while.
     fn look_out(&self) {
         let mut end = self.log.committed().get();
-        let writer = self.writer();
         let mut last_signals = None;
         let mut changed_at = Instant::now();
         let mut checked_at = changed_at;
         loop {
+            let writer = self.writer();
             let signals = writer.as_ref().map(|writer| (writer, writer.signals()));
             let begin = Instant::now();
             self.look();
@@ -164,7 +164,8 @@ impl Follower {
                 state.looks = false;
                 return;
             }
-            let pause = if before < end { LEAST_PAUSE } else { state.pause };
+            let is_active = self.may_grow_without_signal(seen) || before < end;
+            let pause = if is_active { LEAST_PAUSE } else { state.pause };
             state.pause = MAX_PAUSE.min(pause * 2);
             match signals {
                 Some((writer, seen)) => {

@@ -7,12 +7,15 @@ mod histogram;
 mod minutes;
 pub mod prometheus;
 mod recorder;
+mod remote_readers;
 
 pub use histogram::Histogram;
 pub use minutes::AttemptEnd;
 pub use minutes::JobsInMinute;
 pub use recorder::{Measured, Recorder, RemoteWriter, read_file, read_minutes};
 pub(crate) use recorder::{is_metrics, read_reserves};
+pub use remote_readers::RemoteReaders;
+pub(crate) use remote_readers::SIGNAL_INTERVAL;
 
 use crate::types::status::Status;
 

@@ -42,6 +42,13 @@ mod at {
     pub(super) const HAS_MINUTES: usize = 8;
     /// The device and the reserved bytes of two log files. Versions before 0.5.0 leave them 0.
     pub(super) const RESERVES: [[usize; 2]; 2] = [[9, 10], [11, 12]];
+    /// The word [`TAIL_LIMIT`] with all bits inverted, so that damage rarely lowers both. Versions
+    /// before 0.6.0 leave this word 0, and the next two.
+    pub(super) const INVERTED_TAIL_LIMIT: usize = 13;
+    /// One more than the physical offset that the log cannot have passed, while tails have a limit.
+    pub(super) const WRITE_END: usize = 14;
+    /// A physical offset before which all writes to the log are complete.
+    pub(super) const COMMITTED: usize = 15;
     /// The histograms. Each has its highest value, and then its counts.
     pub(super) const HISTOGRAMS: usize = 16;
     /// The jobs of each minute. They fill the end of the file, and an opening keeps them.
@@ -191,12 +198,27 @@ impl Recorder {
         }
     }
 
-    /// Lets tails in other processes read only up to this physical offset.
-    pub(crate) fn limit_tails(&self, end: u64) {
-        self.words[at::TAIL_LIMIT].store(end + 1, Ordering::Release);
+    /// Lets tails in other processes read only up to this physical offset, or all of the log.
+    pub(crate) fn limit_tails(&self, end: Option<u64>) {
+        let word = end.map_or(0, |end| end + 1);
+        self.words[at::TAIL_LIMIT].store(word, Ordering::Release);
+        self.words[at::INVERTED_TAIL_LIMIT].store(!word, Ordering::Release);
     }
 
-    /// Wakes the readers in other processes. Call this after new messages are in their queues.
+    /// Call this before the log is written up to `end`. A reader that finds a longer log then knows
+    /// that the file is out of date. A writer that does not limit tails can leave it out.
+    #[inline(always)]
+    pub(crate) fn show_write_end(&self, end: u64) {
+        self.words[at::WRITE_END].store(end + 1, Ordering::Release);
+    }
+
+    /// Shows other processes that all writes to the log before `end` are complete.
+    #[inline(always)]
+    pub(super) fn show_committed(&self, end: u64) {
+        self.words[at::COMMITTED].store(end, Ordering::Release);
+    }
+
+    /// Wakes the readers in other processes. Call this after they can read new messages.
     pub fn wake_remote_readers(&self) {
         if self.words.signal(at::SIGNAL) {
             let until = coarse_monotonic_ms().map_or(0, |now| now + AWAITED_MS);
@@ -234,9 +256,31 @@ impl RemoteWriter {
         region?.ok().map(Self)
     }
 
-    /// The physical offset up to which tails may read. `None` if the writer sets no limit.
+    /// The physical offset up to which tails may read. `None` if the writer sets no limit. If its
+    /// two words differ, the higher limit counts, because damage must not hide messages.
     pub(crate) fn tail_limit(&self) -> Option<u64> {
-        load_shared(&self.0, at::TAIL_LIMIT)?.checked_sub(1)
+        let limit = self.word(at::TAIL_LIMIT).checked_sub(1)?;
+        match self.word(at::INVERTED_TAIL_LIMIT) {
+            0 => Some(limit),
+            inverted => Some(limit.max((!inverted).checked_sub(1)?)),
+        }
+    }
+
+    /// Whether the log has grown to `log_end` without this file. Only a file with a
+    /// [limit](Self::tail_limit) can tell.
+    pub(crate) fn is_older_than(&self, log_end: u64) -> bool {
+        self.word(at::WRITE_END).checked_sub(1).is_some_and(|end| end < log_end)
+    }
+
+    /// A physical offset before which all writes to the log are complete.
+    pub(crate) fn committed(&self) -> u64 {
+        self.word(at::COMMITTED)
+    }
+
+    /// Zero if the file has other content than metrics.
+    fn word(&self, at: usize) -> u64 {
+        let is_metrics = load_shared(&self.0, at::MAGIC) == Some(MAGIC);
+        load_shared(&self.0, at).filter(|_| is_metrics).unwrap_or(0)
     }
 
     /// How many signals the writer has sent.
