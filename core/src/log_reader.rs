@@ -8,7 +8,9 @@ use std::thread;
 use std::time::Duration;
 
 use crate::checkpoint::{self, Checkpoint};
-use crate::commit_log::last_shutdown::ends_in_zero;
+use crate::commit_log::durable::{check_has_next_file, raise_durable_offset};
+use crate::commit_log::last_shutdown::{LastShutdown, ends_in_zero};
+use crate::commit_log::next_offsets::SavedOffsets;
 use crate::commit_log::presence::{not_found, paths_of};
 use crate::commit_log::recover::{copy_lacks_end, durable_is_missing};
 use crate::commit_log::{LogItem, Walk, damage_at, find_record, used_range};
@@ -38,8 +40,9 @@ const PAUSE: Duration = Duration::from_millis(2);
 pub struct LogReader {
     queue: MappedFileQueue,
     files: Vec<LogFile>,
-    clean_stop: bool,
+    before: LastShutdown,
     store_path: PathBuf,
+    options: StoreOptions,
     /// The checkpoint as it was before the files were listed.
     known: Checkpoint,
     /// The clock and the boot id with which due times are read. Tests replace them.
@@ -99,7 +102,7 @@ impl LogReader {
         if !paths.writable().iter().any(|directory| directory.is_dir()) {
             return Err(not_found(path.as_ref()));
         }
-        Self::of(path.as_ref(), &found, queue, known)
+        Self::of(path.as_ref(), options, &found, queue, known)
     }
 
     /// Opens a log that lacks files in the middle: one view of each part that is there, in their
@@ -111,19 +114,25 @@ impl LogReader {
     pub fn open_parts(path: impl AsRef<Path>, options: &StoreOptions) -> Result<Vec<Self>> {
         guard::install_if(options.sigbus_guard_enable);
         let known = checkpoint::read_if_possible(&OsDisk, path.as_ref())?.unwrap_or_default();
+        let mut saved = SavedOffsets::read(&OsDisk, path.as_ref()).unwrap_or_default();
         let parts = list_parts(&OsDisk, &paths_of(path.as_ref(), options))?;
         let mut readers = Vec::new();
         for (number, found) in parts.iter().enumerate() {
+            let log = open_read_only(found)?;
             // The checkpoint says where the last part must end.
-            let is_last = number + 1 == parts.len();
-            let known = if is_last { known.clone() } else { Checkpoint::default() };
-            readers.push(Self::of(path.as_ref(), found, open_read_only(found)?, known)?);
+            let mut of_part = Checkpoint::default();
+            if number + 1 == parts.len() {
+                of_part = known.clone();
+                raise_durable_offset(&mut of_part, saved.take(), path.as_ref(), &log)?;
+            }
+            readers.push(Self::of(path.as_ref(), options, found, log, of_part)?);
         }
         Ok(readers)
     }
 
     fn of(
         store_path: &Path,
+        options: &StoreOptions,
         found: &[FoundFile],
         queue: MappedFileQueue,
         known: Checkpoint,
@@ -136,10 +145,12 @@ impl LogReader {
                 size_bytes: file.size_bytes,
             })
             .collect();
-        let clean_stop = !AbortMarker::exists(&OsDisk, store_path)?;
+        let boot_id = boot_id();
+        let before = LastShutdown::look(&OsDisk, store_path, &known, found.is_empty(), boot_id)?;
+        let options = options.clone();
         let store_path = store_path.to_path_buf();
         let clock = Arc::new(SystemClock);
-        Ok(Self { queue, files, clean_stop, store_path, known, clock, boot_id: boot_id() })
+        Ok(Self { queue, files, before, store_path, options, known, clock, boot_id })
     }
 
     /// The log files, in their order.
@@ -213,7 +224,7 @@ impl Entries<'_> {
 
     /// Whether this can be the last record before a crash, with its end missing.
     fn may_be_torn(&self, message: &MessageView) -> bool {
-        !self.log.clean_stop
+        !self.log.before.clean_stop
             && ends_in_zero(&message.record())
             && self.log.queue.size_stored_at(self.walk.position()) == 0
     }
@@ -246,7 +257,7 @@ impl Entries<'_> {
     #[cold]
     fn skip_incomplete_batch(&mut self, first: &MessageView) -> bool {
         let start = first.physical_offset().get();
-        if self.log.clean_stop || start < self.complete_to {
+        if self.log.before.clean_stop || start < self.complete_to {
             return false;
         }
         let mut ahead = Walk::new(&self.log.queue, start, CrcCheck::Verify);
@@ -297,18 +308,18 @@ impl Entries<'_> {
         }
     }
 
-    /// Returns an error if the checkpoint says that the log had later messages.
+    /// Returns an error if the log is known to have had later messages.
     fn missing_end(&self, end: u64) -> Option<Error> {
-        let LogReader { queue, known, .. } = self.log;
+        let LogReader { queue, known, before, options, .. } = self.log;
         if let Some(notes) = known.notes {
             let durable = notes.durable_offset;
-            return (end < durable).then(|| {
-                if notes.copied && !self.log.clean_stop {
-                    Error::new(Status::Corruption, copy_lacks_end(end, durable))
-                } else {
-                    durable_is_missing(queue, end, durable)
-                }
-            });
+            return if end >= durable {
+                check_has_next_file(queue, end, *before, options).err()
+            } else if before.is_copy_of_open() {
+                Some(Error::new(Status::Corruption, copy_lacks_end(end, durable)))
+            } else {
+                Some(durable_is_missing(queue, end, durable))
+            };
         }
         // RocketMQ's checkpoint has only the store time of the last message.
         let noted_ms = known.fields.physic_msg_timestamp_ms;

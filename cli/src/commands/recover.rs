@@ -15,6 +15,7 @@ pub(crate) fn run(command: &Recover, mut options: StoreOptions) -> Outcome {
     open::keep_log_alone(&command.dir, &mut options)?;
     if command.truncate {
         options.damage_policy = DamagePolicy::Truncate;
+        options.accepts_old_damage = true;
     }
     let report = if command.dry_run {
         Store::plan_recovery(&command.dir, &options)
@@ -38,9 +39,8 @@ pub(crate) fn run(command: &Recover, mut options: StoreOptions) -> Outcome {
     if left.is_empty() { Ok(()) } else { Err(Failure::Damage) }
 }
 
-/// Finds damage in the part of the log that recovery does not read, because the checkpoint says
-/// that it is durable. Recovery does not cut the log there: all messages after the damage can be
-/// read, and would be lost.
+/// Finds damage in the durable part of the log. Recovery does not cut the log there: all messages
+/// after the damage can be read, and would be lost.
 fn damage_left(
     command: &Recover,
     options: &StoreOptions,
@@ -49,7 +49,7 @@ fn damage_left(
     let mut left = Vec::new();
     if let Some(log) = open::log(&command.dir, options)? {
         let mut entries = log.entries(log.min_offset());
-        while entries.offset() < report.walked_from {
+        while entries.offset() < report.end_offset {
             interrupt::check()?;
             match entries.next() {
                 Some(Ok(_)) => {}

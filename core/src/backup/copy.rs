@@ -9,21 +9,19 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use crate::collections::OrderedMap;
-use crate::commit_log::{LogItem, Walk, open_listed, paths_of};
+use crate::commit_log::{open_listed, paths_of};
 use crate::files::codec::atomic_batch::{PENDING_AT, pending_head};
-use crate::files::codec::record::{CrcCheck, encode_blank};
 use crate::files::config::file::MAX_STATE_FILE_BYTES;
 use crate::files::mapped::{FoundFile, MappedFileQueue};
 use crate::indexes::consume_queue::MAX_SYNCED_ALONE;
 use crate::options::StoreOptions;
-use crate::runtime::error::{Error, OrFail, Result};
-use crate::state::ConsumerOffsets;
+use crate::runtime::error::{OrFail, Result};
+use crate::state::{ConsumerOffsets, boot_id_of_positions};
 use crate::sys::disk::{Access, Disk, Entry, Held, HeldDisk, IfExists, OsDisk};
 use crate::sys::{Own, SYNCS_IN_TWO_STEPS, clone_file, give_back, sync_file};
 use crate::types::names::{
     CONFIG_DIRECTORY, JOB_TABLE_DIRECTORY, TIMER_LOG_DIRECTORY, TIMER_WHEEL_FILE,
 };
-use crate::types::status::Status;
 
 /// The directory of the log in a copy.
 pub(super) const LOG_DIRECTORY: &str = "commitlog";
@@ -91,66 +89,6 @@ pub(super) fn log(
     }
     OsDisk.sync_directory(directory).or_fail("cannot sync", directory)?;
     Ok(range.end.saturating_sub(range.start))
-}
-
-/// The damaged places of a log that a backup has found.
-#[derive(Debug, Default)]
-pub(super) struct Damage {
-    pub(super) first: Option<Error>,
-    /// The physical offset of the file with the first one.
-    pub(super) first_file: Option<u64>,
-    /// The physical offsets of each, up to the next good record.
-    pub(super) places: Vec<Range<u64>>,
-}
-
-impl Damage {
-    /// Checks all records in a range of the log, and adds what is damaged.
-    pub(super) fn find(&mut self, log: &MappedFileQueue, range: Range<u64>) -> Result<()> {
-        let mut walk = Walk::new(log, range.start, CrcCheck::Verify);
-        loop {
-            match walk.next_before(range.end) {
-                Ok(Some(_)) => {}
-                Ok(None) => return Ok(()),
-                Err(error) if error.status() == Status::Corruption => {
-                    self.first.get_or_insert(error);
-                    self.first_file
-                        .get_or_insert(range.start - range.start % log.file_size_bytes());
-                    let start = walk.position();
-                    walk.skip_damage(range.end);
-                    self.places.push(start..walk.position());
-                }
-                Err(error) => return Err(error),
-            }
-        }
-    }
-}
-
-/// Writes the records and blanks to a damaged place of a copy that its `older` copy has intact.
-pub(super) fn restore_intact(
-    older: &MappedFileQueue,
-    place: Range<u64>,
-    copy: &Path,
-) -> Result<()> {
-    let Some(file) = older.find(place.start) else { return Ok(()) };
-    let path = copy.join(LOG_DIRECTORY).join(format!("{:020}", file.start()));
-    let target = OsDisk.open(&path, Access::Write).or_fail("cannot open", &path)?;
-    let write = |bytes: &[u8], at: u64| {
-        target.write_all_at(bytes, at - file.start()).or_fail("cannot write", &path)
-    };
-    let mut walk = Walk::new(older, place.start, CrcCheck::Verify);
-    while walk.position() < place.end {
-        let at = walk.position();
-        match walk.step() {
-            LogItem::Record(message) => write(message.bytes(), at)?,
-            LogItem::Blank(_, size) => {
-                let mut blank = Vec::new();
-                encode_blank(size, &mut blank);
-                write(&blank, at)?;
-            }
-            LogItem::Free | LogItem::Damaged(_) => walk.skip_damage(place.end),
-        }
-    }
-    target.sync_all().or_fail("cannot sync", &path)
 }
 
 /// Removes the log files of a copy that end at or before a physical offset, oldest first. Never
@@ -323,6 +261,7 @@ pub(super) type StateFiles = OrderedMap<OsString, (Vec<u8>, SystemTime)>;
 /// repeat jobs that are finished.
 pub(super) fn read_state(store: &Path, boot_id: Option<u64>, log_end: u64) -> Result<StateFiles> {
     let mut files = read_settled(&store.join(CONFIG_DIRECTORY))?;
+    let boot_id = boot_id_of_positions(store, boot_id);
     // A damaged file is copied as it is.
     let live = ConsumerOffsets::with_live_positions(Arc::new(OsDisk), store, boot_id, log_end);
     if let Ok(Some((name, content))) = live

@@ -4,7 +4,7 @@
 //! | In the directory | Content |
 //! |---|---|
 //! | `backup-of` | the path of the store |
-//! | `backup-damage` | the physical offset of the first log file that was copied with damage |
+//! | `backup-damage` | the places that were copied with damage, each a line `START-END` |
 //! | `backup-dropped/` | log files with messages that a repair has cut from the store |
 //! | `backup-unfinished/` | a new copy, until it is complete |
 //! | everything else | a store |
@@ -16,10 +16,12 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use super::copy::LOG_DIRECTORY;
+use super::damage::restore_intact;
 use super::{DERIVED, copy};
 use crate::checkpoint;
 use crate::commit_log::next_offsets::TOPIC_QUEUE_TABLE_FILE;
-use crate::commit_log::{LogItem, Walk, find_record, open_listed, paths_of};
+use crate::commit_log::presence::has_queues;
+use crate::commit_log::{LogItem, Walk, find_record, open_listed, paths_of, record_before};
 use crate::files::codec::record::CrcCheck;
 use crate::files::lock::{ABORT_FILE, AbortMarker, LOCK_FILE, StoreLock};
 use crate::files::mapped::{MappedFileQueue, is_left_by_system, start_of};
@@ -40,6 +42,9 @@ const TIMER: [&str; 3] = [TIMER_WHEEL_FILE, TIMER_LOG_DIRECTORY, JOB_TABLE_DIREC
 /// Names that may be in a directory that counts as empty. A volume or an earlier call may have
 /// created them.
 const COUNTS_AS_EMPTY: [&str; 4] = ["lost+found", LOCK_FILE, BACKUP_SOURCE_FILE, DAMAGE_FILE];
+/// An update checks so many bytes at the end of the older copy, and copies them again if they are
+/// damaged.
+const CHECKED_BYTES: u64 = 16 << 20;
 
 /// The locked directory of a backup.
 #[derive(Debug)]
@@ -142,7 +147,7 @@ impl Destination {
     }
 
     /// The physical offset that the older copy is known to reach.
-    fn durable_offset(&self) -> Result<u64> {
+    pub(super) fn durable_offset(&self) -> Result<u64> {
         let notes = checkpoint::read(&OsDisk, &self.path)?.and_then(|known| known.notes);
         Ok(notes.map_or(0, |notes| notes.durable_offset))
     }
@@ -158,10 +163,9 @@ impl Destination {
 
     /// Gives a new copy what the older one has intact of the damaged places.
     pub(super) fn keep_intact(&self, target: &Target, damaged: &[Range<u64>]) -> Result<()> {
-        let Some(older) = log_of(&self.path)? else { return Ok(()) };
-        damaged
-            .iter()
-            .try_for_each(|it| copy::restore_intact(&older, it.clone(), &target.directory))
+        let older = if target.is_older_copy { None } else { log_of(&self.path)? };
+        let Some(older) = older else { return Ok(()) };
+        damaged.iter().try_for_each(|it| restore_intact(&older, it.clone(), &target.directory))
     }
 
     /// Keeps those log files of the older copy that have an intact record which the new one lacks.
@@ -217,17 +221,29 @@ impl Destination {
         Ok(Target { directory, from, is_older_copy: false })
     }
 
-    /// The physical offset of the first log file that an earlier call has copied with damage.
-    pub(super) fn damaged_from(&self) -> Option<u64> {
-        fs::read_to_string(self.path.join(DAMAGE_FILE)).ok()?.parse().ok()
+    /// The places that an earlier call has copied with damage. Versions before 0.6.0 note only
+    /// where the first file with one begins, which is an empty place here.
+    pub(super) fn damaged_places(&self) -> Vec<Range<u64>> {
+        let parse = |line: &str| {
+            let (start, end) = line.split_once('-').unwrap_or((line, line));
+            Some(start.parse().ok()?..end.parse().ok()?)
+        };
+        let text = fs::read_to_string(self.path.join(DAMAGE_FILE)).unwrap_or_default();
+        text.lines().filter_map(parse).collect()
     }
 
-    pub(super) fn note_damaged_from(&self, first_file: Option<u64>) -> Result<()> {
+    pub(super) fn note_damaged_places(&self, places: &[Range<u64>]) -> Result<()> {
         let path = self.path.join(DAMAGE_FILE);
-        match first_file {
-            Some(offset) => copy::replace(&path, offset.to_string().as_bytes()),
-            None => remove(&path),
+        if places.is_empty() {
+            return remove(&path);
         }
+        let lines: Vec<_> = places.iter().map(|it| format!("{}-{}\n", it.start, it.end)).collect();
+        copy::replace(&path, lines.concat().as_bytes())
+    }
+
+    /// Whether the older copy has consume queues.
+    pub(super) fn has_queues(&self) -> bool {
+        has_queues(&OsDisk, &self.path)
     }
 
     /// Begins a new copy with the intact log of the older one, which stays as it is.
@@ -239,7 +255,9 @@ impl Destination {
             return Ok(target);
         };
         let directory = self.empty_place(&target)?;
-        let intact = older.min_offset()..end.min(self.damaged_from().unwrap_or(end));
+        let file_of = |place: &Range<u64>| place.start - place.start % older.file_size_bytes();
+        let intact =
+            older.min_offset()..self.damaged_places().iter().map(file_of).fold(end, u64::min);
         let from = (intact.end > log.min_offset().max(intact.start)).then_some(intact.end);
         if from.is_some() {
             copy::log(&older, intact, &directory, &mut |_| Ok(()), &mut |_| {})?;
@@ -284,11 +302,9 @@ impl Destination {
     /// clean shutdown.
     pub(super) fn keep_unrecovered(&self, store: &Path) -> Result<()> {
         if AbortMarker::exists(&OsDisk, store)? {
-            return AbortMarker::set(&OsDisk, &self.path).map(drop);
+            AbortMarker::set(&OsDisk, &self.path)?;
         }
-        let table = store.join(TOPIC_QUEUE_TABLE_FILE);
-        let bytes = fs::read(&table).if_exists().or_fail("cannot read", &table)?;
-        bytes.map_or(Ok(()), |bytes| copy::replace(&self.path.join(TOPIC_QUEUE_TABLE_FILE), &bytes))
+        Ok(())
     }
 
     /// Puts a complete new copy in the place of an older one. An older copy that was continued
@@ -396,27 +412,46 @@ fn fit(copy: &MappedFileQueue, durable: u64, log: &MappedFileQueue) -> Result<Fi
     if copy.file_size_bytes() != log.file_size_bytes() {
         return Ok(Fit::Other);
     }
-    let Some(Range { start, end }) = last_record(copy, durable, log) else {
+    let Some(mut compared) = last_record(copy, durable, log) else {
         return Ok(Fit::Unknown(copy.min_offset()));
     };
-    if start < log.min_offset() {
-        return Ok(Fit::Unknown(end));
+    let end = compared.end;
+    loop {
+        if compared.start < log.min_offset() {
+            return Ok(Fit::Unknown(end));
+        }
+        if is_same(copy, log, &compared)? {
+            return Ok(Fit::Goes(end));
+        }
+        // Damage in the store says nothing about its log, so an earlier record decides.
+        let is_damaged = find_record(log, compared.clone()).is_none();
+        let Some(earlier) = record_before(copy, compared.start).filter(|_| is_damaged) else {
+            return Ok(Fit::Other);
+        };
+        compared = earlier.physical_offset().get()..earlier.end_offset().get();
     }
-    let length = usize::try_from(end - start).unwrap_or(usize::MAX);
-    let (Some(copied), Some(stored)) = (copy.pin(start), log.pin(start)) else {
-        return Ok(Fit::Other);
+}
+
+/// Whether two logs have the same bytes in a range within one file.
+fn is_same(copy: &MappedFileQueue, log: &MappedFileQueue, range: &Range<u64>) -> Result<bool> {
+    let length = usize::try_from(range.end - range.start).unwrap_or(usize::MAX);
+    let (Some(copied), Some(stored)) = (copy.pin(range.start), log.pin(range.start)) else {
+        return Ok(false);
     };
     let is_same = copied.bytes().get(..length) == stored.bytes().get(..length);
     copied.check(length)?;
     stored.check(length)?;
-    Ok(if is_same { Fit::Goes(end) } else { Fit::Other })
+    Ok(is_same)
 }
 
-/// The newest record of a copied log. Reads the whole newest file, because its end may be missing
-/// or damaged. Passes the damage before `durable` that the `log` of the store has, too.
+/// The newest record of a copied log. Reads the end of the newest file, which may be missing or
+/// damaged. Passes the damage before `durable` that the `log` of the store has, too.
 fn last_record(copy: &MappedFileQueue, durable: u64, log: &MappedFileQueue) -> Option<Range<u64>> {
     copy.files().iter().rev().find_map(|file| {
-        let mut walk = Walk::new(copy, file.start(), CrcCheck::Verify);
+        let checked_from = durable.min(file.end()).saturating_sub(CHECKED_BYTES).max(file.start());
+        let first = record_before(copy, checked_from).filter(|_| checked_from > file.start());
+        let from = first.map_or(file.start(), |first| first.physical_offset().get());
+        let mut walk = Walk::new(copy, from, CrcCheck::Verify);
         let mut last = None;
         loop {
             let start = walk.position();

@@ -14,18 +14,22 @@
 //! that.
 
 pub(crate) mod copy;
+mod damage;
 mod destination;
 
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use copy::Damage;
+use damage::Damage;
 use destination::{Destination, Target};
 
 use crate::checkpoint::{
     self, Checkpoint, CheckpointFile, Notes, StoreCheckpoint, UNTRUSTED_CACHE,
 };
+use crate::commit_log::durable::raise_durable_offset;
+use crate::commit_log::next_offsets::{SavedOffsets, TOPIC_QUEUE_TABLE_FILE};
 use crate::commit_log::presence::has_queues;
 use crate::commit_log::{open_listed, paths_of};
 use crate::delivery::delay::DelayQuery;
@@ -39,7 +43,7 @@ use crate::readable::StoreReader;
 use crate::retention::fit_to_limit;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::paths;
-use crate::state::ConsumerOffsets;
+use crate::state::{ConsumerOffsets, Topics};
 use crate::store::Store;
 use crate::sys::disk::{Disk, OsDisk};
 use crate::types::offset::PhysicalOffset;
@@ -47,6 +51,8 @@ use crate::types::status::Status;
 
 /// The directories that a new copy gets first. Everything in them follows from the log.
 const DERIVED: [&str; 3] = ["consumequeue", "batchconsumequeue", "index"];
+
+const RECOVER_THE_STORE: &str = "recover the store, or close it and copy its files";
 
 #[cfg(test)]
 thread_local! {
@@ -79,8 +85,8 @@ pub struct BackupReport {
 /// If the destination has an older copy of the store, only what is new is copied.
 ///
 /// If a record that it copies is damaged, the copy gets the damaged bytes and all intact messages,
-/// and the call logs a warning. The next call copies the log again from there. A record that is
-/// intact in the older copy stays so.
+/// and this call and each later one log a warning. After a repair of the store, the next call
+/// copies the log again from there. A record that is intact in the older copy stays so.
 ///
 /// If the call fails, or the process is killed, an older copy stays usable. Call again to resume.
 ///
@@ -111,7 +117,7 @@ pub struct BackupReport {
 ///   is inside the other.
 /// - [`Status::StoreLocked`]: the copy is open, or another backup is writing to it.
 /// - [`Status::Corruption`]: a state file is damaged, or a record in a store without a checkpoint
-///   of cairnlog. An older copy stays usable.
+///   of cairnlog. The error names the file of the store or of the older copy, which stays usable.
 /// - [`Status::MissingFile`]: a log file is missing.
 /// - [`Status::Io`], [`Status::DiskFull`], [`Status::PermissionDenied`] and the others of
 ///   [`Store::open`]: a file cannot be read or written.
@@ -153,23 +159,17 @@ pub(crate) fn copy_store(
     let store = &paths::real(store);
     let paths = paths_of(store, options);
     let destination = Destination::take(destination, store, paths.writable())?;
-    let mut backup = Backup { store, options, environment, reader, paths, destination, started };
-    // The store may have been repaired since its damage was copied.
-    let target = match backup.destination.damaged_from() {
-        Some(_) => backup.destination.renewed(&backup.log()?)?,
-        None => backup.destination.target(&backup.log()?)?,
-    };
-    let mut damage = Damage::default();
-    let is_older_copy = target.is_older_copy;
+    let needs_new_copy = false;
+    let mut backup =
+        Backup { store, options, environment, reader, paths, destination, started, needs_new_copy };
+    let (target, mut damage) = backup.target()?;
     let mut copied = backup.copy(target, &mut damage, progress);
-    if is_older_copy && damage.first.is_some() {
-        // The queues of the older copy cannot be continued past damage. A new copy gets those of
-        // the store.
+    if backup.needs_new_copy {
         let target = backup.destination.renewed(&backup.log()?)?;
         damage = Damage::default();
         copied = backup.copy(target, &mut damage, progress);
     }
-    if let (Ok(_), Damage { first: Some(first), places, .. }) = (&copied, damage) {
+    if let (Ok(_), Damage { first: Some(first), places }) = (&copied, damage) {
         let what = "the store is damaged: the backup has the same damage, and all intact messages, \
                     also those that it has copied before the damage";
         tracing::warn!(places = places.len(), %first, "{what}");
@@ -187,12 +187,31 @@ struct Backup<'a> {
     paths: QueuePaths,
     destination: Destination,
     started: Instant,
+    /// Whether the log has new damage with which the older copy cannot be continued.
+    needs_new_copy: bool,
 }
 
 impl Backup<'_> {
     /// The log files that the store has now.
     fn log(&self) -> Result<MappedFileQueue> {
         open_listed(&self.paths).map(|(_, log)| log)
+    }
+
+    /// Where the log is copied to, and the damage that is there already.
+    fn target(&self) -> Result<(Target, Damage)> {
+        let Self { store, destination, .. } = self;
+        let log = self.log()?;
+        let older_end = destination.durable_offset()?;
+        // A copy with a damaged end was never opened.
+        let unchanged = Damage::find_again(&log, &destination.damaged_places())
+            .filter(|damage| !damage.reaches(older_end));
+        let has_old_queues = destination.has_queues() && Store::is_log_alone(store)?;
+        let Some(damage) = unchanged.filter(|_| !has_old_queues) else {
+            return Ok((destination.renewed(&log)?, Damage::default()));
+        };
+        let target = destination.target(&log)?;
+        let damage = if target.is_older_copy { damage } else { Damage::default() };
+        Ok((target, damage))
     }
 
     /// The log of the store, and its end.
@@ -220,8 +239,8 @@ impl Backup<'_> {
         Ok(last.filter(|it| it.moved_before > min).map_or(end, |it| it.copies_from.min(end)))
     }
 
-    /// Copies the store, and adds the damage that it finds. An older copy gets no damaged record,
-    /// because it could not be opened any more. The call fails then.
+    /// Copies the store, and adds the damage that it finds. Fails, and sets `needs_new_copy`, before
+    /// an older copy gets damage with which it would not open, or its queues would lack messages.
     fn copy(
         &mut self,
         mut target: Target,
@@ -229,7 +248,8 @@ impl Backup<'_> {
         progress: &mut dyn FnMut(u64, u64),
     ) -> Result<BackupReport> {
         let Self { store, options, environment, .. } = *self;
-        let known = checkpoint::read(&OsDisk, store)?.unwrap_or_default();
+        let mut known = checkpoint::read(&OsDisk, store)?.unwrap_or_default();
+        let saved = SavedOffsets::read(&OsDisk, store).unwrap_or_default();
         let first_end = self.reader.max_offset().get();
         let moves_from = self.first_unsaved_move(first_end)?;
         let state = copy::read_state(store, environment.boot_id, first_end)?;
@@ -251,6 +271,11 @@ impl Backup<'_> {
             self.destination.check_ends_by(end)?;
         }
         let has_queues = options.consume_queue_enable && has_queues(&OsDisk, store);
+        if has_queues && target.is_older_copy {
+            // With damaged state files, the older copy would not open any more.
+            ConsumerOffsets::read(store).and(Topics::read(store))?;
+        }
+        let saved = raise_durable_offset(&mut known, saved, store, &log)?.map(|it| it.saved);
         let checkpoint = if target.is_older_copy {
             let own = checkpoint::read(&OsDisk, &target.directory)?.unwrap_or_default();
             let retention = known.notes.unwrap_or_default().retention;
@@ -261,9 +286,17 @@ impl Backup<'_> {
         };
         self.destination.note_source()?;
         let copy = Copy::begin(&target.directory, checkpoint, log.file_size_bytes())?;
-        let mut check = |part| {
-            damage.find(&log, part)?;
-            if target.is_older_copy { damage.first.clone().map_or(Ok(()), Err) } else { Ok(()) }
+        let needs_new_copy = &mut self.needs_new_copy;
+        let mut check = |part: Range<u64>| {
+            damage.find(&log, part.clone())?;
+            let Some(first) = damage.first.clone() else { return Ok(()) };
+            if !has_notes && options.check_crc_on_recover {
+                return Err(first.advise(RECOVER_THE_STORE));
+            }
+            // A new copy gets the queues of the store, which know the damaged messages.
+            *needs_new_copy = target.is_older_copy
+                && (damage.reaches(end) || has_queues && damage.hides_messages(&log, part.start));
+            if *needs_new_copy { Err(first) } else { Ok(()) }
         };
         let mut progress = |done| progress(done, end - from);
         bytes_copied += copy::log(&log, from..end, copy.path, &mut check, &mut progress)
@@ -275,6 +308,10 @@ impl Backup<'_> {
                 }
             })?;
         self.destination.keep_intact(&target, &damage.places)?;
+        let is_newer = |position| position <= end && (!target.is_older_copy || position > from);
+        if let Some(saved) = saved.filter(|saved| is_newer(saved.start.position)) {
+            copy::replace(&copy.path.join(TOPIC_QUEUE_TABLE_FILE), saved.bytes())?;
+        }
         copy::write_state(copy.path, &state)?;
         if end > moves_from && Bookmark::exists(store) {
             let offsets = ConsumerOffsets::load(Arc::new(OsDisk), copy.path)?;
@@ -292,18 +329,18 @@ impl Backup<'_> {
         let is_refused = finished.as_ref().is_err_and(Error::is_damage);
         let min_offset = match finished {
             // Its files are complete. The checkpoint tells readers and a repair where the log ends.
-            Err(_) if is_refused && damage.first.is_some() && has_notes => {
+            Err(_) if is_refused && damage.reaches(end) && has_notes => {
                 PhysicalOffset::new(log.min_offset())
             }
-            finished => finished.map_err(|error| name_damage(error, store, &target.directory))?,
+            finished => finished.map_err(|error| name_damage(error, store, &target, from))?,
         };
         if damage.first.is_some() {
-            self.destination.note_damaged_from(damage.first_file)?;
+            self.destination.note_damaged_places(&damage.places)?;
         }
         self.destination.set_aside_dropped(&target, from)?;
         self.destination.install(&target)?;
         if damage.first.is_none() {
-            self.destination.note_damaged_from(None)?;
+            self.destination.note_damaged_places(&[])?;
         }
         if is_refused {
             self.destination.keep_unrecovered(store)?;
@@ -314,16 +351,24 @@ impl Backup<'_> {
     }
 }
 
-/// Changes an error about a damaged file of the copy, so that it names the file of the store.
-fn name_damage(error: Error, store: &Path, copy: &Path) -> Error {
+/// Lets an error about a damaged file of the copy name the store, if this call has copied the
+/// damage from there. It has copied the log from the physical offset `from` on.
+fn name_damage(error: Error, store: &Path, target: &Target, from: u64) -> Error {
     if error.status() != Status::Corruption {
         return error;
     }
-    let name = error.path().and_then(|path| path.strip_prefix(copy).ok());
+    let name = error.path().and_then(|path| path.strip_prefix(&target.directory).ok());
+    let is_in = |directory: &&str| name.is_some_and(|name| name.starts_with(directory));
+    let is_of_older_copy = if is_in(&copy::LOG_DIRECTORY) {
+        error.offset().is_some_and(|offset| offset < from)
+    } else {
+        target.is_older_copy && DERIVED.iter().any(is_in)
+    };
+    if is_of_older_copy {
+        return error.advise("the backup is damaged: make a new one in another directory");
+    }
     let path = name.map(|name| store.join(name)).filter(|path| path.exists());
-    error
-        .at_path(path.as_deref().unwrap_or(store))
-        .advise("recover the store, or close it and copy its files")
+    error.at_path(path.as_deref().unwrap_or(store)).advise(RECOVER_THE_STORE)
 }
 
 /// The options with which the backup opens a copy. They ensure that nothing is appended to it.
@@ -348,6 +393,7 @@ fn options_of_copy(store: &Path, options: &StoreOptions, has_queues: bool) -> St
         it.retention_rule = RetentionRule::Age;
         it.max_total_bytes = 0;
         it.when_full = WhenFull::Delete;
+        it.accepts_old_damage = true;
         it.is_of_backup = true;
     })
 }

@@ -5,7 +5,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use super::Recovered;
-use super::queues::{FoundQueues, restore_emptied};
+use super::queues::{FoundQueues, restore_emptied, restore_unreadable};
 use crate::delivery::dispatch::{
     DispatchLimit, DispatchParts, Dispatcher, QueueFlusher, ReputMessageService,
     start_flush_consume_queue,
@@ -46,6 +46,7 @@ impl Dispatching {
             &left_out,
             if is_clean { StaleUnits::WithoutGaps } else { StaleUnits::Anywhere },
         )?;
+        queues.set_unreadable(&recovered.plan.old_damage.unreadable, log.min_offset());
         let limit = if options.reads_only_durable() {
             DispatchLimit::Durable
         } else {
@@ -88,13 +89,15 @@ impl Dispatching {
         reporter.begin(RecoveryPhase::Queues, end.saturating_sub(from));
         let rebuilt = dispatcher.catch_up(end, |at| reporter.look(at.saturating_sub(from)));
         reporter.end(dispatcher.dispatched().get().saturating_sub(from));
+        let has_unreadable = !recovered.plan.old_damage.unreadable.is_empty();
+        let rebuilt = rebuilt.and_then(|()| restore_unreadable(&flusher.queues, recovered));
         let restored = restore_emptied(&flusher.queues, recovered, rebuilt.is_ok());
         if let Err(error) = rebuilt {
             if trusted && error.status() == Status::Corruption {
                 return Err(error);
             }
             tracing::error!(%error, "opening could not write all messages to the queues");
-        } else if !trusted || restored || from < start.position {
+        } else if !trusted || restored || has_unreadable || from < start.position {
             flusher.flush()?;
         }
         let interval = Duration::from_millis(options.flush_consume_queue_interval_ms);

@@ -46,11 +46,19 @@ impl DerivedFiles for EngineFiles {
         Ok((Self { queues, state: Default::default(), emptied: Default::default() }, start))
     }
 
+    fn count(&self, topics: &TopicTable) -> u64 {
+        if !self.queues.trusted {
+            return 0;
+        }
+        raise_next_offsets(&self.queues.queues, topics);
+        self.queues.start.position
+    }
+
     fn plan(&mut self, found: FoundLog<'_>, log_end: u64) -> Result<bool> {
         let queues = &mut self.queues;
         queues.plan_index(found.log, log_end, found.checkpoint, found.before)?;
-        let can_dispatch = || found.options.is_of_backup || queues.can_dispatch(found.log);
-        Ok(queues.are_within(log_end) && can_dispatch())
+        let must_cut = || found.options.cuts_at_old_damage() && !queues.can_dispatch(found.log);
+        Ok(queues.are_within(log_end) && !must_cut())
     }
 
     fn load(&mut self, found: FoundLog<'_>, log_end: u64, topics: &TopicTable) -> Result<()> {

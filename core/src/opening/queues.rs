@@ -174,6 +174,27 @@ pub(crate) fn raise_next_offsets(queues: &ConsumeQueues, topics: &TopicTable) {
     }
 }
 
+/// Completes the queues whose newest messages are too damaged to be read. The whole log must be
+/// dispatched.
+pub(crate) fn restore_unreadable(queues: &ConsumeQueues, recovered: &Recovered) -> Result<()> {
+    if recovered.plan.old_damage.unreadable.is_empty() {
+        return Ok(());
+    }
+    let log_min = recovered.log.min_offset();
+    for counted in recovered.topics.queues() {
+        let end = counted.next_offset();
+        let kind = counted.topic.kind().filter(|_| end > 0);
+        let queue = kind.and_then(|it| queues.queue(counted.topic_name(), counted.queue_id, it));
+        match queue {
+            // Retention may have removed all its messages.
+            Some(queue) if !queue.exists() && log_min > 0 => queue.skip_to(end, log_min)?,
+            Some(queue) => queue.end_in_damage(end)?,
+            None => {}
+        }
+    }
+    Ok(())
+}
+
 /// Continues the queues whose last messages were removed while the store had no consume queues.
 /// Changes their files only if the whole log `is_dispatched`. Returns whether it has changed any.
 pub(crate) fn restore_emptied(

@@ -212,6 +212,7 @@ impl<T: Content> State<T> {
 
     /// Loads the file with its live positions, while another process may write both.
     fn load_present(store_path: &Path, boot_id: Option<u64>) -> Result<Self> {
+        let boot_id = boot_id_of_positions(store_path, boot_id);
         let mut loads = 1;
         loop {
             let state = Self::load(Arc::new(OsDisk), store_path)?;
@@ -387,4 +388,11 @@ pub fn state_round_trip(
         StateKind::DelayOffsets => round_trip::<delay_offsets::LevelTable>(bytes),
         StateKind::Topics => round_trip::<topics::TopicConfigTable>(bytes),
     }
+}
+
+/// The boot id with which another process than the writer looks for live positions. They are lost
+/// with the page cache, so this is `None` after the store's disk was mounted again.
+pub(crate) fn boot_id_of_positions(store_path: &Path, boot_id: Option<u64>) -> Option<u64> {
+    let known = crate::checkpoint::read(&OsDisk, store_path).unwrap_or_default();
+    boot_id.filter(|_| !known.is_some_and(|known| known.is_remounted(&OsDisk, store_path)))
 }

@@ -9,7 +9,7 @@ use super::fault_disk::{Call, Hits};
 use super::scene::{Random, SEGMENT, Scene, fill, snapshot, wait_for_queues};
 use crate::checkpoint::Notes;
 use crate::commit_log::last_shutdown::{LastShutdown, is_torn};
-use crate::commit_log::recover::plan_with;
+use crate::commit_log::recover::{KnownPart, plan_with};
 use crate::commit_log::walk_files::{WalkStart, count_in_queue};
 use crate::commit_log::{LogItem, TopicTable, Walk, open_read_only, paths_of};
 use crate::files::codec::record::CrcCheck;
@@ -86,7 +86,8 @@ fn planned(
     let queue = open_read_only(&files).unwrap();
     let topics = TopicTable::default();
     let mut reporter = Reporter::new(&options.recovery_listener);
-    let plan = plan_with(threads, &queue, options, before, start, &topics, &mut reporter);
+    let known = KnownPart { start, counted_to: 0 };
+    let plan = plan_with(threads, &queue, options, before, known, &topics, &mut reporter);
     let plan = plan.map(|mut plan| {
         plan.report.duration = Duration::ZERO;
         plan

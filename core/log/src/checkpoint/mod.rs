@@ -3,12 +3,13 @@
 //! The file has 4096 bytes. The first 40 bytes are RocketMQ's five fields. RocketMQ does not change
 //! the bytes after 2048, so cairnlog keeps blocks of its own there: [`Notes`], their write limit,
 //! `HostNote`, the number of the store's format, [`KnownClock`], the files of the index,
-//! `LogLocations` and `RetentionNote`. Each has a checksum.
+//! `LogLocations`, the mounts and `RetentionNote`. Each has a checksum.
 
 mod format;
 mod host;
 mod index_files;
 mod locations;
+pub(crate) mod mounts;
 mod retention;
 mod set_clock;
 
@@ -48,6 +49,7 @@ const INDEX_FILES_AT: usize = 2552;
 /// This block has its own sectors, because it changes seldom and the other one every second.
 const LOCATIONS_AT: usize = 2560;
 const RETENTION_AT: usize = CHECKPOINT_BYTES - retention::RETENTION_BYTES;
+const MOUNTS_AT: usize = RETENTION_AT - mounts::MOUNTS_BYTES;
 const _: () = assert!(HOST_AT + host::HOST_BYTES <= FORMAT_AT);
 const _: () = assert!(FORMAT_AT + format::FORMAT_BYTES <= CLOCK_AT);
 const _: () = assert!(CLOCK_AT + set_clock::CLOCK_BYTES <= INDEX_FILES_AT);
@@ -81,6 +83,8 @@ pub struct Notes {
     pub durable_offset: u64,
     /// The boot id of the machine when the store was last opened. 0 if unknown.
     pub boot_id: u64,
+    /// The fingerprint of the store's mounts at that time. `None` if unknown.
+    pub mounts: Option<u64>,
     /// All records before this physical offset are in consume queues that were synced.
     pub dispatched_offset: u64,
     /// Describes these queues.
@@ -385,6 +389,7 @@ fn decode_notes(bytes: &[u8]) -> Option<Notes> {
         segment_size_bytes: size,
         durable_offset: field(2)?,
         boot_id: field(3)?,
+        mounts: bytes.get(MOUNTS_AT - NOTES_AT..).and_then(mounts::decode),
         dispatched_offset: field(4)?,
         queues,
         index_end,
@@ -447,7 +452,10 @@ fn encode(
         place(INDEX_FILES_AT, &index_files::encode(fingerprint, notes.index_end));
     }
     if *locations != LogLocations::default() {
-        place(LOCATIONS_AT, &locations.encode(store_path, RETENTION_AT - LOCATIONS_AT));
+        place(LOCATIONS_AT, &locations.encode(store_path, MOUNTS_AT - LOCATIONS_AT));
+    }
+    if let Some(fingerprint) = notes.mounts {
+        place(MOUNTS_AT, &mounts::encode(fingerprint));
     }
     if notes.retention != RetentionNote::default() {
         place(RETENTION_AT, &notes.retention.encode());
@@ -472,6 +480,7 @@ mod tests {
             segment_size_bytes: 65_536,
             durable_offset: 99,
             boot_id: 5,
+            mounts: Some(6),
             dispatched_offset: 98,
             queues: QueueSummary { fingerprint: 11, files: 3 },
             index_end: 97,

@@ -10,7 +10,7 @@ use crate::runtime::error::Result;
 const FIRST_DISTANCE_BYTES: u64 = 1 << 10;
 
 /// The last good record that begins before a physical offset, in the file of the byte before it.
-pub(crate) fn record_before(queue: &MappedFileQueue, offset: u64) -> Option<MessageView> {
+pub fn record_before(queue: &MappedFileQueue, offset: u64) -> Option<MessageView> {
     let start = queue.find(offset.checked_sub(1)?)?.start();
     let mut distance = FIRST_DISTANCE_BYTES;
     loop {

@@ -2,18 +2,22 @@
 //! part, and holes.
 //!
 //! Holes are possible at or above the durable offset if the store was not closed, unless the
-//! machine is known to have run on since, and no sync failed. The boot id and the time of the
-//! machine's start tell this. If a container hides them, the power may have been cut.
+//! machine is known to have run on since, its disks stayed mounted, and no sync failed. The boot id
+//! and the time of the machine's start tell the first. If a container hides them, the power may
+//! have been cut.
 
 use std::ops::Range;
+use std::path::Path;
 
 use super::walk::used_range;
-use crate::checkpoint::{Notes, UNTRUSTED_CACHE};
+use crate::checkpoint::{Checkpoint, Notes, UNTRUSTED_CACHE};
 use crate::files::codec::properties::{RECORD_CRC_BYTES, appended_record_crc};
 use crate::files::codec::record::masked_crc;
 use crate::files::codec::{RecordView, SECTOR_BYTES};
+use crate::files::lock::AbortMarker;
 use crate::files::mapped::MappedFileQueue;
 use crate::runtime::error::Result;
+use crate::sys::disk::Disk;
 
 /// The size of the field with the length of the properties, which is before them.
 pub(super) const PROPERTIES_LENGTH_BYTES: usize = 2;
@@ -24,11 +28,28 @@ pub struct LastShutdown {
     pub created: bool,
     pub clean_stop: bool,
     pub notes: Option<Notes>,
+    /// That of the machine now. `None` if it does not prove that the page cache has survived.
     pub boot_id: Option<u64>,
 }
 
 impl LastShutdown {
-    /// Whether it is certain that the machine was not rebooted since the store was last used here.
+    /// For a store that has a log file, or is `created` now. The machine has this `boot_id`.
+    pub fn look(
+        disk: &dyn Disk,
+        store_path: &Path,
+        checkpoint: &Checkpoint,
+        created: bool,
+        boot_id: Option<u64>,
+    ) -> Result<Self> {
+        let notes = checkpoint.notes;
+        let clean_stop = !AbortMarker::exists(disk, store_path)?;
+        let is_noted = |boot_id: u64| notes.is_some_and(|notes| notes.boot_id == boot_id);
+        let boot_id =
+            boot_id.filter(|it| !(is_noted(*it) && checkpoint.is_remounted(disk, store_path)));
+        Ok(Self { created, clean_stop, notes, boot_id })
+    }
+
+    /// Whether it is certain that the page cache has survived since the store was last used here.
     pub fn same_boot(&self) -> bool {
         let noted = self.notes.filter(|notes| !notes.copied).map(|notes| notes.boot_id);
         noted.is_some_and(|boot_id| boot_id != 0) && noted == self.boot_id

@@ -6,11 +6,13 @@ mod append_lock;
 mod build_record;
 mod damage;
 pub mod dledger;
+pub mod durable;
 pub mod foreign;
 mod free_space;
 pub mod last_shutdown;
 mod message_view;
 pub mod next_offsets;
+pub mod old_damage;
 pub mod presence;
 mod read_only;
 pub mod recover;
@@ -27,8 +29,7 @@ pub(crate) use build_record::MessageKind;
 pub use build_record::{
     RAISE_SIZE, RecordBuilder, check_batch_size, check_queue_id, check_topic, properties_of, waits,
 };
-pub use damage::check_undamaged_at;
-pub(crate) use damage::record_before;
+pub use damage::{check_undamaged_at, record_before};
 pub(crate) use free_space::FreeSpace;
 pub use message_view::MessageView;
 #[cfg(any(test, feature = "test-hooks"))]

@@ -1,26 +1,19 @@
 //! The file `topicqueuetable`: the next queue offsets of a store without consume queues, at one
 //! durable position between two appends. Recovery then need not read the whole log to count them.
 //!
-//! Closing writes it, and so does a sync after each 16 MiB (`flush/offsets_saver.rs`). It belongs
-//! to a log that still has the same last bytes before that position. Each record contains its store
-//! time and its physical offset, so another log has other bytes there. If the file is missing, torn
-//! or old, recovery reads more, and knows less of the log to be durable.
+//! Closing writes it. While the store is open, it follows the syncs (`flush/offsets_saver.rs`).
+//! [`super::durable`] decides whether it belongs to a log. If the file is missing, torn or old,
+//! recovery reads more, and knows less of the log to be durable.
 
 use std::io;
 use std::path::{Path, PathBuf};
 
-use super::last_shutdown::LastShutdown;
-use super::presence::has_queues;
 use super::topics::TopicTable;
 use super::walk_files::WalkStart;
-use crate::checkpoint::StoreCheckpoint;
 use crate::files::codec::QueueKind;
 use crate::files::mapped::MappedFileQueue;
-use crate::options::{DamagePolicy, StoreOptions};
 use crate::runtime::error::{OrFail, Result};
 use crate::sys::disk::{Access, Disk, DiskFile, IfExists};
-
-const TARGET: &str = "cairnlog::log::commit_log::next_offsets";
 
 /// The name of the file in the store's directory. RocketMQ has a table of this name in memory.
 pub const TOPIC_QUEUE_TABLE_FILE: &str = "topicqueuetable";
@@ -28,7 +21,10 @@ const MAGIC: &[u8; 8] = b"CAIRNTQ1";
 /// The size limit of the file, in bytes. Enough for about two million queues.
 const MAX_BYTES: usize = 64 << 20;
 /// How many bytes before the end of the log are compared.
-const TAIL_BYTES: u64 = 4096;
+pub(super) const TAIL_BYTES: u64 = 4096;
+/// The size of the fields before the queues.
+const HEAD_BYTES: usize = 28;
+const CRC_BYTES: usize = 4;
 
 fn path_of(store_path: &Path) -> PathBuf {
     store_path.join(TOPIC_QUEUE_TABLE_FILE)
@@ -90,72 +86,47 @@ impl NextOffsets {
     }
 }
 
-/// Whether so much of the log is before a position that recovery skips it after a crash. A shorter
-/// log is checked as a whole.
-pub(crate) fn is_worth_skipping(
-    log: &MappedFileQueue,
-    position: u64,
-    options: &StoreOptions,
-) -> bool {
-    position.saturating_sub(log.min_offset()) >= options.save_offsets_every_bytes
+/// The content of the file.
+#[derive(Debug)]
+pub struct SavedOffsets {
+    bytes: Vec<u8>,
+    pub start: WalkStart,
+    pub(super) tail_crc: u32,
 }
 
-/// Returns the saved queues, and the position from which recovery must read the log. `None` if it
-/// must read the whole log, or has consume queues to ask.
-pub fn read(
-    store_path: &Path,
-    options: &StoreOptions,
-    log: &MappedFileQueue,
-    before: LastShutdown,
-    fields: StoreCheckpoint,
-) -> Result<Option<(TopicTable, WalkStart)>> {
-    let Some(notes) = before.notes.filter(|_| !options.consume_queue_enable) else {
-        return Ok(None);
-    };
-    let Some(Noted { topics, start, tail_crc: noted_crc }) = load(log.disk(), store_path) else {
-        return Ok(None);
-    };
-    let is_trusted = if before.clean_stop {
-        start.position == notes.durable_offset
-    } else {
-        // RocketMQ can cut the log, and leave the old bytes after its new end.
-        let may_be_cut = fields.physic_msg_timestamp_ms > start.timestamp_ms
-            || has_queues(log.disk(), store_path);
-        let checks_all = before.is_copy_of_open()
-            || options.is_of_backup
-            || options.damage_policy == DamagePolicy::Truncate;
-        !may_be_cut && !checks_all && is_worth_skipping(log, start.position, options)
-    };
-    let matches = is_trusted
-        && (log.min_offset()..=log.committed().get()).contains(&start.position)
-        && tail_crc(log, start.position)? == Some(noted_crc);
-    Ok(matches.then_some((topics, start)))
+impl SavedOffsets {
+    /// `None` if there is no file. Fails if it is damaged.
+    pub fn read(disk: &dyn Disk, store_path: &Path) -> io::Result<Option<Self>> {
+        let bytes = disk.read_whole(&path_of(store_path), MAX_BYTES).if_exists()?;
+        let damaged = || io::Error::new(io::ErrorKind::InvalidData, "the file is damaged");
+        bytes.map(|bytes| decode(bytes).ok_or_else(damaged)).transpose()
+    }
+
+    pub fn bytes(&self) -> &[u8] {
+        &self.bytes
+    }
+
+    /// The queues with their next offsets. `None` if an entry cannot be read.
+    pub(crate) fn topics(&self) -> Option<TopicTable> {
+        decode_queues(self.bytes.get(HEAD_BYTES..self.bytes.len() - CRC_BYTES)?)
+    }
 }
 
-fn load(disk: &dyn Disk, store_path: &Path) -> Option<Noted> {
-    let path = path_of(store_path);
-    let read = disk.read_whole(&path, MAX_BYTES).if_exists();
-    let path = path.display();
-    let bytes = read.unwrap_or_else(|error| {
-        tracing::warn!(target: TARGET, %error, %path, "unreadable: the whole log is read");
-        None
-    })?;
-    decode(&bytes).or_else(|| {
-        tracing::warn!(target: TARGET, %path, "damaged: the whole log is read");
-        None
-    })
-}
-
-/// Removes the file without a sync. If a power failure brings it back, it is still right, or the
-/// log was cut and has other bytes.
-pub fn remove(disk: &dyn Disk, store_path: &Path) -> Result<()> {
+/// Removes the file without a sync. If a power failure brings it back, it is still right.
+pub(crate) fn remove(disk: &dyn Disk, store_path: &Path) -> Result<()> {
     let path = path_of(store_path);
     disk.remove(&path).if_exists().or_fail("cannot remove", &path).map(|_| ())
 }
 
+/// Removes a file that counts records which the log will not have any more.
+pub(crate) fn remove_durably(disk: &dyn Disk, store_path: &Path) -> Result<()> {
+    let path = path_of(store_path);
+    disk.remove_durably(&path).if_exists().or_fail("cannot remove", &path).map(|_| ())
+}
+
 /// The checksum of the last bytes of the log before `end`, from one log file only. `None` if the
 /// log is empty.
-fn tail_crc(log: &MappedFileQueue, end: u64) -> Result<Option<u32>> {
+pub(super) fn tail_crc(log: &MappedFileQueue, end: u64) -> Result<Option<u32>> {
     let Some(file) = end.checked_sub(1).and_then(|last| log.find(last)) else { return Ok(None) };
     let from = end.saturating_sub(TAIL_BYTES).max(file.start());
     let Some(pin) = log.pin(from) else { return Ok(None) };
@@ -164,13 +135,6 @@ fn tail_crc(log: &MappedFileQueue, end: u64) -> Result<Option<u32>> {
     let crc = crc32fast::hash(tail);
     pin.check(length)?;
     Ok(Some(crc))
-}
-
-/// The content of the file.
-struct Noted {
-    topics: TopicTable,
-    start: WalkStart,
-    tail_crc: u32,
 }
 
 /// Encodes the file. All numbers are big-endian.
@@ -208,8 +172,8 @@ fn encode_queues(topics: &TopicTable) -> Vec<u8> {
     bytes
 }
 
-fn decode(bytes: &[u8]) -> Option<Noted> {
-    let (covered, crc) = bytes.split_last_chunk()?;
+fn decode(bytes: Vec<u8>) -> Option<SavedOffsets> {
+    let (covered, crc) = bytes.split_last_chunk::<CRC_BYTES>()?;
     if crc32fast::hash(covered) != u32::from_be_bytes(*crc) {
         return None;
     }
@@ -217,6 +181,10 @@ fn decode(bytes: &[u8]) -> Option<Noted> {
     let position = u64::from_be_bytes(take(&mut rest)?);
     let tail_crc = u32::from_be_bytes(take(&mut rest)?);
     let timestamp_ms = i64::from_be_bytes(take(&mut rest)?);
+    Some(SavedOffsets { bytes, start: WalkStart { position, timestamp_ms }, tail_crc })
+}
+
+fn decode_queues(mut rest: &[u8]) -> Option<TopicTable> {
     let topics = TopicTable::default();
     while !rest.is_empty() {
         let queue_id = i32::from_be_bytes(take(&mut rest)?);
@@ -229,7 +197,7 @@ fn decode(bytes: &[u8]) -> Option<Noted> {
         queue.topic.set_kind(if kind == 0 { QueueKind::Simple } else { QueueKind::Batch });
         queue.raise_next_offset(next_offset);
     }
-    Some(Noted { topics, start: WalkStart { position, timestamp_ms }, tail_crc })
+    Some(topics)
 }
 
 /// Removes the first `N` bytes from `rest` and returns them.

@@ -3,7 +3,9 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use super::durable::raise_durable_offset;
 use super::foreign::check_owner;
+use super::next_offsets::SavedOffsets;
 use super::presence::{check_is_no_part, find_files};
 use super::recover::LOST_AND_FOUND;
 use crate::checkpoint::{self, Checkpoint};
@@ -43,8 +45,8 @@ pub fn open_listed(paths: &QueuePaths) -> Result<(Vec<FoundFile>, MappedFileQueu
     open_found(&(Arc::new(OsDisk) as _), || list_files(&OsDisk, paths))
 }
 
-/// Opens the log of a store read-only, and reads the checkpoint. Fails if the store had a log that
-/// is not there.
+/// Opens the log of a store read-only, and reads the checkpoint. Its notes get the highest offset
+/// that is known to be durable. Fails if the store had a log that is not there.
 pub fn open_log(
     disk: &Arc<dyn Disk>,
     store_path: &Path,
@@ -57,9 +59,11 @@ pub fn open_log(
     // says. Without a readable checkpoint, only the log says where it ends.
     let known = checkpoint::read_if_possible(&**disk, store_path)?;
     check_owner(&**disk, store_path, known.as_ref())?;
-    let known = known.unwrap_or_default();
+    let mut known = known.unwrap_or_default();
+    let saved = SavedOffsets::read(&**disk, store_path).unwrap_or_default();
     let (found, log) = open_found(disk, || find_files(&**disk, store_path, options, &known))?;
     if !found.is_empty() {
+        raise_durable_offset(&mut known, saved, store_path, &log)?;
         return Ok((known, found, log));
     }
     if disk.find(&store_path.join(BACKUP_UNFINISHED_DIRECTORY)).is_ok_and(|it| it.is_some()) {

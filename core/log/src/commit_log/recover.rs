@@ -10,8 +10,10 @@
 //! - A crash cut a batch short. Its first record is then pending, or its last good record has the
 //!   batch mark ([`atomic_batch`](crate::files::codec::atomic_batch)). Recovery cuts the log before
 //!   the batch, as for a torn tail. After a kill, a pending batch gets no copy.
-//! - A record is damaged, and good records follow it. The store then does not open, unless
-//!   `damage_policy` allows recovery to cut the log there, or before the record's marked batch.
+//! - A record is damaged, and good records follow it. In the durable part of the log, recovery
+//!   continues after it ([`super::old_damage`]). Otherwise the store does not open, and neither
+//!   does it if the last durable records are damaged. `damage_policy` can ask recovery to cut the
+//!   log at the first damage instead, or before the record's marked batch.
 //! - A power failure left holes. This can happen only after the part of the log that was known to
 //!   be durable, and only if the machine may have been rebooted since. Recovery then cuts the log
 //!   as for a torn tail.
@@ -26,11 +28,13 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use super::damage::record_before;
+use super::durable::check_has_next_file;
 use super::last_shutdown::{LastShutdown, PROPERTIES_LENGTH_BYTES};
 use super::message_view::MessageView;
+use super::old_damage::{OldDamage, Rules};
 use super::topics::TopicTable;
-use super::walk::{damage_at, data_ranges, find_record, used_range};
-use super::walk_files::{WalkStart, Walked, count_in_queue, useful_threads, walk_files};
+use super::walk::{damage_in_log, data_ranges, find_record, used_range};
+use super::walk_files::{WalkStart, Walked, useful_threads, walk_files};
 use crate::files::codec::atomic_batch::SIZE_AND_MAGIC_BYTES;
 use crate::files::codec::read_i32;
 use crate::files::codec::record::CrcCheck;
@@ -41,7 +45,7 @@ use crate::runtime::error::{Error, OrFail, Result};
 use crate::runtime::progress::Reporter;
 use crate::sys::disk::{Access, Disk, DiskFile, IfExists};
 use crate::types::offset::PhysicalOffset;
-use crate::types::status::Status;
+use crate::types::status::{RecoveryPhase, Status};
 
 const TARGET: &str = "cairnlog::log::commit_log::recover";
 
@@ -76,7 +80,8 @@ pub struct RecoveryReport {
     /// The physical offset at which the log ends. The next record begins there.
     pub end_offset: PhysicalOffset,
     /// The damage at the end of the log, if there are bytes after it, or if the store is a copy
-    /// that was made while the store was open and lacks the newest messages.
+    /// that was made while the store was open and lacks the newest messages. Otherwise the first
+    /// damage in the durable part of the log that recovery has met, and has left where it is.
     pub damage: Option<String>,
     /// How many bytes after the end were copied to `lost+found/` and then zeroed. A batch that a
     /// kill has interrupted gets no copy. Neither does a part of a record if the disk is full.
@@ -122,7 +127,17 @@ pub struct Plan {
     copy: CopyOfTail,
     /// Whether the log loses more than the unfinished write that a kill can leave.
     pub(crate) loses_records: bool,
+    pub old_damage: OldDamage,
     pub report: RecoveryReport,
+}
+
+/// What other files know about the beginning of the log.
+#[derive(Debug, Clone, Copy)]
+pub struct KnownPart {
+    /// Recovery need not read the log before this.
+    pub start: WalkStart,
+    /// The queue offsets of all messages before this physical offset are counted.
+    pub counted_to: u64,
 }
 
 /// Whether recovery copies the bytes after the end of the log to `lost+found/`.
@@ -153,11 +168,11 @@ pub fn plan(
     queue: &MappedFileQueue,
     options: &StoreOptions,
     before: LastShutdown,
-    start: WalkStart,
+    known: KnownPart,
     topics: &TopicTable,
     reporter: &mut Reporter,
 ) -> Result<Plan> {
-    plan_with(useful_threads(), queue, options, before, start, topics, reporter)
+    plan_with(useful_threads(), queue, options, before, known, topics, reporter)
 }
 
 /// Does the work of [`plan`] with this number of threads.
@@ -166,20 +181,23 @@ pub fn plan_with(
     queue: &MappedFileQueue,
     options: &StoreOptions,
     before: LastShutdown,
-    start: WalkStart,
+    known: KnownPart,
     topics: &TopicTable,
     reporter: &mut Reporter,
 ) -> Result<Plan> {
     let started = Instant::now();
-    let crc = if options.check_crc_on_recover { CrcCheck::Verify } else { CrcCheck::Skip };
-    let Walked { mut records, mut last_timestamp_ms, end, damage, open_batch } =
-        walk_files(queue, before, start, crc, threads, topics, reporter)?;
+    let KnownPart { start, counted_to } = known;
+    let rules = Rules { log: queue, options, before, counted_to };
+    let (mut walked, old_damage) = walk_log(threads, &rules, start, topics, reporter)?;
+    let (end, damage) = (walked.end, walked.damage.take());
     let tail = used_range(queue, end, before.notes)?;
     let missing = before.notes.map(|notes| notes.durable_offset).filter(|durable| *durable > end);
+    let lost_file = check_has_next_file(queue, end, before, options).err();
+    let lacks_end = missing.is_some() || lost_file.is_some();
     let damage = match (&tail, missing) {
         (Some(tail), _) => Some(damage.unwrap_or_else(|| free_space_is_used(queue, end, tail))),
         (None, Some(durable)) => Some(durable_is_missing(queue, end, durable)),
-        (None, None) => None,
+        (None, None) => lost_file,
     };
     let is_pending = tail.is_some()
         && (before.may_be_torn_at(end) || before.is_copy_of_open())
@@ -194,7 +212,7 @@ pub fn plan_with(
         let refused = if before.is_copy_of_open() {
             next.is_some_and(|next| !is_gap_of_copy(queue, end..next, tail_end))
         } else {
-            missing.is_some() || next.is_some()
+            lacks_end || next.is_some()
         };
         if refused {
             let advice = "`cairnlog recover --truncate`, or opening with damage_policy = truncate, \
@@ -204,8 +222,7 @@ pub fn plan_with(
     }
     let is_more_than_torn =
         |tail: &Range<u64>| before.clean_stop || has_whole_record(queue, end..tail.end);
-    let loses_records =
-        missing.is_some() || !is_pending && tail.as_ref().is_some_and(is_more_than_torn);
+    let loses_records = lacks_end || !is_pending && tail.as_ref().is_some_and(is_more_than_torn);
     let copy = if is_pending {
         if before.has_acknowledged_only_whole_writes() {
             CopyOfTail::None
@@ -217,13 +234,11 @@ pub fn plan_with(
     } else {
         CopyOfTail::IfRoom
     };
+    let open_batch = std::mem::take(&mut walked.open_batch);
     let batch_start = open_batch.first().map(|first| first.physical_offset().get());
     let batch_start = batch_start.filter(|start| before.may_be_torn_at(*start) || damage.is_some());
-    let kept = if batch_start.is_none() { &open_batch[..] } else { &[] };
-    for message in kept {
-        records += 1;
-        last_timestamp_ms = last_timestamp_ms.max(message.store_timestamp_ms());
-        count_in_queue(&message.record(), topics);
+    if batch_start.is_none() {
+        open_batch.iter().for_each(|message| walked.count(message, topics));
     }
     let (end, tail, damage) = match batch_start.or(is_pending.then_some(end)) {
         Some(start) => {
@@ -250,10 +265,10 @@ pub fn plan_with(
         clean_stop: before.clean_stop,
         files: files.len() as u64,
         walked_from: PhysicalOffset::new(start.position),
-        records,
+        records: walked.records,
         min_offset: PhysicalOffset::new(queue.min_offset()),
         end_offset: PhysicalOffset::new(end),
-        damage,
+        damage: damage.or_else(|| old_damage.first.as_ref().map(Error::to_string)),
         bytes_set_aside: match (&tail, copy) {
             (None, _) | (_, CopyOfTail::None) => 0,
             (Some(tail), _) => tail.end - end,
@@ -262,7 +277,29 @@ pub fn plan_with(
         files_removed: files.iter().filter(|file| file.start() > end).count() as u64,
         duration: started.elapsed(),
     };
-    Ok(Plan { end, last_timestamp_ms, tail, copy, loses_records, report })
+    let last_timestamp_ms = walked.last_timestamp_ms;
+    Ok(Plan { end, last_timestamp_ms, tail, copy, loses_records, old_damage, report })
+}
+
+/// Reads the log from `start` to its last good record.
+fn walk_log(
+    threads: usize,
+    rules: &Rules<'_>,
+    start: WalkStart,
+    topics: &TopicTable,
+    reporter: &mut Reporter,
+) -> Result<(Walked, OldDamage)> {
+    let Rules { log, options, before, .. } = *rules;
+    let crc = if options.check_crc_on_recover { CrcCheck::Verify } else { CrcCheck::Skip };
+    // The empty files at the end are left out, because on a full tmpfs they cannot be read.
+    let used_end = log.last_used().map_or(0, |last| last.end()).max(start.position);
+    reporter.begin(RecoveryPhase::Log, used_end - start.position);
+    let (walked, old_damage) = rules.walk(start, topics, &mut |from, topics| {
+        let mut progress = |bytes| reporter.look(from.position - start.position + bytes);
+        walk_files(log, before, (from, used_end), crc, threads, topics, &mut progress)
+    })?;
+    reporter.end(walked.end - start.position);
+    Ok((walked, old_damage))
 }
 
 /// Whether the used bytes after the end of the log have a record that was written to its end. The
@@ -296,13 +333,6 @@ fn is_gap_of_copy(queue: &MappedFileQueue, gap: Range<u64>, tail_end: u64) -> bo
         && page_end < gap.end
         && within(gap.start, page_end).is_some_and(|free| free.iter().all(|byte| *byte == 0))
         && within(page_end, gap.end).is_some_and(|rest| rest.iter().any(|byte| *byte != 0))
-}
-
-fn damage_in_log(queue: &MappedFileQueue, offset: u64, what: &'static str) -> Error {
-    match queue.find(offset) {
-        Some(file) => damage_at(&file, offset, what),
-        None => Error::new(Status::Corruption, what).at_offset(offset),
-    }
 }
 
 fn free_space_is_used(queue: &MappedFileQueue, end: u64, tail: &Range<u64>) -> Error {

@@ -99,7 +99,7 @@ pub struct QueueState {
 }
 
 impl QueueState {
-    pub(crate) fn topic_name(&self) -> &str {
+    pub fn topic_name(&self) -> &str {
         &self.topic.name
     }
 

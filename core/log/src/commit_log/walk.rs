@@ -224,6 +224,14 @@ pub fn damage_at(file: &MappedFile, offset: u64, what: &'static str) -> Error {
     Error::new(Status::Corruption, what).at_path(file.path()).at_offset(offset)
 }
 
+/// Like [`damage_at`], for a physical offset that need not have a file.
+pub(super) fn damage_in_log(queue: &MappedFileQueue, offset: u64, what: &'static str) -> Error {
+    match queue.find(offset) {
+        Some(file) => damage_at(&file, offset, what),
+        None => Error::new(Status::Corruption, what).at_offset(offset),
+    }
+}
+
 /// The range of the log from the first to the last byte that is not zero, looking from `from` on.
 /// `None` if there are only zeros.
 ///

@@ -18,11 +18,10 @@ use crate::files::codec::record::CrcCheck;
 use crate::files::codec::{MAX_INDEX, RecordView};
 use crate::files::mapped::MappedFileQueue;
 use crate::runtime::error::{Error, Result};
-use crate::runtime::progress::Reporter;
 use crate::runtime::service::catch_panic;
 use crate::sys::sync::{Condvar, Mutex};
 use crate::sys::without_signals;
-use crate::types::status::{RecoveryPhase, Status};
+use crate::types::status::Status;
 
 const TARGET: &str = "cairnlog::log::commit_log::walk_files";
 
@@ -60,6 +59,15 @@ impl Walked {
     fn nothing(end: u64, last_timestamp_ms: i64) -> Self {
         Self { records: 0, last_timestamp_ms, end, damage: None, open_batch: Vec::new() }
     }
+
+    /// Counts a record that stays in the log, here and in its queue.
+    #[inline]
+    pub(super) fn count(&mut self, message: &MessageView, topics: &TopicTable) {
+        let record = message.record();
+        self.records += 1;
+        self.last_timestamp_ms = record.store_timestamp_ms().max(self.last_timestamp_ms);
+        count_in_queue(&record, topics);
+    }
 }
 
 pub(super) fn useful_threads() -> usize {
@@ -67,19 +75,17 @@ pub(super) fn useful_threads() -> usize {
 }
 
 /// Reads the log from `start` to its last record, and counts the messages of each queue in
-/// `topics`. The calling thread is one of the `threads`.
+/// `topics`. Leaves out the files from `used_end` on. The calling thread is one of the `threads`,
+/// and tells `progress` how many bytes are read.
 pub(super) fn walk_files(
     queue: &MappedFileQueue,
     before: LastShutdown,
-    start: WalkStart,
+    (start, used_end): (WalkStart, u64),
     crc: CrcCheck,
     threads: usize,
     topics: &TopicTable,
-    reporter: &mut Reporter,
+    progress: &mut dyn FnMut(u64),
 ) -> Result<Walked> {
-    // The empty files at the end are left out, because on a full tmpfs they cannot be read.
-    let used_end = queue.last_used().map_or(0, |last| last.end()).max(start.position);
-    reporter.begin(RecoveryPhase::Log, used_end - start.position);
     let behind = |file: Range<u64>| file.start.max(start.position)..file.end;
     let files = queue.files();
     let files = files.iter().filter(|file| file.end() > start.position && file.start() < used_end);
@@ -113,11 +119,9 @@ pub(super) fn walk_files(
                 break;
             }
         }
-        walks.work(&mut |bytes| reporter.look(bytes));
+        walks.work(progress);
     });
-    let walked = walks.state.into_inner().walked?;
-    reporter.end(walked.end - start.position);
-    Ok(walked)
+    walks.state.into_inner().walked
 }
 
 /// The result of one file.
@@ -131,11 +135,7 @@ impl Part {
     /// Counts a record that stays in the log.
     #[inline]
     fn keep(&mut self, message: &MessageView) {
-        let record = message.record();
-        let walked = &mut self.walked;
-        walked.records += 1;
-        walked.last_timestamp_ms = record.store_timestamp_ms().max(walked.last_timestamp_ms);
-        count_in_queue(&record, &self.topics);
+        self.walked.count(message, &self.topics);
     }
 
     /// Counts the records of a batch, and takes them out of the list.

@@ -11,6 +11,7 @@ use crate::runtime::periodic::{Period, PeriodicService, Starter};
 use crate::runtime::service::Signal;
 
 /// Starts the service. It updates the checkpoint about `interval` after `signal` was woken.
+/// Before that it calls `save_offsets`, and comes again by itself while this returns false.
 ///
 /// If it panics, the next recovery only writes more of the log again.
 pub fn start_checkpoint_service(
@@ -19,10 +20,12 @@ pub fn start_checkpoint_service(
     interval: Duration,
     signal: Arc<Signal>,
     starter: &Starter,
+    save_offsets: impl Fn() -> bool + Send + 'static,
 ) -> Result<PeriodicService> {
     let failure = "the checkpoint cannot be written";
     let period = Period { name: "cairn-notes", signal, interval, failure };
     PeriodicService::start(period, starter, move |_| {
-        checkpoint.note_durable(log.durable().get()).map(|()| false)
+        let is_saved = save_offsets();
+        checkpoint.note_durable(log.durable().get()).map(|()| !is_saved)
     })
 }

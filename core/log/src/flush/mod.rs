@@ -140,6 +140,14 @@ impl FlushServices {
         *context.offsets_saver.lock() = Some(saver);
     }
 
+    /// Saves the queue offsets with a checkpoint. Returns false if a sync is in the way.
+    pub(crate) fn save_offsets(&self) -> bool {
+        let context = &self.sync.runs.context;
+        let Some(mut saver) = context.offsets_saver.try_lock() else { return false };
+        saver.iter_mut().for_each(|saver| saver.before_checkpoint(&context.queue));
+        true
+    }
+
     /// Commits and syncs everything that was appended, delivers the results of all appends, and
     /// ends the services.
     pub fn shutdown(&self) {

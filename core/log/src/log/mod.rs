@@ -37,7 +37,7 @@ pub struct Log {
     #[doc(hidden)]
     pub appender: Arc<Appender>,
     #[doc(hidden)]
-    pub remover: Remover,
+    pub remover: Arc<Remover>,
     /// [`Log::remove_before`] holds this while it removes a file.
     removing: Mutex<()>,
     readable: ReadableLog,

@@ -53,14 +53,22 @@ impl Log {
     pub fn new(recovered: &Recovered, services: LogServices, abort: AbortMarker) -> Result<Self> {
         let Recovered { path, options, log, checkpoint, paths, .. } = recovered;
         let appender = Arc::new(new_appender(recovered, services)?);
+        let remover = Remover::new(Arc::clone(&appender), paths.clone(), Arc::clone(checkpoint));
+        let remover = Arc::new(remover);
         let mut ending = Ending { abort: Some(abort), ..Ending::default() };
         if !options.consume_queue_enable {
+            let (saving, removing) = (Arc::clone(&appender), Arc::clone(&remover));
+            let save_offsets = move || {
+                let has_saved_ends = removing.save_ends_again();
+                saving.flush.save_offsets() && has_saved_ends
+            };
             ending.checkpoint_service = Some(start_checkpoint_service(
                 Arc::clone(log),
                 Arc::clone(checkpoint),
                 Duration::from_millis(options.flush_consume_queue_interval_ms),
                 Arc::clone(&appender.flush.moved),
                 &recovered.starter,
+                save_offsets,
             )?);
             if has_queues(log.disk(), path) {
                 // They will lack the new messages. RocketMQ adds these only if it finds `abort`.
@@ -71,7 +79,7 @@ impl Log {
         }
         Ok(Self {
             readable: ReadableLog::of_appender(&appender),
-            remover: Remover::new(Arc::clone(&appender), paths.clone(), Arc::clone(checkpoint)),
+            remover,
             removing: Mutex::default(),
             appender,
             report: recovered.plan.report.clone(),
@@ -143,13 +151,13 @@ fn new_appender(recovered: &Recovered, services: LogServices) -> Result<Appender
 }
 
 fn new_offsets_saver(recovered: &Recovered, appender: &Appender) -> OffsetsSaver {
-    let every_bytes = recovered.options.save_offsets_every_bytes;
     OffsetsSaver {
         store_path: recovered.path.clone(),
         topics: Arc::clone(&recovered.topics),
         between_appends: appender.commit_log.between_appends(),
-        every_bytes,
-        due_at: recovered.plan.report.walked_from.get() + every_bytes,
+        every_bytes: recovered.options.save_offsets_every_bytes,
+        saved_at: recovered.plan.report.walked_from.get(),
+        saved_bytes: 0,
         taken: None,
     }
 }

@@ -49,6 +49,12 @@ pub trait DerivedFiles: Sized {
     /// `notes` of the checkpoint, that is its beginning.
     fn look(found: FoundLog<'_>, notes: Option<Notes>) -> Result<(Self, WalkStart)>;
 
+    /// Adds the queue offsets that the files have counted. Returns the physical offset before which
+    /// they have counted all messages.
+    fn count(&self, _topics: &TopicTable) -> u64 {
+        0
+    }
+
     /// Plans for a log that ends at `log_end`. Returns false if the whole log must be read for it.
     fn plan(&mut self, _found: FoundLog<'_>, _log_end: u64) -> Result<bool> {
         Ok(true)

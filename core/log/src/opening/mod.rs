@@ -18,6 +18,7 @@
 mod created;
 mod derived;
 mod recovered;
+mod saved_offsets;
 mod store_host;
 
 use std::io;
@@ -31,18 +32,19 @@ pub use derived::{DerivedFiles, FoundLog, check_has_only_log, is_log_alone};
 use recovered::Buffers;
 pub(crate) use recovered::LogServices;
 pub use recovered::{Environment, Opening, Recovered};
+use saved_offsets::FoundOffsets;
 
 use crate::checkpoint::{
-    self, Checkpoint, CheckpointFile, LogDirectory, LogLocations, Notes, RetentionNote,
+    self, Checkpoint, CheckpointFile, LogDirectory, LogLocations, Notes, RetentionNote, mounts,
 };
 use crate::commit_log::foreign::check_owner;
 use crate::commit_log::last_shutdown::LastShutdown;
+use crate::commit_log::next_offsets::SavedOffsets;
 use crate::commit_log::presence::{
     check_is_no_part, find_files, has_store, log_directories, not_found,
 };
-use crate::commit_log::recover::{self, Plan, RecoveryReport};
-use crate::commit_log::walk_files::WalkStart;
-use crate::commit_log::{TopicTable, check_locations, next_offsets, open_read_only, paths_of};
+use crate::commit_log::recover::{self, KnownPart, Plan, RecoveryReport};
+use crate::commit_log::{TopicTable, check_locations, open_read_only, paths_of};
 use crate::files::clock::{ClockSteps, KeepClock};
 use crate::files::lock::{ABORT_FILE, AbortMarker, LockDeadline, StoreLock, is_locked};
 use crate::files::mapped::{FoundFile, MappedFileQueue, QueuePaths, open_files};
@@ -94,30 +96,26 @@ impl StoreFiles {
                 .at_path(&first.path)
                 .expected(format!("{} bytes", notes.segment_size_bytes), first.size_bytes));
         }
-        let clean_stop = !AbortMarker::exists(disk, path)?;
         let boot_id = environment.boot_id.filter(|boot_id| {
             // Some containers show the same id after each boot.
             let noted = checkpoint.locations.as_ref().map_or(0, |locations| locations.boot_time_s);
             let same_id = notes.is_some_and(|notes| notes.boot_id == *boot_id);
             !same_id || noted == 0 || (noted - boot_time_s()).abs() < CLOCK_CHANGE_S
         });
-        let before = LastShutdown { created: files.is_empty(), clean_stop, notes, boot_id };
+        let before = LastShutdown::look(disk, path, &checkpoint, files.is_empty(), boot_id)?;
         Ok(Self { paths, files, checkpoint, before })
     }
 
-    /// Reads the saved queue offsets. They prove that the log is durable up to their position,
-    /// which the checkpoint learns only later.
-    fn read_saved_offsets(
+    /// Compares the saved queue offsets with the log. They can prove that more of it is durable.
+    fn fit_saved_offsets(
         &mut self,
+        saved: Option<SavedOffsets>,
         path: &Path,
-        options: &StoreOptions,
         log: &MappedFileQueue,
-    ) -> Result<Option<(TopicTable, WalkStart)>> {
-        let saved = next_offsets::read(path, options, log, self.before, self.checkpoint.fields)?;
-        if let (Some((_, start)), Some(notes)) = (&saved, &mut self.before.notes) {
-            notes.durable_offset = notes.durable_offset.max(start.position);
-        }
-        Ok(saved)
+    ) -> Result<FoundOffsets> {
+        let offsets = FoundOffsets::fit(saved, &mut self.checkpoint, path, log)?;
+        self.before.notes = self.checkpoint.notes;
+        Ok(offsets)
     }
 
     /// Warns if the oldest log files were removed while the store was closed.
@@ -214,18 +212,20 @@ fn recover<D: DerivedFiles>(
     environment: &Environment,
 ) -> Result<Opening<D>> {
     let disk = &environment.disk;
+    let saved = saved_offsets::read(&**disk, path, options);
     let mut found = StoreFiles::look(path, options, environment)?;
 
     let size = found.file_size_bytes(options);
     let files = open_files(disk, &found.files)?;
     let log = Arc::new(MappedFileQueue::new(Arc::clone(disk), size, files));
     let mut reporter = Reporter::new(&options.recovery_listener);
-    let saved = found.read_saved_offsets(path, options, &log)?;
+    let saved = found.fit_saved_offsets(saved, path, &log)?;
     let checkpoint = &found.checkpoint;
     let before = found.before;
     let access = Access::Write;
     let found_log = FoundLog { disk, path, options, access, log: &log, checkpoint, before };
-    let (mut derived, topics, mut plan) = decide::<D>(found_log, saved, &mut reporter)?;
+    let (mut derived, topics, mut plan) = decide::<D>(found_log, &saved, &mut reporter)?;
+    saved.add_to(&topics, &plan, options);
     if !options.consume_queue_enable {
         restore_queue_ends(disk, path, &topics);
     }
@@ -236,12 +236,7 @@ fn recover<D: DerivedFiles>(
     Ballast(&**disk, path).release_if_full();
     let abort = AbortMarker::set(&**disk, path)?;
     let host = store_host::choose(&**disk, path, options, &found, &plan)?;
-    // The saved offsets stay only if this recovery has used them, and the next one could.
-    let walked_from = plan.report.walked_from.get();
-    if options.consume_queue_enable || !next_offsets::is_worth_skipping(&log, walked_from, options)
-    {
-        next_offsets::remove(&**disk, path)?;
-    }
+    saved.remove_if_outdated(&**disk, path, &plan, options)?;
     remove_empty_last_files(&**disk, &found)?;
     log.unshare_from(plan.end)?;
     recover::apply(&mut plan, found.before, &log, path)?;
@@ -254,10 +249,12 @@ fn recover<D: DerivedFiles>(
     };
     log.set_removed_ends(retention.removed_ends);
     let hides_holes = log.last().is_some_and(|last| last.hides_holes_after(plan.end));
+    let directories = log_directories(&**disk, path, options);
     let mut notes = Notes {
         segment_size_bytes: size,
         durable_offset: plan.end,
         boot_id,
+        mounts: mounts::fingerprint(&**disk, path, &directories),
         write_limit: hides_holes.then_some(plan.end),
         host: Some(host),
         retention,
@@ -274,7 +271,7 @@ fn recover<D: DerivedFiles>(
     checkpoint.write_locations(LogLocations {
         boot_time_s: boot_time_s(),
         first_offset: log.min_offset(),
-        directories: log_directories(&**disk, path, options),
+        directories,
         ..LogLocations::default()
     })?;
     let keeper: Arc<dyn KeepClock> = Arc::clone(&checkpoint) as _;
@@ -322,6 +319,7 @@ pub fn plan<D: DerivedFiles>(path: &Path, options: &StoreOptions) -> Result<Reco
     options.validate()?;
     guard::install_if(options.sigbus_guard_enable);
     options.check_store(path)?;
+    let saved = saved_offsets::read(&OsDisk, path, options);
     let mut found = StoreFiles::look(path, options, &Environment::of_this_machine())?;
     if !found.paths.writable().iter().any(|directory| directory.is_dir()) {
         return Err(not_found(path));
@@ -329,7 +327,7 @@ pub fn plan<D: DerivedFiles>(path: &Path, options: &StoreOptions) -> Result<Reco
     let queue = open_read_only(&found.files)?;
     let disk: Arc<dyn Disk> = Arc::new(OsDisk);
     let mut reporter = Reporter::new(&options.recovery_listener);
-    let saved = found.read_saved_offsets(path, options, &queue)?;
+    let saved = found.fit_saved_offsets(saved, path, &queue)?;
     let found_log = FoundLog {
         disk: &disk,
         path,
@@ -339,14 +337,14 @@ pub fn plan<D: DerivedFiles>(path: &Path, options: &StoreOptions) -> Result<Reco
         checkpoint: &found.checkpoint,
         before: found.before,
     };
-    let (_, _, plan) = decide::<D>(found_log, saved, &mut reporter)?;
+    let (_, _, plan) = decide::<D>(found_log, &saved, &mut reporter)?;
     Ok(plan.report)
 }
 
 /// Reads the log and the derived files, and decides how to recover them. Changes nothing.
 fn decide<D: DerivedFiles>(
     found: FoundLog<'_>,
-    mut saved: Option<(TopicTable, WalkStart)>,
+    saved: &FoundOffsets,
     reporter: &mut Reporter,
 ) -> Result<(D, TopicTable, Plan)> {
     let FoundLog { options, log, checkpoint, before, .. } = found;
@@ -356,10 +354,12 @@ fn decide<D: DerivedFiles>(
         return Ok(decided);
     }
     let mut notes = before.notes;
+    let mut skipped = saved.skipped_part(found);
     loop {
         let (mut derived, start) = D::look(found, notes)?;
-        let (topics, start) = saved.take().unwrap_or_else(|| (TopicTable::default(), start));
-        let plan = recover::plan(log, options, before, start, &topics, reporter)?;
+        let (topics, start) = skipped.take().unwrap_or_else(|| (TopicTable::default(), start));
+        let known = KnownPart { start, counted_to: derived.count(&topics).max(saved.counted_to()) };
+        let plan = recover::plan(log, options, before, known, &topics, reporter)?;
         check_newest(checkpoint, log, before, options, &plan)?;
         if derived.plan(found, plan.end)? && !plan.cuts_batch(log) {
             return Ok((derived, topics, plan));
@@ -380,7 +380,8 @@ fn decide_of_copy<D: DerivedFiles>(
     let options = StoreOptions { damage_policy: DamagePolicy::Refuse, ..found.options.clone() };
     let (mut derived, start) = D::look(found, None)?;
     let topics = TopicTable::default();
-    match recover::plan(found.log, &options, found.before, start, &topics, reporter) {
+    let known = KnownPart { start, counted_to: 0 };
+    match recover::plan(found.log, &options, found.before, known, &topics, reporter) {
         Ok(plan) => {
             derived.plan(found, plan.end)?;
             Ok(Some((derived, topics, plan)))

@@ -118,8 +118,8 @@ impl Recovered {
         AllocateMappedFileService::start(Arc::clone(log), settings, fence)
     }
 
-    /// Logs the result of recovery. Warns if the store is a damaged copy, or if the clock is behind
-    /// the store time of the newest message.
+    /// Logs the result of recovery. Warns if the log has old damage, if the store is a damaged
+    /// copy, or if the clock is behind the store time of the newest message.
     pub(crate) fn say_opened(&self) {
         let Self { before, plan, .. } = self;
         let path = self.path.display();
@@ -129,9 +129,11 @@ impl Recovered {
             %path, clean_stop = report.clean_stop, records = report.records, end = plan.end,
             bytes_set_aside = report.bytes_set_aside, took = ?report.duration, "store opened"
         );
-        if let Some(damage) = report.damage.as_ref()
-            && before.is_copy_of_open()
-        {
+        // A backup warns of it by itself.
+        if let Some(first) = plan.old_damage.first.as_ref().filter(|_| !self.options.is_of_backup) {
+            let what = "the log is damaged: a read that needs a damaged record fails";
+            tracing::warn!(target: TARGET, places = plan.old_damage.places, %first, "{what}");
+        } else if let Some(damage) = report.damage.as_ref().filter(|_| before.is_copy_of_open()) {
             tracing::warn!(target: TARGET, %path, "{damage}");
         }
         let ahead_ms = plan.last_timestamp_ms.saturating_sub(self.environment.clock.wall_ms());

@@ -132,9 +132,13 @@ macro_rules! options {
             /// See [`StoreOptions::for_maintenance`].
             #[doc(hidden)]
             pub is_maintenance: bool,
-            /// Whether a backup opens its copy. The index then leaves out damaged records.
+            /// Whether a backup opens its copy, whose new records it has checked.
             #[doc(hidden)]
             pub is_of_backup: bool,
+            /// Whether recovery passes all damage in the durable part of the log that an intact
+            /// record follows, whatever `damage_policy` is.
+            #[doc(hidden)]
+            pub accepts_old_damage: bool,
             /// A store without queues saves its queue offsets after so many bytes. Tests lower it.
             #[doc(hidden)]
             pub save_offsets_every_bytes: u64,
@@ -159,6 +163,7 @@ macro_rules! options {
                     named: Named::default(),
                     is_maintenance: false,
                     is_of_backup: false,
+                    accepts_old_damage: false,
                     save_offsets_every_bytes: 16 << 20,
                     segment_size_is_set: false,
                     any_segment_size: false,

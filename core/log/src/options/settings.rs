@@ -136,6 +136,12 @@ impl StoreOptions {
         self.is_maintenance = true;
     }
 
+    /// Whether recovery cuts the log at the first damage that it meets, also in the durable part.
+    #[doc(hidden)]
+    pub fn cuts_at_old_damage(&self) -> bool {
+        self.damage_policy == super::DamagePolicy::Truncate && !self.accepts_old_damage
+    }
+
     /// Lets a program end calls that wait for a stalled leader, for example after Ctrl-C. Such a
     /// call asks `goes_on` ten times a second, on its own thread. So do threads of the store.
     #[doc(hidden)]

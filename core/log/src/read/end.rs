@@ -8,8 +8,10 @@ use std::time::{Duration, Instant};
 
 use super::LogFollower;
 use super::follow::{LIST_SOON, Stop};
-use crate::checkpoint;
+use crate::checkpoint::{self, Notes};
+use crate::commit_log::durable::raise_durable_offset;
 use crate::commit_log::last_shutdown::LastShutdown;
+use crate::commit_log::next_offsets::SavedOffsets;
 use crate::commit_log::{find_at, find_record, record_before, used_range};
 use crate::files::lock::is_locked;
 use crate::sys::sync::Mutex;
@@ -83,6 +85,17 @@ impl LogFollower {
         (newest_ms <= Some(next.store_timestamp_ms())).then(|| next.physical_offset().get())
     }
 
+    /// The notes of the checkpoint, with the highest offset that is known to be durable.
+    fn read_notes(&self) -> Option<Notes> {
+        let (disk, path) = (self.log.disk(), &self.store_path);
+        let mut known = checkpoint::read(disk, path).ok()??;
+        // A position before the readable end changes nothing here.
+        let saved = SavedOffsets::read(disk, path).unwrap_or_default();
+        let saved = saved.filter(|saved| saved.start.position > self.log.committed().get());
+        raise_durable_offset(&mut known, saved, path, &self.log).ok()?;
+        known.notes
+    }
+
     /// Finds out how far the log is durable now, and moves the readable end there.
     #[cold]
     pub(super) fn pass_damage(&self, listed: &mut Instant) {
@@ -90,9 +103,8 @@ impl LogFollower {
         let mut read_at = self.durable.read_at.lock();
         if read_at.is_none_or(|at| at.elapsed() >= LIST_SOON) {
             *read_at = Some(Instant::now());
-            let known = checkpoint::read(self.log.disk(), &self.store_path).ok().flatten();
             // The log of a copy may still be on its way.
-            let notes = known.and_then(|known| known.notes).filter(|notes| !notes.copied);
+            let notes = self.read_notes().filter(|notes| !notes.copied);
             durable = durable.max(notes.map_or(0, |notes| notes.durable_offset));
         }
         drop(read_at);

@@ -18,10 +18,11 @@ use std::time::{Duration, Instant};
 
 use super::{KnownEnds, LogFollower};
 use crate::checkpoint;
+use crate::commit_log::durable::check_has_next_file;
 use crate::commit_log::last_shutdown::LastShutdown;
 use crate::commit_log::presence::{has_store, not_found};
 use crate::commit_log::{FollowLog, open_log, paths_of};
-use crate::files::lock::{AbortMarker, is_locked};
+use crate::files::lock::is_locked;
 use crate::files::mapped::{FoundFile, MappedFile, list_files};
 use crate::options::StoreOptions;
 use crate::runtime::error::{Error, Result};
@@ -75,12 +76,8 @@ impl LogFollower {
         guard::install_if(options.sigbus_guard_enable);
         let path = paths::absolute(path)?;
         let (known, found, log) = open_log(disk, &path, options)?;
-        let before = LastShutdown {
-            created: found.is_empty(),
-            clean_stop: !AbortMarker::exists(&**disk, &path)?,
-            notes: known.notes,
-            boot_id: crate::sys::boot_id(),
-        };
+        let boot_id = crate::sys::boot_id();
+        let before = LastShutdown::look(&**disk, &path, &known, found.is_empty(), boot_id)?;
         if found.is_empty() && !has_store(&**disk, &path) {
             return Err(not_found(&path));
         }
@@ -103,6 +100,7 @@ impl LogFollower {
         };
         follower.find_writer_again();
         follower.find_end(before);
+        check_has_next_file(&follower.log, follower.log.committed().get(), before, options)?;
         if follower.log.min_offset() > 0 {
             follower.read_removed_ends();
         }

@@ -14,6 +14,7 @@ use crate::append::{Appender, Caller};
 use crate::checkpoint::CheckpointFile;
 use crate::files::mapped::{MappedFile, QueuePaths};
 use crate::runtime::error::Result;
+use crate::sys::sync::Mutex;
 use crate::types::status::Status;
 
 const TARGET: &str = "cairnlog::retention::cleaner";
@@ -58,6 +59,8 @@ pub struct Remover {
     ends_saved_at: AtomicU64,
     /// Whether the disk had no room for these ends.
     has_unsaved_ends: AtomicBool,
+    /// Held while they are saved, which the checkpoint's service does, too.
+    saving: Mutex<()>,
     /// The end of the file of which it was last said why it stays.
     warned_at: AtomicU64,
 }
@@ -74,6 +77,7 @@ impl Remover {
             checkpoint,
             ends_saved_at: 0.into(),
             has_unsaved_ends: false.into(),
+            saving: Mutex::default(),
             warned_at: 0.into(),
         }
     }
@@ -116,7 +120,22 @@ impl Remover {
         if self.has_unsaved_ends.load(Ordering::Relaxed) { self.save_ends(flush) } else { Ok(()) }
     }
 
+    /// Like [`Self::finish`], for the checkpoint's service. Returns false if it must call again.
+    pub(crate) fn save_ends_again(&self) -> bool {
+        let is_usable = || {
+            !self.appender.closed.load(Ordering::Acquire) && self.appender.fence.cause().is_none()
+        };
+        if !self.has_unsaved_ends.load(Ordering::Relaxed) || !is_usable() {
+            return true;
+        }
+        if let Err(error) = self.finish() {
+            tracing::debug!(target: TARGET, %error, "the ends of the queues are not saved yet");
+        }
+        !self.has_unsaved_ends.load(Ordering::Relaxed)
+    }
+
     fn save_ends(&self, flush: &dyn Fn() -> Result<()>) -> Result<()> {
+        let _saving = self.saving.lock();
         match queue_ends::save(&self.appender, flush) {
             Ok(log_end) => {
                 self.ends_saved_at.store(log_end, Ordering::Relaxed);
@@ -125,6 +144,7 @@ impl Remover {
             // Only removing files can make room.
             Err(error) if error.status() == Status::DiskFull => {
                 self.has_unsaved_ends.store(true, Ordering::Relaxed);
+                self.appender.flush.moved.wakeup();
             }
             Err(error) => return Err(error),
         }

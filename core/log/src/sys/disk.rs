@@ -162,6 +162,11 @@ pub trait Disk: Debug + Send + Sync {
     fn device(&self, _directory: &Path) -> Option<u64> {
         None
     }
+    /// A number for the file system with a directory. All its mounts have the same one, in each
+    /// container, and it gets another one when it was unmounted everywhere. `None` if unknown.
+    fn superblock_id(&self, _directory: &Path) -> Option<u64> {
+        None
+    }
     /// Whether the file system takes names for one that differ only in letter case. There must be
     /// something at this path.
     fn ignores_case(&self, _path: &Path) -> bool {

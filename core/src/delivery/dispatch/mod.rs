@@ -8,7 +8,7 @@
 //! 3. Only the thread that holds the `work` lock dispatches. This is the dispatcher thread, or a
 //!    reader that is waiting for messages.
 //! 4. If a write fails, the dispatcher stops at that record. It tries again every second and never
-//!    skips a record. A damaged record stops it, too.
+//!    skips a record. A damaged record stops it, too, unless recovery has passed it.
 //! 5. Prepared and rolled back transactions get into no queue. The keys of a rolled back one are
 //!    not in the index either.
 

@@ -32,7 +32,8 @@ pub(super) struct Reader {
 
 impl Reader {
     /// Reads the next records below `limit` into an empty batch. A damaged record ends the batch.
-    /// It is an error only if it is the first record, and is not in its queue yet.
+    /// It is an error only if it is the first record, is not in its queue yet, and recovery has not
+    /// passed it.
     pub(super) fn read(
         &mut self,
         parts: &DispatchParts,
@@ -43,6 +44,14 @@ impl Reader {
         (batch.begin, batch.end, batch.timestamp_ms) = (begin, begin, None);
         batch.oldest_ms = None;
         batch.records = 0;
+        let limit = match parts.queues.unreadable_after(begin) {
+            Some(part) if part.start <= begin => {
+                batch.end = part.end.min(limit);
+                return Ok(());
+            }
+            Some(part) => part.start.min(limit),
+            None => limit,
+        };
         let mut walk = Walk::new(&parts.log, begin, CrcCheck::Skip);
         while !batch.is_full() {
             let take = |record: &RecordView<'_>| {

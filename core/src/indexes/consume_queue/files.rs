@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use super::damaged::UnreadableParts;
 use super::handles::HandleCache;
 use super::unit::{DecodedUnit, Unit, Units, partition_point};
 use crate::collections::OrderedSet;
@@ -32,13 +33,16 @@ pub(super) struct QueueFilesContext {
     /// last warning. There may be one in each queue.
     pub(super) skipped: AtomicU64,
     pub(super) first_skipped: Mutex<Option<String>>,
+    /// Not set if recovery has found none.
+    pub(super) unreadable: OnceLock<UnreadableParts>,
 }
 
 impl QueueFilesContext {
     pub(super) fn new(disk: Arc<dyn Disk>, handles: HandleCache) -> Self {
         let skipped = AtomicU64::new(0);
         let first_skipped = Mutex::default();
-        Self { disk, handles, sync_failed: OnceLock::new(), skipped, first_skipped }
+        let (sync_failed, unreadable) = (OnceLock::new(), OnceLock::new());
+        Self { disk, handles, sync_failed, skipped, first_skipped, unreadable }
     }
 }
 
@@ -94,6 +98,10 @@ impl QueueFiles {
     pub(super) fn note_skipped(&self, location: impl FnOnce() -> String) {
         self.shared.first_skipped.lock().get_or_insert_with(location);
         self.shared.skipped.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(super) fn unreadable(&self) -> Option<&UnreadableParts> {
+        self.shared.unreadable.get()
     }
 
     pub(super) fn kind(&self) -> QueueKind {

@@ -18,6 +18,7 @@
 //!    but a log written by another program may not. Then a single message becomes a batch of one in
 //!    a batch queue, and an inner batch becomes a unit followed by fillers in a simple queue.
 
+mod damaged;
 mod elsewhere;
 mod files;
 mod follow;
@@ -393,6 +394,20 @@ impl ConsumeQueues {
             }
         }
         self.all().iter().try_for_each(|queue| queue.cut_behind_end(stale))
+    }
+
+    /// Sets the parts of a log that the dispatcher must skip. The log begins at `log_min`.
+    pub(crate) fn set_unreadable(&self, parts: &[Range<u64>], log_min: u64) {
+        if !parts.is_empty() {
+            let has_whole_log = log_min == 0;
+            let new = || damaged::UnreadableParts { parts: parts.to_vec(), has_whole_log };
+            self.shared.unreadable.get_or_init(new);
+        }
+    }
+
+    /// The first such part that ends after a physical offset.
+    pub(crate) fn unreadable_after(&self, physical_offset: u64) -> Option<&Range<u64>> {
+        self.shared.unreadable.get()?.next_after(physical_offset)
     }
 
     /// Warns about queue offsets that the log skips, if the last call did not.

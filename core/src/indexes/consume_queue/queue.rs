@@ -10,7 +10,7 @@ pub(super) use follow::Followed;
 
 use super::FoundQueue;
 use super::files::{QueueFiles, QueueFilesContext, Run, StaleUnits};
-use super::unit::{DecodedUnit, Unit, Units, partition_point, put_filler};
+use super::unit::{DecodedUnit, PLACEHOLDER_BYTES, Unit, Units, partition_point, put_filler};
 use crate::files::codec::{MAX_BATCH_MESSAGES, QueueKind, fnv_1a};
 use crate::runtime::error::Result;
 use crate::runtime::watermark::{Watermark, Woken};
@@ -41,9 +41,6 @@ const UNITS_AT_ONCE: u64 = 1024;
 
 /// Takes the place of the physical offset of a unit without a message.
 const NOWHERE: u64 = u64::MAX;
-
-/// The size in the unit of a removed message whose position is unknown. No record is so small.
-const PLACEHOLDER_BYTES: u32 = 1;
 
 /// The largest buffer for units that a queue keeps between writes. It is small because there may be
 /// ten thousand queues.
@@ -176,8 +173,8 @@ impl ConsumeQueue {
     /// an inner batch in a simple queue.
     fn stage_any(&self, staging: &mut Staging, unit: &Unit) {
         let kind = self.kind();
-        let written = || (self.end.load(Ordering::Acquire), self.max.get());
-        let (end, end_index) = staging.end.unwrap_or_else(written);
+        self.stage_unreadable(staging, unit.index, unit.physical_offset);
+        let (end, end_index) = self.staged_end(staging);
         if unit.index < end_index {
             return;
         }
@@ -213,6 +210,34 @@ impl ConsumeQueue {
         }
         staging.end = Some((number + units, unit.index + u64::from(messages)));
         staging.last_offset = if units == 1 { unit.physical_offset } else { NOWHERE };
+    }
+
+    /// One past the last unit's number, and one past its last index, with the staged ones.
+    fn staged_end(&self, staging: &Staging) -> (u64, u64) {
+        staging.end.unwrap_or_else(|| (self.end.load(Ordering::Acquire), self.max.get()))
+    }
+
+    /// Stages units for the indexes before `index` that the queue lacks, if their messages are in a
+    /// damaged part of the log before the physical offset `before`.
+    fn stage_unreadable(&self, staging: &mut Staging, index: u64, before: u64) {
+        let lacked = self.staged_end(staging).1..index;
+        if lacked.is_empty() {
+            return;
+        }
+        let Some(unreadable) = self.files.unreadable() else { return };
+        let written = || self.last_offset.load(Ordering::Relaxed);
+        let last = if staging.end.is_some() { staging.last_offset } else { written() };
+        let after = if last == NOWHERE { 0 } else { last + 1 };
+        for unit in unreadable.units(self.kind(), lacked, after..before) {
+            self.stage_any(staging, &unit);
+        }
+    }
+
+    /// Raises the end of the queue to `end`, if its newest messages are in a damaged part of the
+    /// log. Nothing may be staged, and no reader may wait yet.
+    pub(crate) fn end_in_damage(&self, end: u64) -> Result<()> {
+        self.stage_unreadable(&mut self.staging.lock(), end, u64::MAX);
+        self.write_staged().map(drop).inspect_err(|_| self.staging.lock().clear())
     }
 
     /// One past the number of the last unit in a run.

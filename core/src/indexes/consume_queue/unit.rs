@@ -7,6 +7,8 @@ use crate::files::codec::{BATCH_UNIT_BYTES, MAX_INDEX, QueueKind, read_i16, read
 /// The size field of a filler unit, which takes the place of an index without a message.
 const FILLER_SIZE: u32 = i32::MAX.cast_unsigned();
 const _: () = assert!(MAX_INDEX < i64::MAX as u64 / BATCH_UNIT_BYTES);
+/// The size in the unit of a message whose position is unknown. No record is so small.
+pub(super) const PLACEHOLDER_BYTES: u32 = 1;
 /// The value in a batch unit for a topic that is not compacted.
 const NOT_COMPACTED: i32 = -1;
 

@@ -690,6 +690,28 @@ fn body_crc(bytes: &[u8]) -> u32 {
     read_i32(bytes, at::BODY_CRC).unwrap_or(-1).cast_unsigned()
 }
 
+/// Whether the fields around the body of a damaged record can be trusted.
+///
+/// The record CRC covers them together with the body. The stored CRC of the body takes the place of
+/// the original one here. Without a record CRC, they are trusted as in any other such record.
+#[cold]
+pub(super) fn has_only_damaged_body(bytes: &[u8], layout: &RecordLayout) -> bool {
+    let properties = slice(bytes, layout.properties_start, u32::from(layout.properties_bytes));
+    let Some(stored) = appended_record_crc(properties) else {
+        let checked = verify_crc(bytes, layout);
+        return matches!(checked, Err(Defect::Damaged { what: BAD_BODY_CRC, .. }));
+    };
+    let head = crc::sum(slice(bytes, 0, layout.body_start));
+    let body_end = layout.body_start + layout.body_bytes;
+    let rest_bytes = layout.size - body_end - RECORD_CRC_BYTES as u32;
+    let rest = crc::Rest::new(crc::sum(slice(bytes, body_end, rest_bytes)), rest_bytes);
+    // The stored CRC of the body lacks its top bit.
+    [0, !CRC_BITS].iter().any(|top_bit| {
+        let body = crc::Rest::new(body_crc(bytes) | top_bit, layout.body_bytes);
+        rest.behind(body.behind(head)) & CRC_BITS == stored
+    })
+}
+
 /// Whether the record CRC may belong to another record, from which RocketMQ copied the properties.
 /// This happens only in a POP retry, whose body CRC must then be right.
 #[cold]

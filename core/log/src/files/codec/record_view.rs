@@ -10,7 +10,8 @@ use super::properties::{
     PROPERTY_UNIQUE_KEY, PropertyIter, split_keys, without_record_crc,
 };
 use super::record::{
-    CrcCheck, Parsed, RecordLayout, at, batch_mark, host_bytes, parse, queue_kind, sys_flag,
+    CrcCheck, Parsed, RecordLayout, at, batch_mark, has_only_damaged_body, host_bytes, parse,
+    queue_kind, sys_flag,
 };
 use super::{read_i32, read_i64};
 use crate::files::codec::QueueKind;
@@ -34,6 +35,11 @@ impl<'a> RecordView<'a> {
     #[doc(hidden)]
     pub fn new(bytes: &'a [u8], layout: RecordLayout) -> Self {
         Self { bytes: bytes.get(..layout.size as usize).unwrap_or(bytes), layout }
+    }
+
+    /// For a record whose CRC is wrong.
+    pub(crate) fn has_only_damaged_body(&self) -> bool {
+        has_only_damaged_body(self.bytes, &self.layout)
     }
 
     #[inline]

@@ -299,6 +299,10 @@ impl<T: Locate> Disk for T {
         Some(number(found.st_dev))
     }
 
+    fn superblock_id(&self, directory: &Path) -> Option<u64> {
+        Os::superblock_id(directory, self.device(directory)?)
+    }
+
     fn ignores_case(&self, path: &Path) -> bool {
         let other_case = |byte: &u8| {
             if byte.is_ascii_lowercase() {

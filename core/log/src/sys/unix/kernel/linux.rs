@@ -22,7 +22,7 @@ use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, 
 use rustix::thread::futex::{self, Flags};
 use rustix::time::{ClockId, clock_gettime};
 
-use super::{Kernel, page_cache, procfs};
+use super::{Kernel, page_cache, procfs, sysfs};
 use crate::sys::open_directory;
 
 /// The least space to reserve in one call after a signal interrupted a longer one.
@@ -151,6 +151,10 @@ impl Kernel for Linux {
 
     fn is_in_memory(file: &File) -> bool {
         fstatfs(file).is_ok_and(|found| found.f_type as u32 == TMPFS_MAGIC)
+    }
+
+    fn superblock_id(directory: &Path, device: u64) -> Option<u64> {
+        sysfs::superblock_id(directory, device)
     }
 
     fn network_file_system(path: &Path) -> io::Result<Option<&'static str>> {

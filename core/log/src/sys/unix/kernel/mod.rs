@@ -10,6 +10,8 @@ mod macos;
 mod page_cache;
 #[cfg(target_os = "linux")]
 mod procfs;
+#[cfg(not(any(target_os = "macos", cairnlog_portable)))]
+mod sysfs;
 
 use std::fs::File;
 use std::io;
@@ -85,6 +87,10 @@ pub(in crate::sys) trait Kernel {
     /// Whether a file is on a file system in memory.
     fn is_in_memory(_file: &File) -> bool {
         false
+    }
+    /// See `Disk::superblock_id`. The directory has this `device` number.
+    fn superblock_id(_directory: &Path, _device: u64) -> Option<u64> {
+        None
     }
     /// The name of the network file system that a path is on. Fails if the path does not exist.
     fn network_file_system(path: &Path) -> io::Result<Option<&'static str>>;

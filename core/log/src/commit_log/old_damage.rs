@@ -1,0 +1,126 @@
+//! Lets recovery pass *old damage*: damaged bytes in the durable part of the log that an intact
+//! record follows. They stay where they are, and fail only the reads that meet them.
+//!
+//! The queue offset of a damaged message must not be given again. Recovery knows it in three ways:
+//!
+//! 1. Only the body is damaged, which the record's two CRCs prove. The record is counted as usual.
+//! 2. `topicqueuetable` or the consume queues have counted the message before.
+//! 3. Each queue has a later message.
+//!
+//! If none of them holds, the store opens only after an operator has accepted that.
+
+use std::ops::Range;
+
+use super::last_shutdown::LastShutdown;
+use super::message_view::MessageView;
+use super::topics::TopicTable;
+use super::walk::{LogItem, Walk, damage_in_log, find_record};
+use super::walk_files::{WalkStart, Walked};
+use crate::files::codec::record::CrcCheck;
+use crate::files::mapped::MappedFileQueue;
+use crate::options::StoreOptions;
+use crate::runtime::error::{Error, Result};
+
+/// The old damage that recovery has passed.
+#[derive(Debug, Default)]
+pub struct OldDamage {
+    pub first: Option<Error>,
+    /// The number of damaged places.
+    pub places: u64,
+    /// The places whose records have lost their topic and queue offset, in the order of the log.
+    pub unreadable: Vec<Range<u64>>,
+}
+
+/// What decides whether recovery passes a damaged place.
+pub(super) struct Rules<'a> {
+    pub(super) log: &'a MappedFileQueue,
+    pub(super) options: &'a StoreOptions,
+    pub(super) before: LastShutdown,
+    /// Other files have counted the messages before this physical offset.
+    pub(super) counted_to: u64,
+}
+
+/// A damaged place that recovery can pass.
+struct Place {
+    range: Range<u64>,
+    /// Its messages, if only their bodies are damaged.
+    messages: Option<Vec<MessageView>>,
+}
+
+impl Rules<'_> {
+    /// Reads the log with `walk`, which stops at damage, and continues after each old one. Counts
+    /// the messages of each queue in `topics`.
+    pub(super) fn walk(
+        &self,
+        start: WalkStart,
+        topics: &TopicTable,
+        walk: &mut dyn FnMut(WalkStart, &TopicTable) -> Result<Walked>,
+    ) -> Result<(Walked, OldDamage)> {
+        let mut walked = walk(start, topics)?;
+        let mut passed = OldDamage::default();
+        // The last place with messages that nothing has counted, and the messages after it.
+        let mut uncounted = None;
+        let mut later = TopicTable::default();
+        while let Some(Place { range, messages }) = self.place_at(walked.end) {
+            let missing = || damage_in_log(self.log, range.start, "a record is missing");
+            let error = walked.damage.take().unwrap_or_else(missing);
+            passed.first.get_or_insert_with(|| error.clone());
+            passed.places += 1;
+            let batch = std::mem::take(&mut walked.open_batch);
+            for message in batch.iter().chain(messages.iter().flatten()) {
+                walked.count(message, &later);
+            }
+            if messages.is_none() {
+                passed.unreadable.push(range.clone());
+                if range.end > self.counted_to {
+                    topics.take_in(std::mem::take(&mut later));
+                    uncounted = Some(error);
+                }
+            }
+            let next = WalkStart { position: range.end, timestamp_ms: walked.last_timestamp_ms };
+            let records = walked.records;
+            walked = walk(next, &later)?;
+            walked.records += records;
+        }
+        if let Some(error) = uncounted
+            && !self.options.accepts_old_damage
+            && topics.queues().iter().any(|it| later.end_of(it.topic_name(), it.queue_id) == 0)
+        {
+            return Err(error.advise(
+                "the newest message of a queue may be in the damaged part, and its queue offset \
+                 would be given again: `cairnlog recover --truncate` accepts that, and keeps the \
+                 messages after the damage",
+            ));
+        }
+        topics.take_in(later);
+        Ok((walked, passed))
+    }
+
+    /// The old damage at a position where a walk has stopped.
+    fn place_at(&self, position: u64) -> Option<Place> {
+        let durable = self.before.notes?.durable_offset;
+        if position >= durable || self.options.cuts_at_old_damage() {
+            return None;
+        }
+        let range = position..find_record(self.log, position + 1..durable + 1)?;
+        let messages = with_damaged_bodies(self.log, range.clone());
+        // Other damage can come from copying.
+        (messages.is_some() || !self.before.is_copy_of_open()).then_some(Place { range, messages })
+    }
+}
+
+/// The messages in a damaged part of the log. `None` unless only their bodies are damaged.
+pub fn with_damaged_bodies(log: &MappedFileQueue, part: Range<u64>) -> Option<Vec<MessageView>> {
+    let mut walk = Walk::new(log, part.start, CrcCheck::Skip);
+    let mut messages = Vec::new();
+    while walk.position() < part.end {
+        match walk.step() {
+            LogItem::Record(message) if message.record().has_only_damaged_body() => {
+                messages.push(message);
+            }
+            LogItem::Blank(..) => {}
+            LogItem::Record(_) | LogItem::Free | LogItem::Damaged(_) => return None,
+        }
+    }
+    (walk.position() == part.end).then_some(messages)
+}
