@@ -101,3 +101,21 @@ fn an_empty_log_file_is_not_read() {
         assert_eq!(planned["damage"], Value::Null);
     }
 }
+
+#[test]
+fn truncate_only_reports_old_damage_in_a_killed_log_without_queues() {
+    let (directory, store) = new_store();
+    let conf = conf_with(&directory, "consume_queue_enable=false\nsegment_size_bytes=64K");
+    let lines = format!("{}\n", "x".repeat(1000)).repeat(100);
+    stdout_of(&run_with_input(&["append", &store, "-t", "t", "--conf", &conf], lines.as_bytes()));
+    fs::write(Path::new(&store).join("abort"), "1").unwrap();
+    flip(&Path::new(&store).join("commitlog/00000000000000000000"), 5000, 1);
+    let end = report(&[&store, "--dry-run"])["end_offset"].clone();
+    for dry_run in [&["--dry-run"][..], &[]] {
+        let output = run(&[&["recover", &store, "--truncate", "--json"], dry_run].concat());
+        let done: Value = serde_json::from_slice(&output.stdout).unwrap();
+        assert_eq!(output.status.code(), Some(1));
+        assert_eq!((&done["end_offset"], &done["bytes_set_aside"]), (&end, &0.into()));
+        assert_eq!(done["not_repaired"].as_array().unwrap().len(), 1);
+    }
+}

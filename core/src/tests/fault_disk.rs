@@ -163,6 +163,8 @@ struct Shared {
     hides_holes: AtomicBool,
     /// Whether the disk distinguishes a file from its copies.
     identifies_files: AtomicBool,
+    /// How often the file system was mounted again.
+    remounts: AtomicU64,
     /// Whether it seems that a whole file system can be synced at once.
     syncs_file_systems: AtomicBool,
     /// A temporary directory that must exist as long as anything uses the disk.
@@ -274,6 +276,11 @@ impl FaultDisk {
         self.0.hides_holes.store(true, Ordering::Relaxed);
     }
 
+    /// Gives the file system another id. Before the first call it has none.
+    pub(super) fn mount_again(&self) {
+        self.0.remounts.fetch_add(1, Ordering::Relaxed);
+    }
+
     /// From now on, a store notices that it is a copy.
     pub(super) fn identify_files(&self) {
         self.0.identifies_files.store(true, Ordering::Relaxed);
@@ -343,6 +350,10 @@ impl Disk for FaultDisk {
 
     fn names(&self, directory: &Path) -> io::Result<Vec<OsString>> {
         self.0.disk.names(directory)
+    }
+
+    fn superblock_id(&self, _directory: &Path) -> Option<u64> {
+        Some(self.0.remounts.load(Ordering::Relaxed)).filter(|remounts| *remounts > 0)
     }
 
     fn device(&self, directory: &Path) -> Option<u64> {

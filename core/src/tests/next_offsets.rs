@@ -88,13 +88,13 @@ fn the_time_of_the_newest_record_goes_on() {
 }
 
 #[test]
-fn whoever_opens_for_writing_takes_the_file_away() {
+fn an_opening_with_queues_takes_the_file_away() {
     for queues in [false, true] {
         let mut scene = closed();
         assert!(scene.path().join(FILE).exists());
         scene.options.consume_queue_enable = queues;
         let store = scene.open().unwrap();
-        assert!(!scene.path().join(FILE).exists());
+        assert_eq!(scene.path().join(FILE).exists(), !queues);
         append(&store, "a", 0, 1);
         let mut killed = scene.copy();
         killed.options.consume_queue_enable = false;

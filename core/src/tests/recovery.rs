@@ -239,11 +239,9 @@ fn truncating_copies_everything_behind_the_damage() {
 }
 
 /// After a clean shutdown, opening does not check the log before the position in the checkpoint. If
-/// the index is missing, opening must check all records that the index needs. It must refuse damage
-/// there before it changes anything. Otherwise the dispatcher would stop at the damaged record, and
-/// later messages would stay invisible.
+/// the index is missing, it is built past the damage there, unless the program asks for a cut.
 #[test]
-fn damage_that_is_met_when_the_index_is_built_again_refuses() {
+fn damage_that_is_met_when_the_index_is_built_again_is_passed_or_cut() {
     let mut scene = Scene::new(FlushMode::Async);
     let store = scene.open().unwrap();
     for index in 0..8 {
@@ -255,11 +253,10 @@ fn damage_that_is_met_when_the_index_is_built_again_refuses() {
     std::fs::remove_dir_all(scene.path().join("index")).unwrap();
     let good = scene.bytes(0..SEGMENT);
     scene.overwrite(0, &vec![0; SEGMENT as usize]);
-    let before = snapshot(scene.path());
     for _ in 0..2 {
-        let error = scene.open().unwrap_err();
-        assert_eq!((error.status(), error.offset()), (Status::Corruption, Some(0)), "{error}");
-        assert_unchanged(&before, &snapshot(scene.path()));
+        let store = scene.open().unwrap();
+        assert_eq!(count_with_key(&store, "key7"), 1);
+        assert_eq!(store.read(&ReadRequest::new("t", 0, 0)).unwrap_err().offset(), Some(0));
     }
     // Nothing was cut: with the right bytes, the store is complete again.
     scene.overwrite(0, &good);
@@ -309,20 +306,12 @@ fn count_with_key(store: &Store, key: &str) -> usize {
 }
 
 #[test]
-fn damage_that_is_met_when_a_lost_index_file_is_built_again_refuses() {
+fn damage_that_is_met_when_a_lost_index_file_is_built_again_is_passed() {
     let scene = with_lost_index_file();
-    let good = scene.bytes(0..SEGMENT);
     scene.overwrite(0, &vec![0; SEGMENT as usize]);
-    let before = snapshot(scene.path());
-    for _ in 0..2 {
-        let error = scene.open().unwrap_err();
-        assert_eq!((error.status(), error.offset()), (Status::Corruption, Some(0)), "{error}");
-        assert_unchanged(&before, &snapshot(scene.path()));
-    }
-    scene.overwrite(0, &good);
     let store = scene.open().unwrap();
-    assert_eq!(bodies(&store).len(), 9);
-    assert_eq!((count_with_key(&store, "key"), count_with_key(&store, "later")), (8, 1));
+    assert_eq!(store.queue_range("t", 0).unwrap().unwrap().end.get(), 9);
+    assert_eq!((count_with_key(&store, "key"), count_with_key(&store, "later")), (5, 1));
 }
 
 #[test]
@@ -572,7 +561,9 @@ fn a_hole_is_cut_only_above_what_was_durable_and_after_a_reboot() {
         assert_eq!(clean.open().unwrap_err().status(), Status::Corruption);
     }
     let below = hole(first[1], 2);
-    assert_eq!(below.open().unwrap_err().status(), Status::Corruption);
+    let opened = below.open().unwrap();
+    assert_eq!(opened.max_offset().get(), end);
+    assert_eq!(opened.read_at(first[1]).unwrap_err().status(), Status::Corruption);
     store.close().unwrap();
 }
 

@@ -22,6 +22,23 @@ const MAX_IDLE_HOURS: u32 = 12;
 /// With less free space, the disk counts as completely full.
 const FULL_BYTES: u64 = 64 << 10;
 
+/// The number of messages in a topic that gets none after the first log file.
+const QUIET_MESSAGES: u64 = 5;
+
+/// What a load has stored.
+pub(super) struct Stored {
+    rule: Rule,
+    /// The physical offsets of the jobs, up to the first append that was refused.
+    offsets: Vec<u64>,
+}
+
+impl Stored {
+    /// Under the same rule, two loads have the same log until one of them has no room.
+    pub(super) fn agrees_with(&self, other: &Self) -> bool {
+        self.rule != other.rule || self.offsets.iter().zip(&other.offsets).all(|(a, b)| a == b)
+    }
+}
+
 pub(super) struct Job {
     pub(super) offset: u64,
     pub(super) stored_ms: i64,
@@ -35,6 +52,8 @@ pub(super) struct Load<'d> {
     pub(super) options: StoreOptions,
     pub(super) store: Store,
     pub(super) jobs: Vec<Job>,
+    /// The number of jobs when an append was first refused.
+    first_refused: Option<usize>,
     seed: u64,
     random: Random,
     clock: Arc<TestClock>,
@@ -54,6 +73,7 @@ impl fmt::Display for Load<'_> {
             f,
             "seed {seed}, {rule:?}, results of {result_bytes}, {waiting_in_ten} in 10 wait, "
         )?;
+        write!(f, "queues {}, ", self.options.consume_queue_enable)?;
         let log = store.min_offset().get()..store.max_offset().get();
         let free = self.disk.usage().available_bytes;
         write!(f, "{} unfinished, log {log:?}, {free} bytes free", self.unfinished())
@@ -68,10 +88,11 @@ fn open(disk: &SmallDisk, options: &StoreOptions, clock: &Arc<TestClock>) -> Sto
 }
 
 impl<'d> Load<'d> {
-    pub(super) fn new(disk: &'d SmallDisk, seed: u64) -> Self {
+    pub(super) fn new(disk: &'d SmallDisk, seed: u64, has_queues: bool) -> Self {
         let mut random = Random::new(seed);
         let rule = Rule::of_seed(seed);
-        let options = rule.options(&mut random);
+        let rule = if has_queues { rule } else { rule.without_queues() };
+        let options = rule.options(&mut random).with(|it| it.consume_queue_enable = has_queues);
         let clock = Arc::new(TestClock::new());
         Self {
             store: open(disk, &options, &clock),
@@ -81,6 +102,7 @@ impl<'d> Load<'d> {
             rule,
             options,
             jobs: Vec::new(),
+            first_refused: None,
             seed,
             random,
             clock,
@@ -89,7 +111,11 @@ impl<'d> Load<'d> {
         }
     }
 
-    pub(super) fn run(mut self) {
+    pub(super) fn run(mut self) -> Stored {
+        let quiet = if self.rule.keeps_jobs() { 0 } else { QUIET_MESSAGES };
+        for _ in 0..quiet {
+            self.store.append(&Message::new("quiet", b"vote")).unwrap();
+        }
         let lasting_percent = self.random.below(50);
         // Without this, no space comes back that would hide a stuck store.
         let foreign_grows = self.random.below(2) == 0;
@@ -116,6 +142,10 @@ impl<'d> Load<'d> {
         self.held = None;
         self.disk.set_foreign(lasting_percent);
         self.finish();
+        self.restart();
+        assert_eq!(self.store.next_queue_offset("quiet", 0).get(), quiet, "{self}");
+        let compared = self.jobs.iter().take(self.first_refused.unwrap_or(usize::MAX));
+        Stored { rule: self.rule, offsets: compared.map(|job| job.offset).collect() }
     }
 
     fn finish(&mut self) {
@@ -129,6 +159,9 @@ impl<'d> Load<'d> {
             }
             idle_hours = if self.unfinished() < before { 0 } else { idle_hours + 1 };
             assert!(idle_hours < MAX_IDLE_HOURS, "{self}: the store is stuck, or jobs are lost");
+        }
+        if !self.options.consume_queue_enable {
+            return;
         }
         self.store.dispatch_all().unwrap();
         let key = format!("0-{}", self.jobs.len() - 1);
@@ -165,6 +198,9 @@ impl<'d> Load<'d> {
 
     pub(super) fn settle(&self) {
         self.let_reader_look();
+        if !self.options.consume_queue_enable {
+            return self.store.flush().unwrap();
+        }
         self.store.deliver_due();
         self.store.flush().unwrap();
         self.unless_full(self.store.dispatch_all());
@@ -178,7 +214,13 @@ impl<'d> Load<'d> {
         let keys: Vec<_> = (0..keys).map(|key| format!("{key}-{number}")).collect();
         let keys: Vec<_> = keys.iter().map(String::as_str).collect();
         let message = Message { flag: number as i32, ..Message::new("t", &body).keys(&keys) };
-        let Some(placed) = self.unless_full(self.store.append(&message)) else { return false };
+        let Some(placed) = self.unless_full(self.store.append(&message)) else {
+            self.first_refused.get_or_insert(number);
+            return false;
+        };
+        // Jobs that are moved take queue offsets, too.
+        let is_next = placed.queue_offset.get() == number as u64;
+        assert!(is_next || self.rule.keeps_jobs(), "{self}: {placed:?} for job {number}");
         self.jobs.push(Job {
             offset: placed.physical_offset.get(),
             stored_ms: placed.store_timestamp_ms,

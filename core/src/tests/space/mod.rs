@@ -1,6 +1,6 @@
 //! Stores on a small disk of their own, beside a foreign file that grows.
 //!
-//! `CAIRNLOG_SEED` is the first seed of the random loads, and `CAIRNLOG_SPACE_SEEDS` their number.
+//! Each load runs with and without queues. `CAIRNLOG_SEED` is the first seed of the random loads, and `CAIRNLOG_SPACE_SEEDS` their number.
 //! `make space` runs many.
 
 mod disk;
@@ -22,9 +22,13 @@ fn only_what_the_rule_allows_is_deleted_and_appends_work_again() {
     let number = |name| std::env::var(name).ok().map(|text| text.parse::<u64>().unwrap());
     let first = number(SEED).unwrap_or(1);
     let has_failed = |seed: &u64| {
-        let outcome = catch_unwind(AssertUnwindSafe(|| Load::new(&disk, *seed).run()));
-        disk.clear();
-        outcome.is_err()
+        let [with, without] = [true, false].map(|has_queues| {
+            let run = AssertUnwindSafe(|| Load::new(&disk, *seed, has_queues).run());
+            let outcome = catch_unwind(run);
+            disk.clear();
+            outcome.ok()
+        });
+        with.zip(without).is_none_or(|(with, without)| !with.agrees_with(&without))
     };
     let failed: Vec<_> = (first..first + number(SEEDS).unwrap_or(12)).filter(has_failed).collect();
     assert!(failed.is_empty(), "seeds {failed:?} failed; repeat one with {SEED}=... {SEEDS}=1");

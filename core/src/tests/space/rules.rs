@@ -23,6 +23,14 @@ impl Rule {
         [Self::Age, Self::Jobs, Self::Size, Self::Jobs, Self::RefuseAtLimit][seed as usize % 5]
     }
 
+    /// The nearest rule for a store without queues, which has no jobs.
+    pub(super) fn without_queues(self) -> Self {
+        match self {
+            Self::Age | Self::Jobs => Self::Age,
+            Self::Size | Self::RefuseAtLimit => Self::Size,
+        }
+    }
+
     pub(super) fn keeps_jobs(self) -> bool {
         matches!(self, Self::Jobs | Self::RefuseAtLimit)
     }

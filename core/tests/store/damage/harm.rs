@@ -118,6 +118,12 @@ impl Harm {
         self.is_in("commitlog")
     }
 
+    /// Whether it is in a log file that another scene has, too.
+    pub(super) fn can_hit_log_of(&self, other: &Scene) -> bool {
+        let files = if self.kind == Kind::PutBack { &other.earlier_files } else { &other.files };
+        self.is_in_log() && files.contains_key(&self.path) && other.files.contains_key(&self.path)
+    }
+
     /// The physical offsets that it harms. `None` if it is not in the log.
     pub(super) fn log_range(&self) -> Option<Range<u64>> {
         let name = self.path.file_name().filter(|_| self.is_in_log())?;

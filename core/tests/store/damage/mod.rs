@@ -2,6 +2,8 @@
 //! it. Then it reads in each way and in each role, makes a backup, and updates an earlier one. Each
 //! answer is right, or is an error that names the damage.
 //!
+//! Each seed runs with and without queues. The same harm to the log has the same outcome in both.
+//!
 //! `CAIRNLOG_SEED` is the first seed, and `CAIRNLOG_DAMAGE_SEEDS` their number. `make damage` runs
 //! many.
 
@@ -20,7 +22,7 @@ use crate::common::wait_until;
 use crate::replication::{open_master, slave_of};
 use harm::Harm;
 use reads::Expected;
-use scene::Scene;
+use scene::{QUEUES, Scene};
 
 const SEED: &str = "CAIRNLOG_SEED";
 const SEEDS: &str = "CAIRNLOG_DAMAGE_SEEDS";
@@ -46,22 +48,65 @@ fn each_answer_is_right_or_names_the_damage() {
 }
 
 fn try_seed(seed: u64) {
-    let mut random = TestRng::from_seed(RngAlgorithm::ChaCha, &seed.to_be_bytes().repeat(4));
-    let scene = Scene::new(&mut random);
+    let new_random = || TestRng::from_seed(RngAlgorithm::ChaCha, &seed.to_be_bytes().repeat(4));
+    let (mut random, mut of_twin) = (new_random(), new_random());
+    let scene = Scene::new(&mut random, None);
+    let twin = Scene::new(&mut of_twin, Some(&scene));
     let harm = Harm::choose(&scene, &mut random);
+    let with_queues = try_harm(seed, &scene, &harm, &mut random.clone());
+    if !harm.can_hit_log_of(&twin) {
+        try_harm(seed, &twin, &Harm::choose(&twin, &mut of_twin), &mut of_twin);
+        return;
+    }
+    let without = try_harm(seed, &twin, &harm, &mut random);
+    // After a kill, their checkpoints can have different ends.
+    let last_closed = &scene.originals[scene.closed_count - 1];
+    if !scene.is_killed || harm.log_range().is_some_and(|it| it.end <= last_closed.range.start) {
+        assert_eq!(with_queues, without, "seed {seed}, {scene}, {harm}");
+    }
+}
+
+/// What a store, and a restore of its backup, have after a harm. `None` if they do not open.
+#[derive(Debug, PartialEq, Eq)]
+struct Outcome {
+    store: Option<Content>,
+    restored: Option<Content>,
+    /// How many of two updates have succeeded.
+    updates: usize,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+struct Content {
+    /// The physical offsets of the messages that cannot be read.
+    lost: Vec<u64>,
+    next_offsets: [u64; QUEUES.len()],
+}
+
+impl Content {
+    fn of(store: &Store, scene: &Scene) -> Self {
+        let starts = scene.originals.iter().map(|original| original.range.start);
+        Self {
+            lost: starts.filter(|at| store.read_at(PhysicalOffset::new(*at)).is_err()).collect(),
+            next_offsets: QUEUES.map(|(topic, id)| store.next_queue_offset(topic, id).get()),
+        }
+    }
+}
+
+fn try_harm(seed: u64, scene: &Scene, harm: &Harm, random: &mut TestRng) -> Outcome {
     let damaged = |role: &str| {
         scene.restore();
-        harm.apply(&scene);
-        Expected::new(&scene, &harm, format!("seed {seed}, {scene}, {harm}, {role}"))
+        harm.apply(scene);
+        Expected::new(scene, harm, format!("seed {seed}, {scene}, {harm}, {role}"))
     };
-    try_reader(damaged("reader"), &scene);
-    try_backup(damaged("backup"), &scene);
-    try_updates(&damaged("updates"), &scene, &mut random);
-    try_exclusive(&damaged("exclusive"), &scene);
-    try_shared(&damaged("shared"), &scene);
+    try_reader(damaged("reader"), scene);
+    let restored = try_backup(damaged("backup"), scene);
+    let updates = try_updates(&damaged("updates"), scene, random);
+    let store = try_exclusive(&damaged("exclusive"), scene);
+    try_shared(&damaged("shared"), scene);
     if harm.is_in_log() && scene.options.consume_queue_enable {
-        try_slave(&damaged("slave"), &scene);
+        try_slave(&damaged("slave"), scene);
     }
+    Outcome { store, restored, updates }
 }
 
 fn try_reader(expected: Expected<'_>, scene: &Scene) {
@@ -71,10 +116,10 @@ fn try_reader(expected: Expected<'_>, scene: &Scene) {
     }
 }
 
-fn try_exclusive(expected: &Expected<'_>, scene: &Scene) {
-    if let Some(store) = expected.answer("open", Store::open(scene.path(), &scene.options)) {
-        expected.check_writer(&store, "g");
-    }
+fn try_exclusive(expected: &Expected<'_>, scene: &Scene) -> Option<Content> {
+    let store = expected.answer("open", Store::open(scene.path(), &scene.options))?;
+    expected.check_writer(&store, "g");
+    Some(Content::of(&store, scene))
 }
 
 fn try_shared(expected: &Expected<'_>, scene: &Scene) {
@@ -88,21 +133,21 @@ fn try_shared(expected: &Expected<'_>, scene: &Scene) {
     }
 }
 
-fn try_backup(expected: Expected<'_>, scene: &Scene) {
+fn try_backup(expected: Expected<'_>, scene: &Scene) -> Option<Content> {
     let directory = tempfile::tempdir().unwrap();
-    let path = directory.path().join("copy");
-    if expected.answer("backup", backup(scene.path(), &path, &scene.options)).is_some() {
-        let reader = Store::open_reader(&path, &scene.options).unwrap();
-        expected.check_log(&reader);
-        expected.check_has_intact_messages(&reader);
-        if let Some(copy) = expected.answer("open", Store::open(&path, &scene.options)) {
-            expected.without_harmed_keys().check_writer(&copy, "g");
-        }
-    }
+    let [path, restored] = ["copy", "restored"].map(|name| directory.path().join(name));
+    expected.answer("backup", backup(scene.path(), &path, &scene.options))?;
+    let reader = Store::open_reader(&path, &scene.options).unwrap();
+    expected.check_log(&reader);
+    expected.check_has_intact_messages(&reader);
+    backup(&path, &restored, &scene.options).unwrap_or_else(|error| panic!("{expected}: {error}"));
+    let copy = expected.answer("open", Store::open(&restored, &scene.options))?;
+    expected.without_harmed_keys().check_writer(&copy, "g");
+    Some(Content::of(&copy, scene))
 }
 
-/// Updates of an earlier backup keep all that it has intact.
-fn try_updates(expected: &Expected<'_>, scene: &Scene, random: &mut TestRng) {
+/// Updates of an earlier backup keep all that it has intact. Returns how many have succeeded.
+fn try_updates(expected: &Expected<'_>, scene: &Scene, random: &mut TestRng) -> usize {
     let (earlier, later) = scene.originals.split_at(scene.earlier_count);
     // Only damage among the new records makes an update copy old ones again.
     let has_new_damage = random.random();
@@ -111,6 +156,7 @@ fn try_updates(expected: &Expected<'_>, scene: &Scene, random: &mut TestRng) {
     }
     let path = scene.earlier_backup.path();
     let mut first = 0;
+    let mut updates = 0;
     for _ in 0..2 {
         let report = match backup(scene.path(), path, &scene.options) {
             // The store lacks the last message of the backup.
@@ -127,7 +173,9 @@ fn try_updates(expected: &Expected<'_>, scene: &Scene, random: &mut TestRng) {
         if report.is_some() && !has_new_damage {
             expected.check_has_intact_messages(&reader);
         }
+        updates += usize::from(report.is_some());
     }
+    updates
 }
 
 /// A slave gets the whole log of its master, or says why it does not.

@@ -139,6 +139,12 @@ impl<'a> Expected<'a> {
 
     pub(super) fn check_writer(&self, store: &Store, group: &str) {
         self.check_log(store);
+        for (topic, queue_id) in QUEUES {
+            let of_queue = |it: &&&Original| it.topic == topic && it.queue_id == queue_id;
+            let least = self.required.iter().filter(of_queue).count() as u64;
+            let next = store.next_queue_offset(topic, queue_id).get();
+            assert!(next >= least, "{self}: {topic} {queue_id} gives the offset {next} again");
+        }
         if !self.scene.options.consume_queue_enable {
             return;
         }

@@ -21,6 +21,9 @@ pub(super) const QUEUES: [(&str, i32); 3] = [("orders", 0), ("orders", 1), ("pea
 const DURABLE_AT: usize = 2048 + 16;
 const DISPATCHED_AT: usize = 2048 + 32;
 
+/// The size of a record of the topic `later` without its body.
+const RECORD_BYTES_OF_LATER: usize = 116;
+
 /// A message as it was appended.
 pub(super) struct Original {
     /// Its physical offsets.
@@ -59,6 +62,8 @@ pub(super) struct Scene {
     pub(super) options: StoreOptions,
     pub(super) originals: Vec<Original>,
     pub(super) is_killed: bool,
+    /// The number of messages at the last close.
+    pub(super) closed_count: usize,
     /// The checkpoint says that the log is durable up to here.
     pub(super) durable: u64,
     /// It says that the queues have the messages up to here.
@@ -66,19 +71,26 @@ pub(super) struct Scene {
 }
 
 impl Scene {
-    pub(super) fn new(random: &mut TestRng) -> Self {
+    /// With queues, unless it is the `twin` of a scene that has them. With the same random numbers,
+    /// their records have the same physical offsets.
+    pub(super) fn new(random: &mut TestRng, twin: Option<&Self>) -> Self {
         let mut options = patient_options();
         options.segment_size_bytes = SEGMENT;
         options.consume_queue_file_size_bytes = 160;
         options.max_hash_slot_num = 10;
         options.max_index_num = 21;
-        options.consume_queue_enable = random.random_ratio(7, 8);
+        options.consume_queue_enable = twin.is_none();
         options.append_batch_mark = random.random();
         options.flush_consume_queue_interval_ms = 10;
         let directory = tempfile::tempdir().unwrap();
         let mut originals = Vec::new();
         let mut store = Store::open(directory.path(), &options).unwrap();
-        if options.consume_queue_enable {
+        if let Some(twin) = twin {
+            let bytes = twin.originals[0].bytes.len() - RECORD_BYTES_OF_LATER;
+            store.append(&Message::new("later", &vec![b'j'; bytes])).unwrap();
+            note(&store, 0, &mut originals);
+            assert_eq!(originals[0].range, twin.originals[0].range);
+        } else {
             let delayed = Message::new("later", b"job").delay(Duration::from_secs(3600));
             store.append(&delayed).unwrap();
             note(&store, 0, &mut originals);
@@ -99,6 +111,7 @@ impl Scene {
             append(&store, random, &mut originals);
         }
         store.close().unwrap();
+        let closed_count = originals.len();
         let is_killed = random.random();
         if is_killed {
             store = Store::open(directory.path(), &options).unwrap();
@@ -122,6 +135,7 @@ impl Scene {
             options,
             originals,
             is_killed,
+            closed_count,
             durable,
             dispatched,
         }
