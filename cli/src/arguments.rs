@@ -517,8 +517,8 @@ pub(crate) struct Recover {
     /// All messages after it are lost, but lost+found/ has their bytes. Open all readers again
     /// afterwards.
     ///
-    /// Damage in the part of the log that the checkpoint says is good is only reported, because all
-    /// other messages can still be read. After a clean shutdown, that is the whole log.
+    /// Damage in the durable part of the log is only reported if a good record follows it, because
+    /// all other messages can still be read. After a clean shutdown, that part is the whole log.
     #[arg(long)]
     pub(crate) truncate: bool,
     /// Print the report as a JSON object

@@ -380,9 +380,9 @@ pub(crate) enum Command {
     /// cut a damaged log with --truncate. No other process may have the store open for writing,
     /// except with --dry-run.
     ///
-    /// Recovery moves a record that a crash cut short to lost+found/. If good records follow a
-    /// damaged one, opening the store fails and names the place. --truncate then cuts the log
-    /// there.
+    /// Recovery moves a record that a crash cut short to lost+found/. If the last durable
+    /// record is damaged, or a later one that good records follow, opening the store fails and
+    /// names the place. --truncate then cuts the log there.
     #[command(after_long_help = help::RECOVER)]
     Recover(Recover),
     /// Measure appends per second and their latency

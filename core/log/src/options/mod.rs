@@ -415,9 +415,10 @@ options! {
     /// log file and the store has no queues. If the queues show that it has missed some, opening
     /// the tail fails in any case. A tail that begins at 0 always opens.
     strict_tail: bool = false, "", value::switch;
-    /// How opening treats a damaged record that has good records after it. `refuse` fails with
-    /// `CORRUPTION` and changes nothing. `truncate` ends the log at the damage, or before its
-    /// marked batch, and keeps the removed bytes in `lost+found/`.
+    /// How opening treats a damaged record that has good records after it. `refuse` leaves it to
+    /// the read that meets it, if the log is known to be durable beyond it. Otherwise it fails with
+    /// `CORRUPTION` and changes nothing. `truncate` ends the log at the first damage that opening
+    /// meets, or before its marked batch, and keeps the removed bytes in `lost+found/`.
     damage_policy: DamagePolicy = DamagePolicy::Refuse, "", value::choice;
     /// Keeps queues; without them there are no reads by queue, groups, delays, transactions or
     /// search by key.

@@ -27,7 +27,8 @@ pub enum AppendLockKind {
 /// How opening a store treats a damaged record that has good records after it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DamagePolicy {
-    /// It fails with [`Status::Corruption`](crate::Status::Corruption) and changes nothing.
+    /// It fails with [`Status::Corruption`](crate::Status::Corruption) and changes nothing. If the
+    /// log is known to be durable beyond the record, only the reads that meet it fail.
     Refuse,
     /// It cuts the log at the damaged record. The removed bytes are copied to `lost+found/`.
     Truncate,
