@@ -5,11 +5,9 @@
 //! that has found work for queues asks its [`CommandStore`](crate::command_store::CommandStore) for
 //! them. If `--conf` names `consume_queue_enable`, it alone decides.
 
-use std::fs;
 use std::path::Path;
 
 use cairnlog::{Preset, RetentionRule, Role, Store, StoreOptions};
-use serde_json::Value;
 
 use crate::failure::report;
 
@@ -48,21 +46,12 @@ pub(crate) fn options_for(store: &Path, given: &StoreOptions) -> cairnlog::Resul
         options.set("retention_rule", "age")?;
         options.set("when_full", "delete")?;
         options.role = Role::None;
-        options.for_maintenance();
-    } else if in_effect.retention_enable && !was_shared(store) {
-        // Maintenance would delete no old files. The settings of a command end with it.
-        options.shared = false;
     } else {
-        // A program that joins gets the queues, unless it names otherwise.
-        options.for_maintenance();
+        options.keeps_retention = !given.is_maintenance;
     }
+    // A program that joins gets the queues, unless it names otherwise.
+    options.for_maintenance();
     Ok(options)
-}
-
-/// Whether a program has shared the store. The settings of commands last in such a store.
-fn was_shared(store: &Path) -> bool {
-    let text = fs::read(store.join("config/settings.json")).unwrap_or_default();
-    serde_json::from_slice::<Value>(&text).is_ok_and(|settings| settings.get("shared").is_some())
 }
 
 /// Tells the user that a command has built the queues, and the way back.

@@ -71,7 +71,7 @@ impl cairn_read_request {
 /// be durable, unless `read_uncommitted` is set.
 ///
 /// Gives `CAIRN_STATUS_INVALID_ARGUMENT` in a store without queues, and `CAIRN_STATUS_CORRUPTION`
-/// if the queue points to something that is not its message.
+/// in a reader of such a store, or if the queue points to something that is not its message.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_store_read(

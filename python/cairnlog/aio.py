@@ -196,7 +196,8 @@ class AsyncReadableStore:
             # Raises if the store was closed.
             if await ask(self._is_here(), is_there):
                 return True
-        return False
+        # Raises if the queue is lost, or the store has none.
+        return await ask(self._is_here(), is_there)
 
     async def __aenter__(self) -> Self:
         return self

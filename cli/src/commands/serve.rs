@@ -36,12 +36,10 @@ pub(crate) fn run(command: &Serve, options: &StoreOptions) -> Outcome {
 
 fn open_for_programs(command: &Serve, options: &StoreOptions) -> Result<CommandStore, Failure> {
     let mut store = CommandStore::open(&command.dir, options, open::store)?;
-    if store.is_log_alone() {
-        let in_effect = Store::options_in_effect(&command.dir, options)?;
-        // To run retention without queues, it would have to turn them off for all programs.
-        if in_effect.retention_enable || log_alone::need_queues(&in_effect) {
-            store.need_queues()?;
-        }
+    if store.is_log_alone()
+        && log_alone::need_queues(&Store::options_in_effect(&command.dir, options)?)
+    {
+        store.need_queues()?;
     }
     Ok(store)
 }

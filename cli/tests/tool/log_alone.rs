@@ -346,6 +346,29 @@ fn an_append_with_retention_deletes_old_files_and_stores_no_setting() {
 }
 
 #[test]
+fn serve_runs_retention_without_queues_until_a_program_joins() {
+    let scene = Scene::new(Library::Small);
+    append_lines(&scene.path, "other", &format!("{}\n", "x".repeat(40_000)).repeat(12));
+    let conf = conf_with(
+        &scene.directory,
+        "retention_enable=true\nmax_total_bytes=256K\nclean_resource_interval_ms=10",
+    );
+    let server = start_until(&["--conf", &conf, "serve", &scene.path], "is open");
+    append_lines(&scene.path, "other", &format!("{}\n", "x".repeat(40_000)).repeat(2));
+    let oldest = format!("{}/commitlog/{:020}", scene.path, 0);
+    wait_until("the oldest file is deleted", || !Path::new(&oldest).exists());
+    assert!(Store::is_log_alone(&scene.path).unwrap());
+
+    // Such a program does not ask its leader to deliver delayed messages.
+    let mut shared = StoreOptions::default();
+    (shared.shared, shared.schedule_enable) = (true, false);
+    let store = Store::open(&scene.path, &shared).unwrap();
+    assert_eq!(store.queue_range("other", 0).unwrap().unwrap().end.get(), 14);
+    store.close().unwrap();
+    assert!(stop(server).status.success());
+}
+
+#[test]
 fn a_program_that_has_the_store_alone_keeps_commands_out() {
     let scene = Scene::new(Library::Small);
     let log = Log::open(&scene.path, &options(false)).unwrap();
@@ -432,4 +455,13 @@ fn a_wait_for_a_result_continues_when_a_worker_builds_the_queues() {
     wait_until("the command has the store open", || Store::is_shared(&scene.path));
     stdout_of(&scene.tool("work DIR -g audit -t orders --result --idle 1ms -- cat"));
     assert_eq!(stdout_of(&waiting.wait_with_output().unwrap()), "key-0");
+}
+
+#[test]
+fn the_way_back_continues_a_queue_that_was_emptied_while_the_store_had_queues() {
+    let scene = Scene::new(Library::Small).twin();
+    append_lines(&scene.path, "filler", &format!("{}\n", "x".repeat(40_000)).repeat(3));
+    assert!(stdout_of(&scene.tool("retain DIR --before 65536")).contains("deleted 1 file "));
+    go_back(&scene.path);
+    assert_eq!(next_offset(&scene.path, "orders"), MESSAGES);
 }

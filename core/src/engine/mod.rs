@@ -13,7 +13,7 @@ mod handover;
 mod hooks;
 mod listing;
 mod maintaining;
-mod purging;
+pub(crate) mod purging;
 mod relaying;
 mod results;
 mod scheduling;

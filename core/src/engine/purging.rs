@@ -33,6 +33,16 @@ const OF_THE_STORE: [&str; 9] = [
     CHECK_MAX_TIME_TOPIC,
 ];
 
+/// Fails for a topic that cannot be purged.
+pub(crate) fn check_is_not_of_store(topic: &str) -> Result<()> {
+    if OF_THE_STORE.iter().any(|beginning| topic.starts_with(beginning)) {
+        let what = format!("topic {topic:?} belongs to the store, and cannot be purged");
+        return Err(Error::new(Status::TopicIllegal, what)
+            .advise("name the topic to which the jobs were appended"));
+    }
+    Ok(())
+}
+
 impl Engine {
     /// Revokes all jobs of a topic. Returns the queue offset at which each of its queues ended.
     ///
@@ -40,11 +50,7 @@ impl Engine {
     /// the topic was purged since, this only completes that purge.
     pub(crate) fn purge(&self, topic: &str, began: Option<u64>) -> Result<OrderedMap<i32, u64>> {
         self.check_revocation(topic)?;
-        if OF_THE_STORE.iter().any(|beginning| topic.starts_with(beginning)) {
-            let what = format!("topic {topic:?} belongs to the store, and cannot be purged");
-            return Err(Error::new(Status::TopicIllegal, what)
-                .advise("name the topic to which the jobs were appended"));
-        }
+        check_is_not_of_store(topic)?;
         let groups = self.all_groups()?;
         let purge = self.writer.with_jobs(|table, now_ms| {
             let earlier = began.map(|began| table.purge_since(topic, began)).transpose()?;

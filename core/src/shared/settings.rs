@@ -237,6 +237,8 @@ pub(super) struct OwnOptions {
     pub(super) command: Option<Command>,
     /// Whether a client has asked for delayed messages and retention.
     serves_workers: AtomicBool,
+    /// Whether a program has begun to share the store since this process has opened it.
+    serves_program: AtomicBool,
 }
 
 impl OwnOptions {
@@ -247,8 +249,8 @@ impl OwnOptions {
             it.read_only_commit_log_paths = absolute_paths(&options.read_only_commit_log_paths);
         });
         let named = Mutex::new(named);
-        let serves_workers = AtomicBool::new(false);
-        Self { given, named, command: None, serves_workers }
+        let [serves_workers, serves_program] = [false; 2].map(AtomicBool::new);
+        Self { given, named, command: None, serves_workers, serves_program }
     }
 
     /// For a process that is about to share a store.
@@ -289,18 +291,24 @@ impl OwnOptions {
         self.given.schedule_enable && !self.given.is_maintenance
     }
 
-    pub(super) fn serve_workers(&self) {
-        self.serves_workers.store(true, Ordering::Release);
+    /// Call this when a client joins that has named these settings.
+    pub(super) fn serve(&self, named: &Settings, is_worker: bool) {
+        self.serves_workers.fetch_or(is_worker, Ordering::Release);
+        self.serves_program.fetch_or(named.contains_key(SHARED), Ordering::Release);
     }
 
     /// The options of this process in a store with these settings.
     pub(super) fn in_effect(&self, stored: &Settings) -> Result<StoreOptions> {
         let serves_workers = self.serves_workers.load(Ordering::Acquire);
         let is_alone = self.given.is_maintenance && !serves_workers;
-        let named = if is_alone { self.named.lock().clone() } else { self.to_store() };
+        let mut named = if is_alone { self.named.lock().clone() } else { self.to_store() };
+        if is_alone && self.serves_program.load(Ordering::Acquire) {
+            // A command does not keep the queues from a program.
+            named.remove("consume_queue_enable");
+        }
         let mut options = self.given.with_only_settings(&in_force(&merged(stored, &named)))?;
         options.schedule_enable = self.is_worker() || serves_workers;
-        options.retention_enable &= !is_alone;
+        options.retention_enable &= !is_alone || self.given.keeps_retention;
         Ok(options)
     }
 

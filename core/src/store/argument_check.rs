@@ -4,27 +4,10 @@ use super::Store;
 use crate::commit_log::check_topic;
 use crate::delivery::delay::Recurrence;
 use crate::delivery::group::ConsumerOptions;
+use crate::engine::purging::check_is_not_of_store;
 use crate::jobs::check_id;
-use crate::runtime::error::{Error, Result};
+use crate::runtime::error::Result;
 use crate::state::consumer_offsets::check_group;
-use crate::types::names::{
-    CHECK_MAX_TIME_TOPIC, CLUSTER_RETRY_PREFIX, DEAD_LETTER_TOPIC_PREFIX, HALF_TOPIC,
-    LIGHT_QUEUE_PREFIX, OP_TOPIC, RETRY_TOPIC_PREFIX, SCHEDULE_TOPIC, SYSTEM_TOPIC_PREFIX,
-};
-use crate::types::status::Status;
-
-/// The beginnings of the names of topics that belong to the store.
-const OF_THE_STORE: [&str; 9] = [
-    RETRY_TOPIC_PREFIX,
-    CLUSTER_RETRY_PREFIX,
-    DEAD_LETTER_TOPIC_PREFIX,
-    LIGHT_QUEUE_PREFIX,
-    SYSTEM_TOPIC_PREFIX,
-    SCHEDULE_TOPIC,
-    HALF_TOPIC,
-    OP_TOPIC,
-    CHECK_MAX_TIME_TOPIC,
-];
 
 impl Store {
     /// Fails if no topic can have this name.
@@ -62,11 +45,6 @@ impl Store {
     #[doc(hidden)]
     pub fn check_purge(topic: &str) -> Result<()> {
         check_topic(topic)?;
-        if OF_THE_STORE.iter().any(|beginning| topic.starts_with(beginning)) {
-            let what = format!("topic {topic:?} belongs to the store, and cannot be purged");
-            return Err(Error::new(Status::TopicIllegal, what)
-                .advise("name the topic to which the jobs were appended"));
-        }
-        Ok(())
+        check_is_not_of_store(topic)
     }
 }

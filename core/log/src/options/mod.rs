@@ -132,6 +132,9 @@ macro_rules! options {
             /// See [`StoreOptions::for_maintenance`].
             #[doc(hidden)]
             pub is_maintenance: bool,
+            /// Whether such a command deletes old files also while it is alone.
+            #[doc(hidden)]
+            pub keeps_retention: bool,
             /// Whether a backup opens its copy, whose new records it has checked.
             #[doc(hidden)]
             pub is_of_backup: bool,
@@ -162,6 +165,7 @@ macro_rules! options {
                     leader_wait: Callback::default(),
                     named: Named::default(),
                     is_maintenance: false,
+                    keeps_retention: false,
                     is_of_backup: false,
                     accepts_old_damage: false,
                     save_offsets_every_bytes: 16 << 20,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::LogFollower;
-use crate::checkpoint::{self, Notes, UNTRUSTED_CACHE};
+use crate::checkpoint::{Notes, UNTRUSTED_CACHE};
 use crate::commit_log::FollowLog;
 use crate::files::lock::is_locked;
 use crate::runtime::error::Result;
@@ -78,10 +78,10 @@ pub(super) struct CheckedLimit {
 impl LogFollower {
     /// The limit that holds while the file `metrics` shows one before the end of the log.
     ///
-    /// The file may be damaged or old, so a limit is at least the durable offset of the checkpoint.
-    /// It says nothing about the present log if, since its writer has ended, the machine was
-    /// rebooted, the store was copied, or RocketMQ has continued it. Neither does a file that is
-    /// older than the log, unless a writer is there whose checkpoint will raise the limit.
+    /// The file may be damaged or old, so a limit is at least what is known to be durable. It says
+    /// nothing about the present log if, since its writer has ended, the machine was rebooted, the
+    /// disk was mounted again, the store was copied, or RocketMQ has continued it. Neither does a
+    /// file that is older than the log, unless a writer is there whose checkpoint will raise it.
     fn check_limit(&self, shown: u64) -> u64 {
         let mut last = self.checked_limit.lock();
         if last.shown != shown {
@@ -91,8 +91,10 @@ impl LogFollower {
         let end = self.log.committed().get();
         if last.effective < end && is_due() {
             last.checked_at = Some(Instant::now());
-            if let Ok(Some(checkpoint)) = checkpoint::read(self.log.disk(), &self.store_path) {
-                let notes = checkpoint.notes.filter(|notes| is_of_this_boot(*notes));
+            if let Some(known) = self.read_checkpoint(shown) {
+                let notes = known.notes.filter(|notes| is_of_this_boot(*notes));
+                let notes =
+                    notes.filter(|_| !known.is_remounted(self.log.disk(), &self.store_path));
                 last.effective = notes.map_or(u64::MAX, |notes| notes.durable_offset.max(shown));
             }
             let is_outdated = self.find_writer_again().is_none_or(|it| it.is_older_than(end));

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use super::LogFollower;
 use super::follow::{LIST_SOON, Stop};
-use crate::checkpoint::{self, Notes};
+use crate::checkpoint::{self, Checkpoint};
 use crate::commit_log::durable::raise_durable_offset;
 use crate::commit_log::last_shutdown::LastShutdown;
 use crate::commit_log::next_offsets::SavedOffsets;
@@ -85,15 +85,15 @@ impl LogFollower {
         (newest_ms <= Some(next.store_timestamp_ms())).then(|| next.physical_offset().get())
     }
 
-    /// The notes of the checkpoint, with the highest offset that is known to be durable.
-    fn read_notes(&self) -> Option<Notes> {
+    /// Reads the checkpoint. Its notes get the highest offset that is known to be durable, if that
+    /// is after `needed_from`.
+    pub(super) fn read_checkpoint(&self, needed_from: u64) -> Option<Checkpoint> {
         let (disk, path) = (self.log.disk(), &self.store_path);
         let mut known = checkpoint::read(disk, path).ok()??;
-        // A position before the readable end changes nothing here.
         let saved = SavedOffsets::read(disk, path).unwrap_or_default();
-        let saved = saved.filter(|saved| saved.start.position > self.log.committed().get());
+        let saved = saved.filter(|saved| saved.start.position > needed_from);
         raise_durable_offset(&mut known, saved, path, &self.log).ok()?;
-        known.notes
+        Some(known)
     }
 
     /// Finds out how far the log is durable now, and moves the readable end there.
@@ -103,8 +103,9 @@ impl LogFollower {
         let mut read_at = self.durable.read_at.lock();
         if read_at.is_none_or(|at| at.elapsed() >= LIST_SOON) {
             *read_at = Some(Instant::now());
+            let known = self.read_checkpoint(self.log.committed().get());
             // The log of a copy may still be on its way.
-            let notes = self.read_notes().filter(|notes| !notes.copied);
+            let notes = known.and_then(|known| known.notes).filter(|notes| !notes.copied);
             durable = durable.max(notes.map_or(0, |notes| notes.durable_offset));
         }
         drop(read_at);

@@ -13,6 +13,7 @@ pub use queue_ends::{QueueEnd, read_queue_ends};
 use crate::append::{Appender, Caller};
 use crate::checkpoint::CheckpointFile;
 use crate::files::mapped::{MappedFile, QueuePaths};
+use crate::options::RetentionRule;
 use crate::runtime::error::Result;
 use crate::sys::sync::Mutex;
 use crate::types::status::Status;
@@ -55,7 +56,7 @@ pub struct Remover {
     appender: Arc<Appender>,
     paths: QueuePaths,
     checkpoint: Arc<CheckpointFile>,
-    /// Without consume queues, the saved ends of the queues count the log up to here.
+    /// The saved ends of the queues count the log up to here.
     ends_saved_at: AtomicU64,
     /// Whether the disk had no room for these ends.
     has_unsaved_ends: AtomicBool,
@@ -91,9 +92,10 @@ impl Remover {
         if oldest.end() > appender.commit_log.queue().durable().get() {
             return Ok(Removal::Blocked("it is not synced yet".to_owned()));
         }
-        if !appender.options.consume_queue_enable
-            && oldest.end() > ends_saved_at.load(Ordering::Relaxed)
-        {
+        // A store with queues needs the ends, too, because a user may delete its queues. A job
+        // queue cannot go on without them, and removes files too often for this.
+        let is_job_queue = appender.options.retention_rule == RetentionRule::Jobs;
+        if !is_job_queue && oldest.end() > ends_saved_at.load(Ordering::Relaxed) {
             self.save_ends(&|| self.flush())?;
         }
         Ok(Removal::Allowed)

@@ -1,7 +1,7 @@
-//! `config/queueEnds.json`: the next queue offsets of a store without consume queues.
+//! `config/queueEnds.json`: the next queue offsets when log files were last removed.
 //!
-//! After a crash, such a store counts the messages in its log. If retention has removed all
-//! messages of a queue, only this file keeps their queue offsets from being given out again.
+//! Without consume queues, a store counts the messages in its log. If retention has removed all
+//! messages of a queue, this file keeps their queue offsets from being given out again.
 
 use std::path::Path;
 use std::sync::Arc;

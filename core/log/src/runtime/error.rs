@@ -227,13 +227,16 @@ pub(crate) fn needs_engine(what: &str) -> Error {
 /// Only the error of a lost queue has this advice.
 pub const ADVICE_FOR_LOST_QUEUE: &str =
     "`cairnlog recover`, or any opening for writing, builds it again";
+/// Only the error of a reader whose store has no queues has this advice.
+pub const ADVICE_FOR_LOG_ALONE: &str =
+    "scan or follow its log, or let a program open it for writing with that option on";
 
 impl Error {
-    /// Whether the cause is a queue that the next writer builds again.
+    /// Whether the cause is a queue that the next writer with queues builds.
     #[doc(hidden)]
     #[must_use]
     pub fn is_of_lost_queue(&self) -> bool {
-        self.0.advice.as_deref() == Some(ADVICE_FOR_LOST_QUEUE)
+        matches!(self.0.advice.as_deref(), Some(ADVICE_FOR_LOST_QUEUE | ADVICE_FOR_LOG_ALONE))
     }
 }
 

@@ -16,7 +16,7 @@ use crate::files::codec::record::CrcCheck;
 use crate::files::lock::is_locked;
 use crate::indexes::consume_queue::ConsumeQueues;
 use crate::options::StoreOptions;
-use crate::runtime::error::{ADVICE_FOR_LOST_QUEUE, Error, Result};
+use crate::runtime::error::{ADVICE_FOR_LOG_ALONE, ADVICE_FOR_LOST_QUEUE, Error, Result};
 use crate::sys::disk::Access;
 use crate::types::status::Status;
 
@@ -65,11 +65,10 @@ impl Follower {
         }
         if !self.is_closed() && !self.has_leader() && self.is_log_alone()? {
             let what = "the store has no queues, because its writer has consume_queue_enable off, \
-                        as cairnlog-lite always has. Scan or follow its log, or turn that option \
-                        on if you need a queue";
+                        as cairnlog-lite always has";
             return Err(Error::new(Status::Corruption, what)
                 .at_path(&self.store_path)
-                .advise(ADVICE_FOR_LOST_QUEUE));
+                .advise(ADVICE_FOR_LOG_ALONE));
         }
         let lost = match self.lost.get() {
             Some(lost) => lost,

@@ -151,9 +151,7 @@ impl Service {
         let path = self.engine.readable().path();
         temporary::remove_ended(path, &mut stored);
         let merged = settings::merged(&stored, named);
-        if is_worker {
-            self.own.serve_workers();
-        }
+        self.own.serve(named, is_worker);
         let wanted = self.own.of_leader(&merged)?;
         let used = &self.engine.writer.options;
         let host = self.engine.writer.commit_log.store_host();
