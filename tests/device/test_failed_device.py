@@ -3,29 +3,15 @@
 SPDX-License-Identifier: Apache-2.0
 """
 
-import fcntl
-import os
-import struct
 from contextlib import suppress
 from pathlib import Path
 
 import pytest
 
 import cairnlog
-from harness.loop_device import NoLoopDevice, loop_file_system
+from harness.loop_device import NoLoopDevice, loop_file_system, shut_down
 
 pytestmark = pytest.mark.needs_linux("loop devices")
-
-FS_IOC_SHUTDOWN = 0x8004587D
-WITHOUT_ANY_FLUSH = 2
-
-
-def shut_down(disk):
-    root = os.open(disk, os.O_RDONLY)
-    try:
-        fcntl.ioctl(root, FS_IOC_SHUTDOWN, struct.pack("I", WITHOUT_ANY_FLUSH))
-    finally:
-        os.close(root)
 
 
 def files_in_use(disk):
