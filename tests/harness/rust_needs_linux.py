@@ -3,10 +3,12 @@
 SPDX-License-Identifier: Apache-2.0
 """
 
+_OF_THE_LOG = ("files", "sys", "tests::disk_full", "tests::flushes", "tests::staging")
+
 
 def _in(module: str, *names: str) -> tuple[str, ...]:
     """The full names of tests in a module of the log or the engine."""
-    crate = "log/cairnlog_log" if module.startswith(("files", "sys")) else "core/cairnlog"
+    crate = "log/cairnlog_log" if module.startswith(_OF_THE_LOG) else "core/cairnlog"
     return tuple(f"{crate}/{module}::{name}" for name in names)
 
 

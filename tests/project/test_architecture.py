@@ -13,8 +13,8 @@ from test_circles import PATH, Crate, branches
 ROOT = Path(__file__).resolve().parents[2]
 ENGINE = ROOT / "core" / "src"
 LOG = ROOT / "core" / "log" / "src"
-# They use everything: the list of public names, tests, and the entry points of fuzzing.
-OUTSIDE = {"lib", "tests", "fuzzing"}
+# They use everything: the list of public names, tests, their helpers, and the entries of fuzzing.
+OUTSIDE = {"lib", "tests", "test_hooks", "fuzzing"}
 
 in_both_crates = pytest.mark.parametrize("crate", [LOG, ENGINE], ids=["log", "engine"])
 

@@ -153,6 +153,11 @@ pub mod removal;
 pub mod runtime;
 #[doc(hidden)]
 pub mod sys;
+#[cfg(any(test, feature = "test-hooks"))]
+#[doc(hidden)]
+pub mod test_hooks;
+#[cfg(test)]
+mod tests;
 #[doc(hidden)]
 pub mod types;
 

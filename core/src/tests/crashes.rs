@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::PATIENCE;
 use super::fault_disk::{Call, Hits};
 use super::retention::THIRD;
-use super::scene::{Scene, eventually, wait_for_queues};
+use super::scene::{OpenShared, Scene, eventually, wait_for_queues};
 use crate::files::clock::Clock;
 use crate::files::lock::mark_consumer;
 use crate::{
@@ -172,7 +172,7 @@ fn the_next_leader_learns_of_a_stop() {
     consumer.note_stop();
     leader.close().unwrap();
     assert!(jobs[0].extend(Duration::from_secs(1)));
-    let killed = scene.copy_shared();
+    let killed = scene.copy();
     let store = killed.open().unwrap();
     let _running = take(&store, "t", &["job"]);
     assert_eq!(store.job("t", &jobs[0].id()).unwrap().unwrap().crashes, 0);

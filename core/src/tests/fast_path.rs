@@ -1,74 +1,18 @@
-//! The fast path of a message with only a body. One append in 16 takes the slow path, and the first
-//! one is among them. So these tests begin with an append.
+//! The fast path of an append obeys retention. The log's crate has the other cases.
 
 use super::scene::Scene;
-use crate::{EncodedBatch, FlushMode, Message, Status, encode_batch_item};
-
-/// Only records with their CRC take the fast path.
-fn scene() -> Scene {
-    let mut scene = Scene::new(FlushMode::Async);
-    scene.options.append_record_crc = true;
-    scene
-}
-
-#[test]
-fn it_writes_and_counts_as_the_usual_way_does() {
-    let logs = [false, true].map(|is_usual| {
-        let mut scene = scene();
-        scene.options.wake_flush_when_append = is_usual;
-        let store = scene.open().unwrap();
-        let queue = store.queue("prepared", 3).unwrap();
-        let body: Vec<u8> = (0..=255).cycle().take(3000).collect();
-        let mut placed = Vec::new();
-        for length in (1..body.len()).step_by(13) {
-            // Among them is `ANY_QUEUE`.
-            let message = Message::new("named", &body[..length]).queue_id(length as i32 % 3 - 1);
-            placed.push(store.append(&message).unwrap());
-            placed.push(queue.append(&message).unwrap());
-            placed.push(store.begin_append(&message).unwrap().0);
-        }
-        assert!(store.max_offset().get() > 2 * store.segment_size_bytes());
-        let stats = store.stats();
-        assert_eq!(stats.append_latency_counts.iter().sum::<u64>(), placed.len() as u64);
-        let read = placed.iter().map(|one| store.read_at(one.physical_offset).unwrap());
-        let records: Vec<_> = read.map(|message| message.bytes().to_vec()).collect();
-        (records, placed, stats.topics)
-    });
-    assert!(logs[0] == logs[1]);
-}
-
-#[test]
-fn it_refuses_what_the_usual_way_refuses() {
-    let scene = scene();
-    let store = scene.open().unwrap();
-    let mut items = Vec::new();
-    encode_batch_item(&mut items, 0, b"item", b"").unwrap();
-    let batch = EncodedBatch { shared: Message::new("batches", b""), items: &items };
-    store.append_inner_batch(&batch).unwrap();
-    let end = store.max_offset();
-    for (message, status) in [
-        (Message::new("batches", b"b"), Status::BatchIllegal),
-        (Message::new("a/b", b"b"), Status::TopicIllegal),
-        (Message::new("", b"b"), Status::TopicEmpty),
-        (Message::new("t", b"b").queue_id(-2), Status::QueueIdIllegal),
-        (Message::new("t", b""), Status::BodyEmpty),
-    ] {
-        assert_eq!(store.append(&message).unwrap_err().status(), status);
-    }
-    let stats = store.stats();
-    assert_eq!((stats.refused, stats.append_latency_counts[0], store.max_offset()), (5, 6, end));
-    let queue = store.queue("t", 0).unwrap();
-    store.close().unwrap();
-    assert_eq!(queue.append(&Message::new("t", b"b")).unwrap_err().status(), Status::StoreClosed);
-}
+use crate::{FlushMode, Message, Status};
 
 #[test]
 fn it_takes_nothing_while_the_disk_is_too_full() {
-    let mut scene = scene();
+    let mut scene = Scene::new(FlushMode::Async);
+    // Only records with their CRC take the fast path.
+    scene.options.append_record_crc = true;
     scene.options.retention_enable = true;
     scene.options.clean_resource_interval_ms = 3_600_000;
     let store = scene.open().unwrap();
     let message = Message::new("t", b"b");
+    // The first append takes the slow path.
     store.append(&message).unwrap();
     scene.disk.fill_to("", 95);
     store.cleaner().round(|| true).unwrap();

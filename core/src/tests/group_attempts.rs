@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::PATIENCE;
-use super::scene::{Scene, wait_for_queues};
+use super::scene::{OpenShared, Scene, wait_for_queues};
 use crate::{
     ConsumeOrder, Consumer, ConsumerOptions, Delivery, FlushMode, Message, QueueOffset, StartFrom,
     Store,

@@ -4,7 +4,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use super::PATIENCE;
-use super::scene::{Scene, eventually, wait_for_queues};
+use super::scene::{OpenShared, Scene, eventually, wait_for_queues};
 use crate::{
     ConsumeMode, ConsumeOrder, Consumer, ConsumerOptions, ConsumerWait, Delivery, Filter,
     FlushMode, Message, Polled, QueueOffset, StartFrom, Store,

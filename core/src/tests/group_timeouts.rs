@@ -5,7 +5,7 @@ use std::sync::{Arc, Barrier, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use super::scene::{Scene, eventually, wait_for_queues};
+use super::scene::{OpenShared, Scene, eventually, wait_for_queues};
 use super::{PATIENCE, warnings_of};
 use crate::files::lock::mark_consumer;
 use crate::sys::sync::RwLock;

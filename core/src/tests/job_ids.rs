@@ -5,7 +5,7 @@ use std::fs::File;
 use std::path::Path;
 use std::time::{Duration, UNIX_EPOCH};
 
-use super::scene::{SEGMENT, Scene};
+use super::scene::{OpenShared, SEGMENT, Scene};
 use crate::backup::copy::copy_directories;
 use crate::sys::disk::OsDisk;
 use crate::{DamagePolicy, FlushMode, JobState, Message, Store, StoreOptions, backup};

@@ -8,7 +8,7 @@ use super::job_succession::{
     append_tagged, continuing, counts, defaults, live_a_while, replacing, run, sorted_ids, with_tag,
 };
 use super::retention::settle;
-use super::scene::Scene;
+use super::scene::{OpenShared, Scene};
 use super::warnings_of;
 use crate::{ConsumerOptions, FlushMode, JobSet, QueueOffset, Store};
 

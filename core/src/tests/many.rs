@@ -1,10 +1,7 @@
-//! `append_many` takes the append lock for several messages at a time. Other threads must not
-//! notice this.
+//! `append_many` with delayed messages among the others. The log's crate has the other cases.
 
-use super::fault_disk::{Call, Hits};
 use super::scene::{SEGMENT, Scene};
-use crate::types::offset::AppendResult;
-use crate::{FlushMode, Message, Status, Store};
+use crate::{AppendResult, FlushMode, Message};
 
 /// Messages of two topics and three queues. Some fill a whole turn of the lock, some are too large
 /// for it, and some are delayed.
@@ -25,10 +22,6 @@ fn mixed(body: &[u8]) -> Vec<Message<'_>> {
     (0..600).map(message).collect()
 }
 
-fn end(store: &Store) -> u64 {
-    store.max_offset().get()
-}
-
 #[test]
 fn many_messages_lie_where_single_appends_put_them() {
     let body = vec![b'x'; 20_000];
@@ -43,10 +36,10 @@ fn many_messages_lie_where_single_appends_put_them() {
         let mut results = Vec::new();
         many.append_many(&messages, &mut results).unwrap();
         assert_eq!(results, expected);
-        assert_eq!(end(&many), end(&single));
-        assert!(end(&many) > 3 * SEGMENT);
-        for start in (0..end(&single)).step_by(SEGMENT as usize) {
-            let range = start..end(&single).min(start + SEGMENT);
+        assert_eq!(many.max_offset().get(), single.max_offset().get());
+        assert!(many.max_offset().get() > 3 * SEGMENT);
+        for start in (0..single.max_offset().get()).step_by(SEGMENT as usize) {
+            let range = start..single.max_offset().get().min(start + SEGMENT);
             single.flush().unwrap();
             many.flush().unwrap();
             assert!(together.bytes(range.clone()) == one_by_one.bytes(range), "file {start}");
@@ -54,63 +47,5 @@ fn many_messages_lie_where_single_appends_put_them() {
         let stats = many.stats();
         assert_eq!(stats.messages, 600);
         assert_eq!(stats.append_latency_counts.iter().sum::<u64>(), 600);
-    }
-}
-
-#[test]
-fn the_first_that_is_refused_ends_it_and_those_before_are_there() {
-    for (refused, status) in [
-        (Message::new("no topic", b"b"), Status::TopicIllegal),
-        (Message::new("", b"b"), Status::TopicEmpty),
-        (Message::new("t", b""), Status::BodyEmpty),
-        (Message { queue_id: -2, ..Message::new("t", b"b") }, Status::QueueIdIllegal),
-    ] {
-        let scene = Scene::new(FlushMode::Async);
-        let store = scene.open().unwrap();
-        let mut messages = vec![Message::new("t", b"b"); 9];
-        messages[7] = refused;
-        let mut results = Vec::new();
-        let error = store.append_many(&messages, &mut results).unwrap_err();
-        assert_eq!(error.status(), status);
-        assert_eq!(results.len(), 7);
-        assert_eq!(end(&store), results[6].end_offset().get());
-        for placed in &results {
-            assert_eq!(store.read_at(placed.physical_offset).unwrap().body(), b"b");
-        }
-        let stats = store.stats();
-        assert_eq!((stats.messages, stats.refused), (7, 1));
-        assert_eq!(stats.append_latency_counts.iter().sum::<u64>(), 8);
-    }
-}
-
-/// A program may search for messages by time and later search again from that time. So a message
-/// must not become visible with a time that is older than the moment when an earlier one became
-/// visible.
-#[test]
-fn what_others_see_already_has_an_older_time() {
-    let scene = Scene::new(FlushMode::Async);
-    let store = scene.open().unwrap();
-    let body = [b'x'; 1000];
-    let messages = vec![Message::new("t", &body); 100];
-    let mut results = Vec::new();
-    // The append waits for the second file in the middle of a turn.
-    let gate = scene.disk.hold(Call::Create, &format!("commitlog/{SEGMENT:020}"), Hits::First);
-    let seen = std::thread::scope(|scope| {
-        let appends = scope.spawn(|| store.append_many(&messages, &mut results));
-        gate.wait_for_call();
-        while end(&store) + 1200 < SEGMENT {
-            std::thread::yield_now();
-        }
-        let seen = end(&store);
-        scene.clock.advance_wall_and_steady(5);
-        gate.open();
-        appends.join().unwrap().unwrap();
-        seen
-    });
-    assert!(seen < SEGMENT, "the gate held nothing");
-    let first = results[0].store_timestamp_ms;
-    for placed in &results {
-        let later = if placed.physical_offset.get() < seen { 0 } else { 5 };
-        assert_eq!(placed.store_timestamp_ms, first + later, "{placed:?}");
     }
 }

@@ -15,14 +15,11 @@ mod dispatching_reader;
 mod durable_end;
 mod failed_sync;
 mod fast_path;
-mod fault_disk;
 mod faults;
 mod finishing;
-mod flushes;
 mod following;
 mod foreign_files;
 mod group_attempts;
-mod group_commit;
 mod group_stalls;
 mod group_timeouts;
 mod groups;
@@ -54,7 +51,6 @@ mod parallel_recovery;
 mod pending_keys;
 mod pins;
 mod places;
-mod pool;
 mod popped;
 mod powercut;
 mod prefetch;
@@ -68,7 +64,6 @@ mod series;
 mod signals;
 mod simulation;
 mod space;
-mod staging;
 mod state_crashes;
 mod state_files;
 mod steering;
@@ -78,14 +73,10 @@ mod timer_export;
 mod transaction_checks;
 mod transactions;
 mod tried_again;
-mod unwaited;
 mod warnings;
 mod ways_to_read;
 mod write_limit;
 
+use cairnlog_log::test_hooks::fault_disk;
+pub(crate) use cairnlog_log::test_hooks::{PATIENCE, eventually};
 pub(crate) use warnings::warnings_of;
-
-pub(crate) use scene::eventually;
-
-/// How long a test waits for something that must happen. Only a hang takes so long.
-pub(crate) const PATIENCE: std::time::Duration = std::time::Duration::from_secs(60);

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::fault_disk::{self, Hits};
-use super::scene::{Scene, wait_for_queues};
+use super::scene::{OpenShared, Scene, wait_for_queues};
 use super::{PATIENCE, warnings_of};
 use crate::shared::{Call, NEXT_LOSS};
 use crate::{

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::PATIENCE;
 use super::fault_disk::{Call, Hits};
-use super::scene::Scene;
+use super::scene::{OpenShared, Scene};
 use crate::{
     FlushMode, Message, MessageView, PROPERTY_TRANSACTION_CHECK_TIMES, ReadRequest, Status, Store,
     Transaction, TransactionAnswer, TransactionCheck,

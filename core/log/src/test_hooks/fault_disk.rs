@@ -2,25 +2,24 @@
 //! the test controls.
 
 use std::ffi::OsString;
+use std::fmt::Debug;
 use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, Ordering};
+use std::sync::{self, Arc, Condvar};
 use std::thread::{self, ThreadId};
 use std::time::{Duration, Instant, SystemTime};
-
-use parking_lot::{Condvar, Mutex};
-use tempfile::TempDir;
 
 use super::PATIENCE;
 use crate::files::clock::Clock;
 use crate::sys::disk::{Access, Disk, DiskFile, DiskUsage, Entry, Held, HeldDisk};
 use crate::sys::region::Region;
+use crate::sys::sync::Mutex;
 
 /// The calls that a test can count and make fail.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Call {
+pub enum Call {
     List,
     CreateDirectory,
     Open,
@@ -45,7 +44,7 @@ pub(super) enum Call {
 /// Which of the matching calls a fault affects. Calls count from the moment when the fault was
 /// added.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Hits {
+pub enum Hits {
     /// Only the nth call of the thread that adds the fault. The first is 1. Threads of the store
     /// neither meet the fault nor count.
     Own(u64),
@@ -103,8 +102,8 @@ struct Rule {
 
 /// Makes calls wait until a test opens it.
 #[derive(Debug, Default)]
-pub(super) struct Gate {
-    state: Mutex<GateState>,
+pub struct Gate {
+    state: sync::Mutex<GateState>,
     changed: Condvar,
 }
 
@@ -116,38 +115,42 @@ struct GateState {
 
 impl Gate {
     /// Waits until a call has arrived at the gate.
-    pub(super) fn wait_for_call(&self) {
-        let mut state = self.state.lock();
-        self.changed.wait_while_for(&mut state, |state| state.arrived == 0, PATIENCE);
-        assert!(state.arrived > 0, "no such call was made");
+    pub fn wait_for_call(&self) {
+        assert!(self.wait_until(|state| state.arrived > 0), "no such call was made");
     }
 
     /// Lets all calls continue, including later ones.
-    pub(super) fn open(&self) {
-        self.state.lock().open = true;
+    pub fn open(&self) {
+        self.state.lock().unwrap().open = true;
         self.changed.notify_all();
     }
 
     fn pass(&self) {
-        let mut state = self.state.lock();
-        state.arrived += 1;
+        self.state.lock().unwrap().arrived += 1;
         self.changed.notify_all();
         // If a test fails before it opens the gate, the call must end nevertheless.
-        self.changed.wait_while_for(&mut state, |state| !state.open, PATIENCE);
+        self.wait_until(|state| state.open);
+    }
+
+    /// Returns false if the time ran out.
+    fn wait_until(&self, holds: fn(&GateState) -> bool) -> bool {
+        let state = self.state.lock().unwrap();
+        let waited = self.changed.wait_timeout_while(state, PATIENCE, |state| !holds(state));
+        holds(&waited.unwrap().0)
     }
 }
 
 /// A call that was made.
 #[derive(Debug, Clone)]
-pub(super) struct Made {
-    pub(super) call: Call,
-    pub(super) path: PathBuf,
+pub struct Made {
+    pub call: Call,
+    pub path: PathBuf,
     /// The bytes to write, or the range to sync. Empty for a sync of the whole file.
-    pub(super) bytes: Range<u64>,
+    pub bytes: Range<u64>,
     /// Whether a fault made the call fail.
-    pub(super) failed: bool,
+    pub failed: bool,
     /// The thread that made the call.
-    pub(super) by: ThreadId,
+    pub by: ThreadId,
 }
 
 #[derive(Debug, Default)]
@@ -168,7 +171,7 @@ struct Shared {
     /// Whether it seems that a whole file system can be synced at once.
     syncs_file_systems: AtomicBool,
     /// A temporary directory that must exist as long as anything uses the disk.
-    _directory: Option<Arc<TempDir>>,
+    _directory: Option<Arc<dyn Debug + Send + Sync>>,
 }
 
 impl Shared {
@@ -208,14 +211,14 @@ impl Shared {
 
 /// The operating system's disk with faults. Clones share the faults and the counts.
 #[derive(Debug, Clone, Default)]
-pub(super) struct FaultDisk(Arc<Shared>);
+pub struct FaultDisk(Arc<Shared>);
 
 impl FaultDisk {
     /// Returns a disk that keeps a temporary directory until its last store, thread and file are
     /// gone. Otherwise a thread of an open store could create a file while the directory is being
     /// removed, and the directory would stay.
-    pub(super) fn keeping(directory: &Arc<TempDir>) -> Self {
-        Self(Arc::new(Shared { _directory: Some(Arc::clone(directory)), ..Shared::default() }))
+    pub fn keeping(directory: Arc<dyn Debug + Send + Sync>) -> Self {
+        Self(Arc::new(Shared { _directory: Some(directory), ..Shared::default() }))
     }
 
     fn add(&self, call: Call, path_part: &str, hits: Hits, fault: Fault) {
@@ -230,95 +233,95 @@ impl FaultDisk {
     }
 
     /// Makes calls on paths that contain `path_part` fail with an error number.
-    pub(super) fn fail(&self, call: Call, path_part: &str, hits: Hits, errno: i32) {
+    pub fn fail(&self, call: Call, path_part: &str, hits: Hits, errno: i32) {
         self.add(call, path_part, hits, Fault::Fail(errno));
     }
 
     /// Makes calls on paths that contain `path_part` panic.
-    pub(super) fn panic_at(&self, call: Call, path_part: &str, hits: Hits) {
+    pub fn panic_at(&self, call: Call, path_part: &str, hits: Hits) {
         self.add(call, path_part, hits, Fault::Panic);
     }
 
     /// Makes every write take at most `bytes` bytes.
-    pub(super) fn write_short(&self, path_part: &str, bytes: usize) {
+    pub fn write_short(&self, path_part: &str, bytes: usize) {
         self.write_some_short(path_part, Hits::From(1), bytes);
     }
 
     /// Makes some writes take at most `bytes` bytes.
-    pub(super) fn write_some_short(&self, path_part: &str, hits: Hits, bytes: usize) {
+    pub fn write_some_short(&self, path_part: &str, hits: Hits, bytes: usize) {
         self.add(Call::WriteAt, path_part, hits, Fault::Short(bytes));
     }
 
     /// Makes calls wait at the returned gate.
-    pub(super) fn hold(&self, call: Call, path_part: &str, hits: Hits) -> Arc<Gate> {
+    pub fn hold(&self, call: Call, path_part: &str, hits: Hits) -> Arc<Gate> {
         let gate = Arc::new(Gate::default());
         self.add(call, path_part, hits, Fault::Hold(Arc::clone(&gate)));
         gate
     }
 
     /// Makes listings leave out the entries with this name.
-    pub(super) fn hide(&self, path_part: &str, name: &str, hits: Hits) {
+    pub fn hide(&self, path_part: &str, name: &str, hits: Hits) {
         self.add(Call::List, path_part, hits, Fault::Hide(name.to_owned()));
     }
 
     /// Sets the reported use of file systems whose paths contain `path_part`.
-    pub(super) fn fill_to(&self, path_part: &str, percent: u64) {
+    pub fn fill_to(&self, path_part: &str, percent: u64) {
         self.0.use_percent.lock().push((path_part.to_owned(), percent));
     }
 
     /// Makes the disk say that it ignores letter case. It still has a file for each name.
-    pub(super) fn ignore_case(&self) {
+    pub fn ignore_case(&self) {
         self.0.ignores_case.store(true, Ordering::Relaxed);
     }
 
     /// Makes the disk call each file data as a whole, as gVisor does.
-    pub(super) fn hide_holes(&self) {
+    pub fn hide_holes(&self) {
         self.0.hides_holes.store(true, Ordering::Relaxed);
     }
 
     /// Gives the file system another id. Before the first call it has none.
-    pub(super) fn mount_again(&self) {
+    pub fn mount_again(&self) {
         self.0.remounts.fetch_add(1, Ordering::Relaxed);
     }
 
     /// From now on, a store notices that it is a copy.
-    pub(super) fn identify_files(&self) {
+    pub fn identify_files(&self) {
         self.0.identifies_files.store(true, Ordering::Relaxed);
     }
 
     /// From now on, it seems that a whole file system can be synced at once. Such a sync is only
     /// counted.
-    pub(super) fn sync_file_systems(&self) {
+    pub fn sync_file_systems(&self) {
         self.0.syncs_file_systems.store(true, Ordering::Relaxed);
     }
 
     /// Removes all faults. A gate that already holds calls must still be opened.
-    pub(super) fn mend(&self) {
+    pub fn mend(&self) {
         self.0.rules.lock().clear();
     }
 
     /// Forgets all counted calls.
-    pub(super) fn forget_calls(&self) {
+    pub fn forget_calls(&self) {
         self.0.calls.lock().clear();
     }
 
     /// Returns all calls, in order.
-    pub(super) fn made(&self) -> Vec<Made> {
+    pub fn made(&self) -> Vec<Made> {
         self.0.calls.lock().clone()
     }
 
     /// Returns the number of calls.
-    pub(super) fn made_count(&self) -> usize {
+    pub fn made_count(&self) -> usize {
         self.0.calls.lock().len()
     }
 
     /// Counts the files, stores and threads that still use the disk, without this clone.
-    pub(super) fn users(&self) -> usize {
+    pub fn users(&self) -> usize {
         Arc::strong_count(&self.0) - 1
     }
 
     /// Returns the paths that contain `path_part`, for each call of this kind, in order.
-    pub(super) fn calls(&self, call: Call, path_part: &str) -> Vec<PathBuf> {
+    pub fn calls(&self, call: Call, path_part: &str) -> Vec<PathBuf> {
         let calls = self.0.calls.lock();
         calls
             .iter()
@@ -328,7 +331,7 @@ impl FaultDisk {
     }
 
     /// Counts the calls of this kind on paths that contain `path_part`.
-    pub(super) fn count(&self, call: Call, path_part: &str) -> usize {
+    pub fn count(&self, call: Call, path_part: &str) -> usize {
         self.calls(call, path_part).len()
     }
 
@@ -498,7 +501,7 @@ impl DiskFile for FaultFile {
 
 /// A clock that moves only when the test moves it.
 #[derive(Debug)]
-pub(super) struct TestClock {
+pub struct TestClock {
     wall_ms: AtomicI64,
     monotonic_ms: AtomicU64,
     steady_ms: AtomicU64,
@@ -508,7 +511,7 @@ pub(super) struct TestClock {
 
 impl TestClock {
     /// A clock that shows a fixed time.
-    pub(super) fn new() -> Self {
+    pub fn new() -> Self {
         Self {
             wall_ms: AtomicI64::new(1_700_000_000_000),
             monotonic_ms: AtomicU64::new(1000),
@@ -520,30 +523,30 @@ impl TestClock {
 
     /// Advances the wall clock together with real time. A negative value only sets the wall clock
     /// back.
-    pub(super) fn advance_wall_and_steady(&self, by_ms: i64) {
+    pub fn advance_wall_and_steady(&self, by_ms: i64) {
         self.set_wall_by(by_ms);
         self.steady_ms.fetch_add(u64::try_from(by_ms).unwrap_or(0), Ordering::SeqCst);
     }
 
     /// Sets the wall clock to another time. No real time passes.
-    pub(super) fn set_wall_by(&self, by_ms: i64) {
+    pub fn set_wall_by(&self, by_ms: i64) {
         self.wall_ms.fetch_add(by_ms, Ordering::SeqCst);
     }
 
     /// Goes back in time, so that a test can begin again with another copy of a store.
-    pub(super) fn go_back(&self, by_ms: i64) {
+    pub fn go_back(&self, by_ms: i64) {
         self.set_wall_by(-by_ms);
         self.steady_ms.fetch_sub(u64::try_from(by_ms).unwrap(), Ordering::SeqCst);
     }
 
     /// Sets the local hour. It does not depend on the other clocks.
-    pub(super) fn set_local_hour(&self, hour: u32) {
+    pub fn set_local_hour(&self, hour: u32) {
         self.local_hour.store(hour, Ordering::SeqCst);
     }
 
     /// Advances the monotonic clock, and with it the time of consumer groups. This wakes no thread.
     /// A thread that waits for a timeout sleeps for the time that was left when it last looked.
-    pub(super) fn advance_monotonic(&self, by_ms: u64) {
+    pub fn advance_monotonic(&self, by_ms: u64) {
         self.monotonic_ms.fetch_add(by_ms, Ordering::SeqCst);
         *self.now.lock() += Duration::from_millis(by_ms);
     }

@@ -2,10 +2,10 @@
 
 use std::time::{Duration, Instant};
 
-use super::PATIENCE;
-use super::fault_disk::{Call, Hits};
-use super::scene::{SEGMENT, Scene, bodies};
-use crate::{AppendResult, FlushMode, Message, Result, Status, Store};
+use super::scene::{Scene, bodies};
+use crate::test_hooks::fault_disk::{Call, Hits};
+use crate::test_hooks::{PATIENCE, SEGMENT};
+use crate::{AppendResult, FlushMode, Log, Message, Result, Status};
 
 /// F8. RocketMQ's `GroupCommitService` checks its requests one by one. For each it tries up to 1000
 /// times to flush one file, and then sleeps. Requests that cross into a new file always wait for
@@ -13,26 +13,26 @@ use crate::{AppendResult, FlushMode, Message, Result, Status, Store};
 #[test]
 fn one_group_over_several_files_costs_one_sync_per_file() {
     for scene in [Scene::new(FlushMode::Sync), Scene::with_pool(FlushMode::Sync, 5)] {
-        let store = scene.open().unwrap();
+        let log = scene.open().unwrap();
         let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::First);
         let body = vec![7; 20_000];
         let message = Message::new("t", &body);
-        let (_, first) = store.begin_append(&message).unwrap();
+        let (_, first) = log.begin_append(&message).unwrap();
         gate.wait_for_call();
-        let group: Vec<_> = (0..8).map(|_| store.begin_append(&message).unwrap().1).collect();
-        assert_eq!(store.max_offset().get() / SEGMENT, 2);
+        let group: Vec<_> = (0..8).map(|_| log.begin_append(&message).unwrap().1).collect();
+        assert_eq!(log.max_offset().get() / SEGMENT, 2);
         gate.open();
         first.wait().unwrap();
         for pending in group {
             pending.wait().unwrap();
         }
-        assert_eq!(store.durable_offset(), store.max_offset());
+        assert_eq!(log.durable_offset(), log.max_offset());
         let syncs = [0, 1, 2].map(|index| {
             let name = format!("{:020}", index * SEGMENT);
             scene.disk.count(Call::SyncData, &name)
         });
         assert_eq!(syncs, [2, 1, 1], "the group of eight costs one sync per file");
-        store.close().unwrap();
+        log.close().unwrap();
     }
 }
 
@@ -43,88 +43,88 @@ fn one_group_over_several_files_costs_one_sync_per_file() {
 fn a_wait_that_takes_too_long_ends_alone() {
     let mut scene = Scene::new(FlushMode::Sync);
     scene.options.sync_flush_timeout_ms = 50;
-    let store = scene.open().unwrap();
+    let log = scene.open().unwrap();
     let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::First);
     std::thread::scope(|scope| {
         let begun = Instant::now();
-        let slow = scope.spawn(|| store.append(&Message::new("t", b"slow")));
+        let slow = scope.spawn(|| log.append(&Message::new("t", b"slow")));
         gate.wait_for_call();
         let patient = scope.spawn(|| {
             let message = Message::new("t", b"patient").wait_store_ok(false);
-            let end = store.append(&message).unwrap().end_offset();
-            store.wait_durable(end, PATIENCE)
+            let end = log.append(&message).unwrap().end_offset();
+            log.wait_durable(end, PATIENCE)
         });
-        let late = store.append_async(&Message::new("t", b"late")).unwrap();
+        let late = log.append_async(&Message::new("t", b"late")).unwrap();
         let error = slow.join().unwrap().unwrap_err();
         assert!(begun.elapsed() >= Duration::from_millis(50));
         assert_eq!(error.status(), Status::FlushTimeout);
         let placed = error.appended().unwrap();
-        assert_eq!(store.read_at(placed.physical_offset).unwrap().body(), b"slow");
+        assert_eq!(log.read_at(placed.physical_offset).unwrap().body(), b"slow");
         let late_error = late.wait().unwrap_err();
         assert_eq!(late_error.status(), Status::FlushTimeout);
         assert!(late_error.appended().is_some());
         assert_eq!(
-            store.wait_durable(placed.end_offset(), Duration::from_millis(1)).unwrap_err().status(),
+            log.wait_durable(placed.end_offset(), Duration::from_millis(1)).unwrap_err().status(),
             Status::WaitTimeout
         );
         gate.open();
         patient.join().unwrap().unwrap();
     });
     // On a slow machine this append may take too long as well.
-    let (next, _) = store.begin_append(&Message::new("t", b"next")).unwrap();
-    store.wait_durable(next.end_offset(), PATIENCE).unwrap();
-    assert_eq!(store.durable_offset(), store.max_offset());
-    assert_eq!(bodies(&store).len(), 4);
-    store.close().unwrap();
+    let (next, _) = log.begin_append(&Message::new("t", b"next")).unwrap();
+    log.wait_durable(next.end_offset(), PATIENCE).unwrap();
+    assert_eq!(log.durable_offset(), log.max_offset());
+    assert_eq!(bodies(&log).len(), 4);
+    log.close().unwrap();
 }
 
 /// An append that does not wait returns during a sync, and the next sync makes it durable.
 #[test]
 fn a_message_that_does_not_wait_returns_during_a_sync() {
     let scene = Scene::new(FlushMode::Sync);
-    let store = scene.open().unwrap();
+    let log = scene.open().unwrap();
     let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::First);
-    let (_, pending) = store.begin_append(&Message::new("t", b"waits")).unwrap();
+    let (_, pending) = log.begin_append(&Message::new("t", b"waits")).unwrap();
     gate.wait_for_call();
-    let placed = store.append(&Message::new("t", b"goes").wait_store_ok(false)).unwrap();
-    let named = store.append(&Message::new("t", b"goes").properties(&[("WAIT", "false")])).unwrap();
-    let future = store.append_async(&Message::new("t", b"goes").wait_store_ok(false)).unwrap();
-    assert_eq!(store.durable_offset().get(), 0);
+    let placed = log.append(&Message::new("t", b"goes").wait_store_ok(false)).unwrap();
+    let named = log.append(&Message::new("t", b"goes").properties(&[("WAIT", "false")])).unwrap();
+    let future = log.append_async(&Message::new("t", b"goes").wait_store_ok(false)).unwrap();
+    assert_eq!(log.durable_offset().get(), 0);
     assert!(pending.wait_for(Duration::ZERO).is_none());
     gate.open();
     pending.wait().unwrap();
     future.wait().unwrap();
     assert!(placed.end_offset() <= named.physical_offset);
-    store.wait_durable(store.max_offset(), PATIENCE).unwrap();
-    store.close().unwrap();
+    log.wait_durable(log.max_offset(), PATIENCE).unwrap();
+    log.close().unwrap();
 }
 
 /// A completion that needs no sync must not wait behind one that does.
 #[test]
 fn what_waits_for_nothing_is_completed_while_a_sync_hangs() {
     let scene = Scene::new(FlushMode::Sync);
-    let store = scene.open().unwrap();
+    let log = scene.open().unwrap();
     let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::First);
-    let waiting = store.append_async(&Message::new("t", b"waits")).unwrap();
+    let waiting = log.append_async(&Message::new("t", b"waits")).unwrap();
     gate.wait_for_call();
     let unwaited = Message::new("t", b"does not").wait_store_ok(false);
-    let placed = store.append_async(&unwaited).unwrap().wait().unwrap();
-    assert!(store.durable_offset() < placed.end_offset());
+    let placed = log.append_async(&unwaited).unwrap().wait().unwrap();
+    assert!(log.durable_offset() < placed.end_offset());
     gate.open();
     waiting.wait().unwrap();
-    store.close().unwrap();
+    log.close().unwrap();
 }
 
 /// More threads than a sync wakes itself.
 const MANY_THREADS: usize = 40;
 
 /// Lets each of many threads append once, while `meanwhile` runs after all have written.
-fn append_on_many_threads(store: &Store, meanwhile: impl FnOnce()) -> Vec<Result<AppendResult>> {
-    let before = store.stats().messages;
+fn append_on_many_threads(log: &Log, meanwhile: impl FnOnce()) -> Vec<Result<AppendResult>> {
+    let before = log.stats().messages;
     std::thread::scope(|scope| {
-        let append = || store.append(&Message::new("t", b"many"));
+        let append = || log.append(&Message::new("t", b"many"));
         let threads: Vec<_> = (0..MANY_THREADS).map(|_| scope.spawn(append)).collect();
-        while store.stats().messages < before + MANY_THREADS as u64 {
+        while log.stats().messages < before + MANY_THREADS as u64 {
             std::thread::yield_now();
         }
         meanwhile();
@@ -137,30 +137,30 @@ fn append_on_many_threads(store: &Store, meanwhile: impl FnOnce()) -> Vec<Result
 fn each_of_many_threads_gives_up_on_a_sync_that_hangs() {
     let mut scene = Scene::new(FlushMode::Sync);
     scene.options.sync_flush_timeout_ms = 50;
-    let store = scene.open().unwrap();
+    let log = scene.open().unwrap();
     let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::First);
-    let (_, _first) = store.begin_append(&Message::new("t", b"first")).unwrap();
+    let (_, _first) = log.begin_append(&Message::new("t", b"first")).unwrap();
     gate.wait_for_call();
-    for outcome in append_on_many_threads(&store, || {}) {
+    for outcome in append_on_many_threads(&log, || {}) {
         assert_eq!(outcome.unwrap_err().status(), Status::FlushTimeout);
     }
     gate.open();
-    store.close().unwrap();
+    log.close().unwrap();
     assert_eq!(bodies(&scene.open().unwrap()).len(), 1 + MANY_THREADS);
 }
 
 #[test]
 fn each_of_many_threads_gets_the_error_of_its_sync() {
     let scene = Scene::new(FlushMode::Sync);
-    let store = scene.open().unwrap();
+    let log = scene.open().unwrap();
     let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::First);
-    let (_, _first) = store.begin_append(&Message::new("t", b"first")).unwrap();
+    let (_, _first) = log.begin_append(&Message::new("t", b"first")).unwrap();
     gate.wait_for_call();
     let fail_next_write = || {
         scene.disk.fail(Call::WriteAt, "commitlog", Hits::From(1), libc::ENOSPC);
         gate.open();
     };
-    for outcome in append_on_many_threads(&store, fail_next_write) {
+    for outcome in append_on_many_threads(&log, fail_next_write) {
         assert_eq!(outcome.unwrap_err().status(), Status::DiskFull);
     }
 }
@@ -169,11 +169,11 @@ fn each_of_many_threads_gets_the_error_of_its_sync() {
 #[test]
 fn appends_are_durable_while_the_number_of_threads_changes() {
     let scene = Scene::new(FlushMode::Sync);
-    let store = scene.open().unwrap();
+    let log = scene.open().unwrap();
     let append = |count| {
         for _ in 0..count {
-            let placed = store.append(&Message::new("t", b"changing")).unwrap();
-            assert!(placed.end_offset() <= store.durable_offset());
+            let placed = log.append(&Message::new("t", b"changing")).unwrap();
+            assert!(placed.end_offset() <= log.durable_offset());
         }
     };
     for threads in [4, 1, MANY_THREADS, 2] {
@@ -183,5 +183,5 @@ fn appends_are_durable_while_the_number_of_threads_changes() {
             }
         });
     }
-    store.close().unwrap();
+    log.close().unwrap();
 }

@@ -1,14 +1,12 @@
 //! Appends to a synchronous store that do not wait for a sync. Once they are acknowledged, they
 //! survive a kill.
 
-use std::sync::Arc;
+use std::sync::{Arc, Condvar, Mutex};
 use std::time::Duration;
 
-use parking_lot::{Condvar, Mutex};
-
-use super::PATIENCE;
-use super::fault_disk::{Call, Hits};
 use super::scene::{Scene, bodies};
+use crate::test_hooks::PATIENCE;
+use crate::test_hooks::fault_disk::{Call, Hits};
 use crate::{Completion, CompletionSink, FlushMode, Message};
 
 /// Keeps all completions.
@@ -20,7 +18,7 @@ struct Told {
 
 impl CompletionSink for Told {
     fn complete(&self, group: Vec<Completion>) {
-        self.completions.lock().extend(group);
+        self.completions.lock().unwrap().extend(group);
         self.came.notify_all();
     }
 }
@@ -28,9 +26,9 @@ impl CompletionSink for Told {
 impl Told {
     /// Waits for the first completion.
     fn first(&self, patience: Duration) -> Option<Completion> {
-        let mut completions = self.completions.lock();
-        self.came.wait_while_for(&mut completions, |told| told.is_empty(), patience);
-        completions.first().cloned()
+        let completions = self.completions.lock().unwrap();
+        let waited = self.came.wait_timeout_while(completions, patience, |told| told.is_empty());
+        waited.unwrap().0.first().cloned()
     }
 }
 
@@ -47,21 +45,21 @@ fn unwaited() -> Message<'static> {
 #[test]
 fn a_completion_does_not_come_before_the_record_is_committed() {
     for scene in scenes() {
-        let store = scene.open().unwrap();
+        let log = scene.open().unwrap();
         let told = Arc::new(Told::default());
         let sink: Arc<dyn CompletionSink> = told.clone();
         let gate = scene.disk.hold(Call::WriteAt, "commitlog", Hits::First);
         std::thread::scope(|scope| {
-            let append = scope.spawn(|| store.append_to_sink(&unwaited(), &sink, 7));
+            let append = scope.spawn(|| log.append_to_sink(&unwaited(), &sink, 7));
             gate.wait_for_call();
             assert!(told.first(Duration::from_millis(50)).is_none(), "it is not committed");
-            assert_eq!(store.committed_offset().get(), 0);
+            assert_eq!(log.committed_offset().get(), 0);
             gate.open();
             let placed = append.join().unwrap().unwrap();
             let completion = told.first(PATIENCE).unwrap();
             assert_eq!((completion.token, completion.result.unwrap()), (7, placed));
         });
         assert_eq!(bodies(&scene.copy().open().unwrap()), [b"goes"]);
-        store.close().unwrap();
+        log.close().unwrap();
     }
 }

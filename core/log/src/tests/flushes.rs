@@ -4,25 +4,24 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
-use super::PATIENCE;
-use super::fault_disk::{Call, Hits, Made};
-use super::scene::{Scene, bodies, eventually, fill};
-use crate::{FlushMode, Message, Status, Store};
+use super::scene::{Scene, bodies, fill};
+use crate::append::Caller;
+use crate::test_hooks::fault_disk::{Call, Hits, Made};
+use crate::test_hooks::{PATIENCE, eventually};
+use crate::{FlushMode, Log, Message, Status};
 
 fn with_large_files() -> Scene {
     let mut scene = Scene::new(FlushMode::Async);
     scene.options.segment_size_bytes = 16 << 20;
     scene.options.append_record_crc = true;
-    // Otherwise the service that saves offsets would ask for syncs, too.
-    scene.options.consume_queue_enable = false;
     scene.options.page_cache_busy_timeout_ms = u64::from(u32::MAX);
     scene
 }
 
-fn flush_each(store: &Store, count: usize) {
+fn flush_each(log: &Log, count: usize) {
     for _ in 0..count {
-        fill(store, 1, 100);
-        store.flush().unwrap();
+        fill(log, 1, 100);
+        log.flush().unwrap();
     }
 }
 
@@ -34,21 +33,23 @@ fn calls_of_log(scene: &Scene, call: Call) -> Vec<Made> {
 #[test]
 fn only_a_blocking_call_without_a_timeout_syncs_on_its_own_thread() {
     let scene = with_large_files();
-    let store = scene.open().unwrap();
+    let log = scene.open().unwrap();
     let syncs_here = |wait: &dyn Fn() -> crate::Result<()>| {
         scene.disk.forget_calls();
-        fill(&store, 1, 100);
+        fill(&log, 1, 100);
         wait().unwrap();
         calls_of_log(&scene, Call::SyncData)[0].by == thread::current().id()
     };
     // A caller syncs only after a sync that was fast.
-    eventually("flush syncs", || syncs_here(&|| store.flush()));
-    let wait_durable = |timeout| store.wait_durable(store.max_offset(), timeout);
+    eventually("flush syncs", || syncs_here(&|| log.flush()));
+    let wait_durable = |timeout| log.wait_durable(log.max_offset(), timeout);
     eventually("wait_durable syncs", || syncs_here(&|| wait_durable(Duration::MAX)));
+    let begin_wait_durable =
+        || log.appender.begin_wait_durable(log.max_offset(), Caller::WaitsLater);
     for _ in 0..20 {
         assert!(!syncs_here(&|| wait_durable(PATIENCE)));
-        assert!(!syncs_here(&|| store.begin_flush()?.wait()));
-        assert!(!syncs_here(&|| store.wait_durable_async(store.max_offset())?.wait()));
+        assert!(!syncs_here(&|| log.begin_flush()?.wait()));
+        assert!(!syncs_here(&|| begin_wait_durable()?.wait()));
     }
 }
 
@@ -57,15 +58,15 @@ fn a_flush_waits_for_the_timed_sync_and_gets_its_failure() {
     let mut scene = with_large_files();
     scene.options.flush_interval_ms = 1;
     scene.options.flush_least_pages = 0;
-    let store = scene.open().unwrap();
-    flush_each(&store, 10);
+    let log = scene.open().unwrap();
+    flush_each(&log, 10);
     scene.disk.forget_calls();
     let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::First);
     scene.disk.fail(Call::SyncData, "commitlog", Hits::First, libc::EIO);
-    fill(&store, 1, 100);
+    fill(&log, 1, 100);
     gate.wait_for_call();
     thread::scope(|scope| {
-        let flush = scope.spawn(|| store.flush());
+        let flush = scope.spawn(|| log.flush());
         // A sync beside the timed one would succeed in this time.
         thread::sleep(Duration::from_millis(50));
         gate.open();
@@ -77,27 +78,27 @@ fn a_flush_waits_for_the_timed_sync_and_gets_its_failure() {
 #[test]
 fn single_flushes_are_written_through_and_imports_are_mapped() {
     let scene = with_large_files();
-    let store = scene.open().unwrap();
+    let log = scene.open().unwrap();
     for _ in 0..3 {
         scene.disk.forget_calls();
-        fill(&store, 1000, 3000);
-        store.flush().unwrap();
+        fill(&log, 1000, 3000);
+        log.flush().unwrap();
         assert!(calls_of_log(&scene, Call::WriteAt).len() < 350, "at most the first MiB");
         scene.disk.forget_calls();
-        flush_each(&store, 20);
+        flush_each(&log, 20);
         assert_eq!(calls_of_log(&scene, Call::WriteAt).len(), 20);
     }
-    fill(&store, 1, 100);
+    fill(&log, 1, 100);
     assert_eq!(bodies(&scene.copy().open().unwrap()).len(), 3 * 1020 + 1, "a kill takes nothing");
 }
 
 #[test]
 fn only_frequent_flushes_write_zeros_and_one_sync_covers_them() {
     let scene = with_large_files();
-    let store = scene.open().unwrap();
-    flush_each(&store, 4);
+    let log = scene.open().unwrap();
+    flush_each(&log, 4);
     assert!(calls_of_log(&scene, Call::WriteZeros).is_empty());
-    flush_each(&store, 20);
+    flush_each(&log, 20);
     let zeros = calls_of_log(&scene, Call::WriteZeros);
     assert_eq!(zeros.len(), 1);
     let syncs = calls_of_log(&scene, Call::SyncData);
@@ -107,36 +108,36 @@ fn only_frequent_flushes_write_zeros_and_one_sync_covers_them() {
 #[test]
 fn an_append_to_the_mapping_waits_for_the_zeros() {
     let scene = with_large_files();
-    let store = scene.open().unwrap();
-    flush_each(&store, 4);
+    let log = scene.open().unwrap();
+    flush_each(&log, 4);
     let gate = scene.disk.hold(Call::WriteZeros, "commitlog", Hits::First);
-    fill(&store, 1, 100);
-    let flush = store.begin_flush().unwrap();
+    fill(&log, 1, 100);
+    let flush = log.begin_flush().unwrap();
     gate.wait_for_call();
     let large = vec![7; 2 << 20];
     thread::scope(|scope| {
-        scope.spawn(|| store.append(&Message::new("t", &large)).unwrap());
+        scope.spawn(|| log.append(&Message::new("t", &large)).unwrap());
         // An append that does not wait would end in this time.
         thread::sleep(Duration::from_millis(100));
         gate.open();
     });
     flush.wait().unwrap();
-    assert!(bodies(&store)[5] == large);
+    assert!(bodies(&log)[5] == large);
 }
 
 #[test]
 fn a_failed_write_is_not_acknowledged_and_fences_the_store() {
     let scene = with_large_files();
-    let store = scene.open().unwrap();
-    flush_each(&store, 2);
+    let log = scene.open().unwrap();
+    flush_each(&log, 2);
     scene.disk.write_short("commitlog", 50);
     scene.disk.fail(Call::WriteAt, "commitlog", Hits::Own(2), libc::EIO);
-    let append = || store.append(&Message::new("t", b"torn")).unwrap_err();
+    let append = || log.append(&Message::new("t", b"torn")).unwrap_err();
     let error = append();
     assert_eq!((error.status(), error.appended()), (Status::Io, None));
     assert_eq!(append().status(), Status::Fenced);
-    assert_eq!(bodies(&store).len(), 2);
-    assert!(store.close().is_err());
+    assert_eq!(bodies(&log).len(), 2);
+    assert!(log.close().is_err());
     scene.disk.mend();
     assert_eq!(bodies(&scene.open().unwrap()).len(), 2);
 }
@@ -145,7 +146,7 @@ fn a_failed_write_is_not_acknowledged_and_fences_the_store() {
 fn records_of_every_size_stay_whole_beside_a_thread_that_flushes() {
     let mut scene = with_large_files();
     scene.options.segment_size_bytes = 4 << 20;
-    let store = scene.open().unwrap();
+    let log = scene.open().unwrap();
     let sizes = [(300, 100), (3, 70_000), (40, 5000), (1, 1_200_000)].repeat(5);
     let sizes = sizes.into_iter().flat_map(|(count, size)| std::iter::repeat_n(size, count));
     let expected: Vec<_> = sizes.enumerate().map(|(at, size)| vec![at as u8 | 1; size]).collect();
@@ -153,14 +154,14 @@ fn records_of_every_size_stay_whole_beside_a_thread_that_flushes() {
     thread::scope(|scope| {
         scope.spawn(|| {
             while !is_over.load(Ordering::Relaxed) {
-                store.flush().unwrap();
+                log.flush().unwrap();
             }
         });
-        let append = |body: &Vec<u8>| store.append(&Message::new("t", body)).map(drop);
+        let append = |body: &Vec<u8>| log.append(&Message::new("t", body)).map(drop);
         let appended = expected.iter().try_for_each(append);
         is_over.store(true, Ordering::Relaxed);
         appended.unwrap();
     });
-    store.close().unwrap();
+    log.close().unwrap();
     assert!(bodies(&scene.open().unwrap()) == expected);
 }

@@ -1,0 +1,16 @@
+//! A whole [`Log`](crate::Log) on a disk that fails, waits or is full.
+//!
+//! The comment above a test can begin with a defect of RocketMQ's Java implementation (F1 to F16),
+//! and then describes it.
+
+mod disk_full;
+mod failed_sync;
+mod fast_path;
+mod flushes;
+mod group_commit;
+mod many;
+mod next_offsets;
+mod pool;
+mod scene;
+mod staging;
+mod unwaited;
