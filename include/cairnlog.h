@@ -2303,7 +2303,7 @@ void cairn_filter_free(struct cairn_filter *filter);
 // be durable, unless `read_uncommitted` is set.
 //
 // Gives `CAIRN_STATUS_INVALID_ARGUMENT` in a store without queues, and `CAIRN_STATUS_CORRUPTION`
-// if the queue points to something that is not its message.
+// in a reader of such a store, or if the queue points to something that is not its message.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_read(const struct cairn_store *store,
                               const struct cairn_read_request *request,

@@ -438,10 +438,11 @@ public final class StoreOptions {
     }
 
     /**
-     * How opening treats a damaged record that has good records after it. {@code refuse} fails with
-     * {@code CORRUPTION} and changes nothing. {@code truncate} ends the log at the damage, or
-     * before its marked batch, and keeps the removed bytes in {@code lost+found/}. Refuse or
-     * truncate; default refuse.
+     * How opening treats a damaged record that has good records after it. {@code refuse} leaves it
+     * to the read that meets it, if the log is known to be durable beyond it. Otherwise it fails
+     * with {@code CORRUPTION} and changes nothing. {@code truncate} ends the log at the first
+     * damage that opening meets, or before its marked batch, and keeps the removed bytes in {@code
+     * lost+found/}. Refuse or truncate; default refuse.
      */
     public Builder damagePolicy(DamagePolicy value) {
       return set("damage_policy", value);
