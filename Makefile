@@ -515,8 +515,7 @@ install-lite:
 bench:
 	bench/start.sh $(NAME)
 
-# Builds or installs the other stores, in target/peers. SLOW_PEERS="" leaves out those in Rust that
-# take long to compile.
+# Builds or installs the other stores, in target/peers.
 peers:
 	bench/peers/build.sh
 

@@ -11,7 +11,11 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
 import java.util.concurrent.atomic.LongAdder;
 
-/** Measures durable appends of many threads. Arguments and output are those of durable.c. */
+/**
+ * Measures durable appends of many threads. Each thread has its own queue, and a body has 1 KiB.
+ *
+ * <p>The arguments are DIRECTORY THREADS SECONDS. Prints the messages a second, after a warm-up.
+ */
 public final class Durable {
   /** The virtual machine compiles the appends in this time. */
   private static final long WARM_UP_MS = 1500;

@@ -5,9 +5,6 @@
 # them.
 #
 #   build.sh [DIRECTORY]
-#
-# In Rust, okaywal and raft-engine are always built. SLOW_PEERS in the environment names the others.
-# The default is "fjall walrus rocketmq", which takes 20 minutes of processor time; "" builds none.
 set -uo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd)
@@ -15,9 +12,8 @@ mkdir -p "${1:-$root/target/peers}" || exit
 output=$(cd "${1:-$root/target/peers}" && pwd)
 pom=$root/bench/java-peers/pom.xml
 
-features=${SLOW_PEERS-fjall walrus rocketmq}
 CARGO_TARGET_DIR=$output "${CARGO:-cargo}" build --release --locked \
-  --manifest-path "$root/bench/peers/Cargo.toml" --features "$features" ||
+  --manifest-path "$root/bench/peers/Cargo.toml" ||
   echo "build.sh: the stores in Rust could not be built" >&2
 
 packages=$root/bench/peers/requirements-python.txt

@@ -60,7 +60,7 @@ WORKS = [*WAITERS, *BURSTS, *INFLIGHT, *ASYNC, Work("async", 1024, 2)]
 GROUPED = [Work("sync", 1024, 64), *INFLIGHT]
 # What is also measured in other languages, and their programs.
 IN_BINDINGS = Work("sync", 1024, 64)
-BINDINGS = {f"{IN_BINDINGS} in C": "durable.c", f"{IN_BINDINGS} in Java": "Durable.java"}
+BINDINGS = {f"{IN_BINDINGS} in Java": "Durable.java"}
 
 # The other stores, and the work that each can do.
 PEERS = {
@@ -68,9 +68,6 @@ PEERS = {
     peers.CHRONICLE: ASYNC + WAITERS[:1],
     Peer("raft-engine", "raft-engine 0.4.2", "Rust"): ASYNC + WAITERS + BURSTS,
     Peer("okaywal", "okaywal 0.3.1", "Rust"): WAITERS + BURSTS,
-    Peer("walrus", "walrus-rust 0.2.0", "Rust"): ASYNC + WAITERS,
-    Peer("fjall", "fjall 3.1.13", "Rust"): ASYNC + WAITERS,
-    Peer("rocketmq", "rocketmq-store 1.0.0", "Rust"): ASYNC + WAITERS,
 }
 
 

@@ -21,20 +21,20 @@ sys.path.insert(0, str(CHECKOUT / "bench"))
 import counts
 from suite import cases, device, figures, flushes, jobs, loads, peers, report, syncs, wear
 
-# Replaces the program that runs other stores. One store syncs, one only says so, and one fails and
-# leaves a file behind.
+# Replaces the program that runs other stores. One store syncs, and the other only says so. Appends
+# without a sync fail, and leave a file behind.
 STAND_IN = """#!{python}
 import json, os, sys
 if "--help" in sys.argv:
-    print("[possible values: raft-engine, okaywal, walrus, fjall]")
+    print("[possible values: raft-engine, okaywal]")
     sys.exit()
 words = {{sys.argv[at]: sys.argv[at + 1] for at in range(1, len(sys.argv) - 1)}}
 file = os.open(sys.argv[1] + "/log", os.O_WRONLY | os.O_CREAT)
-if words["--peer"] == "walrus":
-    sys.exit("walrus does not feel like it")
+if words["--mode"] == "async":
+    sys.exit("it fails on purpose")
 for number in range(20):
     os.write(file, b"record")
-    if words["--mode"] == "sync" and words["--peer"] != "fjall":
+    if words["--peer"] == "raft-engine":
         os.fdatasync(file)
 times = {{f"p{{part}}_ns": 1000 for part in (50, 99, 999, 9999)}}
 rate = {{"messages": 20, "messages_per_second": 1e4, "max_ns": 1000, "mode": words["--mode"]}}
@@ -84,11 +84,12 @@ def test_every_case_ends_in_a_row(tmp_path: Path) -> None:
         assert f"| {name} |" in text and all(f"{one['name']} |" in text for one in others)
     work = "durable appends, 1 thread"
     stores = {peer["name"]: peer for peer in rows[work]["peers"]}
-    assert set(stores) == {"raft-engine 0.4.2", "fjall 3.1.13", "okaywal 0.3.1"}
-    assert stores["fjall 3.1.13"]["speed"]["median"] == rows[work]["value"]["median"] / 1e4
+    assert set(stores) == {"raft-engine 0.4.2", "okaywal 0.3.1"}
+    assert stores["okaywal 0.3.1"]["speed"]["median"] == rows[work]["value"]["median"] / 1e4
     assert [peer["name"] for peer in rows["durable appends, 4 processes"]["peers"]] == ["SQLite"]
     # The report names the stores that have no results.
-    assert f"walrus-rust 0.2.0: {work}: walrus does not feel like it" in made["remarks"]
+    failure = "raft-engine 0.4.2: appends without a sync, 1 thread: it fails on purpose"
+    assert failure in made["remarks"]
     missing = " ".join(remark for remark in made["remarks"] if remark.startswith("Missing"))
     for name in ("RocketMQ 5.3.3", "huey", "honker", "Redis stream", "LMDB"):
         assert name in missing
@@ -98,7 +99,7 @@ def test_every_case_ends_in_a_row(tmp_path: Path) -> None:
         rows[work]["syncs_per_record"],
         rows[f"{work} with 512 in flight"]["syncs_per_record"],
         stores["raft-engine 0.4.2"]["syncs_per_record"],
-        stores["fjall 3.1.13"]["syncs_per_record"],
+        stores["okaywal 0.3.1"]["syncs_per_record"],
     ]
     if made["machine"]["syncs_counted_by"] is None:
         assert counted == [None] * 4

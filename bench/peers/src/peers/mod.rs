@@ -1,13 +1,7 @@
 //! The other stores, one per module. Each has the configuration that is fastest for this work.
 
-#[cfg(feature = "fjall")]
-mod fjall;
 mod okaywal;
 mod raft_engine;
-#[cfg(feature = "rocketmq")]
-mod rocketmq;
-#[cfg(feature = "walrus")]
-mod walrus;
 
 use std::path::Path;
 
@@ -38,12 +32,6 @@ pub(crate) trait Writer {
 pub(crate) enum Name {
     RaftEngine,
     Okaywal,
-    #[cfg(feature = "walrus")]
-    Walrus,
-    #[cfg(feature = "fjall")]
-    Fjall,
-    #[cfg(feature = "rocketmq")]
-    Rocketmq,
 }
 
 impl Name {
@@ -52,12 +40,6 @@ impl Name {
         match self {
             Self::RaftEngine => ("raft-engine", "0.4.2"),
             Self::Okaywal => ("okaywal", "0.3.1"),
-            #[cfg(feature = "walrus")]
-            Self::Walrus => ("walrus-rust", "0.2.0"),
-            #[cfg(feature = "fjall")]
-            Self::Fjall => ("fjall", "3.1.13"),
-            #[cfg(feature = "rocketmq")]
-            Self::Rocketmq => ("rocketmq-store", "1.0.0"),
         }
     }
 }
@@ -67,11 +49,5 @@ pub(crate) fn open(name: Name, directory: &Path, mode: Mode) -> Result<Box<dyn P
     match name {
         Name::RaftEngine => raft_engine::open(directory, mode),
         Name::Okaywal => okaywal::open(directory, mode),
-        #[cfg(feature = "walrus")]
-        Name::Walrus => walrus::open(directory, mode),
-        #[cfg(feature = "fjall")]
-        Name::Fjall => fjall::open(directory, mode),
-        #[cfg(feature = "rocketmq")]
-        Name::Rocketmq => rocketmq::open(directory, mode),
     }
 }
