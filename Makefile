@@ -333,30 +333,31 @@ workers: python-package
 		$(if $(MINUTES),--minutes $(MINUTES)) $(rounds)
 
 # Compares the store with a simple model in ROUNDS=200 lists of random operations.
-model: programs
-	CAIRNLOG_MODEL_CASES=$(or $(ROUNDS),200) $(CARGO) test $(all) --test model
+model: settings = CAIRNLOG_MODEL_CASES=$(or $(ROUNDS),200)
+model: chosen_tests = --test model
 
 # Damages one file in each of SEEDS=2000 random stores, and reads them in each way and role.
-damage: programs
-	CAIRNLOG_DAMAGE_SEEDS=$(or $(SEEDS),2000) $(CARGO) test $(all) --test store damage::
+damage: settings = CAIRNLOG_DAMAGE_SEEDS=$(or $(SEEDS),2000)
+damage: chosen_tests = --test store damage::
 
 # Fills a small disk with SEEDS=1000 random loads, under each rule of retention.
-space: programs
-	CAIRNLOG_SPACE_SEEDS=$(or $(SEEDS),1000) $(CARGO) test $(all) --lib tests::space::
+space: settings = CAIRNLOG_SPACE_SEEDS=$(or $(SEEDS),1000)
+space: chosen_tests = --lib tests::space::
 
 # Compares jobs with a model in SEEDS=2000 random plans, in virtual time. FIRST=... is the first
 # seed. SURVEY=3 goes on after failures, and shrinks 3 of each kind.
-simulation: programs
-	CAIRNLOG_SIMULATION_SEEDS=$(or $(SEEDS),2000) CAIRNLOG_SIMULATION_FIRST=$(FIRST) \
-		CAIRNLOG_SIMULATION_SURVEY=$(SURVEY) \
-		$(CARGO) test $(all) --lib tests::simulation::random_plans -- --nocapture
+simulation: settings = CAIRNLOG_SIMULATION_SEEDS=$(or $(SEEDS),2000) \
+	CAIRNLOG_SIMULATION_FIRST=$(FIRST) CAIRNLOG_SIMULATION_SURVEY=$(SURVEY)
+simulation: chosen_tests = --lib tests::simulation::random_plans -- --nocapture
 
 # Cuts the power after every operation of a script, on a model of a disk, and checks at least
 # STATES=20000 states. Writes target/powercut.json.
-powercut: programs
-	CAIRNLOG_POWERCUT_STATES=$(or $(STATES),20000) \
-		CAIRNLOG_POWERCUT_REPORT=$(CURDIR)/target/powercut.json \
-		$(CARGO) test $(all) --lib tests::powercut -- --nocapture
+powercut: settings = CAIRNLOG_POWERCUT_STATES=$(or $(STATES),20000) \
+	CAIRNLOG_POWERCUT_REPORT=$(CURDIR)/target/powercut.json
+powercut: chosen_tests = --lib tests::powercut -- --nocapture
+
+model damage space simulation powercut: programs
+	$(settings) $(CARGO) test $(all) $(chosen_tests)
 
 # Cuts the power CUTS=420 times below ext4 and XFS, on a disk that records its writes. NAME=... runs
 # only the runs of tests/powerfail/scenarios.py whose name contains it, such as `xfs` or

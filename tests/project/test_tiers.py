@@ -21,14 +21,11 @@ from harness.progress import Progress
 from harness.tiers import BUILDS, COMMANDS, PARAMETERS, TIERS, Part
 
 MAKEFILE = (CHECKOUT / "Makefile").read_text()
-PREREQUISITES = {
-    target: words.split() for target, words in re.findall(r"^([a-z-]+):(.*)$", MAKEFILE, re.M)
-}
+# The targets, prerequisites and recipe of each rule. A line with `=` only sets a variable.
+RULES = re.findall(r"^([a-z][a-z -]*):([^=\n]*)\n((?:\t.*\n)*)", MAKEFILE, re.M)
+PREREQUISITES = {target: words.split() for targets, words, _ in RULES for target in targets.split()}
+RECIPES = {target: recipe for targets, _, recipe in RULES for target in targets.split()}
 PARTS = [part for parts in TIERS.values() for part in parts]
-
-
-def recipe(target):
-    return re.search(rf"^{target}:.*\n((?:\t.*\n)*)", MAKEFILE, re.M)[1]
 
 
 def all_prerequisites(target):
@@ -73,7 +70,7 @@ def test_the_rust_tests_that_make_test_does_not_build_are_in_the_long_tier():
         for target in package["targets"]
         if package["name"] in excluded and target["test"]
     ]
-    recipes = "".join(recipe(part.target) for part in TIERS["test-long"])
+    recipes = "".join(RECIPES[part.target] for part in TIERS["test-long"])
     commands = "".join(re.findall(r"\$\(CARGO\) test .*\n", recipes))
     assert targets
     assert [target for target in targets if not re.search(rf"{target}\s", commands)] == []
