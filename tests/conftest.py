@@ -1,13 +1,16 @@
 """Assigns each test of this directory to one part of a tier, which runs it with `--part`.
 
 The marker `part` names the part. Without the marker, the name of the file decides. The marker
-`needs_linux` leaves a test out on other systems.
+`needs_linux` leaves a test out on other systems. A `pytest` that chooses no tests runs those of
+`DEFAULT_PARTS`.
 
 SPDX-License-Identifier: Apache-2.0
 """
 
 from __future__ import annotations
 
+import importlib
+from collections.abc import Sequence
 from pathlib import Path
 
 import pytest
@@ -54,6 +57,8 @@ PARTS_OF_FILES = {
     "spring/*.py": "spring.boot-4",
     "*": "project",
 }
+# These need only the Python package. Most others take long, or need a network of their own.
+DEFAULT_PARTS = ("languages", "project")
 collect_ignore_glob = WITH_STOCK if why_not() else []
 # `make browser` and `make site` run these.
 collect_ignore = ["web", "site"]
@@ -64,6 +69,25 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption("--part", help="runs only the tests of this part, or of this target's pieces")
 
 
+def runs_default_parts(config: pytest.Config) -> bool:
+    option = config.option
+    return not (option.file_or_dir or option.part or option.keyword or option.markexpr)
+
+
+def pytest_sessionstart(session: pytest.Session) -> None:
+    """A single file may need no package, so this checks only if no path is given."""
+    if session.config.option.file_or_dir:
+        return
+    try:
+        importlib.import_module("cairnlog")
+    except ImportError as error:
+        raise pytest.UsageError(
+            f"The tests cannot import cairnlog: {error}\n"
+            "First run this in the root of the checkout:\n"
+            "    make python-package && . target/venv/bin/activate"
+        ) from error
+
+
 def part_of(item: pytest.Item) -> str:
     if marker := item.get_closest_marker("part"):
         return str(marker.args[0])
@@ -72,9 +96,9 @@ def part_of(item: pytest.Item) -> str:
     return part.format_map(parameters)
 
 
-def belongs_to(item: pytest.Item, wanted: str) -> bool:
+def belongs_to(item: pytest.Item, wanted: Sequence[str]) -> bool:
     part = part_of(item)
-    return wanted in (part, part.partition(".")[0])
+    return part in wanted or part.partition(".")[0] in wanted
 
 
 def parts_that_run_pytest() -> set[str]:
@@ -91,7 +115,8 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     for item in items:
         if part_of(item) not in known:
             raise pytest.UsageError(f"no tier runs {item.nodeid}: its part is {part_of(item)}")
-    if wanted := config.getoption("part"):
+    if config.option.part or runs_default_parts(config):
+        wanted = [config.option.part] if config.option.part else DEFAULT_PARTS
         config.hook.pytest_deselected(
             items=[item for item in items if not belongs_to(item, wanted)]
         )
@@ -110,5 +135,8 @@ def pytest_terminal_summary(
     """Reports which tests were left out. For a part, harness/run.py names those with RocketMQ."""
     for line in config.stash.get(LEFT_OUT, []):
         terminalreporter.write_line(f"LEFT OUT: {line}")
-    if not config.getoption("part") and (why := why_not()):
+    if runs_default_parts(config):
+        default = " and ".join(DEFAULT_PARTS)
+        terminalreporter.write_line(f"LEFT OUT: all parts but {default}: the tiers run them")
+    elif not config.getoption("part") and (why := why_not()):
         terminalreporter.write_line(f"LEFT OUT: tests with stock RocketMQ: {why}")

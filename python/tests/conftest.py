@@ -15,7 +15,14 @@ from typing import Any
 
 import pytest
 
-import cairnlog
+try:
+    import cairnlog
+except ImportError as error:
+    sys.exit(
+        f"The tests cannot import cairnlog: {error}\nFirst run this in the root of the checkout:\n"
+        "    make python-package && . target/venv/bin/activate"
+    )
+
 from processes import Process, Start
 
 # Whether tests may use what only Linux has. tests/harness/systems.py of the repository explains
