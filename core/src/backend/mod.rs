@@ -4,20 +4,21 @@
 //! There are no default methods: a backend implements an operation, or refuses it by name. The
 //! interface has a trait for each area, and each backend has a file of that name.
 
-mod appends;
 mod outbox_row;
 mod sent_row;
+mod submission;
 mod warnings;
 
 use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(crate) use appends::Appends;
+use crate::append::Appends;
 #[cfg(feature = "cluster")]
 pub(crate) use outbox_row::topic_priorities_of;
 pub(crate) use outbox_row::{OutboxRow, Relayed, RowJob, encode_options, is_of_row};
 pub(crate) use sent_row::{Progress, SentRow};
+pub(crate) use submission::Submission;
 pub(crate) use warnings::WarningLimit;
 
 use crate::append::{Caller, Pending};

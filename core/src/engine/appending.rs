@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use super::Engine;
+use crate::append::Appends;
 use crate::append::{Caller, Pending};
-use crate::backend::{Appending, Appends};
+use crate::backend::{Appending, Submission};
 use crate::commit_log::check_topic;
 use crate::delivery::group::Groups;
 use crate::flush::CompletionSink;
@@ -20,34 +21,46 @@ impl Engine {
     /// Writes messages to the log, up to the first that fails. The caller commits or syncs them.
     pub(crate) fn write(
         &self,
-        appends: Appends<'_>,
+        submission: Submission<'_>,
         results: &mut Vec<AppendResult>,
     ) -> Result<()> {
-        match appends {
-            Appends::Each(messages) => self.writer.write_many(messages, results),
-            _ => {
-                self.writer.timed(|| self.write_one(appends)).map(|appended| results.push(appended))
+        let log = &self.writer.log;
+        match submission {
+            Submission::Messages(appends) => log.write_all(appends, results),
+            Submission::Half(message) => log.timed(|| self.write_half(message, results)).map(drop),
+        }
+    }
+
+    /// Like [`Appending::append`], also for the message of a new transaction.
+    pub(crate) fn append_submission(
+        &self,
+        submission: Submission<'_>,
+        caller: Caller,
+        results: &mut Vec<AppendResult>,
+    ) -> (Pending, Result<()>) {
+        let log = &self.writer.log;
+        match submission {
+            Submission::Messages(appends) => log.append_all(appends, caller, results),
+            Submission::Half(message) => {
+                match log.append_with(message, caller, || self.write_half(message, results)) {
+                    Ok((_, pending)) => (pending, Ok(())),
+                    Err(error) => (Pending::done(), Err(error)),
+                }
             }
         }
     }
 
-    /// Writes what has one result.
-    fn write_one(&self, appends: Appends<'_>) -> Result<AppendResult> {
-        let writer = &self.writer;
-        match appends {
-            Appends::At(message, queue_offset) => writer.write_if(message, queue_offset),
-            Appends::Batch(batch, placement) => writer.write_batch(&batch, placement),
-            Appends::InnerBatch(batch) => writer.write_inner_batch(&batch),
-            Appends::Half(message) => {
-                self.dispatching()?;
-                self.transactions.write_half(message, &Arc::default())
-            }
-            Appends::Each(_) => Err(Error::new(Status::Internal, "these are several appends")),
-        }
+    fn write_half(
+        &self,
+        message: &Message<'_>,
+        results: &mut Vec<AppendResult>,
+    ) -> Result<AppendResult> {
+        self.dispatching()?;
+        self.transactions.write_half(message, &Arc::default()).inspect(|half| results.push(*half))
     }
 
     fn check_new_topic(&self, topic: &str, count: u32, of: &str) -> Result<&Groups> {
-        self.writer.commit_log.check_open()?;
+        self.writer.log.check_open()?;
         let groups = self.all_groups()?;
         check_topic(topic)?;
         if !(1..=MAX_QUEUES).contains(&count) {
@@ -66,25 +79,7 @@ impl Appending for Engine {
         caller: Caller,
         results: &mut Vec<AppendResult>,
     ) -> (Pending, Result<()>) {
-        let writer = &self.writer;
-        let message = match &appends {
-            Appends::Each(messages) => return writer.append_many(messages, results, caller),
-            Appends::Batch(batch, _) | Appends::InnerBatch(batch) => &batch.shared,
-            Appends::At(message, _) | Appends::Half(message) => message,
-        };
-        let appended = writer.timed(|| {
-            let written = self.write_one(appends)?;
-            results.push(written);
-            match caller {
-                Caller::WaitsHere => {
-                    writer.acknowledge_now(written, message).map(|_| Pending::done())
-                }
-                Caller::WaitsLater => {
-                    writer.acknowledge_later(written, message).map(|begun| begun.1)
-                }
-            }
-        });
-        appended.map_or_else(|error| (Pending::done(), Err(error)), |pending| (pending, Ok(())))
+        self.writer.log.append_all(appends, caller, results)
     }
 
     fn submit(
@@ -93,7 +88,7 @@ impl Appending for Engine {
         sink: &Arc<dyn CompletionSink>,
         token: u64,
     ) -> Result<AppendResult> {
-        self.writer.append_to_sink(message, sink, token)
+        self.writer.log.append_to_sink(message, sink, token)
     }
 
     fn next_queue_offset(&self, topic: &str, queue_id: i32) -> QueueOffset {
@@ -104,7 +99,7 @@ impl Appending for Engine {
         let groups = self.check_new_topic(topic, queue_count, "queues")?;
         groups.create_topic(topic, queue_count)?;
         if !groups.has_priorities(topic) {
-            self.writer.partitioner.set(topic.to_owned(), queue_count);
+            self.writer.log.partitioner().set(topic.to_owned(), queue_count);
         }
         Ok(())
     }
@@ -112,7 +107,7 @@ impl Appending for Engine {
     fn create_priority_topic(&self, topic: &str, priorities: u32) -> Result<()> {
         let groups = self.check_new_topic(topic, priorities, "priorities")?;
         groups.create_priority_topic(topic, priorities)?;
-        self.writer.partitioner.end(topic);
+        self.writer.log.partitioner().end(topic);
         self.dispatching()?.dispatcher.interrupt();
         Ok(())
     }

@@ -16,8 +16,8 @@ impl Engine {
     /// then. If it `cleans`, retention then deletes the files that are due. At last it closes the
     /// log, which ends the services in their order.
     pub(super) fn shut_down(&self, grace: Duration, cleans: bool) -> Result<()> {
-        if self.writer.origin.is_parent() {
-            return self.writer.check_readable();
+        if self.writer.log.is_of_parent() {
+            return self.writer.log.check_readable();
         }
         if let Some(groups) = self.stop_listeners() {
             groups.finish(grace);
@@ -32,7 +32,7 @@ impl Engine {
     /// use would never delete a file.
     pub(crate) fn clean_before_closing(&self) {
         if self.retention_thread.is_some()
-            && self.writer.check().is_ok()
+            && self.writer.log.check_usable().is_ok()
             && let Err(error) = self.cleaner.closing_pass()
         {
             tracing::warn!(%error, "old files cannot be removed before the store closes");
@@ -41,7 +41,7 @@ impl Engine {
 
     /// Ends the polls of consumers. Returns the groups if the store has any and is open.
     pub(super) fn stop_listeners(&self) -> Option<&Groups> {
-        if self.writer.is_closed() {
+        if self.writer.log.is_closed() {
             return None;
         }
         let queues = self.queues.as_ref()?;
@@ -73,7 +73,7 @@ impl Dependents for Engine {
     fn save(&self, log_end: u64) -> Result<()> {
         let Some(QueueServices { dispatching, config, .. }) = &self.queues else { return Ok(()) };
         dispatching.shutdown(log_end)?;
-        let log = self.writer.commit_log.queue();
+        let log = self.writer.log.files();
         self.transactions.note(log, dispatching.queues(), config.groups())?;
         config.shutdown()
     }
@@ -81,7 +81,7 @@ impl Dependents for Engine {
     fn stop(&self, saved: Result<()>) -> Result<()> {
         // Slaves get the rest of the log, for at most 3 seconds.
         self.replication.stop_sending();
-        self.writer.acknowledged.copies.close(&store_closed());
+        self.writer.log.copies().close(&store_closed());
         // The store is complete without the list of delivered messages, which the log has, too.
         let outcome = saved.and_then(|()| self.delays.as_ref().map_or(Ok(()), |it| it.close()));
         if let Some(queues) = &self.queues {

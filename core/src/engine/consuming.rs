@@ -26,7 +26,7 @@ impl Engine {
         options: ConsumerOptions,
         origin: Origin,
     ) -> Result<LocalConsumer> {
-        self.writer.commit_log.check_open()?;
+        self.writer.log.check_open()?;
         let reading = self.readable.reading_now()?.clone();
         let dispatcher = Arc::clone(&self.dispatching()?.dispatcher);
         let writer = Arc::clone(&self.writer);
@@ -127,7 +127,7 @@ impl Consuming for Engine {
         offset: QueueOffset,
     ) -> Result<()> {
         let groups = self.all_groups()?;
-        self.writer.commit_log.check_open()?;
+        self.writer.log.check_open()?;
         check_group(group)?;
         check_topic(topic)?;
         check_queue_id(queue_id)?;
@@ -172,7 +172,7 @@ impl Consuming for Engine {
     }
 
     fn delete_group(&self, group: &str) -> Result<bool> {
-        self.writer.commit_log.check_open()?;
+        self.writer.log.check_open()?;
         self.forget_group(group)
     }
 

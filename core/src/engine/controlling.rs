@@ -50,7 +50,7 @@ impl GroupStates for Groups {
 
 impl Controlling for Engine {
     fn job_state(&self, group: &str, id: &str) -> Result<JobState> {
-        self.writer.check_readable()?;
+        self.writer.log.check_readable()?;
         let jobs = self.writer.jobs()?;
         check_group(group)?;
         self.commit_log();
@@ -85,8 +85,8 @@ impl Engine {
 
     /// Fails if an operator cannot change the jobs of this store. A full disk does not refuse that.
     pub(super) fn check_steering(&self) -> Result<()> {
-        self.writer.check_writable(&Message::new(TIMER_TOPIC, b"0"))?;
-        self.writer.commit_log.check_open()?;
+        self.writer.log.check_writable(&Message::new(TIMER_TOPIC, b"0"))?;
+        self.writer.log.check_open()?;
         self.check_has_jobs()?;
         self.cleaner.make_room();
         Ok(())
@@ -122,7 +122,7 @@ impl Engine {
     fn revoke(&self, call: Cancellation<'_>, ids: &OrderedSet<u64>, stops: bool) -> Result<u64> {
         let writer = &self.writer;
         let jobs = writer.jobs()?;
-        let end = writer.commit_log.queue().published();
+        let end = writer.log.files().published();
         let mut count = 0;
         writer.with_jobs(|table, now_ms| {
             self.check_room_to_cancel(table, call.topic, ids)?;
@@ -146,7 +146,7 @@ impl Engine {
             }
             Ok(())
         })?;
-        if self.writer.commit_log.queue().published() > end {
+        if self.writer.log.files().published() > end {
             self.flush()?;
             // An orderly queue can have waited for these jobs.
             self.dispatching()?.dispatcher.interrupt();
@@ -185,9 +185,9 @@ impl Engine {
 
     /// The record of a delivery, or the newest one of its job if retention has moved it.
     fn find_delivered(&self, record: PhysicalOffset, job: u64) -> Result<Option<MessageView>> {
-        self.writer.check_readable()?;
+        self.writer.log.check_readable()?;
         let jobs = self.writer.jobs()?;
-        match find_at(self.writer.commit_log.queue(), record.get()) {
+        match find_at(self.writer.log.files(), record.get()) {
             None => jobs.with(|table| table.delivered(record, job)),
             found => Ok(found),
         }
@@ -202,7 +202,7 @@ impl Engine {
         }
         // The table comes first. A job that leaves it meanwhile is then in the index.
         let timed = self.writer.jobs()?.with(|table| table.with_key(None, key))?;
-        let log = self.writer.commit_log.queue();
+        let log = self.writer.log.files();
         let mut found: Vec<_> = timed.iter().filter_map(|job| find_at(log, job.offset)).collect();
         self.dispatch_appended()?;
         let groups = self.all_groups()?.consumers_of(topic).into_iter();

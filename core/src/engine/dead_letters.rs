@@ -52,7 +52,7 @@ impl Engine {
         let source = self.job_source()?;
         for of_topic in jobs.chunk_by(|one, next| one.0 == next.0) {
             let topic = of_topic.first().map_or("", |(topic, _)| topic);
-            groups.expect_copies(topic, None, writer.commit_log.queue().published())?;
+            groups.expect_copies(topic, None, writer.log.files().published())?;
             for (_, letter) in of_topic {
                 let record = source.jobs.with(|table| {
                     if let Some(it) =

@@ -1,6 +1,6 @@
 //! Tells `handover` and the clients of a cluster what only this store knows about its jobs.
 //!
-//! The export adds [notes](crate::files::codec::handover), and changes no job. So it can be killed
+//! The export adds [notes](crate::jobs::handover_notes), and changes no job. So it can be killed
 //! or repeated, and a program can open the directory again.
 
 use super::Engine;
@@ -8,11 +8,11 @@ use crate::collections::OrderedSet;
 use crate::delivery::delay::{Framework, framework_of};
 use crate::delivery::group::moves::read_to_move;
 use crate::files::codec::RecordView;
-use crate::files::codec::handover::{
-    MOVED_ATTRIBUTE, MovedNote, TimerNote, key_of_all_series, key_of_job, key_of_series,
-};
 use crate::files::codec::properties::{PROPERTY_JOB, PROPERTY_OUTBOX_ID};
 use crate::job_types::handover::Difference;
+use crate::jobs::handover_notes::{
+    MOVED_ATTRIBUTE, MovedNote, TimerNote, key_of_all_series, key_of_job, key_of_series,
+};
 use crate::jobs::{Job, JobProperties, Rule};
 use crate::runtime::error::Result;
 use crate::types::names::{TIMER_TOPIC, group_of_failed, is_retry_topic};

@@ -52,6 +52,6 @@ impl Listing for Engine {
 
     fn workers(&self, group: &str) -> Result<Vec<WorkerInfo>> {
         let groups = self.all_groups()?;
-        check_group(group).map(|()| groups.workers(group, self.writer.commit_log.queue()))
+        check_group(group).map(|()| groups.workers(group, self.writer.log.files()))
     }
 }

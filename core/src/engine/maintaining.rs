@@ -39,14 +39,14 @@ impl Maintaining for Engine {
     }
 
     fn remove_before(&self, offset: PhysicalOffset) -> Result<RemovedFiles> {
-        self.writer.check()?;
-        check_within(offset, self.writer.commit_log.queue().published())?;
+        self.writer.log.check_usable()?;
+        check_within(offset, self.writer.log.files().published())?;
         self.prepare_removal()?;
         self.cleaner.remove_before(offset.get())
     }
 
     fn promote_to(&self, role: Role) -> Result<()> {
-        self.writer.check()?;
+        self.writer.log.check_usable()?;
         self.replication.promote(role, || self.load_copied(), || self.deliver_copied())
     }
 
@@ -65,7 +65,7 @@ impl Engine {
         self.flush()?;
         self.cleaner.make_room();
         if let Some(queues) = &self.queues {
-            let end = self.writer.commit_log.queue().durable().get();
+            let end = self.writer.log.files().durable().get();
             // On a full disk, the queues may have no room. The files before that can go.
             if let Err(error) = queues.dispatching.dispatcher.dispatch_to(end) {
                 tracing::warn!(%error, "log files stay whose messages are not in their queues");
@@ -136,10 +136,10 @@ impl Engine {
 
     /// Loads what opening loads in a master: the state that the copied log and files describe.
     fn load_copied(&self) -> Result<()> {
-        let log = self.writer.commit_log.queue();
+        let log = self.writer.log.files();
         let dispatching = self.dispatching()?;
         dispatching.dispatcher.dispatch_to(log.committed().get())?;
-        self.writer.jobs()?.end_copying(self.writer.commit_log.last_timestamp_ms());
+        self.writer.jobs()?.end_copying(self.writer.log.last_timestamp_ms());
         let groups = self.all_groups()?;
         groups.fit_offsets();
         let unknown_retries = groups.unknown_retries(Role::AsyncMaster, false);

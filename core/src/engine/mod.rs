@@ -67,7 +67,7 @@ pub(crate) struct Engine {
 
 impl fmt::Debug for Engine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let end = self.writer.commit_log.queue().published();
+        let end = self.writer.log.files().published();
         write!(f, "{}, {end}", self.readable.path().display())
     }
 }
@@ -86,7 +86,7 @@ impl Engine {
 
     /// Fails if the store cannot be read, or has no queues.
     fn queues(&self) -> Result<&QueueServices> {
-        self.writer.check_readable()?;
+        self.writer.log.check_readable()?;
         self.queues.as_ref().ok_or_else(without_queues)
     }
 
@@ -113,7 +113,7 @@ impl Backend for Engine {
     }
 
     fn appends_wait(&self) -> bool {
-        self.writer.appends_wait()
+        self.writer.log.appends_wait()
     }
 
     fn failure(&self) -> Option<Error> {

@@ -82,10 +82,10 @@ impl Engine {
         let mut revocation = Revocation::new(topic);
         writer.jobs()?.begin_revocation();
         // Under the append lock, the ends of the queues fit the end of the log.
-        let locked = writer.commit_log.lock()?;
-        let mut ends = OrderedMap::from_iter(writer.topics.next_offsets(topic));
-        revocation.before = writer.commit_log.queue().published();
-        drop(locked);
+        let look = || (writer.topics.next_offsets(topic), writer.log.files().published());
+        let (ends, log_end) = writer.log.with_append_lock(|_| Ok(look()))?;
+        let mut ends = OrderedMap::from_iter(ends);
+        revocation.before = log_end;
         ends.retain(|_, end| *end > 0);
         revocation.queued = ends.iter().map(|(queue_id, end)| (*queue_id, 0, *end)).collect();
         Ok(revocation)
@@ -125,7 +125,7 @@ impl Engine {
             let next = groups.with_queue(group, topic, queue_id, |queue| queue.next());
             for unit in queue.units(next.max(range.start)..range.end) {
                 let unit = unit?;
-                if let Some(message) = find_at(self.writer.commit_log.queue(), unit.physical_offset)
+                if let Some(message) = find_at(self.writer.log.files(), unit.physical_offset)
                     && jobs.is_revoked(&message.record())?
                 {
                     let offsets = unit.index..unit.index + 1;
@@ -163,7 +163,7 @@ impl Engine {
         }
         groups.offsets.forget_leftovers(topic);
         groups.topics().delete(topic, ends);
-        self.writer.partitioner.end(topic);
+        self.writer.log.partitioner().end(topic);
         self.save_change().map(|()| was_there)
     }
 
@@ -172,7 +172,7 @@ impl Engine {
         let groups = self.all_groups()?;
         let _paused = self.cleaner.pause_moves();
         let mut topics = Vec::new();
-        let can_leave = !groups.has_members(group) && !self.writer.commit_log.is_copy();
+        let can_leave = !groups.has_members(group) && !self.writer.log.is_copy();
         if can_leave && self.keeps_jobs() {
             let committed = groups.offsets.queues_of(group).into_iter().map(|(topic, ..)| topic);
             topics.extend(committed.chain(groups.offsets.begun(group)).collect::<OrderedSet<_>>());
@@ -213,7 +213,7 @@ impl Engine {
     fn has_own_retries(&self, groups: &Groups, group: &str) -> Result<bool> {
         let topics = retry_topics(group);
         let mut readers = topics.iter().flat_map(|topic| groups.consumers_of(topic));
-        if self.writer.commit_log.is_copy() || readers.any(|reader| reader != group) {
+        if self.writer.log.is_copy() || readers.any(|reader| reader != group) {
             return Ok(false);
         }
         let waiting = self.waiting_retries(group)?;

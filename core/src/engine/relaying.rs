@@ -23,8 +23,8 @@ use crate::types::status::Status;
 impl Relaying for Engine {
     fn check_job(&self, message: &Message<'_>) -> Result<i64> {
         let writer = &self.writer;
-        let builder = &self.writer.builder;
-        writer.check_readable().and(self.check_has_jobs())?;
+        let builder = self.writer.log.builder();
+        writer.log.check_readable().and(self.check_has_jobs())?;
         writer.check_new(message)?;
         Ok(builder.wait_ms(builder.level(message, message.topic)?))
     }
@@ -35,11 +35,15 @@ impl Relaying for Engine {
         let outbox = RandomState::new().hash_one(self.writer.clock.wall_ms()) >> 11;
         let note = OutboxNote { outbox, ..OutboxNote::default() };
         self.writer.with_jobs(|_, now_ms| self.writer.write_outbox_note(&note, now_ms))?;
-        self.make_safe(self.writer.commit_log.queue().published()).map(|()| outbox.to_string())
+        self.make_safe(self.writer.log.files().published()).map(|()| outbox.to_string())
     }
 
     fn has_outbox(&self, outbox: &str) -> Result<bool> {
-        self.writer.check().and(self.writer.commit_log.check_open()).and(self.check_has_jobs())?;
+        self.writer
+            .log
+            .check_usable()
+            .and(self.writer.log.check_open())
+            .and(self.check_has_jobs())?;
         let Ok(number) = outbox.parse() else { return Ok(false) };
         self.writer.jobs()?.with(|table| table.has_outbox(number))
     }
@@ -49,7 +53,7 @@ impl Relaying for Engine {
     }
 
     fn outbox_mark(&self, outbox: &str) -> Result<u64> {
-        self.outbox_number(outbox).map(|_| self.writer.commit_log.queue().min_offset())
+        self.outbox_number(outbox).map(|_| self.writer.log.files().min_offset())
     }
 
     fn append_rows(&self, outbox: &str, mark: u64, rows: Vec<OutboxRow<'_>>) -> Result<Relayed> {
@@ -79,7 +83,7 @@ impl Engine {
         rows: Vec<OutboxRow<'_>>,
     ) -> Result<Relayed> {
         let number = self.outbox_number(outbox)?;
-        let log = self.writer.commit_log.queue();
+        let log = self.writer.log.files();
         let mut relayed = Relayed::default();
         let mut jobs = Vec::new();
         for (index, row) in rows.into_iter().enumerate() {
@@ -112,7 +116,7 @@ impl Engine {
         rows: Vec<OutboxRow<'_>>,
     ) -> Result<Relayed> {
         let outbox = self.outbox_number(name)?;
-        let log = self.writer.commit_log.queue();
+        let log = self.writer.log.files();
         let mut relayed = Relayed::default();
         if let Some(confirmed) = deleted_before.filter(|offset| *offset <= log.published()) {
             self.writer.with_jobs(|table, now_ms| {
@@ -177,7 +181,7 @@ impl Engine {
             }
         }
         self.note_rows(outbox, duplicates)?;
-        writer.after_async_append()
+        writer.log.after_async_append()
     }
 
     /// The rows that a later one replaces by its debounce key, and whose time has passed in the

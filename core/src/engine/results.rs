@@ -41,7 +41,7 @@ impl Results for Engine {
 impl Engine {
     /// Like [`Results::look_up_result`].
     pub(crate) fn result_of(&self, group: &str, id: &str) -> Result<ResultLookup> {
-        self.writer.check_readable()?;
+        self.writer.log.check_readable()?;
         check_group(group).and(check_id(id))?;
         self.commit_log();
         loop {
@@ -52,7 +52,7 @@ impl Engine {
                 };
             // In a sync store, no caller gets a result that a power failure can replace.
             self.sync_for_readers(record.end_offset().get())?;
-            let log = self.writer.commit_log.queue();
+            let log = self.writer.log.files();
             match read_at(log, record.physical_offset()) {
                 // Retention has just appended it again.
                 Err(_) if record.physical_offset().get() < log.min_offset() => {}
@@ -96,7 +96,7 @@ impl Engine {
     ) -> Result<ResultLookup> {
         let most = if table.is_revoked(&job.record())? {
             LOOK_AGAIN_IF_CANCELLED
-        } else if self.writer.commit_log.is_copy() {
+        } else if self.writer.log.is_copy() {
             LOOK_AGAIN_IN_SLAVE
         } else {
             LOOK_AGAIN

@@ -14,7 +14,7 @@ use crate::types::status::Status;
 
 impl Scheduling for Engine {
     fn delays(&self, query: &DelayQuery<'_>) -> Result<DelayedMessages> {
-        self.writer.check_readable()?;
+        self.writer.log.check_readable()?;
         let Some(delays) = &self.delays else {
             return Ok(DelayedMessages { count: 0, first: Vec::new() });
         };
@@ -39,11 +39,11 @@ impl Scheduling for Engine {
                         unique_key";
             return Err(Error::new(Status::InvalidArgument, what));
         }
-        self.writer.check_writable(message)?;
+        self.writer.log.check_writable(message)?;
         self.check_has_jobs()?;
-        self.writer.timed(|| {
+        self.writer.log.timed(|| {
             let appended = delay::every(&self.writer, recurrence, key, message)?;
-            self.writer.acknowledge_now(appended, message)
+            self.writer.log.acknowledge_now(appended, message)
         })
     }
 }
@@ -51,7 +51,7 @@ impl Scheduling for Engine {
 impl Engine {
     /// Like [`Scheduling::cancel`].
     pub(crate) fn cancel_scheduled(&self, call: Cancellation<'_>) -> Result<u64> {
-        self.writer.check_writable(&Message::new(TIMER_TOPIC, b"0"))?;
+        self.writer.log.check_writable(&Message::new(TIMER_TOPIC, b"0"))?;
         self.check_has_jobs()?;
         let jobs = self.writer.jobs()?;
         if !jobs.may_have_jobs() {

@@ -37,8 +37,8 @@ pub(super) fn start(opening: Opening<EngineFiles>) -> Result<Engine> {
     let EngineFiles { queues: found, state, emptied } = derived;
     let rules = RetentionRules::new(&recovered.options)?;
     let queues = if let Some((offsets, settings)) = state.groups {
-        let sync = &services.flush.sync;
-        Some(QueueServices::start(&recovered, found, offsets, settings, sync, &mut reporter)?)
+        let flusher = services.flusher();
+        Some(QueueServices::start(&recovered, found, offsets, settings, flusher, &mut reporter)?)
     } else {
         found.queues.cut(&emptied, StaleUnits::Anywhere)?;
         None
@@ -64,6 +64,13 @@ fn new_writer(recovered: &Recovered, log: Log) -> Writer {
     let window_ms = i64::try_from(options.dedup_window_ms).unwrap_or(i64::MAX);
     Writer {
         log,
+        options: options.clone(),
+        clock: Arc::clone(&environment.clock),
+        clock_steps: Arc::clone(&recovered.clock_steps),
+        space: Arc::clone(&recovered.space),
+        fence: Arc::clone(&recovered.fence),
+        metrics: Arc::clone(&recovered.metrics),
+        topics: Arc::clone(&recovered.topics),
         keys: KeyGenerator::new(options.store_host, environment.clock.wall_ms()),
         jobs: None,
         endings: Endings::new(),
@@ -88,7 +95,7 @@ fn start_with_queues(
 ) -> Result<Services> {
     let dispatching = &queues.dispatching;
     let groups = queues.config.groups();
-    let new_table = || Arc::new(new_job_table(recovered, &writer, dispatching));
+    let new_table = || Arc::new(new_job_table(recovered, &writer, dispatching, groups));
     let jobs = dispatching.flusher().jobs.get_or_init(new_table);
     jobs.set_groups(groups);
     writer.jobs = Some(Arc::clone(jobs));
@@ -116,14 +123,20 @@ fn start_with_queues(
     Ok(Services { writer, transactions, queues: Some(queues), delays: Some(delays) })
 }
 
-fn new_job_table(recovered: &Recovered, writer: &Writer, dispatching: &Dispatching) -> Jobs {
+fn new_job_table(
+    recovered: &Recovered,
+    writer: &Writer,
+    dispatching: &Dispatching,
+    groups: &Groups,
+) -> Jobs {
     let Recovered { options, log, clock_steps, plan, .. } = recovered;
     let parts = JobsParts {
         log: Arc::clone(log),
+        flusher: Some(groups.flusher.clone()),
         queues: Arc::clone(dispatching.queues()),
         levels: Levels {
             queues: Arc::clone(dispatching.queues()),
-            delays: Arc::clone(&writer.builder.levels),
+            delays: Arc::clone(&writer.log.builder().levels),
         },
         dispatched: Arc::clone(dispatching.dispatcher.dispatched()),
         known_end: u64::MAX,
@@ -191,7 +204,7 @@ impl Engine {
     /// Lets groups consume again what their POP consumers still held when a broker stopped.
     fn take_back_popped(&self, groups: &Groups, delays: &ScheduleMessageService) -> Result<()> {
         let source = PoppedSource {
-            log: self.writer.commit_log.queue(),
+            log: self.writer.log.files(),
             queues: self.dispatching()?.queues(),
             topics: groups.topics(),
             offsets: &groups.offsets,

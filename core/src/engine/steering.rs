@@ -105,7 +105,7 @@ impl Engine {
 
     /// Makes what a call has appended durable, and lets the next poll find it.
     fn publish_changes(&self, log_end_before: u64) -> Result<()> {
-        if self.writer.commit_log.queue().published() > log_end_before {
+        if self.writer.log.files().published() > log_end_before {
             self.flush()?;
         }
         self.writer.after_change(self.dispatch_appended())?;
@@ -154,8 +154,7 @@ impl Engine {
         let is_found = writer.with_jobs(|table, now_ms| {
             let run =
                 table.of_series(topic, key.as_bytes())?.into_iter().max_by_key(|it| it.due_ms);
-            let run =
-                run.and_then(|run| Some((run, find_at(writer.commit_log.queue(), run.offset)?)));
+            let run = run.and_then(|run| Some((run, find_at(writer.log.files(), run.offset)?)));
             let Some((run, message)) = run else { return Ok(false) };
             deliver_now(writer, table, run, &message.record(), now_ms, sender).map(|()| true)
         })?;
@@ -179,7 +178,7 @@ impl Engine {
         change: Change,
         began: u64,
     ) -> Result<u64> {
-        self.writer.commit_log.check_open()?;
+        self.writer.log.check_open()?;
         self.cleaner.make_room();
         let _paused = self.cleaner.pause_moves();
         self.change_letters(group, id.map_or(Which::All, Which::Id), change, began)
@@ -240,8 +239,7 @@ impl Engine {
             }
             (JobSet::Retrying | JobSet::Scheduled, Change::Retry) => {
                 let is_meant = |own: &str, queue_id, offset| {
-                    let failed =
-                        || groups.message_at(writer.commit_log.queue(), own, queue_id, offset);
+                    let failed = || groups.message_at(writer.log.files(), own, queue_id, offset);
                     let is_of_topic = own == topic
                         || failed().is_some_and(|it| Identity::of(&it.record()).topic == topic);
                     is_of_topic

@@ -28,7 +28,7 @@ impl Transacting for Engine {
     }
 
     fn open_transactions(&self) -> Result<Vec<PhysicalOffset>> {
-        self.writer.check_readable()?;
+        self.writer.log.check_readable()?;
         let open = self.transactions.open.lock();
         Ok(open.by_offset.keys().map(|offset| PhysicalOffset::new(*offset)).collect())
     }
@@ -44,7 +44,7 @@ impl Engine {
     /// Counts a check that is due, if there is one.
     pub(crate) fn next_check(&self) -> Result<Option<CountedCheck>> {
         self.dispatching()?;
-        self.writer.check()?;
+        self.writer.log.check_usable()?;
         Ok(self.transactions.next_check())
     }
 
@@ -54,7 +54,7 @@ impl Engine {
         times: u32,
         answer: Option<TransactionAnswer>,
     ) -> Result<()> {
-        self.writer.check()?;
+        self.writer.log.check_usable()?;
         self.transactions.take_answer(half, times, answer);
         Ok(())
     }

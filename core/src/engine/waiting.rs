@@ -18,10 +18,10 @@ impl Engine {
 
     /// Makes everything readable that was appended before the call, and returns its end.
     pub(crate) fn commit_log(&self) -> u64 {
-        let log = self.writer.commit_log.queue();
+        let log = self.writer.log.files();
         if log.committed().get() < log.published() {
             // If the commit fails, it fences the store.
-            let _ = self.writer.commit_log.commit();
+            let _ = self.writer.log.commit();
         }
         log.committed().get()
     }
@@ -29,8 +29,8 @@ impl Engine {
     /// Lets the messages before a physical offset get to their queues without delay. A sync store
     /// dispatches only what is durable.
     pub(crate) fn sync_for_readers(&self, end: u64) -> Result<()> {
-        let is_held_back = self.writer.syncs_appends() && !self.writer.options.read_uncommitted;
-        if is_held_back && self.writer.commit_log.queue().durable().get() < end {
+        let is_held_back = self.writer.log.syncs_appends() && !self.writer.options.read_uncommitted;
+        if is_held_back && self.writer.log.files().durable().get() < end {
             self.flush()?;
         }
         Ok(())
@@ -45,7 +45,7 @@ impl Engine {
 
 impl Waiting for Engine {
     fn positions(&self) -> Positions {
-        let log = self.writer.commit_log.queue();
+        let log = self.writer.log.files();
         let queues = self.queues.as_ref();
         let dispatched = queues.map(|queues| queues.dispatching.dispatcher.dispatched().get());
         // The positions follow each other, so the last one is read first.
@@ -56,7 +56,7 @@ impl Waiting for Engine {
     }
 
     fn begin_flush(&self, caller: Caller) -> Result<Pending> {
-        self.writer.pending_flush(caller)
+        self.writer.log.pending_flush(caller)
     }
 
     fn wait_durable(&self, end: PhysicalOffset, timeout: Duration) -> Result<()> {
@@ -64,7 +64,7 @@ impl Waiting for Engine {
     }
 
     fn begin_wait_durable(&self, end: PhysicalOffset, caller: Caller) -> Result<Pending> {
-        self.writer.begin_wait_durable(end, caller)
+        self.writer.log.begin_wait_durable(end, caller)
     }
 
     fn dispatch_error(&self) -> Option<Error> {

@@ -18,6 +18,7 @@
 
 mod apply;
 mod endings;
+pub(crate) mod handover_notes;
 mod level_queues;
 mod levels;
 mod manifest;
@@ -54,6 +55,7 @@ pub(crate) use table::{Job, Table, TableSnapshot};
 
 use crate::files::clock::ClockSteps;
 use crate::files::mapped::MappedFileQueue;
+use crate::flush::Flusher;
 use crate::indexes::consume_queue::{ConsumeQueue, ConsumeQueues};
 use crate::indexes::sorted_set::{RunId, SortedSet};
 use crate::runtime::error::{Error, OrFail, Result};
@@ -77,6 +79,8 @@ const GAP_BYTES: u64 = 64 << 10;
 #[derive(Debug)]
 pub(crate) struct JobsParts {
     pub(crate) log: Arc<MappedFileQueue>,
+    /// `None` in a reader.
+    pub(crate) flusher: Option<Flusher>,
     pub(crate) queues: Arc<ConsumeQueues>,
     pub(crate) levels: Levels,
     /// All records before this physical offset are in their queues.
@@ -95,6 +99,11 @@ pub(crate) struct JobsParts {
 }
 
 impl JobsParts {
+    /// Makes the records readable that are still in a buffer.
+    pub(crate) fn commit(&self) -> Result<()> {
+        self.flusher.as_ref().map_or(Ok(()), Flusher::commit)
+    }
+
     fn timer_queue(&self) -> Option<Arc<ConsumeQueue>> {
         self.queues.find(TIMER_TOPIC, 0).filter(|queue| queue.exists())
     }
@@ -364,7 +373,7 @@ impl Jobs {
         let Unread { all_before, newest_ms, .. } = *self.unread.lock();
         let log_min = parts.log.min_offset();
         let end = all_before.min(parts.log.published());
-        parts.log.commit(0)?;
+        parts.commit()?;
         let build = |delivered| {
             let empty = Summary { position: log_min, last_change: log_min, ..Summary::default() };
             let mut table: Table = table_of(empty, &[])?;
@@ -406,11 +415,11 @@ impl Jobs {
             (unread.all_before.min(end), Vec::from_iter(unread.ranges.drain(..)), end)
         };
         if table.summary.position < all_before || !ranges.is_empty() {
-            // The records can still be in a buffer.
             let mut all = std::iter::once(0..all_before).chain(ranges);
-            let read = log
-                .commit(0)
-                .and_then(|_| all.try_for_each(|range| self.parts.replay(table, range, None)));
+            let read = self
+                .parts
+                .commit()
+                .and_then(|()| all.try_for_each(|range| self.parts.replay(table, range, None)));
             table.is_incomplete = read.is_err();
             read?;
         }

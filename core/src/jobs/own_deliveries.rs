@@ -48,7 +48,7 @@ impl Jobs {
             return Ok(());
         }
         // The table must lead only to records that can be read.
-        self.parts.log.commit(0)?;
+        self.parts.commit()?;
         let mut unread = self.unread.lock();
         if unread.all_before > table.summary.position
             || unread.ranges != std::slice::from_ref(&written)

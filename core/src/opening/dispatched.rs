@@ -175,6 +175,7 @@ pub(crate) fn schedule_of(
     let delays = Arc::new(DelayLevels::parse(DEFAULT_DELAY_LEVELS)?);
     let parts = JobsParts {
         log,
+        flusher: None,
         levels: Levels { queues: Arc::clone(&queues), delays },
         queues,
         dispatched: Arc::default(),

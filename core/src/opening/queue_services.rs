@@ -7,8 +7,8 @@ use super::Recovered;
 use super::dispatching::Dispatching;
 use super::queues::{FoundQueues, raise_next_offsets};
 use crate::delivery::group::moves::UnknownRetries;
-use crate::delivery::group::{ConfigService, Groups, LogSync};
-use crate::flush::FlushService;
+use crate::delivery::group::{ConfigService, Groups};
+use crate::flush::Flusher;
 use crate::runtime::error::Result;
 use crate::runtime::progress::Reporter;
 use crate::state::{ConsumerOffsets, Topics};
@@ -28,14 +28,13 @@ impl QueueServices {
         found: FoundQueues,
         offsets: ConsumerOffsets,
         settings: Topics,
-        flush: &Arc<FlushService>,
+        flusher: Flusher,
         reporter: &mut Reporter,
     ) -> Result<Self> {
         let dispatching = Dispatching::start(found, recovered, reporter)?;
         let queues = dispatching.queues();
         // Only the dispatcher finds the queue offsets in RocketMQ's light queues (LMQ).
         raise_next_offsets(queues, &recovered.topics);
-        let sync = LogSync { log: Arc::clone(&recovered.log), flush: Arc::clone(flush) };
         let boot_id = recovered.environment.boot_id;
         if recovered.before.same_boot() {
             offsets.take_left(boot_id)?;
@@ -44,7 +43,8 @@ impl QueueServices {
         if is_pooled && !recovered.before.clean_stop {
             offsets.note_untracked(recovered.log.published());
         }
-        let mut groups = Groups::new(offsets, settings, Arc::clone(queues), sync);
+        let mut groups =
+            Groups::new(offsets, settings, Arc::clone(queues), Arc::clone(&recovered.log), flusher);
         let options = &recovered.options;
         let unknown_retries = groups.unknown_retries(options.role, recovered.before.clean_stop);
         groups.end_copied_originals(&recovered.log, options.role, options.retention_rule)?;

@@ -83,7 +83,7 @@ impl ReadableStore {
         writer: &Arc<Writer>,
         dispatching: Option<&Dispatching>,
     ) -> Self {
-        let log = Arc::clone(writer.commit_log.queue());
+        let log = Arc::clone(writer.log.files());
         let crc = writer.options.crc_check_on_read();
         let reading = dispatching.map(|dispatching| Reading {
             log: Arc::clone(&log),
@@ -135,7 +135,7 @@ impl ReadableStore {
     #[inline]
     pub fn is_closed(&self) -> bool {
         match &self.written_by {
-            WrittenBy::ThisProcess(store) => store.is_closed(),
+            WrittenBy::ThisProcess(writer) => writer.log.is_closed(),
             WrittenBy::OtherProcess(follower) => follower.is_closed(),
             WrittenBy::Cluster(queues) => queues.is_closed(),
         }

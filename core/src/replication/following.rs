@@ -51,7 +51,7 @@ impl Following {
         }
         self.take_positions(parts)?;
         let groups = parts.groups()?;
-        let own_end = parts.writer.commit_log.queue().published();
+        let own_end = parts.writer.log.files().published();
         let offsets = ask(Request::GroupOffsets)?;
         // Newer positions would replace these for ever in a slave that always lags.
         if self.positions.lock().is_none() {
@@ -60,7 +60,7 @@ impl Following {
             *self.positions.lock() = Some((answers, own_end..log_end));
             self.take_positions(parts)?;
         }
-        if self.positions.lock().is_some() && parts.writer.commit_log.is_copy() {
+        if self.positions.lock().is_some() && parts.writer.log.is_copy() {
             // A group without positions would begin at the end of its topics.
             groups.offsets.begin_like(&offsets);
             groups.changed();
@@ -71,13 +71,13 @@ impl Following {
     /// Takes over the positions that wait, if the log has come far enough.
     pub(super) fn take_positions(&self, parts: &ReplicationParts) -> Result<()> {
         let mut positions = self.positions.lock();
-        let end = parts.writer.commit_log.queue().published();
+        let end = parts.writer.log.files().published();
         let Some((answers, read_within)) = positions.take_if(|(_, it)| it.end <= end) else {
             return Ok(());
         };
         answers.into_iter().try_for_each(|(request, answer)| self.take(parts, request, answer))?;
         let groups = parts.groups()?;
-        if parts.writer.commit_log.is_copy() {
+        if parts.writer.log.is_copy() {
             groups.offsets.set_replay_from(Some(read_within.start));
             groups.changed();
         }
@@ -88,7 +88,7 @@ impl Following {
         let groups = parts.groups()?;
         let (disk, path) = parts.disk_and_path();
         let mut taken = self.taken.lock();
-        if taken.get(&(request as i64)) == Some(&answer) || !parts.writer.commit_log.is_copy() {
+        if taken.get(&(request as i64)) == Some(&answer) || !parts.writer.log.is_copy() {
             return Ok(());
         }
         match request {

@@ -27,7 +27,7 @@ pub(crate) struct OwnLog {
 
 impl OwnLog {
     pub(crate) fn files(&self) -> &Arc<MappedFileQueue> {
-        self.writer.commit_log.queue()
+        self.writer.log.files()
     }
 
     /// The first physical offset that the master has. Only an empty store asks.
@@ -45,9 +45,9 @@ impl OwnLog {
 
     /// Lets an empty log begin at a physical offset.
     pub(super) fn begin_at(&self, first: u64) -> Result<()> {
-        if first > self.writer.commit_log.queue().published() {
+        if first > self.writer.log.files().published() {
             self.dispatcher.begin_at(first);
-            self.writer.commit_log.lock_for_copy()?.begin_at(first);
+            self.writer.log.begin_copy_at(first)?;
         }
         Ok(())
     }
@@ -64,11 +64,7 @@ impl OwnLog {
             });
             self.writer.topics.check_directories()?;
         }
-        let written = self.writer.commit_log.lock_for_copy()?.write_copy(
-            piece.bytes(),
-            range.clone(),
-            newest_ms,
-        );
+        let written = self.writer.log.write_copy(piece.bytes(), range.clone(), newest_ms);
         written.map_err(|error| match error.status() {
             Status::DiskFull if self.writer.options.retention_enable => error.advise(FULL_DISK),
             _ => error,
@@ -79,7 +75,7 @@ impl OwnLog {
 
     /// Syncs what was appended.
     pub(crate) fn sync(&self) -> Result<()> {
-        self.writer.pending_flush(Caller::WaitsHere)?.wait()
+        self.writer.log.pending_flush(Caller::WaitsHere)?.wait()
     }
 }
 

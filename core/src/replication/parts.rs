@@ -58,11 +58,11 @@ pub struct HiddenProgress {
 
 impl ReplicationParts {
     pub(super) fn disk_and_path(&self) -> (&Arc<dyn Disk>, &Path) {
-        (self.writer.commit_log.queue().shared_disk(), &self.path)
+        (self.writer.log.files().shared_disk(), &self.path)
     }
 
     fn queues(&self) -> Result<&(Arc<Dispatcher>, Arc<Groups>)> {
-        self.writer.check_readable()?;
+        self.writer.log.check_readable()?;
         self.queues.as_ref().ok_or_else(without_queues)
     }
 
@@ -72,9 +72,9 @@ impl ReplicationParts {
 
     pub(crate) fn of_master(&self) -> MasterParts {
         MasterParts {
-            log: Arc::clone(self.writer.commit_log.queue()),
-            copies: Arc::clone(&self.writer.acknowledged.copies),
-            completions: Arc::clone(&self.writer.flush.completions),
+            log: Arc::clone(self.writer.log.files()),
+            copies: Arc::clone(self.writer.log.copies()),
+            completions: Arc::clone(self.writer.log.completions()),
             commits_groups: self.writer.options.flush_mode == FlushMode::Sync,
         }
     }
@@ -94,7 +94,7 @@ impl ReplicationParts {
                 groups.collect();
                 let offsets = groups.offsets.to_json()?;
                 // The end of the log that the slave asks for next must cover what these rely on.
-                self.writer.commit_log.commit()?;
+                self.writer.log.commit()?;
                 offsets
             }
             Request::DelayOffsets => DelayOffsets::load(Arc::clone(disk), path)?.to_json()?,
@@ -106,7 +106,7 @@ impl ReplicationParts {
             }
             Request::Configuration => self.configuration().into_bytes(),
             Request::State => {
-                let log = self.writer.commit_log.queue();
+                let log = self.writer.log.files();
                 let table = json!({
                     "commitLogMinOffset": log.min_offset().to_string(),
                     "commitLogMaxOffset": log.committed().get().to_string(),
@@ -159,7 +159,7 @@ impl ReplicationParts {
             "{of_jobs}brokerRole=ASYNC_MASTER\nhaListenPort={ha_listen_port}\n\
              mappedFileSizeCommitLog={}\n\
              messageDelayLevel={message_delay_level}\nenabledAppendPropCRC={append_record_crc}\n",
-            self.writer.commit_log.queue().file_size_bytes()
+            self.writer.log.files().file_size_bytes()
         )
     }
 

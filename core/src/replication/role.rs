@@ -143,7 +143,7 @@ impl Replication {
     }
 
     pub(crate) fn status(&self) -> ReplicationStatus {
-        let end = self.parts.writer.commit_log.queue().published();
+        let end = self.parts.writer.log.files().published();
         let mut status = ReplicationStatus::alone(*self.role.lock(), PhysicalOffset::new(end));
         if let Some(Serving { master, .. }) = &*self.master.lock() {
             status.address = master.address().to_string();
@@ -172,10 +172,10 @@ impl Replication {
             return Err(Error::new(Status::InvalidArgument, "the new role must be a master's")
                 .expected("async_master or sync_master", role.name()));
         }
-        let was_slave = writer.commit_log.is_copy();
+        let was_slave = writer.log.is_copy();
         if was_slave {
             self.stop_copying();
-            writer.pending_flush(Caller::WaitsHere)?.wait()?;
+            writer.log.pending_flush(Caller::WaitsHere)?.wait()?;
             self.following.take_positions(&self.parts)?;
             load()?;
             if USES_NETWORK {
@@ -184,10 +184,10 @@ impl Replication {
         } else if writer.options.role != Role::Slave || role != Role::SyncMaster {
             return Err(Error::new(Status::InvalidArgument, "the store is not a slave"));
         }
-        writer.acknowledged.copies.need(writer.options.needed_slaves(role));
+        writer.log.copies().need(writer.options.needed_slaves(role));
         *self.role.lock() = role;
         if was_slave {
-            writer.commit_log.take_appends();
+            writer.log.take_appends();
             deliver()?;
         }
         let path = self.parts.path.display();

@@ -202,7 +202,7 @@ impl Copier {
     ) -> Copied {
         let log = own_log.files();
         // The last connection may have ended before its last records were committed.
-        own_log.writer.commit_log.commit()?;
+        own_log.writer.log.commit()?;
         let own_end = log.committed().get();
         let from = if own_end > log.min_offset() {
             self.compare_from(log, own_end)

@@ -74,7 +74,7 @@ impl StockSlave {
                 });
                 if let Some(error) = served.err().map(|error| error.to_string())
                     && error != last_failure
-                    && !parts.writer.is_closed()
+                    && !parts.writer.log.is_closed()
                 {
                     tracing::warn!(error, "the stock slave gets no topics, and sends no retries");
                     last_failure = error;

@@ -6,11 +6,11 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use super::RetentionRules;
-use crate::collections::OffsetSet;
 use crate::delivery::group::Groups;
 use crate::indexes::consume_queue::{ConsumeQueue, ConsumeQueues, Unit};
 use crate::removal::Removal;
 use crate::runtime::error::Result;
+use crate::state::OffsetSet;
 use crate::state::RetryQueue;
 use crate::types::names::{
     DEAD_LETTER_TOPIC_PREFIX, LIGHT_QUEUE_PREFIX, RETRY_TOPIC_PREFIX, group_of_retries,

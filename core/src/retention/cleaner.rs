@@ -73,7 +73,7 @@ impl Cleaner {
     /// Call this before a group can begin.
     pub(crate) fn new(parts: CleanerParts) -> Self {
         Self {
-            opened_at: parts.writer.commit_log.queue().published(),
+            opened_at: parts.writer.log.files().published(),
             parts,
             state: Mutex::default(),
             closed: AtomicBool::new(false),
@@ -103,8 +103,7 @@ impl Cleaner {
     /// `None` unless the store moves jobs by itself, and may write.
     fn space_for_moves(&self) -> Option<&SpaceAccount> {
         let CleanerParts { writer, rules, .. } = &self.parts;
-        let moves =
-            rules.keeps_jobs && writer.options.retention_enable && !writer.commit_log.is_copy();
+        let moves = rules.keeps_jobs && writer.options.retention_enable && !writer.log.is_copy();
         (moves && writer.fence.cause().is_none()).then_some(&writer.space)
     }
 
@@ -188,7 +187,7 @@ impl Cleaner {
     /// copies that the master made for that. Otherwise 0.
     fn released_by_master(&self) -> u64 {
         let writer = &self.parts.writer;
-        let log = self.parts.writer.commit_log.queue();
+        let log = self.parts.writer.log.files();
         if log.first_two().is_none() {
             return 0;
         }
@@ -213,7 +212,7 @@ impl Cleaner {
         file: &MappedFile,
     ) -> Result<bool> {
         let parts = &self.parts;
-        let log = self.parts.writer.commit_log.queue();
+        let log = self.parts.writer.log.files();
         let dispatched = parts.queues.as_ref().map_or(0, |it| it.dispatcher.dispatched().get());
         if file.end() > dispatched.min(log.durable().get()) {
             return Ok(false);
@@ -231,7 +230,7 @@ impl Cleaner {
             }
             Verdict::IsNeeded => return Ok(false),
         }
-        if parts.writer.acknowledged.copies.is_wanted(&(file.start()..file.end())) {
+        if parts.writer.log.copies().is_wanted(&(file.start()..file.end())) {
             return Ok(self.keep(file, "a slave has not copied it yet"));
         }
         parts.writer.space.end_grant();
@@ -262,7 +261,7 @@ impl Cleaner {
         self.check_open()?;
         let mut removed = RemovedFiles::default();
         // Copies can make further files due. They are left to the next call, so that this one ends.
-        let end = self.parts.writer.commit_log.queue().published();
+        let end = self.parts.writer.log.files().published();
         let outcome = loop {
             match self.remove_oldest(|state, oldest| release(state, oldest, end)) {
                 Ok(0) => break Ok(()),
@@ -285,7 +284,7 @@ impl Cleaner {
     /// Saves what a full disk had no room for. In a closed store, closing does that.
     fn finish_removal(&self) -> Result<()> {
         let _state = self.state.lock();
-        if self.check_open().is_ok() { self.parts.writer.log.remover.finish() } else { Ok(()) }
+        if self.check_open().is_ok() { self.parts.writer.log.remover().finish() } else { Ok(()) }
     }
 
     /// Measures the disk for the appends before the first round.
@@ -316,11 +315,11 @@ impl Cleaner {
     pub(super) fn extra_pass(&self, pause: impl Fn() -> bool) -> Result<RemovedFiles> {
         let writer = &self.parts.writer;
         // The new file is in the log only when its first append is done.
-        writer.commit_log.wait_for_append();
-        if writer.commit_log.queue().first_two().is_none() || self.follows_master() {
+        writer.log.wait_for_append();
+        if writer.log.files().first_two().is_none() || self.follows_master() {
             return Ok(RemovedFiles::default());
         }
-        if writer.is_log_full() {
+        if writer.log.is_log_full() {
             self.catch_up()?;
         }
         self.pass(Pass::Woken, &pause)
@@ -329,8 +328,8 @@ impl Cleaner {
     /// Like [`Self::extra_pass`], without pauses. It reads little unless it can remove a file.
     pub(crate) fn closing_pass(&self) -> Result<RemovedFiles> {
         let CleanerParts { writer, groups, rules, .. } = &self.parts;
-        let log = writer.commit_log.queue();
-        if !rules.has_extra_passes || log.first_two().is_none() || writer.commit_log.is_copy() {
+        let log = writer.log.files();
+        if !rules.has_extra_passes || log.first_two().is_none() || writer.log.is_copy() {
             return Ok(RemovedFiles::default());
         }
         if rules.keeps_jobs {
@@ -338,7 +337,7 @@ impl Cleaner {
             // A look at all waiting jobs takes time, and finds something new only after a change.
             let has_changed = log.last().is_some_and(|newest| newest.start() >= self.opened_at)
                 || groups.as_ref().is_some_and(|it| it.has_had_member.load(Ordering::Relaxed))
-                || writer.is_log_full();
+                || writer.log.is_log_full();
             let estimate = &mut self.state.lock().estimate;
             if has_changed { estimate.forget() } else { estimate.postpone() }
         }
@@ -347,12 +346,12 @@ impl Cleaner {
 
     /// Whether this is a slave that asks its master which files to remove.
     fn follows_master(&self) -> bool {
-        self.parts.rules.keeps_jobs && self.parts.writer.commit_log.is_copy()
+        self.parts.rules.keeps_jobs && self.parts.writer.log.is_copy()
     }
 
     fn pass(&self, pass: Pass, pause: &dyn Fn() -> bool) -> Result<RemovedFiles> {
         let CleanerParts { writer, rules, .. } = &self.parts;
-        let log = writer.commit_log.queue();
+        let log = writer.log.files();
         let pressure = Cell::new(self.measure());
         let is_enough = |removed: RemovedFiles| {
             pressure.set(self.measure());
@@ -365,7 +364,7 @@ impl Cleaner {
         let is_wanted = |state: &mut _, oldest: &Oldest| {
             // A slave has the time until the next round to copy a burst of appends.
             let file = oldest[0].start()..oldest[0].end();
-            (pass == Pass::Round || !writer.acknowledged.copies.is_wanted(&file))
+            (pass == Pass::Round || !writer.log.copies().is_wanted(&file))
                 && self.is_due_now(pressure.get(), state, oldest, pass)
         };
         self.remove_while(is_wanted, is_enough)
@@ -374,10 +373,10 @@ impl Cleaner {
     /// Syncs and dispatches the log, unless all files but the newest are durable and dispatched.
     fn catch_up(&self) -> Result<()> {
         let CleanerParts { writer, queues, .. } = &self.parts;
-        let log = writer.commit_log.queue();
+        let log = writer.log.files();
         let end = log.last().map_or(0, |newest| newest.start());
         if log.durable().get() < end {
-            writer.pending_flush(Caller::WaitsHere)?.wait()?;
+            writer.log.pending_flush(Caller::WaitsHere)?.wait()?;
         }
         if let Some(queues) = queues.as_ref().filter(|it| it.dispatcher.dispatched().get() < end) {
             // If the queues cannot be written, the files before that can still go.
@@ -397,7 +396,7 @@ impl Cleaner {
     ) -> bool {
         let rules = &self.parts.rules;
         let thresholds = self.parts.writer.space.thresholds;
-        if rules.is_too_much(self.parts.writer.commit_log.queue(), oldest[0].start()) {
+        if rules.is_too_much(self.parts.writer.log.files(), oldest[0].start()) {
             return true;
         }
         if rules.clean_forcibly
@@ -414,7 +413,7 @@ impl Cleaner {
 
     fn is_due(&self, state: &mut CleanerState, [oldest, next]: &Oldest, pass: Pass) -> bool {
         let writer = &self.parts.writer;
-        let log = writer.commit_log.queue();
+        let log = writer.log.files();
         let is_too_long = pass == Pass::Closing && oldest.size_bytes() > MAX_READ_AT_CLOSING_BYTES;
         let stop = || is_too_long || self.closed.load(Ordering::Acquire);
         let newest = &mut state.newest;
@@ -428,7 +427,7 @@ impl Cleaner {
     ) -> Result<u64> {
         let mut state = self.state.lock();
         self.check_open()?;
-        let Some(oldest) = self.parts.writer.commit_log.queue().first_two() else {
+        let Some(oldest) = self.parts.writer.log.files().first_two() else {
             return Ok(0);
         };
         if !release(&mut state, &oldest)? {
@@ -437,7 +436,7 @@ impl Cleaner {
         let [file, _] = oldest;
         let bytes = file.size_bytes();
         state.held.note(&self.parts.writer, file, |file| {
-            self.parts.writer.log.remover.remove(file)?;
+            self.parts.writer.log.remover().remove(file)?;
             self.follower.get().and_then(Weak::upgrade).inspect(|follower| follower.list_now());
             Ok(())
         })?;
@@ -446,7 +445,7 @@ impl Cleaner {
 
     /// Logs once why a file stays. Returns false.
     fn keep(&self, file: &MappedFile, reason: &str) -> bool {
-        self.parts.writer.log.remover.warn_of_kept(file, reason);
+        self.parts.writer.log.remover().warn_of_kept(file, reason);
         false
     }
 
@@ -456,14 +455,14 @@ impl Cleaner {
         if file.end() > queues.as_ref().map_or(writer.log.durable_offset().get(), |it| it.noted()) {
             self.catch_up()?;
         }
-        if let blocked @ Removal::Blocked(_) = writer.log.remover.prepare(file)? {
+        if let blocked @ Removal::Blocked(_) = writer.log.remover().prepare(file)? {
             return Ok(blocked);
         }
         if let Some(queues) = queues.as_ref().filter(|queues| file.end() > queues.noted()) {
             queues.flush()?;
             if file.end() > queues.noted() {
                 // The checkpoint gets the queues only when the log is durable as far as they are.
-                writer.pending_flush(Caller::WaitsHere)?.wait()?;
+                writer.log.pending_flush(Caller::WaitsHere)?.wait()?;
                 queues.flush()?;
             }
             if let Some(error) = queues.queues.sync_failure() {
@@ -479,7 +478,7 @@ impl Cleaner {
     /// Removes the units that point to messages before the first one of the log.
     fn follow(&self) -> Result<()> {
         let mut state = self.state.lock();
-        let log_min = self.parts.writer.commit_log.queue().min_offset();
+        let log_min = self.parts.writer.log.files().min_offset();
         if log_min == state.followed || self.check_open().is_err() {
             return Ok(());
         }

@@ -22,12 +22,12 @@ pub(super) fn copy_forward(
     mut is_due: impl FnMut(&[Arc<MappedFile>; 2]) -> bool,
 ) -> Result<Removal> {
     let writer = &parts.writer;
-    if writer.commit_log.is_copy() {
+    if writer.log.is_copy() {
         return wait_for_master(parts, file);
     }
     let Some(mut live) = live_bytes(parts, file, 1)? else { return Ok(blocked_by_transaction()) };
     if !live.is_worth_copying() {
-        let files = writer.commit_log.queue().files();
+        let files = writer.log.files().files();
         let due = 1 + files.array_windows().skip(1).take_while(|pair| is_due(pair)).count();
         live = live_bytes(parts, file, due)?.unwrap_or(live);
         if !live.is_worth_copying() {
@@ -57,7 +57,7 @@ pub(super) fn copy_waiting(parts: &CleanerParts, file: &MappedFile) -> Result<Re
         ),
         _ => error,
     };
-    let before = writer.commit_log.queue().published();
+    let before = writer.log.files().published();
     delays.as_ref().map_or(Ok(()), |delays| delays.keep_before(file.end())).map_err(advise)?;
     if !halves.iter().all(|half| transactions.keep_half(half)) {
         return Ok(Removal::Blocked(
@@ -70,8 +70,8 @@ pub(super) fn copy_waiting(parts: &CleanerParts, file: &MappedFile) -> Result<Re
     );
     // A message of this file may have been delivered a moment ago, too.
     let has_delays = delays.as_ref().is_some_and(|delays| delays.was_used());
-    if writer.commit_log.queue().published() > before || has_delays {
-        writer.pending_flush(Caller::WaitsHere)?.wait()?;
+    if writer.log.files().published() > before || has_delays {
+        writer.log.pending_flush(Caller::WaitsHere)?.wait()?;
     }
     for half in too_old.iter().map(|half| half.physical_offset()) {
         tracing::warn!(%half, "the message of an open transaction is removed: it is too old");

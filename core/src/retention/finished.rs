@@ -73,7 +73,7 @@ impl MoveEstimate {
         {
             return Ok(Verdict::Goes);
         }
-        let log = parts.writer.commit_log.queue();
+        let log = parts.writer.log.files();
         let now_ms = parts.writer.clock.monotonic_ms();
         // The newest file is never removed.
         let end = dispatched.min(log.published().saturating_sub(1));
@@ -121,13 +121,13 @@ impl MoveEstimate {
 
 /// The end of the log, and the number of unfinished messages in the queues. Reads no unit.
 pub(super) fn state_of(queued: Queued<'_>) -> Result<(u64, u64)> {
-    let end = queued.writer.commit_log.queue().published();
+    let end = queued.writer.log.files().published();
     Ok((end, claims(&queued.claims_before(u64::MAX)?).map(Claim::count).sum()))
 }
 
 /// Whether a message before a physical offset is still needed.
 fn has_live(queued: Queued<'_>, end: u64) -> Result<bool> {
-    let log = queued.writer.commit_log.queue();
+    let log = queued.writer.log.files();
     let clock_steps = &queued.writer.clock_steps;
     for claim in claims(&queued.claims_before(end)?) {
         for unit in claim.units(end) {
@@ -144,7 +144,7 @@ fn has_live(queued: Queued<'_>, end: u64) -> Result<bool> {
 /// Adds the messages of a claim, without reading them. So a message counts until its whole file
 /// has expired.
 pub(super) fn add_live(queued: Queued<'_>, claim: &Claim, live: &mut LiveBytes) -> Result<()> {
-    let log = queued.writer.commit_log.queue();
+    let log = queued.writer.log.files();
     let clock_steps = &queued.writer.clock_steps;
     let mut file_end = 0;
     let mut is_old = false;

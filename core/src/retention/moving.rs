@@ -72,7 +72,7 @@ impl<'a> Move<'a> {
         }
         self.queues = queues;
         // A job also counts as done because its retry or its dead letter is in the log.
-        writer.pending_flush(Caller::WaitsHere)?.wait()?;
+        writer.log.pending_flush(Caller::WaitsHere)?.wait()?;
         // Groups continue after a removed file in any case. But only the saved offsets tell which
         // copies wait beside the groups of their topic.
         let has_leftovers = |queue: &ClaimedQueue| {
@@ -180,7 +180,7 @@ impl<'a> Move<'a> {
             if items.iter().any(|(_, message)| message.is_some()) {
                 self.note()?;
                 if !matches!(claim.claimant, Claimant::Group(_)) {
-                    let log_end = writer.commit_log.queue().published();
+                    let log_end = writer.log.files().published();
                     unless_full(groups.expect_copies(topic, claim.claimant.group(), log_end))?;
                 }
             }
@@ -331,7 +331,7 @@ impl<'a> Move<'a> {
         if self.is_noted {
             return Ok(());
         }
-        let log = self.queued.writer.commit_log.queue();
+        let log = self.queued.writer.log.files();
         // A record begins there, also after a power failure has cut the log.
         let copies_from = log.published() / log.file_size_bytes() * log.file_size_bytes();
         Bookmark { moved_before: self.end, copies_from }.save(self.queued.queues)?;

@@ -28,7 +28,7 @@ impl NeedEstimate {
         queued: Queued<'_>,
         room_bytes: u64,
     ) -> Result<Need> {
-        let log = parts.writer.commit_log.queue();
+        let log = parts.writer.log.files();
         let Some(oldest) = log.find(log.min_offset()) else { return Ok(Need::default()) };
         let state @ (log_end, unfinished) = state_of(queued)?;
         let rough = oldest.size_bytes() + unfinished * GROWTH_BYTES;

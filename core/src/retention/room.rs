@@ -59,7 +59,7 @@ impl HeldFiles {
         file: Arc<MappedFile>,
         remove: impl FnOnce(&MappedFile) -> Result<()>,
     ) -> Result<()> {
-        let log = writer.commit_log.queue();
+        let log = writer.log.files();
         let space = Space::of(log.disk(), &file);
         // Appends continue meanwhile, but do not change where the log would fill the disk.
         let last_offset = || {
@@ -95,12 +95,12 @@ impl HeldFiles {
 /// The file is removed only if removing files can help, and if the space that removed files still
 /// hold would not be enough.
 pub(super) fn helps(parts: &CleanerParts, held: &HeldFiles, percent: u32) -> bool {
-    let disk = parts.writer.commit_log.queue().disk();
+    let disk = parts.writer.log.files().disk();
     let held: Vec<Space> = held.spaces(parts.writer.clock.monotonic_ms()).collect();
     if falls_to(parts, &held, percent) {
         return false;
     }
-    let mut files = parts.writer.commit_log.queue().files();
+    let mut files = parts.writer.log.files().files();
     // The newest file is never removed.
     files.pop();
     let mut all = held;

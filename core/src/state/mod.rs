@@ -14,6 +14,7 @@
 pub(crate) mod consumer_offsets;
 pub(crate) mod delay_offsets;
 mod live;
+mod offset_set;
 mod timer_check;
 mod topics;
 
@@ -37,6 +38,7 @@ pub use delay_offsets::DelayOffsets;
 pub(crate) use json::parse as parse_json;
 pub(crate) use live::{Counts, LivePosition, PendingRetry, Slot};
 use live::{LivePositions, RecoveredPosition};
+pub(crate) use offset_set::OffsetSet;
 pub(crate) use timer_check::{Delivered, TimerCheck, TimerExport};
 pub(crate) use topics::RetryQueue;
 pub use topics::{TopicConfig, Topics};

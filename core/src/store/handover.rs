@@ -26,7 +26,7 @@ impl Store {
             let what = "a handover needs a directory that is not shared";
             return Err(Error::new(Status::Unsupported, what));
         };
-        engine.writer.check_readable()?;
+        engine.writer.log.check_readable()?;
         Ok(engine)
     }
 }

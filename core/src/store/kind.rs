@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use crate::append::Appends;
 use crate::append::{Caller, Pending};
-use crate::backend::{Appends, Backend};
+use crate::backend::Backend;
 use crate::cluster::ClusterHandle;
 use crate::engine::Engine;
 use crate::flush::CompletionSink;
@@ -55,7 +56,7 @@ impl Kind {
     pub(super) fn append(&self, message: &Message<'_>) -> Result<AppendResult> {
         self.direct_or_forwarded(
             Caller::WaitsHere,
-            |writer| writer.append(message),
+            |writer| writer.log.append(message),
             || self.append_one(Appends::one(message)),
         )
     }
@@ -68,7 +69,7 @@ impl Kind {
     ) -> Result<(AppendResult, Pending)> {
         self.direct_or_forwarded(
             caller,
-            |writer| writer.begin_append(message),
+            |writer| writer.log.begin_append(message),
             || self.begin_one(Appends::one(message), caller),
         )
     }
@@ -82,7 +83,7 @@ impl Kind {
     ) -> Result<AppendResult> {
         self.direct_or_forwarded(
             Caller::WaitsLater,
-            |writer| writer.append_to_sink(message, sink, token),
+            |writer| writer.log.append_to_sink(message, sink, token),
             || self.backend().submit(message, sink, token),
         )
     }

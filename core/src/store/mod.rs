@@ -525,7 +525,7 @@ impl Drop for Store {
         match &self.kind {
             // The threads are in the parent process, so this process cannot stop them. Leak the
             // store instead of dropping it.
-            Kind::Exclusive(engine) if engine.writer.origin.is_parent() => {
+            Kind::Exclusive(engine) if engine.writer.log.is_of_parent() => {
                 return std::mem::forget(Arc::clone(engine));
             }
             Kind::Exclusive(_) | Kind::Shared(_) | Kind::Cluster(_) => {}

@@ -21,7 +21,7 @@ impl Store {
 
     /// The host in the ids of new records.
     pub(crate) fn store_host(&self) -> std::net::SocketAddr {
-        self.engine().writer.commit_log.store_host()
+        self.engine().writer.log.store_host()
     }
 
     pub(crate) fn group_states(&self) -> &Groups {
@@ -35,7 +35,7 @@ impl Store {
 
     /// Whether another thread asked for the append lock while it was held.
     pub(crate) fn lock_is_asked_for(&self) -> bool {
-        self.engine().writer.commit_log.is_asked_for()
+        self.engine().writer.log.is_asked_for()
     }
 
     /// Whether a waiting reader dispatches in place of the dispatcher thread.
@@ -109,7 +109,7 @@ impl Store {
 
     /// The head of the blank at a physical offset.
     pub(crate) fn blank_at(&self, offset: u64) -> Vec<u8> {
-        let pin = self.engine().writer.commit_log.queue().pin(offset);
+        let pin = self.engine().writer.log.files().pin(offset);
         pin.map(|pin| pin.bytes()[..BLANK_BYTES as usize].to_vec()).unwrap_or_default()
     }
 

@@ -1,10 +1,9 @@
 //! Writes the records in which delayed messages wait.
 
-use std::slice;
 use std::sync::Weak;
 
 use super::{Schedule, Writer};
-use crate::commit_log::{Delayed, Publish, QueueByName, RecordBuilder};
+use crate::commit_log::{Delayed, RecordBuilder};
 use crate::files::codec::QueueKind;
 use crate::files::codec::record::NewRecord;
 use crate::options::delay_levels::with_begin;
@@ -28,14 +27,14 @@ impl Writer {
         let own_delay = with_begin(builder.own_delay(level), self.begin_of_delay(now_ms));
         let Delayed { record: new_record, queue_id } =
             builder.delayed(message, topic, real_queue_id, level, &own_delay)?;
-        let queue = self.by_name(SCHEDULE_TOPIC, queue_id);
+        let queue = (SCHEDULE_TOPIC, queue_id);
         self.for_jobs(|| self.write_waiting(&new_record, queue, topic, real_queue_id))
     }
 
     /// The present time, if the next record will get a later store time because the clock was set
     /// back. The record of a delay level must then say when its delay begins.
     pub(crate) fn begin_of_delay(&self, now_ms: i64) -> Option<i64> {
-        (self.commit_log.last_timestamp_ms() > self.clock.wall_ms()).then_some(now_ms)
+        (self.log.last_timestamp_ms() > self.clock.wall_ms()).then_some(now_ms)
     }
 
     /// Writes the record of a delayed message to the queue where it waits. The message already
@@ -44,18 +43,18 @@ impl Writer {
     pub(super) fn write_waiting(
         &self,
         new_record: &NewRecord<'_>,
-        queue: QueueByName<'_>,
+        (waiting_topic, waiting_queue_id): (&str, i32),
         topic: &str,
         real_queue_id: i32,
     ) -> Result<AppendResult> {
         self.schedule.get().and_then(Weak::upgrade).map_or(Ok(()), Schedule::start_thread)?;
         let real = self.topics.queue(topic, real_queue_id);
-        let mut locked = self.commit_log.lock()?;
-        real.topic.check_kind(QueueKind::Simple)?;
-        let new_records = slice::from_ref(new_record);
-        let appended = locked.find_queue_and_write(new_records, queue, 1, Publish::AtOnce)?;
-        real.topic.set_kind(QueueKind::Simple);
-        drop(locked);
+        let appended = self.log.with_append_lock(|lock| {
+            real.topic.check_kind(QueueKind::Simple)?;
+            let appended = lock.write(new_record, waiting_topic, waiting_queue_id)?;
+            real.topic.set_kind(QueueKind::Simple);
+            Ok(appended)
+        })?;
         self.register_queue(topic, real_queue_id);
         Ok(appended)
     }

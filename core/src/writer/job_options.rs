@@ -34,16 +34,19 @@ impl Writer {
     /// Writes the job of a row of an outbox. The caller has chosen its properties, and waits for
     /// the sync.
     pub(crate) fn write_relayed(&self, message: &Message<'_>) -> Result<AppendResult> {
-        self.timed(|| {
-            let (topic, queue_id) = self.queue_of(message)?;
-            self.write_without_inherited(&self.builder, Message { topic, queue_id, ..*message })
+        self.log.timed(|| {
+            let (topic, queue_id) = self.log.queue_of(message)?;
+            self.write_without_inherited(
+                self.log.builder(),
+                Message { topic, queue_id, ..*message },
+            )
         })
     }
 
     /// Fails if an append would refuse a new message for what it is.
     pub(crate) fn check_new(&self, message: &Message<'_>) -> Result<()> {
-        check_message(&self.builder, message)?;
-        self.checked_special(&self.builder, message).map(drop)
+        check_message(self.log.builder(), message)?;
+        self.checked_special(self.log.builder(), message).map(drop)
     }
 
     /// Writes a message that has no properties left which the store gave to another message.
@@ -59,7 +62,7 @@ impl Writer {
             let concerns_table = is_delivery || is_relayed(builder, &message);
             return match builder.level(&message, topic)? {
                 0 => self.noting(builder, topic, concerns_table, || {
-                    self.write_now(builder, &message, topic, queue_id)
+                    self.log.write_now(builder, &message, topic, queue_id)
                 }),
                 level => self.write_level_from_now(builder, &message, topic, queue_id, level),
             };
@@ -108,10 +111,10 @@ impl Writer {
         extras: Extras<'_>,
         now_ms: i64,
     ) -> Result<AppendResult> {
-        let (topic, queue_id) = self.queue_of(message)?;
+        let (topic, queue_id) = self.log.queue_of(message)?;
         let message =
-            self.checked_special(&self.builder, &Message { topic, queue_id, ..*message })?;
-        self.write_at(&self.builder, &message, now_ms, extras)
+            self.checked_special(self.log.builder(), &Message { topic, queue_id, ..*message })?;
+        self.write_at(self.log.builder(), &message, now_ms, extras)
     }
 
     /// Checks the special settings of a message, and gives it the queue of its priority.
@@ -178,7 +181,7 @@ impl Writer {
         if level > 0 {
             return self.write_level(builder, &plain, topic, queue_id, level, now_ms);
         }
-        let write = || self.write_now(builder, &plain, topic, queue_id);
+        let write = || self.log.write_now(builder, &plain, topic, queue_id);
         self.noting(builder, topic, unique_key.is_some() || is_relayed(builder, message), write)
     }
 
@@ -208,7 +211,7 @@ impl Writer {
         let Message { topic, queue_id, .. } = *message;
         let message = Message { properties: &properties, ..message.without_special() };
         let new_record = builder.timed(&message, topic, queue_id, &own_delay)?;
-        let queue = self.by_name(TIMER_TOPIC, 0);
+        let queue = (TIMER_TOPIC, 0);
         self.for_jobs(|| self.write_waiting(&new_record, queue, topic, queue_id))
     }
 }

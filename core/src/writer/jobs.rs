@@ -2,12 +2,10 @@
 //! store itself writes to the timer's topic.
 
 use std::ops::Range;
-use std::slice;
 
 use super::Writer;
-use crate::commit_log::{MessageView, Publish, find_at};
+use crate::commit_log::{MessageView, find_at};
 use crate::files::clock::HeldClock;
-use crate::files::codec::handover::HANDOVER_NOTE;
 use crate::files::codec::properties::{
     PROPERTY_CALLER_KEY, PROPERTY_CANCELS, PROPERTY_DUE, PROPERTY_ENDS, PROPERTY_JOB,
     PROPERTY_NOTE, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_SENDER,
@@ -15,6 +13,7 @@ use crate::files::codec::properties::{
 };
 use crate::files::codec::record::{LogRecord, NewRecord};
 use crate::indexes::consume_queue::without_queues;
+use crate::jobs::handover_notes::HANDOVER_NOTE;
 use crate::jobs::{
     ANY_JOB, CLOCK_NOTE, FILE_NOTE, Identity, Job, JobProperties, Jobs, OUTBOX_NOTE, OutboxNote,
     REVOCATION_NOTE, Revocation, SECOND_MARKER, Table,
@@ -50,14 +49,14 @@ impl Writer {
         let jobs = self.jobs()?;
         jobs.with(|table| {
             let clock = self.clock_steps.hold();
-            if table.lacks(clock.clock_steps()) && !self.commit_log.is_copy() {
+            if table.lacks(clock.clock_steps()) && !self.log.is_copy() {
                 jobs.read_new_records(table)?;
                 if let Some(note) = table.missing_steps(clock.clock_steps())? {
                     self.write_note(CLOCK_NOTE, &note, clock.now_ms)?;
                     jobs.read_new_records(table)?;
                 }
             }
-            if !self.commit_log.is_copy() {
+            if !self.log.is_copy() {
                 table.limit_waits(&clock)?;
             }
             work(table, &clock)
@@ -89,27 +88,24 @@ impl Writer {
     /// Writes the deliveries of jobs, each to its topic, which the caller has checked. Takes the
     /// append lock once, and publishes them together. Stops at the first failure, and adds
     /// where each is in the log to `written`. The caller then calls
-    /// [`Self::after_async_append`].
+    /// `Log::after_async_append`.
     pub(crate) fn write_deliveries(
         &self,
         deliveries: &[(&str, NewRecord<'_>)],
         written: &mut Vec<Range<u64>>,
     ) -> Result<()> {
-        self.check()?;
+        self.log.check_usable()?;
         self.space
             .check_answers(deliveries.iter().map(|(_, it)| u64::from(it.size_bytes())).sum())?;
         self.jobs()?.note_each(|note| {
-            let mut locked = self.commit_log.lock()?;
-            let outcome = deliveries.iter().try_for_each(|(topic, record)| {
-                let queue = self.by_name(topic, record.fields().queue_id);
-                let records = slice::from_ref(record);
-                let appended = locked.find_queue_and_write(records, queue, 1, Publish::Later)?;
-                note(&appended);
-                written.push(appended.physical_offset.get()..appended.end_offset().get());
-                Ok(())
-            });
-            locked.publish();
-            outcome
+            self.log.with_append_lock(|lock| {
+                deliveries.iter().try_for_each(|(topic, record)| {
+                    let appended = lock.write(record, topic, record.fields().queue_id)?;
+                    note(&appended);
+                    written.push(appended.physical_offset.get()..appended.end_offset().get());
+                    Ok(())
+                })
+            })
         })
     }
 
@@ -122,7 +118,7 @@ impl Writer {
         now_ms: i64,
     ) -> Result<()> {
         self.jobs()?.read_new_records(table)?;
-        let file_of = |offset| offset / self.commit_log.queue().file_size_bytes();
+        let file_of = |offset| offset / self.log.files().file_size_bytes();
         match table.summary.newest.map(|newest| file_of(newest.offset)) {
             Some(file) if file >= file_of(appended.physical_offset.get()) => Ok(()),
             _ => self.write_note(FILE_NOTE, b"[]", now_ms),
@@ -165,7 +161,7 @@ impl Writer {
         revocation: &Revocation,
         now_ms: i64,
     ) -> Result<()> {
-        let file_bytes = self.commit_log.queue().file_size_bytes();
+        let file_bytes = self.log.files().file_size_bytes();
         let own = revocation.properties(file_bytes);
         let mut properties: Vec<_> = own.iter().map(|(name, value)| (*name, &**value)).collect();
         properties.extend(sender.map(|sender| (PROPERTY_SENDER, sender)));
@@ -192,7 +188,7 @@ impl Writer {
             jobs.take_revoked(messages, MessageView::record)?.into_iter().filter(would_run)
         {
             let noted = jobs.with(|table| match table.note_of_drop(group, &message.record())? {
-                Some(note) if !self.commit_log.is_copy() => {
+                Some(note) if !self.log.is_copy() => {
                     self.write_revocation(None, &note, self.clock.wall_ms())
                 }
                 _ => Ok(()),
@@ -216,7 +212,7 @@ impl Writer {
         job: Job,
         sender: Option<&str>,
     ) -> Result<()> {
-        let Some(message) = find_at(self.commit_log.queue(), job.offset) else { return Ok(()) };
+        let Some(message) = find_at(self.log.files(), job.offset) else { return Ok(()) };
         let record = message.record();
         let waiting = JobProperties::of(&record);
         if job.is_level {
@@ -264,9 +260,9 @@ impl Writer {
 
     /// Writes a marker or a note. Does not wait for its sync.
     fn write_to_timer(&self, message: &Message<'_>) -> Result<AppendResult> {
-        self.check()?;
-        let builder = self.builder.for_reappend();
-        let appended = self.write_now(&builder, message, TIMER_TOPIC, 0)?;
-        self.after_async_append().map(|()| appended)
+        self.log.check_usable()?;
+        let builder = self.log.builder().for_reappend();
+        let appended = self.log.write_now(&builder, message, TIMER_TOPIC, 0)?;
+        self.log.after_async_append().map(|()| appended)
     }
 }

@@ -1,5 +1,5 @@
-//! The engine's way into the log. The [`Appender`] of the log writes each message. This module adds
-//! the steps of jobs, which `job_options.rs` begins, and the records that the store itself writes.
+//! The engine's way into the log. The [`Log`] writes each message. This module adds the
+//! steps of jobs, which `job_options.rs` begins, and the records that the store itself writes.
 
 mod deduplicator;
 mod delays;
@@ -11,7 +11,6 @@ mod rules;
 mod steering;
 mod unique_key;
 
-use std::ops::Deref;
 use std::sync::{Arc, OnceLock, Weak};
 
 use cairnlog_log::Log;
@@ -21,10 +20,15 @@ pub(crate) use job_options::{Extras, check_message};
 pub(crate) use queues::priorities_of;
 pub(crate) use unique_key::KeyGenerator;
 
-use crate::append::{Appender, JobWriter};
-use crate::commit_log::{RecordBuilder, check_topic};
+use crate::append::JobWriter;
+use crate::commit_log::{RecordBuilder, TopicTable, check_topic};
+use crate::files::clock::{Clock, ClockSteps};
+use crate::files::space::SpaceAccount;
 use crate::jobs::{Endings, Jobs};
+use crate::options::StoreOptions;
 use crate::runtime::error::Result;
+use crate::runtime::fence::Fence;
+use crate::runtime::metrics::Recorder;
 use crate::runtime::service::Signal;
 use crate::state::Topics;
 use crate::types::message::Message;
@@ -33,6 +37,14 @@ use crate::types::offset::AppendResult;
 /// The log, with what its queues and jobs need at an append. All services of a store share it.
 pub(crate) struct Writer {
     pub(crate) log: Log,
+    pub(crate) options: StoreOptions,
+    pub(crate) clock: Arc<dyn Clock>,
+    pub(crate) clock_steps: Arc<ClockSteps>,
+    pub(crate) space: Arc<SpaceAccount>,
+    pub(crate) fence: Arc<Fence>,
+    pub(crate) metrics: Arc<Recorder>,
+    /// The next queue offset of each queue.
+    pub(crate) topics: Arc<TopicTable>,
     /// Finds the earlier message with the same unique key.
     pub(crate) deduplicator: Deduplicator,
     pub(crate) keys: KeyGenerator,
@@ -65,15 +77,6 @@ impl std::fmt::Debug for Writer {
     }
 }
 
-impl Deref for Writer {
-    type Target = Appender;
-
-    #[inline(always)]
-    fn deref(&self) -> &Appender {
-        &self.log.appender
-    }
-}
-
 impl JobWriter for Writer {
     fn write_job(&self, builder: &RecordBuilder, message: Message<'_>) -> Result<AppendResult> {
         self.write_without_inherited(builder, message)
@@ -100,33 +103,33 @@ impl Writer {
     /// From now on, the log passes jobs to this writer.
     pub(crate) fn attach(self) -> Arc<Self> {
         let writer = Arc::new(self);
-        writer.job_writer.get_or_init(|| Arc::downgrade(&writer) as _);
+        writer.log.set_job_writer(Arc::downgrade(&writer) as _);
         writer
     }
 
     /// Appends a message that was in the store before, for example one that a consumer sends back.
-    /// Unlike [`Appender::append`], it does not apply the limits for new messages, and can use the
+    /// Unlike [`Log::append`], it does not apply the limits for new messages, and can use the
     /// space that these leave.
     pub(crate) fn reappend(&self, message: &Message<'_>) -> Result<AppendResult> {
-        self.timed(|| {
-            self.check_writable(message)?;
+        self.log.timed(|| {
+            self.log.check_writable(message)?;
             self.space.check_answer(message.body.len() as u64)?;
-            self.acknowledge_now(self.write_reappended(message)?, message)
+            self.log.acknowledge_now(self.write_reappended(message)?, message)
         })
     }
 
     /// Appends a copy that retention makes, without the limits for new messages. Does not wait for
     /// its sync.
     pub(crate) fn write_moved(&self, message: &Message<'_>) -> Result<AppendResult> {
-        self.check()?;
+        self.log.check_usable()?;
         let appended = self.write_reappended(message)?;
-        self.after_async_append().map(|()| appended)
+        self.log.after_async_append().map(|()| appended)
     }
 
     fn write_reappended(&self, message: &Message<'_>) -> Result<AppendResult> {
         check_topic(message.topic)?;
-        let builder = self.builder.for_reappend();
-        let queue_id = self.queue_id_of(message)?;
+        let builder = self.log.builder().for_reappend();
+        let queue_id = self.log.queue_id_of(message)?;
         self.write_without_inherited(&builder, Message { queue_id, ..*message })
     }
 }

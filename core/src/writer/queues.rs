@@ -14,7 +14,7 @@ impl Writer {
     /// Takes over the topics of the file `topics.json`.
     pub(crate) fn load_queue_counts(&self, topics: &Topics) {
         for (topic, queue_count) in topics.fixed_queue_counts() {
-            self.partitioner.set(topic, queue_count);
+            self.log.partitioner().set(topic, queue_count);
         }
     }
 
@@ -54,7 +54,7 @@ impl Writer {
         let Some(Registry { topics, changed }) = self.registry.as_ref() else {
             return Ok(priority);
         };
-        self.check().and(check_topic(topic))?;
+        self.log.check_usable().and(check_topic(topic))?;
         let used = || {
             let queues = self.topics.next_offsets(topic).into_iter();
             queues.map(|(queue_id, _)| queue_id.saturating_add(1)).fold(1, i32::max)

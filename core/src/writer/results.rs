@@ -13,7 +13,7 @@ use crate::types::status::Status;
 impl Writer {
     /// Fails if the store cannot take a result of this size now.
     pub(crate) fn check_result(&self, result: &[u8]) -> Result<()> {
-        self.check_writable(&Message::new(RESULT_TOPIC, result))?;
+        self.log.check_writable(&Message::new(RESULT_TOPIC, result))?;
         let max = self.options.max_message_size_bytes;
         if result.len() as u64 > u64::from(max) {
             return Err(Error::new(Status::BodyTooLarge, "the result is too large")
@@ -59,17 +59,17 @@ impl Writer {
         result: &[u8],
         (since_ms, ttl_ms): (i64, i64),
     ) -> Result<AppendResult> {
-        self.check()?;
+        self.log.check_usable()?;
         let times = format!("{since_ms}+{ttl_ms}");
         let properties = [(PROPERTY_UNIQUE_KEY, key), (PROPERTY_UNIQUE, &*times)];
         let message = Message::new(RESULT_TOPIC, result).properties(&properties);
-        let builder = self.builder.for_reappend();
-        let appended = self.for_jobs(|| self.write_now(&builder, &message, RESULT_TOPIC, 0))?;
-        self.after_async_append().map(|()| appended)
+        let builder = self.log.builder().for_reappend();
+        let appended = self.for_jobs(|| self.log.write_now(&builder, &message, RESULT_TOPIC, 0))?;
+        self.log.after_async_append().map(|()| appended)
     }
 
     /// Waits until the record of a result is as safe as an append.
     pub(crate) fn wait_for_result(&self, appended: AppendResult) -> Result<()> {
-        self.acknowledge_now(appended, &Message::new(RESULT_TOPIC, b"")).map(drop)
+        self.log.acknowledge_now(appended, &Message::new(RESULT_TOPIC, b"")).map(drop)
     }
 }

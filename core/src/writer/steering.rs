@@ -37,7 +37,7 @@ impl Writer {
     /// holds without that step, so its failure is only logged.
     pub(crate) fn after_change(&self, step: Result<()>) -> Result<()> {
         let Err(error) = step else { return Ok(()) };
-        self.check()?;
+        self.log.check_usable()?;
         tracing::warn!(
             target: TARGET, %error, "a change of jobs holds, but is not in all files yet"
         );

@@ -80,14 +80,14 @@ impl Appender {
             return Ok(Pending::done());
         }
         self.fence.check()?;
-        check_within(end, self.commit_log.queue().published())?;
+        check_within(end, self.commit_log.files().published())?;
         Ok(Pending::of_flush(self, end.get(), acknowledged.copies, caller))
     }
 
     /// Asks for a sync of all that was appended.
     pub fn pending_flush(&self, caller: Caller) -> Result<Pending> {
         self.check()?;
-        let end = self.commit_log.queue().published();
+        let end = self.commit_log.files().published();
         Ok(Pending::of_flush(self, end, Arc::default(), caller))
     }
 

@@ -20,7 +20,7 @@ impl Appender {
     /// Whether the log has reached the limit at which it refuses appends.
     pub fn is_log_full(&self) -> bool {
         let max = self.max_log_bytes;
-        let log = self.commit_log.queue();
+        let log = self.commit_log.files();
         max > 0 && log.published().saturating_sub(log.min_offset()) > max
     }
 

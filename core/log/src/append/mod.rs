@@ -12,12 +12,13 @@
 //! 6. *Join a sync*, and wait for it if the caller wants that (`acknowledge.rs`).
 //!
 //! Steps 4 and 5 are in `commit_log/append.rs`. `fast_path.rs` takes the steps for a message with
-//! only a body. All services of the engine append through the same [`Appender`].
+//! only a body. The engine reaches the [`Appender`] only through [`Log`](crate::Log).
 //!
 //! Here an append is *acknowledged* when it is as safe as the options promise: in the page cache,
 //! synced, or copied to slaves. This has nothing to do with the acknowledgement of a consumer.
 
 mod acknowledge;
+mod appends;
 mod batches;
 mod conditional;
 mod disk_limit;
@@ -33,6 +34,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 pub use acknowledge::{check_within, not_durable_in_time};
+pub use appends::Appends;
 pub use fast_path::has_fast_path;
 pub use fast_path::out_of_line;
 pub use jobs::JobWriter;
@@ -209,7 +211,7 @@ impl Appender {
     #[inline(always)]
     fn check_copies(&self, message: &Message<'_>) -> Result<()> {
         if self.acknowledged.copies.are_needed() && waits(message) {
-            self.acknowledged.copies.check(self.commit_log.queue().published())
+            self.acknowledged.copies.check(self.commit_log.files().published())
         } else {
             Ok(())
         }

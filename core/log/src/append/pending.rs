@@ -85,7 +85,7 @@ impl Pending {
         copies: Arc<ReplicaAcks>,
         caller: Caller,
     ) -> Self {
-        let log = Arc::clone(appender.commit_log.queue());
+        let log = Arc::clone(appender.commit_log.files());
         let waits_for_sync = log.durable().get() < end;
         let acknowledged = Acknowledged { log, waits_for_sync, copies };
         let awaited = Awaited::new(appender, end, acknowledged, caller);

@@ -6,7 +6,6 @@
 //! maps that grow with the number of messages.
 
 mod json;
-mod offset_set;
 mod ordered_map;
 mod ordered_set;
 mod queue_map;
@@ -15,7 +14,6 @@ mod sort;
 use std::collections::BTreeMap;
 
 pub use json::{json_fields, json_object};
-pub use offset_set::OffsetSet;
 pub use ordered_map::OrderedMap;
 pub use ordered_set::OrderedSet;
 pub use queue_map::QueueMap;

@@ -208,7 +208,7 @@ impl CommitLog {
     }
 
     /// The log files, and how far the log is published, committed and durable.
-    pub fn queue(&self) -> &Arc<MappedFileQueue> {
+    pub fn files(&self) -> &Arc<MappedFileQueue> {
         &self.parts.queue
     }
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::Log;
-use crate::append::{AppendFuture, Appender, Caller, Pending, Placement, QueueAppender};
+use crate::append::{AppendFuture, Appends, Caller, Pending, Placement, QueueAppender};
 use crate::commit_log::{check_queue_id, check_topic};
 use crate::flush::CompletionSink;
 use crate::runtime::error::Result;
@@ -72,7 +72,8 @@ impl Log {
         messages: &[Message<'_>],
         results: &mut Vec<AppendResult>,
     ) -> Result<()> {
-        let (pending, appended) = self.appender.append_many(messages, results, Caller::WaitsHere);
+        let (pending, appended) =
+            self.append_all(Appends::Each(messages), Caller::WaitsHere, results);
         appended.and(pending.wait())
     }
 
@@ -83,18 +84,18 @@ impl Log {
         message: &Message<'_>,
         queue_offset: QueueOffset,
     ) -> Result<AppendResult> {
-        self.write_and_wait(message, |appender| appender.write_if(message, queue_offset.get()))
+        self.append_one(Appends::At(message, queue_offset.get()))
     }
 
     /// Like [`Log::append`], for all messages of a batch or none. To keep it whole also in a power
     /// failure before its sync, set `append_batch_mark`.
     pub fn append_batch(&self, batch: &EncodedBatch<'_>) -> Result<AppendResult> {
-        self.append_placed(batch, Placement::BY_KEY)
+        self.append_one(Appends::Batch(*batch, Placement::BY_KEY))
     }
 
     #[doc(hidden)]
     pub fn append_batch_in_turn(&self, batch: &EncodedBatch<'_>) -> Result<AppendResult> {
-        self.append_placed(batch, Placement::IN_TURN)
+        self.append_one(Appends::Batch(*batch, Placement::IN_TURN))
     }
 
     /// Like [`Log::append_if`], for a batch and its first message.
@@ -103,12 +104,12 @@ impl Log {
         batch: &EncodedBatch<'_>,
         queue_offset: QueueOffset,
     ) -> Result<AppendResult> {
-        self.append_placed(batch, Placement::at(queue_offset.get()))
+        self.append_one(Appends::Batch(*batch, Placement::at(queue_offset.get())))
     }
 
     /// Like [`Log::append_batch`], but as one record. The topic then takes only such records.
     pub fn append_inner_batch(&self, batch: &EncodedBatch<'_>) -> Result<AppendResult> {
-        self.write_and_wait(&batch.shared, |appender| appender.write_inner_batch(batch))
+        self.append_one(Appends::InnerBatch(*batch))
     }
 
     /// Looks up a queue once, for many appends. Fails if its topic or id is illegal.
@@ -121,19 +122,7 @@ impl Log {
         Ok(QueueAppender { appender: Arc::clone(&self.appender), queue })
     }
 
-    fn append_placed(
-        &self,
-        batch: &EncodedBatch<'_>,
-        placement: Placement,
-    ) -> Result<AppendResult> {
-        self.write_and_wait(&batch.shared, |appender| appender.write_batch(batch, placement))
-    }
-
-    fn write_and_wait(
-        &self,
-        message: &Message<'_>,
-        write: impl FnOnce(&Appender) -> Result<AppendResult>,
-    ) -> Result<AppendResult> {
-        self.appender.timed(|| self.appender.acknowledge_now(write(&self.appender)?, message))
+    fn append_one(&self, appends: Appends<'_>) -> Result<AppendResult> {
+        self.appender.append_one(appends, Caller::WaitsHere, |_| {}).map(|(appended, _)| appended)
     }
 }

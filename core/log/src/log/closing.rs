@@ -92,7 +92,7 @@ impl Log {
         {
             self.mark_cache_untrusted(error);
         }
-        let log = appender.commit_log.queue();
+        let log = appender.commit_log.files();
         log.committed().close();
         log.durable().close();
         dependents.close_files();
@@ -108,7 +108,7 @@ impl Log {
 
     /// Does steps 3 to 5.
     fn save(&self, ending: &Ending, dependents: &dyn Dependents) -> Result<()> {
-        let log = self.appender.commit_log.queue();
+        let log = self.appender.commit_log.files();
         self.appender.flush.shutdown();
         let allocation = self.appender.commit_log.shutdown_allocation();
         if let Some(cause) = self.appender.fence.cause() {
@@ -144,7 +144,7 @@ impl Log {
 
     /// Saves the next queue offsets. Without them, the next open must read the whole log.
     fn note_next_offsets(&self, newest_ms: i64) {
-        let log = self.appender.commit_log.queue();
+        let log = self.appender.commit_log.files();
         let end = WalkStart { position: log.durable().get(), timestamp_ms: newest_ms };
         let offsets = NextOffsets::take(&self.appender.topics, end);
         let noted = offsets.write(self.path(), log, |file| file.sync_all());

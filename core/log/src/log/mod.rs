@@ -2,6 +2,7 @@
 
 mod appends;
 mod closing;
+mod for_engine;
 mod start;
 
 use std::fmt;
@@ -12,6 +13,7 @@ use std::time::Duration;
 
 pub use closing::Dependents;
 use closing::Ending;
+pub use for_engine::AppendLock;
 use start::{check_is_no_cluster, options_of_log};
 
 use crate::append::{Appender, Caller, Pending, check_within, not_durable_in_time};
@@ -34,10 +36,8 @@ use crate::types::status::Status;
 ///
 /// [`ReadableLog`] has the methods that read.
 pub struct Log {
-    #[doc(hidden)]
-    pub appender: Arc<Appender>,
-    #[doc(hidden)]
-    pub remover: Arc<Remover>,
+    appender: Arc<Appender>,
+    remover: Arc<Remover>,
     /// [`Log::remove_before`] holds this while it removes a file.
     removing: Mutex<()>,
     readable: ReadableLog,
@@ -154,13 +154,13 @@ impl Log {
     /// The physical offset up to which the log can be read, and survives a crash of the process.
     #[must_use]
     pub fn committed_offset(&self) -> PhysicalOffset {
-        PhysicalOffset::new(self.appender.commit_log.queue().committed().get())
+        PhysicalOffset::new(self.appender.commit_log.files().committed().get())
     }
 
     /// The physical offset up to which the log survives a power failure.
     #[must_use]
     pub fn durable_offset(&self) -> PhysicalOffset {
-        PhysicalOffset::new(self.appender.commit_log.queue().durable().get())
+        PhysicalOffset::new(self.appender.commit_log.files().durable().get())
     }
 
     /// The queue offset that the next message of a queue gets.
@@ -178,7 +178,7 @@ impl Log {
     /// - [`Status::Io`], [`Status::PermissionDenied`]: a file cannot be deleted.
     /// - Those of [`Log::flush`].
     pub fn remove_before(&self, offset: PhysicalOffset) -> Result<RemovedFiles> {
-        let files = self.appender.commit_log.queue();
+        let files = self.appender.commit_log.files();
         self.appender.check()?;
         check_within(offset, files.published())?;
         self.flush()?;
@@ -210,7 +210,7 @@ impl Log {
     #[must_use]
     pub fn stats(&self) -> StoreStats {
         let Appender { counters, metrics, commit_log, topics, .. } = &*self.appender;
-        counters.read(metrics.refused_count(), commit_log.queue().syncs(), topics.stats())
+        counters.read(metrics.refused_count(), commit_log.files().syncs(), topics.stats())
     }
 
     /// The durations of appends and syncs since the opening.

@@ -30,7 +30,7 @@ use created::CreatedPaths;
 pub(crate) use derived::NoDerivedFiles;
 pub use derived::{DerivedFiles, FoundLog, check_has_only_log, is_log_alone};
 use recovered::Buffers;
-pub(crate) use recovered::LogServices;
+pub use recovered::LogServices;
 pub use recovered::{Environment, Opening, Recovered};
 use saved_offsets::FoundOffsets;
 

@@ -13,7 +13,7 @@ use crate::files::clock::{Clock, ClockSteps, LEAST_WARNING_MS, SystemClock};
 use crate::files::lock::AbortMarker;
 use crate::files::mapped::{MappedFileQueue, QueuePaths, StagingBuffer, TransientStorePool};
 use crate::files::space::SpaceAccount;
-use crate::flush::{Acknowledged, FlushServices};
+use crate::flush::{Acknowledged, FlushServices, Flusher};
 use crate::options::{FlushMode, Role, StoreOptions};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::fence::Fence;
@@ -150,9 +150,15 @@ impl Recovered {
 
 /// The services that create log files and sync them.
 pub struct LogServices {
-    pub allocate: AllocateMappedFileService,
-    pub acknowledged: Acknowledged,
-    pub flush: FlushServices,
+    pub(crate) allocate: AllocateMappedFileService,
+    pub(crate) acknowledged: Acknowledged,
+    pub(crate) flush: FlushServices,
+}
+
+impl LogServices {
+    pub fn flusher(&self) -> Flusher {
+        self.flush.flusher()
+    }
 }
 
 /// Everything of which a store is made.

@@ -33,7 +33,7 @@ enum WrittenBy {
 impl ReadableLog {
     pub(crate) fn of_appender(appender: &Arc<Appender>) -> Self {
         Self {
-            files: Arc::clone(appender.commit_log.queue()),
+            files: Arc::clone(appender.commit_log.files()),
             crc: appender.options.crc_check_on_read(),
             written_by: WrittenBy::ThisProcess(Arc::clone(appender)),
         }

@@ -89,7 +89,7 @@ impl Remover {
         if !self.paths.is_writable(oldest.path()) {
             return Ok(Removal::Blocked("its directory is read-only".to_owned()));
         }
-        if oldest.end() > appender.commit_log.queue().durable().get() {
+        if oldest.end() > appender.commit_log.files().durable().get() {
             return Ok(Removal::Blocked("it is not synced yet".to_owned()));
         }
         // A store with queues needs the ends, too, because a user may delete its queues. A job
@@ -103,7 +103,7 @@ impl Remover {
 
     /// Removes the oldest file, which [`Self::prepare`] has allowed.
     pub fn remove(&self, oldest: &MappedFile) -> Result<()> {
-        let log = self.appender.commit_log.queue();
+        let log = self.appender.commit_log.files();
         last_record::note_last_record(log, &self.checkpoint, oldest);
         log.remove_first()?;
         let path = oldest.path().display();

@@ -39,7 +39,7 @@ pub struct QueueEnd {
 /// Saves the ends of all queues durably. Returns the physical offset up to which they count.
 /// `flush` must make the log durable.
 pub(super) fn save(appender: &Appender, flush: &dyn Fn() -> Result<()>) -> Result<u64> {
-    let log = appender.commit_log.queue();
+    let log = appender.commit_log.files();
     let log_end = log.published();
     let mut ends = QueueEnds::new();
     let mut kinds = Kinds::new();

@@ -20,8 +20,9 @@ use super::rows::Rows;
 use super::series::Series;
 use super::timer::{Timers, is_run_of};
 use super::transactions::Transactions;
+use crate::append::Appends;
 use crate::append::{Caller, Pending, Placement};
-use crate::backend::{Appending, Appends, Backend, Scheduling, Transacting};
+use crate::backend::{Appending, Backend, Scheduling, Transacting};
 use crate::commit_log::MessageView;
 use crate::commit_log::recover::RecoveryReport;
 use crate::delivery::delay::{DelayQuery, DelayedMessages, Recurrence};
@@ -178,9 +179,6 @@ impl Appending for Cluster {
                 self.producer.append_batch(&batch, follows_key).map(|it| results.push(it))
             }
             Appends::InnerBatch(_) => self.refuse("append_inner_batch"),
-            Appends::Half(message) => {
-                self.transactions.begin(message).map(|it| results.push(it.half()))
-            }
         };
         (Pending::done(), appended)
     }

@@ -19,7 +19,7 @@ use crate::cluster::timer::{Timers, Wanted, is_cancellation, is_run_of, unique_k
 use crate::collections::OrderedMap;
 use crate::commit_log::MessageView;
 use crate::delivery::read::RemoteQueues;
-use crate::files::codec::handover::{TimerNote, key_of_all_series, key_of_series};
+use crate::jobs::handover_notes::{TimerNote, key_of_all_series, key_of_series};
 use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
 

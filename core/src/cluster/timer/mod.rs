@@ -18,7 +18,6 @@ use super::queues::Queues;
 use crate::collections::{OrderedMap, Sort};
 use crate::commit_log::MessageView;
 use crate::delivery::delay::{DelayedMessage, DelayedMessages};
-use crate::files::codec::handover::{TimerNote, key_of_job};
 use crate::files::codec::properties::{
     PROPERTY_CALLER_KEY, PROPERTY_CANCELS, PROPERTY_DELIVER_MS, PROPERTY_DUE, PROPERTY_JOB,
     PROPERTY_OUTBOX_ID, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_TIMER_DELAY_MS,
@@ -26,6 +25,7 @@ use crate::files::codec::properties::{
 };
 use crate::job_types::row_id::RowId;
 use crate::jobs::JobProperties;
+use crate::jobs::handover_notes::{TimerNote, key_of_job};
 use crate::protocol::remoting::Request;
 use crate::runtime::error::Result;
 use crate::types::names::TIMER_TOPIC;

@@ -52,11 +52,11 @@ pub(super) fn deliver(
     job: &JobProperties<'_>,
     properties: &[u8],
 ) -> Result<AppendResult> {
-    writer.check()?;
+    writer.log.check_usable()?;
     writer.space.check_answer(record.body().len() as u64)?;
     let (topic, queue_id) = destination(job)?;
-    let new_record = writer.builder.due(record, properties, &topic, queue_id)?;
-    match writer.write_records(&[new_record], &topic, queue_id, 1) {
+    let new_record = writer.log.builder().due(record, properties, &topic, queue_id)?;
+    match writer.log.write_record(&new_record, &topic, queue_id) {
         // The topic got inner batches while the message waited.
         Err(error) if error.status() == Status::BatchIllegal => {
             write_as_batch(writer, record, properties, &topic, queue_id)
@@ -72,17 +72,17 @@ pub(super) fn append_again(
     message: &MessageView,
     properties: &[u8],
 ) -> Result<()> {
-    writer.check()?;
+    writer.log.check_usable()?;
     let record = message.record();
     let topic = record.topic();
     let queue_id = record.queue_id();
     let properties = without_sender(properties);
-    let new_record = writer.builder.copy(&record, &properties, &topic, queue_id)?;
+    let new_record = writer.log.builder().copy(&record, &properties, &topic, queue_id)?;
     // After a crash, this tells the next open that only the new record waits.
     let prepared_transaction_offset = !message.physical_offset().to_i64();
     let fields = RecordFields { prepared_transaction_offset, ..*new_record.fields() };
-    writer.write_records(&[NewRecord::new(fields)?], &topic, queue_id, 1)?;
-    writer.after_async_append()
+    writer.log.write_record(&NewRecord::new(fields)?, &topic, queue_id)?;
+    writer.log.after_async_append()
 }
 
 /// Writes a stored message to the log again, as an inner batch with one item.
@@ -104,5 +104,5 @@ fn write_as_batch(
         ..Message::new(topic, b"")
     };
     let batch = EncodedBatch { items: &items, shared };
-    writer.write_as_inner_batch(&writer.builder.for_reappend(), &batch, topic, queue_id)
+    writer.log.write_as_inner_batch(&writer.log.builder().for_reappend(), &batch, topic, queue_id)
 }

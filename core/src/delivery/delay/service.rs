@@ -48,8 +48,8 @@ impl ScheduleMessageService {
     /// Lets the store deliver from now on, with `schedule_enable`. `offsets` are those of its file,
     /// which may be from a later copy of the store. Call this when the whole log is dispatched.
     pub(crate) fn take_over(&self, offsets: &DelayOffsets) -> Result<()> {
-        let log = self.writer.commit_log.queue();
-        let newest_ms = self.writer.commit_log.last_timestamp_ms();
+        let log = self.writer.log.files();
+        let newest_ms = self.writer.log.last_timestamp_ms();
         if self.jobs.levels().fit(offsets, log, newest_ms)? {
             let what = "is newer than the log: looking for delivered messages";
             tracing::warn!("config/delayOffset.json {what}");
@@ -136,7 +136,7 @@ impl ScheduleMessageService {
     /// Adds the jobs that wait, and the unique keys that count. In a slave, this follows from its
     /// log and the offsets of its master.
     pub(crate) fn add_live(&self, live: &mut LiveBytes) -> Result<()> {
-        if self.writer.commit_log.is_copy() {
+        if self.writer.log.is_copy() {
             self.jobs.take_delay_offsets()?;
         }
         timer::add_live(&self.writer, live)
@@ -174,7 +174,7 @@ impl StartsLater for ScheduleMessageService {
 impl Scheduled for ScheduleMessageService {
     fn list(&self, query: &DelayQuery<'_>) -> Result<DelayedList> {
         // While the store is a slave, only its master knows which jobs wait.
-        if self.writer.commit_log.is_copy() || !self.jobs.may_have_jobs() {
+        if self.writer.log.is_copy() || !self.jobs.may_have_jobs() {
             return Ok(DelayedList::default());
         }
         if query.limit == 0 {

@@ -37,7 +37,7 @@ pub(crate) use snapshot::Snapshot;
 use super::rules::record::{
     first_topic, has_failed_jobs_of, is_of_failed_messages, queued_ms, topics_with_jobs,
 };
-use crate::collections::{OffsetSet, OrderedMap, OrderedSet};
+use crate::collections::{OrderedMap, OrderedSet};
 use crate::commit_log::{MessageView, check_topic, find_at};
 use crate::files::codec::properties::{PROPERTY_REAL_TOPIC, PROPERTY_RESULT};
 use crate::files::mapped::MappedFileQueue;
@@ -45,6 +45,7 @@ use crate::indexes::consume_queue::ConsumeQueues;
 use crate::job_types::jobs::{Backlog, GroupBacklog};
 use crate::jobs::{Job, Jobs};
 use crate::runtime::error::Result;
+use crate::state::OffsetSet;
 use crate::state::Topics;
 use crate::state::consumer_offsets::check_group;
 use crate::types::names::{

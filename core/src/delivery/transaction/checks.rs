@@ -288,7 +288,7 @@ impl Transactions {
         let checker = self.checking.program.checker()?;
         let due = self.open.lock().due(self.writer.clock.steady_ms());
         for offset in due {
-            if self.writer.check().is_err() {
+            if self.writer.log.check_usable().is_err() {
                 return None;
             }
             if let Some(check) = self.count_check(offset) {
@@ -356,7 +356,7 @@ impl Transactions {
         // Set this first, so that a check that fails is not retried at once.
         open.ask_at_ms = now_ms.saturating_add(self.interval_ms);
         let half = PhysicalOffset::new(offset);
-        if offset < self.writer.commit_log.queue().min_offset() {
+        if offset < self.writer.log.files().min_offset() {
             if let Some((_, open)) = halves.take(offset) {
                 open.set_discarded(true);
                 halves.forget_former(&open);
@@ -429,7 +429,7 @@ impl Transactions {
             // The next op message of this transaction ends the older copy, too.
             Err(error) => tracing::warn!(%error, %half, "an older half message is not ended yet"),
         }
-        if let Err(error) = self.writer.after_async_append() {
+        if let Err(error) = self.writer.log.after_async_append() {
             tracing::error!(%error, %half, "a half message cannot be committed to the page cache");
         }
         open.index = appended.queue_offset.get();
@@ -447,10 +447,10 @@ impl Transactions {
         properties: &[u8],
     ) -> Result<AppendResult> {
         let properties = without_sender(properties);
-        let new_record = self.writer.builder.copy(half, &properties, HALF_TOPIC, QUEUE_ID)?;
+        let new_record = self.writer.log.builder().copy(half, &properties, HALF_TOPIC, QUEUE_ID)?;
         let prepared_transaction_offset = name_beginning(half);
         let fields = RecordFields { prepared_transaction_offset, ..*new_record.fields() };
-        self.writer.write_records(&[NewRecord::new(fields)?], HALF_TOPIC, QUEUE_ID, 1)
+        self.writer.log.write_record(&NewRecord::new(fields)?, HALF_TOPIC, QUEUE_ID)
     }
 
     /// Ends a transaction without an answer, and copies its half message to
@@ -459,10 +459,14 @@ impl Transactions {
         let set_aside = self.end(half, EndedBy::Store, |_, indexes| {
             let record = message.record();
             let properties = without_sender(record.own_properties_raw());
-            let new_record =
-                self.writer.builder.copy(&record, &properties, CHECK_MAX_TIME_TOPIC, QUEUE_ID)?;
+            let new_record = self.writer.log.builder().copy(
+                &record,
+                &properties,
+                CHECK_MAX_TIME_TOPIC,
+                QUEUE_ID,
+            )?;
             let appended =
-                self.writer.write_records(&[new_record], CHECK_MAX_TIME_TOPIC, QUEUE_ID, 1)?;
+                self.writer.log.write_record(&new_record, CHECK_MAX_TIME_TOPIC, QUEUE_ID)?;
             let op = self.write_op(indexes).map_err(|error| error.with_appended(appended))?;
             Ok((appended, op))
         });

@@ -197,7 +197,7 @@ impl Transactions {
         queues: &ConsumeQueues,
         groups: &Groups,
     ) -> Result<bool> {
-        let log = self.writer.commit_log.queue();
+        let log = self.writer.log.files();
         let open = self.find_open(log, queues, groups)?;
         let before = open.iter().map(|found| found.offset).filter(|offset| *offset < end);
         let mut halves =

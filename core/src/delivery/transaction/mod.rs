@@ -195,7 +195,7 @@ impl Transactions {
     pub(crate) fn begin(self: &Arc<Self>, message: &Message<'_>) -> Result<Transaction> {
         let discarded = Arc::default();
         let half = self.write_half(message, &discarded)?;
-        let half = self.writer.acknowledge_now(half, message)?;
+        let half = self.writer.log.acknowledge_now(half, message)?;
         Ok(Transaction { discarded, ..Transaction::new(Arc::clone(self) as _, half, message) })
     }
 
@@ -205,9 +205,9 @@ impl Transactions {
         message: &Message<'_>,
         discarded: &Arc<AtomicBool>,
     ) -> Result<AppendResult> {
-        self.writer.check_appendable(message)?;
+        self.writer.log.check_appendable(message)?;
         check_topic(message.topic)?;
-        let queue_id = self.writer.queue_id_of(message)?;
+        let queue_id = self.writer.log.queue_id_of(message)?;
         let real = self.writer.topics.queue(message.topic, queue_id);
         real.topic.check_kind(QueueKind::Simple)?;
         // Do not use the store time: it can come from a clock that was ahead.
@@ -220,9 +220,9 @@ impl Transactions {
             properties: &own_properties(message),
             ..*message
         };
-        let new_record = self.writer.builder.half(message, HALF_TOPIC, QUEUE_ID)?;
+        let new_record = self.writer.log.builder().half(message, HALF_TOPIC, QUEUE_ID)?;
         self.prepare_checks()?;
-        let half = self.writer.write_records(&[new_record], HALF_TOPIC, QUEUE_ID, 1)?;
+        let half = self.writer.log.write_record(&new_record, HALF_TOPIC, QUEUE_ID)?;
         self.writer.register_queue(message.topic, message.queue_id);
         let immunity = property(message, PROPERTY_CHECK_IMMUNITY_TIME);
         let ask_at_ms = self.first_check_ms(born_ms, immunity);
@@ -267,7 +267,7 @@ impl Transactions {
         by: EndedBy,
         end: impl FnOnce(PhysicalOffset, &[u64]) -> Result<(AppendResult, AppendResult)>,
     ) -> Result<AppendResult> {
-        self.writer.check()?;
+        self.writer.log.check_usable()?;
         let (offset, mut open) = {
             let mut halves = self.open.lock();
             let Some((offset, open)) = halves.take(half.get()) else {
@@ -295,6 +295,7 @@ impl Transactions {
                 drop(halves);
                 let (appended, op) = ended?;
                 self.writer
+                    .log
                     .acknowledge_now(op, &Message::new(OP_TOPIC, b""))
                     .map_err(|error| error.with_appended(appended))?;
                 Ok(appended)
@@ -305,9 +306,9 @@ impl Transactions {
     /// Reads the half message at a physical offset, also if it is not committed to the page cache
     /// yet.
     fn read_half(&self, half: PhysicalOffset) -> Result<MessageView> {
-        let queue = self.writer.commit_log.queue();
+        let queue = self.writer.log.files();
         if queue.committed().get() <= half.get() {
-            self.writer.commit_log.commit()?;
+            self.writer.log.commit()?;
         }
         commit_log::read_at(queue, half)
     }
@@ -316,9 +317,9 @@ impl Transactions {
     fn write_op(&self, indexes: &[u64]) -> Result<AppendResult> {
         let body: String = indexes.iter().map(|index| format!("{index},")).collect();
         let message = Message::new(OP_TOPIC, body.as_bytes()).tag(ENDED_TAG);
-        let mut new_record = self.writer.builder.message(&message, OP_TOPIC, QUEUE_ID);
-        self.writer.builder.check(&message, &mut new_record)?;
-        self.writer.write_records(&[new_record], OP_TOPIC, QUEUE_ID, 1)
+        let mut new_record = self.writer.log.builder().message(&message, OP_TOPIC, QUEUE_ID);
+        self.writer.log.builder().check(&message, &mut new_record)?;
+        self.writer.log.write_record(&new_record, OP_TOPIC, QUEUE_ID)
     }
 
     /// Writes the message of a transaction to its real queue, or to the delay queue if it has a
@@ -327,7 +328,7 @@ impl Transactions {
         let message = self.read_half(half)?;
         let record = message.record();
         let (topic, queue_id) = real_queue(&message)?;
-        let level = self.writer.builder.stored_delay_level(&record);
+        let level = self.writer.log.builder().stored_delay_level(&record);
         let clock = (level > 0).then(|| self.writer.clock_steps.hold());
         let (topic, queue_id) = match level.checked_sub(1) {
             Some(waiting) => (SCHEDULE_TOPIC, waiting.cast_signed()),
@@ -340,8 +341,9 @@ impl Transactions {
             [&with_begin(own_delay, self.writer.begin_of_delay(clock.now_ms)), rest].concat()
         });
         let properties = without_sender(waiting.as_deref().unwrap_or(rest));
-        let new_record = self.writer.builder.committed(&record, &properties, topic, queue_id)?;
-        self.writer.write_records(&[new_record], topic, queue_id, 1)
+        let new_record =
+            self.writer.log.builder().committed(&record, &properties, topic, queue_id)?;
+        self.writer.log.write_record(&new_record, topic, queue_id)
     }
 
     /// Returns the half messages of open transactions that begin before `end`. The second list has

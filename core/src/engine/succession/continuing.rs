@@ -103,8 +103,7 @@ impl Engine {
             let finished_before = own.queues.remove(&queue_id).unwrap_or_default().finished;
             let passed = queue.finished.difference(&finished_before);
             for offset in passed.runs_in(range.start.get()..range.end.get()).flatten() {
-                let job =
-                    groups.message_at(self.writer.commit_log.queue(), topic, queue_id, offset);
+                let job = groups.message_at(self.writer.log.files(), topic, queue_id, offset);
                 if job.is_some_and(|job| !filters.iter().any(|filter| filter.matches(&job))) {
                     queue.finished.remove(offset..offset + 1);
                 }

@@ -1,13 +1,13 @@
 //! Decides which jobs a group gets when it begins with a topic.
 
 use super::leaving::Successor;
-use crate::collections::OffsetSet;
 use crate::delivery::group::backlog::Positions;
 use crate::delivery::group::{ConsumeMode, ConsumeOrder, ConsumerOptions, StartFrom};
 use crate::engine::Engine;
 use crate::filter::Filter;
 use crate::options::Preset;
 use crate::runtime::error::Result;
+use crate::state::OffsetSet;
 use crate::state::consumer_offsets::Departure;
 use crate::types::names::{RETRY_TOPIC_PREFIX, group_of_failed};
 use crate::types::offset::QueueOffset;
@@ -39,7 +39,7 @@ impl Engine {
             || !options.continues.is_empty()
             || topics().any(|topic| offsets.has_left(group, topic));
         if options.mode == ConsumeMode::Broadcasting
-            || self.writer.commit_log.is_copy()
+            || self.writer.log.is_copy()
             || !self.keeps_jobs() && !has_predecessor
             || !topics().any(|topic| is_new(topic) || becomes_orderly(topic) || is_merged(topic))
         {
@@ -71,7 +71,7 @@ impl Engine {
         }
         // This comes first, because jobs that get their turn back are done in their topic.
         self.take_leftovers(group, options)?;
-        if self.keeps_jobs() && self.writer.commit_log.queue().min_offset() > 0 {
+        if self.keeps_jobs() && self.writer.log.files().min_offset() > 0 {
             for topic in topics().filter(|topic| becomes_orderly(topic) && !is_new(topic)) {
                 self.moved_jobs(group, topic)?.restore_order()?;
             }
@@ -133,7 +133,7 @@ impl Engine {
             self.cleaner.make_room();
             self.moved_jobs(group, topic)?.adopt(since_ms, None, predecessor.as_ref())?;
         }
-        let log_end = self.writer.commit_log.queue().published();
+        let log_end = self.writer.log.files().published();
         offsets.note_start(group, topic, log_end, start_from != StartFrom::First);
         self.note_return(group, topic)?;
         if let Some(replaced) = &replaced {
@@ -199,7 +199,7 @@ impl Engine {
     ) -> Result<()> {
         let groups = &**self.all_groups()?;
         let offsets = &groups.offsets;
-        let log = self.writer.commit_log.queue();
+        let log = self.writer.log.files();
         let mut has_changed = false;
         for (topic, own_filter) in &options.subscriptions {
             if options.mode == ConsumeMode::Broadcasting

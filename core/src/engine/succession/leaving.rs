@@ -10,7 +10,7 @@
 
 use super::peer::{Peer, is_single};
 use crate::backend::Steering;
-use crate::collections::{OffsetSet, OrderedMap};
+use crate::collections::OrderedMap;
 use crate::commit_log::{MessageView, check_topic};
 use crate::delivery::delay::deliver_now;
 use crate::delivery::group::MessageState;
@@ -23,6 +23,7 @@ use crate::job_types::jobs::{JobQuery, JobSet};
 use crate::jobs::Table;
 use crate::options::RetentionRule;
 use crate::runtime::error::Result;
+use crate::state::OffsetSet;
 use crate::state::consumer_offsets::{Departure, Leftovers, check_group};
 use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, group_of_failed};
 use crate::types::offset::AppendResult;
@@ -231,7 +232,7 @@ impl Engine {
             return Ok(());
         }
         moved.check_room(returning.len(), bytes)?;
-        groups.expect_copies(topic, Some(group), writer.commit_log.queue().published())?;
+        groups.expect_copies(topic, Some(group), writer.log.files().published())?;
         for record in returning {
             if let Some(copy) = read_to_move(writer, record)?
                 && let Some(appended) = return_job(moved, &copy)?

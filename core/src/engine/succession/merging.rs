@@ -10,7 +10,7 @@
 use super::continuing::CopiedJob;
 use super::leaving::Successor;
 use super::peer::Peer;
-use crate::collections::{OffsetSet, OrderedMap, OrderedSet};
+use crate::collections::{OrderedMap, OrderedSet};
 use crate::commit_log::MessageView;
 use crate::delivery::group::backlog::{Positions, Selection, Snapshot};
 use crate::delivery::group::rules::record::{is_retry, queue_offsets};
@@ -19,6 +19,7 @@ use crate::engine::steering::Change;
 use crate::job_types::jobs::JobSet;
 use crate::jobs::Identity;
 use crate::runtime::error::{Error, Result};
+use crate::state::OffsetSet;
 use crate::state::consumer_offsets::Start;
 use crate::types::status::Status;
 
@@ -115,8 +116,7 @@ impl Engine {
             let done = OffsetSet::from_iter(groups.consumed(group, topic, queue_id).done);
             let mut taken = OffsetSet::default();
             for offset in left.waiting.runs().flatten().filter(|offset| done.contains(*offset)) {
-                let job =
-                    groups.message_at(self.writer.commit_log.queue(), topic, queue_id, offset);
+                let job = groups.message_at(self.writer.log.files(), topic, queue_id, offset);
                 if let Some(job) = job.filter(|job| !taken.contains(offset) && is_wanted(job)) {
                     taken.insert(queue_offsets(&job.record().append_result()));
                     missing.push(CopiedJob::of(&job));

@@ -19,7 +19,7 @@ impl Engine {
         let groups = self.all_groups()?;
         let ranges = groups.ranges_of(&self.writer, topic).into_iter();
         let queue_ends = ranges.map(|(queue_id, range)| (queue_id, range.end.get())).collect();
-        let log_end = self.writer.commit_log.queue().published();
+        let log_end = self.writer.log.files().published();
         groups.offsets.note_return(group, topic, Return { log_end, queue_ends, is_merging: false });
         Ok(())
     }
@@ -59,7 +59,7 @@ impl Engine {
         // beginnings then, unless retention has passed it.
         let from_start = || {
             let log_end = groups.offsets.start(other, topic).unwrap_or_default().log_end;
-            let is_in_log = log_end >= self.writer.commit_log.queue().min_offset();
+            let is_in_log = log_end >= self.writer.log.files().min_offset();
             let ranges = groups.ranges_of(&self.writer, topic).into_iter().filter(|_| is_in_log);
             let queue_ends = ranges.map(|(id, range)| (id, range.start.get())).collect();
             Return { log_end, queue_ends, is_merging: false }
@@ -84,7 +84,7 @@ impl Engine {
         returned: &Return,
     ) -> Result<bool> {
         let groups = &**self.all_groups()?;
-        let log = self.writer.commit_log.queue();
+        let log = self.writer.log.files();
         let deleted_part = returned.log_end..log.min_offset();
         let itself = Peer::new(groups, group.to_owned(), other, topic);
         let positions = Snapshot::take(&self.writer, groups, group, topic)?;

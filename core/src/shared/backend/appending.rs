@@ -4,8 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Shared;
+use crate::append::Appends;
 use crate::append::{Caller, Pending, Placement};
-use crate::backend::{Appending, Appends};
+use crate::backend::Appending;
+use crate::backend::Submission;
+use crate::backend::Submission::{Half, Messages};
 use crate::collections::OrderedMap;
 use crate::files::codec::batch::items_after;
 use crate::flush::{CompletionSink, PendingCompletion};
@@ -29,7 +32,7 @@ const MAX_GATHERED: usize = 32;
 /// sender and a sequence number. After a failover, the client finds its records by their marks.
 struct Sending<'a> {
     /// The messages that are not known to be stored.
-    rest: Appends<'a>,
+    rest: Submission<'a>,
     /// The mark of the first of them.
     first: Sender,
     /// The later messages of `rest` that a lost leader has stored, by their numbers. The leader
@@ -42,11 +45,11 @@ struct Sending<'a> {
 
 impl<'a> Sending<'a> {
     /// The messages to send next: all up to the first message that was found.
-    fn next(&self) -> Appends<'a> {
+    fn next(&self) -> Submission<'a> {
         match (self.rest, self.found.first_key_value()) {
-            (Appends::Each(messages), Some((number, _))) => {
+            (Messages(Appends::Each(messages)), Some((number, _))) => {
                 let count = usize::try_from(number - self.first.number).unwrap_or(usize::MAX);
-                Appends::Each(messages.get(..count).unwrap_or(messages))
+                Messages(Appends::Each(messages.get(..count).unwrap_or(messages)))
             }
             (rest, _) => rest,
         }
@@ -54,7 +57,7 @@ impl<'a> Sending<'a> {
 
     /// Takes the results of the first messages, and then those that were found right after them.
     fn advance(&mut self, stored: Vec<AppendResult>, results: &mut Vec<AppendResult>) {
-        let Appends::Each(messages) = &mut self.rest else {
+        let Messages(Appends::Each(messages)) = &mut self.rest else {
             for appended in stored {
                 results.push(self.begun.take().map_or(appended, |begun| joined(begun, appended)));
                 self.is_complete = true;
@@ -75,13 +78,13 @@ impl<'a> Sending<'a> {
     fn note(&mut self, index: usize, appended: AppendResult) {
         match (&mut self.rest, self.begun) {
             // A program may have copied the mark to another message.
-            (Appends::Batch(..), Some(begun)) if begun.queue_id != appended.queue_id => {}
-            (Appends::Batch(batch, placement), _) if !batch.items.is_empty() => {
+            (Messages(Appends::Batch(..)), Some(begun)) if begun.queue_id != appended.queue_id => {}
+            (Messages(Appends::Batch(batch, placement)), _) if !batch.items.is_empty() => {
                 placement.queue_offset = placement.queue_offset.map(|offset| offset + 1);
                 batch.items = items_after(batch.items, 1);
                 self.begun = Some(self.begun.map_or(appended, |begun| joined(begun, appended)));
             }
-            (Appends::Batch(..), _) => {}
+            (Messages(Appends::Batch(..)), _) => {}
             _ => drop(self.found.entry(self.first.later(index).number).or_insert(appended)),
         }
     }
@@ -89,9 +92,9 @@ impl<'a> Sending<'a> {
     /// Adds the results of the records that were found in the log.
     fn take_found(&mut self, results: &mut Vec<AppendResult>) {
         let whole = match self.rest {
-            Appends::Each(_) => None,
-            Appends::Batch(batch, _) => self.begun.take_if(|_| batch.items.is_empty()),
-            Appends::At(..) | Appends::InnerBatch(_) | Appends::Half(_) => {
+            Messages(Appends::Each(_)) => None,
+            Messages(Appends::Batch(batch, _)) => self.begun.take_if(|_| batch.items.is_empty()),
+            Messages(Appends::At(..)) | Messages(Appends::InnerBatch(_)) | Half(_) => {
                 self.found.remove(&self.first.number)
             }
         };
@@ -100,12 +103,12 @@ impl<'a> Sending<'a> {
 }
 
 /// Whether a message can be a duplicate because an earlier job is still running.
-fn asks_whether_finished(appends: Appends<'_>) -> bool {
+fn asks_whether_finished(appends: Submission<'_>) -> bool {
     let asks = |message: &Message<'_>| message.unique_key.is_some();
     match appends {
-        Appends::Each(messages) => messages.iter().any(asks),
-        Appends::At(message, _) => asks(message),
-        Appends::Batch(..) | Appends::InnerBatch(_) | Appends::Half(_) => false,
+        Messages(Appends::Each(messages)) => messages.iter().any(asks),
+        Messages(Appends::At(message, _)) => asks(message),
+        Messages(Appends::Batch(..)) | Messages(Appends::InnerBatch(_)) | Half(_) => false,
     }
 }
 
@@ -142,7 +145,7 @@ impl Shared {
     }
 
     /// How long an append waits for a stalled leader.
-    fn limit_of(&self, appends: Appends<'_>) -> Option<Limit> {
+    fn limit_of(&self, appends: Submission<'_>) -> Option<Limit> {
         let timeout = Duration::from_millis(self.election().options().sync_flush_timeout_ms);
         (self.view.is_sync() && appends.wait()).then(|| Limit::after(timeout))
     }
@@ -150,13 +153,15 @@ impl Shared {
     /// Sends messages to the leader. Returns `None` if this process leads.
     fn send(
         &self,
-        appends: Appends<'_>,
+        appends: Submission<'_>,
         first: Sender,
         when: AnswerWhen,
         limit: Limit,
     ) -> Result<Option<Outcome<Appended>>> {
         let line = match (appends, when) {
-            (Appends::Each(messages), AnswerWhen::Durable) if messages.len() <= MAX_GATHERED => {
+            (Messages(Appends::Each(messages)), AnswerWhen::Durable)
+                if messages.len() <= MAX_GATHERED =>
+            {
                 Line::Appends
             }
             _ => Line::Calls,
@@ -169,10 +174,10 @@ impl Shared {
         let election = self.election();
         match (election.send(limit, || election.session.ask(line, &mut request, limit)), appends) {
             // A leader before protocol 9 does not look at the keys of a batch.
-            (Err(error), Appends::Batch(batch, Placement::BY_KEY))
+            (Err(error), Messages(Appends::Batch(batch, Placement::BY_KEY)))
                 if error.status() == Status::Unsupported =>
             {
-                self.send(Appends::Batch(batch, Placement::IN_TURN), first, when, limit)
+                self.send(Messages(Appends::Batch(batch, Placement::IN_TURN)), first, when, limit)
             }
             (sent, _) => sent,
         }
@@ -182,7 +187,7 @@ impl Shared {
     /// and the first error.
     fn store(
         &self,
-        appends: Appends<'_>,
+        appends: Submission<'_>,
         when: AnswerWhen,
         limit: Limit,
         results: &mut Vec<AppendResult>,
@@ -241,12 +246,11 @@ impl Shared {
         };
         (is_durable, outcome)
     }
-}
 
-impl Appending for Shared {
-    fn append(
+    /// Like [`Appending::append`], also for the message of a new transaction.
+    pub(super) fn append_submission(
         &self,
-        appends: Appends<'_>,
+        appends: Submission<'_>,
         caller: Caller,
         results: &mut Vec<AppendResult>,
     ) -> (Pending, Result<()>) {
@@ -259,7 +263,7 @@ impl Appending for Shared {
             }
             // The sync of the rest covers what this engine has stored.
             match &mut rest {
-                Appends::Each(messages) => {
+                Messages(Appends::Each(messages)) => {
                     *messages = messages.get(results.len() - before..).unwrap_or_default()
                 }
                 _ if results.len() > before => return (pending, appended),
@@ -298,6 +302,17 @@ impl Appending for Shared {
             None => (Pending::done(), stored),
         }
     }
+}
+
+impl Appending for Shared {
+    fn append(
+        &self,
+        appends: Appends<'_>,
+        caller: Caller,
+        results: &mut Vec<AppendResult>,
+    ) -> (Pending, Result<()>) {
+        self.append_submission(Messages(appends), caller, results)
+    }
 
     fn submit(
         &self,
@@ -309,7 +324,7 @@ impl Appending for Shared {
         let _appending = self.appending.read();
         self.check_open()?;
         self.syncs.start_thread()?;
-        let appends = Appends::one(message);
+        let appends = Messages(Appends::one(message));
         let mut results = Vec::new();
         let limit = self.limit_of(appends);
         self.store(appends, AnswerWhen::Stored, limit.unwrap_or(Limit::NONE), &mut results).1?;

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use super::Shared;
 use crate::append::Caller;
-use crate::backend::{Appending, Appends, Transacting};
+use crate::backend::Submission::Half;
+use crate::backend::Transacting;
 use crate::delivery::transaction::{EndTransactions, Transaction, TransactionChecker, beginning};
 use crate::files::codec::RecordView;
 use crate::files::codec::record::sys_flag;
@@ -62,7 +63,7 @@ impl Transacting for Shared {
     fn begin_transaction(&self, message: &Message<'_>) -> Result<Transaction> {
         let mut results = Vec::new();
         let (pending, appended) =
-            self.append(Appends::Half(message), Caller::WaitsHere, &mut results);
+            self.append_submission(Half(message), Caller::WaitsHere, &mut results);
         let half = appended.and(pending.wait()).and(results.pop().ok_or_else(malformed))?;
         Ok(Transaction::new(self.own.upgrade().ok_or_else(store_closed)?, half, message))
     }

@@ -142,7 +142,8 @@ impl LogView {
 
     /// Call this after a call that appends. The leader may have an async store.
     pub(crate) fn sync_if_wanted(&self) -> Result<()> {
-        let is_synced = self.election.service().is_some_and(|it| it.engine.writer.syncs_appends());
+        let is_synced =
+            self.election.service().is_some_and(|it| it.engine.writer.log.syncs_appends());
         if self.is_sync() && !is_synced { self.flush_with(&[], Limit::NONE) } else { Ok(()) }
     }
 

@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 use super::calls::APPEND;
 use super::service::Service;
 use crate::append::{Caller, Pending};
-use crate::backend::{Appending, Appends, Waiting};
+use crate::backend::Submission;
+use crate::backend::Waiting;
 use crate::runtime::error::{Error, Result};
 use crate::shared::transport::{
     AnswerWhen, Appended, Fields, Gather, GathererWaker, malformed, with_appends,
@@ -30,7 +31,7 @@ impl Service {
     /// Like [`Appending::append`], for this process.
     pub(crate) fn append_own(
         &self,
-        appends: Appends<'_>,
+        appends: Submission<'_>,
         caller: Caller,
         results: &mut Vec<AppendResult>,
     ) -> (Pending, Result<()>) {
@@ -38,7 +39,7 @@ impl Service {
         let writer = &self.engine.writer;
         let before = results.len();
         if !self.gathers(caller) || !appends.wait() {
-            return self.engine.append(appends, caller, results);
+            return self.engine.append_submission(appends, caller, results);
         }
         let written = self.engine.write(appends, results);
         let Some(last) = AppendResult::latest(results.iter().skip(before)) else {
@@ -50,10 +51,10 @@ impl Service {
         if own.gatherer.get().is_some_and(GathererWaker::wake) {
             let timeout = Duration::from_millis(writer.options.sync_flush_timeout_ms);
             let until = Instant::now() + WAIT_FOR_GATHERER.min(timeout);
-            writer.commit_log.queue().durable().wait_past(last.end_offset().get() - 1, Some(until));
+            writer.log.files().durable().wait_past(last.end_offset().get() - 1, Some(until));
         }
         // Only this decides whether the messages are durable. Usually it has nothing left to do.
-        (Pending::of_append(writer, last, caller), written)
+        (writer.log.pending_append(last, caller), written)
     }
 }
 
@@ -74,7 +75,7 @@ impl Gathering {
 
 impl Gather for Gathering {
     fn wait_for_turn(&self) {
-        self.service.engine.writer.flush.sync.wait_until_idle();
+        self.service.engine.writer.log.wait_for_running_sync();
     }
 
     fn store(&mut self, mut fields: Fields<'_>) -> Result<Appended> {
@@ -98,7 +99,8 @@ impl Gather for Gathering {
         let service = &self.service;
         let own = &self.service.own_appends;
         self.syncs_alone = if self.last.is_some() { 0 } else { self.syncs_alone.saturating_add(1) };
-        let are_gathered = self.syncs_alone < SYNCS_ALONE && service.engine.writer.syncs_appends();
+        let are_gathered =
+            self.syncs_alone < SYNCS_ALONE && service.engine.writer.log.syncs_appends();
         own.are_gathered.store(are_gathered, Ordering::Relaxed);
         let waiting = [self.last.take(), own.last.lock().take()];
         let sync = |last| service.make_safe(last, AnswerWhen::Durable);

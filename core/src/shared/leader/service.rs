@@ -7,10 +7,9 @@ use std::time::{Duration, Instant};
 
 use super::members::ClientMembers;
 use super::offers::Pause;
-use crate::append::{Caller, Pending};
-use crate::backend::{
-    Appending, Appends, Backend, Consuming, Positions, Relaying, Scheduling, Waiting,
-};
+use crate::append::Caller;
+use crate::backend::Submission;
+use crate::backend::{Appending, Backend, Consuming, Positions, Relaying, Scheduling, Waiting};
 use crate::delivery::delay::{Cancellation, DelayQuery, Recurrence};
 use crate::delivery::group::backlog::LocatedPage;
 use crate::engine::{Change, Engine};
@@ -154,11 +153,11 @@ impl Service {
         self.own.serve(named, is_worker);
         let wanted = self.own.of_leader(&merged)?;
         let used = &self.engine.writer.options;
-        let host = self.engine.writer.commit_log.store_host();
+        let host = self.engine.writer.log.store_host();
         let changes_settings = wanted.settings() != used.settings()
             || wanted.named_store_host().is_some_and(|named| named != host);
         if merged != *stored {
-            match settings::write(self.engine.writer.commit_log.queue().disk(), path, &merged) {
+            match settings::write(self.engine.writer.log.files().disk(), path, &merged) {
                 Err(error) if changes_settings => return Err(error),
                 // A process must be able to join on a full disk, so that it can free it.
                 Err(error) => tracing::warn!(%error, "the next leader may not have these settings"),
@@ -182,7 +181,7 @@ impl Service {
     }
 
     /// Appends for a client, whose options decide how long that takes.
-    pub(crate) fn append(&self, appends: Appends<'_>, when: AnswerWhen) -> Appended {
+    pub(crate) fn append(&self, appends: Submission<'_>, when: AnswerWhen) -> Appended {
         let mut results = Vec::new();
         let written = self.engine.write(appends, &mut results);
         let safe = AppendResult::latest(&results).map_or(Ok(()), |last| self.make_safe(last, when));
@@ -196,10 +195,10 @@ impl Service {
             AnswerWhen::Stored => {
                 // A private buffer of this process is not safe enough.
                 self.engine.commit_log();
-                writer.after_async_append()
+                writer.log.after_async_append()
             }
-            AnswerWhen::Durable if writer.syncs_appends() => {
-                Pending::of_append(writer, last, Caller::WaitsHere).wait()
+            AnswerWhen::Durable if writer.log.syncs_appends() => {
+                writer.log.pending_append(last, Caller::WaitsHere).wait()
             }
             AnswerWhen::Durable => self.engine.flush(),
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::calls::{self, APPEND, APPEND_PLACED, ATTACH, Call, NOTICE, OFFERS};
 use super::members::{Found, MemberEpoch};
 use super::service::Service;
-use crate::backend::Appends;
+use crate::backend::Submission;
 use crate::runtime::error::Result;
 use crate::shared::transport::{Fields, Frame, Reply, Serve, with_appends, with_placement};
 
@@ -36,12 +36,12 @@ impl Serve for Serving {
         match fields.take()? {
             APPEND => {
                 let (first, when) = fields.take()?;
-                let append = |appends: Appends<'_>| Ok(service.append(appends, when));
+                let append = |appends: Submission<'_>| Ok(service.append(appends, when));
                 frame.put(&Ok(with_appends(fields, first, append)?));
             }
             APPEND_PLACED => {
                 let ((first, when), placement) = fields.take()?;
-                let append = |appends: Appends<'_>| {
+                let append = |appends: Submission<'_>| {
                     Ok(service.append(with_placement(appends, placement)?, when))
                 };
                 frame.put(&Ok(with_appends(fields, first, append)?));

@@ -121,7 +121,7 @@ fn store_named(engine: &Engine, own: &OwnOptions, stored: Settings) -> Settings 
     let path = engine.readable().path();
     let merged = settings::merged(&stored, &named);
     settings::log_changes(path, &stored, &named, std::process::id());
-    let disk = engine.writer.commit_log.queue().disk();
+    let disk = engine.writer.log.files().disk();
     match (merged != stored).then(|| settings::write(disk, path, &merged)) {
         // A store on a full disk must open, so that files can be deleted.
         Some(Err(error)) => tracing::warn!(%error, "the next leader may not have these settings"),

@@ -4,8 +4,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use super::open;
+use crate::append::Appends;
 use crate::append::Caller;
-use crate::backend::{Appends, Backend};
+use crate::backend::Backend;
+use crate::backend::Submission::Messages;
 use crate::opening::Environment;
 use crate::shared::{Opener, SharedHandle};
 use crate::tests::eventually;
@@ -47,14 +49,11 @@ fn the_leader_shares_the_syncs_of_clients_only_while_they_append() {
     let service = leader.election().service().unwrap();
     let message = Message::new("t", b"job");
     let append_here = || {
-        let one = Appends::one(&message);
+        let one = Messages(Appends::one(&message));
         let mut results = Vec::new();
         let (pending, appended) = service.append_own(one, Caller::WaitsHere, &mut results);
         appended.and(pending.wait()).unwrap();
-        assert!(
-            service.engine.writer.commit_log.queue().durable().get()
-                >= results[0].end_offset().get()
-        );
+        assert!(service.engine.writer.log.files().durable().get() >= results[0].end_offset().get());
     };
     assert!(!service.gathers(Caller::WaitsHere));
     client.append(&message).unwrap();

@@ -3,8 +3,10 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use super::wire::{Fields, Frame, Wire, choices, malformed, structs};
+use crate::append::Appends;
 use crate::append::Placement;
-use crate::backend::Appends;
+use crate::backend::Submission;
+use crate::backend::Submission::{Half, Messages};
 use crate::files::codec::RecordView;
 use crate::files::codec::batch::key_of_batch;
 use crate::files::codec::properties::PROPERTY_SENDER;
@@ -16,41 +18,48 @@ use crate::types::offset::AppendResult;
 const LEAST_MESSAGE_BYTES: usize = 13;
 
 /// The placement that a request must name beside its messages. `None` if that makes no difference.
-pub(crate) fn placement_of(appends: Appends<'_>) -> Option<Placement> {
+pub(crate) fn placement_of(appends: Submission<'_>) -> Option<Placement> {
     match appends {
-        Appends::At(_, queue_offset) => Some(Placement::at(queue_offset)),
-        Appends::Batch(batch, placement) => {
+        Messages(Appends::At(_, queue_offset)) => Some(Placement::at(queue_offset)),
+        Messages(Appends::Batch(batch, placement)) => {
             let has_key = || placement.follows_key && key_of_batch(&batch).is_some();
             (placement.queue_offset.is_some() || has_key()).then_some(placement)
         }
-        Appends::Each(_) | Appends::InnerBatch(_) | Appends::Half(_) => None,
+        Messages(Appends::Each(_)) | Messages(Appends::InnerBatch(_)) | Half(_) => None,
     }
 }
 
 /// The messages of a request, with the placement that it names.
-pub(crate) fn with_placement(appends: Appends<'_>, placement: Placement) -> Result<Appends<'_>> {
+pub(crate) fn with_placement(
+    appends: Submission<'_>,
+    placement: Placement,
+) -> Result<Submission<'_>> {
     match (appends, placement.queue_offset) {
-        (Appends::Each([message]), Some(queue_offset)) => Ok(Appends::At(message, queue_offset)),
-        (Appends::Batch(batch, _), _) => Ok(Appends::Batch(batch, placement)),
+        (Messages(Appends::Each([message])), Some(queue_offset)) => {
+            Ok(Messages(Appends::At(message, queue_offset)))
+        }
+        (Messages(Appends::Batch(batch, _)), _) => Ok(Messages(Appends::Batch(batch, placement))),
         _ => Err(malformed()),
     }
 }
 
 /// Writes the messages without their placement. [`with_appends`] reads them.
-pub(crate) fn put_appends(frame: &mut Frame, appends: Appends<'_>) {
+pub(crate) fn put_appends(frame: &mut Frame, appends: Submission<'_>) {
     let (kind, batch) = match appends {
-        Appends::Each(messages) => {
+        Messages(Appends::Each(messages)) => {
             frame.reserve(messages.iter().map(|message| message.body.len() + 64).sum());
             frame.put(&(0u8, messages.len() as u32));
             return messages.iter().for_each(|message| put_message(frame, message));
         }
-        Appends::At(message, _) => return put_appends(frame, Appends::one(message)),
-        Appends::Half(message) => {
+        Messages(Appends::At(message, _)) => {
+            return put_appends(frame, Messages(Appends::one(message)));
+        }
+        Half(message) => {
             frame.put(&3u8);
             return put_message(frame, message);
         }
-        Appends::Batch(batch, _) => (1u8, batch),
-        Appends::InnerBatch(batch) => (2, batch),
+        Messages(Appends::Batch(batch, _)) => (1u8, batch),
+        Messages(Appends::InnerBatch(batch)) => (2, batch),
     };
     frame.put(&kind);
     put_message(frame, &Message { body: b"", ..batch.shared });
@@ -210,7 +219,7 @@ impl Wire<'_> for MessageBytes {
 pub(crate) fn with_appends<T>(
     mut fields: Fields<'_>,
     first: Sender,
-    append: impl FnOnce(Appends<'_>) -> Result<T>,
+    append: impl FnOnce(Submission<'_>) -> Result<T>,
 ) -> Result<T> {
     let kind: u8 = fields.take()?;
     let count = if kind == 0 { fields.take::<u32>()? as usize } else { 1 };
@@ -241,12 +250,15 @@ pub(crate) fn with_appends<T>(
         (message.properties, properties) = properties.split_at(sizes.1);
     }
     let appends = match (kind, &*messages) {
-        (0, messages) => Appends::Each(messages),
-        (1, &[shared]) => {
-            Appends::Batch(EncodedBatch { shared, items: fields.take()? }, Placement::IN_TURN)
+        (0, messages) => Messages(Appends::Each(messages)),
+        (1, &[shared]) => Messages(Appends::Batch(
+            EncodedBatch { shared, items: fields.take()? },
+            Placement::IN_TURN,
+        )),
+        (2, &[shared]) => {
+            Messages(Appends::InnerBatch(EncodedBatch { shared, items: fields.take()? }))
         }
-        (2, &[shared]) => Appends::InnerBatch(EncodedBatch { shared, items: fields.take()? }),
-        (3, [message]) => Appends::Half(message),
+        (3, [message]) => Half(message),
         _ => return Err(malformed()),
     };
     fields.end()?;
@@ -350,16 +362,17 @@ mod tests {
             sent[2].properties(&[(PROPERTY_SENDER, "ab.11")]),
         ];
         let mut frame = Frame::new();
-        put_appends(&mut frame, Appends::Each(&sent));
-        let are_right =
-            |appends: Appends<'_>| Ok(matches!(appends, Appends::Each(all) if all == arrived));
+        put_appends(&mut frame, Messages(Appends::Each(&sent)));
+        let are_right = |appends: Submission<'_>| {
+            Ok(matches!(appends, Messages(Appends::Each(all)) if all == arrived))
+        };
         assert!(with_appends(Fields(frame.fields()), FIRST, are_right).unwrap());
     }
 
     #[test]
     fn a_frame_is_refused_only_if_it_has_no_room_for_its_messages() {
         let mut frame = Frame::new();
-        put_appends(&mut frame, Appends::Each(&[Message::new("", b""); 100]));
+        put_appends(&mut frame, Messages(Appends::Each(&[Message::new("", b""); 100])));
         let mut fields = frame.fields().to_vec();
         let count = |fields: &[u8]| with_appends(Fields(fields), FIRST, |all| Ok(all.count()));
         assert_eq!(count(&fields).unwrap(), 100);

@@ -5,7 +5,8 @@ use std::ops::Range;
 
 use serde_json::{Map, Value};
 
-use crate::collections::{OffsetSet, OrderedMap, json_object};
+use crate::collections::{OrderedMap, json_object};
+use crate::state::OffsetSet;
 use crate::state::live::RecoveredPosition;
 
 /// The names of the lists in the file.

@@ -5,8 +5,9 @@ use std::ops::Range;
 use serde_json::{Map, Value, json};
 
 use super::{ConsumerOffsets, DeliveryState, OffsetTable};
-use crate::collections::{OffsetSet, OrderedMap, OrderedSet, json_object};
+use crate::collections::{OrderedMap, OrderedSet, json_object};
 use crate::runtime::error::Result;
+use crate::state::OffsetSet;
 use crate::types::names::group_of_failed;
 
 const LEFTOVERS: &str = "leftovers";

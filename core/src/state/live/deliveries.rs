@@ -10,7 +10,7 @@ use std::time::Instant;
 
 use super::leases::{self, LeaseTimes};
 use super::{Block, CONTENT_AT, KIND_AT, LivePosition, MAX_END};
-use crate::collections::OffsetSet;
+use crate::state::OffsetSet;
 
 /// The kind of the block. If a position has several, the last one counts.
 pub(super) const DELIVERIES: u64 = 7;

@@ -52,7 +52,7 @@ fn a_reserve_stays_while_an_append_holds_the_lock() {
     fill(&store, 1, 100);
     let before = disk.reserved_bytes(&store);
     let engine = store.engine();
-    let locked = engine.writer.commit_log.lock().unwrap();
+    let locked = engine.writer.log.lock().unwrap();
     disk.set_foreign(80);
     std::thread::sleep(std::time::Duration::from_millis(1100));
     assert_eq!(disk.reserved_bytes(&store), before);

@@ -8,7 +8,6 @@ pub mod batch;
 mod content;
 #[cfg(feature = "compression")]
 mod decompress;
-pub mod handover;
 pub mod inherited;
 pub mod light_queue;
 pub mod plain;

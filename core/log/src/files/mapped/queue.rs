@@ -440,7 +440,7 @@ impl MappedFileQueue {
     }
 
     /// Adds the next file.
-    pub fn push(&self, file: Arc<MappedFile>) {
+    pub(crate) fn push(&self, file: Arc<MappedFile>) {
         let mut files = self.files.write();
         debug_assert!(
             files.last().is_none_or(|newest| newest.end() == file.start()),
@@ -519,7 +519,7 @@ impl MappedFileQueue {
     /// `is_cached` says that the bytes are in the page cache. This commits them, too, unless
     /// bytes before them still wait in a buffer for their commit.
     #[inline(always)]
-    pub fn publish(&self, end: u64, is_cached: bool) {
+    pub(crate) fn publish(&self, end: u64, is_cached: bool) {
         let before = self.published.load(Ordering::Relaxed);
         debug_assert!(before <= end, "the published position moves back from {before} to {end}");
         debug_assert!(self.committed.get() <= before, "only published bytes are committed");
@@ -532,7 +532,7 @@ impl MappedFileQueue {
     /// Writes published bytes from buffers to the page cache if at least `least_pages` pages wait.
     /// If `least_pages` is 0, a single byte is enough. Returns whether the committed position
     /// moved. After a failure, nothing more is written, and every call returns the first error.
-    pub fn commit(&self, least_pages: u64) -> Result<bool> {
+    pub(crate) fn commit(&self, least_pages: u64) -> Result<bool> {
         let mut failure = self.commit_lock.lock();
         if let Some(error) = &*failure {
             return Err(error.clone());
@@ -564,7 +564,7 @@ impl MappedFileQueue {
     ///
     /// Without a staging buffer, the caller must hold the append lock, because appends do not use
     /// [`MappedFileQueue::hold_writes`] then.
-    pub fn write_zeros(&self, file: &MappedFile, range: Range<u64>) -> bool {
+    pub(crate) fn write_zeros(&self, file: &MappedFile, range: Range<u64>) -> bool {
         let mut from = range.start;
         while from < range.end {
             let no_commit = self.commit_lock.lock();
@@ -596,7 +596,7 @@ impl MappedFileQueue {
     /// `least_pages` is 0, a single byte is enough. Returns whether the durable position moved.
     /// Calls `synced` with each new durable position, before any other thread can see it. Only the
     /// flush service calls this.
-    pub fn flush(&self, least_pages: u64, synced: impl Fn(u64)) -> Result<bool> {
+    pub(crate) fn flush(&self, least_pages: u64, synced: impl Fn(u64)) -> Result<bool> {
         // Read `committed` first, because of `set_end`.
         let to = self.committed.get();
         let from = self.durable.get();
@@ -639,7 +639,7 @@ impl MappedFileQueue {
     }
 
     /// Takes all files out of the queue. Pins keep theirs.
-    pub fn clear(&self) {
+    pub(crate) fn clear(&self) {
         self.files.write().clear();
     }
 }

@@ -37,7 +37,7 @@ pub(super) fn split(mut jobs: &[Job]) -> impl Iterator<Item = &[Job]> {
 /// Delivers the first jobs of a batch, and returns their number. Stops before the run of a series,
 /// and before a job whose delivery fails.
 pub(super) fn deliver(writer: &Writer, table: &mut Table, jobs: &[Job]) -> Result<usize> {
-    let read = |job: &Job| read_at(writer.commit_log.queue(), PhysicalOffset::new(job.offset)).ok();
+    let read = |job: &Job| read_at(writer.log.files(), PhysicalOffset::new(job.offset)).ok();
     let messages = collect_while(jobs.iter().map(read));
     let prepare = |(job, message)| Delivery::new(writer, table, job, message);
     let deliveries = collect_while(jobs.iter().copied().zip(&messages).map(prepare));
@@ -50,7 +50,7 @@ pub(super) fn deliver(writer: &Writer, table: &mut Table, jobs: &[Job]) -> Resul
         let written = written.len();
         tracing::debug!(%error, written, "the other jobs of a batch are delivered one by one");
     }
-    writer.after_async_append()?;
+    writer.log.after_async_append()?;
     let own = deliveries.iter().zip(&written).map(|(it, written)| OwnDelivery {
         job: it.job,
         waited: &it.waited,
@@ -97,6 +97,6 @@ impl<'m> Delivery<'m> {
     /// The topic and the record. `None` if the record is too long.
     fn record(&self, writer: &Writer) -> Option<(&str, NewRecord<'_>)> {
         let Self { waited, topic, queue_id, properties, .. } = self;
-        Some((topic, writer.builder.due(waited, properties, topic, *queue_id).ok()?))
+        Some((topic, writer.log.builder().due(waited, properties, topic, *queue_id).ok()?))
     }
 }

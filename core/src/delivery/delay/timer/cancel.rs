@@ -45,7 +45,7 @@ pub(crate) fn cancel(
     named.extend(with_id(writer, table, topic, key, series_by)?);
     // A series can be older than its next run.
     let is_run = |job: Job| {
-        let message = find_at(writer.commit_log.queue(), job.offset);
+        let message = find_at(writer.log.files(), job.offset);
         message.is_some_and(|it| JobProperties::of(&it.record()).every.is_some())
     };
     let mut found = Vec::new();
@@ -74,7 +74,7 @@ fn with_id(
     let Some((host, offset)) = table.decode_id(id)? else { return Ok(Vec::new()) };
     let waiting = table.with_id(offset.get())?.into_iter();
     let mut records: Vec<_> =
-        waiting.filter_map(|job| find_at(writer.commit_log.queue(), job.offset)).collect();
+        waiting.filter_map(|job| find_at(writer.log.files(), job.offset)).collect();
     if let SeriesBy::AnyRun = series_by {
         records.extend(table.records_of(offset.get())?);
     }

@@ -66,7 +66,7 @@ impl Export {
             self.staged =
                 writer.with_jobs(|table, now_ms| (format.stage)(writer, table, now_ms))?;
         }
-        let durable = writer.commit_log.queue().durable().get();
+        let durable = writer.log.files().durable().get();
         match self.staged.take_if(|staged| staged.position <= durable) {
             Some(Staged { pause_ms, write, .. }) => {
                 write(writer).map(|()| Some(interval_ms.max(pause_ms)))
@@ -89,5 +89,5 @@ impl Format {
 }
 
 pub(super) fn disk_and_path(writer: &Writer) -> (&dyn Disk, &Path) {
-    (writer.commit_log.queue().disk(), &writer.space.store_path)
+    (writer.log.files().disk(), &writer.space.store_path)
 }

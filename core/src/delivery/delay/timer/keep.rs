@@ -113,7 +113,7 @@ fn keep_results(writer: &Writer, end: u64) -> Result<()> {
 
 /// A damaged record could not be used either, so it must not keep its file.
 fn read_unless_damaged(writer: &Writer, offset: PhysicalOffset) -> Result<Option<MessageView>> {
-    match read_at(writer.commit_log.queue(), offset) {
+    match read_at(writer.log.files(), offset) {
         Err(error) if [Status::Corruption, Status::NotARecord].contains(&error.status()) => {
             tracing::error!(%error, "a damaged delayed message or result is removed with its file");
             Ok(None)

@@ -26,7 +26,7 @@ fn stage(writer: &Writer, table: &mut Table, _now_ms: i64) -> Result<Option<Stag
     let ends = writer.topics.next_offsets(SCHEDULE_TOPIC);
     writer.jobs()?.read_new_records(table)?;
     let summary = &table.summary;
-    let log_min = writer.commit_log.queue().min_offset();
+    let log_min = writer.log.files().min_offset();
     let position = summary.position;
     if offsets.log_end().is_some_and(|end| (summary.level_change..=position).contains(&end)) {
         return Ok(None);

@@ -150,7 +150,7 @@ fn can_be_cured(error: &Error) -> bool {
 /// its end, and nothing is appended any more.
 pub(super) fn close(writer: &Writer) -> Result<()> {
     writer.jobs()?.close(|table| {
-        if writer.commit_log.is_copy() {
+        if writer.log.is_copy() {
             return Ok(());
         }
         let clock = writer.clock_steps.hold();
@@ -171,7 +171,7 @@ fn deliver_job(
     now_ms: i64,
     sender: Option<&str>,
 ) -> Result<bool> {
-    let message = read_at(writer.commit_log.queue(), PhysicalOffset::new(job.offset))?;
+    let message = read_at(writer.log.files(), PhysicalOffset::new(job.offset))?;
     let record = message.record();
     let properties = JobProperties::of(&record);
     series::append_next_run(writer, table, job, &record, now_ms)?;
@@ -185,7 +185,7 @@ fn deliver_job(
             writer.for_jobs(|| deliver(writer, &record, &properties, changed))
         })
     })??;
-    writer.after_async_append().map(|()| true)
+    writer.log.after_async_append().map(|()| true)
 }
 
 /// Calls `apply` with the properties in which the delivery of a job differs from its record. The
@@ -253,7 +253,7 @@ fn gets_id(
     properties: &JobProperties<'_>,
 ) -> bool {
     let is_job_queue = writer.options.retention_rule == RetentionRule::Jobs;
-    let changes_host = writer.builder.host_of_copy(record) != record.store_host();
+    let changes_host = writer.log.builder().host_of_copy(record) != record.store_host();
     !job.is_level || is_job_queue || properties.rule.is_some() || changes_host
 }
 

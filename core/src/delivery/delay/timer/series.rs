@@ -68,7 +68,7 @@ fn runs_of(
     let mut runs = table.of_series(message.topic, key)?;
     runs.order_by(|job| job.due_ms);
     runs.retain(|job| {
-        let found = find_at(writer.commit_log.queue(), job.offset);
+        let found = find_at(writer.log.files(), job.offset);
         let found = found.filter(|found| recurrence.has_made(&found.record(), message));
         found.map(|found| same = Some(repeated(&found.record()))).is_none()
     });
@@ -160,7 +160,7 @@ pub(super) fn append_run(
     NewRun { due_ms, replaces, sender }: NewRun<'_>,
     now_ms: i64,
 ) -> Result<AppendResult> {
-    writer.check()?;
+    writer.log.check_usable()?;
     let key = writer.keys.next(now_ms);
     let times = moved_times(table, record, &JobProperties::of(record), due_ms)?;
     let mut changes: Vec<_> = times.iter().map(|(name, ms)| (*name, Some(ms.as_bytes()))).collect();
@@ -170,8 +170,8 @@ pub(super) fn append_run(
     changes.push((PROPERTY_SENDER, sender.map(str::as_bytes)));
     changes.push((PROPERTY_UNIQUE_KEY, Some(key.as_bytes())));
     with_room(record, &changes, |properties| {
-        let copy = writer.builder.copy(record, properties, TIMER_TOPIC, 0)?;
+        let copy = writer.log.builder().copy(record, properties, TIMER_TOPIC, 0)?;
         let fields = RecordFields { born_timestamp_ms: None, ..*copy.fields() };
-        writer.write_records(&[NewRecord::new(fields)?], TIMER_TOPIC, 0, 1)
+        writer.log.write_record(&NewRecord::new(fields)?, TIMER_TOPIC, 0)
     })
 }

@@ -42,7 +42,7 @@ fn stage(writer: &Writer, table: &mut Table, now_ms: i64) -> Result<Option<Stage
     let is_exact = |last: TimerExport| {
         let is_fresh = (0..MAX_AGE_MS).contains(&(now_ms - last.read_ms))
             && last.read_ms <= first_slot_ms
-            && last.newest >= writer.commit_log.queue().min_offset();
+            && last.newest >= writer.log.files().min_offset();
         (summary.last_change + 1..=summary.position).contains(&last.log_end)
             && (first_ms.is_none() || is_fresh)
             && timer_log::file_bytes(disk, store).is_ok_and(|found| found == Some(last.file_bytes))
@@ -88,9 +88,7 @@ fn write(writer: &Writer, snapshot: &TableSnapshot, read_ms: i64, now_ms: i64) -
         let unit = TimerUnit { slot_ms, rolls, physical_offset, size_bytes, topic_hash };
         log.push(unit).or_fail("cannot write", &path)?;
     }
-    if let Some(newest) =
-        summary.newest.filter(|it| it.offset >= writer.commit_log.queue().min_offset())
-    {
+    if let Some(newest) = summary.newest.filter(|it| it.offset >= writer.log.files().min_offset()) {
         // A broker reads the queue after the record of the last unit. It never reads this slot.
         let unit = TimerUnit {
             slot_ms: read_ms - TIMER_PRECISION_MS,

@@ -65,7 +65,7 @@ impl<'a> Contents<'a> {
     pub(crate) fn catch_up(&mut self) -> Result<()> {
         let log = self.source.log;
         if log.committed().get() < log.published() {
-            log.commit(0)?;
+            self.source.jobs.parts.commit()?;
         }
         let end = log.committed().get();
         let mut walk = Walk::new(log, self.end.max(log.min_offset()), CrcCheck::Skip);

@@ -1,12 +1,12 @@
 //! The jobs that wait for a filter which their group has had.
 
 use super::{JobSource, Positions, Selection};
-use crate::collections::OffsetSet;
 use crate::commit_log::MessageView;
 use crate::delivery::group::registry::groups::Groups;
 use crate::delivery::group::rules::record::is_retry;
 use crate::filter::Filter;
 use crate::runtime::error::Result;
+use crate::state::OffsetSet;
 use crate::types::names::is_retry_topic;
 
 /// A filter that a group has had for a topic of a job queue.

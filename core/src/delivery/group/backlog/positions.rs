@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::Contents;
-use crate::collections::{OffsetSet, OrderedMap, OrderedSet};
+use crate::collections::{OrderedMap, OrderedSet};
 use crate::delivery::group::registry::groups::Groups;
 use crate::delivery::group::rules::history::saved_count;
 use crate::delivery::group::rules::position::Attempts;
@@ -12,6 +12,7 @@ use crate::files::codec::RecordView;
 use crate::job_types::jobs::JobState;
 use crate::jobs::GroupStates;
 use crate::state::ConsumerOffsets;
+use crate::state::OffsetSet;
 use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, SYSTEM_GROUP_PREFIX, topics_of_failed};
 
 /// The position of a group in one queue. The lists have queue offsets, and are sorted.

@@ -5,7 +5,6 @@ use std::ops::Range;
 use std::str::FromStr;
 
 use super::{Contents, JobSource, Positions, without};
-use crate::collections::OffsetSet;
 use crate::commit_log::{MessageView, check_topic, find_at};
 use crate::delivery::group::registry::groups::Groups;
 use crate::delivery::group::rules::record::{
@@ -14,6 +13,7 @@ use crate::delivery::group::rules::record::{
 use crate::job_types::jobs::{JobQuery, JobSet};
 use crate::jobs::{Job, Table};
 use crate::runtime::error::{Error, Result};
+use crate::state::OffsetSet;
 use crate::state::consumer_offsets::check_group;
 use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, group_of_retries};
 use crate::types::status::Status;

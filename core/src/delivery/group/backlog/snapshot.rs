@@ -5,7 +5,7 @@
 
 use super::positions::Consumed;
 use super::{JobSource, Positions, Selection};
-use crate::collections::{OffsetSet, OrderedMap};
+use crate::collections::OrderedMap;
 use crate::commit_log::MessageView;
 use crate::delivery::group::registry::groups::Groups;
 use crate::delivery::group::rules::position::Attempts;
@@ -13,6 +13,7 @@ use crate::delivery::group::rules::record::topics_with_jobs;
 use crate::job_types::jobs::JobSet;
 use crate::runtime::error::Result;
 use crate::state::ConsumerOffsets;
+use crate::state::OffsetSet;
 use crate::writer::Writer;
 
 /// The messages that a group had finished in a topic and in its retry topics. Running jobs count as

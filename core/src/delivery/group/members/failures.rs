@@ -135,7 +135,7 @@ impl Membership {
     ) -> Result<()> {
         let mut wanted = vec![job.clone()];
         self.writer.drop_revoked(&self.group.name, &mut wanted, |_| true)?;
-        let log_end = Some(self.writer.commit_log.queue().published());
+        let log_end = Some(self.writer.log.files().published());
         let earlier = self.group.state.lock().change(queue_index, |position| {
             position.note_pending_retry(offset, log_end);
             position.errors_of(offset).to_vec()
@@ -197,7 +197,7 @@ impl Membership {
     /// Sends back messages that listeners have held for too long. Returns how long to wait
     /// for the next ones.
     pub(in crate::delivery::group) fn send_back_overdue(&self) -> Result<Option<Duration>> {
-        self.writer.check_readable()?;
+        self.writer.log.check_readable()?;
         let _retrying = self.group.retries.read();
         let looked = self.now();
         let mut state = self.group.state.lock();
@@ -232,7 +232,7 @@ impl Membership {
 
 impl DeliveryOwner for Membership {
     fn extend(&self, message: &Receipt, time: Duration) -> bool {
-        if self.writer.check_readable().is_err() {
+        if self.writer.log.check_readable().is_err() {
             return false;
         }
         let due = self.now().checked_add(time);
@@ -248,7 +248,7 @@ impl DeliveryOwner for Membership {
     }
 
     fn set_started(&self, message: &Receipt, is_started: bool) -> bool {
-        if self.writer.check_readable().is_err() {
+        if self.writer.log.check_readable().is_err() {
             return false;
         }
         let mut state = self.lock_as_active();
@@ -260,12 +260,12 @@ impl DeliveryOwner for Membership {
     }
 
     fn fail(&self, delivery: &Delivery, failure: Failure) -> Result<bool> {
-        self.writer.check_readable()?;
+        self.writer.log.check_readable()?;
         self.fail_all(std::slice::from_ref(delivery), failure)
     }
 
     fn snooze(&self, delivery: &Delivery, delay: Duration) -> Result<bool> {
-        self.writer.check_readable()?;
+        self.writer.log.check_readable()?;
         if self.options.mode == ConsumeMode::Broadcasting {
             let what = "a consumer with mode = broadcasting cannot snooze a message";
             return Err(Error::new(Status::InvalidArgument, what));
@@ -278,16 +278,16 @@ impl DeliveryOwner for Membership {
     }
 
     fn release(&self, delivery: &Delivery) -> bool {
-        self.writer.check_readable().is_ok() && self.release_at(delivery.address())
+        self.writer.log.check_readable().is_ok() && self.release_at(delivery.address())
     }
 
     fn is_revoked(&self, delivery: &Delivery) -> bool {
-        let jobs = self.writer.check_readable().and_then(|()| self.writer.jobs());
+        let jobs = self.writer.log.check_readable().and_then(|()| self.writer.jobs());
         jobs.and_then(|jobs| jobs.is_revoked(&delivery.message.record())).unwrap_or(false)
     }
 
     fn must_stop(&self, delivery: &Delivery) -> bool {
-        let jobs = self.writer.check_readable().and_then(|()| self.writer.jobs());
+        let jobs = self.writer.log.check_readable().and_then(|()| self.writer.jobs());
         jobs.and_then(|jobs| jobs.must_stop(&delivery.message.record())).unwrap_or(false)
     }
 }

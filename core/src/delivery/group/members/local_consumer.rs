@@ -447,7 +447,7 @@ impl Member for LocalConsumer {
         let mut polling = None;
         let interrupts = self.interrupts.watch();
         loop {
-            self.member.writer.check_readable()?;
+            self.member.writer.log.check_readable()?;
             if self.member.groups.is_ending() && !self.is_closed() {
                 return Err(Error::new(Status::StoreClosed, "the store is being closed"));
             }
@@ -529,7 +529,7 @@ impl Member for LocalConsumer {
     }
 
     fn commit(&self) -> Result<()> {
-        self.member.writer.check_readable()?;
+        self.member.writer.log.check_readable()?;
         self.member.groups.persist()
     }
 
@@ -593,7 +593,7 @@ impl Member for LocalConsumer {
     }
 
     fn check_store(&self) -> Result<()> {
-        self.member.writer.check_readable()
+        self.member.writer.log.check_readable()
     }
 
     fn poll_async(&self, max_messages: usize) -> Result<Polled> {
@@ -617,7 +617,7 @@ impl Member for LocalConsumer {
 impl Drop for LocalConsumer {
     fn drop(&mut self) {
         // In a forked child, threads that exist only in the parent may hold the locks of the group.
-        if !self.member.writer.origin.is_parent() {
+        if !self.member.writer.log.is_of_parent() {
             self.close();
         }
     }

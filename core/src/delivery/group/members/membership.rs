@@ -255,7 +255,7 @@ impl Membership {
                 if let Some(ttl_end) = now.checked_add(left)
                     && state.expire_kept(turn.queue_index, offsets, ttl_end, now)
                 {
-                    self.writer.counters.expired.fetch_add(1, Ordering::Relaxed);
+                    self.writer.log.counters().expired.fetch_add(1, Ordering::Relaxed);
                 }
             }
         }
@@ -297,7 +297,7 @@ impl Membership {
         if let Some(crashes) = crashes.filter(|it| it.reach(max)) {
             self.dead_letter_after_crashes(one, crashes);
         } else if crashes.is_none() && self.is_expired(one) {
-            self.writer.counters.expired.fetch_add(1, Ordering::Relaxed);
+            self.writer.log.counters().expired.fetch_add(1, Ordering::Relaxed);
             self.group.state.lock().note_expired(one.address());
             self.finish(one, None);
         } else if self.is_refused(one) {
@@ -353,7 +353,7 @@ impl Membership {
         addresses: impl IntoIterator<Item = Address>,
         end: Option<AttemptEnd>,
     ) -> bool {
-        if self.writer.check_readable().is_err() {
+        if self.writer.log.check_readable().is_err() {
             return false;
         }
         let mut state = self.lock_as_active();

@@ -27,7 +27,7 @@ use crate::writer::Writer;
 
 /// Reads a message, and checks its CRC. `None` if it is damaged, or if its file has just gone.
 pub(crate) fn read_to_move(writer: &Writer, offset: PhysicalOffset) -> Result<Option<MessageView>> {
-    let log = writer.commit_log.queue();
+    let log = writer.log.files();
     match read_at(log, offset) {
         Err(_) if offset.get() < log.min_offset() => Ok(None),
         Err(error) if [Status::Corruption, Status::NotARecord].contains(&error.status()) => {
@@ -60,7 +60,7 @@ pub(crate) struct MovedJobs<'a> {
 
 impl MovedJobs<'_> {
     fn source(&self) -> Result<JobSource<'_>> {
-        let log = self.writer.commit_log.queue();
+        let log = self.writer.log.files();
         let queues = &self.groups.queues;
         let jobs = self.writer.jobs()?;
         let dispatched = self.dispatcher.dispatched().get();
@@ -114,7 +114,7 @@ impl MovedJobs<'_> {
         let Self { writer, groups, group, topic, .. } = *self;
         let mut jobs = self.source()?.moved_for_others(&groups, group, topic, predecessor)?;
         let is_of_queue = |job: &MovedJob| {
-            let copy = || find_at(writer.commit_log.queue(), job.copy.get());
+            let copy = || find_at(writer.log.files(), job.copy.get());
             of_queue.is_none_or(|id| copy().is_some_and(|copy| self.queue_id_of(&copy) == id))
         };
         jobs.retain(|job| job.stored_ms >= since_ms && is_of_queue(job));
@@ -226,16 +226,16 @@ impl MovedJobs<'_> {
             let next = groups.offset(group, topic, queue_id).map_or(first, QueueOffset::get);
             self.note_skipped_copies(queue_id, next.max(first)..offset.get());
         }
-        if !keeps_jobs && start.is_none() || writer.commit_log.is_copy() {
+        if !keeps_jobs && start.is_none() || writer.log.is_copy() {
             return Ok(());
         }
         let offset = offset.get();
         let next = groups.offset(group, topic, queue_id);
         let next = next.map(QueueOffset::get);
-        let log_end = writer.commit_log.queue().published();
+        let log_end = writer.log.files().published();
         if start.is_some() && offset > first {
             // In either direction, the position can forget which earlier jobs it has skipped.
-            let there = groups.message_at(writer.commit_log.queue(), topic, queue_id, offset);
+            let there = groups.message_at(writer.log.files(), topic, queue_id, offset);
             let before = there.map_or(log_end, |message| message.physical_offset().get());
             groups.note_unrecorded(group, topic, queue_id, before);
         }
@@ -272,7 +272,7 @@ impl MovedJobs<'_> {
     /// The retry topic has no start of its own, so that of each job's topic gets the note.
     fn note_skipped_copies(&self, queue_id: i32, offsets: Range<u64>) {
         let Self { writer, groups, group, topic, .. } = *self;
-        let log = writer.commit_log.queue();
+        let log = writer.log.files();
         for copy in offsets.filter_map(|at| groups.message_at(log, topic, queue_id, at)) {
             let at = if is_moved_unfailed(&copy) {
                 came_at(&copy)

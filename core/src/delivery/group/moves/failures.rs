@@ -70,7 +70,7 @@ impl Groups {
         let mut copies = Vec::new();
         for (queue, offsets) in &unknown.0 {
             for unit in queue.units(offsets.clone()) {
-                let found = find_at(&self.log.log, unit?.physical_offset);
+                let found = find_at(&self.log, unit?.physical_offset);
                 copies.extend(found.filter(is_first_copy).map(|copy| copy.physical_offset().get()));
             }
         }
@@ -78,7 +78,7 @@ impl Groups {
         copies.sort_unstable();
         // An inner batch needs a copy for each of its messages.
         let mut copied = OrderedMap::<_, u32>::new();
-        for copy in copies.into_iter().filter_map(|offset| find_at(&self.log.log, offset)) {
+        for copy in copies.into_iter().filter_map(|offset| find_at(&self.log, offset)) {
             let Identity { id, group: Some(group), .. } = Identity::of(&copy.record()) else {
                 continue;
             };

@@ -50,7 +50,7 @@ fn append_copy(
     topic: &str,
     queue_id: i32,
 ) -> Result<AppendResult> {
-    writer.check()?;
+    writer.log.check_usable()?;
     let record = message.record();
     let offset = message.physical_offset();
     // The copy is younger than these changes of the clock, so its time must include them.
@@ -92,19 +92,20 @@ fn append_copy(
             ..Message::new(topic, b"").properties(&pairs)
         };
         let batch = EncodedBatch { items, shared };
-        let builder = writer.builder.for_reappend();
-        writer.for_later_record(|| writer.write_as_inner_batch(&builder, &batch, topic, queue_id))
+        let builder = writer.log.builder().for_reappend();
+        writer
+            .for_later_record(|| writer.log.write_as_inner_batch(&builder, &batch, topic, queue_id))
     };
     let appended = if record.queue_kind() == QueueKind::Simple {
-        let copy = writer.builder.copy(&record, &properties, topic, queue_id)?;
+        let copy = writer.log.builder().copy(&record, &properties, topic, queue_id)?;
         let fields = RecordFields {
             sys_flag,
             reconsume_times,
             prepared_transaction_offset,
             ..*copy.fields()
         };
-        let copy = [NewRecord::new(fields)?];
-        match writer.for_later_record(|| writer.write_records(&copy, topic, queue_id, 1)) {
+        let copy = NewRecord::new(fields)?;
+        match writer.for_later_record(|| writer.log.write_record(&copy, topic, queue_id)) {
             // The messages of an inner batch have moved one by one.
             Err(error) if error.status() == Status::BatchIllegal => {
                 let mut items = Vec::new();
@@ -116,5 +117,5 @@ fn append_copy(
     } else {
         write_batch(record.body())?
     };
-    writer.after_async_append().map(|()| appended)
+    writer.log.after_async_append().map(|()| appended)
 }

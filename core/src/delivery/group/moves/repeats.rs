@@ -3,13 +3,13 @@
 
 use std::ops::Range;
 
-use crate::collections::OffsetSet;
 use crate::commit_log::MessageView;
 use crate::delivery::group::registry::groups::Groups;
 use crate::delivery::group::rules::record::{
     first_queue_offset, is_copy_in_own_queue, queue_offsets,
 };
 use crate::runtime::error::Result;
+use crate::state::OffsetSet;
 use crate::state::consumer_offsets::Start;
 use crate::types::names::group_of_failed;
 use crate::types::offset::{AppendResult, PhysicalOffset};

@@ -214,7 +214,7 @@ impl QueueAccess<'_> {
         offset: u64,
         append: impl FnOnce(&mut Self) -> Result<T>,
     ) -> Result<T> {
-        let log_end = writer.commit_log.queue().published();
+        let log_end = writer.log.files().published();
         let had_changed = self.has_changed;
         self.change(|position| position.note_pending_retry(offset, Some(log_end)));
         let appended = append(self).inspect(|_| self.finish(offset..offset + 1));

@@ -39,7 +39,8 @@ impl Groups {
             return Err(Error::new(Status::InvalidArgument, what).advise("close them first"));
         };
         self.topics().persist()?;
-        let saved = self.offsets.remove_filter_durably(name, topic, &identity, || self.log.sync());
+        let saved =
+            self.offsets.remove_filter_durably(name, topic, &identity, || self.flusher.sync());
         saved.inspect_err(|_| self.changed())?;
         if let Some(group) = group {
             let mut state = group.state.lock();

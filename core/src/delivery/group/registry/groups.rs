@@ -18,7 +18,7 @@ use crate::delivery::read::{Reading, TimeBoundary};
 use crate::files::codec::pop::pop_retry_topics;
 use crate::files::mapped::MappedFileQueue;
 use crate::filter::Filter;
-use crate::flush::FlushService;
+use crate::flush::Flusher;
 use crate::indexes::consume_queue::{ConsumeQueue, ConsumeQueues};
 use crate::options::RetentionRule;
 use crate::runtime::error::{Error, Result};
@@ -76,22 +76,6 @@ impl GroupProgress {
     }
 }
 
-/// Syncs the log before offsets are saved, because saved offsets must not be ahead of the log.
-#[derive(Debug)]
-pub(crate) struct LogSync {
-    pub(crate) log: Arc<MappedFileQueue>,
-    pub(crate) flush: Arc<FlushService>,
-}
-
-impl LogSync {
-    pub(in crate::delivery::group) fn sync(&self) -> Result<()> {
-        if self.log.durable().get() >= self.log.published() {
-            return Ok(());
-        }
-        self.flush.request_flush().wait(None).unwrap_or(Ok(()))
-    }
-}
-
 /// The groups that have members, by name.
 pub(in crate::delivery::group) type Active = HashMap<String, Arc<Group>>;
 
@@ -113,7 +97,9 @@ pub(crate) struct Groups {
     pub(in crate::delivery::group) live: Option<LiveOffsets>,
     pub(in crate::delivery::group) topics: Arc<Topics>,
     pub(in crate::delivery::group) queues: Arc<ConsumeQueues>,
-    pub(in crate::delivery::group) log: LogSync,
+    pub(in crate::delivery::group) log: Arc<MappedFileQueue>,
+    /// Syncs the log before offsets are saved, because saved offsets must not be ahead of it.
+    pub(crate) flusher: Flusher,
     /// The groups that have members. Lock this before the state of a group.
     pub(super) active: Mutex<Active>,
     /// The processes whose consumers count crashes, by their session.
@@ -138,7 +124,8 @@ impl Groups {
         offsets: ConsumerOffsets,
         topics: Topics,
         queues: Arc<ConsumeQueues>,
-        log: LogSync,
+        log: Arc<MappedFileQueue>,
+        flusher: Flusher,
     ) -> Self {
         let active = Mutex::default();
         let signal = Arc::default();
@@ -153,6 +140,7 @@ impl Groups {
             topics,
             queues,
             log,
+            flusher,
             active,
             processes,
             signal,
@@ -357,7 +345,7 @@ impl Groups {
     /// Call this when the members of a group have changed.
     fn choose_key_limits(&self, group: &str, state: &mut GroupState) {
         state.choose_key_limits(&|limits, (topic, queue_id), offset| {
-            let message = self.message_at(&self.log.log, topic, *queue_id, offset)?;
+            let message = self.message_at(&self.log, topic, *queue_id, offset)?;
             limits.key_of(group, topic, &message)
         });
     }
@@ -394,7 +382,7 @@ impl Groups {
                 if self.offsets.add_filter(group, topic, filter.identity()) {
                     has_changed = true;
                     if !earlier.is_empty() && !earlier.contains(&Filter::all().identity()) {
-                        let offsets = 0..writer.commit_log.queue().published();
+                        let offsets = 0..writer.log.files().published();
                         let skip = Skip { offsets, except: earlier, key: None };
                         self.offsets.note_skip(group, topic, skip);
                     }
@@ -419,7 +407,7 @@ impl Groups {
     ) {
         let saved = if self.offsets.is_large() {
             // Writing all offsets would take longer with each new group.
-            self.log.sync().and_then(|()| self.offsets.save_begun(group, topics))
+            self.flusher.sync().and_then(|()| self.offsets.save_begun(group, topics))
         } else {
             self.collect_from(active);
             self.write()
@@ -471,7 +459,7 @@ impl Groups {
     /// Notes how a group begins with a topic, unless it has had the topic.
     fn note_start(&self, group: &str, topic: &str, start_from: StartFrom) {
         if group_of_failed(topic).is_none() && !self.offsets.consumes(group, topic) {
-            let log_end = self.log.log.published();
+            let log_end = self.log.published();
             self.offsets.note_start(group, topic, log_end, start_from != StartFrom::First);
         }
     }
@@ -619,7 +607,7 @@ impl Groups {
     }
 
     fn collect_from(&self, active: &Active) {
-        let mut retries_from = self.log.log.published();
+        let mut retries_from = self.log.published();
         for group in active.values() {
             let mut state = group.state.lock();
             self.take_offsets(group, &mut state);
@@ -728,7 +716,7 @@ impl Groups {
     fn write(&self) -> Result<()> {
         // An error for one file must not keep the other one from being written.
         let topics = self.topics().persist();
-        let offsets = self.offsets.persist_after(|| self.log.sync());
+        let offsets = self.offsets.persist_after(|| self.flusher.sync());
         topics.and(offsets).map(|_| ())
     }
 

@@ -24,7 +24,7 @@ impl Groups {
         }
         self.collect();
         self.topics().persist()?;
-        let saved = self.offsets.save_pause(group, topic, pauses, || self.log.sync());
+        let saved = self.offsets.save_pause(group, topic, pauses, || self.flusher.sync());
         saved.inspect_err(|_| self.changed())?;
         self.tell_pauses(&self.active.lock(), Some(group));
         Ok(())
@@ -113,7 +113,7 @@ impl Groups {
     /// Writes the offsets, also if they have not changed.
     pub(crate) fn rewrite_offsets(&self) -> Result<()> {
         self.collect();
-        self.offsets.rewrite(|| self.log.sync()).inspect_err(|_| self.changed())
+        self.offsets.rewrite(|| self.flusher.sync()).inspect_err(|_| self.changed())
     }
 
     /// Lets a group forget topics, pauses them for it, and gives each its leftovers. Changes
@@ -128,7 +128,7 @@ impl Groups {
             self.live.iter().for_each(|live| live.forget_topic(group, topic));
         }
         self.offsets
-            .save_leaving(group, topics, || self.log.sync())
+            .save_leaving(group, topics, || self.flusher.sync())
             .inspect_err(|_| self.changed())?;
         state.iter_mut().for_each(|state| state.set_paused(self.offsets.paused(group)));
         Ok(())

@@ -10,11 +10,12 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use crate::collections::{OffsetSet, b_tree_of};
+use crate::collections::b_tree_of;
 use crate::commit_log::MessageView;
 use crate::files::codec::properties::{PROPERTY_DELAY, PROPERTY_REAL_TOPIC};
 use crate::files::codec::record::sys_flag::TRANSACTION_TYPE;
 use crate::jobs::Identity;
+use crate::state::OffsetSet;
 use crate::state::consumer_offsets::DeliveryState;
 
 /// The bits of an item of [`DeliveryState::crashes`].

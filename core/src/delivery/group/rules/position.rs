@@ -34,8 +34,9 @@ use super::by_offset::ByOffset;
 use super::history::{Cause, Crashes, History};
 use super::isolation::Admission;
 use super::keys::KeyPlace;
-use crate::collections::{OffsetSet, OrderedMap, OrderedSet, b_tree_of};
+use crate::collections::{OrderedMap, OrderedSet, b_tree_of};
 use crate::job_types::jobs::JobError;
+use crate::state::OffsetSet;
 use crate::state::consumer_offsets::DeliveryState;
 use crate::state::{Counts, LivePosition, PendingRetry, Slot};
 

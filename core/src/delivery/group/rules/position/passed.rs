@@ -4,7 +4,8 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use super::{InterestId, Position};
-use crate::collections::{OffsetSet, OrderedMap};
+use crate::collections::OrderedMap;
+use crate::state::OffsetSet;
 
 /// The number of neighbouring messages that are read again when the TTL of one of them ends.
 const BLOCK_MESSAGES: u64 = 64;

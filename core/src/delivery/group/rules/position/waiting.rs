@@ -3,7 +3,8 @@
 use std::ops::Range;
 
 use super::InterestId;
-use crate::collections::{OffsetSet, OrderedMap};
+use crate::collections::OrderedMap;
+use crate::state::OffsetSet;
 
 #[derive(Debug, Default)]
 pub(super) struct Waiting {

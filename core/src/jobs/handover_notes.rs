@@ -3,29 +3,29 @@
 
 use serde_json::{Value, json};
 
-use super::RecordView;
-use super::properties::PROPERTY_NOTE;
+use crate::files::codec::RecordView;
+use crate::files::codec::properties::PROPERTY_NOTE;
 use crate::types::names::TIMER_TOPIC;
 
 /// The value of [`PROPERTY_NOTE`] in these notes.
-pub const HANDOVER_NOTE: &str = "handover";
+pub(crate) const HANDOVER_NOTE: &str = "handover";
 /// The attribute of a topic with the physical offset of its first [`MovedNote`].
-pub const MOVED_ATTRIBUTE: &str = "cairnlog.moved";
+pub(crate) const MOVED_ATTRIBUTE: &str = "cairnlog.moved";
 /// A key has at most so many characters of a name. So a reader must compare the job that it finds.
 const MAX_NAME_CHARS: usize = 256;
 
 /// The key of the [`TimerNote`] for a job with this id, unique key or debounce key.
-pub fn key_of_job(topic: &str, name: &str) -> String {
+pub(crate) fn key_of_job(topic: &str, name: &str) -> String {
     key_of("job", topic, name)
 }
 
 /// The key of the [`TimerNote`] for the next run of a series.
-pub fn key_of_series(topic: &str, series: &str) -> String {
+pub(crate) fn key_of_series(topic: &str, series: &str) -> String {
     key_of("series", topic, series)
 }
 
 /// The key that the notes for all series of a topic have.
-pub fn key_of_all_series(topic: &str) -> String {
+pub(crate) fn key_of_all_series(topic: &str) -> String {
     key_of("series", topic, "")
 }
 
@@ -36,19 +36,19 @@ fn key_of(kind: &str, topic: &str, name: &str) -> String {
 
 /// Names a job that waited in the timer.
 #[derive(Debug, PartialEq, Eq)]
-pub struct TimerNote {
+pub(crate) struct TimerNote {
     /// The `UNIQ_KEY` of its records in the timer.
-    pub broker_key: String,
+    pub(crate) broker_key: String,
     /// The key of the series whose next run it was.
-    pub series: Option<String>,
+    pub(crate) series: Option<String>,
 }
 
 impl TimerNote {
-    pub fn encode(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
         json!([self.broker_key, self.series]).to_string().into_bytes()
     }
 
-    pub fn decode(record: &RecordView<'_>) -> Option<Self> {
+    pub(crate) fn decode(record: &RecordView<'_>) -> Option<Self> {
         let fields = fields_of(record)?;
         let broker_key = fields[0].as_str()?.to_owned();
         Some(Self { broker_key, series: fields[1].as_str().map(str::to_owned) })
@@ -57,22 +57,22 @@ impl TimerNote {
 
 /// Lists jobs that retention has moved out of a topic. The numbers are physical offsets.
 #[derive(Debug)]
-pub struct MovedNote {
+pub(crate) struct MovedNote {
     /// One record of each job, the oldest job first.
-    pub records: Vec<u64>,
+    pub(crate) records: Vec<u64>,
     /// The note with the next jobs. It is earlier in the log.
-    pub next: Option<u64>,
+    pub(crate) next: Option<u64>,
 }
 
 impl MovedNote {
     /// So many fit into the smallest log file.
-    pub const MAX_RECORDS: usize = 256;
+    pub(crate) const MAX_RECORDS: usize = 256;
 
-    pub fn encode(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
         json!([self.records, self.next]).to_string().into_bytes()
     }
 
-    pub fn decode(record: &RecordView<'_>) -> Option<Self> {
+    pub(crate) fn decode(record: &RecordView<'_>) -> Option<Self> {
         let fields = fields_of(record)?;
         let records = fields[0].as_array()?.iter().map(Value::as_u64).collect::<Option<_>>()?;
         let next = fields[1].as_u64().filter(|next| *next < record.physical_offset().get());

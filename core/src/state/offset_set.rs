@@ -11,7 +11,7 @@ const FULL: u64 = u64::MAX;
 /// A bitmap without its empty words, in which neighbouring full words are one entry. It takes at
 /// most 3 bits for each offset between its first and its last one.
 #[derive(Clone, Default, PartialEq, Eq)]
-pub struct OffsetSet {
+pub(crate) struct OffsetSet {
     /// Sorted. Most changes are near one of the ends.
     entries: VecDeque<Entry>,
 }
@@ -58,36 +58,36 @@ impl Entry {
 
 impl OffsetSet {
     #[inline]
-    pub fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.entries.is_empty()
     }
 
-    pub fn len(&self) -> u64 {
+    pub(crate) fn len(&self) -> u64 {
         self.entries.iter().map(|it| (it.end - it.start) * u64::from(it.bits.count_ones())).sum()
     }
 
     #[inline]
-    pub fn first(&self) -> Option<u64> {
+    pub(crate) fn first(&self) -> Option<u64> {
         self.entries.front().map(|it| it.start * BITS + u64::from(it.bits.trailing_zeros()))
     }
 
     /// The offset after the last one. 0 for an empty set.
-    pub fn end(&self) -> u64 {
+    pub(crate) fn end(&self) -> u64 {
         self.entries.back().map_or(0, |it| (it.end - 1) * BITS + u64::from(it.bits.ilog2()) + 1)
     }
 
     #[inline]
-    pub fn contains(&self, offset: u64) -> bool {
+    pub(crate) fn contains(&self, offset: u64) -> bool {
         !self.is_empty() && self.word(offset / BITS) >> (offset % BITS) & 1 == 1
     }
 
     /// The runs of neighbouring offsets, in their order.
-    pub fn runs(&self) -> impl Iterator<Item = Range<u64>> {
+    pub(crate) fn runs(&self) -> impl Iterator<Item = Range<u64>> {
         self.runs_in(0..u64::MAX)
     }
 
     /// The parts of the runs that are in a range.
-    pub fn runs_in(&self, within: Range<u64>) -> impl Iterator<Item = Range<u64>> {
+    pub(crate) fn runs_in(&self, within: Range<u64>) -> impl Iterator<Item = Range<u64>> {
         let Range { start, end } = within;
         let entries = self.entries.range(self.index_of(start / BITS)..).copied();
         let runs_of = move |mut entry: Entry| {
@@ -111,20 +111,20 @@ impl OffsetSet {
         })
     }
 
-    pub fn insert(&mut self, offsets: Range<u64>) {
+    pub(crate) fn insert(&mut self, offsets: Range<u64>) {
         for added in Entry::of(offsets) {
             self.replace(Entry { bits: self.word(added.start) | added.bits, ..added });
         }
     }
 
     /// Inserts the offset `32 * number + n` for each bit `n` that is set.
-    pub fn insert_half_word(&mut self, number: u64, bits: u32) {
+    pub(crate) fn insert_half_word(&mut self, number: u64, bits: u32) {
         let start = number / 2;
         let bits = self.word(start) | u64::from(bits) << (number % 2 * 32);
         self.replace(Entry { start, end: start + 1, bits });
     }
 
-    pub fn remove(&mut self, offsets: Range<u64>) {
+    pub(crate) fn remove(&mut self, offsets: Range<u64>) {
         if self.is_empty() {
             return;
         }
@@ -136,16 +136,16 @@ impl OffsetSet {
         }
     }
 
-    pub fn keep_within(&mut self, offsets: Range<u64>) {
+    pub(crate) fn keep_within(&mut self, offsets: Range<u64>) {
         self.remove(0..offsets.start);
         self.remove(offsets.end..u64::MAX);
     }
 
-    pub fn union(&self, other: &Self) -> Self {
+    pub(crate) fn union(&self, other: &Self) -> Self {
         self.combine(other, |own, other| own | other)
     }
 
-    pub fn difference(&self, other: &Self) -> Self {
+    pub(crate) fn difference(&self, other: &Self) -> Self {
         self.combine(other, |own, other| own & !other)
     }
 
@@ -170,7 +170,7 @@ impl OffsetSet {
     }
 
     /// The set as the text that `docs/internals/formats.md` describes.
-    pub fn to_text(&self) -> String {
+    pub(crate) fn to_text(&self) -> String {
         let mut text = String::new();
         let mut last_end = 0;
         for Entry { start, end, bits } in &self.entries {
@@ -182,7 +182,7 @@ impl OffsetSet {
     }
 
     /// `None` if the text is not one of [`Self::to_text`].
-    pub fn from_text(text: &str) -> Option<Self> {
+    pub(crate) fn from_text(text: &str) -> Option<Self> {
         let mut set = Self::default();
         let mut end = 0_u64;
         for item in text.split_ascii_whitespace() {
