@@ -239,8 +239,9 @@ impl Backup<'_> {
         Ok(last.filter(|it| it.moved_before > min).map_or(end, |it| it.copies_from.min(end)))
     }
 
-    /// Copies the store, and adds the damage that it finds. Fails, and sets `needs_new_copy`, before
-    /// an older copy gets damage with which it would not open, or its queues would lack messages.
+    /// Copies the store, and adds the damage that it finds. Fails, and sets `needs_new_copy`,
+    /// before an older copy gets damage with which it would not open, or its queues would lack
+    /// messages.
     fn copy(
         &mut self,
         mut target: Target,

@@ -53,7 +53,7 @@ impl Controlling for Engine {
         self.writer.log.check_readable()?;
         let jobs = self.writer.jobs()?;
         check_group(group)?;
-        self.commit_log();
+        self.commit_appends();
         if let Some(found) = jobs.with(|table| jobs.state_in_group(table, id, group))? {
             return Ok(found.state);
         }
@@ -94,7 +94,7 @@ impl Engine {
 
     /// Brings all messages that were appended so far into their queues and into the key index.
     pub(super) fn dispatch_appended(&self) -> Result<()> {
-        let end = self.commit_log();
+        let end = self.commit_appends();
         self.sync_for_readers(end)?;
         self.dispatching()?.dispatcher.dispatch_to(end)
     }

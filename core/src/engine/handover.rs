@@ -19,7 +19,7 @@ use crate::types::names::{TIMER_TOPIC, group_of_failed, is_retry_topic};
 use crate::types::offset::PhysicalOffset;
 
 /// The number of rows that are read from the job table at a time.
-const ROWS_PER_TURN: usize = 1024;
+const ROWS_PER_BATCH: usize = 1024;
 
 /// Gets a difference, and the name of the topic, group or series that it concerns.
 type Report<'r> = &'r mut dyn FnMut(Difference, String);
@@ -92,7 +92,7 @@ impl Engine {
         let mut next = jobs.may_have_jobs().then_some(0);
         while let Some(from) = next {
             let rows: Vec<Job> =
-                jobs.with(|table| table.by_offset(from..u64::MAX).take(ROWS_PER_TURN).collect())?;
+                jobs.with(|table| table.by_offset(from..u64::MAX).take(ROWS_PER_BATCH).collect())?;
             next = rows.last().map(|last| last.offset + 1);
             for row in rows {
                 if let Some(message) = read_to_move(&self.writer, PhysicalOffset::new(row.offset))?

@@ -12,9 +12,9 @@ impl Engine {
     /// The jobs, with due times that fit the clock as it is now.
     fn present_jobs(&self) -> Result<JobSource<'_>> {
         let source = self.job_source()?;
-        self.commit_log();
+        self.commit_appends();
         if source.jobs.may_have_jobs() {
-            self.writer.with_jobs(|_, _| Ok(()))?;
+            self.writer.fit_jobs_to_clock()?;
         }
         Ok(source)
     }

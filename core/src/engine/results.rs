@@ -43,7 +43,7 @@ impl Engine {
     pub(crate) fn result_of(&self, group: &str, id: &str) -> Result<ResultLookup> {
         self.writer.log.check_readable()?;
         check_group(group).and(check_id(id))?;
-        self.commit_log();
+        self.commit_appends();
         loop {
             let record =
                 match self.writer.with_jobs(|it, now_ms| self.find(it, group, id, now_ms))? {

@@ -15,8 +15,8 @@ use crate::types::names::is_retry_topic;
 use crate::types::status::Status;
 
 /// Others get the lock of the job table after this many rows are changed, or looked at.
-const CHANGED_PER_TURN: usize = if cfg!(test) { 3 } else { 256 };
-const SEEN_PER_TURN: usize = 16 * CHANGED_PER_TURN;
+const CHANGED_PER_BATCH: usize = if cfg!(test) { 3 } else { 256 };
+const SEEN_PER_BATCH: usize = 16 * CHANGED_PER_BATCH;
 /// One note deletes many retries. So many of them take the room of one cancellation.
 const RETRIES_PER_CHANGE: usize = 32;
 
@@ -118,7 +118,7 @@ impl Engine {
         self.check_steering().and(check_group(group))?;
         let writer = &self.writer;
         let groups = self.all_groups()?;
-        let end = self.commit_log();
+        let end = self.commit_appends();
         let has_waited = writer.with_jobs(|table, now_ms| {
             let Some(found) = writer.jobs()?.state_in_group(table, id, group)? else {
                 return Ok(false);
@@ -150,7 +150,7 @@ impl Engine {
     ) -> Result<bool> {
         self.check_revocation(topic)?;
         let writer = &self.writer;
-        let end = self.commit_log();
+        let end = self.commit_appends();
         let is_found = writer.with_jobs(|table, now_ms| {
             let run =
                 table.of_series(topic, key.as_bytes())?.into_iter().max_by_key(|it| it.due_ms);
@@ -164,7 +164,7 @@ impl Engine {
     /// Like [`Steering::skip_run`]. The first record that it appends gets the mark of `sender`.
     pub(crate) fn skip_run_for(&self, sender: Option<&str>, id: &str) -> Result<bool> {
         self.check_steering().and(check_id(id))?;
-        let end = self.commit_log();
+        let end = self.commit_appends();
         let is_skipped = skip_run(&self.writer, id, sender)?;
         self.publish_changes(end).map(|()| is_skipped)
     }
@@ -200,7 +200,7 @@ impl Engine {
         self.check_steering()?;
         self.check_change(selection, change)?;
         let _paused = self.cleaner.pause_moves();
-        let end = self.commit_log();
+        let end = self.commit_appends();
         selection.before = began.min(end);
         if change == Change::Delete && matches!(set, JobSet::Ready | JobSet::Retrying) {
             self.dispatch_appended()?;
@@ -256,7 +256,7 @@ impl Engine {
     fn note_deletion(&self, ready: Selection<'_>) -> Result<()> {
         let Selection { group, topic, key, .. } = ready;
         let groups = &**self.all_groups()?;
-        let end = self.commit_log();
+        let end = self.commit_appends();
         // Reading the jobs takes time. If all are deleted, it matters only to another group that
         // has them.
         if key.is_none() && groups.consumers_of(topic).len() < 2 {
@@ -363,7 +363,7 @@ impl Engine {
         mut change: impl FnMut(&mut Table, &Rows, i64) -> Result<()>,
     ) -> Result<u64> {
         let source = self.job_source()?;
-        let end = selection.before.min(self.commit_log());
+        let end = selection.before.min(self.commit_appends());
         let is_meant = |message: &MessageView| {
             was_there(message, end) && JobProperties::of(&message.record()).every.is_none()
         };
@@ -375,7 +375,7 @@ impl Engine {
                 let mut next = None;
                 for (seen, row) in table.by_offset(from..u64::MAX).enumerate() {
                     let row = row?;
-                    if seen == SEEN_PER_TURN || rows.len() == CHANGED_PER_TURN {
+                    if seen == SEEN_PER_BATCH || rows.len() == CHANGED_PER_BATCH {
                         next = Some(row.offset);
                         break;
                     }

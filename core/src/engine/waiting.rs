@@ -17,7 +17,7 @@ impl Engine {
     }
 
     /// Makes everything readable that was appended before the call, and returns its end.
-    pub(crate) fn commit_log(&self) -> u64 {
+    pub(crate) fn commit_appends(&self) -> u64 {
         let log = self.writer.log.files();
         if log.committed().get() < log.published() {
             // If the commit fails, it fences the store.

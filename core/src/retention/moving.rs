@@ -20,9 +20,9 @@ use crate::types::offset::{AppendResult, PhysicalOffset};
 use crate::types::status::Status;
 
 /// The most messages that move while the groups are locked.
-const MESSAGES_PER_TURN: usize = if cfg!(test) { 3 } else { 128 };
-/// A turn also ends after this many bytes.
-const BYTES_PER_TURN: u64 = 1 << 20;
+const MESSAGES_PER_BATCH: usize = if cfg!(test) { 3 } else { 128 };
+/// A batch also ends after this many bytes.
+const BYTES_PER_BATCH: u64 = 1 << 20;
 /// The most bytes in later files that move only to keep the order of a queue. They free nothing, so
 /// they must not take the room that retention needs.
 const REST_BYTES: u64 = 16 << 20;
@@ -131,7 +131,7 @@ impl<'a> Move<'a> {
                 rest_bytes += u64::from(unit.size_bytes);
             }
             if rest_bytes > REST_BYTES
-                || self.queued.writer.space.check_answers(rest_bytes).is_err()
+                || self.queued.writer.space.check_outcomes(rest_bytes).is_err()
             {
                 return Ok(self.end);
             }
@@ -163,7 +163,7 @@ impl<'a> Move<'a> {
             let mut items = Vec::new();
             let mut bytes = 0;
             let mut expired = 0;
-            while (is_one_turn || items.len() < MESSAGES_PER_TURN && bytes < BYTES_PER_TURN)
+            while (is_one_turn || items.len() < MESSAGES_PER_BATCH && bytes < BYTES_PER_BATCH)
                 && let Some(unit) = units.next().transpose()?
             {
                 let writer = self.queued.writer;

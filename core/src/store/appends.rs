@@ -129,7 +129,7 @@ impl Store {
     /// Like [`Store::append_batch`], but the keys of the messages do not choose the queue.
     #[doc(hidden)]
     pub fn append_batch_in_turn(&self, batch: &EncodedBatch<'_>) -> Result<AppendResult> {
-        self.kind.append_one(Appends::Batch(*batch, Placement::IN_TURN))
+        self.kind.append_one(Appends::Batch(*batch, Placement::ROUND_ROBIN))
     }
 
     /// Appends an encoded batch as [`Store::append_batch`] does, but does not wait for its sync. To

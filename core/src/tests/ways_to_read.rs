@@ -92,7 +92,7 @@ fn all_ways_agree_before_the_sync_after_it_and_after_retention() {
         scene.options.read_uncommitted = read_uncommitted;
         let processes = Processes::open(&scene, shared);
         let writer = &processes.writer;
-        writer.log.append(&Message::new("other", b"first")).unwrap();
+        writer.append(&Message::new("other", b"first")).unwrap();
         writer.flush().unwrap();
         for (_, store) in processes.all() {
             eventually("the first log file is found", || store.max_offset() > START);
@@ -100,7 +100,7 @@ fn all_ways_agree_before_the_sync_after_it_and_after_retention() {
 
         let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::First);
         let message = Message::new("t", b"x").keys(&["k"]).wait_store_ok(false);
-        let placed = writer.log.append(&message).unwrap();
+        let placed = writer.append(&message).unwrap();
         if mode == FlushMode::Sync {
             gate.wait_for_call();
         }
@@ -126,8 +126,8 @@ fn all_ways_agree_before_the_sync_after_it_and_after_retention() {
         });
         let iterators: Vec<_> = iterators.collect();
         let large = [b'x'; SEGMENT as usize * 2 / 3];
-        let missed = writer.log.append(&Message::new("other", &large)).unwrap().physical_offset;
-        let kept = writer.log.append(&Message::new("t", &large)).unwrap().physical_offset;
+        let missed = writer.append(&Message::new("other", &large)).unwrap().physical_offset;
+        let kept = writer.append(&Message::new("t", &large)).unwrap().physical_offset;
         writer.flush().unwrap();
         wait_for_queues(writer);
         assert_eq!(writer.remove_before(kept).unwrap().files, 1);
@@ -150,7 +150,7 @@ fn the_tail_of_a_topic_waits_for_the_sync_also_without_queues() {
     scene.options.consume_queue_enable = false;
     let processes = Processes::open(&scene, false);
     let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::First);
-    processes.writer.log.append(&Message::new("t", b"x").wait_store_ok(false)).unwrap();
+    processes.writer.append(&Message::new("t", b"x").wait_store_ok(false)).unwrap();
     std::thread::scope(|scope| {
         for (_, store) in processes.all() {
             let mut tail = store.follow("t", START, Filter::all()).unwrap();
@@ -199,7 +199,7 @@ fn a_damaged_limit_holds_back_no_message_that_the_checkpoint_calls_durable() {
     first.close().unwrap();
     let Processes { reader, writer, .. } = Processes::open(&scene, false);
     let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::First);
-    writer.log.append(&Message::new("t", b"waits").wait_store_ok(false)).unwrap();
+    writer.append(&Message::new("t", b"waits").wait_store_ok(false)).unwrap();
     // The writer has the file mapped, so it must keep its length.
     File::options().write(true).open(&metrics).unwrap().write_all(&old).unwrap();
     let mut tail = reader.follow("t", START, Filter::all()).unwrap();
@@ -226,11 +226,11 @@ fn a_tail_continues_after_the_file_with_its_limit_was_deleted() {
     let scene = Scene::new(FlushMode::Sync);
     let Processes { reader, writer, .. } = Processes::open(&scene, false);
     let mut tail = reader.follow("t", START, Filter::all()).unwrap();
-    writer.log.append(&Message::new("t", b"first")).unwrap();
+    writer.append(&Message::new("t", b"first")).unwrap();
     assert!(tail.next_timeout(PATIENCE).unwrap().is_some());
     writer.close().unwrap();
     std::fs::remove_file(scene.path().join("metrics")).unwrap();
     let next = Processes::open(&scene, false);
-    next.writer.log.append(&Message::new("t", b"second")).unwrap();
+    next.writer.append(&Message::new("t", b"second")).unwrap();
     assert_eq!(tail.next_timeout(PATIENCE).unwrap().unwrap().body(), b"second");
 }

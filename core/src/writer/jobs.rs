@@ -41,6 +41,11 @@ impl Writer {
         self.with_jobs_and_clock(|table, clock| work(table, clock.now_ms))
     }
 
+    /// Corrects the due times in the job table, if the clock was set since they were written.
+    pub(crate) fn fit_jobs_to_clock(&self) -> Result<()> {
+        self.with_jobs(|_, _| Ok(()))
+    }
+
     /// Like [`Self::with_jobs`], but `work` gets the clock itself.
     pub(crate) fn with_jobs_and_clock<T>(
         &self,
@@ -96,7 +101,7 @@ impl Writer {
     ) -> Result<()> {
         self.log.check_usable()?;
         self.space
-            .check_answers(deliveries.iter().map(|(_, it)| u64::from(it.size_bytes())).sum())?;
+            .check_outcomes(deliveries.iter().map(|(_, it)| u64::from(it.size_bytes())).sum())?;
         self.jobs()?.note_each(|note| {
             self.log.with_append_lock(|lock| {
                 deliveries.iter().try_for_each(|(topic, record)| {

@@ -94,7 +94,7 @@ impl JobWriter for Writer {
         self.write_level(builder, message, topic, real_queue_id, level, clock.now_ms)
     }
 
-    fn note_waiting(&self, write: &dyn Fn() -> Result<AppendResult>) -> Result<AppendResult> {
+    fn track_waiting_jobs(&self, write: &dyn Fn() -> Result<AppendResult>) -> Result<AppendResult> {
         self.for_jobs(write)
     }
 }
@@ -113,7 +113,7 @@ impl Writer {
     pub(crate) fn reappend(&self, message: &Message<'_>) -> Result<AppendResult> {
         self.log.timed(|| {
             self.log.check_writable(message)?;
-            self.space.check_answer(message.body.len() as u64)?;
+            self.space.check_outcome(message.body.len() as u64)?;
             self.log.acknowledge_now(self.write_reappended(message)?, message)
         })
     }

@@ -45,7 +45,7 @@ impl Writer {
         let result = earlier.as_ref().map_or(result, |earlier| earlier.body());
         let mut last = earlier.as_ref().map(|earlier| earlier.record().append_result());
         for key in missing {
-            self.space.check_answer(result.len() as u64)?;
+            self.space.check_outcome(result.len() as u64)?;
             last = Some(self.write_result(key, result, (now_ms, ttl_ms))?);
         }
         Ok(last)

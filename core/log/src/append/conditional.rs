@@ -35,7 +35,7 @@ impl Appender {
         count: u32,
         queue_offset: u64,
     ) -> Result<AppendResult> {
-        self.noting_waiting(topic, || {
+        self.tracking_waiting_jobs(topic, || {
             let mut locked = self.commit_log.lock()?;
             // An append that is refused leaves no queue.
             let next = self.topics.find(topic, queue_id).map_or(0, |queue| queue.next_offset());

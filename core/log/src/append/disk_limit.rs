@@ -28,7 +28,7 @@ impl Appender {
     fn check_limits(&self, message: &Message<'_>) -> Result<()> {
         let bytes = message.body.len() as u64;
         if message.properties.iter().any(|(name, _)| *name == PROPERTY_FINISHES) {
-            return self.space.check_answer(bytes);
+            return self.space.check_outcome(bytes);
         }
         self.space.check_new(bytes)?;
         if !self.is_log_full() {

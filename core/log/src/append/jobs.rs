@@ -28,7 +28,7 @@ pub trait JobWriter: Send + Sync {
     ) -> Result<AppendResult>;
 
     /// Calls `write`, whose records go to a topic in which jobs wait.
-    fn note_waiting(&self, write: &dyn Fn() -> Result<AppendResult>) -> Result<AppendResult>;
+    fn track_waiting_jobs(&self, write: &dyn Fn() -> Result<AppendResult>) -> Result<AppendResult>;
 }
 
 impl Appender {
@@ -61,7 +61,7 @@ impl Appender {
 
     /// Calls `write`, and tells the engine if jobs wait in this topic.
     #[inline(always)]
-    pub(super) fn noting_waiting(
+    pub(super) fn tracking_waiting_jobs(
         &self,
         topic: &str,
         write: impl Fn() -> Result<AppendResult>,
@@ -69,7 +69,7 @@ impl Appender {
         if [TIMER_TOPIC, SCHEDULE_TOPIC].contains(&topic)
             && let Some(writer) = self.job_writer()?
         {
-            return writer.note_waiting(&write);
+            return writer.track_waiting_jobs(&write);
         }
         write()
     }

@@ -11,7 +11,7 @@ use crate::types::offset::AppendResult;
 
 /// The append lock is released after this many bytes of records. Writing them takes longer than
 /// taking the lock, but other threads that append do not have to wait long.
-const TURN_BYTES: usize = 16 << 10;
+const CHUNK_BYTES: usize = 16 << 10;
 
 impl Appender {
     /// Writes messages to the log, up to the first that fails.
@@ -52,14 +52,15 @@ impl Appender {
         Ok(())
     }
 
-    /// Writes one turn of messages to the log, or only the first one if it needs a call of its own.
+    /// Writes one chunk of messages to the log, or only the first one if it needs a call of its
+    /// own.
     // Not inlined, so that the variables of the loop stay in registers.
     #[inline(never)]
     fn write_some(&self, messages: &[Message<'_>], results: &mut Vec<AppendResult>) -> Result<()> {
         let begin = self.clock.monotonic_ms();
         let sampled = Moment::now();
         let before = results.len();
-        let mut outcome = self.write_turn(messages, results);
+        let mut outcome = self.write_chunk(messages, results);
         let first = if results.len() == before { messages.first() } else { None };
         if let (Ok(()), Some(first)) = (&outcome, first) {
             outcome =
@@ -71,19 +72,19 @@ impl Appender {
         outcome.inspect_err(|error| self.count_refused(error))
     }
 
-    /// Writes one turn of messages. Takes the append lock once, and publishes the messages
+    /// Writes one chunk of messages. Takes the append lock once, and publishes the messages
     /// together.
-    fn write_turn(&self, messages: &[Message<'_>], results: &mut Vec<AppendResult>) -> Result<()> {
+    fn write_chunk(&self, messages: &[Message<'_>], results: &mut Vec<AppendResult>) -> Result<()> {
         messages.first().map_or(Ok(()), |first| self.check_appendable(first))?;
         let mut locked = self.commit_log.lock()?;
-        let outcome = self.fill_turn(&mut locked, messages, results);
+        let outcome = self.fill_chunk(&mut locked, messages, results);
         locked.publish();
         outcome
     }
 
-    /// Writes messages until they have [`TURN_BYTES`]. Stops before a message that is delayed or
+    /// Writes messages until they have [`CHUNK_BYTES`]. Stops before a message that is delayed or
     /// large.
-    fn fill_turn(
+    fn fill_chunk(
         &self,
         locked: &mut LockedLog<'_>,
         messages: &[Message<'_>],
@@ -99,13 +100,13 @@ impl Appender {
             }
             let queue_id = self.queue_id_of(message)?;
             self.check_copies(message)?;
-            if message.body.len() > TURN_BYTES {
+            if message.body.len() > CHUNK_BYTES {
                 break;
             }
             let queue = self.by_name(topic, queue_id);
             let appended = if let Some(body) = self.builder.plain(message, topic) {
                 locked.write_plain(body, queue, Publish::Later)?
-            } else if self.builder.classify(message, topic)? != MessageKind::Plain {
+            } else if self.builder.classify(message, topic)? != MessageKind::Ordinary {
                 break;
             } else {
                 let mut new_record = self.builder.message(message, topic, queue_id);
@@ -115,7 +116,7 @@ impl Appender {
             };
             results.push(appended);
             bytes += appended.size_bytes as usize;
-            if bytes >= TURN_BYTES {
+            if bytes >= CHUNK_BYTES {
                 break;
             }
         }

@@ -257,7 +257,7 @@ impl Appender {
             return self.commit_log.lock()?.write_plain(body, queue, Publish::AtOnce);
         }
         match builder.classify(message, topic)? {
-            MessageKind::Plain => {
+            MessageKind::Ordinary => {
                 let mut new_record = builder.message(message, topic, queue_id);
                 builder.check(message, &mut new_record)?;
                 let new_records = slice::from_ref(&new_record);
@@ -309,7 +309,7 @@ impl Appender {
         count: u32,
     ) -> Result<AppendResult> {
         let queue = self.by_name(topic, queue_id);
-        self.noting_waiting(topic, || {
+        self.tracking_waiting_jobs(topic, || {
             self.commit_log.lock()?.find_queue_and_write(new_records, queue, count, Publish::AtOnce)
         })
     }

@@ -13,7 +13,7 @@ use crate::types::status::Status;
 
 /// As the queue id of a [`Message`]: the store chooses the queue.
 ///
-/// Messages with the same first key get to the same queue, and all others take turns. A batch
+/// Messages with the same first key get to the same queue, and all others go round robin. A batch
 /// without keys of its own has the first key of its messages, if all have the same one. A topic
 /// without a fixed number of queues has all these messages in queue 0; see `Store::create_topic`.
 pub const ANY_QUEUE: i32 = -1;
@@ -29,7 +29,7 @@ pub struct Placement {
 
 impl Placement {
     pub const BY_KEY: Self = Self { follows_key: true, queue_offset: None };
-    pub const IN_TURN: Self = Self { follows_key: false, queue_offset: None };
+    pub const ROUND_ROBIN: Self = Self { follows_key: false, queue_offset: None };
 
     pub const fn at(queue_offset: u64) -> Self {
         Self { follows_key: true, queue_offset: Some(queue_offset) }
@@ -41,19 +41,19 @@ impl Placement {
 pub struct Partitioner {
     /// False while there is no such topic. Then appends do not look for theirs.
     is_used: AtomicBool,
-    topics: RwLock<HashMap<String, Turns>>,
+    topics: RwLock<HashMap<String, RoundRobin>>,
 }
 
 #[derive(Debug)]
-struct Turns {
+struct RoundRobin {
     queue_count: u32,
     next: AtomicU32,
 }
 
 impl Partitioner {
     pub fn set(&self, topic: String, queue_count: u32) {
-        let turns = Turns { queue_count: queue_count.max(1), next: AtomicU32::new(0) };
-        self.topics.write().insert(topic, turns);
+        let round_robin = RoundRobin { queue_count: queue_count.max(1), next: AtomicU32::new(0) };
+        self.topics.write().insert(topic, round_robin);
         self.is_used.store(true, Ordering::Release);
     }
 
@@ -71,7 +71,7 @@ impl Partitioner {
         }
     }
 
-    /// Fails if the message would go to whichever queue has its turn.
+    /// Fails if the message would go to the next queue of the round robin.
     pub(super) fn check_has_queue(&self, message: &Message<'_>) -> Result<()> {
         let has_several =
             || self.topics.read().get(message.topic).is_some_and(|it| it.queue_count > 1);
@@ -85,14 +85,14 @@ impl Partitioner {
 
     fn choose(&self, message: &Message<'_>) -> i32 {
         let topics = self.topics.read();
-        let Some(turns) = topics.get(message.topic) else {
+        let Some(round_robin) = topics.get(message.topic) else {
             return 0;
         };
         let number = match message.keys.first() {
             Some(key) => java_hash(key).unsigned_abs(),
-            None => turns.next.fetch_add(1, Ordering::Relaxed),
+            None => round_robin.next.fetch_add(1, Ordering::Relaxed),
         };
-        (number % turns.queue_count).cast_signed()
+        (number % round_robin.queue_count).cast_signed()
     }
 }
 

@@ -188,12 +188,12 @@ impl CheckpointFile {
     }
 
     /// Sets the first offset of the log. The next write stores it.
-    pub(crate) fn note_first(&self, offset: u64) {
+    pub(crate) fn set_first_offset(&self, offset: u64) {
         self.locations.lock().first_offset = offset;
     }
 
     /// Sets what is known about the clock. The next write stores it.
-    pub(crate) fn note_clock(&self, known: KnownClock) {
+    pub(crate) fn set_clock(&self, known: KnownClock) {
         *self.clock.lock() = known;
     }
 
@@ -210,7 +210,7 @@ impl CheckpointFile {
 
     /// Stores that the log is durable up to `offset`, unless the checkpoint says so already. After
     /// a crash, recovery writes everything after the stored offset again.
-    pub fn note_durable(&self, offset: u64) -> Result<()> {
+    pub fn save_durable(&self, offset: u64) -> Result<()> {
         let mut content = self.content.lock();
         if offset <= content.1.durable_offset {
             return Ok(());
@@ -285,7 +285,7 @@ impl WriteLimit for CheckpointFile {
 impl KeepClock for CheckpointFile {
     fn keep_clock(&self, known: KnownClock) -> Result<()> {
         // If this write fails, the next one has it, too.
-        self.note_clock(known);
+        self.set_clock(known);
         self.update(|_, _| {})
     }
 }

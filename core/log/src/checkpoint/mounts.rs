@@ -1,7 +1,8 @@
 //! The checkpoint's note on the mounts of a store's file systems.
 //!
 //! The page cache does not outlive a mount. So if a disk has lost its power and was mounted again,
-//! writes can be missing although the boot id is the same. Versions before 0.6.0 write no such note.
+//! writes can be missing although the boot id is the same. Versions before 0.6.0 write no such
+//! note.
 
 use std::path::Path;
 

@@ -791,7 +791,7 @@ impl<'p> WriteTarget<'p> {
         match *self {
             Self::Mapping(_) | Self::MappingAlone(..) => writer.make_pending(),
             Self::Through(file, ..) | Self::Pool(file, _) | Self::Staging(file, ..) => {
-                file.note_buffered_batch(position);
+                file.mark_buffered_batch(position);
                 None
             }
         }
@@ -834,11 +834,11 @@ impl<'p> WriteTarget<'p> {
                 (Some(buffer), usize::try_from(position - first).unwrap_or(usize::MAX))
             }
             Self::Pool(file, buffer) => {
-                file.note_buffered(position, length);
+                file.mark_buffered(position, length);
                 (buffer.region(), file.index(position))
             }
             Self::Staging(file, staging, index, first) => {
-                file.note_buffered(position, length);
+                file.mark_buffered(position, length);
                 let before = usize::try_from(position - first).unwrap_or(usize::MAX);
                 (Some(staging.region()), index.saturating_add(before))
             }

@@ -19,8 +19,8 @@ pub(crate) struct AppendLock<T> {
     state: Mutex<T>,
     /// Goes up by 1 when the lock is taken, and again when it is released. So it is odd while the
     /// lock is held.
-    turn: AtomicU64,
-    /// The last turn in which another thread found the lock held, and when, packed by
+    sequence: AtomicU64,
+    /// The last critical section in which another thread found the lock held, and when, packed by
     /// [`Contention`]. That thread reads the clock. So the holder never has to, which saves time
     /// because other threads seldom wait.
     met: AtomicU64,
@@ -32,7 +32,7 @@ impl<T> AppendLock<T> {
         Self {
             kind,
             state: Mutex::new(state),
-            turn: AtomicU64::new(0),
+            sequence: AtomicU64::new(0),
             met: AtomicU64::new(0),
             adaptive_spins: AtomicU32::new(*ADAPTIVE_SPINS.start()),
         }
@@ -56,8 +56,8 @@ impl<T> AppendLock<T> {
 
     #[inline(always)]
     fn begin_turn<'l>(&'l self, state: MutexGuard<'l, T>) -> AppendGuard<'l, T> {
-        self.turn.store(self.turn.load(Ordering::Relaxed) | 1, Ordering::Relaxed);
-        AppendGuard { state, turn: &self.turn }
+        self.sequence.store(self.sequence.load(Ordering::Relaxed) | 1, Ordering::Relaxed);
+        AppendGuard { state, sequence: &self.sequence }
     }
 
     fn spin(&self) -> MutexGuard<'_, T> {
@@ -95,19 +95,19 @@ impl<T> AppendLock<T> {
     /// Whether a thread holds the lock.
     #[inline]
     pub(crate) fn is_held(&self) -> bool {
-        !self.turn.load(Ordering::Relaxed).is_multiple_of(2)
+        !self.sequence.load(Ordering::Relaxed).is_multiple_of(2)
     }
 
     /// How long the lock has been held, in milliseconds. Counts from the first call of this method
-    /// in the present turn. 0 if the lock is free. `now_ms` reads the monotonic clock.
+    /// in the present critical section. 0 if the lock is free. `now_ms` reads the monotonic clock.
     pub(crate) fn held_ms(&self, now_ms: impl FnOnce() -> u64) -> u64 {
-        let turn = self.turn.load(Ordering::Relaxed);
-        if turn.is_multiple_of(2) {
+        let sequence = self.sequence.load(Ordering::Relaxed);
+        if sequence.is_multiple_of(2) {
             return 0;
         }
-        let now = Contention { turn, at_ms: now_ms() };
+        let now = Contention { sequence, at_ms: now_ms() };
         let first = self.met.load(Ordering::Relaxed);
-        if !now.is_in_turn_of(first) {
+        if !now.is_in_section_of(first) {
             self.met.store(now.packed(), Ordering::Relaxed);
             return 0;
         }
@@ -117,18 +117,18 @@ impl<T> AppendLock<T> {
 
 #[cfg(any(test, feature = "test-hooks"))]
 impl<T> AppendLock<T> {
-    /// Whether another thread called [`AppendLock::held_ms`] in the present turn.
+    /// Whether another thread called [`AppendLock::held_ms`] in the present critical section.
     pub(crate) fn is_asked_for(&self) -> bool {
-        let turn = self.turn.load(Ordering::Relaxed);
-        !turn.is_multiple_of(2)
-            && Contention { turn, at_ms: 0 }.is_in_turn_of(self.met.load(Ordering::Relaxed))
+        let sequence = self.sequence.load(Ordering::Relaxed);
+        !sequence.is_multiple_of(2)
+            && Contention { sequence, at_ms: 0 }.is_in_section_of(self.met.load(Ordering::Relaxed))
     }
 }
 
-/// A turn in which another thread found the lock held, and when.
+/// A critical section in which another thread found the lock held, and when.
 #[derive(Debug, Clone, Copy)]
 struct Contention {
-    turn: u64,
+    sequence: u64,
     at_ms: u64,
 }
 
@@ -139,10 +139,10 @@ impl Contention {
 
     /// The lower bits of both numbers in one word.
     fn packed(self) -> u64 {
-        self.turn << Self::TIME_BITS | self.at_ms & Self::TIME
+        self.sequence << Self::TIME_BITS | self.at_ms & Self::TIME
     }
 
-    fn is_in_turn_of(self, packed: u64) -> bool {
+    fn is_in_section_of(self, packed: u64) -> bool {
         self.packed() >> Self::TIME_BITS == packed >> Self::TIME_BITS
     }
 
@@ -152,11 +152,11 @@ impl Contention {
 }
 
 /// The lock while it is held. Dropping this value, also in a panic, releases the lock and ends the
-/// turn.
+/// critical section.
 #[derive(Debug)]
 pub(crate) struct AppendGuard<'l, T> {
     state: MutexGuard<'l, T>,
-    turn: &'l AtomicU64,
+    sequence: &'l AtomicU64,
 }
 
 impl<T> Deref for AppendGuard<'_, T> {
@@ -176,7 +176,7 @@ impl<T> DerefMut for AppendGuard<'_, T> {
 impl<T> Drop for AppendGuard<'_, T> {
     #[inline]
     fn drop(&mut self) {
-        self.turn.store(self.turn.load(Ordering::Relaxed) + 1, Ordering::Relaxed);
+        self.sequence.store(self.sequence.load(Ordering::Relaxed) + 1, Ordering::Relaxed);
     }
 }
 
@@ -203,9 +203,9 @@ mod tests {
         }
     }
 
-    /// A question in an earlier turn does not make a later turn look long.
+    /// A question in an earlier critical section does not make a later one look long.
     #[test]
-    fn each_turn_is_timed_from_its_first_question() {
+    fn each_critical_section_is_timed_from_its_first_question() {
         let lock = AppendLock::new(AppendLockKind::Mutex, ());
         for begin in [0, 70_000] {
             let held = lock.lock();

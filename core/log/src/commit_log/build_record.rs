@@ -33,7 +33,7 @@ const STORE_BITS: i32 = sys_flag::NEED_UNWRAP | sys_flag::INNER_BATCH;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum MessageKind {
     /// It goes to its queue as it is.
-    Plain,
+    Ordinary,
     /// It waits in the queue of this delay level, which is at least 1.
     DelayLevel(u32),
     /// It has a due time, a TTL, a priority or a unique key, or may concern jobs in another way.
@@ -139,7 +139,7 @@ impl RecordBuilder {
             return Ok(MessageKind::Job);
         }
         Ok(match self.level(message, topic)? {
-            0 => MessageKind::Plain,
+            0 => MessageKind::Ordinary,
             level => MessageKind::DelayLevel(level),
         })
     }

@@ -41,7 +41,7 @@ pub(super) enum Node {
 /// Whether NOT is before the operator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Form {
-    Plain,
+    Affirmed,
     Negated,
 }
 
@@ -162,14 +162,14 @@ impl Node {
                 // If the value is no text, or there is no text to find, both forms are false.
                 !part.is_empty()
                     && match node.value(properties)? {
-                        Value::Text(text) => at.holds(&text, part) == (*form == Form::Plain),
+                        Value::Text(text) => at.holds(&text, part) == (*form == Form::Affirmed),
                         _ => false,
                     },
             ),
             Node::In(form, name, values) => match property(name, properties) {
                 Value::Text(found) => {
                     let is_in = values.binary_search_by(|value| (**value).cmp(&*found)).is_ok();
-                    Some(is_in == (*form == Form::Plain))
+                    Some(is_in == (*form == Form::Affirmed))
                 }
                 _ => None,
             },
@@ -209,7 +209,7 @@ fn between(
 ) -> Evaluated<Option<bool>> {
     let [value, low, high] = nodes;
     let (deciding, against_low, against_high) = match form {
-        Form::Plain => (false, Order::GreaterOrEqual, Order::LessOrEqual),
+        Form::Affirmed => (false, Order::GreaterOrEqual, Order::LessOrEqual),
         Form::Negated => (true, Order::Less, Order::Greater),
     };
     let value = value.value(properties)?;

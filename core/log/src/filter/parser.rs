@@ -192,7 +192,7 @@ impl<'a> Parser<'a> {
                     let refusal = self.next.refuse(expected);
                     self.worded(Form::Negated, left)?.map_err(|_| refusal)?
                 }
-                _ => match self.worded(Form::Plain, left)? {
+                _ => match self.worded(Form::Affirmed, left)? {
                     Ok(part) => part,
                     Err(left) => return Ok(left),
                 },
@@ -236,7 +236,7 @@ impl<'a> Parser<'a> {
         self.expect(Kind::And, "AND and the upper bound")?;
         let high = self.unary()?;
         high.check_number()?;
-        if form == Form::Plain && !bounds_ascend(&low.node, &high.node) {
+        if form == Form::Affirmed && !bounds_ascend(&low.node, &high.node) {
             let expected = format!("an upper bound of at least {}", low.first.text);
             return Err(high.first.refuse(&expected));
         }

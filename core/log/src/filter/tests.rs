@@ -259,7 +259,7 @@ fn numbers() -> impl Strategy<Value = Node> {
 }
 
 fn conditions() -> impl Strategy<Value = Node> {
-    let form = || prop_oneof![Just(Form::Plain), Just(Form::Negated)];
+    let form = || prop_oneof![Just(Form::Affirmed), Just(Form::Negated)];
     let text = || "[ -~\u{e4}'\n]{0,4}".prop_map(Box::<str>::from);
     let at = prop_oneof![Just(MatchAt::Anywhere), Just(MatchAt::Start), Just(MatchAt::End)];
     let order = prop_oneof![

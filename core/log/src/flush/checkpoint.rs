@@ -26,6 +26,6 @@ pub fn start_checkpoint_service(
     let period = Period { name: "cairn-notes", signal, interval, failure };
     PeriodicService::start(period, starter, move |_| {
         let is_saved = save_offsets();
-        checkpoint.note_durable(log.durable().get()).map(|()| !is_saved)
+        checkpoint.save_durable(log.durable().get()).map(|()| !is_saved)
     })
 }

@@ -115,7 +115,7 @@ impl FlushRuns {
             && !self.signal.is_stopped()
         {
             let mut next = self.running.lock();
-            next.zeros.note_pause(log_end);
+            next.zeros.after_pause(log_end);
             let has_synced = self.file_for_zeros().is_some_and(|file| {
                 next.zeros.for_idle_time(log_end, file.reserved_end()).is_some_and(|zeros| {
                     let sync = || file.sync(log_end..log_end).map(|()| true);
@@ -275,7 +275,7 @@ impl FlushRuns {
         let group = self.groups.take();
         let wanted = if cfg!(debug_assertions) { queue.published() } else { 0 };
         if begin.saturating_duration_since(next.last_group_end) >= IDLE_AFTER {
-            next.zeros.note_pause(durable);
+            next.zeros.after_pause(durable);
         }
         self.write_zeros_with(durable..queue.published().max(durable), &mut next.zeros);
         let result = self.context.force();

@@ -61,7 +61,7 @@ impl ZerosAhead {
     }
 
     /// Notes that the log has not grown for [`IDLE_AFTER`], and ends at `log_end`.
-    pub(super) fn note_pause(&mut self, log_end: u64) {
+    pub(super) fn after_pause(&mut self, log_end: u64) {
         let ended = std::mem::take(&mut self.burst_bytes);
         if ended >= LEAST_BURST_BYTES {
             self.bursts.rotate_right(1);
@@ -149,7 +149,7 @@ mod tests {
 
         /// Returns how many zeros are ahead after a pause.
         fn pause(&mut self) -> u64 {
-            self.zeros.note_pause(self.end);
+            self.zeros.after_pause(self.end);
             while self.zeros.needs_idle_time(self.end)
                 && let Some(piece) = self.zeros.for_idle_time(self.end, self.reserved_end)
             {

@@ -95,7 +95,7 @@ impl Log {
 
     #[doc(hidden)]
     pub fn append_batch_in_turn(&self, batch: &EncodedBatch<'_>) -> Result<AppendResult> {
-        self.append_one(Appends::Batch(*batch, Placement::IN_TURN))
+        self.append_one(Appends::Batch(*batch, Placement::ROUND_ROBIN))
     }
 
     /// Like [`Log::append_if`], for a batch and its first message.

@@ -82,7 +82,7 @@ impl Log {
         appender.commit_log.close();
         drop(self.removing.lock());
         dependents.stop_removing();
-        self.checkpoint.note_clock(appender.clock_steps.close());
+        self.checkpoint.set_clock(appender.clock_steps.close());
         let outcome = dependents.stop(self.save(&ending, dependents));
         if let Some(service) = &ending.checkpoint_service {
             service.stop_and_join();
@@ -124,7 +124,7 @@ impl Log {
         dependents.save(published)?;
         let has_queues = self.appender.options.consume_queue_enable;
         let newest = self.appender.commit_log.last_timestamp_ms();
-        self.checkpoint.note_first(log.min_offset());
+        self.checkpoint.set_first_offset(log.min_offset());
         self.checkpoint.update(|fields, notes| {
             fields.physic_msg_timestamp_ms = fields.physic_msg_timestamp_ms.max(newest);
             if has_queues {
@@ -137,13 +137,13 @@ impl Log {
         if !has_queues {
             // The log is durable already.
             self.remover.finish_with(&|| Ok(()))?;
-            self.note_next_offsets(newest);
+            self.save_next_offsets(newest);
         }
         ending.abort.as_ref().map_or(Ok(()), |abort| abort.clear(log.disk()))
     }
 
     /// Saves the next queue offsets. Without them, the next open must read the whole log.
-    fn note_next_offsets(&self, newest_ms: i64) {
+    fn save_next_offsets(&self, newest_ms: i64) {
         let log = self.appender.commit_log.files();
         let end = WalkStart { position: log.durable().get(), timestamp_ms: newest_ms };
         let offsets = NextOffsets::take(&self.appender.topics, end);

@@ -20,12 +20,12 @@ use crate::types::offset::{AppendResult, PhysicalOffset};
 use crate::types::stats::Counters;
 
 /// The append lock, for [`Log::with_append_lock`].
-pub struct AppendLock<'l> {
+pub struct HeldAppendLock<'l> {
     locked: LockedLog<'l>,
     topics: &'l TopicTable,
 }
 
-impl AppendLock<'_> {
+impl HeldAppendLock<'_> {
     /// Writes a record to a queue, which the caller has checked.
     #[inline]
     pub fn write(
@@ -234,10 +234,10 @@ impl Log {
     #[inline]
     pub fn with_append_lock<T>(
         &self,
-        work: impl FnOnce(&mut AppendLock<'_>) -> Result<T>,
+        work: impl FnOnce(&mut HeldAppendLock<'_>) -> Result<T>,
     ) -> Result<T> {
         let locked = self.appender.commit_log.lock()?;
-        let mut lock = AppendLock { locked, topics: &self.appender.topics };
+        let mut lock = HeldAppendLock { locked, topics: &self.appender.topics };
         let outcome = work(&mut lock);
         lock.locked.publish();
         outcome

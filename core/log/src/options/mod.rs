@@ -199,7 +199,7 @@ macro_rules! options {
                 let rows = Self::NAMES.iter().zip(texts).zip(values).zip(choices);
                 rows.map(|(((&(name, rocketmq), &(kind, lines)), default), choices)| {
                     let lines: Vec<_> = lines.iter().map(|line| line.trim()).collect();
-                    let text = settings::with_note(name, &lines.join(" "));
+                    let text = settings::with_setting_remark(name, &lines.join(" "));
                     let limits = Self::limits(name).unwrap_or(choices);
                     OptionInfo { name, rocketmq, kind, text, default, limits }
                 })

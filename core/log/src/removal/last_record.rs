@@ -10,7 +10,7 @@ use crate::sys::disk::Access;
 const TARGET: &str = "cairnlog::retention::last_record";
 
 /// Without the note, such a scan fails. That is no reason to keep the file.
-pub(super) fn note_last_record(
+pub(super) fn save_last_record_end(
     log: &MappedFileQueue,
     checkpoint: &CheckpointFile,
     file: &MappedFile,

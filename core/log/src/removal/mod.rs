@@ -104,7 +104,7 @@ impl Remover {
     /// Removes the oldest file, which [`Self::prepare`] has allowed.
     pub fn remove(&self, oldest: &MappedFile) -> Result<()> {
         let log = self.appender.commit_log.files();
-        last_record::note_last_record(log, &self.checkpoint, oldest);
+        last_record::save_last_record_end(log, &self.checkpoint, oldest);
         log.remove_first()?;
         let path = oldest.path().display();
         tracing::info!(target: TARGET, %path, "a commit log file was removed");

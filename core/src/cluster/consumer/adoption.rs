@@ -23,7 +23,7 @@ use crate::types::status::Status;
 const LOCKED_QUEUE: i32 = i32::MAX;
 const RENEW_EVERY: Duration = Duration::from_secs(10);
 /// The number of jobs that are read at a time.
-const JOBS_PER_TURN: usize = 32;
+const JOBS_PER_BATCH: usize = 32;
 
 /// The start of a group with a topic.
 pub(super) struct Adoption<'a> {
@@ -123,14 +123,14 @@ impl Adoption<'_> {
         // Each member copies in the same order, so the jobs after a missing one are missing, too.
         let mut may_have_copy = true;
         let mut renewed_at = Instant::now();
-        for (turn, part) in records.chunks(JOBS_PER_TURN).enumerate() {
+        for (turn, part) in records.chunks(JOBS_PER_BATCH).enumerate() {
             let jobs = self.offsets.queues.view(broker, self.topic, part)?;
             for job in jobs.iter().filter(|job| self.is_wanted(job)) {
                 if renewed_at.elapsed() >= RENEW_EVERY {
                     renewed_at = Instant::now();
                     tracing::warn!(
                         group = &*self.copies.group,
-                        left = records.len() - turn * JOBS_PER_TURN,
+                        left = records.len() - turn * JOBS_PER_BATCH,
                         "a new group copies the jobs that retention had moved, before it starts"
                     );
                     if !lock.acquire()? {

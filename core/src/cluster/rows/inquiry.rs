@@ -23,7 +23,7 @@ use crate::types::status::Status;
 /// for that request after it has begun to answer again.
 const CATCH_UP: Duration = Duration::from_secs(2);
 /// The number of jobs whose records are fetched together.
-const JOBS_PER_TURN: usize = 64;
+const JOBS_PER_BATCH: usize = 64;
 
 /// The job of a row.
 #[derive(Debug, Clone)]
@@ -310,7 +310,7 @@ impl Inquiry {
 fn next_turn<T>(jobs: &[T], job_of: fn(&T) -> &Job) -> Option<&[T]> {
     let of_topic =
         jobs.chunk_by(|one, next| job_of(one).topic == job_of(next).topic).next_back()?;
-    of_topic.rchunks(JOBS_PER_TURN).next()
+    of_topic.rchunks(JOBS_PER_BATCH).next()
 }
 
 fn is_of(record: &MessageView, job: &Job) -> bool {

@@ -32,7 +32,7 @@ use crate::types::names::TIMER_TOPIC;
 use crate::types::offset::decode_offset_message_id;
 
 /// The number of jobs whose requests are sent together.
-const JOBS_PER_TURN: usize = 256;
+const JOBS_PER_BATCH: usize = 256;
 
 pub(super) struct Timers<'c> {
     pub(super) client: &'c Client,
@@ -80,7 +80,7 @@ impl Timers<'_> {
         let mut waiting = self.waiting(topic, key)?;
         waiting.retain(|it| wanted(&it.message));
         let of_brokers = waiting.chunk_by(|one, next| one.broker.name == next.broker.name);
-        let turns = of_brokers.flat_map(|jobs| jobs.chunks(JOBS_PER_TURN));
+        let turns = of_brokers.flat_map(|jobs| jobs.chunks(JOBS_PER_BATCH));
         turns.map(|jobs| self.recall(topic, jobs)).sum()
     }
 
@@ -177,7 +177,7 @@ impl Timers<'_> {
         }
         let mut by_key: Vec<_> = by_key.into_iter().collect();
         let mut waiting = Vec::new();
-        for turn in by_key.chunks_mut(JOBS_PER_TURN) {
+        for turn in by_key.chunks_mut(JOBS_PER_BATCH) {
             let keys: Vec<_> = turn.iter().map(|(key, _)| key.as_str()).collect();
             let results = self.queues.search_each(broker, TIMER_TOPIC, &keys)?;
             for ((key, by_slot), found) in turn.iter_mut().zip(results) {

@@ -53,7 +53,7 @@ pub(super) fn deliver(
     properties: &[u8],
 ) -> Result<AppendResult> {
     writer.log.check_usable()?;
-    writer.space.check_answer(record.body().len() as u64)?;
+    writer.space.check_outcome(record.body().len() as u64)?;
     let (topic, queue_id) = destination(job)?;
     let new_record = writer.log.builder().due(record, properties, &topic, queue_id)?;
     match writer.log.write_record(&new_record, &topic, queue_id) {

@@ -70,7 +70,7 @@ impl QueueFlusher {
         let durable = self.log.durable().get();
         if durable < snapshot.position {
             *self.synced.lock() = Some(snapshot);
-            return self.checkpoint.note_durable(durable);
+            return self.checkpoint.save_durable(durable);
         }
         debug_assert!(self.noted() <= snapshot.position, "the queues were durable further");
         self.checkpoint.update(|fields, notes| {

@@ -122,7 +122,7 @@ impl Engine {
     ) -> Result<()> {
         let jobs = self.writer.jobs()?;
         // A later record continues one that is found, too.
-        let log_end = self.commit_log();
+        let log_end = self.commit_appends();
         let mut waiting = OrderedSet::new();
         let mut retrying = Selection::own_rows(group, topic)?;
         retrying.before = log_end;

@@ -177,7 +177,12 @@ impl Shared {
             (Err(error), Messages(Appends::Batch(batch, Placement::BY_KEY)))
                 if error.status() == Status::Unsupported =>
             {
-                self.send(Messages(Appends::Batch(batch, Placement::IN_TURN)), first, when, limit)
+                self.send(
+                    Messages(Appends::Batch(batch, Placement::ROUND_ROBIN)),
+                    first,
+                    when,
+                    limit,
+                )
             }
             (sent, _) => sent,
         }

@@ -229,7 +229,7 @@ impl LogView {
 impl KnownEnds for LogView {
     fn known_end(&self) -> u64 {
         match self.election.service() {
-            Some(service) => service.engine.commit_log(),
+            Some(service) => service.engine.commit_appends(),
             None => self.end.load(Ordering::Relaxed).max(self.readable_to.load(Ordering::Relaxed)),
         }
     }

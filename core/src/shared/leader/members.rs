@@ -381,7 +381,7 @@ impl ClientMembers {
         let retried = if deliveries.is_empty() { Ok(false) } else { send(&member, &deliveries) };
         // The group skips a deleted message when it reads it again, and logs that.
         let released = deleted.into_iter().filter(|receipt| member.release_at(receipt)).count();
-        self.engine.commit_log();
+        self.engine.commit_appends();
         retried.map(|was_held| Some(was_held || released > 0))
     }
 

@@ -194,7 +194,7 @@ impl Service {
         match when {
             AnswerWhen::Stored => {
                 // A private buffer of this process is not safe enough.
-                self.engine.commit_log();
+                self.engine.commit_appends();
                 writer.log.after_async_append()
             }
             AnswerWhen::Durable if writer.log.syncs_appends() => {

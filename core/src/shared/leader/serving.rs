@@ -57,7 +57,7 @@ impl Serve for Serving {
             _ => {
                 frame = calls::answer(service, request)?;
                 // The client reads what the call has appended from its own view of the files.
-                service.engine.commit_log();
+                service.engine.commit_appends();
             }
         }
         service.check_writes().map(|()| Reply::Answer(frame))

@@ -253,7 +253,7 @@ pub(crate) fn with_appends<T>(
         (0, messages) => Messages(Appends::Each(messages)),
         (1, &[shared]) => Messages(Appends::Batch(
             EncodedBatch { shared, items: fields.take()? },
-            Placement::IN_TURN,
+            Placement::ROUND_ROBIN,
         )),
         (2, &[shared]) => {
             Messages(Appends::InnerBatch(EncodedBatch { shared, items: fields.take()? }))

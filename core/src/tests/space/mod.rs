@@ -1,7 +1,7 @@
 //! Stores on a small disk of their own, beside a foreign file that grows.
 //!
-//! Each load runs with and without queues. `CAIRNLOG_SEED` is the first seed of the random loads, and `CAIRNLOG_SPACE_SEEDS` their number.
-//! `make space` runs many.
+//! Each load runs with and without queues. `CAIRNLOG_SEED` is the first seed of the random loads,
+//! and `CAIRNLOG_SPACE_SEEDS` their number. `make space` runs many.
 
 mod disk;
 mod load;

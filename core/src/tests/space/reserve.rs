@@ -52,10 +52,11 @@ fn a_reserve_stays_while_an_append_holds_the_lock() {
     fill(&store, 1, 100);
     let before = disk.reserved_bytes(&store);
     let engine = store.engine();
-    let locked = engine.writer.log.lock().unwrap();
-    disk.set_foreign(80);
-    std::thread::sleep(std::time::Duration::from_millis(1100));
-    assert_eq!(disk.reserved_bytes(&store), before);
-    drop(locked);
+    let reserved = engine.writer.log.with_append_lock(|_| {
+        disk.set_foreign(80);
+        std::thread::sleep(std::time::Duration::from_millis(1100));
+        Ok(disk.reserved_bytes(&store))
+    });
+    assert_eq!(reserved.unwrap(), before);
     eventually("the reserve shrinks", || disk.usage().used_percent() <= 85);
 }

@@ -634,7 +634,7 @@ impl Allocator {
             );
         }
         let file = Arc::new(self.create_where_room_is(start)?);
-        settings.space.note_created(&file);
+        settings.space.add_created(&file);
         self.choose_write_limit(&file);
         if settings.warm && file.reserved_end() == file.end() {
             file.region().populate(0..file.index(file.end()));

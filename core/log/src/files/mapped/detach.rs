@@ -1,7 +1,7 @@
 //! Frees the disk space of a removed log file although this process holds messages of it.
 //!
-//! A job that waits for room to store its answer holds its file, and the room may have to come from
-//! just that file. So the process takes a copy in memory, at the same address.
+//! A job that waits for room to store its outcome holds its file, and the room may have to come
+//! from just that file. So the process takes a copy in memory, at the same address.
 #![allow(unsafe_code, reason = "replaces a mapping that other threads may be reading")]
 
 use super::MappedFile;

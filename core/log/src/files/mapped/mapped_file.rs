@@ -329,13 +329,13 @@ impl MappedFile {
 
     /// Records that there are `length` bytes at a physical offset in a buffer.
     /// [`MappedFile::commit`] writes them to the file.
-    pub(crate) fn note_buffered(&self, position: u64, length: usize) {
+    pub(crate) fn mark_buffered(&self, position: u64, length: usize) {
         let end = self.index(position).saturating_add(length);
         self.buffered_end.fetch_max(end as u64, Ordering::Release);
     }
 
     /// Records that a batch begins at a physical offset in a buffer.
-    pub(crate) fn note_buffered_batch(&self, position: u64) {
+    pub(crate) fn mark_buffered_batch(&self, position: u64) {
         self.after_buffered_batch.fetch_max(position + 1, Ordering::Release);
     }
 

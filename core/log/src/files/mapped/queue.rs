@@ -31,7 +31,7 @@ const ZEROS_AT_ONCE: u64 = 128 << 10;
 /// The directories that contain a log's files.
 #[derive(Debug, Clone)]
 pub struct QueuePaths {
-    /// The directories for new files, sorted. New files go to each of them in turn.
+    /// The directories for new files, sorted. New files go to them round robin.
     writable: Vec<PathBuf>,
     /// Directories whose files are only read.
     read_only: Vec<PathBuf>,
@@ -54,11 +54,11 @@ impl QueuePaths {
     }
 
     /// The possible paths of the file that starts at `start`. The first one is in the directory
-    /// whose turn it is. The others follow, because their disks may have more room.
+    /// that is next. The others follow, because their disks may have more room.
     pub fn file(&self, start: u64, size_bytes: u64) -> impl Iterator<Item = PathBuf> {
         let number = start / size_bytes.max(1);
-        let turn = usize::try_from(number % self.writable.len().max(1) as u64).unwrap_or(0);
-        let (later, first) = self.writable.split_at(turn);
+        let next = usize::try_from(number % self.writable.len().max(1) as u64).unwrap_or(0);
+        let (later, first) = self.writable.split_at(next);
         first.iter().chain(later).map(move |directory| directory.join(format!("{start:020}")))
     }
 }
@@ -623,9 +623,9 @@ impl MappedFileQueue {
             }
             position = end;
         }
-        self.write_policy.note_sync(from..to, self.published(), Instant::now());
+        self.write_policy.after_sync(from..to, self.published(), Instant::now());
         if let Some(end) = zeros_end {
-            self.write_policy.note_synced_zeros(end);
+            self.write_policy.after_synced_zeros(end);
         }
         Ok(true)
     }

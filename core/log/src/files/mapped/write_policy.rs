@@ -70,7 +70,7 @@ struct History {
     /// How many syncs in a row had less than [`BULK_BYTES`], up to [`STEADY_SYNCS`].
     small_syncs: u32,
     sync_bytes: u64,
-    /// The number of appends and the time at the last call of [`History::note_pace`].
+    /// The number of appends and the time at the last call of [`History::measure_pace`].
     pace: Option<(u64, Instant)>,
     wants_small_folios: bool,
     small_folios_expire: Option<Instant>,
@@ -80,7 +80,7 @@ struct History {
 
 impl History {
     /// Whether the appends since the last call were slow.
-    fn note_pace(&mut self, appends: u64, now: Instant) -> bool {
+    fn measure_pace(&mut self, appends: u64, now: Instant) -> bool {
         self.pace.replace((appends, now)).is_some_and(|(before, since)| {
             let count = u32::try_from(appends.saturating_sub(before)).unwrap_or(u32::MAX);
             now - since >= TIME_OF_SLOW_APPEND * count
@@ -183,7 +183,7 @@ impl WritePolicy {
 
     /// Allows some more writes if the last ones were slow, and returns whether they were.
     fn renew_if_slow(&self, appends: u64, now: Instant) -> bool {
-        let are_slow = self.history.lock().note_pace(appends, now);
+        let are_slow = self.history.lock().measure_pace(appends, now);
         if are_slow {
             self.allows_writes_until.store(appends + LEAST_WRITES, Relaxed);
         }
@@ -197,7 +197,7 @@ impl WritePolicy {
     }
 
     /// Plans the next appends, after a sync of a range of the log.
-    pub(super) fn note_sync(&self, synced: Range<u64>, log_end: u64, now: Instant) {
+    pub(super) fn after_sync(&self, synced: Range<u64>, log_end: u64, now: Instant) {
         if !self.is_enabled() {
             return;
         }
@@ -209,7 +209,7 @@ impl WritePolicy {
         history.sync_bytes = bytes;
         history.small_syncs = if is_bulk { 0 } else { STEADY_SYNCS.min(history.small_syncs + 1) };
 
-        let are_slow = history.note_pace(total, now);
+        let are_slow = history.measure_pace(total, now);
         let has_bulk_ended = is_bulk && log_end == synced.end;
         if has_bulk_ended || !is_bulk && (appends <= MAX_WRITES || are_slow) {
             self.allow_writes(LEAST_WRITES << history.small_syncs, log_end);
@@ -238,7 +238,7 @@ impl WritePolicy {
 
     /// Notes that the last sync has also covered zeros up to a physical offset. It has protected
     /// their pages from writes, so an append to the mapping would take a page fault for each.
-    pub(super) fn note_synced_zeros(&self, end: u64) {
+    pub(super) fn after_synced_zeros(&self, end: u64) {
         let mut history = self.history.lock();
         if history.wants_small_folios && self.prefers_writes_until.load(Relaxed) == 0 {
             history.zeros_to_populate = Some(end);
@@ -323,7 +323,7 @@ mod tests {
         }
 
         fn sync_to(&mut self, end: u64) {
-            self.policy.note_sync(self.durable..end, self.end, self.now);
+            self.policy.after_sync(self.durable..end, self.end, self.now);
             self.durable = end;
         }
 
@@ -395,7 +395,7 @@ mod tests {
             let mut log = Log { pause, ..Log::new() };
             log.repeat(count, size);
             log.policy.wake_at.store(u64::MAX, Relaxed);
-            log.policy.note_synced_zeros(1 << 20);
+            log.policy.after_synced_zeros(1 << 20);
             let end = log.policy.take_zeros_to_populate();
             assert_eq!(log.policy.wake_at.load(Relaxed) == 0, end.is_some());
             assert_eq!(log.policy.take_zeros_to_populate(), None);

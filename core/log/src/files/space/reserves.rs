@@ -95,7 +95,7 @@ impl SpaceAccount {
     }
 
     /// Counts the reserve of a file that is not in the log yet.
-    pub(crate) fn note_created(&self, file: &Arc<MappedFile>) {
+    pub(crate) fn add_created(&self, file: &Arc<MappedFile>) {
         *self.created.lock() = Arc::downgrade(file);
     }
 

@@ -1,12 +1,13 @@
 //! Divides the last space of a disk under the rule `jobs`.
 //!
-//! The *answer* to a job, such as a retry or a result, first needs space. It frees space only when
+//! The *outcome* of a job, such as a retry or a result, first needs space. It frees space only when
 //! its file goes, and before that retention must copy the unfinished jobs out of all older files.
 //!
-//! 1. Answers leave retention the *usual* room, which is that of two files. While that is all there
-//!    is, it also copies files that are more than half live.
+//! 1. Outcomes leave retention the *usual* room, which is that of two files. While that is all
+//!    there is, it also copies files that are more than half live.
 //! 2. They never take the room that retention has found to [need](Need).
-//! 3. If retention can free nothing, answers get the usual room in steps, but not its last quarter.
+//! 3. If retention can free nothing, outcomes get the usual room in steps, but not its last
+//!    quarter.
 //!
 //! The ballast keeps the room for one file from other programs.
 
@@ -35,10 +36,10 @@ pub struct Need {
     pub frees_space: bool,
 }
 
-/// A part of the usual room that answers have got.
+/// A part of the usual room that outcomes have got.
 #[derive(Debug, Clone, Copy)]
 struct Grant {
-    /// Answers leave this much until the next step.
+    /// Outcomes leave this much until the next step.
     step_floor: u64,
     /// They leave this much after all steps.
     last_floor: u64,
@@ -47,7 +48,7 @@ struct Grant {
 #[derive(Debug, Default)]
 pub(super) struct RetentionRoom {
     need: Need,
-    /// Whether the room is too small for the move, and so of more use to the answers.
+    /// Whether the room is too small for the move, and so of more use to the outcomes.
     is_out_of_reach: bool,
     grant: Option<Grant>,
 }
@@ -60,9 +61,9 @@ struct Division {
     room: u64,
     /// With no more room than this, retention copies all that frees a little.
     tight: u64,
-    /// No answer begins with less room.
+    /// No outcome begins with less room.
     floor: u64,
-    /// No answer ends with less room.
+    /// No outcome ends with less room.
     needed: u64,
 }
 
@@ -135,7 +136,8 @@ impl SpaceAccount {
         let for_move = if usual == 0 || bytes == 0 || state.is_out_of_reach {
             0
         } else {
-            // Queues, index and job table grow for the copies, and for answers that are in the log.
+            // Queues, index and job table grow for the copies, and for outcomes that are in the
+            // log.
             bytes + bytes / 4 + usual / 8 + u64::from(spans_files) * copy_bytes
         };
         if held > 0 && room < usual.max(held) + copy_bytes {
@@ -186,12 +188,12 @@ impl SpaceAccount {
         Ok(())
     }
 
-    /// How much retention can copy, if answers wait for it or soon will.
+    /// How much retention can copy, if outcomes wait for it or soon will.
     pub fn tight_room(&self) -> Option<u64> {
         self.divide(&mut self.room.lock()).filter(|it| it.room < it.tight).map(|it| it.room)
     }
 
-    /// Gives answers the next step of the room, because retention can free nothing now.
+    /// Gives outcomes the next step of the room, because retention can free nothing now.
     pub fn grant_step(&self) {
         let mut state = self.room.lock();
         let division = self.divide(&mut state).filter(|it| it.room < it.tight);
@@ -210,8 +212,9 @@ impl SpaceAccount {
         }
     }
 
-    /// Fails with [`Status::DiskFull`] if one answer of this size would take the room of retention.
-    pub fn check_answer(&self, bytes: u64) -> Result<()> {
+    /// Fails with [`Status::DiskFull`] if one outcome of this size would take the room of
+    /// retention.
+    pub fn check_outcome(&self, bytes: u64) -> Result<()> {
         // A record that does not fit leaves the rest of its file unused.
         let file_bytes = self.log.file_size_bytes();
         let rest = file_bytes - self.log.published() % file_bytes;
@@ -219,8 +222,8 @@ impl SpaceAccount {
         self.check(bytes, |it| it.room > it.floor && it.room.saturating_sub(bytes) >= it.needed)
     }
 
-    /// Like [`Self::check_answer`], for many records with so many bytes together.
-    pub fn check_answers(&self, bytes: u64) -> Result<()> {
+    /// Like [`Self::check_outcome`], for many records with so many bytes together.
+    pub fn check_outcomes(&self, bytes: u64) -> Result<()> {
         self.check(bytes, |it| it.room.saturating_sub(bytes) > it.floor)
     }
 

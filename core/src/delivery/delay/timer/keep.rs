@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use super::{JOBS_PER_TURN, is_too_long, moved_times, with_room};
+use super::{JOBS_PER_BATCH, is_too_long, moved_times, with_room};
 use crate::commit_log::{MessageView, read_at};
 use crate::delivery::delay::LiveBytes;
 use crate::delivery::delay::append::append_again;
@@ -65,7 +65,7 @@ pub(in crate::delivery::delay) fn keep_before(writer: &Writer, end: u64) -> Resu
     while let Some(from) = next {
         next = writer.with_jobs_and_clock(|table, clock| {
             let jobs: Vec<_> =
-                table.by_offset(from..end).take(JOBS_PER_TURN).collect::<Result<_>>()?;
+                table.by_offset(from..end).take(JOBS_PER_BATCH).collect::<Result<_>>()?;
             jobs.iter().try_for_each(|job| copy(writer, table, *job, clock))?;
             Ok(jobs.last().map(|last| last.offset + 1))
         })?;
@@ -97,7 +97,7 @@ fn keep_results(writer: &Writer, end: u64) -> Result<()> {
     let mut next = Some(0);
     while let Some(from) = next {
         next = writer.with_jobs(|table, now_ms| {
-            let (results, next) = table.results_in(from..end, now_ms, JOBS_PER_TURN)?;
+            let (results, next) = table.results_in(from..end, now_ms, JOBS_PER_BATCH)?;
             for result in &results {
                 let Some(record) = result.kept_at(now_ms) else { continue };
                 if let Some(record) = read_unless_damaged(writer, record.physical_offset())? {

@@ -43,7 +43,7 @@ use crate::types::status::Status;
 use crate::writer::Writer;
 
 /// The number of jobs that are appended before others get the lock of the table.
-const JOBS_PER_TURN: usize = 256;
+const JOBS_PER_BATCH: usize = 256;
 /// The time to wait after the first failure. Each further failure doubles it.
 const FIRST_PAUSE_MS: u64 = 1000;
 const MAX_PAUSE_MS: u64 = 60_000;
@@ -104,7 +104,7 @@ impl Timer {
         if first_ms > now_ms {
             return Ok(Some(first_ms.abs_diff(now_ms)));
         }
-        for jobs in batch::split(&table.take_turn(now_ms, JOBS_PER_TURN)?) {
+        for jobs in batch::split(&table.take_turn(now_ms, JOBS_PER_BATCH)?) {
             let count = batch::deliver(writer, table, jobs)?;
             self.delivered.fetch_add(count as u64, Ordering::Relaxed);
             for job in &jobs[count..] {

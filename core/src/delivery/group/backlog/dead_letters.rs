@@ -204,7 +204,7 @@ impl<'a> DeadLetters<'a> {
         })?;
         writer.check_room(count, bytes)?;
         // Log files have unused ends.
-        if count > 1 { writer.space.check_answers(bytes + bytes / 4) } else { Ok(()) }
+        if count > 1 { writer.space.check_outcomes(bytes + bytes / 4) } else { Ok(()) }
     }
 
     /// Deletes dead letters, and returns their number.

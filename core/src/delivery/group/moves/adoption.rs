@@ -69,7 +69,7 @@ impl MovedJobs<'_> {
 
     /// Fails unless the disk has room for the copies of so many jobs with so many bytes.
     pub(crate) fn check_room(&self, count: usize, bytes: u64) -> Result<()> {
-        let checked = if bytes > 0 { self.writer.space.check_answers(bytes) } else { Ok(()) };
+        let checked = if bytes > 0 { self.writer.space.check_outcomes(bytes) } else { Ok(()) };
         checked.map_err(|error| {
             let topic = self.topic;
             error.advise(format!(
