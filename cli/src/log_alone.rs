@@ -29,28 +29,21 @@ pub(crate) fn need_queues(in_effect: &StoreOptions) -> bool {
         || in_effect.role == Role::Slave
 }
 
-/// The options with which the tool opens a store.
-///
-/// They leave no lasting setting in a store of the log alone. Otherwise a program that shares it
-/// later would inherit that it has no queues.
+/// The options with which the tool opens a store. A program that joins still gets the queues.
 pub(crate) fn options_for(store: &Path, given: &StoreOptions) -> cairnlog::Result<StoreOptions> {
     let mut options = given.clone();
     if !is_kept_by_tool(store, given)? {
         return Ok(options);
     }
-    options.consume_queue_enable = false;
-    let in_effect = Store::options_in_effect(store, given)?;
-    if need_queues(&in_effect) {
+    options.keeps_log_alone = true;
+    if need_queues(&Store::options_in_effect(store, given)?) {
         // The command does no work with these options before it has built the queues.
         options.set("preset", "none")?;
         options.set("retention_rule", "age")?;
         options.set("when_full", "delete")?;
         options.role = Role::None;
-    } else {
-        options.keeps_retention = !given.is_maintenance;
+        options.for_maintenance();
     }
-    // A program that joins gets the queues, unless it names otherwise.
-    options.for_maintenance();
     Ok(options)
 }
 

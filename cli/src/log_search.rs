@@ -52,7 +52,9 @@ impl LogSearch<'_> {
     }
 
     pub(crate) fn has_topic(self, topic: &str) -> Result<bool, Failure> {
-        Ok(self.first(&mut |record| is_for(record, topic))?.is_some())
+        // Retention may have removed all its messages.
+        Ok(!Store::queue_ends_at_removal(self.dir, topic).is_empty()
+            || self.first(&mut |record| is_for(record, topic))?.is_some())
     }
 
     /// Fails if no group can have this name.

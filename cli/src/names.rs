@@ -25,11 +25,13 @@ pub(crate) fn check_topic(
     let mut has_topic = !queues.is_empty();
     let mut has_queue = queues.iter().any(|queue| Some(queue.queue_id) == queue_id);
     if Store::is_log_alone(store)? {
+        let saved = Store::queue_ends_at_removal(store, topic);
+        has_topic = !saved.is_empty();
         let found = LogSearch { dir: store, options }.first(&mut |record| {
             has_topic |= is_for(record, topic);
             queue_id.map_or(has_topic, |id| record.topic() == topic && record.queue_id() == id)
         })?;
-        has_queue = found.is_some();
+        has_queue = found.is_some() || saved.iter().any(|(id, _)| Some(*id) == queue_id);
     }
     if !has_topic && Topics::read(store)?.get(topic).is_none() {
         report(&no_topic(store, topic));

@@ -191,3 +191,14 @@ def test_an_older_copy_of_an_index_file_hides_no_key(open_store, directory):
     for opening in Store.open_reader, open_store:
         with opening(directory) as opened:
             assert len(opened.query_key("t", "7")) == 20
+
+
+def test_a_wait_for_a_message_outlasts_a_writer_without_queues(open_store, directory):
+    with open_store(consume_queue_enable=False) as store:
+        store.append("t", "first")
+    with Store.open_reader(directory) as reader, ThreadPoolExecutor() as pool:
+        waited = pool.submit(reader.wait_message, "t", 0, 0, LONG)
+        with pytest.raises(cairnlog.CorruptionError, match="has no queues"):
+            reader.wait_message("t", 0, 0, 0.5)
+        open_store(consume_queue_enable=True).close()
+        assert waited.result()

@@ -59,7 +59,7 @@ fn consume(
         interrupt::check()?;
         pipe::check_reader()
     };
-    if !wait_for_queues(store, &command.member, &mut options, patience, &check)? {
+    if !wait_for_queues(store, &command.member, &mut options, patience, &check, &|| Ok(()))? {
         return Ok(());
     }
     open::wait_dispatched(store)?;

@@ -15,13 +15,14 @@ use crate::names;
 const LOOK: Duration = Duration::from_millis(50);
 
 /// Returns true when the store has queues, and false if none of the topics gets a message within
-/// `patience`. Stops waiting if `check` fails.
+/// `patience`. Stops waiting if `check` fails. `check_work` must fail if the work would.
 pub(super) fn wait_for_queues(
     store: &mut CommandStore,
     member: &Member,
     options: &mut ConsumerOptions,
     patience: Duration,
     check: &dyn Fn() -> Outcome,
+    check_work: &dyn Fn() -> Outcome,
 ) -> Result<bool, Failure> {
     if !store.is_log_alone() {
         return Ok(true);
@@ -29,9 +30,13 @@ pub(super) fn wait_for_queues(
     Store::check_consumer(&member.group, options)?;
     let mut searched = store.max_offset();
     // Retention may have removed all messages of a topic.
-    let is_used = |topic: &String| store.next_queue_offset(topic, 0).get() > 0;
+    let is_used = |topic: &String| !Store::queue_ends_at_removal(&member.dir, topic).is_empty();
     if !member.topics.iter().any(is_used) && !has_message(store, member, PhysicalOffset::new(0))? {
         member.topics.iter().for_each(|topic| report(&names::no_topic(&member.dir, topic)));
+        if options.start_from == StartFrom::Last && !store.has_got_queues()? {
+            // Otherwise its next run would skip the messages that come until then.
+            store.begin_group_without_queues(&member.group, &member.topics)?;
+        }
         let begun = Instant::now();
         while !store.has_got_queues()? {
             let end = store.max_offset();
@@ -51,6 +56,7 @@ pub(super) fn wait_for_queues(
             options.set("start_from", "first")?;
         }
     }
+    check_work()?;
     store.need_queues().map(|()| true)
 }
 

@@ -183,7 +183,14 @@ pub(crate) fn targets_in_log(
     to: ResetTo,
 ) -> Result<Vec<(i32, QueueOffset)>, Failure> {
     let queues = Queues::open(log.dir, log.options)?;
-    choose_targets(log.dir, topic, ranges_of(&queues, topic)?, queue, to, &|queue_id, time_ms| {
+    let mut ranges = ranges_of(&queues, topic)?;
+    for (queue_id, end) in Store::queue_ends_at_removal(log.dir, topic) {
+        // Retention has removed all messages of such a queue.
+        if ranges.iter().all(|(known, _)| *known != queue_id) {
+            ranges.push((queue_id, end..end));
+        }
+    }
+    choose_targets(log.dir, topic, ranges, queue, to, &|queue_id, time_ms| {
         let first = log.first(&mut |record| {
             let is_of_queue = record.topic() == topic && record.queue_id() == queue_id;
             is_of_queue && record.store_timestamp_ms() >= time_ms

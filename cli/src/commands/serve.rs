@@ -18,20 +18,10 @@ pub(crate) fn run(command: &Serve, options: &StoreOptions) -> Outcome {
     options.shared = true;
     let store = open_for_programs(command, &options)?;
     report(&format!("{} is open for other programs; Ctrl-C ends this", command.dir.display()));
-    let mut with_settings = None;
     while !interrupt::interrupted() {
         std::thread::sleep(LOOK);
-        // A store of the log alone keeps the settings only when a program has decided whether it
-        // has queues.
-        if store.is_log_alone()
-            && with_settings.is_none()
-            && log_alone::is_kept_by_tool(&command.dir, &options).is_ok_and(|is_kept| !is_kept)
-        {
-            with_settings = Some(open::store(&command.dir, &options)?);
-        }
     }
-    let closed = with_settings.map_or(Ok(()), |second| second.close());
-    Ok(closed.and(store.close())?)
+    Ok(store.close()?)
 }
 
 fn open_for_programs(command: &Serve, options: &StoreOptions) -> Result<CommandStore, Failure> {

@@ -465,3 +465,77 @@ fn the_way_back_continues_a_queue_that_was_emptied_while_the_store_had_queues() 
     go_back(&scene.path);
     assert_eq!(next_offset(&scene.path, "orders"), MESSAGES);
 }
+
+#[test]
+fn an_append_that_becomes_leader_keeps_the_queues_up_to_date() {
+    let scene = Scene::new(Library::Small);
+    let server = start_until(&["serve", &scene.path], "is open");
+    let mut append = spawn_piped(&["append", &scene.path, "-t", "other", "--ids"]);
+    let mut input = append.stdin.take().unwrap();
+    let mut ids = BufReader::new(append.stdout.take().unwrap()).lines();
+    let mut feed = |line: &str| {
+        writeln!(input, "{line}").unwrap();
+        ids.next().unwrap().unwrap();
+    };
+    feed("before");
+    stdout_of(&scene.tool("consume DIR -g audit -t orders"));
+    assert!(stop(server).status.success());
+    feed("after");
+    drop(input);
+    assert!(append.wait().unwrap().success());
+    let reader = Store::open_reader(&scene.path, &options(true)).unwrap();
+    assert_eq!(reader.queue_range("other", 0).unwrap().unwrap().end.get(), 2);
+}
+
+#[test]
+fn the_settings_of_a_command_count_beside_serve() {
+    for conf_is_of_serve in [false, true] {
+        let scene = Scene::new(Library::Small);
+        let conf = conf_with(&scene.directory, "max_message_size_bytes=100");
+        let named = |is_named: bool| if is_named { vec!["--conf", &conf] } else { Vec::new() };
+        let serve = [named(conf_is_of_serve), vec!["serve", &scene.path]].concat();
+        let server = start_until(&serve, "is open");
+        let append = [named(!conf_is_of_serve), vec!["append", &scene.path, "-t", "t"]].concat();
+        assert_fails(&run_with_input(&append, "x".repeat(200).as_bytes()), 1, &["100"]);
+        assert!(stop(server).status.success());
+        scene.assert_is_log_alone("after serve");
+    }
+}
+
+#[test]
+fn a_group_that_begins_at_the_end_of_an_empty_topic_gets_its_first_messages() {
+    let scene = Scene::new(Library::Small);
+    let form = "consume DIR -g cron -t later --from last";
+    assert_eq!(stdout_of(&scene.tool(form)), "");
+    scene.assert_is_log_alone("after the first run");
+    append_lines(&scene.path, "later", "one\ntwo\n");
+    assert_eq!(stdout_of(&scene.tool(form)), "one\ntwo\n");
+}
+
+#[test]
+fn a_topic_stays_known_when_retention_has_removed_its_messages() {
+    let scene = Scene::new(Library::Small);
+    append_lines(&scene.path, "filler", &format!("{}\n", "x".repeat(40_000)).repeat(3));
+    stdout_of(&scene.tool("retain DIR --before 65536"));
+    for form in [
+        "groups DIR -g audit -t orders --reset-to last",
+        "topics DIR --delete orders",
+        "consume DIR -g audit -t orders",
+    ] {
+        let [alone, twin] = [scene.copy(), scene.twin()].map(|it| it.tool(form));
+        assert_eq!(stdout_of(&alone), stdout_of(&twin), "{form}");
+        assert!(!stderr(&alone).contains("no topic"), "{form}");
+    }
+}
+
+#[test]
+fn a_worker_without_its_program_and_a_schedule_without_a_time_leave_no_queues() {
+    let scene = Scene::new(Library::Small);
+    for program in ["/no/such", "no-such-program"] {
+        let form = ["work", &scene.path, "-g", "audit", "-t", "orders", "--", program];
+        assert_fails(&run(&form), 1, &["cannot run", program]);
+    }
+    let never = ["append", &scene.path, "-t", "t", "--keys", "k", "--every", "0 0 31 2 *"];
+    assert!(stderr(&run_with_input(&never, b"job")).contains("no time"));
+    scene.assert_is_log_alone("after the failures");
+}

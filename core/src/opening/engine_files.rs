@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use cairnlog_log::opening::{DerivedFiles, FoundLog, check_has_only_log};
 
+use super::fit_to_log_alone;
 use super::queues::{FoundQueues, raise_next_offsets};
 use super::state_files::StateFiles;
 use crate::checkpoint::{Notes, StoreCheckpoint};
@@ -30,13 +31,13 @@ pub(crate) struct EngineFiles {
 impl DerivedFiles for EngineFiles {
     fn options_in_effect(
         _disk: &dyn Disk,
-        _path: &Path,
+        path: &Path,
         options: &StoreOptions,
         file_bytes: Option<u64>,
     ) -> Result<StoreOptions> {
         match options.role {
             Role::Slave => adopt_options(options, file_bytes),
-            _ => Ok(options.clone()),
+            _ => Ok(fit_to_log_alone(path, options.clone())),
         }
     }
 

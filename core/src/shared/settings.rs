@@ -13,7 +13,7 @@ use super::temporary::{self, Command};
 use crate::backend::Backend;
 use crate::commit_log::absolute_paths;
 use crate::engine::Engine;
-use crate::opening::Environment;
+use crate::opening::{Environment, stays_log_alone};
 use crate::options::stored::{PRESET, parse, path_in, read_text, stored_preset};
 use crate::options::{Preset, RetentionRule, Settings, StoreOptions};
 use crate::runtime::error::{Error, OrFail, Result};
@@ -260,7 +260,10 @@ impl OwnOptions {
         let has_preset = stored.get(PRESET).is_some_and(|it| *it == Preset::Jobs.to_string());
         if !options.is_maintenance && !has_preset && !stored.contains_key(SHARED) {
             if opener == Opener::Program {
-                named.insert(SHARED.to_owned(), true.to_string());
+                // With this name, the first program that joins asks for the queues.
+                if !stays_log_alone(store, options) {
+                    named.insert(SHARED.to_owned(), true.to_string());
+                }
             } else if !named.is_empty() {
                 let (command, named) = Command::new(named);
                 return Ok(Self { command: Some(command), ..Self::new(options, named) });
@@ -287,8 +290,13 @@ impl OwnOptions {
     }
 
     /// Whether the process wants delayed messages to be delivered.
-    pub(super) fn is_worker(&self) -> bool {
+    fn is_worker(&self) -> bool {
         self.given.schedule_enable && !self.given.is_maintenance
+    }
+
+    /// Whether it asks its leader for that, who then builds the queues of a store without them.
+    pub(super) fn asks_for_deliveries(&self, store: &Path) -> bool {
+        self.is_worker() && !stays_log_alone(store, &self.given)
     }
 
     /// Call this when a client joins that has named these settings.
@@ -301,14 +309,14 @@ impl OwnOptions {
     pub(super) fn in_effect(&self, stored: &Settings) -> Result<StoreOptions> {
         let serves_workers = self.serves_workers.load(Ordering::Acquire);
         let is_alone = self.given.is_maintenance && !serves_workers;
-        let mut named = if is_alone { self.named.lock().clone() } else { self.to_store() };
-        if is_alone && self.serves_program.load(Ordering::Acquire) {
-            // A command does not keep the queues from a program.
-            named.remove("consume_queue_enable");
-        }
-        let mut options = self.given.with_only_settings(&in_force(&merged(stored, &named)))?;
+        let named = if is_alone { self.named.lock().clone() } else { self.to_store() };
+        let settings = in_force(&merged(stored, &named));
+        let mut options = self.given.with_only_settings(&settings)?;
         options.schedule_enable = self.is_worker() || serves_workers;
-        options.retention_enable &= !is_alone || self.given.keeps_retention;
+        options.retention_enable &= !is_alone;
+        options.keeps_log_alone &= !serves_workers
+            && !self.serves_program.load(Ordering::Acquire)
+            && !settings.contains_key("consume_queue_enable");
         Ok(options)
     }
 

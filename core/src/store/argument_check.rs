@@ -5,6 +5,7 @@ use crate::commit_log::check_topic;
 use crate::delivery::delay::Recurrence;
 use crate::delivery::group::ConsumerOptions;
 use crate::engine::purging::check_is_not_of_store;
+use crate::files::clock::{Clock, SystemClock};
 use crate::jobs::check_id;
 use crate::runtime::error::Result;
 use crate::state::consumer_offsets::check_group;
@@ -35,10 +36,11 @@ impl Store {
         options.check()
     }
 
-    /// Fails if [`Store::every`] cannot read this schedule.
+    /// Fails if [`Store::every`] cannot read this schedule, or it names no time.
     #[doc(hidden)]
     pub fn check_schedule(schedule: &str) -> Result<()> {
-        Recurrence::new(&schedule.into()).map(drop)
+        let now_ms = SystemClock.wall_ms();
+        Recurrence::new(&schedule.into())?.next_ms(now_ms, now_ms).map(drop)
     }
 
     /// Fails if [`Store::purge_topic`] refuses this topic in every store.

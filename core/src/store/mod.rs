@@ -11,6 +11,7 @@ mod handle;
 mod handover;
 mod kind;
 mod listing;
+mod log_alone;
 mod message_check;
 mod own_methods;
 mod queue_appender;

@@ -22,6 +22,8 @@ enum Damage {
     Filled(u64),
     /// The file has zeros, except for a low limit.
     LimitAlone,
+    /// The file has a low limit, and the words that could refute it are zero.
+    LimitOfEarlierVersion,
     /// The file has its content from the time after the first message.
     Older,
     Cut,
@@ -32,7 +34,13 @@ impl Damage {
     fn all() -> impl Iterator<Item = Self> {
         let words = (0..16).flat_map(|word| [0, 1, !1].map(|value| Self::Word(word, value)));
         let fillings = [0, 1, !1].map(Self::Filled);
-        words.chain(fillings).chain([Self::LimitAlone, Self::Older, Self::Cut, Self::Deleted])
+        words.chain(fillings).chain([
+            Self::LimitAlone,
+            Self::LimitOfEarlierVersion,
+            Self::Older,
+            Self::Cut,
+            Self::Deleted,
+        ])
     }
 }
 
@@ -84,6 +92,10 @@ impl Written {
             }
             Damage::LimitAlone => {
                 self.damage(Damage::Filled(0));
+                self.damage(Damage::Word(TAIL_LIMIT, 1));
+            }
+            Damage::LimitOfEarlierVersion => {
+                (INVERTED_TAIL_LIMIT..16).for_each(|word| self.damage(Damage::Word(word, 0)));
                 self.damage(Damage::Word(TAIL_LIMIT, 1));
             }
             Damage::Older => file.write_all_at(&self.older_metrics, 0).unwrap(),

@@ -279,9 +279,17 @@ impl ReadableStore {
     ) -> PyResult<bool> {
         let limit = Limit::after(time::limit(timeout));
         let offset = read::queue_offset(py, offset)?;
-        blocking::wait_for(py, limit, |slice| {
-            self.opened.wait_message(topic, queue_id, offset, slice)
-        })
+        // A writer can still build a lost queue, so only the last slice reports it.
+        let mut lost = None;
+        let is_there = blocking::wait_for(py, limit, |slice| {
+            lost = None;
+            match self.opened.wait_message(topic, queue_id, offset, slice) {
+                Err(error) if error.is_of_lost_queue() => lost = Some(error),
+                outcome => return outcome,
+            }
+            Ok(false)
+        })?;
+        lost.map_or(Ok(is_there), Err).or_raise(py)
     }
 
     /// Returns a wait for what `wait_message` waits for.

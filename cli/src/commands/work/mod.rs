@@ -6,10 +6,12 @@ mod result_output;
 
 use std::ffi::OsString;
 use std::io;
+use std::path::Path;
 use std::process::{Command, ExitStatus};
 use std::sync::{Arc, OnceLock};
 use std::thread;
 use std::time::{Duration, Instant};
+use std::{env, fs};
 
 use cairnlog::{
     ConsumeStatus, ConsumerOptions, Delivery, PushConsumer, PushOptions, Store, StoreOptions,
@@ -56,10 +58,29 @@ pub(crate) fn run(command: &Work, options: &StoreOptions) -> Outcome {
     worked.and_then(|()| Ok(closed?))
 }
 
+/// Fails if the program of a worker does not exist.
+fn find_program(command: &Work) -> Outcome {
+    let Some(program) = command.command.first().map(Path::new) else { return Ok(()) };
+    let found = match env::var_os("PATH").filter(|_| program.components().count() == 1) {
+        Some(directories) => env::split_paths(&directories)
+            .map(|directory| fs::metadata(directory.join(program)))
+            .reduce(|found, next| found.or(next)),
+        None => (program.components().count() > 1).then(|| fs::metadata(program)),
+    };
+    match found {
+        Some(Err(error)) => {
+            Err(Failure::failed(format!("cannot run {}", program.display()), error))
+        }
+        _ => Ok(()),
+    }
+}
+
 fn work(command: &Work, store: &mut CommandStore, mut options: ConsumerOptions) -> Outcome {
     let member = &command.member;
     let patience = command.idle.unwrap_or(Duration::MAX);
-    match wait_for_queues(store, member, &mut options, patience, &|| Ok(interrupt::check()?)) {
+    let check = || Ok(interrupt::check()?);
+    match wait_for_queues(store, member, &mut options, patience, &check, &|| find_program(command))
+    {
         Ok(true) => {}
         // A signal is the usual end of a worker.
         Ok(false) | Err(Failure::Interrupted) => return Ok(()),

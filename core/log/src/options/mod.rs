@@ -132,9 +132,10 @@ macro_rules! options {
             /// See [`StoreOptions::for_maintenance`].
             #[doc(hidden)]
             pub is_maintenance: bool,
-            /// Whether such a command deletes old files also while it is alone.
+            /// Whether a store that has only its log gets no queues, unless a setting or another
+            /// process that shares it asks for them. A store that has queues keeps them up to date.
             #[doc(hidden)]
-            pub keeps_retention: bool,
+            pub keeps_log_alone: bool,
             /// Whether a backup opens its copy, whose new records it has checked.
             #[doc(hidden)]
             pub is_of_backup: bool,
@@ -165,7 +166,7 @@ macro_rules! options {
                     leader_wait: Callback::default(),
                     named: Named::default(),
                     is_maintenance: false,
-                    keeps_retention: false,
+                    keeps_log_alone: false,
                     is_of_backup: false,
                     accepts_old_damage: false,
                     save_offsets_every_bytes: 16 << 20,

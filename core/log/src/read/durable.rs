@@ -81,7 +81,8 @@ impl LogFollower {
     /// The file may be damaged or old, so a limit is at least what is known to be durable. It says
     /// nothing about the present log if, since its writer has ended, the machine was rebooted, the
     /// disk was mounted again, the store was copied, or RocketMQ has continued it. Neither does a
-    /// file that is older than the log, unless a writer is there whose checkpoint will raise it.
+    /// file that is damaged or older than the log, unless a writer is there whose checkpoint will
+    /// raise it.
     fn check_limit(&self, shown: u64) -> u64 {
         let mut last = self.checked_limit.lock();
         if last.shown != shown {
@@ -97,8 +98,10 @@ impl LogFollower {
                     notes.filter(|_| !known.is_remounted(self.log.disk(), &self.store_path));
                 last.effective = notes.map_or(u64::MAX, |notes| notes.durable_offset.max(shown));
             }
-            let is_outdated = self.find_writer_again().is_none_or(|it| it.is_older_than(end));
-            if is_outdated && !is_locked(&self.store_path) {
+            let writer = self.find_writer_again();
+            let is_doubtful =
+                writer.is_none_or(|it| it.is_older_than(end) || !it.has_intact_limit());
+            if is_doubtful && !is_locked(&self.store_path) {
                 last.effective = last.effective.max(end);
             }
         }

@@ -34,7 +34,7 @@ use crate::collections::OrderedSet;
 use crate::commit_log::recover::RecoveryReport;
 use crate::files::lock::{LockOwner, lock_owner, mark_sharing};
 use crate::flush::store_closed;
-use crate::opening::Environment;
+use crate::opening::{Environment, fit_to_log_alone};
 use crate::options::{Role, StoreOptions};
 use crate::readable::{ReadableStore, StoreReader};
 use crate::runtime::error::{Error, OrFail, Result};
@@ -166,7 +166,7 @@ impl Shared {
         }
         let stored = settings::read(&path()?)?;
         settings::log_inherited(directory.name(), &stored, &named);
-        let options = election.own.in_effect(&stored)?;
+        let options = fit_to_log_alone(&path()?, election.own.in_effect(&stored)?);
         let view = LogView::new(
             election,
             StoreReader::of_shared(directory.disk(), directory.name(), &options)?,

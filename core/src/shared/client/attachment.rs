@@ -37,6 +37,8 @@ impl Attachment {
     pub(crate) fn attach(&self, election: &Election, limit: Limit) -> Result<bool> {
         let session = &election.session;
         let own = &election.own;
+        let directory = election.directory();
+        let path = directory.path().unwrap_or_else(|_| directory.name().to_owned());
         let request = |protocol| {
             self.protocol.store(protocol, Ordering::SeqCst);
             let mut named = own.to_store();
@@ -51,7 +53,7 @@ impl Attachment {
             }
             let mut request = Frame::new();
             request.put(&(ATTACH, (session.id(), std::process::id())));
-            request.put(&(named, own.is_worker()));
+            request.put(&(named, own.asks_for_deliveries(&path)));
             Ok(request)
         };
         let send = || session.ask_and_stay::<bool>(request, limit);

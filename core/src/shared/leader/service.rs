@@ -14,6 +14,7 @@ use crate::delivery::delay::{Cancellation, DelayQuery, Recurrence};
 use crate::delivery::group::backlog::LocatedPage;
 use crate::engine::{Change, Engine};
 use crate::job_types::jobs::{GroupBacklog, JobQuery, JobSet};
+use crate::opening::fit_to_log_alone;
 use crate::options::Settings;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::Signal;
@@ -151,7 +152,7 @@ impl Service {
         temporary::remove_ended(path, &mut stored);
         let merged = settings::merged(&stored, named);
         self.own.serve(named, is_worker);
-        let wanted = self.own.of_leader(&merged)?;
+        let wanted = fit_to_log_alone(path, self.own.of_leader(&merged)?);
         let used = &self.engine.writer.options;
         let host = self.engine.writer.log.store_host();
         let changes_settings = wanted.settings() != used.settings()

@@ -266,6 +266,11 @@ impl RemoteWriter {
         }
     }
 
+    /// Whether both words of the limit agree. They do not after damage, or a version before 0.6.0.
+    pub(crate) fn has_intact_limit(&self) -> bool {
+        self.word(at::TAIL_LIMIT) == !self.word(at::INVERTED_TAIL_LIMIT)
+    }
+
     /// Whether the log has grown to `log_end` without this file. Only a file with a
     /// [limit](Self::tail_limit) can tell.
     pub(crate) fn is_older_than(&self, log_end: u64) -> bool {

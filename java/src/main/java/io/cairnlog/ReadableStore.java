@@ -14,6 +14,7 @@ import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Supplier;
 
 /** The methods for reading a store, for {@link CairnStore} and {@link StoreReader}. */
@@ -368,10 +369,28 @@ public abstract class ReadableStore extends NativeHandle {
    */
   public final boolean waitMessage(String topic, int queueId, long offset, Duration limit) {
     byte[] topicBytes = Wire.utf8(topic);
-    return await(
-        limit,
-        (store, ms) -> Native.storeWaitMessage(store, topicBytes, queueId, offset, ms),
-        store -> Native.storeWaitMessageAsync(store, topicBytes, queueId, offset));
+    // A writer can still build a lost queue, so only the last slice reports it.
+    AtomicReference<@Nullable CorruptionException> lost = new AtomicReference<>();
+    WaitSlice slice =
+        (store, ms) -> {
+          lost.set(null);
+          try {
+            return Native.storeWaitMessage(store, topicBytes, queueId, offset, ms);
+          } catch (CorruptionException failure) {
+            lost.set(failure);
+            return false;
+          }
+        };
+    boolean isThere =
+        await(
+            limit,
+            slice,
+            store -> Native.storeWaitMessageAsync(store, topicBytes, queueId, offset));
+    CorruptionException failure = lost.get();
+    if (failure != null) {
+      throw failure;
+    }
+    return isThere;
   }
 
   /**
