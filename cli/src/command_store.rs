@@ -89,3 +89,15 @@ impl CommandStore {
         Ok(())
     }
 }
+
+/// Opens a store for maintenance, calls `work`, and closes the store.
+pub(crate) fn with_store<T, E: Into<Failure>>(
+    dir: &Path,
+    options: &StoreOptions,
+    work: impl FnOnce(&mut CommandStore) -> Result<T, E>,
+) -> Result<T, Failure> {
+    let mut store = CommandStore::open(dir, options, open::maintained)?;
+    let done = work(&mut store).map_err(Into::into);
+    let closed = store.close();
+    done.and_then(|done| Ok(closed.map(|()| done)?))
+}

@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use cairnlog::{ConsumerOffsets, LogReader, Status, Store, StoreOptions, StoreReader};
 
-use crate::command_store::CommandStore;
 use crate::failure::Failure;
 use crate::log_alone;
 use crate::sys::interrupt;
@@ -22,7 +21,7 @@ pub(crate) fn joined(path: &Path, options: &StoreOptions) -> Result<Store, Failu
     shared_if_possible(path, log_alone::options_for(path, options)?)
 }
 
-/// Opens an existing store of the log alone so that it gets queues. This is for [`CommandStore`].
+/// Opens an existing store of the log alone so that it gets queues. This is for `CommandStore`.
 pub(crate) fn with_queues(path: &Path, options: &StoreOptions) -> Result<Store, Failure> {
     let mut options = options.clone();
     options.create_if_missing = false;
@@ -80,18 +79,6 @@ pub(crate) fn maintained(path: &Path, options: &StoreOptions) -> Result<Store, F
     let mut options = options.clone();
     options.for_maintenance();
     existing(path, &options)
-}
-
-/// Opens a store for maintenance, calls `work`, and closes the store.
-pub(crate) fn with_store<T, E: Into<Failure>>(
-    dir: &Path,
-    options: &StoreOptions,
-    work: impl FnOnce(&mut CommandStore) -> Result<T, E>,
-) -> Result<T, Failure> {
-    let mut store = CommandStore::open(dir, options, maintained)?;
-    let done = work(&mut store).map_err(Into::into);
-    let closed = store.close();
-    done.and_then(|done| Ok(closed.map(|()| done)?))
 }
 
 /// Opens an existing store for work that needs the files alone. It deletes no old files.

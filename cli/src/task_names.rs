@@ -7,6 +7,7 @@ use std::path::Path;
 
 use cairnlog::{ConsumerOffsets, Store, StoreOptions, Topics};
 
+use crate::command_store::with_store;
 use crate::formats::consume_queue::ConsumeQueues;
 use crate::log_search::LogSearch;
 use crate::open;
@@ -32,7 +33,7 @@ impl TypedNames<'_> {
             let counts_jobs = !is_legal(topic);
             replace(topic, &|name| {
                 if is_cluster {
-                    let queues = open::with_store(dir, options, |store| store.queues_of(name));
+                    let queues = with_store(dir, options, |store| store.queues_of(name));
                     return queues.is_ok_and(|queues| !queues.is_empty());
                 }
                 has_topic(dir, options, name) || counts_jobs && has_backlog(dir, options, name)

@@ -5,8 +5,8 @@ use cairnlog::{MessageView, ReadRequest, Store, StoreOptions};
 use super::group_jobs::{self, BACKLOG_COLUMNS, BacklogRow};
 use super::group_row::{GroupRow, QUEUE_COLUMNS};
 use crate::arguments::Groups;
+use crate::command_store::with_store;
 use crate::failure::{Outcome, report};
-use crate::open;
 use crate::output::Output;
 use crate::rocketmq::DEAD_LETTER_TOPIC_PREFIX;
 
@@ -16,7 +16,7 @@ pub(super) fn print(command: &Groups, options: &StoreOptions) -> Outcome {
         command.group.as_ref().is_none_or(|wanted| wanted == group)
             && command.topic.as_ref().is_none_or(|wanted| wanted == topic)
     };
-    let (groups, rows) = open::with_store(&command.dir, options, |store| -> cairnlog::Result<_> {
+    let (groups, rows) = with_store(&command.dir, options, |store| -> cairnlog::Result<_> {
         let mut groups = store.groups()?;
         groups.retain(|group| command.group.as_ref().is_none_or(|wanted| wanted == group));
         let rows = match (command.backlog, command.dead_letters, &command.group) {

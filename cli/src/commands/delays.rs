@@ -8,6 +8,7 @@ use serde::Serialize;
 use super::job_row::local;
 use super::steering::ANY_GROUP;
 use crate::arguments::{Cancel, Delays};
+use crate::command_store::with_store;
 use crate::failure::{Failure, Outcome, cannot_read, report};
 use crate::formats::consume_queue::{ConsumeQueue, ConsumeQueues, Unit};
 use crate::log_search::LogSearch;
@@ -108,7 +109,7 @@ fn list(command: &Delays, options: &StoreOptions) -> Outcome {
 
 pub(crate) fn cancel(command: &Cancel, options: &StoreOptions) -> Outcome {
     let cancel = if command.ready { Store::cancel_ready } else { Store::cancel };
-    let cancelled = open::with_store(&command.dir, options, |store| -> Result<_, Failure> {
+    let cancelled = with_store(&command.dir, options, |store| -> Result<_, Failure> {
         if !store.has_queues_if(|log| has_job_to_cancel(command, log))? {
             return Ok(0);
         }

@@ -12,6 +12,7 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::arguments::Groups;
+use crate::command_store::with_store;
 use crate::failure::{Failure, Outcome, report};
 use crate::open;
 use crate::output::Output;
@@ -132,7 +133,7 @@ pub(super) fn remove_dead_letter(
 ) -> Outcome {
     let deletes = command.delete_dead_letter.is_some();
     let remove = if deletes { Store::delete_dead_letter } else { Store::retry_dead_letter };
-    let is_removed = open::with_store(&command.dir, options, |store| -> Result<_, Failure> {
+    let is_removed = with_store(&command.dir, options, |store| -> Result<_, Failure> {
         Ok(store.has_queues_if(|log| log.has_dead_letters(group))? && remove(store, group, id)?)
     })?;
     if !is_removed {

@@ -16,7 +16,7 @@ use super::group_row::{GroupRow, QUEUE_COLUMNS};
 use super::steering::{self, Change};
 use super::{cluster_groups, group_jobs, job_report, jobs};
 use crate::arguments::{Groups, ResetTo};
-use crate::command_store::CommandStore;
+use crate::command_store::{CommandStore, with_store};
 use crate::failure::{Failure, Outcome, report};
 use crate::log_search::LogSearch;
 use crate::output::Output;
@@ -28,7 +28,7 @@ use crate::{names, open};
 pub(crate) fn run(command: &Groups, options: &StoreOptions) -> Outcome {
     if let (Some(to), Some(group), Some(topic)) = (command.reset_to, &command.group, &command.topic)
     {
-        open::with_store(&command.dir, options, |store| {
+        with_store(&command.dir, options, |store| {
             store.has_queues_if(|log| {
                 targets_in_log(log, topic, command.queue, to)?;
                 Ok(Store::check_group(group).map(|()| true)?)
@@ -55,7 +55,7 @@ pub(crate) fn run(command: &Groups, options: &StoreOptions) -> Outcome {
     {
         let change = Change::Unsubscribe(group, topic);
         jobs::confirm(&command.dir, options, change, command.yes)?;
-        let done = open::with_store(&command.dir, options, |store| change.apply(store))?;
+        let done = with_store(&command.dir, options, |store| change.apply(store))?;
         return steering::print(command.json, done);
     }
     if command.dead_letters {
@@ -65,7 +65,7 @@ pub(crate) fn run(command: &Groups, options: &StoreOptions) -> Outcome {
         return list(command, options);
     }
     let (object, text) = if command.delete {
-        let was_known = open::with_store(&command.dir, options, |store| -> Result<_, Failure> {
+        let was_known = with_store(&command.dir, options, |store| -> Result<_, Failure> {
             Ok(store.has_queues_if(|log| log.has_group(group))? && store.delete_group(group)?)
         })?;
         let text = if was_known {
@@ -76,8 +76,7 @@ pub(crate) fn run(command: &Groups, options: &StoreOptions) -> Outcome {
         (json!({ "group": group, "deleted": u8::from(was_known) }), text)
     } else {
         let topic = command.topic.as_deref();
-        let count =
-            open::with_store(&command.dir, options, |it| retry_dead_letters(it, group, topic))?;
+        let count = with_store(&command.dir, options, |it| retry_dead_letters(it, group, topic))?;
         let text = format!("group {group} gets {count} dead letters again");
         (json!({ "group": group, "retried": count }), text)
     };

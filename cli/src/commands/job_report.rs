@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use super::group_jobs::print_result;
 use super::job_row::local;
 use crate::arguments::Groups;
+use crate::command_store::with_store;
 use crate::failure::{self, Failure, Outcome};
 use crate::log_search::LogSearch;
 use crate::open;
@@ -105,7 +106,7 @@ pub(super) fn print_state(
     group: &str,
     id: &str,
 ) -> Outcome {
-    let state = open::with_store(&command.dir, options, |store| {
+    let state = with_store(&command.dir, options, |store| {
         if store.is_log_alone() {
             state_in_log(store.search(), group, id)
         } else {

@@ -10,6 +10,7 @@ use super::job_selection::JobSelection;
 use super::steering::{self, Change};
 use super::{job_report, job_row};
 use crate::arguments::{Jobs, Pause};
+use crate::command_store::with_store;
 use crate::failure::{Failure, Outcome, report};
 use crate::output::Output;
 use crate::sys::interrupt;
@@ -22,7 +23,7 @@ pub(crate) fn pause(command: &Pause, options: &StoreOptions, pauses: bool) -> Ou
     let group = &*command.group;
     let topic = command.topic.as_deref();
     let change = if pauses { Change::Pause(group, topic) } else { Change::Resume(group, topic) };
-    let done = open::with_store(&command.dir, options, |store| {
+    let done = with_store(&command.dir, options, |store| {
         // A misspelt name must not look like a pause, or like its end.
         let reader = store.is_log_alone().then(|| store.search().reader()).transpose()?;
         let own = topic.unwrap_or(group);
@@ -135,7 +136,7 @@ fn make(command: &Jobs, options: &StoreOptions, change: Change<'_>) -> Outcome {
     if matches!(change, Change::ForgetFilter(..) | Change::Delete(..) | Change::EndSeries(..)) {
         confirm(&command.dir, options, change, command.yes)?;
     }
-    steering::print(command.json, open::with_store(&command.dir, options, |it| change.apply(it))?)
+    steering::print(command.json, with_store(&command.dir, options, |it| change.apply(it))?)
 }
 
 fn look_up(dir: &Path, options: &StoreOptions, id: &str) -> Result<Option<JobInfo>, Failure> {

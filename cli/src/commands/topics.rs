@@ -9,6 +9,7 @@ use serde::Serialize;
 use super::group_jobs::{self, BacklogRow};
 use super::groups;
 use crate::arguments::TopicList;
+use crate::command_store::with_store;
 use crate::failure::{Failure, Outcome, report};
 use crate::output::Output;
 use crate::plural::counted;
@@ -42,7 +43,7 @@ fn remove(command: &TopicList, topic: &str, options: &StoreOptions) -> Outcome {
             return Err(Failure::Failed("nothing was deleted".to_owned()));
         }
     }
-    let text = open::with_store(&command.dir, options, |store| -> Result<_, Failure> {
+    let text = with_store(&command.dir, options, |store| -> Result<_, Failure> {
         let has_queues = store.has_queues_if(|log| {
             Store::check_purge(topic)?;
             Ok(Topics::read(log.dir)?.get(topic).is_some() || log.has_topic(topic)?)

@@ -91,6 +91,22 @@ pub(super) fn log(
     Ok(range.end.saturating_sub(range.start))
 }
 
+/// Gives a new copy hard links to the log files of the `older` one that end before a physical
+/// offset. Nothing writes to these files. Returns where the log must be copied from, which is its
+/// beginning if the file system has no hard links.
+pub(super) fn link_log(older: &MappedFileQueue, end: u64, copy: &Path) -> Result<u64> {
+    let directory = &copy.join(LOG_DIRECTORY);
+    OsDisk.create_inside(directory).or_fail("cannot create", directory)?;
+    let mut linked_to = older.min_offset();
+    for file in older.files().iter().take_while(|file| file.end() < end) {
+        if fs::hard_link(file.path(), directory.join(format!("{:020}", file.start()))).is_err() {
+            break;
+        }
+        linked_to = file.end();
+    }
+    Ok(linked_to)
+}
+
 /// Removes the log files of a copy that end at or before a physical offset, oldest first. Never
 /// removes the newest file. Returns the number of removed files.
 pub(super) fn remove_log_before(copy: &Path, min: u64) -> Result<u64> {

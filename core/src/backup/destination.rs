@@ -4,7 +4,8 @@
 //! | In the directory | Content |
 //! |---|---|
 //! | `backup-of` | the path of the store |
-//! | `backup-damage` | the places that were copied with damage, each a line `START-END` |
+//! | `backup-damage` | the physical offset of the first damage that was copied |
+//! | `backup-damaged-places` | the places that were copied with damage, each a line `START-END` |
 //! | `backup-dropped/` | log files with messages that a repair has cut from the store |
 //! | `backup-unfinished/` | a new copy, until it is complete |
 //! | everything else | a store |
@@ -31,17 +32,19 @@ use crate::runtime::paths;
 use crate::sys::disk::{Disk, IfExists, OsDisk, missing_directories};
 use crate::sys::{exchange, give_owner_of};
 use crate::types::names::{
-    BACKUP_SOURCE_FILE, BACKUP_UNFINISHED_DIRECTORY as UNFINISHED, CONFIG_DIRECTORY,
-    JOB_TABLE_DIRECTORY, TIMER_LOG_DIRECTORY, TIMER_WHEEL_FILE,
+    BACKUP_SOURCE_FILE, BACKUP_UNFINISHED_DIRECTORY as UNFINISHED, CHECKPOINT_FILE,
+    CONFIG_DIRECTORY, JOB_TABLE_DIRECTORY, TIMER_LOG_DIRECTORY, TIMER_WHEEL_FILE,
 };
 use crate::types::status::Status;
 
 const DAMAGE_FILE: &str = "backup-damage";
+const PLACES_FILE: &str = "backup-damaged-places";
 const DROPPED_DIRECTORY: &str = "backup-dropped";
 const TIMER: [&str; 3] = [TIMER_WHEEL_FILE, TIMER_LOG_DIRECTORY, JOB_TABLE_DIRECTORY];
 /// Names that may be in a directory that counts as empty. A volume or an earlier call may have
 /// created them.
-const COUNTS_AS_EMPTY: [&str; 4] = ["lost+found", LOCK_FILE, BACKUP_SOURCE_FILE, DAMAGE_FILE];
+const COUNTS_AS_EMPTY: [&str; 5] =
+    ["lost+found", LOCK_FILE, BACKUP_SOURCE_FILE, DAMAGE_FILE, PLACES_FILE];
 /// An update checks so many bytes at the end of the older copy, and copies them again if they are
 /// damaged.
 const CHECKED_BYTES: u64 = 16 << 20;
@@ -224,21 +227,43 @@ impl Destination {
     /// The places that an earlier call has copied with damage. Versions before 0.6.0 note only
     /// where the first file with one begins, which is an empty place here.
     pub(super) fn damaged_places(&self) -> Vec<Range<u64>> {
+        let read = |name| fs::read_to_string(self.path.join(name)).unwrap_or_default();
+        let Ok(first) = read(DAMAGE_FILE).parse() else { return Vec::new() };
         let parse = |line: &str| {
-            let (start, end) = line.split_once('-').unwrap_or((line, line));
+            let (start, end) = line.split_once('-')?;
             Some(start.parse().ok()?..end.parse().ok()?)
         };
-        let text = fs::read_to_string(self.path.join(DAMAGE_FILE)).unwrap_or_default();
-        text.lines().filter_map(parse).collect()
+        let places: Vec<_> = read(PLACES_FILE).lines().filter_map(parse).collect();
+        let is_current = places.first().is_some_and(|place| place.start == first);
+        if is_current { places } else { std::iter::once(first..first).collect() }
     }
 
     pub(super) fn note_damaged_places(&self, places: &[Range<u64>]) -> Result<()> {
-        let path = self.path.join(DAMAGE_FILE);
-        if places.is_empty() {
-            return remove(&path);
-        }
+        let [first_path, places_path] = [DAMAGE_FILE, PLACES_FILE].map(|it| self.path.join(it));
+        let Some(first) = places.first() else {
+            return remove(&first_path).and_then(|()| remove(&places_path));
+        };
         let lines: Vec<_> = places.iter().map(|it| format!("{}-{}\n", it.start, it.end)).collect();
-        copy::replace(&path, lines.concat().as_bytes())
+        copy::replace(&places_path, lines.concat().as_bytes())?;
+        copy::replace(&first_path, first.start.to_string().as_bytes())
+    }
+
+    pub(super) fn path(&self) -> &Path {
+        &self.path
+    }
+
+    pub(super) fn remove_checkpoint(&self) -> Result<()> {
+        remove(&self.path.join(CHECKPOINT_FILE))
+    }
+
+    /// Removes an unfinished new copy, if there is an older one. That needs some free space to be
+    /// opened. Only logs an error.
+    pub(super) fn make_room_for_older_copy(&self) {
+        if self.path.join(LOG_DIRECTORY).exists()
+            && let Err(error) = remove(&self.path.join(UNFINISHED))
+        {
+            tracing::warn!(%error, "the unfinished copy cannot be removed");
+        }
     }
 
     /// Whether the older copy has consume queues.
@@ -260,7 +285,9 @@ impl Destination {
             older.min_offset()..self.damaged_places().iter().map(file_of).fold(end, u64::min);
         let from = (intact.end > log.min_offset().max(intact.start)).then_some(intact.end);
         if from.is_some() {
-            copy::log(&older, intact, &directory, &mut |_| Ok(()), &mut |_| {})?;
+            let rest = copy::link_log(&older, intact.end, &directory)?..intact.end;
+            copy::log(&older, rest, &directory, &mut |_| Ok(()), &mut |_| {})
+                .inspect_err(|_| self.make_room_for_older_copy())?;
         }
         Ok(Target { directory, from, is_older_copy: false })
     }
@@ -319,7 +346,7 @@ impl Destination {
         let old = &self.path;
         let new = &target.directory;
         // The older log does not need these files, and they do not match the new one.
-        for name in ["checkpoint", TOPIC_QUEUE_TABLE_FILE].iter().chain(&DERIVED).chain(&TIMER) {
+        for name in [TOPIC_QUEUE_TABLE_FILE].iter().chain(&DERIVED).chain(&TIMER) {
             remove(&old.join(name))?;
         }
         let [first, second] = if old.join(LOG_DIRECTORY).exists() {
@@ -424,9 +451,14 @@ fn fit(copy: &MappedFileQueue, durable: u64, log: &MappedFileQueue) -> Result<Fi
             return Ok(Fit::Goes(end));
         }
         // Damage in the store says nothing about its log, so an earlier record decides.
-        let is_damaged = find_record(log, compared.clone()).is_none();
-        let Some(earlier) = record_before(copy, compared.start).filter(|_| is_damaged) else {
+        if find_record(log, compared.clone()).is_some() {
             return Ok(Fit::Other);
+        }
+        let Some(earlier) = record_before(copy, compared.start) else {
+            // A log that is shorter, or has an intact record there, is another one.
+            let has_only_damage =
+                find_record(log, log.min_offset()..end).is_none() && log.size_stored_at(end) > 0;
+            return Ok(if has_only_damage { Fit::Unknown(end) } else { Fit::Other });
         };
         compared = earlier.physical_offset().get()..earlier.end_offset().get();
     }

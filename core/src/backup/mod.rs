@@ -169,6 +169,9 @@ pub(crate) fn copy_store(
         damage = Damage::default();
         copied = backup.copy(target, &mut damage, progress);
     }
+    if copied.as_ref().is_err_and(|error| error.status() == Status::DiskFull) {
+        backup.destination.make_room_for_older_copy();
+    }
     if let (Ok(_), Damage { first: Some(first), places }) = (&copied, damage) {
         let what = "the store is damaged: the backup has the same damage, and all intact messages, \
                     also those that it has copied before the damage";
@@ -257,8 +260,7 @@ impl Backup<'_> {
         #[cfg(test)]
         AFTER_STATE.take().into_iter().for_each(|step| step());
         let mut bytes_copied = 0;
-        let has_notes = known.notes.is_some();
-        if !target.is_older_copy && has_notes {
+        if !target.is_older_copy && known.notes.is_some() {
             bytes_copied += copy::directories(store, &target.directory, &DERIVED)?;
         }
         bytes_copied += copy::timer(store, &self.destination.empty_place(&target)?)?;
@@ -277,6 +279,7 @@ impl Backup<'_> {
             ConsumerOffsets::read(store).and(Topics::read(store))?;
         }
         let saved = raise_durable_offset(&mut known, saved, store, &log)?.map(|it| it.saved);
+        let has_notes = known.notes.is_some();
         let checkpoint = if target.is_older_copy {
             let own = checkpoint::read(&OsDisk, &target.directory)?.unwrap_or_default();
             let retention = known.notes.unwrap_or_default().retention;
@@ -339,6 +342,7 @@ impl Backup<'_> {
             self.destination.note_damaged_places(&damage.places)?;
         }
         self.destination.set_aside_dropped(&target, from)?;
+        self.forget_older_queues(&target, end, log.file_size_bytes())?;
         self.destination.install(&target)?;
         if damage.first.is_none() {
             self.destination.note_damaged_places(&[])?;
@@ -349,6 +353,21 @@ impl Backup<'_> {
         let end_offset = PhysicalOffset::new(end);
         let duration = self.started.elapsed();
         Ok(BackupReport { min_offset, end_offset, bytes_copied, files_removed, duration })
+    }
+
+    /// Gives an older copy a checkpoint that is true for its log and for the new one, which ends at
+    /// `end`. So whichever log a kill leaves there, an opening passes its old damage.
+    fn forget_older_queues(&self, target: &Target, end: u64, file_bytes: u64) -> Result<()> {
+        if target.is_older_copy {
+            return Ok(());
+        }
+        let durable_offset = self.destination.durable_offset()?.min(end);
+        if durable_offset == 0 {
+            return self.destination.remove_checkpoint();
+        }
+        let notes = Some(Notes { durable_offset, ..Notes::of_log(file_bytes) });
+        let checkpoint = Checkpoint { notes, ..Checkpoint::default() };
+        Copy::begin(self.destination.path(), checkpoint, file_bytes).map(drop)
     }
 }
 
@@ -409,9 +428,7 @@ struct Copy<'a> {
 
 impl<'a> Copy<'a> {
     fn begin(path: &'a Path, checkpoint: Checkpoint, segment_size_bytes: u64) -> Result<Self> {
-        // Without notes, nothing is known about the queues.
-        let unknown = Notes { segment_size_bytes, dispatched_offset: u64::MAX, ..Notes::default() };
-        let notes = checkpoint.notes.unwrap_or(unknown);
+        let notes = checkpoint.notes.unwrap_or(Notes::of_log(segment_size_bytes));
         let copy = Self { path, fields: checkpoint.fields, notes, clock: checkpoint.clock };
         AbortMarker::set(&OsDisk, path)?;
         copy.note(copy.notes.durable_offset, None)?;

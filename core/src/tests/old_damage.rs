@@ -2,13 +2,14 @@
 
 use std::path::Path;
 
+use super::fault_disk::{Call, Hits};
 use super::scene::{SEGMENT, Scene, assert_unchanged, eventually, snapshot};
 use super::warnings::warnings_of;
 use crate::commit_log::next_offsets::SavedOffsets;
 use crate::sys::disk::OsDisk;
 use crate::{
-    AppendResult, DamagePolicy, EncodedBatch, Filter, FlushMode, Message, ReadRequest, Status,
-    Store, StoreOptions, backup, encode_batch_item,
+    AppendResult, DamagePolicy, EncodedBatch, Filter, FlushMode, Message, PhysicalOffset,
+    ReadRequest, Status, Store, StoreOptions, backup, encode_batch_item,
 };
 
 const COUNT: usize = 150;
@@ -257,4 +258,139 @@ fn an_update_does_not_give_a_backup_the_damaged_state_of_its_store() {
     let error = backup(scene.path(), &copy, &scene.options).unwrap_err();
     assert!(error.path().unwrap().starts_with(scene.path().canonicalize().unwrap()), "{error}");
     check(&restored(copy.path(), &scene.options).0, &placed, &(0..0), "after a failed update");
+}
+
+fn for_repair(scene: &mut Scene) {
+    scene.options.damage_policy = DamagePolicy::Truncate;
+    scene.options.accepts_old_damage = true;
+}
+
+#[test]
+fn a_newest_file_that_begins_with_zeros_is_read_to_its_end() {
+    for (had_queues, is_killed) in [(false, false), (false, true), (true, false), (true, true)] {
+        let case = format!("queues {had_queues}, kill {is_killed}");
+        let (mut scene, placed) = written(had_queues, is_killed);
+        let first = placed.iter().rposition(|it| it.physical_offset.get() % SEGMENT == 0).unwrap();
+        let damaged = Harm::Zeros.apply(scene.path(), &placed, first);
+        check(&scene.open().unwrap(), &placed, &damaged, &case);
+        let copy = tempfile::tempdir().unwrap();
+        backup(scene.path(), copy.path(), &scene.options).unwrap();
+        check(&Store::open(copy.path(), &scene.options).unwrap(), &placed, &damaged, &case);
+        for_repair(&mut scene);
+        for has_queues in [had_queues, true] {
+            scene.options.consume_queue_enable = has_queues;
+            check(&scene.open().unwrap(), &placed, &damaged, &case);
+        }
+    }
+}
+
+#[test]
+fn the_table_of_a_closed_log_stands_in_for_its_checkpoint() {
+    for harm in Harm::ALL {
+        let (mut scene, placed) = written(false, false);
+        let damaged = harm.apply(scene.path(), &placed, 2);
+        std::fs::remove_file(scene.path().join("checkpoint")).unwrap();
+        for_repair(&mut scene);
+        check(&scene.open().unwrap(), &placed, &damaged, &format!("{harm:?}"));
+    }
+}
+
+#[test]
+fn the_table_stays_until_the_queues_are_built_over_the_damage() {
+    let (mut scene, placed) = written(false, false);
+    let damaged = Harm::Zeros.apply(scene.path(), &placed, QUIET[1]);
+    scene.options.consume_queue_enable = true;
+    scene.disk.fail(Call::WriteAt, "consumequeue", Hits::From(1), libc::ENOSPC);
+    assert!(scene.open().and_then(|store| store.close()).is_err());
+    scene.disk.mend();
+    check(&scene.open().unwrap(), &placed, &damaged, "with room");
+}
+
+#[test]
+fn a_repair_cuts_a_long_last_record_that_is_damaged_at_its_beginning() {
+    for has_queues in [false, true] {
+        let mut scene = new_scene(has_queues);
+        let store = scene.open().unwrap();
+        let placed = [0; 2].map(|_| store.append(&Message::new("t", &[7; 10_000])).unwrap());
+        store.close().unwrap();
+        Harm::Body.apply(scene.path(), &placed, 1);
+        for_repair(&mut scene);
+        assert_eq!(scene.open().unwrap().max_offset(), placed[1].physical_offset);
+    }
+}
+
+#[test]
+fn a_repair_accepts_a_lost_newest_file_that_an_unused_one_follows() {
+    let (mut scene, placed) = written(false, true);
+    let newest = placed[COUNT - 1].physical_offset.get() / SEGMENT * SEGMENT;
+    let file = |start: u64| scene.path().join(format!("commitlog/{start:020}"));
+    let [lost, next] = [newest, newest + SEGMENT].map(file);
+    std::fs::rename(lost, &next).unwrap();
+    for_repair(&mut scene);
+    assert_eq!(scene.open().unwrap_err().status(), Status::MissingFile, "the file has records");
+    std::fs::write(&next, vec![0; SEGMENT as usize]).unwrap();
+    assert_eq!(scene.open().unwrap().max_offset().get(), newest);
+    scene.options.damage_policy = DamagePolicy::Refuse;
+    assert_eq!(scene.open().unwrap().max_offset().get(), newest);
+}
+
+#[test]
+fn an_update_with_a_new_damaged_header_writes_no_full_file_of_the_backup_again() {
+    use std::os::unix::fs::MetadataExt;
+    let scene = new_scene(true);
+    let store = scene.open().unwrap();
+    let mut placed = append(&scene, &store, 0..COUNT);
+    let copy = tempfile::tempdir().unwrap();
+    let inode = || copy.path().join(format!("commitlog/{:020}", 0)).metadata().unwrap().ino();
+    backup(scene.path(), copy.path(), &scene.options).unwrap();
+    let before = inode();
+    placed.extend(append(&scene, &store, COUNT..COUNT + 10));
+    store.close().unwrap();
+    let damaged = Harm::Zeros.apply(scene.path(), &placed, COUNT + 1);
+    backup(scene.path(), copy.path(), &scene.options).unwrap();
+    assert_eq!(inode(), before);
+    check(&Store::open(copy.path(), &scene.options).unwrap(), &placed, &damaged, "update");
+    // 0.5.0 reads one number there.
+    let noted = std::fs::read_to_string(copy.path().join("backup-damage")).unwrap();
+    assert_eq!(noted.parse(), Ok(placed[COUNT + 1].physical_offset.get()));
+}
+
+#[test]
+fn a_backup_is_updated_although_none_of_its_records_is_intact_in_the_store() {
+    let scene = new_scene(false);
+    let store = scene.open().unwrap();
+    let mut placed = append(&scene, &store, 0..1);
+    let copy = tempfile::tempdir().unwrap();
+    backup(scene.path(), copy.path(), &scene.options).unwrap();
+    placed.extend(append(&scene, &store, 1..COUNT));
+    store.close().unwrap();
+    Harm::Body.apply(scene.path(), &placed, 0);
+    backup(scene.path(), copy.path(), &scene.options).unwrap();
+    check(&Store::open(copy.path(), &scene.options).unwrap(), &placed, &(0..0), "update");
+}
+
+#[test]
+fn damaged_ends_of_queues_stop_no_removal() {
+    for has_queues in [false, true] {
+        let (scene, _) = written(has_queues, false);
+        let ends = scene.path().join("config/queueEnds.json");
+        std::fs::create_dir_all(ends.parent().unwrap()).unwrap();
+        std::fs::write(&ends, "{x").unwrap();
+        let store = scene.open().unwrap();
+        assert_eq!(store.remove_before(PhysicalOffset::new(SEGMENT)).unwrap().files, 1);
+        assert!(std::fs::read_to_string(&ends).unwrap().contains("quiet"));
+    }
+}
+
+#[test]
+fn closing_saves_the_ends_of_queues_for_which_the_disk_had_no_room() {
+    let (mut scene, _) = written(true, false);
+    let store = scene.open().unwrap();
+    scene.disk.fail(Call::WriteAt, "queueEnds", Hits::From(1), libc::ENOSPC);
+    assert_eq!(store.remove_before(PhysicalOffset::new(SEGMENT)).unwrap().files, 1);
+    scene.disk.mend();
+    store.close().unwrap();
+    std::fs::remove_dir_all(scene.path().join("consumequeue")).unwrap();
+    scene.options.consume_queue_enable = false;
+    assert_eq!(scene.open().unwrap().next_queue_offset("quiet", 0).get(), 2);
 }

@@ -358,6 +358,8 @@ fn the_next_index_of_a_queue_survives_a_power_cut() {
     assert_eq!(names(&directory).len(), 2);
     let cut = scene.copy();
     scene.disk.mend();
+    // A job queue neither saves these ends nor syncs the third message for them.
+    std::fs::remove_file(cut.path().join("config/queueEnds.json")).unwrap();
     cut.overwrite(third.physical_offset.get(), &vec![0; third.size_bytes as usize]);
     let after = cut.open().unwrap();
     assert_eq!(after.next_queue_offset("rare", 0).get(), 2);

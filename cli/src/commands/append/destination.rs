@@ -5,7 +5,6 @@ use cairnlog::{Message, MessageCheck, Store, StoreOptions};
 use parking_lot::{RwLock, RwLockReadGuard};
 
 use super::copy::Kind;
-use super::worker::refused;
 use crate::arguments::Append;
 use crate::command_store::CommandStore;
 use crate::failure::{Failure, Outcome};
@@ -103,4 +102,15 @@ impl Destination {
         let Some((topic, count)) = &self.priorities else { return Ok(()) };
         Ok(store.create_priority_topic(topic, *count)?)
     }
+}
+
+pub(super) fn refused(line: u64, error: &cairnlog::Error) -> Failure {
+    let mut why = error.to_string();
+    if let Some(placed) = error.appended() {
+        why.push_str(&format!(
+            " (the message is in the log at physical offset {})",
+            placed.physical_offset
+        ));
+    }
+    Failure::failed(format!("cannot append line {line}"), why)
 }

@@ -8,13 +8,13 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use cairnlog::{
-    AppendResult, CompletionSink, Error, Message, QueueOffset, Result as StoreResult, Status, Store,
+    AppendResult, CompletionSink, Message, QueueOffset, Result as StoreResult, Status, Store,
 };
 use parking_lot::Mutex;
 
 use super::acknowledgement::{Acknowledged, Acknowledgements};
 use super::copy::{self, Kind};
-use super::destination::Destination;
+use super::destination::{Destination, refused};
 use super::input::{Chunk, Line};
 use super::message::{JsonMessage, Shared};
 use super::window::{Event, InFlight, Sink, Window};
@@ -225,17 +225,6 @@ impl Worker {
     }
 }
 
-pub(super) fn refused(line: u64, error: &Error) -> Failure {
-    let mut why = error.to_string();
-    if let Some(placed) = error.appended() {
-        why.push_str(&format!(
-            " (the message is in the log at physical offset {})",
-            placed.physical_offset
-        ));
-    }
-    Failure::failed(format!("cannot append line {line}"), why)
-}
-
 /// Takes completions until [`Event::End`]. Frees the slot of each append, then writes its
 /// acknowledgement. Returns the first failure. It continues after a failure, because appending
 /// threads may wait for free slots.
@@ -303,7 +292,8 @@ mod tests {
         let sink = Sink { window: Arc::clone(&window), events: Mutex::new(sender.clone()) };
         let group = (0..3u64).map(|number| {
             let in_flight = InFlight { line: number + 1, body_bytes: 10, started: Instant::now() };
-            let failed = Error::new(Status::FlushTimeout, "too slow").with_appended(placed(100));
+            let failed =
+                cairnlog::Error::new(Status::FlushTimeout, "too slow").with_appended(placed(100));
             Completion {
                 token: window.take(in_flight, || true).unwrap(),
                 result: if number == 1 { Err(failed) } else { Ok(placed(100 * number)) },

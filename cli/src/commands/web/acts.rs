@@ -9,13 +9,12 @@ use serde_json::json;
 use super::life;
 use super::site::{Answer, Asked, Site, text_of};
 use crate::arguments::{ResetTo, parse_reset};
-use crate::command_store::CommandStore;
+use crate::command_store::{CommandStore, with_store};
 use crate::commands::job_selection::JobSelection;
 use crate::commands::steering::{ANY_GROUP, Change, concerns};
 use crate::commands::{groups, job_row};
 use crate::failure::Failure;
 use crate::log_search::LogSearch;
-use crate::open;
 
 pub(super) fn act(site: &Site, asked: &Asked) -> Answer {
     // A program that does not share its store could not open it meanwhile.
@@ -36,7 +35,7 @@ pub(super) fn act(site: &Site, asked: &Asked) -> Answer {
     }
     let mut options = site.options.clone();
     options.shared = true;
-    let done = open::with_store(&site.dir, &options, |store| act(site, asked, Some(store)));
+    let done = with_store(&site.dir, &options, |store| act(site, asked, Some(store)));
     // The page shows the change at once. If the counts cannot be read, it shows that as a problem.
     let _ = site.count_jobs();
     done

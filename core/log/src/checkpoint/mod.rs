@@ -106,6 +106,13 @@ pub struct Notes {
     pub copied: bool,
 }
 
+impl Notes {
+    /// For a log of whose queues nothing is known.
+    pub fn of_log(segment_size_bytes: u64) -> Self {
+        Self { segment_size_bytes, dispatched_offset: u64::MAX, ..Self::default() }
+    }
+}
+
 /// A summary of all queues for the checkpoint. If queues are missing or were exchanged, the next
 /// open notices it by this.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -11,7 +11,7 @@ use super::last_shutdown::LastShutdown;
 use super::next_offsets::{SavedOffsets, TAIL_BYTES, tail_crc};
 use super::presence::{absolute_paths, has_queues};
 use super::walk::{LogItem, Walk};
-use crate::checkpoint::Checkpoint;
+use crate::checkpoint::{Checkpoint, Notes};
 use crate::files::codec::record::CrcCheck;
 use crate::files::lock::AbortMarker;
 use crate::files::mapped::MappedFileQueue;
@@ -29,7 +29,8 @@ pub struct FittingOffsets {
 }
 
 /// Raises the durable offset in the notes of a `checkpoint` to the position of the `saved` offsets,
-/// if these fit the log. Returns them then.
+/// if these fit the log. Returns them then. A closed log that was copied without its checkpoint
+/// gets notes this way.
 ///
 /// Read both before the files of the `log` are listed. A log that grows then has all that they say.
 pub fn raise_durable_offset(
@@ -38,14 +39,19 @@ pub fn raise_durable_offset(
     store_path: &Path,
     log: &MappedFileQueue,
 ) -> Result<Option<FittingOffsets>> {
-    let (Some(saved), Some(notes)) = (saved, &mut checkpoint.notes) else { return Ok(None) };
+    let Some(saved) = saved else { return Ok(None) };
     let position = saved.start.position;
     let is_closed = !AbortMarker::exists(log.disk(), store_path)?;
+    let is_bare_copy = is_closed && *checkpoint == Checkpoint::default();
+    let of_bare_copy = || Notes { copied: true, ..Notes::of_log(log.file_size_bytes()) };
+    let Some(mut notes) = checkpoint.notes.or_else(|| is_bare_copy.then(of_bare_copy)) else {
+        return Ok(None);
+    };
     let is_of_closing = is_closed && position == notes.durable_offset;
     // RocketMQ can cut the log, and leave the old bytes after its new end.
     let has_seen_broker = || {
         checkpoint.fields.physic_msg_timestamp_ms > saved.start.timestamp_ms
-            || has_queues(log.disk(), store_path)
+            || position > notes.durable_offset && has_queues(log.disk(), store_path)
     };
     if position <= log.min_offset() || !is_of_closing && has_seen_broker() {
         return Ok(None);
@@ -61,6 +67,7 @@ pub fn raise_durable_offset(
     if !is_copy_of_open {
         notes.durable_offset = notes.durable_offset.max(position);
     }
+    checkpoint.notes = Some(notes);
     Ok(Some(FittingOffsets { saved, has_intact_end }))
 }
 

@@ -189,7 +189,8 @@ pub fn plan_with(
     let KnownPart { start, counted_to } = known;
     let rules = Rules { log: queue, options, before, counted_to };
     let (mut walked, old_damage) = walk_log(threads, &rules, start, topics, reporter)?;
-    let (end, damage) = (walked.end, walked.damage.take());
+    let end = walked.end;
+    let damage = walked.damage.take();
     let tail = used_range(queue, end, before.notes)?;
     let missing = before.notes.map(|notes| notes.durable_offset).filter(|durable| *durable > end);
     let lost_file = check_has_next_file(queue, end, before, options).err();
@@ -296,7 +297,10 @@ fn walk_log(
     reporter.begin(RecoveryPhase::Log, used_end - start.position);
     let (walked, old_damage) = rules.walk(start, topics, &mut |from, topics| {
         let mut progress = |bytes| reporter.look(from.position - start.position + bytes);
-        walk_files(log, before, (from, used_end), crc, threads, topics, &mut progress)
+        // A file whose first record is damaged can look empty.
+        let entered = log.find(from.position).filter(|file| file.start() < from.position);
+        let until = entered.map_or(used_end, |file| file.end().max(used_end));
+        walk_files(log, before, (from, until), crc, threads, topics, &mut progress)
     })?;
     reporter.end(walked.end - start.position);
     Ok((walked, old_damage))

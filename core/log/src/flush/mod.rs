@@ -110,7 +110,7 @@ impl FlushServices {
             completions: Arc::clone(&completions),
             moved: Arc::clone(&moved),
             metrics: Arc::clone(metrics),
-            readers: RemoteReaders::new(metrics, options),
+            readers: RemoteReaders::new(metrics, options.consume_queue_enable),
             copies: Arc::clone(&acknowledged.copies),
             synced_messages: AtomicU64::new(0),
             limits_tails: options.reads_only_durable(),

@@ -318,7 +318,6 @@ mod tests {
     use super::*;
     use crate::files::mapped::MappedFileQueue;
     use crate::flush::{Acknowledged, Completion, CompletionSink, Completions, PendingCompletion};
-    use crate::options::StoreOptions;
     use crate::runtime::error::Error;
     use crate::runtime::fence::Fence;
     use crate::runtime::metrics::{Recorder, RemoteReaders};
@@ -362,7 +361,7 @@ mod tests {
             fence,
             completions,
             moved: Arc::default(),
-            readers: RemoteReaders::new(&metrics, &StoreOptions::default()),
+            readers: RemoteReaders::new(&metrics, true),
             metrics,
             copies: Arc::default(),
             synced_messages: AtomicU64::default(),

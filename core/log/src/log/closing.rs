@@ -134,9 +134,9 @@ impl Log {
             notes.durable_offset = durable;
             notes.write_limit = notes.write_limit.and(Some(durable));
         })?;
+        // The log is durable already.
+        self.remover.finish_with(&|| Ok(()))?;
         if !has_queues {
-            // The log is durable already.
-            self.remover.finish_with(&|| Ok(()))?;
             self.save_next_offsets(newest);
         }
         ending.abort.as_ref().map_or(Ok(()), |abort| abort.clear(log.disk()))

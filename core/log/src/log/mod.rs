@@ -36,7 +36,7 @@ use crate::types::status::Status;
 ///
 /// [`ReadableLog`] has the methods that read.
 pub struct Log {
-    appender: Arc<Appender>,
+    pub(crate) appender: Arc<Appender>,
     remover: Arc<Remover>,
     /// [`Log::remove_before`] holds this while it removes a file.
     removing: Mutex<()>,

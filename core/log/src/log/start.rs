@@ -57,7 +57,8 @@ impl Log {
         let remover = Arc::new(remover);
         let mut ending = Ending { abort: Some(abort), ..Ending::default() };
         if !options.consume_queue_enable {
-            let (saving, removing) = (Arc::clone(&appender), Arc::clone(&remover));
+            let saving = Arc::clone(&appender);
+            let removing = Arc::clone(&remover);
             let save_offsets = move || {
                 let has_saved_ends = removing.save_ends_again();
                 saving.flush.save_offsets() && has_saved_ends
@@ -123,7 +124,7 @@ fn new_appender(recovered: &Recovered, services: LogServices) -> Result<Appender
         fence: Arc::clone(fence),
         clock: Arc::clone(clock),
         metrics: Arc::clone(metrics),
-        readers: RemoteReaders::new(metrics, options),
+        readers: RemoteReaders::new(metrics, options.consume_queue_enable),
         last_timestamp_ms: plan.last_timestamp_ms,
     };
     let commit_log = CommitLog::new(parts, &of_records);

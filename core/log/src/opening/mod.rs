@@ -44,9 +44,11 @@ use crate::commit_log::presence::{
     check_is_no_part, find_files, has_store, log_directories, not_found,
 };
 use crate::commit_log::recover::{self, KnownPart, Plan, RecoveryReport};
+use crate::commit_log::used_range;
 use crate::commit_log::{TopicTable, check_locations, open_read_only, paths_of};
 use crate::files::clock::{ClockSteps, KeepClock};
 use crate::files::lock::{ABORT_FILE, AbortMarker, LockDeadline, StoreLock, is_locked};
+use crate::files::mapped::list_parts;
 use crate::files::mapped::{FoundFile, MappedFileQueue, QueuePaths, open_files};
 use crate::files::space::ballast::Ballast;
 use crate::files::space::{SpaceAccount, SpaceSettings, Thresholds};
@@ -74,6 +76,8 @@ const CLOCK_CHANGE_S: i64 = 30;
 struct StoreFiles {
     paths: QueuePaths,
     files: Vec<FoundFile>,
+    /// The file that a repair removes, because it has only zeros and follows a lost one.
+    unused: Option<FoundFile>,
     checkpoint: Checkpoint,
     before: LastShutdown,
 }
@@ -88,7 +92,10 @@ impl StoreFiles {
         check_owner(disk, path, checkpoint.as_ref())?;
         let checkpoint = checkpoint.unwrap_or_default();
         let notes = checkpoint.notes;
-        let files = find_files(disk, path, options, &checkpoint)?;
+        let (files, unused) = match find_files(disk, path, options, &checkpoint) {
+            Err(error) if options.is_repair() => split_off_unused(disk, &paths, error)?,
+            found => (found?, None),
+        };
         if let (Some(notes), Some(first)) = (notes, files.first())
             && notes.segment_size_bytes != first.size_bytes
         {
@@ -103,7 +110,7 @@ impl StoreFiles {
             !same_id || noted == 0 || (noted - boot_time_s()).abs() < CLOCK_CHANGE_S
         });
         let before = LastShutdown::look(disk, path, &checkpoint, files.is_empty(), boot_id)?;
-        Ok(Self { paths, files, checkpoint, before })
+        Ok(Self { paths, files, unused, checkpoint, before })
     }
 
     /// Compares the saved queue offsets with the log. They can prove that more of it is durable.
@@ -480,6 +487,9 @@ fn check_last_is_writable(files: &[FoundFile], end: u64) -> Result<()> {
 /// Removes the next log file if it is empty. A crash can leave such a file when the store has just
 /// created it.
 fn remove_empty_last_files(disk: &dyn Disk, found: &StoreFiles) -> Result<()> {
+    if let Some(FoundFile { path, .. }) = &found.unused {
+        disk.remove_durably(path).or_fail("cannot remove", path)?;
+    }
     let next = found.files.last().map_or(0, |last| last.start + last.size_bytes);
     for directory in found.paths.writable() {
         let path = directory.join(format!("{next:020}"));
@@ -489,4 +499,22 @@ fn remove_empty_last_files(disk: &dyn Disk, found: &StoreFiles) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// The log files before a gap, and the one after it, if that was created in advance and has only
+/// zeros. Otherwise returns the `error` of the listing.
+fn split_off_unused(
+    disk: &dyn Disk,
+    paths: &QueuePaths,
+    error: Error,
+) -> Result<(Vec<FoundFile>, Option<FoundFile>)> {
+    let parts = list_parts(disk, paths).unwrap_or_default();
+    if let [before, after] = &parts[..]
+        && let [file] = &after[..]
+        && error.path() == Some(&file.path)
+        && used_range(&open_read_only(after)?, file.start, None)?.is_none()
+    {
+        return Ok((before.clone(), Some(file.clone())));
+    }
+    Err(error)
 }

@@ -62,7 +62,9 @@ impl FoundOffsets {
     pub(super) fn skipped_part(&self, found: FoundLog<'_>) -> Option<(TopicTable, WalkStart)> {
         let FoundLog { options, log, before, .. } = found;
         let FittingOffsets { saved, has_intact_end } = self.fitting.as_ref()?;
-        let may_skip = if before.clean_stop {
+        let may_skip = if options.is_repair() {
+            false
+        } else if before.clean_stop {
             self.position == before.notes?.durable_offset
         } else {
             // After a crash, a short log is checked as a whole.
@@ -74,13 +76,11 @@ impl FoundOffsets {
         skips.then(|| saved.topics()).flatten().map(|topics| (topics, saved.start))
     }
 
-    /// Adds the counts of the table to those that recovery has found in the log. Consume queues
-    /// need them only if damage hides messages.
+    /// Adds the counts of the table to those that recovery has found in the log.
     pub(super) fn add_to(&self, topics: &TopicTable, plan: &Plan, options: &StoreOptions) {
         let is_added = plan.report.walked_from.get() == self.position;
-        let is_needed = !options.consume_queue_enable || !plan.old_damage.unreadable.is_empty();
         if !is_added
-            && is_needed
+            && is_needed(plan, options)
             && self.position <= plan.end
             && let Some(counted) = self.fitting.as_ref().and_then(|it| it.saved.topics())
         {
@@ -88,7 +88,8 @@ impl FoundOffsets {
         }
     }
 
-    /// Removes the table, unless it stays right, and the store will keep it up to date.
+    /// Removes the table, unless it stays right, and the store will keep it up to date. Queues need
+    /// it until they are built over the damage, which can take more than one opening.
     pub(super) fn remove_if_outdated(
         &self,
         disk: &dyn Disk,
@@ -98,10 +99,15 @@ impl FoundOffsets {
     ) -> Result<()> {
         if self.position > plan.end {
             next_offsets::remove_durably(disk, store_path)
-        } else if self.fitting.is_none() || options.consume_queue_enable {
+        } else if self.fitting.is_none() || !is_needed(plan, options) {
             next_offsets::remove(disk, store_path)
         } else {
             Ok(())
         }
     }
+}
+
+/// Consume queues need the counts of the table only if damage hides messages.
+fn is_needed(plan: &Plan, options: &StoreOptions) -> bool {
+    !options.consume_queue_enable || !plan.old_damage.unreadable.is_empty()
 }

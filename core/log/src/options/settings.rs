@@ -142,6 +142,11 @@ impl StoreOptions {
         self.damage_policy == super::DamagePolicy::Truncate && !self.accepts_old_damage
     }
 
+    /// Whether an operator has asked for a repair, with `cairnlog recover --truncate`.
+    pub(crate) fn is_repair(&self) -> bool {
+        self.damage_policy == super::DamagePolicy::Truncate && self.accepts_old_damage
+    }
+
     /// Lets a program end calls that wait for a stalled leader, for example after Ctrl-C. Such a
     /// call asks `goes_on` ten times a second, on its own thread. So do threads of the store.
     #[doc(hidden)]

@@ -88,7 +88,8 @@ impl LogFollower {
     /// Reads the checkpoint. Its notes get the highest offset that is known to be durable, if that
     /// is after `needed_from`.
     pub(super) fn read_checkpoint(&self, needed_from: u64) -> Option<Checkpoint> {
-        let (disk, path) = (self.log.disk(), &self.store_path);
+        let disk = self.log.disk();
+        let path = &self.store_path;
         let mut known = checkpoint::read(disk, path).ok()??;
         let saved = SavedOffsets::read(disk, path).unwrap_or_default();
         let saved = saved.filter(|saved| saved.start.position > needed_from);

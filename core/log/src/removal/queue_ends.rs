@@ -54,7 +54,7 @@ pub(super) fn save(appender: &Appender, flush: &dyn Fn() -> Result<()>) -> Resul
     flush()?;
     let text = serde_json::json!({ TOPICS: ends, HAS_BATCHES: kinds }).to_string();
     let store_path = &appender.space.store_path;
-    config::replace_file(log.shared_disk(), store_path, FILE, text.as_bytes()).map(|()| log_end)
+    config::overwrite_file(log.shared_disk(), store_path, FILE, text.as_bytes()).map(|()| log_end)
 }
 
 /// Gives each queue its saved end, unless the log has messages of it.

@@ -33,7 +33,7 @@ pub const SYSTEM_GROUP_PREFIX: &str = "CID_RMQ_SYS_";
 /// Begins the names of most of RocketMQ's own topics.
 pub const SYSTEM_TOPIC_PREFIX: &str = "rmq_sys_";
 /// The checkpoint's name in the store's directory.
-pub(crate) const CHECKPOINT_FILE: &str = "checkpoint";
+pub const CHECKPOINT_FILE: &str = "checkpoint";
 /// The file of a backup with the path of its store.
 pub const BACKUP_SOURCE_FILE: &str = "backup-of";
 /// The directory of a new copy in a backup, until it is complete.

@@ -41,7 +41,8 @@ impl QueueFilesContext {
     pub(super) fn new(disk: Arc<dyn Disk>, handles: HandleCache) -> Self {
         let skipped = AtomicU64::new(0);
         let first_skipped = Mutex::default();
-        let (sync_failed, unreadable) = (OnceLock::new(), OnceLock::new());
+        let sync_failed = OnceLock::new();
+        let unreadable = OnceLock::new();
         Self { disk, handles, sync_failed, skipped, first_skipped, unreadable }
     }
 }

@@ -49,7 +49,8 @@ fn each_answer_is_right_or_names_the_damage() {
 
 fn try_seed(seed: u64) {
     let new_random = || TestRng::from_seed(RngAlgorithm::ChaCha, &seed.to_be_bytes().repeat(4));
-    let (mut random, mut of_twin) = (new_random(), new_random());
+    let mut random = new_random();
+    let mut of_twin = new_random();
     let scene = Scene::new(&mut random, None);
     let twin = Scene::new(&mut of_twin, Some(&scene));
     let harm = Harm::choose(&scene, &mut random);

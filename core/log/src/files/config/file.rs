@@ -67,6 +67,10 @@ impl<T> FileContent<T> {
 }
 
 impl StateFile {
+    pub(super) fn unread(disk: Arc<dyn Disk>, path: PathBuf) -> Self {
+        Self { disk, path, good: false, directory_made: false, damage: None, mark: 0 }
+    }
+
     /// Loads the file, or its `.bak` if the file is missing, blank or damaged. `None` if neither
     /// exists. In a store without a log, a blank file counts as missing.
     ///
@@ -80,8 +84,7 @@ impl StateFile {
         path: PathBuf,
         decode: impl Fn(Map<String, Value>) -> std::result::Result<T, String>,
     ) -> Result<(Self, Option<T>)> {
-        let mut file =
-            Self { disk, path, good: false, directory_made: false, damage: None, mark: 0 };
+        let mut file = Self::unread(disk, path);
         let mut main = find(&*file.disk, &file.path, &decode)?;
         let is_there = |path: &Path| file.disk.find(path).is_ok_and(|found| found.is_some());
         if matches!(main, FileContent::Missing) {

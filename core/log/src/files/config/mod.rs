@@ -26,11 +26,28 @@ pub fn read_file(disk: &Arc<dyn Disk>, store: &Path, name: &str) -> Result<Map<S
     }
 }
 
-/// Replaces a file in `config/`.
+/// Replaces a file in `config/`. Fails if it is damaged, and has no good `.bak`.
 pub fn replace_file(disk: &Arc<dyn Disk>, store: &Path, name: &str, text: &[u8]) -> Result<()> {
-    let wrong = |error| Error::new(Status::Corruption, error);
-    let fields = json::parse(text).map_err(wrong)?.unwrap_or_default();
     let path = store.join(CONFIG_DIRECTORY).join(name);
-    let (mut file, _) = StateFile::load(Arc::clone(disk), path, |_| Ok(()))?;
-    file.write(fields, |_| ())
+    let (file, _) = StateFile::load(Arc::clone(disk), path, |_| Ok(()))?;
+    write(file, text)
+}
+
+/// Like [`replace_file`], but also replaces a damaged file.
+pub(crate) fn overwrite_file(
+    disk: &Arc<dyn Disk>,
+    store: &Path,
+    name: &str,
+    text: &[u8],
+) -> Result<()> {
+    let path = store.join(CONFIG_DIRECTORY).join(name);
+    match StateFile::load(Arc::clone(disk), path.clone(), |_| Ok(())) {
+        Err(error) if error.is_damage() => write(StateFile::unread(Arc::clone(disk), path), text),
+        loaded => write(loaded?.0, text),
+    }
+}
+
+fn write(mut file: StateFile, text: &[u8]) -> Result<()> {
+    let wrong = |error| Error::new(Status::Corruption, error);
+    file.write(json::parse(text).map_err(wrong)?.unwrap_or_default(), |_| ())
 }

@@ -10,7 +10,6 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 
 use super::Recorder;
-use crate::options::StoreOptions;
 use crate::sys::wall_time;
 
 /// For so long after a signal, the log can grow without another one.
@@ -26,10 +25,10 @@ pub struct RemoteReaders {
 }
 
 impl RemoteReaders {
-    pub(crate) fn new(metrics: &Arc<Recorder>, options: &StoreOptions) -> Self {
+    pub(crate) fn new(metrics: &Arc<Recorder>, has_dispatcher: bool) -> Self {
         Self {
             metrics: Arc::clone(metrics),
-            has_dispatcher: options.consume_queue_enable,
+            has_dispatcher,
             signalled_ms: AtomicI64::new(i64::MIN),
         }
     }
