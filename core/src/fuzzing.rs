@@ -3,8 +3,9 @@
 
 use std::net::SocketAddr;
 
+use cairnlog_log::internals::properties_of;
+
 pub use crate::cluster::answered;
-use crate::commit_log::properties_of;
 use crate::files::codec::batch::BatchItems;
 use crate::files::codec::properties::{with_number, without_record_crc};
 use crate::files::codec::record::{

@@ -115,17 +115,15 @@ mod store;
 mod tests;
 mod writer;
 
-// The layers of the log, which the modules above name like their own.
-use cairnlog_log::{
-    append, checkpoint, collections, commit_log, files, filter, flush, options, read, removal,
-    runtime, sys, types,
+// The tools that both crates share, which the modules above name like their own.
+use cairnlog_log::{collections, files, filter, options, runtime, sys, types};
+
+pub use cairnlog_log::{
+    ANY_QUEUE, AppendFuture, Batch, Completion, CompletionSink, MessageView, Pending,
+    RecoveryReport, RemovedFiles, Scan, StoreCheckpoint,
 };
 
-pub use append::{ANY_QUEUE, AppendFuture, Pending};
 pub use backup::{BackupReport, backup, backup_with_progress};
-pub use checkpoint::StoreCheckpoint;
-pub use commit_log::recover::RecoveryReport;
-pub use commit_log::{Batch, MessageView, Scan};
 #[doc(hidden)]
 pub use delivery::delay::check_local_time_zone;
 pub use delivery::delay::{DelayQuery, DelayedMessage, DelayedMessages, Schedule};
@@ -158,7 +156,6 @@ pub use files::codec::{PropertyIter, QueueKind, RecordView};
 pub use files::mapped::Place;
 pub use files::mapped::{MAX_SEGMENT_SIZE_BYTES, MIN_SEGMENT_SIZE_BYTES};
 pub use filter::Filter;
-pub use flush::{Completion, CompletionSink};
 #[doc(hidden)]
 pub use job_types::handover::Difference;
 #[doc(hidden)]
@@ -182,7 +179,6 @@ pub use protocol::remoting::{attach_slave, broker_settings};
 #[doc(hidden)]
 pub use readable::job_report::JobReport;
 pub use readable::{ReadableStore, StoreReader};
-pub use removal::RemovedFiles;
 #[doc(hidden)]
 pub use replication::{BrokerSettings, HiddenProgress};
 pub use replication::{ReplicationPeer, ReplicationStatus};

@@ -7,14 +7,13 @@ use std::sync::Arc;
 use std::thread;
 use std::time::Duration;
 
-use crate::checkpoint::{self, Checkpoint};
-use crate::commit_log::durable::{check_has_next_file, raise_durable_offset};
-use crate::commit_log::last_shutdown::{LastShutdown, ends_in_zero};
-use crate::commit_log::next_offsets::SavedOffsets;
-use crate::commit_log::presence::{not_found, paths_of};
-use crate::commit_log::recover::{copy_lacks_end, durable_is_missing};
-use crate::commit_log::{LogItem, Walk, damage_at, find_record, used_range};
-use crate::commit_log::{MessageView, open_log, open_read_only};
+use cairnlog_log::MessageView;
+use cairnlog_log::internals::{
+    Checkpoint, LastShutdown, LogItem, SavedOffsets, Walk, check_has_next_file, copy_lacks_end,
+    damage_at, durable_is_missing, ends_in_zero, find_record, not_found, open_log, open_read_only,
+    paths_of, raise_durable_offset, read_checkpoint_if_possible, used_range,
+};
+
 use crate::files::clock::{Clock, SystemClock};
 use crate::files::codec::record::CrcCheck;
 use crate::files::lock::AbortMarker;
@@ -113,7 +112,7 @@ impl LogReader {
     /// Those of [`LogReader::open`].
     pub fn open_parts(path: impl AsRef<Path>, options: &StoreOptions) -> Result<Vec<Self>> {
         guard::install_if(options.sigbus_guard_enable);
-        let known = checkpoint::read_if_possible(&OsDisk, path.as_ref())?.unwrap_or_default();
+        let known = read_checkpoint_if_possible(&OsDisk, path.as_ref())?.unwrap_or_default();
         let mut saved = SavedOffsets::read(&OsDisk, path.as_ref()).unwrap_or_default();
         let parts = list_parts(&OsDisk, &paths_of(path.as_ref(), options))?;
         let mut readers = Vec::new();

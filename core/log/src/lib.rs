@@ -90,8 +90,8 @@
 //! 5. *Recovery keeps it* (`commit_log/recover.rs`). It begins at the place in `topicqueuetable` or
 //!    at the first record, and reads up to the first one that is not intact. That is after each
 //!    flushed record, because a sync covers all earlier ones. It cuts the log there, or before an
-//!    unfinished batch. If that place is known to be durable, it reports damage instead. So a
-//!    checkpoint that lags loses nothing.
+//!    unfinished batch. If that place is known to be durable, it reports damage instead, and
+//!    continues at the next intact record. So a checkpoint that lags loses nothing.
 //!
 //! This needs a device that keeps what it has reported as synced, and writes each sector completely
 //! or not at all. The file system must be able to sync directories, and on macOS have
@@ -123,32 +123,36 @@
     reason = "the hidden modules have only what the engine uses"
 )]
 
-// The engine is built on these modules. They are hidden, because any version can change them.
+// These modules change the log, so they are private. `internals` has what the engine may use.
 // Programs filter diagnostics by their targets, so each `TARGET` stays whatever its module is.
 #[doc(hidden)]
-pub mod append;
+mod append;
 #[doc(hidden)]
-pub mod checkpoint;
+mod checkpoint;
+#[doc(hidden)]
+mod commit_log;
+#[doc(hidden)]
+mod flush;
+#[doc(hidden)]
+mod log;
+#[doc(hidden)]
+mod opening;
+#[doc(hidden)]
+mod read;
+#[doc(hidden)]
+mod removal;
+
+// The engine uses these modules, too. They are hidden, because any version can change them.
 #[doc(hidden)]
 pub mod collections;
-#[doc(hidden)]
-pub mod commit_log;
 #[doc(hidden)]
 pub mod files;
 #[doc(hidden)]
 pub mod filter;
 #[doc(hidden)]
-pub mod flush;
-#[doc(hidden)]
-pub mod log;
-#[doc(hidden)]
-pub mod opening;
+pub mod internals;
 #[doc(hidden)]
 pub mod options;
-#[doc(hidden)]
-pub mod read;
-#[doc(hidden)]
-pub mod removal;
 #[doc(hidden)]
 pub mod runtime;
 #[doc(hidden)]

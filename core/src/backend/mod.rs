@@ -13,7 +13,9 @@ use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::append::Appends;
+use cairnlog_log::internals::{Appends, Caller};
+use cairnlog_log::{CompletionSink, Pending, RecoveryReport, RemovedFiles};
+
 #[cfg(feature = "cluster")]
 pub(crate) use outbox_row::topic_priorities_of;
 pub(crate) use outbox_row::{OutboxRow, Relayed, RowJob, encode_options, is_of_row};
@@ -21,17 +23,13 @@ pub(crate) use sent_row::{Progress, SentRow};
 pub(crate) use submission::Submission;
 pub(crate) use warnings::WarningLimit;
 
-use crate::append::{Caller, Pending};
-use crate::commit_log::recover::RecoveryReport;
 use crate::delivery::delay::{DelayQuery, DelayedMessages, Recurrence};
 use crate::delivery::group::{Consumer, ConsumerOptions, GroupProgress, JobInfo, JobPage};
 use crate::delivery::read::WaitFuture;
 use crate::delivery::transaction::{Transaction, TransactionChecker};
-use crate::flush::CompletionSink;
 use crate::job_types::jobs::{GroupBacklog, JobQuery, JobState, SeriesInfo, WorkerInfo};
 use crate::options::{Preset, Role};
 use crate::readable::ReadableStore;
-use crate::removal::RemovedFiles;
 use crate::replication::{BrokerSettings, ReplicationStatus};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::metrics::Metrics;

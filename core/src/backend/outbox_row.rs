@@ -2,9 +2,9 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
+use cairnlog_log::ANY_QUEUE;
 use serde_json::{Map, Value, json};
 
-use crate::append::ANY_QUEUE;
 use crate::collections::{json_fields, json_object};
 use crate::files::clock::{Clock, SystemClock};
 use crate::files::codec::inherited::own_properties;

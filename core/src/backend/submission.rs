@@ -1,7 +1,7 @@
 //! What a process of a shared store can ask its leader to append.
 
-use crate::append::Appends;
-use crate::commit_log::waits;
+use cairnlog_log::internals::{Appends, waits};
+
 use crate::types::message::Message;
 
 #[derive(Debug, Clone, Copy)]

@@ -8,8 +8,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::SystemTime;
 
+use cairnlog_log::internals::{open_listed, paths_of};
+
 use crate::collections::OrderedMap;
-use crate::commit_log::{open_listed, paths_of};
 use crate::files::codec::atomic_batch::{PENDING_AT, pending_head};
 use crate::files::config::file::MAX_STATE_FILE_BYTES;
 use crate::files::mapped::{FoundFile, MappedFileQueue};

@@ -7,9 +7,9 @@
 use std::ops::Range;
 use std::path::Path;
 
+use cairnlog_log::internals::{LogItem, Walk, with_damaged_bodies};
+
 use super::copy::LOG_DIRECTORY;
-use crate::commit_log::old_damage::with_damaged_bodies;
-use crate::commit_log::{LogItem, Walk};
 use crate::files::codec::record::{CrcCheck, encode_blank};
 use crate::files::mapped::MappedFileQueue;
 use crate::runtime::error::{Error, OrFail, Result};

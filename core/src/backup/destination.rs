@@ -16,13 +16,14 @@ use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
+use cairnlog_log::internals::{
+    LogItem, TOPIC_QUEUE_TABLE_FILE, Walk, check_format, find_record, has_queues, open_listed,
+    paths_of, read_checkpoint, record_before,
+};
+
 use super::copy::LOG_DIRECTORY;
 use super::damage::restore_intact;
 use super::{DERIVED, copy};
-use crate::checkpoint;
-use crate::commit_log::next_offsets::TOPIC_QUEUE_TABLE_FILE;
-use crate::commit_log::presence::has_queues;
-use crate::commit_log::{LogItem, Walk, find_record, open_listed, paths_of, record_before};
 use crate::files::codec::record::CrcCheck;
 use crate::files::lock::{ABORT_FILE, AbortMarker, LOCK_FILE, StoreLock};
 use crate::files::mapped::{MappedFileQueue, is_left_by_system, start_of};
@@ -99,7 +100,7 @@ impl Destination {
                 ));
             }
         }
-        checkpoint::check_format(&path)?;
+        check_format(&path)?;
         match fs::read_dir(&path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 let missing = missing_directories(&path);
@@ -151,7 +152,7 @@ impl Destination {
 
     /// The physical offset that the older copy is known to reach.
     pub(super) fn durable_offset(&self) -> Result<u64> {
-        let notes = checkpoint::read(&OsDisk, &self.path)?.and_then(|known| known.notes);
+        let notes = read_checkpoint(&OsDisk, &self.path)?.and_then(|known| known.notes);
         Ok(notes.map_or(0, |notes| notes.durable_offset))
     }
 
@@ -377,7 +378,7 @@ fn is_copy(path: &Path, names: &[OsString]) -> bool {
         let files = OsDisk.list(&path.join(LOG_DIRECTORY)).unwrap_or_default();
         files.iter().any(|file| start_of(&file.name).is_some())
     };
-    let has_checkpoint = || checkpoint::read(&OsDisk, path).is_ok_and(|found| found.is_some());
+    let has_checkpoint = || read_checkpoint(&OsDisk, path).is_ok_and(|found| found.is_some());
     if has(BACKUP_SOURCE_FILE) {
         has(LOG_DIRECTORY) || has(UNFINISHED)
     } else {

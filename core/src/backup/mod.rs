@@ -22,16 +22,15 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use cairnlog_log::StoreCheckpoint;
+use cairnlog_log::internals::{
+    Checkpoint, CheckpointFile, Notes, SavedOffsets, TOPIC_QUEUE_TABLE_FILE, UNTRUSTED_CACHE,
+    has_queues, open_listed, paths_of, raise_durable_offset, read_checkpoint,
+};
+
 use damage::Damage;
 use destination::{Destination, Target};
 
-use crate::checkpoint::{
-    self, Checkpoint, CheckpointFile, Notes, StoreCheckpoint, UNTRUSTED_CACHE,
-};
-use crate::commit_log::durable::raise_durable_offset;
-use crate::commit_log::next_offsets::{SavedOffsets, TOPIC_QUEUE_TABLE_FILE};
-use crate::commit_log::presence::has_queues;
-use crate::commit_log::{open_listed, paths_of};
 use crate::delivery::delay::DelayQuery;
 use crate::delivery::group::moves::Bookmark;
 use crate::files::clock::KnownClock;
@@ -252,7 +251,7 @@ impl Backup<'_> {
         progress: &mut dyn FnMut(u64, u64),
     ) -> Result<BackupReport> {
         let Self { store, options, environment, .. } = *self;
-        let mut known = checkpoint::read(&OsDisk, store)?.unwrap_or_default();
+        let mut known = read_checkpoint(&OsDisk, store)?.unwrap_or_default();
         let saved = SavedOffsets::read(&OsDisk, store).unwrap_or_default();
         let first_end = self.reader.max_offset().get();
         let moves_from = self.first_unsaved_move(first_end)?;
@@ -281,7 +280,7 @@ impl Backup<'_> {
         let saved = raise_durable_offset(&mut known, saved, store, &log)?.map(|it| it.saved);
         let has_notes = known.notes.is_some();
         let checkpoint = if target.is_older_copy {
-            let own = checkpoint::read(&OsDisk, &target.directory)?.unwrap_or_default();
+            let own = read_checkpoint(&OsDisk, &target.directory)?.unwrap_or_default();
             let retention = known.notes.unwrap_or_default().retention;
             let notes = own.notes.map(|notes| Notes { retention, ..notes });
             Checkpoint { clock: known.clock, notes, ..own }

@@ -4,8 +4,9 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairnlog_log::CompletionSink;
+
 use crate::backend::Backend;
-use crate::flush::CompletionSink;
 use crate::options::StoreOptions;
 use crate::runtime::error::{Error, Result};
 use crate::types::message::Message;

@@ -4,10 +4,11 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use cairnlog_log::Pending;
+use cairnlog_log::internals::FlushGroups;
+
 use super::client::{BrokerLog, Peer, SYNC_WITHIN};
 use super::producer::Producer;
-use crate::append::Pending;
-use crate::flush::FlushGroups;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{Signal, Wake};
 use crate::types::status::Status;

@@ -4,11 +4,12 @@ use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use cairnlog_log::CompletionSink;
+
 use super::address::Address;
 use super::backend::Cluster;
 use super::row_topics::RowTopics;
 use crate::backend::{Backend, topic_priorities_of};
-use crate::flush::CompletionSink;
 use crate::options::StoreOptions;
 use crate::runtime::error::Result;
 use crate::types::message::Message;

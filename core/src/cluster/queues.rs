@@ -6,6 +6,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
+use cairnlog_log::MessageView;
+use cairnlog_log::internals::{check_queue_id, check_topic};
 use serde_json::Value;
 
 use super::client::{
@@ -13,7 +15,6 @@ use super::client::{
 };
 use super::producer::Producer;
 use crate::collections::{OrderedMap, Sort};
-use crate::commit_log::{MessageView, check_queue_id, check_topic};
 use crate::delivery::read::{QueueBatch, ReadRequest, RemoteQueues, TimeBoundary};
 use crate::files::codec::properties::PROPERTY_UNIQUE_KEY;
 use crate::protocol::remoting::Request;

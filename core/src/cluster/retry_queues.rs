@@ -11,9 +11,10 @@
 
 use std::sync::Arc;
 
+use cairnlog_log::internals::check_topic;
+
 use super::client::{BrokerLock, Client, KeySet, Peer};
 use crate::collections::OrderedSet;
-use crate::commit_log::check_topic;
 use crate::runtime::error::{Error, Result};
 use crate::types::names::cluster_retry_topic;
 use crate::types::status::Status;

@@ -2,13 +2,12 @@
 
 use std::sync::Arc;
 
+use cairnlog_log::internals::{Appends, Caller, check_topic};
+use cairnlog_log::{CompletionSink, Pending};
+
 use super::Engine;
-use crate::append::Appends;
-use crate::append::{Caller, Pending};
 use crate::backend::{Appending, Submission};
-use crate::commit_log::check_topic;
 use crate::delivery::group::Groups;
-use crate::flush::CompletionSink;
 use crate::runtime::error::{Error, Result};
 use crate::types::message::Message;
 use crate::types::offset::{AppendResult, QueueOffset};

@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use cairnlog_log::log::Dependents;
+use cairnlog_log::internals::{Dependents, store_closed};
 
 use super::Engine;
 use crate::delivery::group::Groups;
-use crate::flush::store_closed;
 use crate::jobs::ANY_JOB;
 use crate::opening::QueueServices;
 use crate::runtime::error::Result;

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
+use cairnlog_log::internals::{check_queue_id, check_topic};
+
 use super::{Change, Engine};
 use crate::backend::Consuming;
-use crate::commit_log::{check_queue_id, check_topic};
 use crate::delivery::group::backlog::dead_letters::{DeadLetters, Which};
 use crate::delivery::group::backlog::{JobSource, MAX_COUNTS};
 use crate::delivery::group::moves::MovedJobs;

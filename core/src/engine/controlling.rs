@@ -2,10 +2,12 @@
 //!
 //! The locks are taken in this order: job table, clock, groups.
 
+use cairnlog_log::MessageView;
+use cairnlog_log::internals::{check_topic, find_at};
+
 use super::Engine;
 use crate::backend::Controlling;
 use crate::collections::OrderedSet;
-use crate::commit_log::{MessageView, check_topic, find_at};
 use crate::delivery::delay::{self, Cancellation, SeriesBy};
 use crate::delivery::group::{Groups, MessageState};
 use crate::files::codec::RecordView;

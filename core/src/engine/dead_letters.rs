@@ -3,10 +3,12 @@
 //! A retried job goes to the group that has the place of its own in the topic. Without one, it
 //! returns to its topic, and waits there for the next group like the other leftovers.
 
+use cairnlog_log::MessageView;
+use cairnlog_log::internals::read_at;
+
 use super::Engine;
 use super::steering::Change;
 use super::succession::is_single;
-use crate::commit_log::{MessageView, read_at};
 use crate::delivery::group::backlog::dead_letters::Which;
 use crate::delivery::group::moves::return_to_topic;
 use crate::delivery::group::rules::record::queue_offsets;

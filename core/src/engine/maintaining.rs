@@ -1,13 +1,14 @@
 //! Removes old files on request, and makes a slave the master.
 
+use cairnlog_log::RemovedFiles;
+use cairnlog_log::internals::check_within;
+
 use super::Engine;
-use crate::append::check_within;
 use crate::backend::{Consuming, Maintaining};
 use crate::collections::OrderedMap;
 use crate::delivery::read::ReadRequest;
 use crate::opening::StateFiles;
 use crate::options::{Preset, RetentionRule, Role};
-use crate::removal::RemovedFiles;
 use crate::replication::{BrokerSettings, ReplicationStatus};
 use crate::runtime::error::Result;
 use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, SYSTEM_GROUP_PREFIX, is_store_topic};

@@ -28,11 +28,11 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairnlog_log::Log;
+use cairnlog_log::{Log, RecoveryReport};
+
 pub(crate) use steering::Change;
 
 use crate::backend::Backend;
-use crate::commit_log::recover::RecoveryReport;
 use crate::delivery::delay::ScheduleMessageService;
 use crate::delivery::group::Groups;
 use crate::delivery::transaction::Transactions;

@@ -6,10 +6,11 @@
 
 use std::iter::once;
 
+use cairnlog_log::internals::find_at;
+
 use super::Engine;
 use super::succession::Successor;
 use crate::collections::{OrderedMap, OrderedSet};
-use crate::commit_log::find_at;
 use crate::delivery::group::Groups;
 use crate::jobs::Revocation;
 use crate::runtime::error::{Error, Result};

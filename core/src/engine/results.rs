@@ -3,9 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairnlog_log::MessageView;
+use cairnlog_log::internals::read_at;
+
 use super::Engine;
 use crate::backend::{ResultLookup, Results};
-use crate::commit_log::{MessageView, read_at};
 use crate::delivery::group::backlog::outcome::{Evidence, Outcomes};
 use crate::files::codec::properties::PROPERTY_ERROR;
 use crate::job_types::jobs::JobOutcome;

@@ -4,7 +4,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use cairnlog_log::Log;
-use cairnlog_log::opening::Opening;
+use cairnlog_log::internals::Opening;
 
 use super::Engine;
 use crate::delivery::delay::{ScheduleMessageService, Scheduled};

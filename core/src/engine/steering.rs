@@ -1,8 +1,10 @@
 //! Pauses groups, runs jobs before their time, and retries or deletes the jobs of one topic.
 
+use cairnlog_log::MessageView;
+use cairnlog_log::internals::{check_topic, find_at};
+
 use super::Engine;
 use crate::backend::Steering;
-use crate::commit_log::{MessageView, check_topic, find_at};
 use crate::delivery::delay::{deliver_now, skip_run};
 use crate::delivery::group::backlog::Selection;
 use crate::delivery::group::backlog::dead_letters::Which;

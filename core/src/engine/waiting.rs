@@ -3,8 +3,10 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use cairnlog_log::Pending;
+use cairnlog_log::internals::Caller;
+
 use super::Engine;
-use crate::append::{Caller, Pending};
 use crate::backend::{Positions, Waiting};
 use crate::delivery::read::WaitFuture;
 use crate::runtime::error::{Error, Result};

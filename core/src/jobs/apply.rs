@@ -6,6 +6,7 @@
 
 use std::ops::Range;
 
+use cairnlog_log::internals::find_at;
 use memchr::memmem::Finder;
 
 use super::record::{
@@ -13,7 +14,6 @@ use super::record::{
     SECOND_MARKER,
 };
 use super::table::{Job, QueuedRecord, ROWS_AT_ONCE, Table, broker_hash, kind, word_of};
-use crate::commit_log::find_at;
 use crate::files::clock::{ClockStep, HeldClock};
 use crate::files::codec::properties::{PROPERTY_DELAY, PROPERTY_DUE, PROPERTY_RETRY_TOPIC};
 use crate::files::codec::{QueueKind, RecordView, fnv_1a};

@@ -3,9 +3,10 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use cairnlog_log::internals::find_at;
+
 use super::record::JobProperties;
 use crate::collections::OrderedMap;
-use crate::commit_log::find_at;
 use crate::files::codec::RecordView;
 use crate::files::mapped::MappedFileQueue;
 use crate::indexes::consume_queue::{ConsumeQueue, ConsumeQueues, Unit};

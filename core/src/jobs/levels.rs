@@ -6,11 +6,12 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use cairnlog_log::internals::find_at;
+
 use super::level_queues::level_of;
 use super::record::JobProperties;
 use super::table::{Job, ROWS_AT_ONCE, Table, TableSnapshot, broker_hash, kind, within};
 use crate::collections::Sort;
-use crate::commit_log::find_at;
 use crate::files::clock::HeldClock;
 use crate::files::codec::properties::PROPERTY_REAL_QUEUE_ID;
 use crate::files::codec::properties::table::properties_that_are;

@@ -39,6 +39,8 @@ use std::path::PathBuf;
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock, Weak};
 
+use cairnlog_log::internals::Flusher;
+
 pub(crate) use endings::{ANY_JOB, Endings};
 pub(crate) use level_queues::{Levels, level_of};
 pub(crate) use outboxes::{OutboxNote, RelayedRow};
@@ -55,7 +57,6 @@ pub(crate) use table::{Job, Table, TableSnapshot};
 
 use crate::files::clock::ClockSteps;
 use crate::files::mapped::MappedFileQueue;
-use crate::flush::Flusher;
 use crate::indexes::consume_queue::{ConsumeQueue, ConsumeQueues};
 use crate::indexes::sorted_set::{RunId, SortedSet};
 use crate::runtime::error::{Error, OrFail, Result};

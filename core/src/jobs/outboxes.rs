@@ -6,10 +6,11 @@
 //! duplicates of a unique key, rows that are debounced, and unconfirmed rows whose log files are
 //! deleted. Rows after an unconfirmed one need a *confirmation*, which names each of their records.
 
+use cairnlog_log::internals::find_at;
+
 use super::record::{CONFIRMATION_NOTE, JobProperties, OUTBOX_NOTE};
 use super::table::{Table, kind};
 use crate::collections::{OrderedMap, OrderedSet};
-use crate::commit_log::find_at;
 use crate::files::codec::RecordView;
 use crate::indexes::sorted_set::Entry;
 use crate::job_types::row_id::RowId;

@@ -3,10 +3,11 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use cairnlog_log::internals::{LogItem, Walk, find_at};
+
 use super::record::JobProperties;
 use super::table::{Summary, Table};
 use super::{JobsParts, Levels};
-use crate::commit_log::{LogItem, Walk, find_at};
 use crate::files::codec::RecordView;
 use crate::files::codec::record::CrcCheck;
 use crate::indexes::consume_queue::ConsumeQueue;

@@ -7,9 +7,11 @@
 
 use std::ops::Range;
 
+use cairnlog_log::MessageView;
+use cairnlog_log::internals::find_at;
+
 use super::apply::hash_in;
 use super::table::Table;
-use crate::commit_log::{MessageView, find_at};
 use crate::job_types::row_id::RowId;
 use crate::runtime::error::Result;
 use crate::types::names::RESULT_TOPIC;

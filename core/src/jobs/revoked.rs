@@ -12,13 +12,15 @@ mod attempts;
 use std::ops::Range;
 use std::sync::atomic::Ordering;
 
+use cairnlog_log::MessageView;
+use cairnlog_log::internals::find_at;
+
 use self::attempts::RunningAttempts;
 use super::Jobs;
 use super::apply::hash_in;
 use super::record::{Identity, JobProperties};
 use super::replay::offset_of;
 use super::table::{Table, kind};
-use crate::commit_log::{MessageView, find_at};
 use crate::files::codec::{MAX_BATCH_MESSAGES, RecordView, fnv_1a};
 use crate::indexes::sorted_set::Entry;
 use crate::runtime::error::Result;

@@ -4,11 +4,12 @@
 use std::ops::Range;
 use std::sync::{Arc, Weak};
 
+use cairnlog_log::MessageView;
+
 use super::Jobs;
 use super::apply::hash_in;
 use super::record::{Identity, JobProperties, Rule};
 use super::table::{Table, kind};
-use crate::commit_log::MessageView;
 use crate::files::codec::RecordView;
 use crate::job_types::jobs::JobState;
 use crate::job_types::row_id::RowId;

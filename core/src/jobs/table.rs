@@ -8,12 +8,14 @@ use std::collections::VecDeque;
 use std::ops::Range;
 use std::sync::Arc;
 
+use cairnlog_log::MessageView;
+use cairnlog_log::internals::find_at;
+
 use super::JobsParts;
 use super::level_queues::{Levels, UnitsAhead};
 use super::record::{JobProperties, Rule};
 use super::row_sizes::{FileRows, RowSizes};
 use crate::collections::OrderedMap;
-use crate::commit_log::{MessageView, find_at};
 use crate::files::clock::ClockStep;
 use crate::files::codec::{RecordView, fnv_1a};
 use crate::files::mapped::MappedFileQueue;

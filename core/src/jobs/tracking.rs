@@ -6,10 +6,12 @@
 
 use std::net::SocketAddr;
 
+use cairnlog_log::MessageView;
+use cairnlog_log::internals::find_at;
+
 use super::record::{Identity, JobProperties, Rule};
 use super::table::{Table, kind};
 use crate::collections::OrderedSet;
-use crate::commit_log::{MessageView, find_at};
 use crate::files::codec::{RecordView, fnv_1a};
 use crate::indexes::sorted_set::Entry;
 use crate::job_types::row_id::RowId;

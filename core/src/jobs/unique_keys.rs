@@ -5,10 +5,11 @@
 
 use std::ops::Range;
 
+use cairnlog_log::internals::find_at;
+
 use super::apply::hash_in;
 use super::record::JobProperties;
 use super::table::{ROWS_AT_ONCE, Table, kind, time_of, within, word_of};
-use crate::commit_log::find_at;
 use crate::files::codec::{RecordView, fnv_1a};
 use crate::indexes::sorted_set::Entry;
 use crate::runtime::error::Result;

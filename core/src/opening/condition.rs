@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
-use crate::checkpoint;
-use crate::commit_log::paths_of;
+use cairnlog_log::internals::{paths_of, read_checkpoint};
+
 use crate::files::clock::LEAST_WARNING_MS;
 use crate::files::lock::{AbortMarker, is_locked};
 use crate::files::space::{Reserves, device_of};
@@ -51,7 +51,7 @@ impl Condition {
         let logs = paths.writable().iter().filter_map(|path| measure(path).ok());
         let usage = logs.min_by_key(fullness).filter(|log| fullness(log) > fullness(&own));
         let usage = usage.unwrap_or(own);
-        let clock = checkpoint::read(&OsDisk, store)?.unwrap_or_default().clock;
+        let clock = read_checkpoint(&OsDisk, store)?.unwrap_or_default().clock;
         let clock_steps =
             clock.clock_steps.iter().filter(|step| step.records.start >= clock.boot_began);
         let mut set_by_ms = clock_steps.map(|step| step.by_ms).rev();

@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
+use cairnlog_log::internals::{Notes, durable_is_missing};
+
 use super::queues::{last_message, trusted_start};
-use crate::checkpoint::Notes;
-use crate::commit_log::recover::durable_is_missing;
 use crate::delivery::delay::{ScheduleReader, Scheduled};
 use crate::delivery::dispatch::{first_without_keys, lost_keys};
 use crate::delivery::group::{Popped, PoppedSource};

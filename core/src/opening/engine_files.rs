@@ -3,14 +3,14 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use cairnlog_log::opening::{DerivedFiles, FoundLog, check_has_only_log};
+use cairnlog_log::StoreCheckpoint;
+use cairnlog_log::internals::{
+    DerivedFiles, FoundLog, Notes, TopicTable, WalkStart, check_has_only_log,
+};
 
 use super::fit_to_log_alone;
 use super::queues::{FoundQueues, raise_next_offsets};
 use super::state_files::StateFiles;
-use crate::checkpoint::{Notes, StoreCheckpoint};
-use crate::commit_log::TopicTable;
-use crate::commit_log::walk_files::WalkStart;
 use crate::files::lock::LOCK_FILE;
 use crate::indexes::consume_queue::DiscardedQueues;
 use crate::options::{RetentionRule, Role, StoreOptions};

@@ -2,11 +2,13 @@
 
 use std::path::Path;
 
+use cairnlog_log::internals::is_log_alone;
+
 use crate::options::StoreOptions;
 
 /// Whether these options ask to leave a store without queues, and it has none now.
 pub(crate) fn stays_log_alone(store: &Path, options: &StoreOptions) -> bool {
-    options.keeps_log_alone && matches!(cairnlog_log::opening::is_log_alone(store), Ok(true))
+    options.keeps_log_alone && matches!(is_log_alone(store), Ok(true))
 }
 
 /// The options with the queues off, if the store [stays without them](stays_log_alone).

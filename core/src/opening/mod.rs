@@ -1,4 +1,4 @@
-//! The engine's part in the opening of a store. [`cairnlog_log::opening`] has the steps.
+//! The engine's part in the opening of a store. `opening/mod.rs` of the log has the steps.
 //!
 //! If the queues match the checkpoint, recovery reads only the records after them. When the log is
 //! cut, the index is repaired. [`QueueServices::start`] then dispatches the rest of the log, and
@@ -14,7 +14,7 @@ mod queue_services;
 mod queues;
 mod state_files;
 
-pub(crate) use cairnlog_log::opening::{Environment, Recovered};
+pub(crate) use cairnlog_log::internals::{Environment, Recovered};
 pub use condition::Condition;
 pub(crate) use dispatched::schedule_of;
 pub(crate) use dispatching::Dispatching;

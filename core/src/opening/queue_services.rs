@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairnlog_log::internals::Flusher;
+
 use super::Recovered;
 use super::dispatching::Dispatching;
 use super::queues::{FoundQueues, raise_next_offsets};
 use crate::delivery::group::moves::UnknownRetries;
 use crate::delivery::group::{ConfigService, Groups};
-use crate::flush::Flusher;
 use crate::runtime::error::Result;
 use crate::runtime::progress::Reporter;
 use crate::state::{ConsumerOffsets, Topics};

@@ -3,13 +3,11 @@
 
 use std::sync::Arc;
 
-use cairnlog_log::opening::{FoundLog, Recovered};
-use cairnlog_log::removal::{QueueEnd, read_queue_ends};
+use cairnlog_log::internals::{
+    Checkpoint, FoundLog, LastShutdown, LogItem, Notes, QueueEnd, Recovered, TopicTable, Walk,
+    WalkStart, read_queue_ends,
+};
 
-use crate::checkpoint::{Checkpoint, Notes};
-use crate::commit_log::last_shutdown::LastShutdown;
-use crate::commit_log::walk_files::WalkStart;
-use crate::commit_log::{LogItem, TopicTable, Walk};
 use crate::delivery::dispatch::{index_start, lost_keys};
 use crate::files::codec::MAX_INDEX;
 use crate::files::codec::record::CrcCheck;

@@ -6,13 +6,14 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use cairnlog_log::internals::check_topic;
+
 use on_cluster::OnCluster;
 
 use super::sql::{LeftOut, Row, SqlValue, Statement, wrong_rows};
 use super::state::State;
 use super::stop::RelayStop;
 use crate::backend::{Backend, OutboxRow, Relayed};
-use crate::commit_log::check_topic;
 use crate::runtime::error::Result;
 use crate::store::Store;
 

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
+use cairnlog_log::MessageView;
+
 use super::StoreReader;
-use crate::commit_log::MessageView;
 use crate::delivery::group::backlog::dead_letters::DeadLetters;
 use crate::delivery::group::backlog::{JobSource, MAX_COUNTS, SavedPositions};
 use crate::files::lock::is_locked;

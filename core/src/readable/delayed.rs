@@ -4,9 +4,10 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use cairnlog_log::internals::read_at;
+use cairnlog_log::{MessageView, StoreCheckpoint};
+
 use super::{ReadableStore, StoreReader, WrittenBy};
-use crate::checkpoint::StoreCheckpoint;
-use crate::commit_log::{MessageView, read_at};
 use crate::delivery::delay::{
     DelayQuery, DelayedMessage, DelayedMessages, ScheduleReader, Scheduled,
 };

@@ -1,9 +1,10 @@
 //! Finds a job whose first record retention has deleted, by a later one: a copy, a delivery, a
 //! retry or a dead letter.
 
+use cairnlog_log::MessageView;
+
 use super::{ReadableStore, WrittenBy};
 use crate::collections::{OrderedMap, Sort};
-use crate::commit_log::MessageView;
 use crate::delivery::read::KeyKind;
 use crate::job_types::row_id::RowId;
 use crate::jobs::{Identity, Jobs};

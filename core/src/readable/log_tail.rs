@@ -3,13 +3,16 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use cairnlog_log::Scan;
+use cairnlog_log::internals::{
+    DurableHere, DurableThere, FollowLog, check_topic, open_tail, read_checkpoint_if_possible,
+    warn_of_missed,
+};
+
 use super::{ReadableStore, WrittenBy};
-use crate::checkpoint;
-use crate::commit_log::{FollowLog, Scan, check_topic, open_tail, warn_of_missed};
 use crate::delivery::read::WaitFuture;
 use crate::filter::Filter;
 use crate::options::StoreOptions;
-use crate::read::{DurableHere, DurableThere};
 use crate::runtime::error::{Error, Result};
 use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
@@ -80,7 +83,7 @@ impl ReadableStore {
         }
         let first = self.log.min_offset();
         // With queues, retention removes only what the checkpoint says is dispatched.
-        let known = checkpoint::read_if_possible(self.log.disk(), self.path())?;
+        let known = read_checkpoint_if_possible(self.log.disk(), self.path())?;
         let notes = known.and_then(|known| known.notes);
         let mut is_known = notes.is_none_or(|notes| notes.dispatched_offset >= first);
         for known in reading.queues_of(topic)? {

@@ -16,11 +16,13 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use cairnlog_log::internals::{FollowLog, check_queue_id, check_topic};
+use cairnlog_log::{Batch, MessageView, ReadableLog, Scan};
+
 pub(crate) use delayed::listed;
 pub use reader::StoreReader;
 
 use crate::collections::Sort;
-use crate::commit_log::{Batch, FollowLog, MessageView, Scan, check_queue_id, check_topic};
 use crate::delivery::read::{
     AnyQueues, Follower, KeyKind, QueueBatch, ReadRequest, Reading, RemoteQueues, Search, Source,
     Tail, TimeBoundary, WaitFuture,
@@ -33,7 +35,6 @@ use crate::indexes::consume_queue::{ConsumeQueues, without_queues};
 use crate::jobs::Identity;
 use crate::opening::Dispatching;
 use crate::options::StoreOptions;
-use crate::read::ReadableLog;
 use crate::runtime::error::{Result, unsupported};
 use crate::state::Topics;
 use crate::sys::disk::OsDisk;

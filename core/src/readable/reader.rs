@@ -5,9 +5,10 @@ use std::ops::Deref;
 use std::path::Path;
 use std::sync::Arc;
 
+use cairnlog_log::MessageView;
+use cairnlog_log::internals::{LogFollower, paths_of, read_checkpoint};
+
 use super::ReadableStore;
-use crate::checkpoint;
-use crate::commit_log::{MessageView, paths_of};
 use crate::delivery::read::{Follower, KeyKind, Reading, Source};
 use crate::files::clock::{Clock, SystemClock};
 use crate::files::lock::is_locked;
@@ -16,7 +17,6 @@ use crate::indexes::consume_queue::ConsumeQueues;
 use crate::indexes::index::{Index, IndexSettings};
 use crate::log_reader::LogFile;
 use crate::options::{RetentionRule, StoreOptions};
-use crate::read::LogFollower;
 use crate::replication::ReplicationStatus;
 use crate::retention::removable_files;
 use crate::runtime::error::{Error, Result};
@@ -210,7 +210,7 @@ impl StoreReader {
             RetentionRule::Jobs => before.max(self.first_unfinished()?),
         };
         let paths = paths_of(self.path(), options);
-        let clock = checkpoint::read(&OsDisk, self.path())?.unwrap_or_default().clock;
+        let clock = read_checkpoint(&OsDisk, self.path())?.unwrap_or_default().clock;
         let files = removable_files(log, &paths, options, before.get(), &clock)?;
         let file_of = |file: &Arc<MappedFile>| LogFile {
             path: file.path().to_owned(),

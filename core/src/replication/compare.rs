@@ -2,8 +2,9 @@
 
 use std::ops::Range;
 
+use cairnlog_log::internals::Walk;
+
 use super::incoming::{Piece, for_each_record};
-use crate::commit_log::Walk;
 use crate::files::codec::RecordView;
 use crate::files::codec::record::{CrcCheck, Parsed, parse};
 use crate::files::mapped::MappedFileQueue;

@@ -9,10 +9,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use cairnlog_log::internals::Completions;
+
 use super::lag::Lag;
 use super::status::ReplicationPeer;
 use crate::files::mapped::MappedFileQueue;
-use crate::flush::Completions;
 use crate::protocol::link::{Link, receive_report, send_frame};
 use crate::protocol::listener::{Listener, Socket};
 use crate::runtime::error::{Error, Result};

@@ -3,11 +3,10 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use cairnlog_log::internals::{Caller, count_in_queue};
 use serde_json::Value;
 
 use super::incoming::{Piece, for_each_record};
-use crate::append::Caller;
-use crate::commit_log::walk_files::count_in_queue;
 use crate::delivery::dispatch::Dispatcher;
 use crate::files::mapped::MappedFileQueue;
 use crate::protocol::remoting::{Request, ask, info_address};

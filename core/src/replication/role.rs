@@ -4,6 +4,8 @@ use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use cairnlog_log::internals::Caller;
+
 use super::following::Following;
 use super::master::Master;
 use super::own_log::ask_log;
@@ -11,7 +13,6 @@ use super::parts::ReplicationParts;
 use super::slave::Slave;
 use super::status::ReplicationStatus;
 use super::stock_slave::{self, StockSlave};
-use crate::append::Caller;
 use crate::options::Role;
 use crate::protocol::listener::panicked;
 use crate::protocol::remoting::{Answering, Command, Request, info_address};

@@ -2,7 +2,8 @@
 
 use std::time::UNIX_EPOCH;
 
-use crate::commit_log::{LogItem, Walk, find_at};
+use cairnlog_log::internals::{LogItem, Walk, find_at};
+
 use crate::files::clock::ClockSteps;
 use crate::files::codec::record::CrcCheck;
 use crate::files::mapped::{MappedFile, MappedFileQueue};

@@ -5,10 +5,11 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use cairnlog_log::internals::Removal;
+
 use super::RetentionRules;
 use crate::delivery::group::Groups;
 use crate::indexes::consume_queue::{ConsumeQueue, ConsumeQueues, Unit};
-use crate::removal::Removal;
 use crate::runtime::error::Result;
 use crate::state::OffsetSet;
 use crate::state::RetryQueue;

@@ -4,9 +4,10 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use cairnlog_log::RemovedFiles;
+
 use super::Cleaner;
 use crate::options::{RetentionRule, StoreOptions};
-use crate::removal::RemovedFiles;
 use crate::runtime::error::Result;
 use crate::runtime::periodic::PAUSE_AFTER_ERROR;
 use crate::runtime::service::{ServiceThread, Signal};

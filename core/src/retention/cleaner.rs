@@ -5,6 +5,9 @@ use std::ops::Range;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
+use cairnlog_log::RemovedFiles;
+use cairnlog_log::internals::{Caller, Removal};
+
 use super::CleanerParts;
 use super::age::NewestTime;
 use super::claims::Queued;
@@ -14,12 +17,10 @@ use super::missed::warn_of_missed;
 use super::moving::Move;
 use super::need::NeedEstimate;
 use super::room::{self, HeldFiles};
-use crate::append::Caller;
 use crate::delivery::read::Follower;
 use crate::files::mapped::MappedFile;
 use crate::files::space::{Pressure, SpaceAccount};
 use crate::options::RetentionRule;
-use crate::removal::{Removal, RemovedFiles};
 use crate::replication::ask_log_of_master;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::Signal;

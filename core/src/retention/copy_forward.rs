@@ -6,11 +6,11 @@
 
 use std::sync::Arc;
 
+use cairnlog_log::internals::{Caller, Removal};
+
 use super::CleanerParts;
-use crate::append::Caller;
 use crate::delivery::delay::LiveBytes;
 use crate::files::mapped::MappedFile;
-use crate::removal::Removal;
 use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
 

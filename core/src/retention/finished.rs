@@ -9,14 +9,14 @@
 
 use std::ops::Range;
 
+use cairnlog_log::internals::{Removal, find_at};
+
 use super::CleanerParts;
 use super::claims::{Claim, Queued, check_all_movable, claims};
 use super::copy_forward::live_bytes;
 use super::moving::has_expired;
-use crate::commit_log::find_at;
 use crate::delivery::delay::LiveBytes;
 use crate::files::mapped::MappedFile;
-use crate::removal::Removal;
 use crate::runtime::error::Result;
 
 /// After a change, the next look at the later files waits this many times as long as the last took.

@@ -3,17 +3,17 @@
 //!
 //! A queue of a retry topic keeps its order: its old jobs move first, and the rest of it with them.
 
+use cairnlog_log::MessageView;
+use cairnlog_log::internals::{Caller, Removal};
+
 use super::claims::{Claim, Claimant, ClaimedQueue, Queued, check_all_movable, is_running};
-use crate::append::Caller;
 use crate::collections::{OrderedMap, Sort};
-use crate::commit_log::MessageView;
 use crate::delivery::group::MessageState;
 use crate::delivery::group::moves::{Bookmark, append_to_own_queue, read_to_move};
 use crate::delivery::group::rules::record::{first_stored_ms, queue_offsets};
 use crate::files::clock::{ClockSteps, HeldClock};
 use crate::files::mapped::MappedFile;
 use crate::indexes::consume_queue::Unit;
-use crate::removal::Removal;
 use crate::runtime::error::Result;
 use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, is_retry_topic};
 use crate::types::offset::{AppendResult, PhysicalOffset};

@@ -9,9 +9,10 @@
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use cairnlog_log::internals::absolute_paths;
+
 use super::temporary::{self, Command};
 use crate::backend::Backend;
-use crate::commit_log::absolute_paths;
 use crate::engine::Engine;
 use crate::opening::{Environment, stays_log_alone};
 use crate::options::stored::{PRESET, parse, path_in, read_text, stored_preset};

@@ -22,6 +22,7 @@ use std::collections::HashMap;
 use std::path::Path;
 use std::sync::Arc;
 
+use cairnlog_log::internals::read_checkpoint;
 use serde_json::{Map, Value};
 
 use crate::files::clock::{Clock, SystemClock};
@@ -395,6 +396,6 @@ pub fn state_round_trip(
 /// The boot id with which another process than the writer looks for live positions. They are lost
 /// with the page cache, so this is `None` after the store's disk was mounted again.
 pub(crate) fn boot_id_of_positions(store_path: &Path, boot_id: Option<u64>) -> Option<u64> {
-    let known = crate::checkpoint::read(&OsDisk, store_path).unwrap_or_default();
+    let known = read_checkpoint(&OsDisk, store_path).unwrap_or_default();
     boot_id.filter(|_| !known.is_some_and(|known| known.is_remounted(&OsDisk, store_path)))
 }

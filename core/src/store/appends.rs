@@ -2,14 +2,13 @@
 
 use std::sync::Arc;
 
+use cairnlog_log::internals::{Appends, Caller, Placement, check_batch_size};
+use cairnlog_log::{AppendFuture, CompletionSink, Pending};
+
 use super::Store;
 use super::kind::Kind;
 use super::queue_appender::QueueAppender;
-use crate::append::Appends;
-use crate::append::{AppendFuture, Caller, Pending, Placement};
-use crate::commit_log::check_batch_size;
 use crate::files::codec::batch::{encode_batch, encoded_batch_bytes};
-use crate::flush::CompletionSink;
 use crate::options::StoreOptions;
 use crate::runtime::error::Result;
 use crate::types::message::{EncodedBatch, Message};

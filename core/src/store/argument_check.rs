@@ -1,7 +1,8 @@
 //! Checks arguments without a store, so that the tool builds no queues for a call that would fail.
 
+use cairnlog_log::internals::check_topic;
+
 use super::Store;
-use crate::commit_log::check_topic;
 use crate::delivery::delay::Recurrence;
 use crate::delivery::group::ConsumerOptions;
 use crate::engine::purging::check_is_not_of_store;

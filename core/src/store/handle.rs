@@ -3,8 +3,9 @@
 use std::ops::Deref;
 use std::time::Duration;
 
+use cairnlog_log::{MessageView, Scan};
+
 use super::Store;
-use crate::commit_log::{MessageView, Scan};
 use crate::delivery::delay::{DelayQuery, DelayedMessages};
 use crate::delivery::read::Tail;
 use crate::filter::Filter;

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use crate::append::Appends;
-use crate::append::{Caller, Pending};
+use cairnlog_log::internals::{Appends, Caller};
+use cairnlog_log::{CompletionSink, Pending};
+
 use crate::backend::Backend;
 use crate::cluster::ClusterHandle;
 use crate::engine::Engine;
-use crate::flush::CompletionSink;
 use crate::runtime::error::{Error, Result};
 use crate::shared::SharedHandle;
 use crate::types::message::Message;

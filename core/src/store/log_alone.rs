@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use cairnlog_log::removal::read_queue_ends;
+use cairnlog_log::internals::read_queue_ends;
 
 use super::Store;
 use crate::runtime::error::Result;

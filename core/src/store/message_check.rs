@@ -2,7 +2,8 @@
 
 use std::path::Path;
 
-use crate::commit_log::RecordBuilder;
+use cairnlog_log::internals::RecordBuilder;
+
 use crate::log_reader::LogReader;
 use crate::options::StoreOptions;
 use crate::options::size_limit::new_file_bytes;

@@ -28,17 +28,17 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairnlog_log::internals::{Caller, check_format, is_log_alone, plan_recovery};
+use cairnlog_log::{Pending, RecoveryReport};
+
 pub use handle::{Following, StoreHandle};
 use kind::Kind;
 pub use message_check::MessageCheck;
 pub use queue_appender::QueueAppender;
 pub use results::{PolledResult, ResultWait};
 
-use crate::append::{Caller, Pending};
 use crate::backend::Backend;
-use crate::checkpoint::check_format;
 use crate::cluster::ClusterHandle;
-use crate::commit_log::recover::RecoveryReport;
 use crate::engine::Engine;
 use crate::opening::{EngineFiles, Environment};
 use crate::options::{Preset, StoreOptions};
@@ -262,7 +262,7 @@ impl Store {
     /// Whether a store is a log without queues by the choice of its program.
     #[doc(hidden)]
     pub fn is_log_alone(path: impl AsRef<Path>) -> Result<bool> {
-        cairnlog_log::opening::is_log_alone(path.as_ref())
+        is_log_alone(path.as_ref())
     }
 
     /// Whether a path is the address of a cluster.
@@ -384,7 +384,7 @@ impl Store {
     /// - [`Status::Io`], [`Status::PermissionDenied`], [`Status::OutOfMemory`],
     ///   [`Status::TooManyOpenFiles`]: a file cannot be read or mapped.
     pub fn plan_recovery(path: impl AsRef<Path>, options: &StoreOptions) -> Result<RecoveryReport> {
-        cairnlog_log::opening::plan::<EngineFiles>(path.as_ref(), options)
+        plan_recovery::<EngineFiles>(path.as_ref(), options)
     }
 
     /// The findings and actions of recovery in [`Store::open`].

@@ -4,8 +4,9 @@ use std::ops::Range;
 use std::path::Path;
 use std::time::Duration;
 
+use cairnlog_log::{Batch, MessageView, Scan};
+
 use super::Store;
-use crate::commit_log::{Batch, MessageView, Scan};
 use crate::delivery::read::{QueueBatch, ReadRequest, Tail, TimeBoundary, WaitFuture};
 use crate::filter::Filter;
 use crate::readable::{ReadableStore, StoreReader};

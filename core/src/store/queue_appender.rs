@@ -3,11 +3,10 @@
 use std::sync::Arc;
 
 use cairnlog_log::QueueAppender as LogQueue;
+use cairnlog_log::internals::{Caller, check_queue_id, check_topic, out_of_line};
+use cairnlog_log::{AppendFuture, CompletionSink, Pending};
 
 use super::kind::Kind;
-use crate::append::{AppendFuture, Caller, Pending, out_of_line};
-use crate::commit_log::{check_queue_id, check_topic};
-use crate::flush::CompletionSink;
 use crate::runtime::error::Result;
 use crate::types::message::Message;
 use crate::types::offset::AppendResult;

@@ -1,7 +1,8 @@
 //! Removing old files on request.
 
+use cairnlog_log::RemovedFiles;
+
 use super::Store;
-use crate::removal::RemovedFiles;
 use crate::runtime::error::Result;
 use crate::types::offset::PhysicalOffset;
 #[cfg(doc)]

@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use cairnlog_log::Pending;
+use cairnlog_log::internals::Caller;
+
 use super::Store;
-use crate::append::{Caller, Pending};
 use crate::delivery::read::{AsyncTail, WaitFuture};
 use crate::filter::Filter;
 use crate::runtime::error::{Error, Result};

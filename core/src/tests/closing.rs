@@ -2,9 +2,10 @@
 
 use std::path::Path;
 
+use cairnlog_log::StoreCheckpoint;
+
 use super::fault_disk::{Call, Hits};
 use super::scene::{SEGMENT, Scene, bodies, fill, wait_for_queues};
-use crate::checkpoint::StoreCheckpoint;
 use crate::{FlushMode, Message, QueueOffset, Status, Store, StoreOptions};
 
 /// F13. RocketMQ's shutdown flushes at most ten files, or only one, and then counts as clean.

@@ -1,8 +1,9 @@
 //! Damage and missing files before the durable end of a log are errors, and never a shorter log.
 
+use cairnlog_log::internals::SavedOffsets;
+
 use super::fault_disk::{Call, Hits};
 use super::scene::{SEGMENT, Scene, assert_unchanged, bodies, eventually, fill, snapshot};
-use crate::commit_log::next_offsets::SavedOffsets;
 use crate::sys::boot_id;
 use crate::sys::disk::OsDisk;
 use crate::{

@@ -3,8 +3,9 @@
 
 use std::time::{Duration, Instant};
 
+use cairnlog_log::MessageView;
+
 use crate::Store;
-use crate::commit_log::MessageView;
 use crate::delivery::delay::ScheduleMessageService;
 use crate::delivery::group::Groups;
 use crate::delivery::transaction::Transactions;

@@ -3,9 +3,10 @@
 
 use std::time::Duration;
 
+use cairnlog_log::internals::RECORDS_READ;
+
 use super::PATIENCE;
 use super::scene::{SEGMENT, Scene, fill, wait_for_queues};
-use crate::commit_log::RECORDS_READ;
 use crate::delivery::group::{Deliveries, Retry};
 use crate::{
     Consumer, ConsumerOptions, DelayQuery, Delivery, FlushMode, JobState, Message, PhysicalOffset,

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use cairnlog_log::internals::RECORDS_READ;
+
 use super::fault_disk::{Call, Hits};
 use super::job_retention::{append, files, finish_files, join, scene, take, work};
 use super::retention::{HOUR_MS, THIRD, settle};
 use super::scene::SEGMENT;
-use crate::commit_log::RECORDS_READ;
 use crate::{
     ConsumeMode, ConsumeOrder, Consumer, ConsumerOptions, EncodedBatch, Filter, JobState, Message,
     MessageView, QueueOffset, ReadableStore, StartFrom, Store, encode_batch_item,

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
+use cairnlog_log::internals::RECORDS_READ;
+
 use super::fault_disk::{Call, Hits};
 use super::retention::{HOUR_MS, THIRD, min, settle};
 use super::scene::{SEGMENT, Scene};
 use super::{PATIENCE, warnings_of};
-use crate::commit_log::RECORDS_READ;
 use crate::{
     Consumer, ConsumerOptions, Delivery, EncodedBatch, Filter, FlushMode, JobState, Message,
     PhysicalOffset, QueueOffset, RetentionRule, StartFrom, Status, Store, encode_batch_item,

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use cairnlog_log::internals::RECORDS_READ;
+
 use super::scene::{Scene, wait_for_queues};
-use crate::commit_log::RECORDS_READ;
 use crate::{ConsumerOptions, FlushMode, Message, StartFrom};
 
 #[test]

@@ -2,10 +2,11 @@
 
 use std::path::Path;
 
+use cairnlog_log::internals::SavedOffsets;
+
 use super::fault_disk::{Call, Hits};
 use super::scene::{SEGMENT, Scene, assert_unchanged, eventually, snapshot};
 use super::warnings::warnings_of;
-use crate::commit_log::next_offsets::SavedOffsets;
 use crate::sys::disk::OsDisk;
 use crate::{
     AppendResult, DamagePolicy, EncodedBatch, Filter, FlushMode, Message, PhysicalOffset,

@@ -5,13 +5,13 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
+use cairnlog_log::internals::{
+    KnownPart, LastShutdown, LogItem, Notes, TopicTable, Walk, WalkStart, count_in_queue, is_torn,
+    open_read_only, paths_of, plan_with,
+};
+
 use super::fault_disk::{Call, Hits};
 use super::scene::{Random, SEGMENT, Scene, fill, snapshot, wait_for_queues};
-use crate::checkpoint::Notes;
-use crate::commit_log::last_shutdown::{LastShutdown, is_torn};
-use crate::commit_log::recover::{KnownPart, plan_with};
-use crate::commit_log::walk_files::{WalkStart, count_in_queue};
-use crate::commit_log::{LogItem, TopicTable, Walk, open_read_only, paths_of};
 use crate::files::codec::record::CrcCheck;
 use crate::files::mapped::list_files;
 use crate::runtime::progress::Reporter;

@@ -4,9 +4,10 @@
 use std::fs::OpenOptions;
 use std::os::unix::fs::FileExt;
 
+use cairnlog_log::internals::read_checkpoint;
+
 use super::fault_disk::{Call, FaultDisk};
 use super::scene::{Scene, eventually};
-use crate::checkpoint;
 use crate::sys::disk::OsDisk;
 use crate::{FlushMode, Message, Store};
 
@@ -56,7 +57,7 @@ fn opening_finds_byte_at(scene: &Scene, offset: u64) -> bool {
 fn stored_limit(scene: &Scene) -> u64 {
     let mut limit = None;
     eventually("the checkpoint has a write limit", || {
-        let read = checkpoint::read(&OsDisk, scene.path()).unwrap();
+        let read = read_checkpoint(&OsDisk, scene.path()).unwrap();
         limit = read.and_then(|it| it.notes?.write_limit);
         limit.is_some()
     });

@@ -6,7 +6,8 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use crate::commit_log::find_at;
+use cairnlog_log::internals::find_at;
+
 use crate::files::codec::RecordView;
 use crate::indexes::index::{Index, KeyQuery};
 use crate::jobs::{JobProperties, Jobs, Table};

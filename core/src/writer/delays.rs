@@ -2,8 +2,9 @@
 
 use std::sync::Weak;
 
+use cairnlog_log::internals::{Delayed, RecordBuilder};
+
 use super::{Schedule, Writer};
-use crate::commit_log::{Delayed, RecordBuilder};
 use crate::files::codec::QueueKind;
 use crate::files::codec::record::NewRecord;
 use crate::options::delay_levels::with_begin;

@@ -1,9 +1,10 @@
 //! Messages with options of jobs: a due time, a TTL, a priority or a unique key. Also messages with
 //! properties that were copied from another message.
 
+use cairnlog_log::ANY_QUEUE;
+use cairnlog_log::internals::{JobWriter, RecordBuilder, check_queue_id, check_topic};
+
 use super::Writer;
-use crate::append::{ANY_QUEUE, JobWriter};
-use crate::commit_log::{RecordBuilder, check_queue_id, check_topic};
 use crate::files::codec::inherited::own_properties;
 use crate::files::codec::properties::table::properties_that_are;
 use crate::files::codec::properties::{

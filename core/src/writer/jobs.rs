@@ -3,8 +3,10 @@
 
 use std::ops::Range;
 
+use cairnlog_log::MessageView;
+use cairnlog_log::internals::find_at;
+
 use super::Writer;
-use crate::commit_log::{MessageView, find_at};
 use crate::files::clock::HeldClock;
 use crate::files::codec::properties::{
     PROPERTY_CALLER_KEY, PROPERTY_CANCELS, PROPERTY_DUE, PROPERTY_ENDS, PROPERTY_JOB,

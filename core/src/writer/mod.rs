@@ -14,14 +14,13 @@ mod unique_key;
 use std::sync::{Arc, OnceLock, Weak};
 
 use cairnlog_log::Log;
+use cairnlog_log::internals::{JobWriter, RecordBuilder, TopicTable, check_topic};
 
 pub(crate) use deduplicator::{Deduplicator, repeated};
 pub(crate) use job_options::{Extras, check_message};
 pub(crate) use queues::priorities_of;
 pub(crate) use unique_key::KeyGenerator;
 
-use crate::append::JobWriter;
-use crate::commit_log::{RecordBuilder, TopicTable, check_topic};
 use crate::files::clock::{Clock, ClockSteps};
 use crate::files::space::SpaceAccount;
 use crate::jobs::{Endings, Jobs};

@@ -1,7 +1,8 @@
 //! The queues that `config/topics.json` describes: fixed ones, priorities and retries.
 
+use cairnlog_log::internals::check_topic;
+
 use super::{Registry, Writer};
-use crate::commit_log::check_topic;
 use crate::files::codec::QueueKind;
 use crate::options::RetentionRule;
 use crate::runtime::error::{Error, Result};

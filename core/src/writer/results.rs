@@ -1,7 +1,8 @@
 //! Appends the results of jobs. `log/jobs/results.rs` says how they are found and kept.
 
+use cairnlog_log::internals::RAISE_SIZE;
+
 use super::Writer;
-use crate::commit_log::RAISE_SIZE;
 use crate::files::codec::properties::{PROPERTY_UNIQUE, PROPERTY_UNIQUE_KEY};
 use crate::jobs::Table;
 use crate::runtime::error::{Error, Result};

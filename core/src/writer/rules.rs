@@ -1,8 +1,9 @@
 //! Messages with a debounce key, or with a key that is unique until their job is finished. The
 //! caller has checked the message, and [has the job table](Writer::with_jobs).
 
+use cairnlog_log::internals::RecordBuilder;
+
 use super::{Extras, Writer};
-use crate::commit_log::RecordBuilder;
 use crate::jobs::{Rule, Table};
 use crate::runtime::error::Result;
 use crate::types::message::Message;

@@ -19,7 +19,7 @@ use crate::types::offset::AppendResult;
 
 /// Whether an append to such a store needs no look at the size of the log, and is done as soon as
 /// its record is in the mapping.
-pub fn has_fast_path(options: &StoreOptions) -> bool {
+pub(crate) fn has_fast_path(options: &StoreOptions) -> bool {
     options.flush_mode == FlushMode::Async
         && !options.transient_store_pool_enable
         && !options.wake_flush_when_append

@@ -35,12 +35,13 @@ use std::sync::{Arc, OnceLock, Weak};
 
 pub use acknowledge::{check_within, not_durable_in_time};
 pub use appends::Appends;
-pub use fast_path::has_fast_path;
+pub(crate) use fast_path::has_fast_path;
 pub use fast_path::out_of_line;
 pub use jobs::JobWriter;
 use jobs::no_jobs;
 pub use partitioner::ANY_QUEUE;
-pub use partitioner::{Partitioner, Placement};
+pub(crate) use partitioner::Partitioner;
+pub use partitioner::Placement;
 pub use pending::Caller;
 pub use pending::{AppendFuture, Pending};
 pub use queue_appender::QueueAppender;

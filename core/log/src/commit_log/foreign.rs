@@ -74,7 +74,7 @@ fn has(json: &[u8], fields: &[&str]) -> bool {
 ///
 /// In the directory of a store, every file with a known name counts as its own, whatever its
 /// content is. Only RocketMQ's stores can have foreign files with the names that cairnlog adds.
-pub fn check_owner(
+pub(crate) fn check_owner(
     disk: &dyn Disk,
     store_path: &Path,
     checkpoint: Option<&Checkpoint>,

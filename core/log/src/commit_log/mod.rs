@@ -5,25 +5,25 @@ mod append;
 mod append_lock;
 mod build_record;
 mod damage;
-pub mod dledger;
-pub mod durable;
-pub mod foreign;
+pub(crate) mod dledger;
+pub(crate) mod durable;
+pub(crate) mod foreign;
 mod free_space;
-pub mod last_shutdown;
+pub(crate) mod last_shutdown;
 mod message_view;
-pub mod next_offsets;
-pub mod old_damage;
-pub mod presence;
+pub(crate) mod next_offsets;
+pub(crate) mod old_damage;
+pub(crate) mod presence;
 mod read_only;
-pub mod recover;
+pub(crate) mod recover;
 mod scan;
 mod topics;
 mod walk;
-pub mod walk_files;
+pub(crate) mod walk_files;
 
-pub use append::QueueByName;
+pub(crate) use append::QueueByName;
 pub(crate) use append::{BetweenAppends, FindQueue, LockedLog};
-pub use append::{CommitLog, CommitLogParts, Publish};
+pub(crate) use append::{CommitLog, CommitLogParts, Publish};
 pub use build_record::Delayed;
 pub(crate) use build_record::MessageKind;
 pub use build_record::{
@@ -35,14 +35,15 @@ pub use message_view::MessageView;
 #[cfg(any(test, feature = "test-hooks"))]
 pub use message_view::RECORDS_READ;
 
-pub use presence::{absolute_paths, paths_of};
+pub(crate) use presence::paths_of;
 pub(crate) use read_only::check_locations;
 pub use read_only::{open_listed, open_log, open_read_only};
 pub use scan::{Batch, Scan};
 pub use scan::{FollowLog, open_tail, read_at, warn_of_missed};
 pub(crate) use scan::{open_scan, read_log, visit_log};
+pub(crate) use topics::QueueState;
+pub use topics::TopicTable;
 pub use topics::same_directory;
-pub use topics::{QueueState, TopicTable};
 pub use walk::{
     LogItem, Walk, check_pages, damage_at, defect_at, find_at, find_record, used_range,
 };

@@ -55,7 +55,7 @@ pub(crate) fn log_directories(
 }
 
 /// Whether there is a store in a directory, with or without messages.
-pub fn has_store(disk: &dyn Disk, store_path: &Path) -> bool {
+pub(crate) fn has_store(disk: &dyn Disk, store_path: &Path) -> bool {
     let has = |name: &&str| disk.find(&store_path.join(name)).is_ok_and(is_file);
     [CHECKPOINT_FILE, ABORT_FILE, LOCK_FILE].iter().any(has)
 }
@@ -71,7 +71,7 @@ pub fn not_found(store_path: &Path) -> Error {
 
 /// Fails if the directory is a part of a store. A new store in it would make the first one
 /// unreadable.
-pub fn check_is_no_part(disk: &dyn Disk, store_path: &Path) -> Result<()> {
+pub(crate) fn check_is_no_part(disk: &dyn Disk, store_path: &Path) -> Result<()> {
     let absolute = std::path::absolute(store_path).unwrap_or_else(|_| store_path.to_owned());
     let parts = ["commitlog", "index", "config", "lost+found"];
     let mut parts = parts.into_iter().chain(QueueKind::ALL.map(QueueKind::directory));
@@ -92,7 +92,7 @@ pub fn check_is_no_part(disk: &dyn Disk, store_path: &Path) -> Result<()> {
 
 /// Lists the files of a store's log. Fails if the log, or one of its directories, is missing. It is
 /// no error if only the oldest files are missing, because retention or a user removes them.
-pub fn find_files(
+pub(crate) fn find_files(
     disk: &dyn Disk,
     store_path: &Path,
     options: &StoreOptions,

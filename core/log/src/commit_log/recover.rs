@@ -53,7 +53,7 @@ const TARGET: &str = "cairnlog::log::commit_log::recover";
 const WRITTEN_AT_ONCE: usize = 1 << 20;
 
 /// The directory of the store for bytes that were cut off the log.
-pub const LOST_AND_FOUND: &str = "lost+found";
+pub(crate) const LOST_AND_FOUND: &str = "lost+found";
 /// Used instead if the store may not write there. In the root directory of a volume, `lost+found`
 /// belongs to the file system, and only the administrator may enter it.
 const LOST_AND_FOUND_OF_ROOT: &str = "lost+found.log";
@@ -164,7 +164,7 @@ impl Plan {
 }
 
 /// Reads the log and decides how to recover it. Changes only `topics`.
-pub fn plan(
+pub(crate) fn plan(
     queue: &MappedFileQueue,
     options: &StoreOptions,
     before: LastShutdown,
@@ -360,7 +360,7 @@ pub fn copy_lacks_end(end: u64, durable: u64) -> String {
 
 /// Carries out the plan: copies the bytes after the end of the log to `lost+found/`, zeroes them,
 /// removes the files after the end, and syncs everything.
-pub fn apply(
+pub(crate) fn apply(
     plan: &mut Plan,
     before: LastShutdown,
     queue: &MappedFileQueue,

@@ -14,7 +14,7 @@ use crate::runtime::service::Signal;
 /// Before that it calls `save_offsets`, and comes again by itself while this returns false.
 ///
 /// If it panics, the next recovery only writes more of the log again.
-pub fn start_checkpoint_service(
+pub(crate) fn start_checkpoint_service(
     log: Arc<MappedFileQueue>,
     checkpoint: Arc<CheckpointFile>,
     interval: Duration,

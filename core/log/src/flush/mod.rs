@@ -24,8 +24,9 @@ mod zeros;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-pub use acknowledged::{Acknowledged, sync_too_late};
-pub use checkpoint::start_checkpoint_service;
+pub(crate) use acknowledged::Acknowledged;
+pub use acknowledged::sync_too_late;
+pub(crate) use checkpoint::start_checkpoint_service;
 use commit_real_time::start_commit_real_time;
 pub use completion::{Completion, CompletionSink};
 pub use completion::{Completions, PendingCompletion};

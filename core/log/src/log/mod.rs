@@ -13,7 +13,7 @@ use std::time::Duration;
 
 pub use closing::Dependents;
 use closing::Ending;
-pub use for_engine::HeldAppendLock;
+
 use start::{check_is_no_cluster, options_of_log};
 
 use crate::append::{Appender, Caller, Pending, check_within, not_durable_in_time};

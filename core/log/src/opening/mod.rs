@@ -30,7 +30,7 @@ use created::CreatedPaths;
 pub(crate) use derived::NoDerivedFiles;
 pub use derived::{DerivedFiles, FoundLog, check_has_only_log, is_log_alone};
 use recovered::Buffers;
-pub use recovered::LogServices;
+pub(crate) use recovered::LogServices;
 pub use recovered::{Environment, Opening, Recovered};
 use saved_offsets::FoundOffsets;
 
@@ -150,7 +150,7 @@ impl StoreFiles {
 /// Opens a store: `start` makes it of the recovered parts. If that fails, removes again what this
 /// call has created. Calls `when_locked` as soon as it has the lock, and the function that this
 /// returns if opening fails later.
-pub fn open<D: DerivedFiles, S, U: FnOnce()>(
+pub(crate) fn open<D: DerivedFiles, S, U: FnOnce()>(
     path: &Path,
     options: &StoreOptions,
     environment: &Environment,

@@ -9,6 +9,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
+use cairnlog_log::internals::{Appends, Caller, Placement};
+use cairnlog_log::{CompletionSink, MessageView, Pending, RecoveryReport};
+
 use super::address::Address;
 use super::client::Client;
 use super::consumer::ClusterConsumer;
@@ -20,16 +23,11 @@ use super::rows::Rows;
 use super::series::Series;
 use super::timer::{Timers, is_run_of};
 use super::transactions::Transactions;
-use crate::append::Appends;
-use crate::append::{Caller, Pending, Placement};
 use crate::backend::{Appending, Backend, Scheduling, Transacting};
-use crate::commit_log::MessageView;
-use crate::commit_log::recover::RecoveryReport;
 use crate::delivery::delay::{DelayQuery, DelayedMessages, Recurrence};
 use crate::delivery::group::Member;
 use crate::delivery::read::RemoteQueues;
 use crate::delivery::transaction::{Transaction, TransactionChecker};
-use crate::flush::CompletionSink;
 use crate::options::StoreOptions;
 use crate::readable::ReadableStore;
 use crate::runtime::error::{Error, Result, unsupported};

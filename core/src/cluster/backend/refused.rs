@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairnlog_log::RemovedFiles;
+
 use super::Cluster;
 use crate::backend::{Controlling, Listing, Maintaining, ResultLookup, Results, Steering};
 use crate::delivery::group::{JobInfo, JobPage};
 use crate::job_types::jobs::{JobQuery, JobState, SeriesInfo, WorkerInfo};
 use crate::options::{Preset, Role};
-use crate::removal::RemovedFiles;
 use crate::replication::{BrokerSettings, ReplicationStatus};
 use crate::runtime::error::{Result, unsupported};
 use crate::runtime::watermark::Watermark;

@@ -1,7 +1,8 @@
 //! Reads what a broker sends without a connection, for the fuzz targets.
 
+use cairnlog_log::MessageView;
+
 use super::{Answer, ConnectionId, Records};
-use crate::commit_log::MessageView;
 use crate::protocol::remoting::{Request, receive};
 use crate::replication::Sent;
 

@@ -1,6 +1,7 @@
 //! The records in the body of an answer. They have the form that they have in the log.
 
-use crate::commit_log::MessageView;
+use cairnlog_log::MessageView;
+
 use crate::files::codec::record::{self, CrcCheck, Parsed, RecordLayout, at, masked_crc, sys_flag};
 use crate::files::codec::{RecordView, read_i64};
 use crate::files::mapped::Pin;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use cairnlog_log::internals::check_topic;
 use serde_json::{Value, json};
 
 use super::layout::Share;
@@ -10,7 +11,6 @@ use super::routes::{Reports, settings_of};
 use super::topic_changes::Shape;
 use super::{Call, Client, Peer, Route, code, none_answers};
 use crate::collections::OrderedSet;
-use crate::commit_log::check_topic;
 use crate::files::codec::java_hash;
 use crate::protocol::remoting::Request;
 use crate::runtime::error::{Error, Result};

@@ -7,10 +7,11 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use cairnlog_log::MessageView;
+
 use super::Copies;
 use crate::cluster::client::{BrokerLock, Peer, Queue, Route, is_unanswered, unless_denied};
 use crate::cluster::offsets::Offsets;
-use crate::commit_log::MessageView;
 use crate::delivery::group::rules::record::{is_retry, queued_ms};
 use crate::delivery::group::{StartFrom, first_id, first_topic};
 use crate::files::codec::properties::{PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_UNIQUE_KEY};

@@ -5,6 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use cairnlog_log::MessageView;
+
 use super::Session;
 use super::leases::{Ending, Handle, Job, State};
 use super::sources::LOOK_EVERY;
@@ -15,7 +17,6 @@ use crate::cluster::client::{
 use crate::cluster::producer::{Producer, Target};
 use crate::cluster::queues::Queues;
 use crate::cluster::retry_queues::RetryQueues;
-use crate::commit_log::MessageView;
 use crate::delivery::group::rules::record::{is_copy_of_delivered, is_retry};
 use crate::delivery::group::{CopyLog, Outcome, Retry, first_topic};
 use crate::files::codec::properties::{

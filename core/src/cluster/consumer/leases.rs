@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use cairnlog_log::MessageView;
+
 use crate::cluster::client::Peer;
 use crate::collections::{OrderedMap, OrderedSet};
-use crate::commit_log::MessageView;
 use crate::delivery::group::{Failure, Reason, Window};
 use crate::runtime::error::Error;
 

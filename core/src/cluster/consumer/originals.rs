@@ -2,9 +2,10 @@
 //!
 //! The copy does not name its original, but the job must keep its id and its queue.
 
+use cairnlog_log::MessageView;
+
 use super::Session;
 use crate::cluster::client::{Peer, Records, is_unanswered};
-use crate::commit_log::MessageView;
 use crate::delivery::read::{ReadRequest, RemoteQueues, TimeBoundary};
 use crate::files::codec::pop::pop_origin;
 use crate::files::codec::properties::{PROPERTY_ATTEMPTS, PROPERTY_UNIQUE_KEY};

@@ -4,12 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use cairnlog_log::MessageView;
+
 use super::Session;
 use super::leases::{Ending, Handle, Job, Lease, Leases, State};
 use super::sources::{Content, LOOK_EVERY, Source};
 use super::turns::Popped;
 use crate::cluster::client::{Answer, Call, Records, code, is_unanswered, now_ms};
-use crate::commit_log::MessageView;
 use crate::delivery::group::rules::record::is_retry;
 use crate::delivery::group::{Delivery, Failure, Outcome, Rate, Reason, Receipt, Receiver};
 use crate::files::codec::RecordView;

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use crate::flush::{Completion, CompletionSink};
+use cairnlog_log::{Completion, CompletionSink};
+
 use crate::runtime::error::Result;
 use crate::runtime::service::{OnDemandThread, ServiceThread, Signal, Wake, catch_panic};
 use crate::sys::sync::Mutex;

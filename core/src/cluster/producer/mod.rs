@@ -19,6 +19,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Instant;
 
+use cairnlog_log::CompletionSink;
+
 pub(super) use cancellation::Cancellation;
 use cancellation::Turn;
 use completions::Completions;
@@ -34,7 +36,6 @@ use super::client::{Client, ConnectionId, Peer, Slot, check_name};
 use crate::backend::RowJob;
 use crate::collections::OrderedMap;
 use crate::files::codec::batch::key_of_batch;
-use crate::flush::CompletionSink;
 use crate::runtime::error::{Error, Result};
 use crate::sys::sync::{Condvar, Mutex};
 use crate::types::message::{EncodedBatch, Message};

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use cairnlog_log::internals::{RecordBuilder, check_topic, properties_of, waits};
+
 use crate::cluster::client::{Call, Client, Queue, now_ms};
-use crate::commit_log::{RecordBuilder, check_topic, properties_of, waits};
 use crate::files::clock::{Clock, SystemClock};
 use crate::files::codec::batch::{BatchItems, encode_batch_item};
 use crate::files::codec::inherited::own_properties;

@@ -2,9 +2,10 @@
 
 use std::sync::atomic::Ordering;
 
-use crate::append::ANY_QUEUE;
+use cairnlog_log::ANY_QUEUE;
+use cairnlog_log::internals::{check_queue_id, check_topic};
+
 use crate::cluster::client::{Client, Queue, Route};
-use crate::commit_log::{check_queue_id, check_topic};
 use crate::files::codec::java_hash;
 use crate::runtime::error::{Error, Result};
 use crate::types::message::Message;

@@ -5,13 +5,14 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use cairnlog_log::MessageView;
+
 use crate::backend::{Progress, SentRow, WarningLimit};
 use crate::cluster::client::{
     BrokerLog, Client, ConnectionId, Peer, SYNC_WITHIN, replicated_end, unless_denied,
 };
 use crate::cluster::queues::Queues;
 use crate::collections::Sort;
-use crate::commit_log::MessageView;
 use crate::files::codec::properties::PROPERTY_OUTBOX_ID;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{Signal, Wake};

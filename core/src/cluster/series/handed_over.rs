@@ -11,13 +11,14 @@
 use std::sync::Arc;
 use std::time::Instant;
 
+use cairnlog_log::MessageView;
+
 use super::Series;
 use super::job::{Job, Run};
 use super::table::{Table, group_of};
 use crate::cluster::client::{Peer, now_ms, unless_denied};
 use crate::cluster::timer::{Timers, Wanted, is_cancellation, is_run_of, unique_key_of};
 use crate::collections::OrderedMap;
-use crate::commit_log::MessageView;
 use crate::delivery::read::RemoteQueues;
 use crate::jobs::handover_notes::{TimerNote, key_of_all_series, key_of_series};
 use crate::runtime::error::{Error, Result};

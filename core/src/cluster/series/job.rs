@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use cairnlog_log::ANY_QUEUE;
 use serde_json::{Value, json};
 use sha1::{Digest, Sha1};
 
-use crate::append::ANY_QUEUE;
 use crate::cluster::producer::is_of_record;
 use crate::collections::Sort;
 use crate::delivery::delay::{Framework, Recurrence, RunContent, framework_of};

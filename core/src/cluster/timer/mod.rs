@@ -10,13 +10,13 @@ use std::sync::Arc;
 
 use base64::Engine;
 use base64::prelude::BASE64_URL_SAFE;
+use cairnlog_log::MessageView;
 pub(super) use search::Wanted;
 
 use super::client::{Call, Client, Peer, code, now_ms};
 use super::producer::End;
 use super::queues::Queues;
 use crate::collections::{OrderedMap, Sort};
-use crate::commit_log::MessageView;
 use crate::delivery::delay::{DelayedMessage, DelayedMessages};
 use crate::files::codec::properties::{
     PROPERTY_CALLER_KEY, PROPERTY_CANCELS, PROPERTY_DELIVER_MS, PROPERTY_DUE, PROPERTY_JOB,

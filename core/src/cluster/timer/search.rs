@@ -5,11 +5,12 @@
 
 use std::sync::Arc;
 
+use cairnlog_log::MessageView;
+
 use super::{Timers, slot_ms_of};
 use crate::cluster::client::{Peer, Queue, now_ms};
 use crate::cluster::queues::{Found, has_key};
 use crate::collections::OrderedMap;
-use crate::commit_log::MessageView;
 use crate::runtime::error::{Error, Result};
 use crate::types::names::TIMER_TOPIC;
 use crate::types::status::Status;

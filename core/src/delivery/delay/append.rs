@@ -3,7 +3,9 @@
 
 use std::borrow::Cow;
 
-use crate::commit_log::{MessageView, check_queue_id, check_topic};
+use cairnlog_log::MessageView;
+use cairnlog_log::internals::{check_queue_id, check_topic};
+
 use crate::files::codec::RecordView;
 use crate::files::codec::batch::encode_batch_item;
 use crate::files::codec::properties::{

@@ -2,7 +2,7 @@
 
 use std::collections::BinaryHeap;
 
-use crate::commit_log::MessageView;
+use cairnlog_log::MessageView;
 
 /// Which delayed messages to list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -5,8 +5,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use cairnlog_log::internals::CheckpointFile;
+
 use super::{DispatchSnapshot, Dispatcher};
-use crate::checkpoint::CheckpointFile;
 use crate::files::mapped::MappedFileQueue;
 use crate::indexes::consume_queue::ConsumeQueues;
 use crate::indexes::index::Index;

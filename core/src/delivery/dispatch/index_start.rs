@@ -2,10 +2,9 @@
 
 use std::ops::Range;
 
+use cairnlog_log::internals::{Notes, Walk, WalkStart, find_at};
+
 use super::read_ahead::index_keys;
-use crate::checkpoint::Notes;
-use crate::commit_log::walk_files::WalkStart;
-use crate::commit_log::{Walk, find_at};
 use crate::files::codec::record::CrcCheck;
 use crate::files::mapped::MappedFileQueue;
 use crate::indexes::index::Index;

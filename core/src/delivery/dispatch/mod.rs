@@ -27,8 +27,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use crate::checkpoint::QueueSummary;
-use crate::commit_log::TopicTable;
+use cairnlog_log::internals::{QueueSummary, TopicTable};
+
 use crate::delivery::delay::ScheduleMessageService;
 use crate::files::mapped::MappedFileQueue;
 use crate::indexes::consume_queue::ConsumeQueues;

@@ -2,9 +2,10 @@
 
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
+use cairnlog_log::internals::{LogItem, Walk};
+
 use super::batch::{DispatchBatch, SeenQueues};
 use super::{DispatchParts, Dispatcher};
-use crate::commit_log::{LogItem, Walk};
 use crate::files::codec::light_queue::light_positions;
 use crate::files::codec::properties::{PROPERTY_KEYS, PROPERTY_TAGS, PROPERTY_UNIQUE_KEY};
 use crate::files::codec::record::{CrcCheck, sys_flag};

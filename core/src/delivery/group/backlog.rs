@@ -25,6 +25,9 @@ mod snapshot;
 use std::ops::Range;
 use std::time::Duration;
 
+use cairnlog_log::MessageView;
+use cairnlog_log::internals::{check_topic, find_at};
+
 use contents::Contents;
 pub use filters::{FilterBacklog, GroupFilter};
 pub use located::{JobInfo, JobPage};
@@ -38,7 +41,6 @@ use super::rules::record::{
     first_topic, has_failed_jobs_of, is_of_failed_messages, queued_ms, topics_with_jobs,
 };
 use crate::collections::{OrderedMap, OrderedSet};
-use crate::commit_log::{MessageView, check_topic, find_at};
 use crate::files::codec::properties::{PROPERTY_REAL_TOPIC, PROPERTY_RESULT};
 use crate::files::mapped::MappedFileQueue;
 use crate::indexes::consume_queue::ConsumeQueues;

@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::fmt::Debug;
 use std::time::Duration;
 
+use cairnlog_log::internals::check_topic;
+
 use super::rules::order::ConsumeOrder;
 use super::rules::rate::Rate;
 use crate::collections::OrderedSet;
-use crate::commit_log::check_topic;
 use crate::filter::Filter;
 use crate::options::OptionInfo;
 use crate::options::choices::choices;

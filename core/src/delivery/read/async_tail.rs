@@ -4,10 +4,11 @@ use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
+use cairnlog_log::MessageView;
+
 use futures_core::Stream;
 
 use super::{Tail, WaitFuture};
-use crate::commit_log::MessageView;
 use crate::runtime::error::Result;
 use crate::types::offset::QueueOffset;
 

@@ -4,13 +4,13 @@ use std::ops::Deref;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock, Weak};
 
+use cairnlog_log::internals::{FollowLog, LogFollower, find_at};
+
 use super::gap::QueueGaps;
 use super::tail_poller::TailPoller;
 use super::{Follower, LeaderLog};
-use crate::commit_log::{FollowLog, find_at};
 use crate::indexes::consume_queue::{ConsumeQueue, ConsumeQueues, FollowedLog};
 use crate::indexes::index::Index;
-use crate::read::LogFollower;
 use crate::runtime::error::Result;
 
 impl Deref for Follower {

@@ -9,9 +9,9 @@ use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::atomic::Ordering;
 
+use cairnlog_log::internals::{Walk, read_checkpoint_if_possible};
+
 use super::{Follower, Reading, Source};
-use crate::checkpoint;
-use crate::commit_log::Walk;
 use crate::files::codec::MAX_INDEX;
 use crate::files::codec::record::CrcCheck;
 use crate::indexes::consume_queue::{ConsumeQueue, DecodedUnit, Units};
@@ -162,7 +162,7 @@ impl Follower {
     /// Whether the checkpoint says that the unit of a queue offset was synced. A power failure can
     /// leave later ones free, and the next writer writes them again.
     fn was_synced(&self, queue: &ConsumeQueue, index: u64) -> Result<bool> {
-        let known = checkpoint::read_if_possible(self.log.disk(), &self.store_path)?;
+        let known = read_checkpoint_if_possible(self.log.disk(), &self.store_path)?;
         let Some(notes) = known.and_then(|known| known.notes) else { return Ok(false) };
         let min = self.log.min_offset();
         let from = queue.physical_offset_before(index)?.unwrap_or(min).max(min);

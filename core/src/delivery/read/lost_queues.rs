@@ -6,11 +6,10 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use cairnlog_log::internals::{Walk, has_queues, read_checkpoint_if_possible};
+
 use super::Follower;
-use crate::checkpoint;
 use crate::collections::OrderedMap;
-use crate::commit_log::Walk;
-use crate::commit_log::presence::has_queues;
 use crate::files::codec::MAX_INDEX;
 use crate::files::codec::record::CrcCheck;
 use crate::files::lock::is_locked;
@@ -52,7 +51,7 @@ impl Follower {
         if has_queues(disk, &self.store_path) {
             return Ok(false);
         }
-        let known = checkpoint::read_if_possible(disk, &self.store_path)?;
+        let known = read_checkpoint_if_possible(disk, &self.store_path)?;
         Ok(known.and_then(|known| known.notes).is_some_and(|notes| notes.retention.is_log_alone))
     }
 
@@ -95,7 +94,7 @@ impl Follower {
         if self.has_leader() || is_locked(path) {
             return Ok(lost);
         }
-        let known = checkpoint::read_if_possible(self.log.disk(), path)?;
+        let known = read_checkpoint_if_possible(self.log.disk(), path)?;
         let Some(notes) = known.and_then(|known| known.notes) else { return Ok(lost) };
         let disk = Arc::clone(self.log.shared_disk());
         let queues = ConsumeQueues::new(disk, path, &StoreOptions::default(), Access::Read);

@@ -26,10 +26,12 @@ use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Instant;
 
+use cairnlog_log::MessageView;
+use cairnlog_log::internals::{KnownEnds, LogFollower, check_pages, check_undamaged_at, defect_at};
+
 use gap::QueueGaps;
 use tail_poller::TailPoller;
 
-use crate::commit_log::{MessageView, check_pages, check_undamaged_at, defect_at};
 use crate::delivery::dispatch::Dispatcher;
 use crate::files::clock::Clock;
 use crate::files::codec::record::{CrcCheck, Parsed, RecordLayout, parse, parse_usual};
@@ -40,7 +42,6 @@ use crate::indexes::consume_queue::{
     ConsumeQueue, ConsumeQueues, DecodedUnit, Unit, Units, partition_point,
 };
 use crate::indexes::index::Index;
-use crate::read::{KnownEnds, LogFollower};
 use crate::runtime::error::{Error, Result};
 use crate::types::offset::{QueueOffset, decode_offset_message_id};
 use crate::types::status::{ReadOutcome, Status};

@@ -5,8 +5,9 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Instant;
 
+use cairnlog_log::MessageView;
+
 use super::{QueueBatch, ReadRequest, Reading, TimeBoundary, WaitFuture, poll_any};
-use crate::commit_log::MessageView;
 use crate::runtime::error::Result;
 use crate::runtime::watermark::Watermark;
 use crate::types::offset::QueueOffset;

@@ -8,12 +8,12 @@
 use std::ops::{ControlFlow, Range};
 use std::path::Path;
 
+use cairnlog_log::MessageView;
+use cairnlog_log::internals::{Notes, Walk, WalkStart, read_checkpoint};
+
 use super::key::{KeyKind, has_key};
 use super::{Reading, Source};
-use crate::checkpoint::{self, Notes};
 use crate::collections::OrderedMap;
-use crate::commit_log::walk_files::WalkStart;
-use crate::commit_log::{MessageView, Walk};
 use crate::delivery::dispatch::{index_start, lost_keys};
 use crate::files::codec::record::CrcCheck;
 use crate::files::mapped::MappedFileQueue;
@@ -60,7 +60,7 @@ impl Search<'_> {
         if let Source::Follower(follower) = &reading.source {
             // Read the checkpoint before the index. The index then has everything that the
             // checkpoint says.
-            let known = checkpoint::read(log.disk(), self.store_path)?;
+            let known = read_checkpoint(log.disk(), self.store_path)?;
             follower.look_at_index()?;
             if topics.is_empty() {
                 unindexed.push(log.min_offset()..log.committed().get());

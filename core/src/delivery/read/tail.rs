@@ -4,8 +4,9 @@ use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
+use cairnlog_log::MessageView;
+
 use super::{AnyQueues, LostQueueWait, QueueBatch, ReadRequest, WaitFuture};
-use crate::commit_log::MessageView;
 use crate::filter::Filter;
 use crate::runtime::error::{Error, Result};
 use crate::types::offset::QueueOffset;

@@ -8,10 +8,10 @@ use std::sync::{Arc, Weak};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
+use cairnlog_log::internals::{FollowLog, LEAST_PAUSE, MAX_PAUSE};
+
 use super::Follower;
 use super::wait::WaitFuture;
-use crate::commit_log::FollowLog;
-use crate::read::{LEAST_PAUSE, MAX_PAUSE};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::watermark::Watermark;
 use crate::sys::sync::{Condvar, Mutex};

@@ -12,16 +12,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
+use cairnlog_log::MessageView;
+use cairnlog_log::internals::store_closed;
+
 use super::half_messages::{OpenHalves, QUEUE_ID, name_beginning};
 use super::{EndedBy, Transactions};
-use crate::commit_log::MessageView;
 use crate::delivery::delay::real_queue;
 use crate::files::codec::RecordView;
 use crate::files::codec::properties::{
     PROPERTY_TRANSACTION_CHECK_TIMES, PROPERTY_UNIQUE_KEY, with_number, without_sender,
 };
 use crate::files::codec::record::{NewRecord, RecordFields};
-use crate::flush::store_closed;
 use crate::runtime::error::Result;
 use crate::runtime::service::{OnDemandThread, ServiceThread, Signal, Wake, catch_panic};
 use crate::sys::sync::Mutex;

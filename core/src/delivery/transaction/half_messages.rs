@@ -10,9 +10,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Weak;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use cairnlog_log::MessageView;
+use cairnlog_log::internals;
+
 use super::Transactions;
 use crate::collections::OrderedMap;
-use crate::commit_log::{self, MessageView};
 use crate::delivery::group::Groups;
 use crate::files::codec::RecordView;
 use crate::files::codec::properties::{
@@ -332,7 +334,7 @@ fn for_each_message(
         if physical_offset < log.min_offset() {
             continue;
         }
-        match commit_log::read_at(log, PhysicalOffset::new(physical_offset)) {
+        match internals::read_at(log, PhysicalOffset::new(physical_offset)) {
             Ok(message) => look(index, &message),
             Err(error) => {
                 let what = "a message of a transaction is unreadable";

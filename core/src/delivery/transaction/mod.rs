@@ -12,13 +12,15 @@ mod half_messages;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use cairnlog_log::MessageView;
+use cairnlog_log::internals::{self, check_topic};
+
 use checks::Checking;
 pub(crate) use checks::{CheckerThread, CountedCheck};
 pub use checks::{TransactionAnswer, TransactionCheck, TransactionChecker};
 use half_messages::{ENDED_TAG, OpenHalf, OpenHalves, QUEUE_ID};
 
 pub(crate) use self::half_messages::beginning;
-use crate::commit_log::{self, MessageView, check_topic};
 use crate::delivery::delay::real_queue;
 use crate::files::codec::QueueKind;
 use crate::files::codec::inherited::own_properties;
@@ -310,7 +312,7 @@ impl Transactions {
         if queue.committed().get() <= half.get() {
             self.writer.log.commit()?;
         }
-        commit_log::read_at(queue, half)
+        internals::read_at(queue, half)
     }
 
     /// Appends an op message, which ends the half messages at these queue offsets.

@@ -5,10 +5,11 @@
 //!
 //! After a failure or a crash in between, the next call adds the copies that are missing.
 
+use cairnlog_log::MessageView;
+
 use super::leaving::add_unfinished;
 use super::peer::is_single;
 use crate::collections::{OrderedMap, OrderedSet};
-use crate::commit_log::MessageView;
 use crate::delivery::group::backlog::{Selection, Snapshot};
 use crate::delivery::group::moves::{MovedJobs, read_to_move};
 use crate::delivery::group::rules::record::was_there;

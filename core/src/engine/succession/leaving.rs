@@ -8,10 +8,12 @@
 //!
 //! So after a failure or a crash, no job is lost, and the call can be repeated.
 
+use cairnlog_log::MessageView;
+use cairnlog_log::internals::check_topic;
+
 use super::peer::{Peer, is_single};
 use crate::backend::Steering;
 use crate::collections::OrderedMap;
-use crate::commit_log::{MessageView, check_topic};
 use crate::delivery::delay::deliver_now;
 use crate::delivery::group::MessageState;
 use crate::delivery::group::backlog::{Positions, Selection};

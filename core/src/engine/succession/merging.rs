@@ -7,11 +7,12 @@
 //!
 //! No step loses a job, so after a failure or a crash the next consumer repeats them.
 
+use cairnlog_log::MessageView;
+
 use super::continuing::CopiedJob;
 use super::leaving::Successor;
 use super::peer::Peer;
 use crate::collections::{OrderedMap, OrderedSet};
-use crate::commit_log::MessageView;
 use crate::delivery::group::backlog::{Positions, Selection, Snapshot};
 use crate::delivery::group::rules::record::{is_retry, queue_offsets};
 use crate::engine::Engine;

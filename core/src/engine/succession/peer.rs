@@ -3,7 +3,8 @@
 //! A position tells only that a message is done. The group can have finished it, or skipped it. So
 //! its skips, its filters and the records of the job decide. In doubt, it has not got the job.
 
-use crate::commit_log::MessageView;
+use cairnlog_log::MessageView;
+
 use crate::delivery::group::Groups;
 use crate::delivery::group::backlog::JobSource;
 use crate::delivery::group::rules::record::{came_at, was_there};

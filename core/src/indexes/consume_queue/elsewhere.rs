@@ -5,8 +5,9 @@
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use cairnlog_log::internals::refuse_dledger;
+
 use super::{for_each_queue, list};
-use crate::commit_log::dledger::refuse_dledger;
 use crate::files::codec::QueueKind;
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::sys::disk::{Disk, IfExists};

@@ -3,12 +3,13 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use cairnlog_log::internals::same_directory;
+
 use super::queue::Followed;
 use super::{
     ConsumeQueue, ConsumeQueues, FoundQueue, QueueDirectory, elsewhere, for_each_queue, look_at,
     names_a_directory, queues_in,
 };
-use crate::commit_log::same_directory;
 use crate::files::codec::QueueKind;
 use crate::runtime::error::Result;
 use crate::types::status::Status;

@@ -32,6 +32,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use cairnlog_log::internals::QueueSummary;
+
 pub(crate) use files::StaleUnits;
 use files::{QueueDirectory, QueueFilesContext};
 pub(crate) use follow::FollowedLog;
@@ -39,7 +41,6 @@ use handles::HandleCache;
 pub(crate) use queue::ConsumeQueue;
 pub(crate) use unit::{DecodedUnit, Unit, Units, partition_point};
 
-use crate::checkpoint::QueueSummary;
 use crate::collections::{OrderedMap, OrderedSet, Sort};
 use crate::files::codec::{MAX_INDEX, QueueKind};
 use crate::files::mapped::start_of;

@@ -13,8 +13,10 @@
 
 use std::ops::Range;
 
+use cairnlog_log::MessageView;
+use cairnlog_log::internals::find_at;
+
 use super::{Revocation, SPARED_BYTES, group_queue_hash, is_listed, queue_hash};
-use crate::commit_log::{MessageView, find_at};
 use crate::files::codec::RecordView;
 use crate::files::codec::properties::{PROPERTY_RUNNING, PROPERTY_STOPS};
 use crate::indexes::sorted_set::Entry;

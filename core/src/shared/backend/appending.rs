@@ -3,15 +3,15 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairnlog_log::internals::{Appends, Caller, PendingCompletion, Placement};
+use cairnlog_log::{CompletionSink, Pending};
+
 use super::Shared;
-use crate::append::Appends;
-use crate::append::{Caller, Pending, Placement};
 use crate::backend::Appending;
 use crate::backend::Submission;
 use crate::backend::Submission::{Half, Messages};
 use crate::collections::OrderedMap;
 use crate::files::codec::batch::items_after;
-use crate::flush::{CompletionSink, PendingCompletion};
 use crate::readable::StoreReader;
 use crate::runtime::error::{Error, Result};
 use crate::shared::election::is_of_resignation;

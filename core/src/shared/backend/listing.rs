@@ -1,8 +1,9 @@
 //! Shows jobs, series and workers.
 
+use cairnlog_log::MessageView;
+
 use super::Shared;
 use crate::backend::Listing;
-use crate::commit_log::MessageView;
 use crate::delivery::group::backlog::until_read;
 use crate::delivery::group::{JobInfo, JobPage};
 use crate::job_types::jobs::{JobQuery, SeriesInfo, WorkerInfo};

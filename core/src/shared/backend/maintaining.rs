@@ -1,9 +1,10 @@
 //! Retention. A shared store has no role in replication, and refuses those calls.
 
+use cairnlog_log::RemovedFiles;
+
 use super::Shared;
 use crate::backend::Maintaining;
 use crate::options::{Preset, Role, StoreOptions};
-use crate::removal::RemovedFiles;
 use crate::replication::{BrokerSettings, ReplicationStatus};
 use crate::runtime::error::{Error, Result};
 use crate::shared::election::Asking;

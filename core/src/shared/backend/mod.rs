@@ -17,6 +17,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use cairnlog_log::RecoveryReport;
+use cairnlog_log::internals::store_closed;
+
 use super::client::attachment::Attachment;
 use super::client::checker::ClientChecker;
 use super::client::consumers::ClientConsumers;
@@ -31,9 +34,7 @@ use super::temporary::Command;
 use super::transport::{CHECK_EVERY, Limit};
 use crate::backend::Backend;
 use crate::collections::OrderedSet;
-use crate::commit_log::recover::RecoveryReport;
 use crate::files::lock::{LockOwner, lock_owner, mark_sharing};
-use crate::flush::store_closed;
 use crate::opening::{Environment, fit_to_log_alone};
 use crate::options::{Role, StoreOptions};
 use crate::readable::{ReadableStore, StoreReader};

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
+use cairnlog_log::internals::RecordBuilder;
+
 use super::Shared;
 use crate::backend::{OutboxRow, Relayed, Relaying, SentRow};
-use crate::commit_log::RecordBuilder;
 use crate::files::clock::{Clock, SystemClock};
 use crate::runtime::error::{Error, Result};
 use crate::shared::leader::calls::Calls;

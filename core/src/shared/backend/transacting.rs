@@ -3,14 +3,14 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use cairnlog_log::internals::{Caller, store_closed};
+
 use super::Shared;
-use crate::append::Caller;
 use crate::backend::Submission::Half;
 use crate::backend::Transacting;
 use crate::delivery::transaction::{EndTransactions, Transaction, TransactionChecker, beginning};
 use crate::files::codec::RecordView;
 use crate::files::codec::record::sys_flag;
-use crate::flush::store_closed;
 use crate::runtime::error::{Error, Result};
 use crate::shared::leader::calls::{Calls, Outcome};
 use crate::shared::transport::{Limit, malformed};

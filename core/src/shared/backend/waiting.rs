@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use cairnlog_log::Pending;
+use cairnlog_log::internals::{Caller, check_within, not_durable_in_time};
+
 use super::Shared;
-use crate::append::{Caller, Pending, check_within, not_durable_in_time};
 use crate::backend::{Positions, Waiting};
 use crate::delivery::read::WaitFuture;
 use crate::runtime::error::{Error, Result};

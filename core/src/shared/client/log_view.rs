@@ -4,12 +4,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use cairnlog_log::MessageView;
+use cairnlog_log::internals::KnownEnds;
+
 use crate::backend::{Backend, Positions, Waiting};
-use crate::commit_log::MessageView;
 use crate::delivery::read::{LeaderLog, QueueBatch, ReadRequest, WaitFuture};
 use crate::files::codec::RecordView;
 use crate::options::FlushMode;
-use crate::read::KnownEnds;
 use crate::readable::StoreReader;
 use crate::runtime::error::{Error, Result};
 use crate::shared::election::Election;

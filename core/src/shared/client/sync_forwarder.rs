@@ -3,9 +3,10 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use cairnlog_log::internals::{FlushGroups, PendingCompletion, store_closed, sync_too_late};
+use cairnlog_log::{Completion, Pending};
+
 use super::log_view::LogView;
-use crate::append::Pending;
-use crate::flush::{Completion, FlushGroups, PendingCompletion, store_closed, sync_too_late};
 use crate::runtime::error::Result;
 use crate::runtime::service::{OnDemandThread, ServiceThread, Signal, Wake};
 use crate::shared::transport::Limit;

@@ -11,6 +11,8 @@
 //!
 //! The number of a call also tells from which protocol on a leader knows it (`greeting.rs`).
 
+use cairnlog_log::RemovedFiles;
+
 use super::members::{Found, Joined, Joining, MemberEpoch, Polling};
 use super::service::{DelayedOffsets, Service, WholeBacklog};
 use crate::backend::{
@@ -22,7 +24,6 @@ use crate::delivery::group::{Failure, GroupProgress, Reason, Receipt};
 use crate::delivery::transaction::{CountedCheck, TransactionAnswer};
 use crate::engine::Change;
 use crate::job_types::jobs::{GroupBacklog, JobQuery, JobSet, JobState, SeriesInfo, WorkerInfo};
-use crate::removal::RemovedFiles;
 use crate::runtime::error::{Error, Result};
 use crate::shared::transport::{Fields, Frame, MessageBytes, Sender, Wire, malformed};
 use crate::types::offset::{AppendResult, PhysicalOffset, QueueOffset};

@@ -4,9 +4,11 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use cairnlog_log::Pending;
+use cairnlog_log::internals::Caller;
+
 use super::calls::APPEND;
 use super::service::Service;
-use crate::append::{Caller, Pending};
 use crate::backend::Submission;
 use crate::backend::Waiting;
 use crate::runtime::error::{Error, Result};

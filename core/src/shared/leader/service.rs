@@ -5,9 +5,10 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use cairnlog_log::internals::Caller;
+
 use super::members::ClientMembers;
 use super::offers::Pause;
-use crate::append::Caller;
 use crate::backend::Submission;
 use crate::backend::{Appending, Backend, Consuming, Positions, Relaying, Scheduling, Waiting};
 use crate::delivery::delay::{Cancellation, DelayQuery, Recurrence};

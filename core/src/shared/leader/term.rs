@@ -4,11 +4,12 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
+use cairnlog_log::internals::check_format;
+
 use super::gathering::Gathering;
 use super::service::Service;
 use super::serving::Serving;
 use crate::backend::Backend;
-use crate::checkpoint::check_format;
 use crate::engine::Engine;
 use crate::opening::Environment;
 use crate::options::Settings;

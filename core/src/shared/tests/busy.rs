@@ -3,9 +3,9 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use cairnlog_log::internals::{Appends, Caller};
+
 use super::open;
-use crate::append::Appends;
-use crate::append::Caller;
 use crate::backend::Backend;
 use crate::backend::Submission::Messages;
 use crate::opening::Environment;

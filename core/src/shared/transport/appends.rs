@@ -2,9 +2,9 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
+use cairnlog_log::internals::{Appends, Placement};
+
 use super::wire::{Fields, Frame, Wire, choices, malformed, structs};
-use crate::append::Appends;
-use crate::append::Placement;
 use crate::backend::Submission;
 use crate::backend::Submission::{Half, Messages};
 use crate::files::codec::RecordView;

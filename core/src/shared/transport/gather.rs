@@ -12,11 +12,12 @@ use std::io::{self, ErrorKind, Read, Write};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 
+use cairnlog_log::internals::store_closed;
+
 use super::appends::Appended;
 use super::link::{Inbox, Link};
 use super::ring::{Ring, Slot};
 use super::wire::{Fields, Frame, malformed};
-use crate::flush::store_closed;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{ServiceThread, Signal};
 use crate::sys::sync::Mutex;

@@ -4,6 +4,8 @@ use std::hash::{BuildHasher, RandomState};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::SystemTime;
 
+use cairnlog_log::internals::store_closed;
+
 use super::appends::Sender;
 use super::connection::{Connection, Line};
 use super::greeting::{Greeting, leader_lacks, protocol_of};
@@ -11,7 +13,6 @@ use super::leader_wait::{LeaderWait, Limit, Stalls};
 use super::link::Link;
 use super::wire::{Frame, Wire};
 use crate::files::lock::LockWait;
-use crate::flush::store_closed;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::progress::Callback;
 use crate::sys::sync::Mutex;

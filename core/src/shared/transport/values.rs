@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use cairnlog_log::RemovedFiles;
+
 use super::milliseconds;
 use super::wire::{Fields, Frame, Wire, choices, structs};
 use crate::backend::{OutboxRow, Positions, Relayed, ResultLookup};
@@ -13,7 +15,6 @@ use crate::filter::Filter;
 use crate::job_types::jobs::{
     Backlog, GroupBacklog, JobError, JobQuery, JobSet, JobState, SeriesInfo, WorkerInfo,
 };
-use crate::removal::RemovedFiles;
 use crate::runtime::error::Result;
 use crate::types::offset::AppendResult;
 use crate::types::stats::{StoreStats, TopicStats};

@@ -1,12 +1,13 @@
 //! Begins and replaces series, and follows their runs.
 
+use cairnlog_log::internals::RECORDS_READ;
+
 use super::failure::{Checked, ensure};
 use super::found::scheduled_in;
 use super::model::{Attempt, Id, Job, State, Wait};
 use super::plan::{KEYS, Kind, Repeat, Series, Span, TAGS};
 use super::run::Run;
 use super::time::Window;
-use crate::commit_log::RECORDS_READ;
 use crate::files::clock::Clock;
 use crate::{AppendResult, Message};
 

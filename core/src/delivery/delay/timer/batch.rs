@@ -7,8 +7,10 @@
 
 use std::borrow::Cow;
 
+use cairnlog_log::MessageView;
+use cairnlog_log::internals::read_at;
+
 use super::with_delivery_changes;
-use crate::commit_log::{MessageView, read_at};
 use crate::delivery::delay::append::destination;
 use crate::files::codec::RecordView;
 use crate::files::codec::properties::with_values;

@@ -1,7 +1,9 @@
 //! Cancels jobs that wait for their time.
 
+use cairnlog_log::MessageView;
+use cairnlog_log::internals::find_at;
+
 use crate::collections::Sort;
-use crate::commit_log::{MessageView, find_at};
 use crate::jobs::{Identity, Job, JobProperties, Table};
 use crate::runtime::error::Result;
 use crate::types::names::{SCHEDULE_TOPIC, TIMER_TOPIC, is_retry_topic};

@@ -3,8 +3,10 @@
 
 use std::time::Duration;
 
+use cairnlog_log::MessageView;
+use cairnlog_log::internals::read_at;
+
 use super::{JOBS_PER_BATCH, is_too_long, moved_times, with_room};
-use crate::commit_log::{MessageView, read_at};
 use crate::delivery::delay::LiveBytes;
 use crate::delivery::delay::append::append_again;
 use crate::files::clock::HeldClock;

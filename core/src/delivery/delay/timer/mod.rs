@@ -16,6 +16,8 @@ mod timer_log;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use cairnlog_log::internals::read_at;
+
 pub(crate) use cancel::{Cancellation, SeriesBy, cancel};
 use export::{Export, Format};
 pub(super) use keep::{add_live, keep_before};
@@ -25,7 +27,6 @@ pub(crate) use timer_export::{take_timer_state, timer_state};
 use super::ScheduleCounts;
 use super::append::deliver;
 use super::query::{DelayQuery, DelayedList};
-use crate::commit_log::read_at;
 use crate::files::codec::RecordView;
 use crate::files::codec::properties::table::properties_that_are;
 use crate::files::codec::properties::{

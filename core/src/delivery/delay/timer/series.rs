@@ -5,9 +5,10 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
+use cairnlog_log::internals::find_at;
+
 use super::{deliver_job, moved_times, with_room};
 use crate::collections::Sort;
-use crate::commit_log::find_at;
 use crate::delivery::delay::every::Recurrence;
 use crate::files::codec::RecordView;
 use crate::files::codec::inherited::own_properties;

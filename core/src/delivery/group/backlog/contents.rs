@@ -2,9 +2,11 @@
 
 use std::ops::Range;
 
+use cairnlog_log::MessageView;
+use cairnlog_log::internals::{LogItem, Walk, find_at, read_at};
+
 use super::JobSource;
 use crate::collections::OrderedMap;
-use crate::commit_log::{LogItem, MessageView, Walk, find_at, read_at};
 use crate::delivery::group::rules::record::is_of_failed_messages;
 use crate::files::codec::RecordView;
 use crate::files::codec::record::CrcCheck;

@@ -5,9 +5,11 @@
 //! copy, and marks the original as done. So a caller that retries or deletes dead letters keeps
 //! retention from moving them. It saves the offsets afterwards.
 
+use cairnlog_log::MessageView;
+use cairnlog_log::internals::read_at;
+
 use super::{Contents, JobSource, Positions, without};
 use crate::collections::OrderedSet;
-use crate::commit_log::{MessageView, read_at};
 use crate::delivery::group::registry::groups::Groups;
 use crate::delivery::group::retries::retry::Retry;
 use crate::delivery::group::rules::position::MessageState;

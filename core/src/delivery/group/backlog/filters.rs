@@ -1,7 +1,8 @@
 //! The jobs that wait for a filter which their group has had.
 
+use cairnlog_log::MessageView;
+
 use super::{JobSource, Positions, Selection};
-use crate::commit_log::MessageView;
 use crate::delivery::group::registry::groups::Groups;
 use crate::delivery::group::rules::record::is_retry;
 use crate::filter::Filter;

@@ -6,10 +6,12 @@
 
 use std::fmt;
 
+use cairnlog_log::MessageView;
+use cairnlog_log::internals::{check_topic, find_at, read_at};
+
 use super::selection::Selection;
 use super::{JobSource, Located, LocatedPage, Positions};
 use crate::collections::{OrderedSet, Sort};
-use crate::commit_log::{MessageView, check_topic, find_at, read_at};
 use crate::delivery::group::rules::position::Attempts;
 use crate::delivery::group::rules::record::{first_id, first_topic, queued_ms};
 use crate::files::codec::properties::PROPERTY_REAL_TOPIC;

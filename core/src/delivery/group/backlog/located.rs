@@ -2,7 +2,8 @@
 //!
 //! A leader finds jobs, and its client reads their records from its own view of the files.
 
-use crate::commit_log::MessageView;
+use cairnlog_log::MessageView;
+
 use crate::delivery::group::rules::errors::{self, errors_of};
 use crate::files::codec::properties::{PROPERTY_ERROR, PROPERTY_EVERY};
 use crate::job_types::jobs::{JobError, JobState};

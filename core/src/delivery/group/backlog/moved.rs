@@ -3,9 +3,10 @@
 use std::collections::HashMap;
 use std::ops::Range;
 
+use cairnlog_log::MessageView;
+
 use super::{Consumed, Contents, JobSource, Positions, Selection, without};
 use crate::collections::Sort;
-use crate::commit_log::MessageView;
 use crate::delivery::group::rules::position::Attempts;
 use crate::delivery::group::rules::record::{first_queue_offset, is_moved_unfailed};
 use crate::files::codec::properties::{PROPERTY_MOVED, PROPERTY_STORED};

@@ -5,8 +5,9 @@
 
 use std::time::Duration;
 
+use cairnlog_log::MessageView;
+
 use super::SavedPositions;
-use crate::commit_log::MessageView;
 use crate::delivery::group::registry::groups::Groups;
 use crate::delivery::group::rules::position::{Position, Skipped};
 use crate::delivery::group::rules::record::{came_at, first_id, is_retry, time_to_live};

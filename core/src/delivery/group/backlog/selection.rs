@@ -4,8 +4,10 @@
 use std::ops::Range;
 use std::str::FromStr;
 
+use cairnlog_log::MessageView;
+use cairnlog_log::internals::{check_topic, find_at};
+
 use super::{Contents, JobSource, Positions, without};
-use crate::commit_log::{MessageView, check_topic, find_at};
 use crate::delivery::group::registry::groups::Groups;
 use crate::delivery::group::rules::record::{
     first_topic, has_failed_jobs_of, queue_offsets, snoozes_of, topics_with_jobs, was_there,

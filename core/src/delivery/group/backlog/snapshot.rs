@@ -3,10 +3,11 @@
 //! A job gets its next record before the last one is done. So the positions are read first, then
 //! the retries that wait, and then the queues. This finds each job that was unfinished.
 
+use cairnlog_log::MessageView;
+
 use super::positions::Consumed;
 use super::{JobSource, Positions, Selection};
 use crate::collections::OrderedMap;
-use crate::commit_log::MessageView;
 use crate::delivery::group::registry::groups::Groups;
 use crate::delivery::group::rules::position::Attempts;
 use crate::delivery::group::rules::record::topics_with_jobs;

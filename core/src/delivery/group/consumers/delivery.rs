@@ -3,9 +3,10 @@
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
+use cairnlog_log::MessageView;
+
 use super::causes::chain;
 use crate::collections::OrderedMap;
-use crate::commit_log::MessageView;
 use crate::delivery::group::options::MAX_PAUSE_MS;
 use crate::delivery::group::retries::backoff::Failure;
 use crate::delivery::group::rules::errors::{MAX_ERROR_BYTES, Reason};

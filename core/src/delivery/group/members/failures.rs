@@ -3,8 +3,9 @@
 
 use std::time::Duration;
 
+use cairnlog_log::MessageView;
+
 use super::membership::{Membership, PAUSE_AFTER_ERROR, offset_in};
-use crate::commit_log::MessageView;
 use crate::delivery::group::consumers::delivery::{Delivery, DeliveryOwner, Receipt};
 use crate::delivery::group::options::ConsumeMode;
 use crate::delivery::group::retries::backoff::{Failure, Outcome};

@@ -4,8 +4,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
+use cairnlog_log::MessageView;
+use cairnlog_log::internals::read_at;
+
 use super::membership::{Membership, PAUSE_AFTER_ERROR};
-use crate::commit_log::{MessageView, read_at};
 use crate::delivery::dispatch::Dispatcher;
 use crate::delivery::group::backlog::moved::newest_copy;
 use crate::delivery::group::consumers::consumer::Member;

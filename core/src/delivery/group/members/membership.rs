@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use cairnlog_log::MessageView;
+
 use crate::collections::OrderedMap;
-use crate::commit_log::MessageView;
 use crate::delivery::dispatch::Dispatcher;
 use crate::delivery::group::consumers::delivery::{Delivery, DeliveryRoute, Receiver};
 use crate::delivery::group::moves::{Missed, drop_repeats};

@@ -3,8 +3,10 @@
 
 use std::ops::Range;
 
+use cairnlog_log::MessageView;
+use cairnlog_log::internals::{find_at, read_at};
+
 use crate::collections::Sort;
-use crate::commit_log::{MessageView, find_at, read_at};
 use crate::delivery::dispatch::Dispatcher;
 use crate::delivery::group::backlog::moved::MovedJob;
 use crate::delivery::group::backlog::{JobSource, Selection};

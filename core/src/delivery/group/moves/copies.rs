@@ -4,7 +4,9 @@
 //! dies in between, only the log tells that the copy is there. The next opening asks this module
 //! (`recovery.rs`), and so does a client whose leader has died during a retry.
 
-use crate::commit_log::{LogItem, MessageView, Walk, find_at};
+use cairnlog_log::MessageView;
+use cairnlog_log::internals::{LogItem, Walk, find_at};
+
 use crate::delivery::group::rules::record::{
     first_id, is_copy_in_own_queue, named_original, snoozes_of,
 };

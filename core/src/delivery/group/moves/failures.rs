@@ -6,8 +6,10 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use cairnlog_log::MessageView;
+use cairnlog_log::internals::find_at;
+
 use crate::collections::OrderedMap;
-use crate::commit_log::{MessageView, find_at};
 use crate::delivery::group::registry::groups::Groups;
 use crate::delivery::group::rules::position::MessageState;
 use crate::delivery::group::rules::record::{

@@ -1,6 +1,7 @@
 //! Appends a message again to its own queue, with its id and the time of its first record.
 
-use crate::commit_log::MessageView;
+use cairnlog_log::MessageView;
+
 use crate::delivery::group::rules::record::{
     first_id, first_queue_offset, first_stored_ms, ttl_end,
 };

@@ -12,10 +12,11 @@
 
 use std::cell::{Cell, RefCell};
 
+use cairnlog_log::MessageView;
+
 use super::Bookmark;
 use super::copies::{RetryInDoubt, find_originals};
 use crate::collections::OrderedSet;
-use crate::commit_log::MessageView;
 use crate::delivery::group::registry::groups::Groups;
 use crate::delivery::group::rules::position::MessageState;
 use crate::delivery::group::rules::record::{is_copy_in_own_queue, queue_offsets};

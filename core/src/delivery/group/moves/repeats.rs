@@ -3,7 +3,8 @@
 
 use std::ops::Range;
 
-use crate::commit_log::MessageView;
+use cairnlog_log::MessageView;
+
 use crate::delivery::group::registry::groups::Groups;
 use crate::delivery::group::rules::record::{
     first_queue_offset, is_copy_in_own_queue, queue_offsets,

@@ -3,8 +3,9 @@
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
+use cairnlog_log::MessageView;
+
 use super::groups::{Group, Groups};
-use crate::commit_log::MessageView;
 use crate::delivery::group::retries::retry::{Deliveries, Retry};
 use crate::delivery::group::rules::history::existed_before;
 use crate::delivery::group::rules::position::{Attempts, MessageState, Position, Skipped};

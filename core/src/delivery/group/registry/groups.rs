@@ -7,6 +7,8 @@ use std::sync::{Arc, Weak};
 use std::thread::ThreadId;
 use std::time::{Duration, Instant};
 
+use cairnlog_log::internals::Flusher;
+
 use super::pauses::Pauses;
 use crate::collections::OrderedMap;
 use crate::delivery::group::options::{ConsumeMode, ConsumerOptions, StartFrom};
@@ -18,7 +20,6 @@ use crate::delivery::read::{Reading, TimeBoundary};
 use crate::files::codec::pop::pop_retry_topics;
 use crate::files::mapped::MappedFileQueue;
 use crate::filter::Filter;
-use crate::flush::Flusher;
 use crate::indexes::consume_queue::{ConsumeQueue, ConsumeQueues};
 use crate::options::RetentionRule;
 use crate::runtime::error::{Error, Result};

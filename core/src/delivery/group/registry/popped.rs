@@ -11,11 +11,12 @@
 
 use std::time::{Duration, SystemTime};
 
+use cairnlog_log::MessageView;
+use cairnlog_log::internals::find_at;
 use serde_json::{Value, json};
 
 use super::groups::Groups;
 use crate::collections::{OrderedMap, OrderedSet};
-use crate::commit_log::{MessageView, find_at};
 use crate::delivery::group::retries::retry::Retry;
 use crate::files::codec::RecordView;
 use crate::files::codec::pop::pop_retry_topics;

@@ -2,9 +2,11 @@
 
 use std::time::Instant;
 
+use cairnlog_log::MessageView;
+use cairnlog_log::internals::find_at;
+
 use super::groups::{Active, Groups};
 use crate::collections::Sort;
-use crate::commit_log::{MessageView, find_at};
 use crate::delivery::group::rules::record::first_id;
 use crate::delivery::group::rules::state::QueueKey;
 use crate::files::mapped::MappedFileQueue;

@@ -10,11 +10,12 @@ mod move_properties;
 mod properties;
 mod transition;
 
+use cairnlog_log::MessageView;
+
 use self::properties::CopyProperties;
 pub(crate) use self::transition::Deliveries;
 use self::transition::{Transition, Wait};
 use super::backoff::{DEFAULT_MAX_RETRIES, FIRST_LEVEL, Outcome};
-use crate::commit_log::MessageView;
 use crate::delivery::group::rules::record::{
     first_topic, is_copy_of_delivered, is_of_failed_messages, is_retry,
 };

@@ -1,7 +1,8 @@
 //! The errors of a job's last attempts. Each retry and dead letter has them all in a property, so
 //! they outlast the earlier records of the job.
 
-use crate::commit_log::MessageView;
+use cairnlog_log::MessageView;
+
 use crate::files::codec::properties::{
     NAME_VALUE_SEPARATOR, PROPERTY_ERROR, PROPERTY_ERRORS, PROPERTY_SEPARATOR,
 };

@@ -10,8 +10,9 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use cairnlog_log::MessageView;
+
 use crate::collections::b_tree_of;
-use crate::commit_log::MessageView;
 use crate::files::codec::properties::{PROPERTY_DELAY, PROPERTY_REAL_TOPIC};
 use crate::files::codec::record::sys_flag::TRANSACTION_TYPE;
 use crate::jobs::Identity;

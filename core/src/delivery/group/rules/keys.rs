@@ -3,9 +3,10 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
+use cairnlog_log::MessageView;
+
 use super::record::first_topic;
 use crate::collections::OrderedMap;
-use crate::commit_log::MessageView;
 use crate::files::codec::fnv_1a;
 use crate::sys::sync::Mutex;
 use crate::types::names::is_retry_topic;

@@ -6,7 +6,8 @@ use std::borrow::Cow;
 use std::ops::Range;
 use std::time::Duration;
 
-use crate::commit_log::MessageView;
+use cairnlog_log::MessageView;
+
 use crate::files::clock::Clock;
 use crate::files::codec::RecordView;
 use crate::files::codec::pop::{pop_origin, pop_retry_topics};

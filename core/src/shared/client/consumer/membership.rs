@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use cairnlog_log::internals::store_closed;
+
 use super::ClientConsumer;
 use crate::delivery::group::{ConsumeMode, ConsumerOptions, Member, Receipt, StartFrom};
-use crate::flush::store_closed;
 use crate::runtime::error::{Error, Result};
 use crate::shared::client::held::{Held, key_of};
 use crate::shared::client::prefetch::Prefetch;

@@ -2,8 +2,9 @@
 //!
 //! `is_in_first_topic` is false for an original in a retry or dead-letter topic.
 
+use cairnlog_log::MessageView;
+
 use super::transition::{Deliveries, Transition};
-use crate::commit_log::MessageView;
 use crate::delivery::group::rules::record::{
     first_queue_offset, is_copy_of_delivered, is_moved_unfailed,
 };

@@ -2,10 +2,11 @@
 
 use std::borrow::Cow;
 
+use cairnlog_log::MessageView;
+
 use super::Original;
 use super::move_properties::{can_expire, properties_of_move};
 use super::transition::{Transition, Wait};
-use crate::commit_log::MessageView;
 use crate::delivery::group::rules::errors::{self, errors_of};
 use crate::delivery::group::rules::record::{first_id, snoozes_of, ttl_end};
 use crate::files::codec::properties::table::properties_that_are;

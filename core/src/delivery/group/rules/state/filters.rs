@@ -3,8 +3,9 @@
 use std::ops::Range;
 use std::time::Instant;
 
+use cairnlog_log::MessageView;
+
 use super::{Address, GroupState, OTHERS};
-use crate::commit_log::MessageView;
 use crate::delivery::group::rules::position::MemberId;
 use crate::filter::Filter;
 

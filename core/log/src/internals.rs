@@ -1,0 +1,74 @@
+//! All that the engine may use of the private modules, by purpose. Any version can change it.
+//!
+//! Nothing here writes to the log files. For that, the engine has the methods of
+//! [`Log`](crate::Log), and a [`Flusher`].
+
+// Opens and closes a log together with queues and index.
+pub use crate::commit_log::last_shutdown::LastShutdown;
+pub use crate::commit_log::walk_files::WalkStart;
+pub use crate::log::Dependents;
+pub use crate::opening::{
+    DerivedFiles, Environment, FoundLog, Opening, Recovered, plan as plan_recovery,
+};
+
+// Finds out what a directory has, without opening it for writing.
+pub use crate::commit_log::dledger::refuse_dledger;
+pub use crate::commit_log::presence::{absolute_paths, has_queues, not_found, paths_of};
+pub use crate::commit_log::{open_listed, open_log, open_read_only};
+pub use crate::opening::{check_has_only_log, is_log_alone};
+
+// Reads and writes the checkpoint, and finds out how far a log is durable.
+pub use crate::checkpoint::{
+    Checkpoint, CheckpointFile, Notes, QueueSummary, UNTRUSTED_CACHE, check_format,
+    read as read_checkpoint, read_if_possible as read_checkpoint_if_possible,
+};
+pub use crate::commit_log::durable::{check_has_next_file, raise_durable_offset};
+pub use crate::commit_log::next_offsets::{SavedOffsets, TOPIC_QUEUE_TABLE_FILE};
+
+// Checks messages, and builds their records.
+pub use crate::commit_log::{
+    Delayed, RAISE_SIZE, RecordBuilder, check_batch_size, check_queue_id, check_topic,
+    properties_of, same_directory, waits,
+};
+
+// Describes an append to a `Log`, and takes over those that are jobs.
+pub use crate::append::{Appends, Caller, JobWriter, Placement, out_of_line};
+
+// Waits for syncs, also for those of a leader or a broker.
+pub use crate::append::{check_within, not_durable_in_time};
+pub use crate::flush::{
+    Completions, FlushGroups, Flusher, PendingCompletion, store_closed, sync_too_late,
+};
+
+// Counts queue offsets.
+pub use crate::commit_log::TopicTable;
+pub use crate::commit_log::walk_files::count_in_queue;
+pub use crate::removal::{QueueEnd, read_queue_ends};
+
+// Reads records.
+pub use crate::commit_log::{
+    LogItem, Walk, find_at, open_tail, read_at, record_before, warn_of_missed,
+};
+
+// Tells damage from the end of the log, and names it.
+pub use crate::commit_log::last_shutdown::ends_in_zero;
+pub use crate::commit_log::old_damage::with_damaged_bodies;
+pub use crate::commit_log::recover::{copy_lacks_end, durable_is_missing};
+pub use crate::commit_log::{
+    check_pages, check_undamaged_at, damage_at, defect_at, find_record, used_range,
+};
+
+// Follows a log that grows.
+pub use crate::commit_log::FollowLog;
+pub use crate::read::{DurableHere, DurableThere, KnownEnds, LEAST_PAUSE, LogFollower, MAX_PAUSE};
+
+// Decides whether a log file can be removed.
+pub use crate::removal::Removal;
+
+// For the engine's tests.
+#[cfg(feature = "test-hooks")]
+pub use crate::commit_log::{
+    RECORDS_READ,
+    last_shutdown::is_torn,
+    recover::{KnownPart, plan_with},
+};
