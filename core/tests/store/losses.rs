@@ -122,6 +122,7 @@ fn a_transaction_is_not_ended_by_what_ended_another_with_its_index() {
     assert_eq!(store.remove_before(PhysicalOffset::new(SEGMENT)).unwrap().files, 1);
     let copy = copy_of(store.path());
     lose(copy.path(), &["consumequeue"]);
+    std::fs::remove_file(copy.path().join("config/queueEnds.json")).unwrap();
     let store = open(copy.path());
     let second = store.begin_transaction(&Message::new("t", b"second")).unwrap();
     assert_eq!(first.half().queue_offset, second.half().queue_offset);

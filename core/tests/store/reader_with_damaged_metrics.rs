@@ -134,7 +134,9 @@ fn check_all_damage(writer: Writer) {
                 written.damage(damage);
                 let late = Store::open_reader(written.store.path(), &options).unwrap();
                 for reader in [&written.early, &late] {
-                    if (writer, damage) == (Writer::Open, Damage::Older) {
+                    let looks_intact =
+                        matches!(damage, Damage::Older | Damage::LimitOfEarlierVersion);
+                    if writer == Writer::Open && looks_intact {
                         // The next checkpoint shows that the messages are durable.
                         let mut tail = reader.follow("t", START, Filter::all()).unwrap();
                         assert!((0..MESSAGES).all(|_| tail.next_timeout(LONG).unwrap().is_some()));
