@@ -5,6 +5,7 @@ use cairnlog_log::internals::{Appends, waits};
 use crate::types::message::Message;
 
 #[derive(Debug, Clone, Copy)]
+#[expect(clippy::large_enum_variant, reason = "it lives on the stack for one call")]
 pub(crate) enum Submission<'a> {
     Messages(Appends<'a>),
     /// The message of a new transaction.
