@@ -75,7 +75,8 @@ fn assert_nothing_takes_it_for_shorter(scene: &Scene, harm: &str) {
 fn the_table_proves_that_the_last_record_was_durable() {
     let (whole, starts) = flushed_and_killed();
     let last = starts[149].get();
-    let harms: [(&str, &dyn Fn(&Scene)); 4] = [
+    type Harm<'a> = &'a dyn Fn(&Scene);
+    let harms: [(&str, Harm<'_>); 4] = [
         ("a byte of the body", &|scene| scene.overwrite(last + 500, b"?")),
         ("the size", &|scene| scene.overwrite(last, &[0; 4])),
         ("zeros", &|scene| scene.overwrite(starts[140].get(), &[0; 11_000])),

@@ -6,7 +6,6 @@ use std::time::Duration;
 use cairnlog_log::runtime::error::read_only;
 use cairnlog_log::{Log, MessageView, Metrics, ReadOnlyLog, ReadableLog, Result, Scan};
 
-#[expect(clippy::large_enum_variant, reason = "each is alone in its allocation")]
 pub(crate) enum StoreHandle {
     Store(Log),
     Reader(ReadOnlyLog),
