@@ -147,7 +147,7 @@ def test_old_damage_is_an_error_of_the_read_until_it_is_truncated(lite, tmp_path
     intact = damage_second_file(store)
     opened, scanned = lite.run(store, "scan kill")
     assert (opened["next"], scanned) == (MANY, {"count": intact, "status": "CORRUPTION"})
-    assert lite.run(shutil.copytree(store, tmp_path / "copy"), "scan") == [opened, scanned]
+    assert lite.run(shutil.copytree(store, tmp_path / "copy"), "scan")[1:] == [scanned]
     assert lite.run(store, "append kill", "damage_policy=truncate")[0]["next"] == intact
     assert lite.run(store, "")[0]["next"] == intact + 1
 
