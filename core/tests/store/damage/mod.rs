@@ -28,6 +28,8 @@ const SEED: &str = "CAIRNLOG_SEED";
 const SEEDS: &str = "CAIRNLOG_DAMAGE_SEEDS";
 /// A seed mostly waits for syncs and threads.
 const THREADS: usize = 4;
+/// `topicqueuetable` has a CRC of so many bytes at the end of the log.
+const CHECKED_BYTES: u64 = 4096;
 
 #[test]
 fn each_answer_is_right_or_names_the_damage() {
@@ -61,8 +63,12 @@ fn try_seed(seed: u64) {
     }
     let without = try_harm(seed, &twin, &harm, &mut random);
     // After a kill, their checkpoints can have different ends.
-    let last_closed = &scene.originals[scene.closed_count - 1];
-    if !scene.is_killed || harm.log_range().is_some_and(|it| it.end <= last_closed.range.start) {
+    let last_closed = &scene.originals[scene.closed_count - 1].range;
+    let is_before = |end: u64| harm.log_range().is_some_and(|it| it.end <= end);
+    // Of a long last record, an opening without queues checks only the end.
+    let is_unchecked =
+        !is_before(last_closed.start) && is_before(last_closed.end.saturating_sub(CHECKED_BYTES));
+    if is_before(last_closed.start) || !scene.is_killed && !is_unchecked {
         assert_eq!(with_queues, without, "seed {seed}, {scene}, {harm}");
     }
 }
@@ -143,7 +149,7 @@ fn try_backup(expected: Expected<'_>, scene: &Scene) -> Option<Content> {
     expected.check_has_intact_messages(&reader);
     backup(&path, &restored, &scene.options).unwrap_or_else(|error| panic!("{expected}: {error}"));
     let copy = expected.answer("open", Store::open(&restored, &scene.options))?;
-    expected.without_harmed_keys().check_writer(&copy, "g");
+    expected.after_restore().check_writer(&copy, "g");
     Some(Content::of(&copy, scene))
 }
 
