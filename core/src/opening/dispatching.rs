@@ -90,7 +90,9 @@ impl Dispatching {
         let rebuilt = dispatcher.catch_up(end, |at| reporter.look(at.saturating_sub(from)));
         reporter.end(dispatcher.dispatched().get().saturating_sub(from));
         let has_unreadable = !recovered.plan.old_damage.unreadable.is_empty();
-        let rebuilt = rebuilt.and_then(|()| restore_unreadable(&flusher.queues, recovered));
+        let former_ends = &found.former_ends;
+        let rebuilt =
+            rebuilt.and_then(|()| restore_unreadable(&flusher.queues, former_ends, recovered));
         let restored = restore_emptied(&flusher.queues, recovered, rebuilt.is_ok());
         if let Err(error) = rebuilt {
             if trusted && error.status() == Status::Corruption {

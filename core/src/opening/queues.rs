@@ -35,6 +35,8 @@ pub(crate) struct FoundQueues {
     /// Whether the queues are used as they are. If not, they are all built again, and `start` is
     /// the beginning of the log.
     pub(crate) trusted: bool,
+    /// Where the queues ended, if they are built again although they match the checkpoint.
+    pub(crate) former_ends: Vec<QueueEnd>,
 }
 
 impl FoundQueues {
@@ -73,8 +75,11 @@ impl FoundQueues {
                 start,
                 dispatch_from: walk.position,
                 trusted: true,
+                former_ends: Vec::new(),
             });
         }
+        let are_whole = notes.is_some_and(|notes| notes.queues == queues.summary());
+        let former_ends = if are_whole { ends_of(&queues) } else { Vec::new() };
         let min = log.min_offset();
         let left_out = queues.load(min, min)?;
         let start = WalkStart { position: min, timestamp_ms: 0 };
@@ -88,6 +93,7 @@ impl FoundQueues {
             start,
             dispatch_from: min,
             trusted: false,
+            former_ends,
         })
     }
 
@@ -142,6 +148,17 @@ impl FoundQueues {
     }
 }
 
+fn ends_of(queues: &ConsumeQueues) -> Vec<QueueEnd> {
+    let all = queues.all();
+    let ends = all.iter().map(|queue| QueueEnd {
+        topic: queue.topic().to_owned(),
+        queue_id: queue.queue_id(),
+        next_offset: queue.range().end,
+        kind: Some(queue.kind()),
+    });
+    ends.filter(|end| end.next_offset > 0).collect()
+}
+
 /// How the last use of the index ended.
 fn last_stop(before: LastShutdown, checkpoint: &Checkpoint, trusted: bool) -> LastStop {
     let index_timestamp_ms = if before.is_copy_of_open() && !trusted {
@@ -174,9 +191,21 @@ pub(crate) fn raise_next_offsets(queues: &ConsumeQueues, topics: &TopicTable) {
 
 /// Completes the queues whose newest messages are too damaged to be read. The whole log must be
 /// dispatched.
-pub(crate) fn restore_unreadable(queues: &ConsumeQueues, recovered: &Recovered) -> Result<()> {
+pub(crate) fn restore_unreadable(
+    queues: &ConsumeQueues,
+    former_ends: &[QueueEnd],
+    recovered: &Recovered,
+) -> Result<()> {
     if recovered.plan.old_damage.unreadable.is_empty() {
         return Ok(());
+    }
+    // After a cut, they count messages that are gone.
+    if recovered.before.notes.is_some_and(|notes| notes.dispatched_offset <= recovered.plan.end) {
+        for QueueEnd { topic, queue_id, next_offset, kind } in former_ends {
+            let state = recovered.topics.queue(topic, *queue_id);
+            kind.iter().for_each(|kind| state.topic.set_kind(*kind));
+            state.raise_next_offset(*next_offset);
+        }
     }
     let log_min = recovered.log.min_offset();
     for counted in recovered.topics.queues() {

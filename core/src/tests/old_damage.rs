@@ -395,3 +395,18 @@ fn closing_saves_the_ends_of_queues_for_which_the_disk_had_no_room() {
     scene.options.consume_queue_enable = false;
     assert_eq!(scene.open().unwrap().next_queue_offset("quiet", 0).get(), 2);
 }
+
+#[test]
+fn a_restore_knows_the_newest_messages_in_the_queues_of_a_killed_store() {
+    let scene = new_scene(true);
+    let store = scene.open().unwrap();
+    let mut placed = append(&scene, &store, 0..QUIET[1] + 1);
+    let checkpoint = std::fs::read(scene.path().join("checkpoint")).unwrap();
+    placed.extend(append(&scene, &store, QUIET[1] + 1..COUNT));
+    let killed = scene.copy();
+    std::fs::write(killed.path().join("checkpoint"), checkpoint).unwrap();
+    let damaged = Harm::Zeros.apply(killed.path(), &placed, QUIET[1]);
+    let copy = tempfile::tempdir().unwrap();
+    backup(killed.path(), copy.path(), &scene.options).unwrap();
+    check(&Store::open(copy.path(), &scene.options).unwrap(), &placed, &damaged, "restore");
+}

@@ -149,7 +149,7 @@ fn try_backup(expected: Expected<'_>, scene: &Scene) -> Option<Content> {
     expected.check_has_intact_messages(&reader);
     backup(&path, &restored, &scene.options).unwrap_or_else(|error| panic!("{expected}: {error}"));
     let copy = expected.answer("open", Store::open(&restored, &scene.options))?;
-    expected.after_restore().check_writer(&copy, "g");
+    expected.without_harmed_keys().check_writer(&copy, "g");
     Some(Content::of(&copy, scene))
 }
 

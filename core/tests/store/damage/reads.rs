@@ -26,8 +26,6 @@ pub(super) struct Expected<'a> {
     required: Vec<&'a Original>,
     /// The keys of the records in this part of the log need not be found.
     unindexed: Range<u64>,
-    /// The queue offsets of the records in this part of the log may be given again.
-    uncounted: Range<u64>,
     name: String,
 }
 
@@ -55,17 +53,12 @@ impl<'a> Expected<'a> {
                 required.retain(|it| it.range.start < first.batch_start);
             }
         }
-        Self { scene, harm, required, unindexed: 0..0, uncounted: 0..0, name }
+        Self { scene, harm, required, unindexed: 0..0, name }
     }
 
-    /// A backup builds its newest index file again, and warns of the damage. It also builds the
-    /// queues of a killed store again, if the last message in them is damaged.
-    pub(super) fn after_restore(self) -> Self {
-        let harmed = self.harm.log_range().unwrap_or_default();
-        let last = self.scene.originals.iter().rfind(|it| it.range.end <= self.scene.dispatched);
-        let is_rebuilt = self.scene.is_killed && last.is_some_and(|it| it.range.start < harmed.end);
-        let uncounted = if is_rebuilt { harmed.clone() } else { 0..0 };
-        Self { unindexed: harmed, uncounted, ..self }
+    /// A backup builds its newest index file again, and warns of the damage.
+    pub(super) fn without_harmed_keys(self) -> Self {
+        Self { unindexed: self.harm.log_range().unwrap_or_default(), ..self }
     }
 
     /// `None` if the call has failed, which it may only for damage.
@@ -148,10 +141,7 @@ impl<'a> Expected<'a> {
         self.check_log(store);
         for (topic, queue_id) in QUEUES {
             let of_queue = |it: &&&Original| it.topic == topic && it.queue_id == queue_id;
-            let is_counted = |it: &&&Original| {
-                it.range.end <= self.uncounted.start || it.range.start >= self.uncounted.end
-            };
-            let least = self.required.iter().filter(of_queue).filter(is_counted).count() as u64;
+            let least = self.required.iter().filter(of_queue).count() as u64;
             let next = store.next_queue_offset(topic, queue_id).get();
             assert!(next >= least, "{self}: {topic} {queue_id} gives the offset {next} again");
         }
