@@ -143,7 +143,8 @@ project: python-package
 first-steps: python-package
 	$(pytest) -o python_files=test_first_steps.py
 
-# Checks formatting and lints of all languages except Java. A warning is an error.
+# Checks formatting and lints of all languages except Java. A warning is an error. The last command
+# checks the log without the hooks of the tests, as users build it.
 lint:
 	tools/supply/lint.sh
 	$(PYTHON) tools/bindings/generate.py --check
@@ -154,6 +155,7 @@ lint:
 	$(CARGO) fmt --manifest-path tests/fuzz/Cargo.toml --all --check
 	$(CARGO) clippy $(all) --all-targets -- -D warnings
 	$(CARGO) clippy $(all) --test cluster -- -D warnings
+	$(CARGO) clippy --locked -p cairnlog-log -- -D warnings
 
 # Traces loads of the log with strace. Compares their system calls with the list in the reference,
 # and that list with systemd's filter for services.

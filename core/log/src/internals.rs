@@ -67,8 +67,6 @@ pub use crate::removal::Removal;
 
 // For the engine's tests.
 #[cfg(feature = "test-hooks")]
-pub use crate::commit_log::{
-    RECORDS_READ,
-    last_shutdown::is_torn,
-    recover::{KnownPart, plan_with},
-};
+pub use crate::commit_log::RECORDS_READ;
+pub use crate::commit_log::last_shutdown::is_torn;
+pub use crate::commit_log::recover::{KnownPart, plan_with};

@@ -12,7 +12,7 @@ use crate::types::message::Message;
 use crate::types::names::{SCHEDULE_TOPIC, TIMER_TOPIC};
 use crate::types::offset::AppendResult;
 
-/// Writes the records of jobs, through the same [`Appender`].
+/// Writes the records of jobs, through the same `Appender`.
 pub trait JobWriter: Send + Sync {
     /// Writes a message that may be a job. Its topic and queue id are checked.
     fn write_job(&self, builder: &RecordBuilder, message: Message<'_>) -> Result<AppendResult>;

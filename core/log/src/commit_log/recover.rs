@@ -175,7 +175,7 @@ pub(crate) fn plan(
     plan_with(useful_threads(), queue, options, before, known, topics, reporter)
 }
 
-/// Does the work of [`plan`] with this number of threads.
+/// Does the work of `plan` with this number of threads.
 pub fn plan_with(
     threads: usize,
     queue: &MappedFileQueue,
