@@ -11,7 +11,7 @@ use crate::runtime::periodic::{Period, PeriodicService, Starter};
 use crate::runtime::service::Signal;
 
 /// Starts the service. It updates the checkpoint about `interval` after `signal` was woken.
-/// Before that it calls `save_offsets`, and comes again by itself while this returns false.
+/// Before that it calls `save_offsets`, and retries in each interval while this returns false.
 ///
 /// If it panics, the next recovery only writes more of the log again.
 pub(crate) fn start_checkpoint_service(

@@ -93,7 +93,7 @@ impl Remover {
             return Ok(Removal::Blocked("it is not synced yet".to_owned()));
         }
         // A store with queues needs the ends, too, because a user may delete its queues. A job
-        // queue cannot go on without them, and removes files too often for this.
+        // queue always needs its queues, and removes files too often for this.
         let is_job_queue = appender.options.retention_rule == RetentionRule::Jobs;
         if !is_job_queue && oldest.end() > ends_saved_at.load(Ordering::Relaxed) {
             self.save_ends(&|| self.flush())?;
