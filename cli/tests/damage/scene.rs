@@ -118,26 +118,23 @@ impl Base {
 
     /// A store as a killed writer leaves it. Its checkpoint says that all records were dispatched.
     pub(crate) fn killed() -> Self {
-        let (base, store) = Self::filled("a killed", &options());
-        let noted = base.directory.path().join("open/checkpoint");
-        let dispatched = store.max_offset().get().to_be_bytes();
-        // This field is the offset up to which all records are dispatched.
-        crate::common::wait_until("the checkpoint is written", || {
-            fs::read(&noted).unwrap()[2048 + 32..2048 + 40] == dispatched
-        });
-        copy_tree(&base.directory.path().join("open"), &base.path());
-        store.close().unwrap();
-        base
+        const DISPATCHED_OFFSET_AT: usize = 2048 + 32;
+        Self::killed_after_checkpoint(&options(), DISPATCHED_OFFSET_AT)
     }
 
     /// A store without queues as a killed writer leaves it. Its checkpoint has the end of the log.
     pub(crate) fn killed_log() -> Self {
-        let (base, store) = Self::filled("a killed", &options_of_log());
-        let noted = base.directory.path().join("open/checkpoint");
-        let durable = store.max_offset().get().to_be_bytes();
-        // This field is the offset up to which the log is durable.
+        const DURABLE_OFFSET_AT: usize = 2048 + 16;
+        Self::killed_after_checkpoint(&options_of_log(), DURABLE_OFFSET_AT)
+    }
+
+    /// Copies the open store when the field of its checkpoint at `field_at` has the end of the log.
+    fn killed_after_checkpoint(options: &StoreOptions, field_at: usize) -> Self {
+        let (base, store) = Self::filled("a killed", options);
+        let checkpoint = base.directory.path().join("open/checkpoint");
+        let end = store.max_offset().get().to_be_bytes();
         crate::common::wait_until("the checkpoint is written", || {
-            fs::read(&noted).unwrap()[2048 + 16..2048 + 24] == durable
+            fs::read(&checkpoint).unwrap()[field_at..field_at + end.len()] == end
         });
         copy_tree(&base.directory.path().join("open"), &base.path());
         store.close().unwrap();
