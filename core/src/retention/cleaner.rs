@@ -275,7 +275,7 @@ impl Cleaner {
                 }
                 Err(error)
                     if error.status() == Status::DiskFull
-                        && self.parts.writer.space.ballast().release() => {}
+                        && self.parts.writer.space.release_ballast() => {}
                 Err(error) => break Err(error),
             }
         };

@@ -1,5 +1,6 @@
 //! Jobs can end on a disk that takes no new ones, and each attempt ends in one step.
 
+use std::thread;
 use std::time::Duration;
 
 use super::PATIENCE;
@@ -74,6 +75,31 @@ fn a_job_can_be_retried_on_a_disk_that_has_filled_while_the_store_was_closed() {
 }
 
 #[test]
+fn appends_do_not_take_the_ballast_while_it_is_freed() {
+    let mut scene = Scene::new(FlushMode::Async);
+    scene.options.retention_enable = true;
+    scene.options.retention_rule = RetentionRule::Jobs;
+    let store = scene.open().unwrap();
+    let _consumer = store.consumer("g", options()).unwrap();
+    while store.max_offset().get() < 4 * SEGMENT {
+        store.append(&Message::new("t", &[0; 10_000])).unwrap();
+    }
+    store.remove_expired().unwrap();
+    let removal = scene.disk.hold(Call::Remove, "ballast", Hits::From(1));
+    scene.disk.fill_to("", 100);
+    let result = Message::new("results", b"42").properties(&[(PROPERTY_FINISHES, "true")]);
+    thread::scope(|scope| {
+        scope.spawn(|| store.cleaner().make_room());
+        removal.wait_for_call();
+        let appending = scope.spawn(|| store.append(&result));
+        // An append that does not look at the disk ends in this time.
+        thread::sleep(Duration::from_millis(50));
+        removal.open();
+        assert_eq!(appending.join().unwrap().unwrap_err().status(), Status::DiskFull);
+    });
+}
+
+#[test]
 fn a_job_that_cannot_be_retried_waits_and_blocks_no_other() {
     let scene = Scene::new(FlushMode::Async);
     let store = scene.open().unwrap();
@@ -140,7 +166,7 @@ fn a_close_that_only_lacks_space_keeps_the_acknowledgements() {
 /// Calls `answer`, and returns the store as a kill leaves it during the sync of that call.
 fn killed_in_sync(scene: &Scene, answer: impl FnOnce() + Send) -> Scene {
     let gate = scene.disk.hold(Call::SyncData, "commitlog", Hits::From(1));
-    std::thread::scope(|scope| {
+    thread::scope(|scope| {
         scope.spawn(answer);
         gate.wait_for_call();
         let killed = scene.copy();

@@ -241,7 +241,10 @@ fn recover<D: DerivedFiles>(
     derived.load(found_log, plan.end, &topics)?;
     let buffers = Buffers::new(options, size)?;
     found.warn_of_missing_beginning();
-    Ballast(&**disk, path).release_if_full();
+    let ballast = Ballast(&**disk, path);
+    if ballast.is_needed() {
+        ballast.release();
+    }
     let abort = AbortMarker::set(&**disk, path)?;
     let host = store_host::choose(&**disk, path, options, &found, &plan)?;
     saved.remove_if_outdated(&**disk, path, &plan, options)?;

@@ -15,16 +15,16 @@ const PARTS_OF_FREE: u64 = 4;
 
 /// The ballast of the store in a directory.
 #[derive(Debug, Clone, Copy)]
-pub struct Ballast<'a>(pub(crate) &'a dyn Disk, pub(crate) &'a Path);
+pub(crate) struct Ballast<'a>(pub(crate) &'a dyn Disk, pub(crate) &'a Path);
 
 impl Ballast<'_> {
     /// 0 if there is none.
-    pub fn bytes(self) -> u64 {
+    pub(crate) fn bytes(self) -> u64 {
         self.0.find(&self.1.join(BALLAST_FILE)).ok().flatten().map_or(0, |file| file.size_bytes)
     }
 
     /// Gives it a size, unless the disk has too little room for that.
-    pub fn resize(self, bytes: u64) -> io::Result<()> {
+    pub(super) fn resize(self, bytes: u64) -> io::Result<()> {
         let Self(disk, store) = self;
         let path = self.1.join(BALLAST_FILE);
         let file = match disk.find(&path)?.filter(|file| file.size_bytes == bytes) {
@@ -37,7 +37,7 @@ impl Ballast<'_> {
     }
 
     /// Takes back as much of the space as the disk has, after an opening that has failed.
-    pub fn restore(self, bytes: u64) {
+    pub(crate) fn restore(self, bytes: u64) {
         if self.bytes() >= bytes {
             return;
         }
@@ -52,15 +52,12 @@ impl Ballast<'_> {
     }
 
     /// Frees its space. Returns whether there was any.
-    pub fn release(self) -> bool {
+    pub(crate) fn release(self) -> bool {
         self.bytes() > 0 && self.0.remove(&self.1.join(BALLAST_FILE)).is_ok()
     }
 
-    /// Frees its space if the store has less than [`STATE_BYTES`].
-    pub(crate) fn release_if_full(self) {
-        if self.bytes() > 0 && self.0.usage(self.1).is_ok_and(|it| it.available_bytes < STATE_BYTES)
-        {
-            self.release();
-        }
+    /// Whether it exists, and the store has less than [`STATE_BYTES`] beside it.
+    pub(crate) fn is_needed(self) -> bool {
+        self.bytes() > 0 && self.0.usage(self.1).is_ok_and(|it| it.available_bytes < STATE_BYTES)
     }
 }

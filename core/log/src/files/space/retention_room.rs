@@ -130,7 +130,7 @@ struct Division {
 }
 
 impl SpaceAccount {
-    pub fn ballast(&self) -> Ballast<'_> {
+    fn ballast(&self) -> Ballast<'_> {
         Ballast(self.log.disk(), &self.store_path)
     }
 
@@ -174,8 +174,23 @@ impl SpaceAccount {
     /// From now on, appends leave retention its room. Frees the ballast if the disk is full.
     pub fn keep_room(&self) {
         self.keeps_room.store(true, Ordering::Relaxed);
-        self.ballast().release_if_full();
-        self.plan_next_check(&mut self.room.lock());
+        let mut state = self.room.lock();
+        if self.ballast().is_needed() {
+            self.release_locked(&mut state);
+        }
+        self.plan_next_check(&mut state);
+    }
+
+    /// Frees the ballast for retention. Returns whether there was any.
+    pub fn release_ballast(&self) -> bool {
+        self.release_locked(&mut self.room.lock())
+    }
+
+    /// The next check of appends may be from the time before the disk filled. It is due first, or
+    /// they would take all that is freed, also the room of the queues.
+    fn release_locked(&self, _locked: &mut RetentionRoom) -> bool {
+        self.unchecked_end.store(0, Ordering::Relaxed);
+        self.ballast().release()
     }
 
     /// Measures the disk, and frees the ballast if little else is left. `None` if retention needs
@@ -205,7 +220,7 @@ impl SpaceAccount {
             bytes + bytes / 4 + usual / 8 + u64::from(spans_files) * copy_bytes
         };
         if held > 0 && room < usual.max(held) + copy_bytes {
-            self.ballast().release();
+            self.release_locked(state);
         }
         let for_rotation = if usual == 0 { 0 } else { state.for_rotation };
         let tight = usual.max(for_move).max(for_rotation) + copy_bytes;
