@@ -47,7 +47,9 @@ proptest! {
             let range = Entry::with_prefix((number % 3) as u8, &[number / 31]);
             let found: Result<Vec<_>> = set.content().range(range.clone()).collect();
             prop_assert_eq!(found.unwrap(), model.range(range).copied().collect::<Vec<_>>());
-            prop_assert!(set.content().runs.len() < 16);
+            // A run that needs no merge has more than a third of the changes of all newer ones. So
+            // 2,000 changes can make 27 such runs. Without merges, they make about 80.
+            prop_assert!(set.content().runs.len() < 32);
         }
         prop_assert_eq!(all(&set).unwrap(), model.into_iter().collect::<Vec<_>>());
     }
