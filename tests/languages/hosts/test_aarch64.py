@@ -38,6 +38,8 @@ BUILDS = {
     "aarch64-unknown-linux-musl": ("-p", "cairnlog-log", "--tests"),
 }
 PAGE_BYTES = {"aarch64-4k": 4 << 10, "aarch64-16k": 16 << 10}
+# Each case of this property test takes half a minute in the emulator.
+SLOW_TEST = "scans::model"
 
 pytestmark = pytest.mark.parametrize("piece", PAGE_BYTES, scope="module")
 
@@ -98,7 +100,8 @@ def test_a_load_reads_what_it_has_written(guest: Guest, programs: Path, load: st
 
 @pytest.mark.parametrize("target", BUILDS)
 def test_the_tests_of_the_crate_pass(guest: Guest, programs: Path, target: str) -> None:
+    # Some tests write files beside their program.
+    script = 'cp "$0" tests && ./tests --quiet --skip "$1" && PROPTEST_CASES=1 ./tests --quiet "$1"'
     for program in (programs / target).iterdir():
-        # Some tests write files beside their program.
-        printed = output_of(guest, "sh", "-c", 'cp "$0" tests && ./tests --quiet', program)
+        printed = output_of(guest, "sh", "-c", script, program, SLOW_TEST)
         assert re.search(r"ok\. [1-9]\d* passed; 0 failed; 0 ignored", printed), printed

@@ -331,8 +331,11 @@ mod tests {
         let lock = File::open(path.join(LOCK_FILE)).unwrap();
         for (errors, uses_store) in [(Stdio::null(), false), (lock.into(), true)] {
             let mut waiting = Command::new("cat");
-            waiting.stdin(Stdio::piped()).stdout(Stdio::null()).stderr(errors);
+            waiting.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(errors);
             let mut process = waiting.spawn().unwrap();
+            // Until it runs, a child may still have all descriptors of its parent.
+            process.stdin.as_mut().unwrap().write_all(b"?").unwrap();
+            io::Read::read_exact(process.stdout.as_mut().unwrap(), &mut [0]).unwrap();
             let named = format!("in use by process {}", process.id());
             std::fs::write(path.join(ABORT_FILE), process.id().to_string()).unwrap();
             let error = in_use(&OsDisk, path, None).to_string();
