@@ -57,10 +57,12 @@ abstract class StoreTestCase {
     assertEquals(waitingBefore, Completions.waiting(), "futures were left");
     // A thread can need a moment to end.
     long deadline = System.nanoTime() + LONG.toNanos();
-    while (!Leftovers.of(directory).isEmpty() && System.nanoTime() < deadline) {
+    List<String> left = Leftovers.of(directory);
+    while (!left.isEmpty() && System.nanoTime() < deadline) {
       pause();
+      left = Leftovers.of(directory);
     }
-    assertEquals(List.of(), Leftovers.of(directory), "the system still has something of the store");
+    assertEquals(List.of(), left, "the system still has something of the store");
   }
 
   static void eventually(String otherwise, BooleanSupplier condition) {
