@@ -36,7 +36,7 @@ impl Pair {
         let report = self.store.recovery_report();
         assert!(report.clean_stop);
         assert!(report.damage.is_none(), "{:?}", report.damage);
-        self.reopened(lost);
+        self.reopened();
     }
 
     /// Copies the directory as it is now and continues with the copy. This is the state after a
@@ -79,14 +79,11 @@ impl Pair {
         let whole = whole.map_or(0, |record| record.end);
         assert!(end >= whole.max(durable), "{end}, but {whole} was whole and {durable} durable");
         self.model.cut(end);
-        self.reopened(lost);
+        self.reopened();
     }
 
-    fn reopened(&mut self, lost: Lost) {
+    fn reopened(&mut self) {
         self.forget_handles();
-        if lost.queues {
-            self.model.forget_removed();
-        }
         let next = |queue_id: i32| self.model.next(&(crate::model::SCHEDULE.to_owned(), queue_id));
         let levels: Vec<_> =
             self.model.delivered.keys().map(|level| (*level, next(*level))).collect();
@@ -96,11 +93,9 @@ impl Pair {
             }
         }
         assert_eq!(self.store.min_offset().get(), self.model.min);
-        for ((_, queue), offset) in &mut self.persisted {
+        for ((_, queue), offset) in &self.persisted {
             let end = self.model.next(queue);
-            // If messages were removed and their queue was lost, the queue starts again at 0.
-            assert!(*offset <= end || lost.queues, "{queue:?}: the messages of {offset} are lost");
-            *offset = end.min(*offset);
+            assert!(*offset <= end, "{queue:?}: the messages of {offset} are lost");
         }
         self.note_ended_originals();
         self.persisted.retain(|_, offset| *offset > 0);

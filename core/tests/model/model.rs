@@ -248,11 +248,4 @@ impl Model {
                 && record.content.body == waited.content.body
         })
     }
-
-    /// Removes the records that retention has deleted. After the queues were lost, the store no
-    /// longer knows how many there were.
-    pub(crate) fn forget_removed(&mut self) {
-        let min = self.min;
-        self.records.retain(|record| record.start >= min);
-    }
 }
