@@ -6,6 +6,7 @@ use std::time::Duration;
 use super::PATIENCE;
 use super::fault_disk::{Call, Hits};
 use super::scene::{SEGMENT, Scene, wait_for_queues};
+use crate::opening::Environment;
 use crate::{
     Backlog, Consumer, ConsumerOptions, Delivery, EncodedBatch, FlushMode, Message,
     PROPERTY_FINISHES, PROPERTY_RESULT, RetentionRule, StartFrom, Status, Store, encode_batch_item,
@@ -79,8 +80,8 @@ fn appends_do_not_take_the_ballast_while_it_is_freed() {
     let mut scene = Scene::new(FlushMode::Async);
     scene.options.retention_enable = true;
     scene.options.retention_rule = RetentionRule::Jobs;
-    let store = scene.open().unwrap();
-    let _consumer = store.consumer("g", options()).unwrap();
+    let environment = Environment { is_manual: true, ..scene.environment() };
+    let store = Store::open_in(scene.path(), &scene.options, &environment).unwrap();
     while store.max_offset().get() < 4 * SEGMENT {
         store.append(&Message::new("t", &[0; 10_000])).unwrap();
     }
