@@ -89,14 +89,6 @@ def test_no_module_of_a_folder_uses_a_later_one(crate: Path) -> None:
     assert wrong == []
 
 
-def test_the_diagnostics_of_the_log_have_targets_of_cairnlog() -> None:
-    """Programs filter by these. The default would begin with the name of the crate."""
-    for _, path, code in sources(LOG):
-        calls = re.findall(r"tracing::\w+!\(\s*([^,]*)", code)
-        assert set(calls) <= {"target: TARGET"}, path
-        assert not calls or 'const TARGET: &str = "cairnlog::' in code, path
-
-
 # They use `std::fs` itself, for files and directories that are not inside an open store.
 PAST_THE_DISK = {
     # The directory of a backup, and the state files of a store that is given by its path.

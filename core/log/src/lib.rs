@@ -124,7 +124,6 @@
 )]
 
 // These modules change the log, so they are private. `internals` has what the engine may use.
-// Programs filter diagnostics by their targets, so each `TARGET` stays whatever its module is.
 #[doc(hidden)]
 mod append;
 #[doc(hidden)]

@@ -69,8 +69,6 @@ use crate::types::names::{JOB_TABLE_DIRECTORY, RESULT_TOPIC, TIMER_TOPIC};
 use crate::types::offset::AppendResult;
 use crate::types::status::Status;
 
-const TARGET: &str = "cairnlog::log::jobs";
-
 /// The table is saved again after this many bytes of log, which an opening would have to read.
 const SAVE_AFTER_BYTES: u64 = if cfg!(test) { 64 << 10 } else { 64 << 20 };
 /// The same for a store that closes. Reading less is faster than saving.
@@ -321,7 +319,7 @@ impl Jobs {
             Err(error) if self.is_damage(&error) => {
                 // A reader also gets here if the writer has just replaced the files.
                 if self.parts.access != Access::Read {
-                    tracing::warn!(target: TARGET, %error, "the job table is rebuilt from the log");
+                    tracing::warn!(%error, "the job table is rebuilt from the log");
                 }
                 attempt(state)
             }
@@ -403,9 +401,7 @@ impl Jobs {
             let lost = open.table.forget(open.log_min..log_min)?;
             open.log_min = log_min;
             if lost > 0 && open.table.writes {
-                tracing::warn!(
-                    target: TARGET, "{lost} delayed messages were removed with their log files"
-                );
+                tracing::warn!("{lost} delayed messages were removed with their log files");
             }
         }
         Ok(())
@@ -468,7 +464,7 @@ impl Jobs {
             match merged.and_then(|()| self.save(open, CLOSE_AFTER_BYTES)) {
                 Err(error) if self.is_damage(&error) => return Err(error),
                 Err(error) => {
-                    tracing::warn!(target: TARGET, %error, "the next opening reads more of the log")
+                    tracing::warn!(%error, "the next opening reads more of the log")
                 }
                 Ok(_) => {}
             }

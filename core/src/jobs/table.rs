@@ -27,8 +27,6 @@ use crate::types::names::SCHEDULE_TOPIC;
 use crate::types::offset::{PhysicalOffset, offset_message_id};
 use crate::types::status::Status;
 
-const TARGET: &str = "cairnlog::log::jobs::table";
-
 /// A pass over many rows reads this many at a time.
 pub(super) const ROWS_AT_ONCE: usize = if cfg!(test) { 7 } else { 4096 };
 
@@ -626,7 +624,7 @@ impl Table {
             Ok(()) => 0,
             Err(error) if error.status() == Status::Corruption => return Err(error),
             Err(error) => {
-                tracing::warn!(target: TARGET, %error, "the job table grows in memory");
+                tracing::warn!(%error, "the job table grows in memory");
                 2 * self.set.fill()
             }
         };

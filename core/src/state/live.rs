@@ -42,8 +42,6 @@ use crate::sys::disk::{Access, Disk, IfExists};
 use crate::sys::sync::Mutex;
 use crate::sys::words::Words;
 
-const TARGET: &str = "cairnlog::files::state::live";
-
 const SUFFIX: &str = ".live";
 const MAGIC: u64 = u64::from_be_bytes(*b"CAIRNGP1");
 
@@ -267,9 +265,7 @@ impl LivePositions {
         table.is_full = true;
         if let Err(error) = table.disk.remove(&table.path).if_exists() {
             // The next opening does not need it, and replaces it.
-            tracing::debug!(
-                target: TARGET, %error, path = %table.path.display(), "cannot remove a file"
-            );
+            tracing::debug!(%error, path = %table.path.display(), "cannot remove a file");
         }
     }
 }
@@ -307,7 +303,7 @@ impl Table {
                 // Without any file, the next position tries again: the disk may have room by then.
                 self.is_full = bytes > 0;
                 let what = "if the process is killed, some groups get messages again";
-                tracing::warn!(target: TARGET, %error, path = %self.path.display(), "{what}");
+                tracing::warn!(%error, path = %self.path.display(), "{what}");
                 return None;
             }
         }
@@ -428,9 +424,7 @@ pub(super) fn recover_positions(
         return Ok(Some(Vec::new()));
     }
     if !MARKS_AT.iter().any(|at| word(*at) == mark) {
-        tracing::info!(
-            target: TARGET, path = %path.display(), "another program has changed the file"
-        );
+        tracing::info!(path = %path.display(), "another program has changed the file");
         return Ok(None);
     }
     let mut positions = Vec::new();

@@ -44,8 +44,6 @@ pub(crate) use timer_check::{Delivered, TimerCheck, TimerExport};
 pub(crate) use topics::RetryQueue;
 pub use topics::{TopicConfig, Topics};
 
-const TARGET: &str = "cairnlog::files::state::file";
-
 const DATA_VERSION: &str = "dataVersion";
 /// cairnlog's own field in a file. RocketMQ ignores and drops it.
 const NOTES: &str = "cairnlog";
@@ -184,7 +182,7 @@ impl Stored {
         self.live = LivePositions::start(&self.file.disk, &self.file.path, self.file.mark, boot_id)
             .inspect_err(|error| {
                 let what = "if the process is killed, groups get messages again";
-                tracing::warn!(target: TARGET, %error, path = %self.file.path.display(), "{what}");
+                tracing::warn!(%error, path = %self.file.path.display(), "{what}");
             })
             .ok();
         self.live.clone()

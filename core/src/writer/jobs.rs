@@ -26,8 +26,6 @@ use crate::types::message::Message;
 use crate::types::names::TIMER_TOPIC;
 use crate::types::offset::AppendResult;
 
-const TARGET: &str = "cairnlog::log::writer::jobs";
-
 impl Writer {
     /// Fails in a store without queues.
     pub(crate) fn jobs(&self) -> Result<&Jobs> {
@@ -212,9 +210,7 @@ impl Writer {
                 });
             // A full disk must not keep the group from its other jobs.
             if let Err(error) = recorded {
-                tracing::debug!(
-                    target: TARGET, %error, group, "a cancelled job is shown as finished"
-                );
+                tracing::debug!(%error, group, "a cancelled job is shown as finished");
             }
         }
         Ok(())

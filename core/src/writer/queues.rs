@@ -9,8 +9,6 @@ use crate::runtime::error::{Error, Result};
 use crate::state::{RetryQueue, Topics};
 use crate::types::status::Status;
 
-const TARGET: &str = "cairnlog::log::writer::partitioner";
-
 impl Writer {
     /// Takes over the topics of the file `topics.json`.
     pub(crate) fn load_queue_counts(&self, topics: &Topics) {
@@ -27,10 +25,7 @@ impl Writer {
             Ok(true) => changed.wakeup(),
             Ok(false) => {}
             Err(error) => {
-                tracing::debug!(
-                    target: "cairnlog::log::writer", %error, topic,
-                    "a topic's configuration differs"
-                )
+                tracing::debug!(%error, topic, "a topic's configuration differs")
             }
         }
     }
@@ -67,9 +62,7 @@ impl Writer {
             if queue_id > 0
                 && let Err(error) = topics.save(topic)
             {
-                tracing::debug!(
-                    target: TARGET, %error, topic, "a new queue of retries is not saved yet"
-                );
+                tracing::debug!(%error, topic, "a new queue of retries is not saved yet");
             }
         }
         Ok(queue_id)

@@ -7,8 +7,6 @@ use super::Writer;
 use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
 
-const TARGET: &str = "cairnlog::log::writer::steering";
-
 /// What a change of one job takes beside a copy of its record: markers or a control record, queue
 /// units and entries of the index.
 const BYTES_PER_JOB: u64 = 1024;
@@ -38,9 +36,7 @@ impl Writer {
     pub(crate) fn after_change(&self, step: Result<()>) -> Result<()> {
         let Err(error) = step else { return Ok(()) };
         self.log.check_usable()?;
-        tracing::warn!(
-            target: TARGET, %error, "a change of jobs holds, but is not in all files yet"
-        );
+        tracing::warn!(%error, "a change of jobs holds, but is not in all files yet");
         Ok(())
     }
 }

@@ -23,8 +23,6 @@ use crate::sys::disk::{Access, Disk, Entry};
 use crate::types::names::CHECKPOINT_FILE;
 use crate::types::status::Status;
 
-const TARGET: &str = "cairnlog::log::commit_log::presence";
-
 const MOUNT_IT: &str = "mount its disk or correct the path; \
     if the log has no messages there, create the directory";
 const NAME_IT: &str = "name it in commit_log_paths (storePathCommitLog)";
@@ -43,9 +41,7 @@ pub(crate) fn log_directories(
         let exists = !is_absent(disk, path);
         if !exists {
             let path = path.display();
-            tracing::warn!(
-                target: TARGET, %path, "a read-only directory of the log does not exist"
-            );
+            tracing::warn!(%path, "a read-only directory of the log does not exist");
         }
         exists
     });

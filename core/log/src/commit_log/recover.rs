@@ -47,8 +47,6 @@ use crate::sys::disk::{Access, Disk, DiskFile, IfExists};
 use crate::types::offset::PhysicalOffset;
 use crate::types::status::{RecoveryPhase, Status};
 
-const TARGET: &str = "cairnlog::log::commit_log::recover";
-
 /// How many bytes [`write_again`] writes at a time.
 const WRITTEN_AT_ONCE: usize = 1 << 20;
 
@@ -503,7 +501,6 @@ fn set_aside(queue: &MappedFileQueue, store_path: &Path, range: Range<u64>) -> R
         let _ = disk.remove(&path);
     })?;
     tracing::warn!(
-        target: TARGET,
         path = %path.display(), from = range.start, bytes = range.end - range.start,
         "bytes after the end of the log were copied to lost+found"
     );

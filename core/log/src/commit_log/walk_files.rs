@@ -23,8 +23,6 @@ use crate::sys::sync::{Condvar, Mutex};
 use crate::sys::without_signals;
 use crate::types::status::Status;
 
-const TARGET: &str = "cairnlog::log::commit_log::walk_files";
-
 /// The limit for threads, also on machines with more processors.
 const MAX_THREADS: usize = 8;
 /// After this many bytes, a thread checks whether it is still needed, and reports its progress.
@@ -115,7 +113,7 @@ pub(super) fn walk_files(
             if let Err(error) =
                 without_signals(|| thread.spawn_scoped(scope, || walks.work(&mut |_| {})))
             {
-                tracing::warn!(target: TARGET, %error, "fewer threads check the log");
+                tracing::warn!(%error, "fewer threads check the log");
                 break;
             }
         }

@@ -27,8 +27,6 @@ use crate::sys::{
 };
 use crate::types::status::Status;
 
-const TARGET: &str = "cairnlog::files::lock";
-
 /// The file whose first byte is locked. RocketMQ uses the same name and range.
 pub const LOCK_FILE: &str = "lock";
 const LOCK_CONTENT: &[u8] = b"lock";
@@ -91,7 +89,7 @@ impl StoreLock {
                 Ok(directory) => directory,
                 // This user may have access to the files but not to the directory.
                 Err(error) => {
-                    tracing::debug!(target: TARGET, %error, ?path, "cannot hold the log directory");
+                    tracing::debug!(%error, ?path, "cannot hold the log directory");
                     continue;
                 }
             };
@@ -109,7 +107,7 @@ impl StoreLock {
                 // Some file systems cannot lock directories. There the `lock` file has to be
                 // enough.
                 Err(LockRefused::Failed(error)) => {
-                    tracing::debug!(target: TARGET, %error, ?path, "cannot lock the log directory");
+                    tracing::debug!(%error, ?path, "cannot lock the log directory");
                 }
             }
             directories.push((path.clone(), directory));

@@ -11,8 +11,6 @@ use crate::commit_log::next_offsets::NextOffsets;
 use crate::commit_log::{BetweenAppends, TopicTable};
 use crate::files::mapped::MappedFileQueue;
 
-const TARGET: &str = "cairnlog::log::commit_log::next_offsets";
-
 /// With very many queues, the log must grow by so many times the size of the file.
 const LOG_BYTES_PER_SAVED_BYTE: u64 = 128;
 /// Up to this size, the file follows each checkpoint. It fits into one page.
@@ -56,7 +54,7 @@ impl OffsetsSaver {
         };
         (self.saved_at, self.saved_bytes) = (offsets.position(), offsets.size_bytes());
         if let Err(error) = offsets.write(&self.store_path, log, |_| Ok(())) {
-            tracing::debug!(target: TARGET, %error, "a recovery would read the whole log");
+            tracing::debug!(%error, "a recovery would read the whole log");
         }
     }
 }

@@ -12,8 +12,6 @@ use crate::runtime::error::{Error, Result};
 use crate::runtime::periodic::PeriodicService;
 use crate::types::status::Status;
 
-const TARGET: &str = "cairnlog::engine::closing";
-
 /// The parts that only closing uses, and its outcome.
 #[derive(Default)]
 pub(super) struct Ending {
@@ -102,7 +100,7 @@ impl Log {
         ending.outcome = Some(outcome.clone());
         let end = log.published();
         let path = self.path().display();
-        tracing::info!(target: TARGET, %path, end, ok = outcome.is_ok(), "store closed");
+        tracing::info!(%path, end, ok = outcome.is_ok(), "store closed");
         outcome
     }
 
@@ -149,7 +147,7 @@ impl Log {
         let offsets = NextOffsets::take(&self.appender.topics, end);
         let recorded = offsets.write(self.path(), log, |file| file.sync_all());
         if let Err(error) = recorded {
-            tracing::warn!(target: TARGET, %error, "the next opening will read the whole log");
+            tracing::warn!(%error, "the next opening will read the whole log");
         }
     }
 
@@ -166,9 +164,7 @@ impl Log {
     fn mark_cache_untrusted(&self, cause: &Error) {
         let recorded = self.checkpoint.update(|_, notes| notes.boot_id = UNTRUSTED_CACHE);
         if let Err(error) = recorded {
-            tracing::error!(
-                target: TARGET, %error, %cause, "closing failed, and the checkpoint cannot say so"
-            );
+            tracing::error!(%error, %cause, "closing failed, and the checkpoint cannot say so");
         }
     }
 }
@@ -183,9 +179,7 @@ impl Drop for Log {
             && !self.is_closed()
             && let Err(error) = self.close()
         {
-            tracing::error!(
-                target: TARGET, %error, path = %self.path().display(), "closing failed"
-            );
+            tracing::error!(%error, path = %self.path().display(), "closing failed");
         }
     }
 }

@@ -66,8 +66,6 @@ use crate::types::names::CHECKPOINT_FILE;
 use crate::types::offset::host::own_host;
 use crate::types::status::Status;
 
-const TARGET: &str = "cairnlog::opening";
-
 /// If the boot time of the machine differs from the saved one by more than this, the machine may
 /// have been rebooted. In seconds.
 const CLOCK_CHANGE_S: i64 = 30;
@@ -135,7 +133,7 @@ impl StoreFiles {
         {
             let what = "the oldest log files were removed since cairnlog closed the store";
             tracing::warn!(
-                target: TARGET, path = %first.path.display(), from = recorded, to = first.start,
+                path = %first.path.display(), from = recorded, to = first.start,
                 "{what}"
             );
         }

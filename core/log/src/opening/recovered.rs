@@ -25,8 +25,6 @@ use crate::sys::disk::{Disk, HeldDisk};
 use crate::sys::{HAS_LARGE_FOLIOS, boot_id};
 use crate::types::status::Status;
 
-const TARGET: &str = "cairnlog::opening::recovered";
-
 /// The size of the staging buffer, which only synchronous flush uses. It has room for more than is
 /// appended between two syncs.
 const STAGING_BYTES: u64 = 4 << 20;
@@ -129,21 +127,19 @@ impl Recovered {
         let path = self.path.display();
         let report = &plan.report;
         tracing::info!(
-            target: TARGET,
             %path, clean_stop = report.clean_stop, records = report.records, end = plan.end,
             bytes_set_aside = report.bytes_set_aside, took = ?report.duration, "store opened"
         );
         // A backup warns of it by itself.
         if let Some(first) = plan.old_damage.first.as_ref().filter(|_| !self.options.is_of_backup) {
             let what = "the log is damaged: a read that needs a damaged record fails";
-            tracing::warn!(target: TARGET, places = plan.old_damage.places, %first, "{what}");
+            tracing::warn!(places = plan.old_damage.places, %first, "{what}");
         } else if let Some(damage) = report.damage.as_ref().filter(|_| before.is_copy_of_open()) {
-            tracing::warn!(target: TARGET, %path, "{damage}");
+            tracing::warn!(%path, "{damage}");
         }
         let ahead_ms = plan.last_timestamp_ms.saturating_sub(self.environment.clock.wall_ms());
         if ahead_ms >= LEAST_WARNING_MS.cast_signed() {
             tracing::warn!(
-                target: TARGET,
                 %path, ahead_ms,
                 "the clock was set back since the newest message was stored: until it has reached \
                  that time, new messages get the same store time"

@@ -15,8 +15,6 @@ use crate::options::StoreOptions;
 use crate::runtime::error::Result;
 use crate::sys::disk::Disk;
 
-const TARGET: &str = "cairnlog::log::commit_log::next_offsets";
-
 /// Reads the table. Warns if it is damaged, and the store needs it.
 pub(super) fn read(
     disk: &dyn Disk,
@@ -26,7 +24,7 @@ pub(super) fn read(
     SavedOffsets::read(disk, store_path).unwrap_or_else(|error| {
         if !options.consume_queue_enable {
             let path = store_path.join(next_offsets::TOPIC_QUEUE_TABLE_FILE);
-            tracing::warn!(target: TARGET, %error, path = %path.display(), "the whole log is read");
+            tracing::warn!(%error, path = %path.display(), "the whole log is read");
         }
         None
     })

@@ -11,8 +11,6 @@ use crate::runtime::error::{Error, Result};
 use crate::runtime::paths;
 use crate::types::status::Status;
 
-const TARGET: &str = "cairnlog::options::broker_conf";
-
 /// The store of the `broker.conf` from which options were read, and the log that it names.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Origin {
@@ -87,7 +85,6 @@ impl StoreOptions {
             let first = first.display();
             let own = own.display();
             tracing::warn!(
-                target: TARGET,
                 "the options name the log {first}, so the log files in {own} are not used"
             );
         }
@@ -132,8 +129,8 @@ fn read(text: &str, file: Option<&Path>) -> Result<(StoreOptions, Vec<String>)> 
     // This switch comes last, because for a broker it overrides the other one.
     properties.order_by(|it| it.name == "useABSLock");
     let warn = |line: usize, text: String| match file {
-        Some(file) => tracing::warn!(target: TARGET, "{}: line {line}: {text}", file.display()),
-        None => tracing::warn!(target: TARGET, "line {line}: {text}"),
+        Some(file) => tracing::warn!("{}: line {line}: {text}", file.display()),
+        None => tracing::warn!("line {line}: {text}"),
     };
     if properties.is_empty() {
         warn(1, "there are no options here, so all have their defaults".to_owned());

@@ -5,8 +5,6 @@ use std::path::Path;
 use crate::files::mapped::{MAX_SEGMENT_SIZE_BYTES, MIN_SEGMENT_SIZE_BYTES};
 use crate::options::{Preset, RetentionRule, StoreOptions, WhenFull};
 
-const TARGET: &str = "cairnlog::retention::limit";
-
 /// The number of log files that fit into the `max_total_bytes` of a new store. Large messages need
 /// larger files, and then there are fewer.
 const FILES_WITHIN_LIMIT: u64 = 8;
@@ -63,14 +61,12 @@ pub fn warn_of_limit(store_path: &Path, options: &StoreOptions, file_bytes: u64)
     if !options.retention_enable && !refuses {
         let what = "max_total_bytes limits nothing without retention: set retention_enable=true to \
                     delete the oldest messages, or when_full=refuse to keep them";
-        tracing::warn!(target: TARGET, %path, max_total_bytes, "{what}");
+        tracing::warn!(%path, max_total_bytes, "{what}");
     }
     if LEAST_FILES * file_bytes > max_total_bytes {
         let what = "the log files are too large for max_total_bytes, because only whole files are \
                     deleted: create the store with a segment_size_bytes of an eighth of the limit";
-        tracing::warn!(
-            target: TARGET, %path, max_total_bytes, segment_size_bytes = file_bytes, "{what}"
-        );
+        tracing::warn!(%path, max_total_bytes, segment_size_bytes = file_bytes, "{what}");
     }
 }
 

@@ -33,8 +33,6 @@ use crate::sys::guard;
 use crate::sys::sync::Mutex;
 use crate::types::status::Status;
 
-const TARGET: &str = "cairnlog::delivery::read::follow";
-
 /// The least time between two listings of a directory, while the next file is missing or a caller
 /// asks for the beginning of the log.
 pub(super) const LIST_SOON: Duration = Duration::from_millis(10);
@@ -243,7 +241,7 @@ impl LogFollower {
         *listed = Instant::now();
         self.durable.note_listing(*listed);
         if let Err(error) = self.take_in_files() {
-            tracing::debug!(target: TARGET, %error, "the log's files could not be looked at");
+            tracing::debug!(%error, "the log's files could not be looked at");
             return false;
         }
         self.exchanged.lock().is_none()

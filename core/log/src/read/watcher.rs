@@ -12,8 +12,6 @@ use crate::runtime::service::{ServiceThread, Signal};
 use crate::sys::sync::Mutex;
 use crate::sys::{NoFork, ProcessLocal};
 
-const TARGET: &str = "cairnlog::delivery::read::watcher";
-
 const INTERVAL: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
@@ -39,8 +37,7 @@ impl LogFollower {
         let log_min = self.log.min_offset();
         watcher.watched.push(Watched { follower: Arc::clone(self), log_min, on_removal });
         if watcher.thread.is_none() && NoFork::install() {
-            let on_panic =
-                |message: String| tracing::error!(target: TARGET, message, "cairn-watch panicked");
+            let on_panic = |message: String| tracing::error!(message, "cairn-watch panicked");
             watcher.thread =
                 ServiceThread::start("cairn-watch", Arc::default(), run, on_panic).ok();
         }

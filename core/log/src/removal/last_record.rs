@@ -7,8 +7,6 @@ use crate::files::codec::record::{BLANK_BYTES, CrcCheck};
 use crate::files::mapped::{MappedFile, MappedFileQueue};
 use crate::sys::disk::Access;
 
-const TARGET: &str = "cairnlog::retention::last_record";
-
 /// Without the note, such a scan fails. That is no reason to keep the file.
 pub(super) fn save_last_record_end(
     log: &MappedFileQueue,
@@ -19,9 +17,7 @@ pub(super) fn save_last_record_end(
     let ends = log.removed_ends().with(end);
     log.set_removed_ends(ends);
     if let Err(error) = checkpoint.update(|_, notes| notes.retention.removed_ends = ends) {
-        tracing::debug!(
-            target: TARGET, %error, "other processes do not learn where a removed file has ended"
-        );
+        tracing::debug!(%error, "other processes do not learn where a removed file has ended");
     }
 }
 

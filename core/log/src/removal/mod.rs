@@ -18,8 +18,6 @@ use crate::runtime::error::Result;
 use crate::sys::sync::Mutex;
 use crate::types::status::Status;
 
-const TARGET: &str = "cairnlog::retention::cleaner";
-
 /// The commit log files that a call removed. Their disk space is free when the program holds no
 /// [`MessageView`](crate::MessageView) into them any more.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -107,7 +105,7 @@ impl Remover {
         last_record::save_last_record_end(log, &self.checkpoint, oldest);
         log.remove_first()?;
         let path = oldest.path().display();
-        tracing::info!(target: TARGET, %path, "a commit log file was removed");
+        tracing::info!(%path, "a commit log file was removed");
         Ok(())
     }
 
@@ -131,7 +129,7 @@ impl Remover {
             return true;
         }
         if let Err(error) = self.finish() {
-            tracing::debug!(target: TARGET, %error, "the ends of the queues are not saved yet");
+            tracing::debug!(%error, "the ends of the queues are not saved yet");
         }
         !self.has_unsaved_ends.load(Ordering::Relaxed)
     }
@@ -161,7 +159,7 @@ impl Remover {
     pub fn warn_of_kept(&self, file: &MappedFile, reason: &str) {
         if self.warned_at.swap(file.end(), Ordering::Relaxed) != file.end() {
             let what = "a log file that is due stays, with all after it";
-            tracing::warn!(target: TARGET, path = %file.path().display(), "{what}: {reason}");
+            tracing::warn!(path = %file.path().display(), "{what}: {reason}");
         }
     }
 }

@@ -14,8 +14,6 @@ use crate::files::config;
 use crate::runtime::error::Result;
 use crate::sys::disk::Disk;
 
-const TARGET: &str = "cairnlog::retention::queue_ends";
-
 const FILE: &str = "queueEnds.json";
 const TOPICS: &str = "topics";
 const HAS_BATCHES: &str = "hasInnerBatches";
@@ -73,9 +71,7 @@ pub(crate) fn restore_queue_ends(disk: &Arc<dyn Disk>, store_path: &Path, topics
 /// Reads the saved ends. If the file is damaged, warns and returns none.
 pub fn read_queue_ends(disk: &Arc<dyn Disk>, store_path: &Path) -> Vec<QueueEnd> {
     let mut fields = config::read_file(disk, store_path, FILE).unwrap_or_else(|error| {
-        tracing::warn!(
-            target: TARGET, %error, "queues whose messages were deleted may begin at 0 again"
-        );
+        tracing::warn!(%error, "queues whose messages were deleted may begin at 0 again");
         Default::default()
     });
     let mut take = |name| fields.remove(name).unwrap_or_default();

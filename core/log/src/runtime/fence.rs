@@ -8,8 +8,6 @@ use crate::runtime::error::{Error, Result};
 use crate::runtime::metrics::Recorder;
 use crate::types::status::Status;
 
-const TARGET: &str = "cairnlog::runtime::fence";
-
 /// Has the first error that makes later writes unsafe. It is never cleared, because the kernel may
 /// drop pages after a failed sync. Only recovery can find out what is on the disk.
 #[derive(Debug, Default)]
@@ -28,9 +26,7 @@ impl Fence {
     pub fn raise(&self, cause: &Error) {
         if self.cause.set(cause.clone()).is_ok() {
             self.metrics.iter().for_each(|metrics| metrics.fenced(cause.status()));
-            tracing::error!(
-                target: TARGET, %cause, "the store refuses writes until it is opened again"
-            );
+            tracing::error!(%cause, "the store refuses writes until it is opened again");
         }
     }
 

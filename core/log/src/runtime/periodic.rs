@@ -10,8 +10,6 @@ use crate::runtime::error::Result;
 use crate::runtime::service::{ServiceThread, Signal, Wake};
 use crate::sys::sync::Mutex;
 
-const TARGET: &str = "cairnlog::runtime::periodic";
-
 /// How often [`Starter::run`] is called. In an idle store, it is half as often.
 pub(crate) const START_INTERVAL: Duration = Duration::from_millis(500);
 /// After a failure, a periodic service waits this long, and then its interval.
@@ -77,7 +75,7 @@ impl Period {
         while (again || signal.wait(patience) == Wake::Notified) && !signal.rest(delay) {
             delay = self.interval;
             again = work(signal).unwrap_or_else(|error| {
-                tracing::error!(target: TARGET, %error, "{}", self.failure);
+                tracing::error!(%error, "{}", self.failure);
                 signal.rest(PAUSE_AFTER_ERROR);
                 true
             });
@@ -86,7 +84,7 @@ impl Period {
 }
 
 fn log_panic(name: &str, message: &str) {
-    tracing::error!(target: TARGET, message, "{name} panicked");
+    tracing::error!(message, "{name} panicked");
 }
 
 /// A periodic service that has a thread only while its work is due.
@@ -184,7 +182,7 @@ impl StartsLater for Periodic {
         }
         match self.start_thread(Duration::ZERO, Some(Duration::ZERO)) {
             Ok(thread) => *state = PeriodicState { thread: Some(thread), woken: None },
-            Err(error) => tracing::error!(target: TARGET, %error, "{failure}"),
+            Err(error) => tracing::error!(%error, "{failure}"),
         }
         state.woken.is_some()
     }

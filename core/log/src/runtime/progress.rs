@@ -10,8 +10,6 @@ use std::time::{Duration, Instant};
 use crate::runtime::service::catch_panic;
 use crate::types::status::RecoveryPhase;
 
-const TARGET: &str = "cairnlog::runtime::progress";
-
 /// The shortest time between two calls of the listener.
 const TELL_EVERY: Duration = Duration::from_millis(100);
 /// The time between two lines in the diagnostics.
@@ -114,7 +112,7 @@ impl Reporter {
             let phase = self.phase.name();
             let bytes_done = self.done;
             let bytes_total = self.total;
-            tracing::info!(target: TARGET, phase, bytes_done, bytes_total, "recovering");
+            tracing::info!(phase, bytes_done, bytes_total, "recovering");
         }
         // [`Self::end`] makes the last call of the phase.
         if self.done < self.total && now.duration_since(self.told) >= TELL_EVERY {
@@ -139,7 +137,7 @@ impl Reporter {
         let bytes_total = self.total;
         let progress = RecoveryProgress { phase, bytes_done, bytes_total };
         if let Err(message) = catch_panic(|| listener(progress)) {
-            tracing::error!(target: TARGET, message, "a recovery listener panicked");
+            tracing::error!(message, "a recovery listener panicked");
             self.listener = RecoveryListener::default();
         }
     }

@@ -10,8 +10,6 @@ use crate::sys::Origin;
 use crate::sys::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering, fence};
 use crate::sys::sync::{Condvar, Mutex};
 
-const TARGET: &str = "cairnlog::runtime::watermark";
-
 /// A position in the log. A thread that reads a value also sees everything that was written before
 /// the value was set.
 #[derive(Debug, Default)]
@@ -63,7 +61,7 @@ impl Woken {
     pub fn wake_all(self) {
         for waker in self.0 {
             if let Err(message) = catch_panic(|| waker.wake()) {
-                tracing::error!(target: TARGET, message, "a waker panicked");
+                tracing::error!(message, "a waker panicked");
             }
         }
     }

@@ -19,8 +19,6 @@ use super::guard::{Guard, map_zeros};
 use super::memory::Memory;
 use super::{Access, Kernel, Os, uninterrupted};
 
-const TARGET: &str = "cairnlog::sys::region";
-
 /// The size of a page. RocketMQ uses this value on every machine.
 pub(crate) const PAGE_BYTES: u64 = 4096;
 
@@ -79,9 +77,7 @@ impl Region {
         if let Owner::Mapping(mapping) = &region.owner
             && let Err(error) = Os::lock_on_fault(mapping)
         {
-            tracing::warn!(
-                target: TARGET, %error, length, "a transient pool buffer cannot be locked"
-            );
+            tracing::warn!(%error, length, "a transient pool buffer cannot be locked");
         }
         Ok(region)
     }

@@ -12,8 +12,6 @@ use crate::state::consumer_offsets::Departure;
 use crate::types::names::{RETRY_TOPIC_PREFIX, group_of_failed};
 use crate::types::offset::QueueOffset;
 
-const TARGET: &str = "cairnlog::engine::joining";
-
 impl Engine {
     /// Call this before a member joins its group. No job moves until the result is dropped.
     pub(in crate::engine) fn prepare_join(
@@ -102,7 +100,7 @@ impl Engine {
         if let Some(successor) = &successor {
             let what = "a replaced group has returned, so it and its successor now both get each \
                         job; to end that, delete one of them, or name it in the option replaces";
-            tracing::warn!(target: TARGET, group, topic, successor, "{what}");
+            tracing::warn!(group, topic, successor, "{what}");
         }
         let continued = match successor {
             Some(successor) if skips_finished => Some(self.continue_successor(
@@ -244,7 +242,7 @@ impl Engine {
             if jobs > 0 {
                 let what = "a new group gets jobs that another group has finished; name its \
                             start_from, or use the option replaces if it takes the other's place";
-                tracing::warn!(target: TARGET, group, topic, other, jobs, "{what}");
+                tracing::warn!(group, topic, other, jobs, "{what}");
                 break;
             }
         }

@@ -30,8 +30,6 @@ use crate::state::consumer_offsets::{Departure, Leftovers, check_group};
 use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, group_of_failed};
 use crate::types::offset::AppendResult;
 
-const TARGET: &str = "cairnlog::engine::leaving";
-
 /// Who gets the unfinished jobs of a group that leaves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::engine) enum Successor<'a> {
@@ -91,7 +89,7 @@ impl Engine {
         groups.leave_topics(group, &left)?;
         for topic in topics.iter().filter(|it| successor != Successor::Unknown && paused.has(it)) {
             let what = "the pause of a replaced group has ended: its successor gets the jobs";
-            tracing::warn!(target: TARGET, group, topic, "{what}");
+            tracing::warn!(group, topic, "{what}");
         }
         for topic in topics {
             self.writer.after_change(self.delete_copies(group, topic))?;

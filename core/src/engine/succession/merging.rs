@@ -24,8 +24,6 @@ use crate::state::OffsetSet;
 use crate::state::consumer_offsets::Start;
 use crate::types::status::Status;
 
-const TARGET: &str = "cairnlog::engine::merging";
-
 /// The physical offset in the id of a job. The messages of an inner batch share it.
 pub(super) fn id_of(job: &MessageView) -> u64 {
     Identity::of(&job.record()).id
@@ -44,7 +42,7 @@ impl Engine {
     pub(super) fn merge_or_warn(&self, group: &str, other: &str, topic: &str) {
         if let Err(error) = self.merge(group, other, topic) {
             let what = "the option replaces has no effect yet, so both groups get each job";
-            tracing::warn!(target: TARGET, group, topic, other, %error, "{what}");
+            tracing::warn!(group, topic, other, %error, "{what}");
         }
     }
 

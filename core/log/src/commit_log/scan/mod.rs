@@ -29,8 +29,6 @@ use crate::runtime::error::{Error, Result};
 use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
 
-const TARGET: &str = "cairnlog::log::commit_log::scan";
-
 /// What all scans of an open store or reader share.
 #[derive(Debug, Default)]
 pub(crate) struct ScanContext {
@@ -373,7 +371,7 @@ impl Scan {
 pub fn warn_of_missed(at: u64, first: u64) {
     let what = "retention has removed a part of the log that the tail has not read, so it may have \
                 missed messages; with the option strict_tail, it fails instead";
-    tracing::warn!(target: TARGET, from = at, to = first, "{what}");
+    tracing::warn!(from = at, to = first, "{what}");
 }
 
 fn was_removed(at: u64, first: u64) -> Error {

@@ -11,8 +11,6 @@ use crate::runtime::error::{Error, Result};
 use crate::types::offset::PhysicalOffset;
 use crate::types::status::Status;
 
-const TARGET: &str = "cairnlog::log::commit_log::scan";
-
 impl Scan {
     /// Makes the scan skip damage.
     pub(crate) fn skipping_damage(self, context: &Arc<ScanContext>) -> Self {
@@ -44,7 +42,7 @@ impl Scan {
         }
         context.skipped_bytes.fetch_add(range.end - range.start, Ordering::Relaxed);
         let what = "a scan has skipped a damaged part of the log, and lacks its messages";
-        tracing::warn!(target: TARGET, from = range.start, to = range.end, %error, "{what}");
+        tracing::warn!(from = range.start, to = range.end, %error, "{what}");
         self.skipped.push(PhysicalOffset::new(range.start)..PhysicalOffset::new(range.end));
         Ok(())
     }

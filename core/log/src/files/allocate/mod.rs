@@ -33,8 +33,6 @@ use crate::sys::disk::IfExists;
 use crate::sys::sync::{Condvar, Mutex, MutexGuard};
 use crate::types::status::Status;
 
-const TARGET: &str = "cairnlog::files::allocate";
-
 /// How long an append waits for a file or for space, while its process runs.
 const ALLOCATION_TIMEOUT: Duration =
     Duration::from_secs(if cfg!(any(test, feature = "test-hooks")) { 60 } else { 5 });
@@ -204,7 +202,7 @@ impl AllocateMappedFileService {
     /// reserves space.
     pub(crate) fn set_current(&self, target: AppendTarget) {
         if let Err(error) = self.shared.take_kept(&target.file) {
-            tracing::debug!(target: TARGET, %error, "no space is reserved from the last opening");
+            tracing::debug!(%error, "no space is reserved from the last opening");
         }
         self.shared.state.lock().adopt(target, self.shared.queue.published());
         self.shared.signal.wakeup();
@@ -383,9 +381,7 @@ impl Allocator {
                 // An append may have passed the new mark during the work, before the mark was set.
                 Ok(()) => self.appended_to(self.queue.published()),
                 Err(error) => {
-                    tracing::warn!(
-                        target: TARGET, %error, "no space can be reserved for new messages"
-                    );
+                    tracing::warn!(%error, "no space can be reserved for new messages");
                     let mut state = self.state.lock();
                     // Who began to wait during the work gets an attempt of its own: the cause may
                     // be gone by now.
@@ -426,9 +422,7 @@ impl Allocator {
             if let (Some((_, file)), true) = (finished, self.settings.warm)
                 && let Err(error) = file.region().unlock()
             {
-                tracing::warn!(
-                    target: TARGET, %error, path = %file.path().display(), "cannot unlock"
-                );
+                tracing::warn!(%error, path = %file.path().display(), "cannot unlock");
             }
         }
     }
@@ -642,7 +636,7 @@ impl Allocator {
             let current = self.state.lock().current.as_ref().map(|it| it.file.reserved_end());
             limit.keep(current.unwrap_or(new.start()));
         } else if let Err(error) = limit.remove() {
-            tracing::debug!(target: TARGET, %error, "the write limit stays");
+            tracing::debug!(%error, "the write limit stays");
         }
     }
 
@@ -660,9 +654,7 @@ impl Allocator {
                 return Err(Error::new(Status::PoolExhausted, what)
                     .advise("try again, or set a larger transient_store_pool_size"));
             }
-            tracing::warn!(
-                target: TARGET, start, "no transient pool buffer is free: appends go to the file"
-            );
+            tracing::warn!(start, "no transient pool buffer is free: appends go to the file");
         }
         let file = Arc::new(self.create_where_room_is(start)?);
         settings.space.add_created(&file);
@@ -670,15 +662,10 @@ impl Allocator {
         if settings.warm && file.reserved_end() == file.end() {
             file.region().populate(0..file.index(file.end()));
             if let Err(error) = file.region().lock() {
-                tracing::warn!(
-                    target: TARGET, %error, path = %file.path().display(), "cannot lock in memory"
-                );
+                tracing::warn!(%error, path = %file.path().display(), "cannot lock in memory");
             }
         } else if settings.warm {
-            tracing::warn!(
-                target: TARGET, path = %file.path().display(),
-                "the disk is too full to warm the file"
-            );
+            tracing::warn!(path = %file.path().display(), "the disk is too full to warm the file");
         } else if buffer.is_none() && self.demand() == Demand::LargeFolios {
             let first = (start + LEAST_POPULATED_BYTES).min(file.reserved_end());
             file.region().populate(0..file.index(first));

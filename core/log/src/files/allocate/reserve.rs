@@ -14,8 +14,6 @@ use crate::sys::MAX_RESERVED_AT_ONCE;
 use crate::sys::region::PAGE_BYTES;
 use crate::types::status::Status;
 
-const TARGET: &str = "cairnlog::files::allocate::reserve";
-
 /// Before it creates the next file, the service reserves this many times the space that the current
 /// file already uses.
 const RESERVED_BEFORE_A_FILE: u64 = 4;
@@ -191,7 +189,7 @@ impl Allocator {
     /// Frees the space of the current file that the closed store does not keep.
     pub(super) fn release_reserve(&self, file: &MappedFile) {
         if let Err(error) = file.release_from(self.kept_end()) {
-            tracing::debug!(target: TARGET, %error, "reserved space stays");
+            tracing::debug!(%error, "reserved space stays");
         }
     }
 
@@ -209,7 +207,7 @@ impl Allocator {
             let mut released = Ok(());
             self.settings.space.give_back(file, |kept| released = self.shrink(file, kept));
             if let Err(error) = released {
-                tracing::debug!(target: TARGET, %error, "reserved space stays");
+                tracing::debug!(%error, "reserved space stays");
             }
         }
         if let [_, Some(current)] = &files

@@ -15,8 +15,6 @@ use crate::files::mapped::MappedFileQueue;
 use crate::runtime::error::Result;
 use crate::sys::sync::{Mutex, MutexGuard};
 
-const TARGET: &str = "cairnlog::files::clock::steps";
-
 /// The clock counts as set if it is off by at least this much. Reading both clocks is more exact.
 const MIN_STEP_MS: u64 = 100;
 /// The store logs a warning for a step of at least this much.
@@ -304,7 +302,7 @@ impl ClockSteps {
         if let Some(keeper) = &seen.keeper
             && let Err(error) = keeper.keep_clock(seen.known.clone())
         {
-            tracing::error!(target: TARGET, %error, "cannot note that the clock was set");
+            tracing::error!(%error, "cannot note that the clock was set");
         }
         step
     }
@@ -312,8 +310,6 @@ impl ClockSteps {
 
 fn warn_of_step(by_ms: i64) {
     if by_ms.unsigned_abs() >= LEAST_WARNING_MS {
-        tracing::warn!(
-            target: TARGET, by_ms, "clock change while the store is open"
-        );
+        tracing::warn!(by_ms, "clock change while the store is open");
     }
 }

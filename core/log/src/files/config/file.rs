@@ -16,8 +16,6 @@ use crate::sys::disk::{Access, Disk, IfExists};
 use crate::types::names::CHECKPOINT_FILE;
 use crate::types::status::Status;
 
-const TARGET: &str = "cairnlog::files::state::file";
-
 /// The size limit for reading and writing a file. Without one, a damaged file could take all
 /// memory.
 pub const MAX_STATE_FILE_BYTES: usize = 256 << 20;
@@ -105,7 +103,7 @@ impl StateFile {
                 file.mark = mark;
                 let missing = || Error::new(Status::PathNotFound, "missing").at_path(&file.path);
                 let damage = main.damage().unwrap_or_else(missing).advise(OLDER_COPY);
-                tracing::warn!(target: TARGET, "{damage}");
+                tracing::warn!("{damage}");
                 file.damage = Some(damage);
                 return Ok((file, Some(content)));
             }
@@ -290,9 +288,7 @@ pub fn additions<T>(
         match fields.map(|fields| fields.and_then(&decode)) {
             Some(Ok(addition)) => additions.push(addition),
             Some(Err(error)) => {
-                tracing::warn!(
-                    target: TARGET, path = %path.display(), error, "an incomplete line is left out"
-                );
+                tracing::warn!(path = %path.display(), error, "an incomplete line is left out");
             }
             None => {}
         }

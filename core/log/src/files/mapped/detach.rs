@@ -7,8 +7,6 @@
 use super::MappedFile;
 use crate::files::codec::record::{BLANK_BYTES, CrcCheck, Parsed, parse};
 
-const TARGET: &str = "cairnlog::files::mapped::detach";
-
 /// A larger file is not worth its memory.
 const MAX_DETACHED_BYTES: u64 = 64 << 20;
 
@@ -27,9 +25,7 @@ impl MappedFile {
         let length = self.index(blank) + BLANK_BYTES as usize;
         // SAFETY: a file that has its blank never changes, and has no record after it.
         if let Err(error) = unsafe { self.region().copy_to_memory(length) } {
-            tracing::debug!(
-                target: TARGET, %error, "a removed log file keeps its space while a job holds it"
-            );
+            tracing::debug!(%error, "a removed log file keeps its space while a job holds it");
         }
     }
 }

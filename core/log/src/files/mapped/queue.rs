@@ -23,8 +23,6 @@ use crate::sys::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use crate::sys::sync::{Mutex, MutexGuard, RwLock};
 use crate::types::status::Status;
 
-const TARGET: &str = "cairnlog::files::mapped::queue";
-
 /// How many zeros are written ahead of the log's end in one piece. Commits wait while a piece is
 /// written.
 const ZEROS_AT_ONCE: u64 = 128 << 10;
@@ -585,9 +583,7 @@ impl MappedFileQueue {
             let length = range.end.saturating_sub(from).min(ZEROS_AT_ONCE);
             if let Err(error) = file.write_zeros(from, length) {
                 // Appends continue without the zeros. If the file has a fault, they will report it.
-                tracing::warn!(
-                    target: TARGET, %error, "no zeros can be written ahead of the log's end"
-                );
+                tracing::warn!(%error, "no zeros can be written ahead of the log's end");
                 return false;
             }
             from += length.max(1);

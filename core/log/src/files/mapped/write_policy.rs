@@ -30,8 +30,6 @@ use std::time::{Duration, Instant};
 use crate::sys::region::Region;
 use crate::sys::sync::Mutex;
 
-const TARGET: &str = "cairnlog::files::mapped::write_policy";
-
 /// The size of the largest folio.
 pub(crate) const LARGE_FOLIO_BYTES: u64 = 2 << 20;
 /// With so much in one sync, large folios cost less than the other ways.
@@ -120,9 +118,7 @@ impl WritePolicy {
                 self.allow_writes(MAX_WRITES, log_end);
             }
             Err(error) => {
-                tracing::warn!(
-                    target: TARGET, %error, "no memory for a buffer: syncs will write more"
-                )
+                tracing::warn!(%error, "no memory for a buffer: syncs will write more")
             }
         }
     }

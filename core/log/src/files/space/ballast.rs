@@ -6,8 +6,6 @@ use std::path::Path;
 use crate::sys::disk::{Access, Disk, IfExists};
 use crate::types::names::BALLAST_FILE;
 
-const TARGET: &str = "cairnlog::files::space::ballast";
-
 /// The room that a store needs for state files, queues, and the records of an operator.
 pub(crate) const STATE_BYTES: u64 = 256 << 10;
 /// The ballast grows only to one of so many parts of the free space.
@@ -47,7 +45,7 @@ impl Ballast<'_> {
         if bytes > 0
             && let Err(error) = self.0.create(&path, bytes).and_then(|it| it.allocate(0, bytes))
         {
-            tracing::debug!(target: TARGET, %error, "no space is held back for a full disk");
+            tracing::debug!(%error, "no space is held back for a full disk");
         }
     }
 

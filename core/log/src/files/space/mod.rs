@@ -29,8 +29,6 @@ use crate::sys::disk::DiskUsage;
 use crate::sys::sync::Mutex;
 use crate::types::status::Status;
 
-const TARGET: &str = "cairnlog::files::space";
-
 /// With this much free space, the disk of a job queue is not too full, however large it is.
 const AMPLE_BYTES: u64 = 1 << 30;
 /// The most of a log file that retention usually keeps room for. It is a log file of the preset.
@@ -180,13 +178,8 @@ impl SpaceAccount {
         drop(room);
         let path = self.store_path.display();
         match (before, percent) {
-            (0, 1..) => {
-                let per_cent = percent; // The released name of the field in the log line.
-                tracing::warn!(
-                    target: TARGET, %path, per_cent, "the file system is too full: appends fail"
-                );
-            }
-            (1.., 0) => tracing::info!(target: TARGET, %path, "there is space again: appends work"),
+            (0, 1..) => tracing::warn!(%path, percent, "the file system is too full: appends fail"),
+            (1.., 0) => tracing::info!(%path, "there is space again: appends work"),
             _ => {}
         }
         pressure

@@ -22,8 +22,6 @@ use super::{AMPLE_BYTES, MAX_COPY_BYTES, PARTS_OF_DISK, SpaceAccount};
 use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
 
-const TARGET: &str = "cairnlog::files::space::retention_room";
-
 /// A log with fewer files has little to free.
 const LEAST_FILES: u64 = 3;
 /// The ballast of such a log has half its size, and changes in these steps.
@@ -104,7 +102,7 @@ impl RetentionRoom {
         let gives_up = room < least || has_refused && gained_bytes == 0;
         if gives_up && !self.has_given_up_rotation {
             let what = "no room is kept to move all unfinished jobs";
-            tracing::debug!(target: TARGET, room, bytes, gained_bytes, "{what}");
+            tracing::debug!(room, bytes, gained_bytes, "{what}");
         }
         self.has_given_up_rotation = gives_up;
         let spare = (room + gained_bytes).saturating_sub(bytes);
@@ -167,7 +165,7 @@ impl SpaceAccount {
             resized = ballast.resize(STATE_BYTES);
         }
         if let Err(error) = resized {
-            tracing::debug!(target: TARGET, %error, "no space is held back for a full disk");
+            tracing::debug!(%error, "no space is held back for a full disk");
         }
     }
 

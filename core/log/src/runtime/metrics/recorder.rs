@@ -14,8 +14,6 @@ use crate::sys::words::{SharedSignal, Words, load_shared};
 use crate::sys::{Moment, coarse_monotonic_ms};
 use crate::types::status::Status;
 
-const TARGET: &str = "cairnlog::runtime::metrics::recorder";
-
 /// The name of the file in the store's directory. RocketMQ does not know it, and nothing is lost
 /// without it.
 const METRICS_FILE: &str = "metrics";
@@ -104,9 +102,7 @@ impl Recorder {
     pub fn new(disk: &dyn Disk, store_path: &Path) -> Result<Self> {
         let path = store_path.join(METRICS_FILE);
         let region = Self::map(disk, &path).or_else(|error| {
-            tracing::debug!(
-                target: TARGET, %error, ?path, "other processes cannot read the metrics"
-            );
+            tracing::debug!(%error, ?path, "other processes cannot read the metrics");
             Region::anonymous(FILE_BYTES as usize)
         });
         let region = region.map_err(|source| Error::io("cannot map memory", source))?;

@@ -22,8 +22,6 @@ use super::{Kernel, Os};
 use crate::sys::disk::{DiskFile, ForeignEntry, IfExists};
 use crate::sys::uninterrupted;
 
-const TARGET: &str = "cairnlog::sys::unix::at";
-
 /// The suffix of a copy until it replaces the original file.
 const COPY_SUFFIX: &str = ".copy";
 /// The mode with which files and directories are created. After that, they get the permissions of
@@ -237,7 +235,7 @@ pub(super) fn sync_directory(
                 let path = directory.path.display();
                 let what = "this file system cannot sync directories: \
                     a power failure may lose new files";
-                tracing::warn!(target: TARGET, %path, %error, "{what}");
+                tracing::warn!(%path, %error, "{what}");
             });
             Ok(())
         }

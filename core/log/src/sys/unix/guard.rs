@@ -29,8 +29,6 @@ use crate::sys::Access;
 use crate::sys::slot::Slot;
 use crate::sys::sync::Mutex;
 
-const TARGET: &str = "cairnlog::sys::unix::guard";
-
 const SLOTS_PER_BLOCK: usize = 64;
 
 /// A slot without a mapping. Same as the default, but also usable in constants.
@@ -133,9 +131,7 @@ pub fn install_if(wanted: bool) {
     }
     ONCE.call_once(|| {
         if let Err(error) = try_install() {
-            tracing::warn!(
-                target: TARGET, %error, "no handler for SIGBUS: shortened files end the process"
-            );
+            tracing::warn!(%error, "no handler for SIGBUS: shortened files end the process");
         }
     });
 }

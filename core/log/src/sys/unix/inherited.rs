@@ -8,8 +8,6 @@ use std::sync::atomic::{AtomicI32, AtomicPtr, Ordering};
 
 use super::process::Origin;
 
-const TARGET: &str = "cairnlog::sys::unix::inherited";
-
 /// Keeps a descriptor from children, until dropped. Drop this before the descriptor is closed.
 #[derive(Debug)]
 pub(super) struct NotInherited {
@@ -53,10 +51,7 @@ impl Descriptor {
             // SAFETY: the handler uses atomics and system calls that a forked child may make.
             let failed = unsafe { libc::pthread_atfork(None, None, Some(close_all)) };
             if failed != 0 {
-                tracing::warn!(
-                    target: TARGET,
-                    "no fork handler: a store stays locked while a forked child lives"
-                );
+                tracing::warn!("no fork handler: a store stays locked while a forked child lives");
             }
         });
         let set = Ordering::AcqRel;

@@ -9,8 +9,6 @@ use rustix::process::{Pid, test_kill_process};
 
 use super::{Kernel, Os};
 
-const TARGET: &str = "cairnlog::sys::unix::process";
-
 static FORKS: AtomicU64 = AtomicU64::new(0);
 
 extern "C" fn count_fork() {
@@ -31,9 +29,7 @@ impl Origin {
             // SAFETY: the handler only adds to an atomic, which is allowed in a forked child.
             let failed = unsafe { libc::pthread_atfork(None, None, Some(count_fork)) };
             if failed != 0 {
-                tracing::warn!(
-                    target: TARGET, "no fork handler: children made by fork are not recognised"
-                );
+                tracing::warn!("no fork handler: children made by fork are not recognised");
             }
         });
         Self(FORKS.load(Ordering::Relaxed))

@@ -23,8 +23,6 @@ use crate::types::names::DEAD_LETTER_TOPIC_PREFIX;
 use crate::types::status::Status;
 use crate::writer::Writer;
 
-const TARGET: &str = "cairnlog::delivery::group::retries::dead_letters";
-
 /// The length of the shortest message id.
 const ID_DIGITS: usize = 32;
 
@@ -181,13 +179,7 @@ impl<'a> DeadLetters<'a> {
         }
         if let Some(id) = staying.first() {
             let what = "dead letters stay, because unfinished jobs have their unique keys";
-            tracing::warn!(
-                target: TARGET,
-                group = self.group,
-                dead_letters = staying.len(),
-                id,
-                "{what}"
-            );
+            tracing::warn!(group = self.group, dead_letters = staying.len(), id, "{what}");
         }
         Ok(count)
     }

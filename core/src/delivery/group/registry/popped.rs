@@ -30,8 +30,6 @@ use crate::types::names::RETRY_TOPIC_PREFIX;
 use crate::types::offset::QueueOffset;
 use crate::writer::Writer;
 
-const TARGET: &str = "cairnlog::delivery::group::retries::popped";
-
 /// How the topics with checkpoints begin, and the group whose offsets say how far they are done.
 const REVIVE_TOPIC_PREFIX: &str = "rmq_sys_REVIVE_LOG_";
 const REVIVE_GROUP: &str = "CID_RMQ_SYS_REVIVE_GROUP";
@@ -202,13 +200,7 @@ impl Popped {
                 checkpoint.acknowledge(writer, *offset)?;
             }
             let count = checkpoint.left.len();
-            tracing::info!(
-                target: TARGET,
-                group,
-                topic,
-                count,
-                "a group gets messages of its POP consumers again"
-            );
+            tracing::info!(group, topic, count, "a group gets messages of its POP consumers again");
         }
         Ok(())
     }

@@ -73,31 +73,16 @@ final class Diagnostics {
   }
 
   /**
-   * Returns the logger for a module of the engine, such as {@code cairnlog::log::commit_log}.
-   * Applications configure these names, so they do not follow the folders of the engine.
+   * Returns the logger for a module, such as {@code cairnlog::retention::cleaner}. It has the name
+   * of the module's folder. The folders that open and close a store share the logger {@code store}.
    */
-  static String loggerName(String module) {
+  private static String loggerName(String module) {
     String[] path = module.split("::");
     if (path.length < 2) {
       return NAME;
     }
-    String inner = path[Math.min(2, path.length - 1)];
-    switch (path[1]) {
-      case "delivery":
-      case "files":
-      case "indexes":
-      case "log":
-      case "runtime":
-      case "types":
-        return NAME + "." + inner;
-      case "backend":
-      case "engine":
-        return NAME + ".store";
-      case "shared":
-        return NAME + (inner.equals("transport") ? ".sharing" : ".store");
-      default:
-        return NAME + "." + path[1];
-    }
+    boolean isStore = path[1].equals("engine") || path[1].equals("log");
+    return NAME + "." + (isStore ? "store" : path[1]);
   }
 
   /** Logs one event. If a log handler of the application fails, only this event is lost. */

@@ -3,7 +3,6 @@ package io.cairnlog;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 
 import java.util.List;
-import java.util.Map;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.CountDownLatch;
 import java.util.function.Predicate;
@@ -45,23 +44,6 @@ class DiagnosticsTest extends StoreTestCase {
     Predicate<LogRecord> isIt = event -> event.getMessage().startsWith("store closed");
     eventually("nothing was said", () -> said.stream().anyMatch(isIt));
     assertEquals("io.cairnlog.store", said.stream().filter(isIt).findAny().get().getLoggerName());
-  }
-
-  @Test
-  void theNamesOfLoggersHaveNoLayers() {
-    Map.of(
-            "cairnlog::delivery::group::consumers::push", "group",
-            "cairnlog::files::lock", "lock",
-            "cairnlog::indexes::consume_queue", "consume_queue",
-            "cairnlog::log::commit_log::recover", "commit_log",
-            "cairnlog::runtime::fence", "fence",
-            "cairnlog::engine::start", "store",
-            "cairnlog::shared::leader::term", "store",
-            "cairnlog::shared::transport::server", "sharing",
-            "cairnlog::retention::cleaner", "retention",
-            "cairnlog_jni::store", "store")
-        .forEach((from, to) -> assertEquals("io.cairnlog." + to, Diagnostics.loggerName(from)));
-    assertEquals("io.cairnlog", Diagnostics.loggerName("cairnlog"));
   }
 
   @Test
