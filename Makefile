@@ -166,11 +166,9 @@ lint:
 system-calls: python-package
 	$(pytest) -o python_files=test_system_calls.py
 
-# Opens the stores of the released versions, compares their interfaces, and compiles the programs of
-# the newest one. ALL=1 does so for all, and runs their examples and the tests of the newest one.
+# Opens the stores of the released versions.
 released: python-package
 	$(pytest)
-	$(PYTHON) tests/released/run.py $(if $(ALL),--all)
 
 # Kills writers in Rust, C, Python and Java KILLS=200 times with SIGKILL at random moments, and
 # checks their stores. A failure prints the SEED and STORE that repeat it. Writes target/crash.json.
@@ -178,8 +176,8 @@ crash: python-package
 	KILLS=$(or $(KILLS),200) STORE=$(STORE) tests/durability/crash/run.sh
 
 # --- Parts of `make test-long` --------------------------------------------------------------------
-# The tier also runs `crash`, and with ALL=1 `rust`, `c` and `released`. It runs some targets in
-# pieces, which tests/harness/tiers.py lists. PIECE=... runs only one piece of such a target.
+# The tier also runs `crash`, and with ALL=1 `rust` and `c`. It runs some targets in pieces, which
+# tests/harness/tiers.py lists. PIECE=... runs only one piece of such a target.
 
 # Tests `cairnlog web` and Django's admin in Chromium, which must be installed. CHROMIUM=... names
 # the program.

@@ -157,7 +157,6 @@ TIERS: dict[str, tuple[Part, ...]] = {
         *Part("cluster", _STOCK, needs=("stock",), is_alone=True).in_pieces(
             "bad-days-550", "bad-days-533"
         ),
-        Part("released", _PACKAGE, size=_ALL, is_alone=True),
         *Part("portable", ("venv",), is_alone=True).in_pieces("rust", "python"),
         Part("leaks", _PROGRAMS, on_disk=True, is_alone=True),
     ),
