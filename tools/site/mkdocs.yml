@@ -73,7 +73,6 @@ nav:
       - Calls on a cluster: reference/cluster.md
   - Project:
       - Changelog: changelog.md
-      - older-releases.md
       - Security: security.md
       - Internals:
           - Contributing: internals/contributing.md

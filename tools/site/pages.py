@@ -20,19 +20,6 @@ OUTSIDE_DOCS = {
     ROOT / "tests/README.md": "internals/tests.md",
     ROOT / "ffi/examples/README.md": "go-and-node.md",
 }
-# Sections have moved from the first page to the second one, with the same headings.
-MOVED = {
-    ROOT / "CHANGELOG.md": DOCS / "older-releases.md",
-    ROOT / "bench/README.md": DOCS / "performance.md",
-    DOCS / "internals/architecture.md": DOCS / "internals/formats.md",
-}
-# It is at the end of a page, so the browser knows all anchors of the page when it runs.
-FORWARDING = """
-<script>
-if (location.hash && !document.getElementById(decodeURIComponent(location.hash.slice(1))))
-  location.replace("{address}" + location.hash);
-</script>
-"""
 # The package exports the names of its other public modules itself.
 MODULES = (
     "aio",
@@ -117,20 +104,11 @@ def add_buttons(language: str, targets: dict[str, str]) -> None:
     page.write_text(f"{title}\n\n<p>{' '.join(buttons)}</p>\n{rest}", "utf-8")
 
 
-def forward_moved_sections(old: Path, new: Path) -> None:
-    """Lets a link to a section that the old page lacks lead to the new page."""
-    page = place_of(old)
-    address = os.path.relpath(copy(new).with_suffix(".html"), page.parent)
-    page.write_text(page.read_text("utf-8") + FORWARDING.format(address=address), "utf-8")
-
-
 def write() -> None:
     shutil.rmtree(PAGES, ignore_errors=True)
     shutil.copytree(ROOT / "tools/site/assets", PAGES / "assets")
     for source in filter(Path.exists, [*OUTSIDE_DOCS, *sorted(DOCS.rglob("*.md"))]):
         copy(source)
-    for old, new in MOVED.items():
-        forward_moved_sections(old, new)
     shutil.copy(REFERENCES / "cli/cli.md", PAGES / "reference")
     (PAGES / "reference/python").mkdir()
     for module in ("cairnlog", *(f"cairnlog.{name}" for name in MODULES)):

@@ -17,7 +17,7 @@ Entry = dict[str, str]
 
 # The first pattern that matches a location gives its kind. Those without a kind are not searched.
 KINDS = {
-    r"files/|changelog|older-releases": "",
+    r"files/|changelog": "",
     r"internals/|security": "internal",
     r"reference/\w+/": "call",
     r"reference/|performance": "reference",
