@@ -119,8 +119,8 @@ mod writer;
 use cairnlog_log::{collections, files, filter, options, runtime, sys, types};
 
 pub use cairnlog_log::{
-    ANY_QUEUE, AppendFuture, Batch, Completion, CompletionSink, Compression, MessageView, OnDamage,
-    Pending, RecoveryReport, RemovedFiles, Scan, ScanOptions, StoreCheckpoint,
+    ANY_QUEUE, AppendFuture, Batch, Completion, CompletionSink, MessageView, OnDamage, Pending,
+    RecoveryReport, RemovedFiles, Scan, ScanOptions, StoreCheckpoint,
 };
 
 pub use backup::{BackupReport, backup, backup_with_progress};
@@ -193,7 +193,7 @@ pub use store::{Following, MessageCheck, StoreHandle, StoreHandle as Opened};
 pub use store::{PolledResult, QueueAppender, ResultWait, Store};
 #[doc(hidden)]
 pub use sys::{Event, Origin, path_from_bytes};
-pub use types::message::{Due, EncodedBatch, Message};
+pub use types::message::{Compression, Due, EncodedBatch, KeyRule, Message};
 pub use types::offset::{AppendResult, PhysicalOffset, QueueOffset, decode_offset_message_id};
 pub use types::stats::{APPEND_LATENCY_BOUNDS_MS, StoreStats, TopicStats};
 pub use types::status::{ReadOutcome, RecoveryPhase, Status};

@@ -189,14 +189,13 @@ impl cairn_message {
         Ok(Some(Duration::from_millis(self.expires_ms)))
     }
 
-    /// The message's `sys_flag` and unique key, in which the engine expects `compression`,
-    /// `debounce_key`, `unique_until_finished` and `no_overlap`.
+    /// An empty message with these keys, `compression`, `unique_until_finished` and `no_overlap`.
     #[cold]
     fn rare_fields<'a>(
         &self,
         unique_key: Option<&'a str>,
         debounce_key: Option<&'a str>,
-    ) -> Result<(i32, Option<&'a str>)> {
+    ) -> Result<Message<'a>> {
         let is_set = |field: &str, value: u32| match value {
             0 | 1 => Ok(value == 1),
             _ => Err(invalid(format!("message.{field} is no boolean")).expected("0 or 1", value)),
@@ -206,9 +205,8 @@ impl cairn_message {
         if self.reserved_2 != 0 {
             return Err(invalid("message.reserved_2 is not zero").expected(0, self.reserved_2));
         }
-        let plain = Message { sys_flag: self.sys_flag, ..Message::new("", &[]) };
-        let plain = plain.compression(compression_of(self.compression)?);
-        let ruled = match (unique_key, until_finished, debounce_key, no_overlap) {
+        let plain = Message::new("", &[]).compression(compression_of(self.compression)?);
+        Ok(match (unique_key, until_finished, debounce_key, no_overlap) {
             (_, false, None, false) => Message { unique_key, ..plain },
             (None, true, ..) => {
                 return Err(invalid("message.unique_until_finished needs a message.unique_key"));
@@ -220,8 +218,7 @@ impl cairn_message {
                 let fields = "message.unique_key, message.debounce_key and message.no_overlap";
                 return Err(invalid(format!("only one of {fields} can be set")));
             }
-        };
-        Ok((ruled.sys_flag, ruled.unique_key))
+        })
     }
 }
 
@@ -442,10 +439,11 @@ impl<'a> MessageParts<'a> {
         }?;
         let rules = source.unique_until_finished | source.no_overlap;
         let rare = rules | source.compression.cast_unsigned() | source.reserved_2;
-        let (sys_flag, unique_key) = match (debounce_key, rare) {
-            (None, 0) => (source.sys_flag, unique_key),
-            _ => source.rare_fields(unique_key, debounce_key)?,
-        };
+        let Message { unique_key, key_rule, no_overlap, compression, .. } =
+            match (debounce_key, rare) {
+                (None, 0) => Message { unique_key, ..Message::new("", &[]) },
+                _ => source.rare_fields(unique_key, debounce_key)?,
+            };
         let born_host = source.born_host.socket_address("message.born_host")?;
         let (keys, properties): (&[_], &[_]) = match &self.lists {
             Some(lists) => (lists.keys.items(), lists.properties.items()),
@@ -459,7 +457,7 @@ impl<'a> MessageParts<'a> {
             keys,
             properties,
             flag: source.flag,
-            sys_flag,
+            sys_flag: source.sys_flag,
             born_timestamp_ms: (source.born_timestamp_ms != 0).then_some(source.born_timestamp_ms),
             born_host,
             reconsume_times: source.reconsume_times,
@@ -469,6 +467,9 @@ impl<'a> MessageParts<'a> {
             expires,
             priority: u32::try_from(source.priority).unwrap_or(u32::MAX),
             unique_key,
+            key_rule,
+            no_overlap,
+            compression,
             wait_store_ok,
         })
     }

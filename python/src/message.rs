@@ -4,7 +4,7 @@
 use std::net::SocketAddr;
 use std::time::{Duration, UNIX_EPOCH};
 
-use cairnlog::{ANY_QUEUE, Compression, Due, Error, Status};
+use cairnlog::{ANY_QUEUE, Compression, Due, Error, KeyRule, Status};
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
 use pyo3::pybacked::{PyBackedBytes, PyBackedStr};
@@ -349,7 +349,12 @@ impl Fields {
             Some(lists) => (&lists.0, &lists.1),
             None => (&[], &[]),
         };
-        let message = cairnlog::Message {
+        let (unique_key, key_rule) = match (&self.debounce_key, self.until_finished) {
+            (Some(key), _) => (Some(&**key), KeyRule::Debounce),
+            (None, true) => (self.unique_key.as_deref(), KeyRule::UntilFinished),
+            (None, false) => (self.unique_key.as_deref(), KeyRule::Window),
+        };
+        cairnlog::Message {
             topic,
             queue_id: self.queue_id,
             body,
@@ -366,14 +371,11 @@ impl Fields {
             due: self.due(),
             expires: self.expires,
             priority: self.priority,
-            unique_key: self.unique_key.as_deref(),
+            unique_key,
+            key_rule,
+            no_overlap: false,
+            compression: self.compression,
             wait_store_ok: !self.no_wait,
-        };
-        let message = message.compression(self.compression);
-        match (&self.debounce_key, message.unique_key) {
-            (Some(key), _) => message.debounce(key),
-            (None, Some(key)) if self.until_finished => message.unique_until_finished(key),
-            _ => message,
         }
     }
 }

@@ -169,7 +169,6 @@ pub use checkpoint::StoreCheckpoint;
 pub use commit_log::recover::RecoveryReport;
 pub use commit_log::{Batch, MessageView, Scan};
 pub use files::codec::batch::{encode_batch, encode_batch_item};
-pub use files::codec::compression::Compression;
 pub use files::codec::properties::{
     PROPERTY_CHECK_IMMUNITY_TIME, PROPERTY_DELAY, PROPERTY_ERROR, PROPERTY_FINISHES,
     PROPERTY_INNER_BASE, PROPERTY_INNER_NUM, PROPERTY_KEYS, PROPERTY_OUTBOX_ID, PROPERTY_PACK,
@@ -200,7 +199,7 @@ pub use runtime::metrics::{Histogram, Metrics};
 pub use runtime::progress::RecoveryProgress;
 #[doc(hidden)]
 pub use sys::{Event, Origin, path_from_bytes};
-pub use types::message::{Due, EncodedBatch, Message};
+pub use types::message::{Compression, Due, EncodedBatch, KeyRule, Message};
 pub use types::offset::{AppendResult, PhysicalOffset, QueueOffset, decode_offset_message_id};
 pub use types::stats::{APPEND_LATENCY_BOUNDS_MS, StoreStats, TopicStats};
 pub use types::status::{ReadOutcome, RecoveryPhase, Status};

@@ -14,7 +14,7 @@ use crate::files::codec::properties::{
 use crate::job_types::row_id::RowId;
 use crate::jobs::Rule;
 use crate::runtime::error::{Error, Result};
-use crate::types::message::{DEBOUNCE, Due, Message, UNTIL_FINISHED, milliseconds};
+use crate::types::message::{Compression, Due, Message, milliseconds};
 use crate::types::status::Status;
 
 /// The columns of a row. Any program can have written them.
@@ -35,8 +35,6 @@ pub(crate) struct Relayed {
     pub(crate) refused: Vec<(u32, String)>,
     /// The number of rows that this call has relayed.
     pub(crate) count: u32,
-    /// In protocol 7, `done` has all unconfirmed rows before this physical offset.
-    pub(crate) done_before: u64,
     /// Why the other rows must wait.
     pub(crate) failure: Option<Error>,
 }
@@ -79,11 +77,12 @@ pub(crate) fn topic_priorities_of<'m>(message: &Message<'m>) -> Option<&'m str> 
 pub(crate) fn encode_options(message: &Message<'_>, now_ms: i64, level_ms: i64) -> Result<String> {
     let is_copy = message.born_timestamp_ms.is_some()
         || message.born_host.is_some()
-        || message.sys_flag & !(DEBOUNCE | UNTIL_FINISHED) != 0
+        || message.sys_flag != 0
+        || message.compression != Compression::None
         || (message.reconsume_times, message.prepared_transaction_offset) != (0, 0);
     if is_copy {
-        let what = "a job of an outbox cannot have sys_flag, born_timestamp_ms, born_host, \
-                    reconsume_times or prepared_transaction_offset";
+        let what = "a job of an outbox cannot have compression, sys_flag, born_timestamp_ms, \
+                    born_host, reconsume_times or prepared_transaction_offset";
         return Err(Error::new(Status::InvalidArgument, what));
     }
     let due_ms = message.due.at_ms(now_ms).max(now_ms).saturating_add(level_ms);

@@ -57,32 +57,6 @@ impl Relaying for Engine {
     }
 
     fn append_rows(&self, outbox: &str, mark: u64, rows: Vec<OutboxRow<'_>>) -> Result<Relayed> {
-        self.store_rows(outbox, mark, rows)
-    }
-
-    fn send_rows(&self, _: &[(OutboxRow<'_>, Arc<SentRow>)], _: &[String]) -> Result<()> {
-        Err(Error::new(Status::Unsupported, "only a cluster takes rows without a wait"))
-    }
-
-    fn confirm_rows(&self, outbox: &str, relayed: Relayed) -> Result<()> {
-        let outbox = self.outbox_number(outbox)?;
-        let deleted = relayed.done.iter().filter_map(|id| RowId::parse(id.as_bytes())).collect();
-        self.writer.with_jobs(|table, now_ms| {
-            table.confirm(outbox, &deleted, &|kind, body| {
-                self.writer.write_control(kind, body, now_ms)
-            })
-        })
-    }
-}
-
-impl Engine {
-    /// Appends the rows that are new, and makes them durable.
-    pub(crate) fn store_rows(
-        &self,
-        outbox: &str,
-        mark: u64,
-        rows: Vec<OutboxRow<'_>>,
-    ) -> Result<Relayed> {
         let number = self.outbox_number(outbox)?;
         let log = self.writer.log.files();
         let mut relayed = Relayed::default();
@@ -108,40 +82,22 @@ impl Engine {
         Ok(Relayed { done: done.iter().map(RowId::to_string).collect(), ..relayed })
     }
 
-    /// The call of a client with protocol 7. It confirms all rows before `deleted_before`. So it
-    /// must get all unconfirmed rows, and not only its own.
-    pub(crate) fn relay_and_confirm(
-        &self,
-        name: &str,
-        deleted_before: Option<u64>,
-        rows: Vec<OutboxRow<'_>>,
-    ) -> Result<Relayed> {
-        let outbox = self.outbox_number(name)?;
-        let log = self.writer.log.files();
-        let mut relayed = Relayed::default();
-        if let Some(confirmed) = deleted_before.filter(|offset| *offset <= log.published()) {
-            self.writer.with_jobs(|table, now_ms| {
-                if table.unconfirmed_records(outbox)?.first().is_none_or(|it| *it >= confirmed) {
-                    return Ok(());
-                }
-                let control = OutboxRecord { outbox, confirmed, rows: Vec::new() };
-                self.writer.write_outbox_record(&control, now_ms)
-            })?;
-            relayed = self.store_rows(name, confirmed, rows)?;
-        }
-        let jobs = self.writer.jobs()?;
-        let end = jobs.with(|table| Ok(table.summary.position))?;
-        let unconfirmed = jobs.with(|table| table.unconfirmed(outbox))?;
-        if !unconfirmed.is_empty() {
-            self.make_safe(log.published())?;
-        }
-        relayed.done.extend(unconfirmed.iter().map(|row| row.id.to_string()));
-        relayed.done.sort_unstable();
-        relayed.done.dedup();
-        // A later leader has the same log only as far as it is durable.
-        Ok(Relayed { done_before: end.min(log.durable().get()), ..relayed })
+    fn send_rows(&self, _: &[(OutboxRow<'_>, Arc<SentRow>)], _: &[String]) -> Result<()> {
+        Err(Error::new(Status::Unsupported, "only a cluster takes rows without a wait"))
     }
 
+    fn confirm_rows(&self, outbox: &str, relayed: Relayed) -> Result<()> {
+        let outbox = self.outbox_number(outbox)?;
+        let deleted = relayed.done.iter().filter_map(|id| RowId::parse(id.as_bytes())).collect();
+        self.writer.with_jobs(|table, now_ms| {
+            table.confirm(outbox, &deleted, &|kind, body| {
+                self.writer.write_control(kind, body, now_ms)
+            })
+        })
+    }
+}
+
+impl Engine {
     /// Fails if the outbox belongs to another store.
     fn outbox_number(&self, name: &str) -> Result<u64> {
         let number = if self.has_outbox(name)? { name.parse().ok() } else { None };

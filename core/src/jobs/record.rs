@@ -13,7 +13,7 @@ use crate::files::codec::properties::{
 };
 use crate::files::codec::{PropertyIter, RecordView};
 use crate::options::delay_levels::TIMER_PRECISION_MS;
-use crate::types::message::{DEBOUNCE, Message, UNTIL_FINISHED};
+use crate::types::message::{KeyRule, Message};
 use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC, group_of_failed};
 use crate::types::offset::{PhysicalOffset, decode_offset_message_id};
 
@@ -43,14 +43,16 @@ pub(crate) enum Rule {
 impl Rule {
     /// The rule that a message has with its unique key.
     pub(crate) fn of_key(message: &Message<'_>) -> Option<Self> {
-        let rules = [(DEBOUNCE, Self::Debounce), (UNTIL_FINISHED, Self::UntilFinished)];
-        let (_, rule) = rules.into_iter().find(|(bit, _)| message.sys_flag & bit != 0)?;
-        message.unique_key.map(|_| rule)
+        message.unique_key.and(match message.key_rule {
+            KeyRule::Window => None,
+            KeyRule::UntilFinished => Some(Self::UntilFinished),
+            KeyRule::Debounce => Some(Self::Debounce),
+        })
     }
 
     /// The rule that a message has in a series.
     pub(crate) fn of_series(message: &Message<'_>) -> Option<Self> {
-        (message.sys_flag & UNTIL_FINISHED != 0).then_some(Self::NoOverlap)
+        message.no_overlap.then_some(Self::NoOverlap)
     }
 
     /// The value of [`PROPERTY_RULE`].

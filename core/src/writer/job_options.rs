@@ -16,7 +16,7 @@ use crate::files::codec::record::sys_flag;
 use crate::jobs::Rule;
 use crate::options::delay_levels::{encode_own_delay, timer_interval};
 use crate::runtime::error::{Error, Result};
-use crate::types::message::{DEBOUNCE, Due, Message, UNTIL_FINISHED, milliseconds};
+use crate::types::message::{Due, Message, milliseconds};
 use crate::types::names::{SCHEDULE_TOPIC, TIMER_TOPIC};
 use crate::types::offset::AppendResult;
 use crate::types::status::Status;
@@ -145,8 +145,6 @@ impl Writer {
         now_ms: i64,
         Extras { schedule, rule, replaces }: Extras<'_>,
     ) -> Result<AppendResult> {
-        let rule_bits = if rule.is_some() { DEBOUNCE | UNTIL_FINISHED } else { 0 };
-        let message = &Message { sys_flag: message.sys_flag & !rule_bits, ..*message };
         let Message { topic, queue_id, due, expires, priority, unique_key, .. } = *message;
         let due_ms = due.at_ms(now_ms);
         let level = builder.level(message, topic)?;

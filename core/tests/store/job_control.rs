@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use cairnlog::JobState::{Cancelled, Dead, Finished, Ready, Running, Scheduled, Unknown};
 use cairnlog::{
-    Consumer, ConsumerOptions, DelayQuery, Delivery, JobState, Message, StartFrom, Status, Store,
-    Topics,
+    Compression, Consumer, ConsumerOptions, DelayQuery, Delivery, JobState, Message, StartFrom,
+    Status, Store, Topics,
 };
 
 use crate::common::{LONG, patient_options, wait_until};
@@ -19,6 +19,7 @@ in_each_role!(
     a_key_counts_until_its_job_is_finished_in_all_groups,
     a_dead_or_cancelled_job_frees_its_key,
     a_new_job_inherits_no_rule,
+    the_system_flag_changes_no_rule_and_no_compression,
     changing_the_overlap_replaces_a_series,
     a_job_has_a_state_in_each_group,
     cancel_ready_takes_jobs_in_each_state,
@@ -399,4 +400,18 @@ fn a_poll_that_does_not_wait_finds_the_first_job_of_a_topic() {
         store.append(&Message::new(&topic, b"first")).unwrap();
         assert_eq!(consumer.poll(1, Duration::ZERO).unwrap().len(), 1, "{topic}");
     }
+}
+
+fn the_system_flag_changes_no_rule_and_no_compression() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path());
+    let body = "a".repeat(1000);
+    let asking = job(&body).delay(HOUR).debounce("key").compression(Compression::Lz4);
+    for sys_flag in [0, 0x6C52_0000] {
+        let appended = store.append(&Message { sys_flag, ..asking }).unwrap();
+        let stored = store.read_at(appended.physical_offset).unwrap();
+        assert!(!appended.is_repeated);
+        assert_eq!(stored.sys_flag(), sys_flag | 0x101, "compressed with LZ4");
+    }
+    assert_eq!(store.delays(&DelayQuery::default()).unwrap().count, 1);
 }

@@ -411,7 +411,7 @@ fn nonsense_harms_nobody_else() {
     let two = Store::open(directory.path(), &options()).unwrap();
     let connect = || UnixStream::connect(directory.path().join("socket")).unwrap();
     // The oldest and the newest protocol, and a version without a name.
-    let hello = [13, 0, 0, 0, 0, 6, 0, 0, 0, 6, 0, 0, 0, 0, 0, 0, 0];
+    let hello = [13, 0, 0, 0, 0, 11, 0, 0, 0, 11, 0, 0, 0, 0, 0, 0, 0];
     let positions = [1, 0, 0, 0, 10];
     // After this one, the connection has only appends that wait for their sync.
     let gather = |socket: &mut UnixStream| {

@@ -124,7 +124,7 @@ impl Shared {
     }
 
     /// Adds the compression, and a unique key or a debounce key. Either key replaces both of the
-    /// command line. Call this after `sys_flag` is set.
+    /// command line.
     fn with_flags<'a>(
         &'a self,
         message: Message<'a>,

@@ -4,7 +4,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use crate::files::codec::batch::{BatchItems, check_plain, check_uncompressed};
-use crate::files::codec::compression::Compression;
 use crate::files::codec::inherited::may_inherit;
 use crate::files::codec::pack::check_unmarked;
 use crate::files::codec::plain::{PLAIN_OVERHEAD_BYTES, PlainBody};
@@ -19,7 +18,7 @@ use crate::options::delay_levels::{DelayLevels, has_own_delay};
 use crate::options::{Role, StoreOptions};
 use crate::runtime::error::{Error, Result};
 use crate::sys::crc;
-use crate::types::message::{EncodedBatch, Message, milliseconds};
+use crate::types::message::{Compression, EncodedBatch, Message, milliseconds};
 use crate::types::names::{HALF_TOPIC, SCHEDULE_TOPIC, TIMER_TOPIC};
 use crate::types::offset::host::{EncodedHost, is_drawn};
 use crate::types::status::Status;
@@ -138,7 +137,7 @@ impl RecordBuilder {
     #[inline(always)]
     pub(crate) fn classify(&self, message: &Message<'_>, topic: &str) -> Result<MessageKind> {
         let is_waiting = || !message.properties.is_empty() && topic == SCHEDULE_TOPIC;
-        let compresses = message.asked_compression() != Compression::None;
+        let compresses = message.compression != Compression::None;
         if message.has_job_options() || may_inherit(message) || is_waiting() || compresses {
             return Ok(MessageKind::Job);
         }
@@ -590,7 +589,7 @@ fn check_sys_flag(message: &Message<'_>) -> Result<()> {
             "only the store can set the inner batch bits of sys_flag",
         ));
     }
-    if message.asked_compression() != Compression::None {
+    if message.compression != Compression::None {
         return Err(Error::new(Status::InvalidArgument, "this call cannot compress a message"));
     }
     Ok(())

@@ -4,12 +4,12 @@
 use std::borrow::Cow;
 
 use super::build_record::{RAISE_SIZE, properties_of};
-use crate::files::codec::compression::{Compression, MAX_CONTENT_BYTES};
+use crate::files::codec::compression::MAX_CONTENT_BYTES;
 use crate::files::codec::content::compressed;
 use crate::files::codec::pack::{check_pack, has_pack_mark};
 use crate::files::codec::record::sys_flag::{COMPRESSED, COMPRESSION_METHOD};
 use crate::runtime::error::{Error, Result};
-use crate::types::message::Message;
+use crate::types::message::{Compression, Message};
 use crate::types::status::Status;
 
 /// A message with the body that the log gets.
@@ -23,14 +23,14 @@ impl<'m> StoredBody<'m> {
     /// Whether [`StoredBody::of`] has anything to do.
     #[inline]
     pub fn is_needed(message: &Message<'_>) -> bool {
-        message.asked_compression() != Compression::None || has_pack_mark(message)
+        message.compression != Compression::None || has_pack_mark(message)
     }
 
     /// `max_bytes` limits a body that is to be compressed.
     pub fn of(asking: &Message<'m>, max_bytes: u32) -> Result<Self> {
         let mut message = asking.compression(Compression::None);
         let mut body = Cow::Borrowed(message.body);
-        let method = asking.asked_compression().stored_bits();
+        let method = asking.compression.stored_bits();
         let compresses = method != 0 && message.sys_flag & COMPRESSED == 0;
         if compresses {
             check_content_size(body.len(), max_bytes)?;

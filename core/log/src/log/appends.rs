@@ -5,10 +5,9 @@ use std::sync::Arc;
 use super::Log;
 use crate::append::{AppendFuture, Appends, Caller, Pending, Placement, QueueAppender};
 use crate::commit_log::{check_queue_id, check_topic};
-use crate::files::codec::compression::Compression;
 use crate::flush::CompletionSink;
 use crate::runtime::error::Result;
-use crate::types::message::{EncodedBatch, Message};
+use crate::types::message::{Compression, EncodedBatch, Message};
 use crate::types::offset::{AppendResult, QueueOffset};
 #[cfg(doc)]
 use crate::{Error, FlushMode, Status};

@@ -507,9 +507,8 @@ options! {
     ///
     /// With `refuse`, `retention_enable` is `true` unless you name it, `retention_rule` is `jobs`,
     /// and `clean_resource_interval_ms` is 1 second by default. So no size or age deletes an
-    /// unfinished job. A new group begins with the unfinished jobs, as with the preset. A shared
-    /// store keeps the rule `jobs` until you name another one. The first opening that turns on
-    /// retention for an existing log in this way logs a warning.
+    /// unfinished job. A new group begins with the unfinished jobs, as with the preset. The first
+    /// opening that turns on retention for an existing log in this way logs a warning.
     ///
     /// The log can always have two files. Dead letters count towards the limit. Retries and appends
     /// that finish jobs are not refused. Each retry is a copy, so while many jobs fail quickly, the

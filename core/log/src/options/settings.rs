@@ -81,10 +81,6 @@ impl StoreOptions {
         let defaults = Self::default().settings();
         let mut named = self.settings();
         named.retain(|name, value| self.named.has(name) || defaults.get(name) != Some(value));
-        if self.refuses_until_finished() {
-            // A leader before 0.4.0 ignores `when_full`, and must not delete by size.
-            named.entry("retention_rule".to_owned()).or_insert(RetentionRule::Jobs.to_string());
-        }
         named
     }
 

@@ -70,18 +70,6 @@ fn a_body_that_does_not_shrink_is_stored_as_it_is() {
 }
 
 #[test]
-fn the_other_patterns_of_the_system_flag_are_stored() {
-    let scene = Scene::new(FlushMode::Async);
-    let log = scene.open().unwrap();
-    let body = pears();
-    let flags: Vec<i32> = (16..28).map(|bit| 1 << bit).chain([0x0FFF_0000]).collect();
-    for &sys_flag in &flags {
-        log.append(&Message { sys_flag, ..Message::new("t", &body) }).unwrap();
-    }
-    assert_eq!(stored(&log).iter().map(MessageView::sys_flag).collect::<Vec<_>>(), flags);
-}
-
-#[test]
 fn the_messages_of_a_pack_have_their_own_fields_and_those_of_the_pack() {
     let scene = Scene::new(FlushMode::Async);
     let log = scene.open().unwrap();

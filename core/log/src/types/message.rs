@@ -3,11 +3,6 @@
 use std::net::SocketAddr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// Bits of [`Message::sys_flag`] that RocketMQ does not use. They are no fields, because programs
-/// can build a message with a literal. They count only with a unique key or in a series.
-pub const UNTIL_FINISHED: i32 = 1 << 29;
-pub const DEBOUNCE: i32 = 1 << 30;
-
 /// A message to append. It borrows everything, so building one copies nothing.
 ///
 /// ```
@@ -87,6 +82,12 @@ pub struct Message<'a> {
     /// The key also counts after its job is finished and deleted, but not after it is cancelled. A
     /// message of a batch or a transaction can have none.
     pub unique_key: Option<&'a str>,
+    /// What the message does to an earlier job with its `unique_key`.
+    pub key_rule: KeyRule,
+    /// Whether a series skips a run while its last one is unfinished; see [`Message::no_overlap`].
+    pub no_overlap: bool,
+    /// How the append compresses the body; see [`Message::compression`].
+    pub compression: Compression,
     /// Whether `append` waits for the sync, in a store with
     /// [`FlushMode::Sync`](crate::FlushMode::Sync) (property `WAIT`).
     pub wait_store_ok: bool,
@@ -115,6 +116,9 @@ impl<'a> Message<'a> {
             expires: None,
             priority: 0,
             unique_key: None,
+            key_rule: KeyRule::Window,
+            no_overlap: false,
+            compression: Compression::None,
             wait_store_ok: true,
         }
     }
@@ -186,6 +190,7 @@ impl<'a> Message<'a> {
     #[must_use]
     pub const fn unique_key(mut self, key: &'a str) -> Self {
         self.unique_key = Some(key);
+        self.key_rule = KeyRule::Window;
         self
     }
 
@@ -221,6 +226,9 @@ impl<'a> Message<'a> {
             expires: None,
             priority: 0,
             unique_key: None,
+            key_rule: KeyRule::Window,
+            no_overlap: false,
+            compression: Compression::None,
             wait_store_ok: true,
         } = self
         else {
@@ -244,12 +252,9 @@ impl<'a> Message<'a> {
     /// A group that has stopped for good holds the keys of its unfinished jobs until you delete it.
     /// A dead letter is not retried while an unfinished job has its key. Such a key and a
     /// [`Message::unique_key`] with a time limit do not affect each other.
-    ///
-    /// This sets a bit in `sys_flag`, which is not stored. So set `sys_flag` first.
     #[must_use]
-    pub const fn unique_until_finished(mut self, key: &'a str) -> Self {
-        self.sys_flag = self.sys_flag & !DEBOUNCE | UNTIL_FINISHED;
-        self.unique_key(key)
+    pub const fn unique_until_finished(self, key: &'a str) -> Self {
+        Self { unique_key: Some(key), key_rule: KeyRule::UntilFinished, ..self }
     }
 
     /// Lets the message replace the job of its topic that has this debounce key and is not yet due.
@@ -257,12 +262,9 @@ impl<'a> Message<'a> {
     /// A job that is ready or running, or waits for a retry, stays. The new job has its own id and
     /// its own time. It cannot have a unique key. `Store::cancel` finds it
     /// by its debounce key, too.
-    ///
-    /// This sets a bit in `sys_flag`, which is not stored. So set `sys_flag` first.
     #[must_use]
-    pub const fn debounce(mut self, key: &'a str) -> Self {
-        self.sys_flag = self.sys_flag & !UNTIL_FINISHED | DEBOUNCE;
-        self.unique_key(key)
+    pub const fn debounce(self, key: &'a str) -> Self {
+        Self { unique_key: Some(key), key_rule: KeyRule::Debounce, ..self }
     }
 
     /// For `Store::every`: skips a run while the last one is ready,
@@ -270,11 +272,19 @@ impl<'a> Message<'a> {
     ///
     /// A run that is a dead letter counts as finished. It is not retried while another run is
     /// unfinished.
-    ///
-    /// This sets a bit in `sys_flag`, which is not stored. So set `sys_flag` first.
     #[must_use]
     pub const fn no_overlap(mut self) -> Self {
-        self.sys_flag |= UNTIL_FINISHED;
+        self.no_overlap = true;
+        self
+    }
+
+    /// Lets the append compress the body, before it takes the append lock. A body that does not
+    /// shrink, or is compressed already, is stored as it is. `max_message_size_bytes` applies
+    /// before the compression. [`MessageView::content`](crate::MessageView::content) gives the body
+    /// back.
+    #[must_use]
+    pub const fn compression(mut self, compression: Compression) -> Self {
+        self.compression = compression;
         self
     }
 
@@ -284,6 +294,32 @@ impl<'a> Message<'a> {
         self.wait_store_ok = wait;
         self
     }
+}
+
+/// What a message with a [unique key](Message#structfield.unique_key) does to an earlier job of its
+/// topic with that key.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum KeyRule {
+    /// It is a duplicate for `dedup_window_ms` after that job.
+    #[default]
+    Window,
+    /// It is a duplicate while that job is unfinished; see [`Message::unique_until_finished`].
+    UntilFinished,
+    /// It replaces that job, if that is not yet due; see [`Message::debounce`].
+    Debounce,
+}
+
+/// How an append compresses a body. RocketMQ's clients read both methods from version 4.9.4 on.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Compression {
+    /// The body is stored as it is.
+    #[default]
+    None,
+    /// LZ4, which is faster.
+    Lz4,
+    /// Zstandard, whose result is smaller.
+    Zstd,
 }
 
 /// The due time of a message: when consumers get it. The delay can be as long as you like.

@@ -24,7 +24,7 @@ use crate::delivery::delay::Recurrence;
 use crate::runtime::error::{Error, Result, unsupported};
 use crate::runtime::service::{Signal, Wake};
 use crate::sys::sync::Mutex;
-use crate::types::message::{Due, Message, UNTIL_FINISHED};
+use crate::types::message::{Due, Message};
 use crate::types::offset::AppendResult;
 use crate::types::status::Status;
 
@@ -91,7 +91,7 @@ impl Series {
                 "a recurring message cannot have delay, deliver_at, delay_level or unique_key";
             return Err(Error::new(Status::InvalidArgument, what));
         }
-        if message.sys_flag & UNTIL_FINISHED != 0 {
+        if message.no_overlap {
             return Err(unsupported("every with no_overlap"));
         }
         let job = Arc::new(Job::new(&recurrence.text, key, message)?);

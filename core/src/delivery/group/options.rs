@@ -408,12 +408,6 @@ impl ConsumerOptions {
         })
     }
 
-    /// Whether the option with this name has its default value.
-    pub(crate) fn has_default(&self, name: &str) -> bool {
-        let text = |options: &Self| options.texts().into_iter().find(|(own, _)| *own == name);
-        text(self) == text(&Self::default())
-    }
-
     pub(super) fn key_limits_by_topic(&self) -> Vec<(String, usize)> {
         limits_by_topic(&self.topic_key_max_in_flight).unwrap_or_default()
     }

@@ -5,7 +5,6 @@ use crate::delivery::group::backlog::Positions;
 use crate::delivery::group::{ConsumeMode, ConsumeOrder, ConsumerOptions, StartFrom};
 use crate::engine::Engine;
 use crate::filter::Filter;
-use crate::options::Preset;
 use crate::runtime::error::Result;
 use crate::state::OffsetSet;
 use crate::state::consumer_offsets::Departure;
@@ -86,9 +85,7 @@ impl Engine {
         let offsets = &groups.offsets;
         let mut replaced = offsets.departure(&options.replaces, topic);
         let is_continuing = offsets.consumes(&options.continues, topic);
-        // With the preset, a client of 0.3.0 sends `last` without saying that it was named.
-        let has_default_start = options.skips_finished
-            || self.writer.options.preset != Preset::Jobs && !options.names_start();
+        let has_default_start = options.skips_finished || !options.names_start();
         let skips_finished = has_default_start || replaced.is_some() || is_continuing;
         let has_new_jobs = replaced.as_ref().is_some_and(Departure::has_waiting);
         let successor = if has_new_jobs { None } else { offsets.successor(group, topic) };

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use cairnlog_log::internals::{Appends, Caller, PendingCompletion, Placement};
+use cairnlog_log::internals::{Appends, Caller, PendingCompletion};
 use cairnlog_log::{CompletionSink, Pending};
 
 use super::Shared;
@@ -15,9 +15,9 @@ use crate::files::codec::batch::items_after;
 use crate::readable::StoreReader;
 use crate::runtime::error::{Error, Result};
 use crate::shared::election::is_of_resignation;
-use crate::shared::leader::calls::{APPEND, APPEND_PLACED, Calls, Outcome};
+use crate::shared::leader::calls::{APPEND, Calls, Outcome};
 use crate::shared::transport::{
-    AnswerWhen, Appended, Frame, Limit, Line, Sender, malformed, placement_of, put_appends,
+    AnswerWhen, Appended, Frame, Limit, Line, Sender, malformed, put_appends,
 };
 use crate::types::message::Message;
 use crate::types::offset::{AppendResult, QueueOffset};
@@ -166,26 +166,10 @@ impl Shared {
             }
             _ => Line::Calls,
         };
-        let mut request = match placement_of(appends) {
-            None => Frame::of(&(APPEND, (first, when))),
-            Some(placement) => Frame::of(&(APPEND_PLACED, ((first, when), placement))),
-        };
+        let mut request = Frame::of(&(APPEND, (first, when)));
         put_appends(&mut request, appends);
         let election = self.election();
-        match (election.send(limit, || election.session.ask(line, &mut request, limit)), appends) {
-            // A leader before protocol 9 does not look at the keys of a batch.
-            (Err(error), Messages(Appends::Batch(batch, Placement::BY_KEY)))
-                if error.status() == Status::Unsupported =>
-            {
-                self.send(
-                    Messages(Appends::Batch(batch, Placement::ROUND_ROBIN)),
-                    first,
-                    when,
-                    limit,
-                )
-            }
-            (sent, _) => sent,
-        }
+        election.send(limit, || election.session.ask(line, &mut request, limit))
     }
 
     /// Stores each message once, and adds the results. Returns whether all are known to be durable,

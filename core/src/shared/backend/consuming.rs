@@ -1,25 +1,34 @@
 //! Consumer groups.
 
-use std::time::Duration;
-
 use super::Shared;
-use super::steering::{or_repeat, remove};
+use super::steering::remove;
 use crate::backend::Consuming;
 use crate::delivery::group::{Consumer, ConsumerOptions, GroupProgress};
 use crate::engine::Change;
 use crate::job_types::jobs::GroupBacklog;
 use crate::runtime::error::Result;
 use crate::shared::election::Asking;
-use crate::shared::leader::calls::{Calls, Outcome};
+use crate::shared::leader::calls::{Calls, Outcome, until_answered};
 use crate::shared::transport::Limit;
 use crate::types::offset::QueueOffset;
-use crate::types::status::Status;
 
 impl Shared {
     /// The calls of a leader that knows what the consumers of this process have acknowledged.
     pub(super) fn ask_about_groups(&self) -> Result<Asking<'_>> {
         let ask = self.ask()?;
         self.consumers.confirm_acknowledgements(Limit::NONE).map(|()| ask)
+    }
+
+    /// After a failover, what counts is whether the dead letter was there before.
+    fn change_dead_letter(&self, group: &str, id: &str, change: Change) -> Result<bool> {
+        let ask = self.ask_about_groups()?;
+        let was_there = ask.has_dead_letter(group, id)?;
+        let began = self.log_end()?;
+        let call = |before| ask.change_dead_letters(group, Some(id), change, before);
+        if let Outcome::Answered(count) = call(u64::MAX)? {
+            return Ok(count > 0);
+        }
+        Ok(until_answered(|| call(began))? > 0 || was_there)
     }
 }
 
@@ -61,11 +70,11 @@ impl Consuming for Shared {
         let ask = self.ask_about_groups()?;
         let began = self.log_end()?;
         let before = ask.dead_letters_passed(group)?;
-        if let Outcome::Answered(count) = ask.retry_dead_letters(group)? {
+        let retry = |before| ask.change_dead_letters(group, None, Change::Retry, before);
+        if let Outcome::Answered(count) = retry(u64::MAX)? {
             return Ok(count);
         }
-        let completed = ask.change_dead_letters(group, None, Change::Retry, began);
-        or_repeat(completed, || ask.retry_dead_letters(group))?;
+        until_answered(|| retry(began))?;
         Ok(ask.dead_letters_passed(group)?.saturating_sub(before))
     }
 
@@ -79,32 +88,15 @@ impl Consuming for Shared {
     }
 
     fn retry_dead_letter(&self, group: &str, id: &str) -> Result<bool> {
-        let ask = self.ask_about_groups()?;
-        let was_there = ask.has_dead_letter(group, id)?;
-        let began = self.log_end()?;
-        if let Outcome::Answered(is_retried) = ask.retry_dead_letter(group, id)? {
-            return Ok(is_retried);
-        }
-        let count = ask.change_dead_letters(group, Some(id), Change::Retry, began);
-        Ok(or_repeat(count.map(|it| it > 0), || ask.retry_dead_letter(group, id))? || was_there)
+        self.change_dead_letter(group, id, Change::Retry)
     }
 
     fn delete_dead_letter(&self, group: &str, id: &str) -> Result<bool> {
-        let ask = self.ask_about_groups()?;
-        remove(ask.has_dead_letter(group, id)?, || ask.delete_dead_letter(group, id))
+        self.change_dead_letter(group, id, Change::Delete)
     }
 
     fn backlogs(&self, group: Option<&str>, topic: Option<&str>) -> Result<Vec<GroupBacklog>> {
-        let ask = self.ask_about_groups()?;
-        let whole = |(mut row, (age_ms, paused)): (GroupBacklog, _)| {
-            row.counts.oldest_ready_age = Duration::from_millis(age_ms);
-            row.counts.paused = paused;
-            row
-        };
-        match ask.whole_backlogs(group, topic) {
-            Err(error) if error.status() == Status::Unsupported => ask.backlogs(group, topic),
-            rows => Ok(rows?.into_iter().map(whole).collect()),
-        }
+        self.ask_about_groups()?.backlogs(group, topic)
     }
 }
 
@@ -122,17 +114,13 @@ mod tests {
             it.segment_size_bytes = 1 << 20;
         });
         // Each call, with the ready and dead jobs after it.
-        type Case = (Call, fn(&Store, &str) -> bool, (u64, u64));
+        type Case = (fn(&Store, &str) -> bool, (u64, u64));
         let cases: [Case; 3] = [
-            (
-                Call::retry_dead_letter,
-                |store, id| store.retry_dead_letter("g", id).unwrap(),
-                (1, 1),
-            ),
-            (Call::delete_dead_letter, |it, id| it.delete_dead_letter("g", id).unwrap(), (0, 1)),
-            (Call::retry_dead_letters, |it, _| it.retry_dead_letters("g").unwrap() == 2, (2, 0)),
+            (|store, id| store.retry_dead_letter("g", id).unwrap(), (1, 1)),
+            (|store, id| store.delete_dead_letter("g", id).unwrap(), (0, 1)),
+            (|store, _| store.retry_dead_letters("g").unwrap() == 2, (2, 0)),
         ];
-        for (request, call, expected) in cases {
+        for (call, expected) in cases {
             let directory = tempfile::tempdir().unwrap();
             let [leader, client] = [(); 2].map(|()| Store::open(&directory, &options).unwrap());
             let consumer = client.consumer("g", ConsumerOptions::of_topic("mails")).unwrap();
@@ -144,7 +132,8 @@ mod tests {
             });
             drop(consumer);
             assert!(client.delete_dead_letter("g", &ids[1]).unwrap());
-            NEXT_LOSS.set(Some((request as u8, Box::new(move || leader.close().unwrap()))));
+            let request = Call::change_dead_letters as u8;
+            NEXT_LOSS.set(Some((request, Box::new(move || leader.close().unwrap()))));
             assert!(call(&client, &ids[2]));
             assert!(NEXT_LOSS.take().is_none(), "no answer was lost");
             let counts = client.backlog("g", "mails").unwrap();

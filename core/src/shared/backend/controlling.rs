@@ -1,14 +1,12 @@
 //! Finds and revokes jobs in any state.
 
 use super::Shared;
-use super::steering::or_repeat;
 use crate::backend::Controlling;
 use crate::job_types::jobs::JobState;
 use crate::runtime::error::Result;
 use crate::shared::election::Asking;
-use crate::shared::leader::calls::{Calls, Outcome};
+use crate::shared::leader::calls::{Calls, Outcome, until_answered};
 use crate::shared::transport::{Limit, Sender};
-use crate::types::status::Status;
 
 impl Shared {
     pub(super) fn cancel_by_key(
@@ -19,19 +17,9 @@ impl Shared {
         also_ready: bool,
     ) -> Result<u64> {
         let began = self.log_end()?;
-        let mut was_sent = false;
+        let mut before = u64::MAX;
         self.count_cancelled(|sender| {
-            if std::mem::replace(&mut was_sent, true) {
-                match ask.cancel_before(sender, topic, key, also_ready, began) {
-                    Err(error) if error.status() == Status::Unsupported => {}
-                    outcome => return outcome,
-                }
-            }
-            if also_ready {
-                ask.cancel_ready(sender, topic, key)
-            } else {
-                ask.cancel(sender, topic, key)
-            }
+            ask.cancel(sender, topic, key, also_ready, std::mem::replace(&mut before, began))
         })
     }
 
@@ -77,10 +65,10 @@ impl Controlling for Shared {
     fn purge_topic(&self, topic: &str) -> Result<()> {
         let ask = self.ask_about_groups()?;
         let began = self.log_end()?;
-        if let Outcome::Answered(()) = ask.purge_topic(topic)? {
+        if let Outcome::Answered(()) = ask.purge(topic, None)? {
             return Ok(());
         }
-        or_repeat(ask.complete_purge(topic, false, began), || ask.purge_topic(topic))
+        until_answered(|| ask.purge(topic, Some(began)))
     }
 
     /// After a failover, what counts is whether the topic was there before.
@@ -88,10 +76,9 @@ impl Controlling for Shared {
         let ask = self.ask_about_groups()?;
         let was_there = ask.has_topic(topic)?;
         let began = self.log_end()?;
-        if let Outcome::Answered(deleted) = ask.delete_topic(topic)? {
+        if let Outcome::Answered(deleted) = ask.delete(topic, None)? {
             return Ok(deleted);
         }
-        let completed = ask.complete_purge(topic, true, began).map(|()| was_there);
-        Ok(or_repeat(completed, || ask.delete_topic(topic))? || was_there)
+        until_answered(|| ask.delete(topic, Some(began))).map(|_| was_there)
     }
 }

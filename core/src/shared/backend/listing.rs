@@ -23,12 +23,7 @@ impl Shared {
 
 impl Listing for Shared {
     fn job_page(&self, jobs: JobQuery<'_>, cursor: Option<&str>, limit: u32) -> Result<JobPage> {
-        let ask = self.ask_about_groups()?;
-        // A leader of an earlier version knows only the call without a key.
-        let page = match jobs.key {
-            Some(_) => ask.locate_jobs(jobs, cursor, limit),
-            None => ask.locate_page(jobs.group, jobs.topic, jobs.set, cursor, limit),
-        }?;
+        let page = self.ask_about_groups()?.locate_jobs(jobs, cursor, limit)?;
         page.read(&|offset| self.read_located(offset))
     }
 

@@ -43,24 +43,15 @@ impl Relaying for Shared {
     }
 
     fn awaits_priorities(&self, topic: &str) -> Result<bool> {
-        let ask = self.ask()?;
-        or_in_protocol_7(ask.awaits_priorities(topic), || Ok(!ask.has_topic(topic)?))
+        self.ask()?.awaits_priorities(topic)
     }
 
     fn outbox_mark(&self, outbox: &str) -> Result<u64> {
-        let ask = self.ask()?;
-        or_in_protocol_7(ask.outbox_mark(outbox), || {
-            ask.relay_and_confirm(outbox, None, Vec::new())?;
-            Ok(ask.min_offset()?.get())
-        })
+        self.ask()?.outbox_mark(outbox)
     }
 
     fn append_rows(&self, outbox: &str, mark: u64, rows: Vec<OutboxRow<'_>>) -> Result<Relayed> {
-        let ask = self.ask()?;
-        // No row is before the mark, so the second call confirms none.
-        or_in_protocol_7(ask.store_rows(outbox, mark, rows.clone()), || {
-            ask.relay_and_confirm(outbox, Some(mark), rows)
-        })
+        self.ask()?.append_rows(outbox, mark, rows)
     }
 
     fn send_rows(&self, _: &[(OutboxRow<'_>, Arc<SentRow>)], _: &[String]) -> Result<()> {
@@ -68,18 +59,6 @@ impl Relaying for Shared {
     }
 
     fn confirm_rows(&self, outbox: &str, relayed: Relayed) -> Result<()> {
-        let ask = self.ask()?;
-        let done_before = relayed.done_before;
-        or_in_protocol_7(ask.confirm_rows(outbox, relayed), || {
-            ask.relay_and_confirm(outbox, Some(done_before), Vec::new()).map(drop)
-        })
-    }
-}
-
-/// The answer to a call, or the result of `older` if the leader does not have that call.
-fn or_in_protocol_7<T>(answer: Result<T>, older: impl FnOnce() -> Result<T>) -> Result<T> {
-    match answer {
-        Err(error) if error.status() == Status::Unsupported => older(),
-        answer => answer,
+        self.ask()?.confirm_rows(outbox, relayed)
     }
 }

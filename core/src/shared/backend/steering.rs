@@ -5,21 +5,8 @@ use crate::backend::Steering;
 use crate::engine::Change;
 use crate::job_types::jobs::JobQuery;
 use crate::runtime::error::Result;
-use crate::shared::leader::calls::{Calls, Outcome};
+use crate::shared::leader::calls::{Calls, Outcome, until_answered};
 use crate::shared::transport::{Limit, Sender};
-use crate::types::status::Status;
-
-/// The result of a call that completes a lost one. A leader of an earlier version has no such
-/// call, so it gets the `original` again.
-pub(super) fn or_repeat<T>(
-    completed: Result<T>,
-    original: impl Fn() -> Result<Outcome<T>>,
-) -> Result<T> {
-    match completed {
-        Err(error) if error.status() == Status::Unsupported => until_answered(original),
-        completed => completed,
-    }
-}
 
 /// Repeats a call that removes something until a leader answers. Returns whether there was such a
 /// thing. After a failover, that is so if it was there before the first call.
@@ -29,14 +16,6 @@ pub(super) fn remove(was_there: bool, call: impl Fn() -> Result<Outcome<bool>>) 
         match call()? {
             Outcome::Answered(removed) => return Ok(removed || is_lost && was_there),
             Outcome::Lost => is_lost = true,
-        }
-    }
-}
-
-fn until_answered<T>(call: impl Fn() -> Result<Outcome<T>>) -> Result<T> {
-    loop {
-        if let Outcome::Answered(answer) = call()? {
-            return Ok(answer);
         }
     }
 }
@@ -65,21 +44,10 @@ impl Shared {
 
     /// After a failover, the result is the number of such jobs that have gone meanwhile.
     fn change_jobs(&self, jobs: JobQuery<'_>, change: Change, end: Option<u64>) -> Result<u64> {
-        let JobQuery { group, topic, set, key } = jobs;
         let ask = self.ask_about_groups()?;
         let began = end.map_or_else(|| self.log_end(), Ok)?;
-        // A leader of an earlier version refuses the call with a key, and must get no other one.
-        let call = |only_counts| match key {
-            Some(_) => ask.change_selected(jobs, change, only_counts, began),
-            None => ask.change_jobs(group, topic, set, change, only_counts),
-        };
-        let complete = |only_counts| {
-            if key.is_some() {
-                return until_answered(|| call(only_counts));
-            }
-            let completed = ask.change_jobs_before(group, topic, set, change, only_counts, began);
-            or_repeat(completed, || call(only_counts))
-        };
+        let call = |only_counts| ask.change_selected(jobs, change, only_counts, began);
+        let complete = |only_counts| until_answered(|| call(only_counts));
         if end.is_some() {
             return complete(false);
         }

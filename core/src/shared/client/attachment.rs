@@ -2,35 +2,24 @@
 //! leader knows that the client has gone, and the client that the leader has.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Instant;
 
-use crate::options::WhenFull;
 use crate::runtime::error::Result;
 use crate::runtime::watermark::Watermark;
 use crate::shared::election::Election;
 use crate::shared::leader::calls::{ATTACH, Call, NOTICE, Outcome};
-use crate::shared::settings;
-use crate::shared::transport::{
-    CHECK_EVERY, Frame, Limit, Link, WITH_TEMPORARY_SETTINGS, WITH_WHEN_FULL, Wire, leader_lacks,
-};
+use crate::shared::transport::{CHECK_EVERY, Frame, Limit, Link, Wire};
 use crate::sys::sync::Mutex;
 
 #[derive(Debug, Default)]
 pub(crate) struct Attachment {
     /// `None` while this process leads, and during a failover.
     link: Mutex<Option<Arc<Link>>>,
-    /// The protocol of the last leader to which this process has attached.
-    protocol: AtomicU32,
     /// Counts the leaders that have come to know this process.
     count: Watermark,
 }
 
 impl Attachment {
-    pub(crate) fn protocol(&self) -> u32 {
-        self.protocol.load(Ordering::SeqCst)
-    }
-
     /// Makes the leader know this process and its settings, or makes this process the leader.
     /// Returns false if the leader resigns because of the settings. One thread at a time calls
     /// this.
@@ -39,24 +28,11 @@ impl Attachment {
         let own = &election.own;
         let directory = election.directory();
         let path = directory.path().unwrap_or_else(|_| directory.name().to_owned());
-        let request = |protocol| {
-            self.protocol.store(protocol, Ordering::SeqCst);
-            let mut named = own.to_store();
-            let refuses = |value: &String| *value == WhenFull::Refuse.to_string();
-            if protocol < WITH_WHEN_FULL
-                && settings::in_force(&named).get("when_full").is_some_and(refuses)
-            {
-                return Err(leader_lacks("the option when_full"));
-            }
-            if protocol < WITH_TEMPORARY_SETTINGS {
-                named = settings::in_force(&named);
-            }
-            let mut request = Frame::new();
-            request.put(&(ATTACH, (session.id(), std::process::id())));
-            request.put(&(named, own.asks_for_deliveries(&path)));
-            Ok(request)
+        let send = || {
+            let mut request = Frame::of(&(ATTACH, (session.id(), std::process::id())));
+            request.put(&(own.to_store(), own.asks_for_deliveries(&path)));
+            session.ask_and_stay::<bool>(&mut request, limit)
         };
-        let send = || session.ask_and_stay::<bool>(request, limit);
         let stays = loop {
             match election.send(limit, send)? {
                 Some(Outcome::Lost) => {}

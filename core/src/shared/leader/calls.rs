@@ -8,13 +8,11 @@
 //!
 //! A call on many jobs is completed by one that names the end of the log at which it `began`. So it
 //! leaves alone what has happened since.
-//!
-//! The number of a call also tells from which protocol on a leader knows it (`greeting.rs`).
 
 use cairnlog_log::RemovedFiles;
 
 use super::members::{Found, Joined, Joining, MemberEpoch, Polling};
-use super::service::{DelayedOffsets, Service, WholeBacklog};
+use super::service::{DelayedOffsets, Service};
 use crate::backend::{
     Appending, Consuming, Controlling, Listing, Maintaining, OutboxRow, Positions, Relayed,
     Relaying, ResultLookup, Steering, Transacting,
@@ -23,7 +21,7 @@ use crate::delivery::group::backlog::{Located, LocatedPage};
 use crate::delivery::group::{Failure, GroupProgress, Reason, Receipt};
 use crate::delivery::transaction::{CountedCheck, TransactionAnswer};
 use crate::engine::Change;
-use crate::job_types::jobs::{GroupBacklog, JobQuery, JobSet, JobState, SeriesInfo, WorkerInfo};
+use crate::job_types::jobs::{GroupBacklog, JobQuery, JobState, SeriesInfo, WorkerInfo};
 use crate::runtime::error::{Error, Result};
 use crate::shared::transport::{Fields, Frame, MessageBytes, Sender, Wire, malformed};
 use crate::types::offset::{AppendResult, PhysicalOffset, QueueOffset};
@@ -37,14 +35,21 @@ pub(crate) const ATTACH: u8 = 2;
 pub(crate) const NOTICE: u8 = 3;
 /// Asks for the memory in which a consumer gets [offers](crate::shared::offer).
 pub(crate) const OFFERS: u8 = 6;
-/// Like [`APPEND`], with a [`Placement`](crate::writer::Placement).
-pub(crate) const APPEND_PLACED: u8 = 131;
 
 /// What became of a call that is not simply repeated.
 pub(crate) enum Outcome<T> {
     Answered(T),
     /// Its leader has gone, and there is another one. The work may be done, or a part of it.
     Lost,
+}
+
+/// Repeats a call until a leader answers.
+pub(crate) fn until_answered<T>(call: impl Fn() -> Result<Outcome<T>>) -> Result<T> {
+    loop {
+        if let Outcome::Answered(answer) = call()? {
+            return Ok(answer);
+        }
+    }
 }
 
 macro_rules! answer_of {
@@ -70,11 +75,7 @@ macro_rules! calls {
                 local: &dyn Fn(&Service) -> Result<T>,
                 request: &dyn Fn(&mut Frame),
             ) -> Result<T> {
-                loop {
-                    if let Outcome::Answered(answer) = self.looked_up(local, request)? {
-                        return Ok(answer);
-                    }
-                }
+                until_answered(|| self.looked_up(local, request))
             }
             $(
             fn $name(&self, $($argument: $type),*) -> Result<answer_of!($failover $result)> {
@@ -129,36 +130,32 @@ calls! {
         offset: QueueOffset) -> ();
     repeated 24 engine.persist_offsets() -> ();
     repeated 25 engine.dead_letters_passed(group: &str) -> u64;
-    looked_up 26 without_offers.retry_dead_letters(group: &str) -> u64;
-    repeated 27 service.has_group(group: &str) -> bool;
-    looked_up 28 engine.delete_group(group: &str) -> bool;
+    repeated 26 engine.has_dead_letter(group: &str, id: &str) -> bool;
+    looked_up 27 without_offers.change_dead_letters(group: &str, id: Option<&str>, change: Change,
+        began: u64) -> u64;
+    repeated 28 service.has_group(group: &str) -> bool;
+    looked_up 29 engine.delete_group(group: &str) -> bool;
 
-    repeated 29 members.interrupt(member: MemberEpoch) -> ();
     repeated 30 members.join(member: MemberEpoch, joining: Joining) -> Option<Joined>;
     repeated 31 members.poll(member: MemberEpoch, polling: Polling) -> Option<Found>;
     repeated 32 members.acknowledge(member: MemberEpoch, receipts: Vec<Receipt>) -> Option<bool>;
-    repeated 33 members.release(member: MemberEpoch, receipts: Vec<Receipt>) -> Option<bool>;
-    looked_up 34 members.retry(member: MemberEpoch, failed: Vec<(Receipt, Reason)>,
+    repeated 33 members.acknowledge_with_result(member: MemberEpoch, receipt: Receipt,
+        ids: Vec<String>, result: &[u8]) -> Option<bool>;
+    repeated 34 members.release(member: MemberEpoch, receipts: Vec<Receipt>) -> Option<bool>;
+    looked_up 35 members.retry(member: MemberEpoch, failed: Vec<(Receipt, Reason)>,
         failure: Option<Failure>) -> Option<bool>;
-    repeated 35 members.extend(member: MemberEpoch, receipt: Receipt, time_ms: u64) -> Option<bool>;
-    repeated 36 members.assigned(member: MemberEpoch) -> Option<Vec<(String, i32)>>;
-    repeated 37 members.seek(member: MemberEpoch, topic: &str, queue_id: i32, offset: QueueOffset)
+    looked_up 36 members.snooze(member: MemberEpoch, receipt: Receipt, delay_ms: u64)
         -> Option<bool>;
-    repeated 38 members.stop_polls(member: MemberEpoch) -> ();
-    repeated 39 members.leave(member: MemberEpoch) -> ();
-    repeated 74 members.abandon(member: MemberEpoch) -> Option<()>;
-    looked_up 75 members.set_started(member: MemberEpoch, receipt: Receipt, is_started: bool)
+    repeated 37 members.extend(member: MemberEpoch, receipt: Receipt, time_ms: u64) -> Option<bool>;
+    looked_up 38 members.set_started(member: MemberEpoch, receipt: Receipt, is_started: bool)
         -> Option<bool>;
-
-    repeated 40 service.delays(topic: Option<&str>, key: Option<&str>, limit: u64)
-        -> DelayedOffsets;
-    looked_up 41 service.cancel(sender: Sender, topic: &str, key: &str) -> u64;
-    looked_up 42 service.every(schedule: &str, key: &str, message: MessageBytes) -> AppendResult;
-    repeated 43 settled.job_state(group: &str, id: &str) -> JobState;
-    looked_up 44 service.cancel_ready(sender: Sender, topic: &str, key: &str) -> u64;
-    looked_up 45 settled.purge_topic(topic: &str) -> ();
-    repeated 46 engine.has_topic(topic: &str) -> bool;
-    looked_up 47 settled.delete_topic(topic: &str) -> bool;
+    repeated 39 members.assigned(member: MemberEpoch) -> Option<Vec<(String, i32)>>;
+    repeated 40 members.seek(member: MemberEpoch, topic: &str, queue_id: i32, offset: QueueOffset)
+        -> Option<bool>;
+    repeated 41 members.interrupt(member: MemberEpoch) -> ();
+    repeated 42 members.stop(member: MemberEpoch, is_explicit: bool, ends_polls: bool) -> ();
+    repeated 43 members.abandon(member: MemberEpoch) -> Option<()>;
+    repeated 44 members.leave(member: MemberEpoch) -> ();
 
     repeated 50 engine.open_transactions() -> Vec<PhysicalOffset>;
     looked_up 51 engine.commit_transaction(half: PhysicalOffset) -> AppendResult;
@@ -173,63 +170,44 @@ calls! {
     looked_up 63 without_offers.remove_before(offset: PhysicalOffset) -> RemovedFiles;
 
     repeated 70 settled.backlogs(group: Option<&str>, topic: Option<&str>) -> Vec<GroupBacklog>;
-    looked_up 71 without_offers.retry_dead_letter(group: &str, id: &str) -> bool;
-    looked_up 72 without_offers.delete_dead_letter(group: &str, id: &str) -> bool;
-    repeated 73 engine.has_dead_letter(group: &str, id: &str) -> bool;
-
-    repeated 76 service.whole_backlogs(group: Option<&str>, topic: Option<&str>)
-        -> Vec<WholeBacklog>;
-    repeated 77 service.locate_page(group: &str, topic: &str, set: JobSet, cursor: Option<&str>,
-        limit: u32) -> LocatedPage;
-    repeated 78 settled.locate_job(group: &str, id: &str) -> Option<Located>;
-    repeated 79 engine.series(topic: Option<&str>) -> Vec<SeriesInfo>;
-    repeated 80 settled.workers(group: &str) -> Vec<WorkerInfo>;
-    repeated 81 engine.must_stop(record: PhysicalOffset, job: u64) -> bool;
-    looked_up 82 service.cancel_job(sender: Sender, id: &str) -> u64;
-
-    repeated 90 without_offers.pause(group: &str, topic: Option<&str>) -> ();
-    repeated 91 engine.resume(group: &str, topic: Option<&str>) -> ();
-    looked_up 92 service.run_now(sender: Sender, group: &str, id: &str) -> bool;
-    looked_up 93 service.run_series_now(sender: Sender, topic: &str, key: &str) -> bool;
-    looked_up 94 service.change_jobs(group: &str, topic: &str, set: JobSet, change: Change,
-        only_counts: bool) -> u64;
-    repeated 95 engine.consumes(group: &str, topic: &str) -> bool;
-    looked_up 96 settled.unsubscribe(group: &str, topic: &str) -> bool;
-
-    repeated 100 service.check_job(message: MessageBytes) -> i64;
-    repeated 101 engine.add_outbox() -> String;
-    repeated 102 engine.relay_and_confirm(outbox: &str, mark: Option<u64>,
-        rows: Vec<OutboxRow<'_>>) -> Relayed;
-
-    looked_up 110 service.skip_run(sender: Sender, id: &str) -> bool;
-    repeated 111 service.change_jobs_before(group: &str, topic: &str, set: JobSet, change: Change,
-        only_counts: bool, began: u64) -> u64;
-    repeated 112 without_offers.change_dead_letters(group: &str, id: Option<&str>, change: Change,
-        began: u64) -> u64;
-    repeated 113 service.complete_purge(topic: &str, deletes: bool, began: u64) -> ();
-    looked_up 114 service.cancel_before(sender: Sender, topic: &str, key: &str, also_ready: bool,
-        began: u64) -> u64;
-
-    repeated 115 engine.has_filter(group: &str, topic: &str, filter: &str) -> bool;
-    looked_up 116 settled.forget_filter(group: &str, topic: &str, filter: &str) -> bool;
-
-    repeated 120 engine.has_outbox(outbox: &str) -> bool;
-    repeated 121 engine.awaits_priorities(topic: &str) -> bool;
-    repeated 122 engine.outbox_mark(outbox: &str) -> u64;
-    repeated 123 engine.store_rows(outbox: &str, mark: u64, rows: Vec<OutboxRow<'_>>) -> Relayed;
-    repeated 124 engine.confirm_rows(outbox: &str, relayed: Relayed) -> ();
-
-    repeated 130 engine.is_revoked(record: PhysicalOffset, job: u64) -> bool;
-    looked_up 132 members.snooze(member: MemberEpoch, receipt: Receipt, delay_ms: u64)
-        -> Option<bool>;
-    repeated 133 members.acknowledge_with_result(member: MemberEpoch, receipt: Receipt,
-        ids: Vec<String>, result: &[u8]) -> Option<bool>;
-    repeated 134 engine.result_of(group: &str, id: &str) -> ResultLookup;
-    repeated 135 service.endings(count: u64, wait_ms: u64) -> (u64, Vec<u64>);
-    repeated 136 settled.locate_jobs(jobs: JobQuery<'_>, cursor: Option<&str>, limit: u32)
+    repeated 71 service.delays(topic: Option<&str>, key: Option<&str>, limit: u64)
+        -> DelayedOffsets;
+    repeated 72 settled.locate_jobs(jobs: JobQuery<'_>, cursor: Option<&str>, limit: u32)
         -> LocatedPage;
-    looked_up 137 settled.change_selected(jobs: JobQuery<'_>, change: Change, only_counts: bool,
-        began: u64) -> u64;
+    repeated 73 settled.locate_job(group: &str, id: &str) -> Option<Located>;
+    repeated 74 settled.job_state(group: &str, id: &str) -> JobState;
+    repeated 75 engine.series(topic: Option<&str>) -> Vec<SeriesInfo>;
+    repeated 76 settled.workers(group: &str) -> Vec<WorkerInfo>;
+    repeated 77 engine.must_stop(record: PhysicalOffset, job: u64) -> bool;
+    repeated 78 engine.is_revoked(record: PhysicalOffset, job: u64) -> bool;
+    repeated 79 engine.result_of(group: &str, id: &str) -> ResultLookup;
+    repeated 80 service.endings(count: u64, wait_ms: u64) -> (u64, Vec<u64>);
 
-    repeated 140 members.note_stop(member: MemberEpoch, ends_polls: bool) -> ();
+    looked_up 90 service.every(schedule: &str, key: &str, message: MessageBytes) -> AppendResult;
+    looked_up 91 service.cancel(sender: Sender, topic: &str, key: &str, also_ready: bool,
+        began: u64) -> u64;
+    looked_up 92 service.cancel_job(sender: Sender, id: &str) -> u64;
+    looked_up 93 service.purge(topic: &str, began: Option<u64>) -> ();
+    repeated 94 engine.has_topic(topic: &str) -> bool;
+    looked_up 95 settled.delete(topic: &str, began: Option<u64>) -> bool;
+
+    repeated 100 without_offers.pause(group: &str, topic: Option<&str>) -> ();
+    repeated 101 engine.resume(group: &str, topic: Option<&str>) -> ();
+    looked_up 102 service.run_now(sender: Sender, group: &str, id: &str) -> bool;
+    looked_up 103 service.run_series_now(sender: Sender, topic: &str, key: &str) -> bool;
+    looked_up 104 service.skip_run(sender: Sender, id: &str) -> bool;
+    looked_up 105 settled.change_selected(jobs: JobQuery<'_>, change: Change, only_counts: bool,
+        began: u64) -> u64;
+    repeated 106 engine.consumes(group: &str, topic: &str) -> bool;
+    looked_up 107 settled.unsubscribe(group: &str, topic: &str) -> bool;
+    repeated 108 engine.has_filter(group: &str, topic: &str, filter: &str) -> bool;
+    looked_up 109 settled.forget_filter(group: &str, topic: &str, filter: &str) -> bool;
+
+    repeated 120 service.check_job(message: MessageBytes) -> i64;
+    repeated 121 engine.add_outbox() -> String;
+    repeated 122 engine.has_outbox(outbox: &str) -> bool;
+    repeated 123 engine.awaits_priorities(topic: &str) -> bool;
+    repeated 124 engine.outbox_mark(outbox: &str) -> u64;
+    repeated 125 engine.append_rows(outbox: &str, mark: u64, rows: Vec<OutboxRow<'_>>) -> Relayed;
+    repeated 126 engine.confirm_rows(outbox: &str, relayed: Relayed) -> ();
 }

@@ -426,16 +426,20 @@ impl ClientMembers {
         Ok(())
     }
 
-    /// Ends the polls of a consumer that can still acknowledge its messages.
-    pub(crate) fn stop_polls(&self, member: MemberEpoch) -> Result<()> {
-        self.find_settled(member).inspect(|member| member.stop_polls());
+    /// Stops a consumer that can still acknowledge its messages. An explicit stop excuses a kill.
+    pub(crate) fn stop(
+        &self,
+        member: MemberEpoch,
+        is_explicit: bool,
+        ends_polls: bool,
+    ) -> Result<()> {
+        if is_explicit {
+            self.find(member).inspect(|known| known.member.note_stop());
+        }
+        if ends_polls {
+            self.find_settled(member).inspect(|member| member.stop_polls());
+        }
         Ok(())
-    }
-
-    /// Excuses a kill of a consumer. With `ends_polls`, also does [`ClientMembers::stop_polls`].
-    pub(crate) fn note_stop(&self, member: MemberEpoch, ends_polls: bool) -> Result<()> {
-        self.find(member).inspect(|known| known.member.note_stop());
-        if ends_polls { self.stop_polls(member) } else { Ok(()) }
     }
 
     /// Counts a crash for the messages of a consumer that is about to leave.

@@ -12,18 +12,14 @@ use super::offers::Pause;
 use crate::backend::Submission;
 use crate::backend::{Appending, Backend, Consuming, Positions, Relaying, Scheduling, Waiting};
 use crate::delivery::delay::{Cancellation, DelayQuery, Recurrence};
-use crate::delivery::group::backlog::LocatedPage;
-use crate::engine::{Change, Engine};
-use crate::job_types::jobs::{GroupBacklog, JobQuery, JobSet};
+use crate::engine::Engine;
 use crate::opening::fit_to_log_alone;
 use crate::options::Settings;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::Signal;
 use crate::shared::settings::{self, OwnOptions};
 use crate::shared::temporary;
-use crate::shared::transport::{
-    AnswerWhen, Appended, GathererWaker, MessageBytes, Sender, milliseconds,
-};
+use crate::shared::transport::{AnswerWhen, Appended, GathererWaker, MessageBytes, Sender};
 use crate::sys::sync::Mutex;
 use crate::types::offset::{AppendResult, PhysicalOffset, QueueOffset};
 use crate::types::stats::StoreStats;
@@ -40,9 +36,6 @@ pub(super) struct OwnAppends {
 
 /// The number of waiting messages, and the time and the physical offset of the first ones.
 pub(crate) type DelayedOffsets = (u64, Vec<(i64, u64)>);
-
-/// Counts, with the age of the oldest ready job in milliseconds, and whether the topic is paused.
-pub(crate) type WholeBacklog = (GroupBacklog, (u64, bool));
 
 #[derive(Debug)]
 pub(crate) struct Service {
@@ -281,15 +274,7 @@ impl Service {
         ))
     }
 
-    pub(crate) fn cancel(&self, sender: Sender, topic: &str, key: &str) -> Result<u64> {
-        self.cancel_before(sender, topic, key, false, u64::MAX)
-    }
-
-    pub(crate) fn cancel_ready(&self, sender: Sender, topic: &str, key: &str) -> Result<u64> {
-        self.cancel_before(sender, topic, key, true, u64::MAX)
-    }
-
-    pub(crate) fn cancel_before(
+    pub(crate) fn cancel(
         &self,
         sender: Sender,
         topic: &str,
@@ -306,12 +291,8 @@ impl Service {
         }
     }
 
-    pub(crate) fn complete_purge(&self, topic: &str, deletes: bool, began: u64) -> Result<()> {
-        if deletes {
-            self.settled().delete(topic, Some(began)).map(drop)
-        } else {
-            self.settled().purge(topic, Some(began)).map(drop)
-        }
+    pub(crate) fn purge(&self, topic: &str, began: Option<u64>) -> Result<()> {
+        self.settled().purge(topic, began).map(drop)
     }
 
     pub(crate) fn skip_run(&self, sender: Sender, id: &str) -> Result<bool> {
@@ -328,54 +309,6 @@ impl Service {
 
     pub(crate) fn run_series_now(&self, sender: Sender, topic: &str, key: &str) -> Result<bool> {
         self.settled().run_series_now_for(Some(&sender.value()), topic, key)
-    }
-
-    pub(crate) fn whole_backlogs(
-        &self,
-        group: Option<&str>,
-        topic: Option<&str>,
-    ) -> Result<Vec<WholeBacklog>> {
-        let whole = |row: GroupBacklog| {
-            let rest = (milliseconds(row.counts.oldest_ready_age), row.counts.paused);
-            (row, rest)
-        };
-        Ok(self.settled().backlogs(group, topic)?.into_iter().map(whole).collect())
-    }
-
-    // The next three calls are those of the protocols before 9, which select no jobs by key.
-
-    pub(crate) fn locate_page(
-        &self,
-        group: &str,
-        topic: &str,
-        set: JobSet,
-        cursor: Option<&str>,
-        limit: u32,
-    ) -> Result<LocatedPage> {
-        self.settled().locate_jobs(JobQuery::new(group, topic, set), cursor, limit)
-    }
-
-    pub(crate) fn change_jobs(
-        &self,
-        group: &str,
-        topic: &str,
-        set: JobSet,
-        change: Change,
-        only_counts: bool,
-    ) -> Result<u64> {
-        self.change_jobs_before(group, topic, set, change, only_counts, u64::MAX)
-    }
-
-    pub(crate) fn change_jobs_before(
-        &self,
-        group: &str,
-        topic: &str,
-        set: JobSet,
-        change: Change,
-        only_counts: bool,
-        began: u64,
-    ) -> Result<u64> {
-        self.settled().change_selected(JobQuery::new(group, topic, set), change, only_counts, began)
     }
 
     pub(crate) fn check_job(&self, message: MessageBytes) -> Result<i64> {

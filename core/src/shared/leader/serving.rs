@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use super::calls::{self, APPEND, APPEND_PLACED, ATTACH, Call, NOTICE, OFFERS};
+use super::calls::{self, APPEND, ATTACH, Call, NOTICE, OFFERS};
 use super::members::{Found, MemberEpoch};
 use super::service::Service;
 use crate::backend::Submission;
 use crate::runtime::error::Result;
-use crate::shared::transport::{Fields, Frame, Reply, Serve, with_appends, with_placement};
+use crate::shared::transport::{Fields, Frame, Reply, Serve, with_appends};
 
 /// Answers the requests of one connection.
 pub(super) struct Serving {
@@ -37,13 +37,6 @@ impl Serve for Serving {
             APPEND => {
                 let (first, when) = fields.take()?;
                 let append = |appends: Submission<'_>| Ok(service.append(appends, when));
-                frame.put(&Ok(with_appends(fields, first, append)?));
-            }
-            APPEND_PLACED => {
-                let ((first, when), placement) = fields.take()?;
-                let append = |appends: Submission<'_>| {
-                    Ok(service.append(with_placement(appends, placement)?, when))
-                };
                 frame.put(&Ok(with_appends(fields, first, append)?));
             }
             ATTACH if self.attached.is_none() => {

@@ -106,7 +106,7 @@ fn cancel_ready_counts_what_the_lost_leader_cancelled() {
         let running = consumer.poll(1, PATIENCE).unwrap();
         (consumer, running)
     };
-    with_failover(Call::cancel_ready as u8, prepare, |store, (consumer, _running)| {
+    with_failover(Call::cancel as u8, prepare, |store, (consumer, _running)| {
         assert_eq!(store.cancel_ready("jobs", "later").unwrap(), 3);
         assert!(waiting(store) == 0 && consumer.poll(1, Duration::ZERO).unwrap().is_empty());
     });
@@ -124,12 +124,12 @@ fn a_debounced_job_is_stored_once() {
 #[test]
 fn a_topic_is_purged_or_deleted() {
     let prepare = |store: &Store| store.append(&in_an_hour("a")).unwrap();
-    with_failover(Call::purge_topic as u8, prepare, |store, _| {
+    with_failover(Call::purge as u8, prepare, |store, _| {
         store.purge_topic("jobs").unwrap();
         assert_eq!(waiting(store), 0);
     });
     for (topic, was_there) in [("jobs", true), ("none", false)] {
-        with_failover(Call::delete_topic as u8, prepare, |store, _| {
+        with_failover(Call::delete as u8, prepare, |store, _| {
             assert_eq!(store.delete_topic(topic).unwrap(), was_there);
             assert_eq!(waiting(store), u64::from(!was_there));
         });
@@ -182,7 +182,7 @@ fn dead_letters_are_retried_once_and_counted() {
             assert!(consumer.retry_later(&consumer.poll(1, PATIENCE).unwrap()[0]).unwrap());
         }
     };
-    with_failover(Call::retry_dead_letters as u8, prepare, |store, ()| {
+    with_failover(Call::change_dead_letters as u8, prepare, |store, ()| {
         assert_eq!(store.retry_dead_letters("workers").unwrap(), 2);
         assert_eq!(bodies(store, "%RETRY%workers"), ["a", "b"]);
     });

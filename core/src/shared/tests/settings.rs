@@ -38,6 +38,22 @@ fn a_named_value_counts_for_all_even_if_it_is_the_default() {
 }
 
 #[test]
+fn refusing_at_the_limit_is_an_error_beside_a_stored_rule_that_deletes_unfinished_jobs() {
+    let directory = tempfile::tempdir().unwrap();
+    let first = open(directory.path(), &[("retention_rule", "age")]);
+    let mut refusing = options();
+    refusing.set("when_full", "refuse").unwrap();
+    let check_fails = || {
+        let error = Store::open(directory.path(), &refusing).unwrap_err();
+        assert!(error.to_string().contains("retention_rule=jobs"), "{error}");
+    };
+    check_fails();
+    first.close().unwrap();
+    check_fails();
+    open(directory.path(), &[("when_full", "refuse"), ("retention_rule", "jobs")]);
+}
+
+#[test]
 fn maintenance_stores_nothing() {
     let directory = tempfile::tempdir().unwrap();
     let mut options = options();

@@ -8,62 +8,49 @@ use super::wire::{Fields, Frame, Wire, choices, malformed, structs};
 use crate::backend::Submission;
 use crate::backend::Submission::{Half, Messages};
 use crate::files::codec::RecordView;
-use crate::files::codec::batch::key_of_batch;
 use crate::files::codec::properties::PROPERTY_SENDER;
 use crate::runtime::error::{Error, Result};
-use crate::types::message::{Due, EncodedBatch, Message, milliseconds};
+use crate::types::message::{Compression, Due, EncodedBatch, KeyRule, Message, milliseconds};
 use crate::types::offset::AppendResult;
 
 /// What an empty message takes in a frame.
 const LEAST_MESSAGE_BYTES: usize = 13;
 
-/// The placement that a request must name beside its messages. `None` if that makes no difference.
-pub(crate) fn placement_of(appends: Submission<'_>) -> Option<Placement> {
-    match appends {
-        Messages(Appends::At(_, queue_offset)) => Some(Placement::at(queue_offset)),
-        Messages(Appends::Batch(batch, placement)) => {
-            let has_key = || placement.follows_key && key_of_batch(&batch).is_some();
-            (placement.queue_offset.is_some() || has_key()).then_some(placement)
-        }
-        Messages(Appends::Each(_)) | Messages(Appends::InnerBatch(_)) | Half(_) => None,
-    }
-}
+/// The kinds of appends in a frame.
+const EACH: u8 = 0;
+const BATCH: u8 = 1;
+const INNER_BATCH: u8 = 2;
+const HALF: u8 = 3;
+const AT: u8 = 4;
 
-/// The messages of a request, with the placement that it names.
-pub(crate) fn with_placement(
-    appends: Submission<'_>,
-    placement: Placement,
-) -> Result<Submission<'_>> {
-    match (appends, placement.queue_offset) {
-        (Messages(Appends::Each([message])), Some(queue_offset)) => {
-            Ok(Messages(Appends::At(message, queue_offset)))
-        }
-        (Messages(Appends::Batch(batch, _)), _) => Ok(Messages(Appends::Batch(batch, placement))),
-        _ => Err(malformed()),
-    }
-}
-
-/// Writes the messages without their placement. [`with_appends`] reads them.
+/// Writes the messages. [`with_appends`] reads them.
 pub(crate) fn put_appends(frame: &mut Frame, appends: Submission<'_>) {
-    let (kind, batch) = match appends {
+    let put_batch = |frame: &mut Frame, kind: u8, batch: EncodedBatch<'_>| {
+        frame.put(&kind);
+        put_message(frame, &Message { body: b"", ..batch.shared });
+        frame.put(&batch.items);
+    };
+    match appends {
         Messages(Appends::Each(messages)) => {
             frame.reserve(messages.iter().map(|message| message.body.len() + 64).sum());
-            frame.put(&(0u8, messages.len() as u32));
-            return messages.iter().for_each(|message| put_message(frame, message));
+            frame.put(&(EACH, messages.len() as u32));
+            messages.iter().for_each(|message| put_message(frame, message));
         }
-        Messages(Appends::At(message, _)) => {
-            return put_appends(frame, Messages(Appends::one(message)));
+        Messages(Appends::At(message, queue_offset)) => {
+            frame.put(&AT);
+            put_message(frame, message);
+            frame.put(&queue_offset);
         }
+        Messages(Appends::Batch(batch, placement)) => {
+            put_batch(frame, BATCH, batch);
+            frame.put(&placement);
+        }
+        Messages(Appends::InnerBatch(batch)) => put_batch(frame, INNER_BATCH, batch),
         Half(message) => {
-            frame.put(&3u8);
-            return put_message(frame, message);
+            frame.put(&HALF);
+            put_message(frame, message);
         }
-        Messages(Appends::Batch(batch, _)) => (1u8, batch),
-        Messages(Appends::InnerBatch(batch)) => (2, batch),
-    };
-    frame.put(&kind);
-    put_message(frame, &Message { body: b"", ..batch.shared });
-    frame.put(&batch.items);
+    }
 }
 
 fn put_message(frame: &mut Frame, message: &Message<'_>) {
@@ -86,6 +73,9 @@ fn put_message(frame: &mut Frame, message: &Message<'_>) {
         expires,
         priority,
         unique_key,
+        key_rule,
+        no_overlap,
+        compression,
         wait_store_ok,
     } = *message;
     frame.put(&(topic, queue_id));
@@ -104,6 +94,7 @@ fn put_message(frame: &mut Frame, message: &Message<'_>) {
     frame.put(&(delay_level, wait_store_ok));
     frame.put(&(due, unique_key));
     frame.put(&(expires.map(milliseconds), priority));
+    frame.put(&((key_rule, no_overlap), compression));
 }
 
 /// Whether a message has more than a topic, a queue and a body.
@@ -160,6 +151,7 @@ fn take_message<'a>(fields: &mut Fields<'a>, lists: &mut Lists<'a>) -> Result<Me
     let (delay_level, wait_store_ok) = fields.take()?;
     let (due, unique_key) = fields.take()?;
     let (expires, priority): (Option<i64>, u32) = fields.take()?;
+    let ((key_rule, no_overlap), compression) = fields.take()?;
     let expires = expires.map(|ms| Duration::from_millis(ms.unsigned_abs()));
     Ok(Message {
         topic,
@@ -179,6 +171,9 @@ fn take_message<'a>(fields: &mut Fields<'a>, lists: &mut Lists<'a>) -> Result<Me
         expires,
         priority,
         unique_key,
+        key_rule,
+        no_overlap,
+        compression,
         wait_store_ok,
     })
 }
@@ -222,7 +217,7 @@ pub(crate) fn with_appends<T>(
     append: impl FnOnce(Submission<'_>) -> Result<T>,
 ) -> Result<T> {
     let kind: u8 = fields.take()?;
-    let count = if kind == 0 { fields.take::<u32>()? as usize } else { 1 };
+    let count = if kind == EACH { fields.take::<u32>()? as usize } else { 1 };
     // A wrong count must not take more memory than a right one.
     if count > fields.0.len() / LEAST_MESSAGE_BYTES {
         return Err(malformed());
@@ -250,15 +245,15 @@ pub(crate) fn with_appends<T>(
         (message.properties, properties) = properties.split_at(sizes.1);
     }
     let appends = match (kind, &*messages) {
-        (0, messages) => Messages(Appends::Each(messages)),
-        (1, &[shared]) => Messages(Appends::Batch(
-            EncodedBatch { shared, items: fields.take()? },
-            Placement::ROUND_ROBIN,
-        )),
-        (2, &[shared]) => {
+        (EACH, messages) => Messages(Appends::Each(messages)),
+        (AT, [message]) => Messages(Appends::At(message, fields.take()?)),
+        (BATCH, &[shared]) => {
+            Messages(Appends::Batch(EncodedBatch { shared, items: fields.take()? }, fields.take()?))
+        }
+        (INNER_BATCH, &[shared]) => {
             Messages(Appends::InnerBatch(EncodedBatch { shared, items: fields.take()? }))
         }
-        (3, [message]) => Half(message),
+        (HALF, [message]) => Half(message),
         _ => return Err(malformed()),
     };
     fields.end()?;
@@ -276,6 +271,8 @@ pub(crate) enum AnswerWhen {
 
 choices! {
     AnswerWhen { Stored, Durable }
+    Compression { None, Lz4, Zstd }
+    KeyRule { Window, UntilFinished, Debounce }
 }
 
 /// What became of appends.

@@ -31,8 +31,6 @@ pub(crate) enum Line {
 pub(super) struct Connection {
     pub(super) line: Line,
     pub(super) link: Link,
-    /// 0 before the greeting.
-    pub(super) protocol: u32,
     pub(super) has_ended: bool,
     inbox: Inbox,
     /// Only for [`Line::Appends`], and only where processes can share memory.
@@ -52,17 +50,7 @@ impl Connection {
         let mailbox = Default::default();
         let answer = Default::default();
         let requests = Default::default();
-        Self {
-            line: Line::Calls,
-            link,
-            protocol: 0,
-            has_ended,
-            inbox,
-            seat,
-            mailbox,
-            answer,
-            requests,
-        }
+        Self { line: Line::Calls, link, has_ended, inbox, seat, mailbox, answer, requests }
     }
 
     /// Makes this a connection for [`Line::Appends`].

@@ -2,7 +2,7 @@
 //!
 //! 1. A request or an answer is a frame: its length (4 bytes) and its fields. A malformed frame
 //!    ends its connection, and harms no other connection.
-//! 2. Each connection begins with a [greeting], in which both sides agree on a protocol.
+//! 2. Each connection begins with a [greeting], which checks that both sides speak one protocol.
 //! 3. A client sends one request on a connection, and waits for the answer. It keeps connections
 //!    that it does not use at the moment, so several threads can send at the same time. The leader
 //!    has a thread for each connection, but one for all with appends that wait for their sync.
@@ -29,16 +29,9 @@ mod spin;
 mod values;
 mod wire;
 
-pub(super) use appends::{
-    AnswerWhen, Appended, MessageBytes, Sender, placement_of, put_appends, with_appends,
-    with_placement,
-};
+pub(super) use appends::{AnswerWhen, Appended, MessageBytes, Sender, put_appends, with_appends};
 pub(super) use connection::Line;
 pub(super) use gather::{Gather, GathererWaker};
-pub(super) use greeting::{
-    LATER_OPTIONS, WITH_LEFTOVERS, WITH_TEMPORARY_SETTINGS, WITH_TRACEBACKS, WITH_WHEN_FULL,
-    leader_lacks,
-};
 pub(super) use leader_wait::{Limit, milliseconds};
 pub(super) use link::{CHECK_EVERY, Link};
 pub(super) use server::{Reply, Serve, Server};

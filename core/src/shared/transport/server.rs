@@ -164,7 +164,7 @@ impl Served {
         let mut inbox = Inbox::default();
         // Without a request, the client has gone.
         let Ok(Some(greeting)) = link.receive(&mut inbox, || true) else { return Ok(Line::Calls) };
-        let (mut answer, has_agreed) = Greeting::own().answer(Fields(greeting))?;
+        let (mut answer, has_agreed) = Greeting::answer(Fields(greeting))?;
         link.send(answer.bytes(), stays).map_err(unsent)?;
         if !has_agreed {
             return Ok(Line::Calls);

@@ -8,7 +8,7 @@ use cairnlog_log::internals::store_closed;
 
 use super::appends::Sender;
 use super::connection::{Connection, Line};
-use super::greeting::{Greeting, leader_lacks, protocol_of};
+use super::greeting::Greeting;
 use super::leader_wait::{LeaderWait, Limit, Stalls};
 use super::link::Link;
 use super::wire::{Frame, Wire};
@@ -30,7 +30,7 @@ pub(crate) fn new_id() -> u64 {
 pub(crate) enum NoAnswer {
     /// It was not sent, because no leader can be reached, for this reason.
     Unreachable(Error),
-    /// It was not sent, because the leader has no protocol in common with this process.
+    /// It was not sent, because the leader speaks another protocol.
     Refused(Error),
     /// The leader has gone. It may have done what was asked.
     Lost,
@@ -110,7 +110,7 @@ impl Session {
         self.greet(limit).map(|connection| self.keep(connection))
     }
 
-    /// Opens a connection, and agrees on its protocol.
+    /// Opens a connection, and checks the protocol of the leader.
     fn greet(&self, limit: Limit) -> Asked<Connection> {
         let directory = &self.stalls.directory;
         let unreachable = |source| {
@@ -119,15 +119,14 @@ impl Session {
         };
         let link = directory.path().and_then(|path| Link::to_leader(&path));
         let mut connection = Connection::new(link.map_err(unreachable)?);
-        let own = Greeting::own();
         let leader_wait = self.leader_wait(limit.asking_to_wait(Default::default()));
-        let answer = match self.exchange(&mut connection, &mut own.request(), &leader_wait) {
+        let answer = match self.exchange(&mut connection, &mut Greeting::request(), &leader_wait) {
             Err(NoAnswer::Lost) => Err(unreachable(std::io::ErrorKind::ConnectionReset.into())),
             answer => answer,
         };
-        let agreed = own.check(answer?, || leader_wait.leader());
-        connection.protocol =
-            agreed.map_err(|error| NoAnswer::Refused(error.at_path(directory.name())))?;
+        answer?
+            .and_then(|leader: Greeting| leader.check_leader(|| leader_wait.leader()))
+            .map_err(|error| NoAnswer::Refused(error.at_path(directory.name())))?;
         Ok(connection)
     }
 
@@ -164,11 +163,6 @@ impl Session {
         limit: Limit,
     ) -> Asked<Result<T>> {
         let mut connection = self.take(line, limit)?;
-        let number = if line == Line::Calls { request.fields().first() } else { None };
-        if number.is_some_and(|number| connection.protocol < protocol_of(*number)) {
-            self.keep(connection);
-            return Ok(Err(leader_lacks("this call")));
-        }
         let answer = self.exchange(&mut connection, request, &self.leader_wait(limit))?;
         self.keep(connection);
         #[cfg(test)]
@@ -190,19 +184,14 @@ impl Session {
         files.pop()
     }
 
-    /// Like [`Session::ask`], on a new connection that the caller keeps. `request` gets its
-    /// protocol.
+    /// Like [`Session::ask`], on a new connection that the caller keeps.
     pub(crate) fn ask_and_stay<T: for<'a> Wire<'a>>(
         &self,
-        request: impl FnOnce(u32) -> Result<Frame>,
+        request: &mut Frame,
         limit: Limit,
     ) -> Asked<Result<(T, Link)>> {
         let mut connection = self.greet(limit)?;
-        let mut request = match request(connection.protocol) {
-            Ok(request) => request,
-            Err(error) => return Ok(Err(error)),
-        };
-        let answer = self.exchange(&mut connection, &mut request, &self.leader_wait(limit))?;
+        let answer = self.exchange(&mut connection, request, &self.leader_wait(limit))?;
         Ok(answer.map(|answer| (answer, connection.link)))
     }
 

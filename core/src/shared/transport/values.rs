@@ -37,7 +37,7 @@ structs! {
         topic, queue_id, offset, queue_index, epoch, failed_attempts, was_delivered,
         physical_offset, job,
     }
-    Relayed { done, refused, count, done_before, failure }
+    Relayed { done, refused, count, failure }
     RemovedFiles { files, bytes }
     SeriesInfo { topic, key, schedule, next_run_ms, id, overlap }
     StoreStats {
@@ -77,31 +77,27 @@ impl<'a> Wire<'a> for JobQuery<'a> {
     }
 }
 
-/// Only the counts, as in protocol 6.
 impl Wire<'_> for Backlog {
     fn put(&self, frame: &mut Frame) {
         frame.put(&((self.ready, self.running), (self.scheduled, self.dead)));
+        frame.put(&(milliseconds(self.oldest_ready_age), self.paused));
     }
 
     fn take(fields: &mut Fields<'_>) -> Result<Self> {
         let ((ready, running), (scheduled, dead)) = fields.take()?;
-        Ok(Self { ready, running, scheduled, dead, ..Self::default() })
+        let (age_ms, paused) = fields.take()?;
+        let oldest_ready_age = Duration::from_millis(age_ms);
+        Ok(Self { ready, running, scheduled, dead, oldest_ready_age, paused, ..Self::default() })
     }
 }
 
-/// One text, as in protocol 6. A traceback follows after a zero byte.
 impl Wire<'_> for Reason {
     fn put(&self, frame: &mut Frame) {
-        let Self { text, traceback } = self;
-        let whole =
-            if traceback.is_empty() { text.clone() } else { format!("{text}\0{traceback}") };
-        frame.put(&(!text.is_empty()).then_some(whole));
+        frame.put(&(&*self.text, &*self.traceback));
     }
 
     fn take(fields: &mut Fields<'_>) -> Result<Self> {
-        let whole = fields.take::<Option<&str>>()?.unwrap_or_default();
-        let (text, traceback) = whole.split_once('\0').unwrap_or((whole, ""));
-        Ok(Self::new(text, traceback))
+        fields.take().map(|(text, traceback)| Self::new(text, traceback))
     }
 }
 
@@ -141,25 +137,20 @@ impl Wire<'_> for ResultLookup {
     }
 }
 
-/// Stands among the options of a consumer if [`ConsumerOptions::skips_finished`] is set.
-const SKIPS_FINISHED: &str = "skips_finished";
-
 impl Wire<'_> for ConsumerOptions {
     fn put(&self, frame: &mut Frame) {
         let subscriptions = self.subscriptions.iter();
         let filters: Vec<_> =
             subscriptions.map(|(topic, filter)| (topic.clone(), filter.identity())).collect();
         frame.put(&filters);
-        // A leader of an earlier version refuses only the new options that are used.
+        // The leader sets them by name, so one that the program has not chosen must be left out.
         let mut texts = self.texts();
         let defaults = Self::default().texts();
         texts.retain(|text| {
             !defaults.contains(text) || text.0 == "start_from" && self.names_start()
         });
-        if self.skips_finished {
-            texts.push((SKIPS_FINISHED, String::new()));
-        }
         frame.put(&texts.iter().map(|(name, text)| (*name, &**text)).collect::<Vec<_>>());
+        frame.put(&self.skips_finished);
     }
 
     fn take(fields: &mut Fields<'_>) -> Result<Self> {
@@ -168,11 +159,9 @@ impl Wire<'_> for ConsumerOptions {
             options.subscriptions.insert(topic, Filter::with_identity(&filter)?);
         }
         for (name, text) in fields.take::<Vec<(&str, &str)>>()? {
-            match name {
-                SKIPS_FINISHED => options.skips_finished = true,
-                _ => options.set(name, text)?,
-            }
+            options.set(name, text)?;
         }
+        options.skips_finished = fields.take()?;
         Ok(options)
     }
 }

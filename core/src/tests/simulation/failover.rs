@@ -38,22 +38,21 @@ fn request_of(op: Op) -> Option<u8> {
         Op::Commit(_) => Call::commit_transaction,
         Op::Rollback(_) => Call::rollback_transaction,
         Op::CommitOffset(..) => Call::commit_offset,
-        Op::Cancel(..) | Op::CancelId(_) | Op::CancelIdElsewhere(_) | Op::CancelRun(_) => {
-            Call::cancel
-        }
-        Op::CancelReady(..) | Op::CancelReadyId(_) => Call::cancel_ready,
+        Op::Cancel(..)
+        | Op::CancelId(_)
+        | Op::CancelIdElsewhere(_)
+        | Op::CancelRun(_)
+        | Op::CancelReady(..)
+        | Op::CancelReadyId(_) => Call::cancel,
         Op::CancelJob(_) => Call::cancel_job,
         Op::Pause(..) => Call::pause,
         Op::Resume(..) => Call::resume,
         Op::RunNow(_) => Call::run_now,
         Op::SkipRun(_) => Call::skip_run,
-        Op::RetryJobs(.., Some(_)) | Op::DeleteJobs(.., Some(_)) => Call::change_selected,
-        Op::RetryJobs(..) | Op::DeleteJobs(..) => Call::change_jobs,
-        Op::RetryDead(_) => Call::retry_dead_letter,
-        Op::DeleteDead(_) => Call::delete_dead_letter,
-        Op::RetryAllDead(_) => Call::retry_dead_letters,
-        Op::Purge(_) => Call::purge_topic,
-        Op::DeleteTopic(_) => Call::delete_topic,
+        Op::RetryJobs(..) | Op::DeleteJobs(..) => Call::change_selected,
+        Op::RetryDead(_) | Op::DeleteDead(_) | Op::RetryAllDead(_) => Call::change_dead_letters,
+        Op::Purge(_) => Call::purge,
+        Op::DeleteTopic(_) => Call::delete,
         _ => return None,
     };
     Some(call as u8)

@@ -3,7 +3,6 @@
 //! An item has its size, 8 bytes that are ignored, the flag, and body and properties with their
 //! lengths.
 
-use super::compression::Compression;
 use super::inherited::own_properties;
 use super::properties::{
     PROPERTY_DELAY, PROPERTY_KEYS, PROPERTY_REAL_TOPIC, PROPERTY_RECORD_CRC, PropertyIter,
@@ -11,7 +10,7 @@ use super::properties::{
 };
 use super::{read_i16, read_i32};
 use crate::runtime::error::{Error, Result};
-use crate::types::message::{EncodedBatch, Message};
+use crate::types::message::{Compression, EncodedBatch, Message};
 use crate::types::status::Status;
 
 /// One message inside a client's batch.
@@ -183,7 +182,7 @@ pub(crate) fn check_plain(message: &Message<'_>) -> Result<()> {
 
 /// Refuses a message of a batch that asks for compression.
 pub fn check_uncompressed(message: &Message<'_>) -> Result<()> {
-    if message.asked_compression() == Compression::None {
+    if message.compression == Compression::None {
         return Ok(());
     }
     let error = Error::new(Status::BatchIllegal, "a message of a batch cannot be compressed");

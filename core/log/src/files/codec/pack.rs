@@ -8,7 +8,7 @@
 
 use super::RecordView;
 use super::batch::{BatchItem, BatchItems};
-use super::compression::{Compression, MAX_CONTENT_BYTES};
+use super::compression::MAX_CONTENT_BYTES;
 use super::content::{content, content_in};
 use super::origin::Origin;
 use super::properties::{
@@ -17,7 +17,7 @@ use super::properties::{
 };
 use super::record::{RecordLayout, at, masked_crc, sys_flag};
 use crate::runtime::error::{Error, Result};
-use crate::types::message::{EncodedBatch, Message};
+use crate::types::message::{Compression, EncodedBatch, Message};
 use crate::types::status::Status;
 
 /// The value of the mark.

@@ -7,14 +7,14 @@ use std::time::{Duration, Instant};
 use cairnlog_log::internals::store_closed;
 
 use super::ClientConsumer;
-use crate::delivery::group::{ConsumeMode, ConsumerOptions, Member, Receipt, StartFrom};
-use crate::runtime::error::{Error, Result};
+use crate::delivery::group::{ConsumeMode, Member, Receipt, StartFrom};
+use crate::runtime::error::Result;
 use crate::shared::client::held::{Held, key_of};
 use crate::shared::client::prefetch::Prefetch;
 use crate::shared::election::Asking;
 use crate::shared::leader::calls::Calls;
 use crate::shared::leader::members::{Joined, Joining, MemberEpoch};
-use crate::shared::transport::{CHECK_EVERY, LATER_OPTIONS, Limit, WITH_LEFTOVERS, milliseconds};
+use crate::shared::transport::{CHECK_EVERY, Limit, milliseconds};
 use crate::types::status::Status;
 
 /// The facts about claimed messages that a new leader does not know yet.
@@ -116,9 +116,7 @@ impl ClientConsumer {
         *self.prefetch.lock() = Prefetch::default();
         let ask = self.election().ask_within(limit);
         let member = MemberEpoch { id: self.id, epoch: *epoch };
-        let joining = self.joining();
-        self.check_leader_knows(&joining.options)?;
-        let Some(joined) = ask.join(member, joining)? else { return Ok(false) };
+        let Some(joined) = ask.join(member, self.joining())? else { return Ok(false) };
         self.has_joined.store(true, Ordering::Release);
         let untold = self.take_granted(joined);
         self.forget_finished();
@@ -144,37 +142,16 @@ impl ClientConsumer {
         member: MemberEpoch,
         ends_polls: bool,
     ) -> Result<()> {
-        if self.is_stopping.load(Ordering::SeqCst) {
-            match ask.note_stop(member, ends_polls) {
-                Err(error) if error.status() == Status::Unsupported => {}
-                told => return told,
-            }
-        }
-        if ends_polls { ask.stop_polls(member) } else { Ok(()) }
-    }
-
-    fn check_leader_knows(&self, options: &ConsumerOptions) -> Result<()> {
-        let mut unknown = LATER_OPTIONS.into_iter().filter(|(_, from)| !self.leader_speaks(*from));
-        let Some((name, _)) = unknown.find(|(name, _)| !options.has_default(name)) else {
-            return Ok(());
-        };
-        let what = format!(
-            "the leader of the store has an earlier version of cairnlog, without the option {name}"
-        );
-        Err(Error::new(Status::Unsupported, what).advise("upgrade all processes"))
-    }
-
-    fn leader_speaks(&self, protocol: u32) -> bool {
-        self.election().service().is_some() || self.context.attachment.protocol() >= protocol
+        let is_explicit = self.is_stopping.load(Ordering::SeqCst);
+        if is_explicit || ends_polls { ask.stop(member, is_explicit, ends_polls) } else { Ok(()) }
     }
 
     fn joining(&self) -> Joining {
         let messages = self.messages.lock();
         let mut options = self.options.clone();
-        options.skips_finished &= self.leader_speaks(WITH_LEFTOVERS);
         if self.has_joined.load(Ordering::Acquire) {
-            // These options have done their work. The next leader may not know the first one, and
-            // the consumers of a replaced group that has returned may not have joined it yet.
+            // These options have done their work. The consumers of a replaced group that has
+            // returned may not have joined the next leader yet.
             options.continues.clear();
             options.replaces.clear();
         }

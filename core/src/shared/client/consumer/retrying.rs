@@ -57,7 +57,7 @@ impl ClientConsumer {
                     was_held |= self.find_retries(since, &all)?;
                 }
                 let with_error = |(key, one): &(MessageKey, &Delivery)| {
-                    Some((self.receipt(key, one.delivery_id())?, self.reason_for_leader(one)))
+                    Some((self.receipt(key, one.delivery_id())?, one.reason()))
                 };
                 let failed: Vec<_> = all.iter().filter_map(with_error).collect();
                 if failed.is_empty() {

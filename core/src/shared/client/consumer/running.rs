@@ -5,15 +5,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::ClientConsumer;
-use crate::delivery::group::{ConsumeMode, ConsumeOrder, Delivery, Reason, Receipt};
+use crate::delivery::group::{ConsumeMode, ConsumeOrder, Receipt};
 use crate::runtime::error::Result;
 use crate::runtime::service::{ServiceThread, Signal};
 use crate::shared::client::held::{Held, MessageKey};
 use crate::shared::election::Asking;
 use crate::shared::leader::calls::{Calls, Outcome};
 use crate::shared::leader::members::MemberEpoch;
-use crate::shared::transport::{Limit, WITH_TRACEBACKS, milliseconds};
-use crate::types::status::Status;
+use crate::shared::transport::{Limit, milliseconds};
 
 /// How often in a visibility timeout `auto_extend` looks at the messages.
 const BEATS: u32 = 5;
@@ -88,29 +87,16 @@ impl ClientConsumer {
         was_held.unwrap_or(false)
     }
 
-    /// A leader before protocol 9 can only say whether the worker must stop.
+    /// False also if the leader is stalled.
     pub(super) fn ask_if_revoked(&self, receipt: &Receipt) -> bool {
         let ask = self.election().ask_within(Limit::now());
-        match ask.is_revoked(receipt.physical_offset, receipt.job) {
-            Err(error) if error.status() == Status::Unsupported => self.ask_if_must_stop(receipt),
-            answer => answer.unwrap_or(false),
-        }
+        ask.is_revoked(receipt.physical_offset, receipt.job).unwrap_or(false)
     }
 
-    /// False also if the leader is stalled, or does not know the call.
+    /// False also if the leader is stalled.
     pub(super) fn ask_if_must_stop(&self, receipt: &Receipt) -> bool {
         let ask = self.election().ask_within(Limit::now());
         ask.must_stop(receipt.physical_offset, receipt.job).unwrap_or(false)
-    }
-
-    /// Why an attempt has failed, as far as the leader can store it.
-    pub(super) fn reason_for_leader(&self, delivery: &Delivery) -> Reason {
-        let mut reason = delivery.reason();
-        let protocol = self.context.attachment.protocol();
-        if self.election().service().is_none() && protocol < WITH_TRACEBACKS {
-            reason.traceback.clear();
-        }
-        reason
     }
 
     /// Returns `None` if the consumer must join another leader.
@@ -121,11 +107,9 @@ impl ClientConsumer {
         receipt: Receipt,
         is_started: bool,
     ) -> Result<Option<bool>> {
-        match ask.set_started(member, receipt, is_started) {
-            Ok(Outcome::Answered(was_held)) => Ok(was_held),
-            Ok(Outcome::Lost) => Ok(None),
-            Err(error) if error.status() == Status::Unsupported => Ok(Some(true)),
-            Err(error) => Err(error),
-        }
+        Ok(match ask.set_started(member, receipt, is_started)? {
+            Outcome::Answered(was_held) => was_held,
+            Outcome::Lost => None,
+        })
     }
 }

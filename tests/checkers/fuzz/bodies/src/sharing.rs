@@ -10,63 +10,71 @@ use cairnlog::{Message, PhysicalOffset, Store, StoreOptions};
 use crate::input::Input;
 use crate::scratch;
 
-/// The first request on a connection: its length, its number, and the version of the frames.
-const HELLO: [u8; 9] = [5, 0, 0, 0, 0, 5, 0, 0, 0];
+/// The first request on a connection: its length, its number, two protocols, and an empty version.
+const HELLO: [u8; 17] = [13, 0, 0, 0, 0, 11, 0, 0, 0, 11, 0, 0, 0, 0, 0, 0, 0];
+/// A request that each leader answers.
+const POSITIONS: [u8; 5] = [1, 0, 0, 0, 10];
 /// How long to wait for an answer. Some requests wait for messages that never come.
 const PATIENCE: Duration = Duration::from_millis(20);
 
 /// The requests and their fields: a `b`yte, a `f`lag, an `i`nteger with 32 bits or a `l`ong one, a
 /// `s`tring, an `o`ptional string, a `t`ime or an `a`ddress that may be absent, lists of `k`eys, of
-/// `p`airs, of messages in `h`and, of the `n`ext offsets in queues, of `d`elays and of
-/// `e`rrors, and `m`essages to append.
-const REQUESTS: [(u8, &str); 40] = [
-    (0, "i"),
+/// `p`airs, of messages in `h`and, of the `n`ext offsets in queues and of `e`rrors, a `r`eceipt,
+/// and `m`essages to append.
+const REQUESTS: [(u8, &str); 46] = [
     (1, "llbm"),
     (1, "llbm"),
     (1, "llbm"),
-    (2, "l"),
-    (3, "llsilliil"),
+    (2, "lipf"),
     (4, ""),
     (10, ""),
     (11, ""),
-    (12, ""),
-    (13, "si"),
-    (14, "si"),
+    (12, "l"),
     (15, ""),
-    (16, "s"),
-    (17, "ssi"),
-    (18, "ssil"),
-    (19, "s"),
-    (20, "s"),
-    (21, ""),
-    (22, ""),
-    (23, ""),
-    (24, "l"),
-    (25, ""),
-    (26, "l"),
-    (27, "l"),
-    (28, ""),
-    (29, "lifb"),
-    (30, "lllspffblllillldfhn"),
-    (31, "llhll"),
-    (32, "llhb"),
-    (33, "l"),
-    (34, "lsil"),
-    (35, "l"),
-    (36, "l"),
-    (37, "ool"),
-    (38, "ss"),
-    (39, "llsilliill"),
-    (40, "si"),
-    (41, "sss"),
-    (42, "le"),
+    (16, "si"),
+    (17, "si"),
+    (18, "si"),
+    (20, ""),
+    (21, "s"),
+    (22, "ssi"),
+    (23, "ssil"),
+    (24, ""),
+    (27, "sobl"),
+    (29, "s"),
+    (30, "lllisppffhn"),
+    (31, "llhlllf"),
+    (32, "llh"),
+    (34, "llh"),
+    (35, "lleft"),
+    (36, "llrl"),
+    (37, "llrl"),
+    (38, "llrf"),
+    (40, "llsil"),
+    (42, "llff"),
+    (44, "ll"),
+    (51, "l"),
+    (52, "l"),
+    (63, "l"),
+    (70, "oo"),
+    (71, "ool"),
+    (72, "ssbooi"),
+    (74, "ss"),
+    (91, "llssfl"),
+    (92, "lls"),
+    (93, "st"),
+    (95, "st"),
+    (100, "so"),
+    (101, "so"),
+    (102, "llss"),
+    (105, "ssbobfl"),
+    (107, "ss"),
 ];
 
 /// The request after which a connection has only appends. Its answer is one byte.
 const GATHER: [u8; 5] = [1, 0, 0, 0, 4];
 /// The fields of a message, and those that follow if it has more (`+`).
 const MESSAGE: &str = "sis+";
-const MORE: &str = "okpiitailifbloti";
+const MORE: &str = "okpiitailifblotibfb";
 
 /// Sends requests, and then appends as another member.
 pub fn run(bytes: &[u8]) {
@@ -82,9 +90,10 @@ pub fn run(bytes: &[u8]) {
 
     while !input.is_empty() {
         let mut socket = UnixStream::connect(directory.path().join("socket")).expect("a socket");
-        socket.set_read_timeout(Some(PATIENCE)).expect("a time limit");
         socket.set_write_timeout(Some(PATIENCE)).expect("a time limit");
-        let mut is_open = exchange(&mut socket, &HELLO);
+        let mut is_open = exchange(&mut socket, &HELLO) && exchange(&mut socket, &POSITIONS);
+        assert!(is_open, "the leader has another protocol");
+        socket.set_read_timeout(Some(PATIENCE)).expect("a time limit");
         while is_open && !input.is_empty() {
             is_open = exchange(&mut socket, &frame(&mut input));
         }
@@ -145,22 +154,24 @@ fn field(frame: &mut Vec<u8>, kind: char, input: &mut Input<'_>) {
     match kind {
         'k' => list(frame, "s", input),
         'p' => list(frame, "ss", input),
-        'h' => list(frame, "silliil", input),
+        'h' => list(frame, "r", input),
         'n' => list(frame, "sil", input),
-        'e' => list(frame, "ls", input),
+        'e' => list(frame, "rss", input),
+        'r' => fields(frame, "silliifll", input),
         '+' if input.flag() => {
             frame.push(1);
             fields(frame, MORE, input);
         }
         '+' => frame.push(0),
-        'd' => list(frame, "l", input),
         'm' => {
-            let kind = input.u8() % 4;
+            let kind = input.u8() % 5;
             frame.push(kind);
             match kind {
                 0 => list(frame, MESSAGE, input),
+                1 => fields(frame, &[MESSAGE, "sft"].concat(), input),
+                2 => fields(frame, &[MESSAGE, "s"].concat(), input),
                 3 => fields(frame, MESSAGE, input),
-                _ => fields(frame, &[MESSAGE, "s"].concat(), input),
+                _ => fields(frame, &[MESSAGE, "l"].concat(), input),
             }
         }
         'o' | 't' | 'a' => {
