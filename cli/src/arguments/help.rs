@@ -14,12 +14,14 @@ After a signal, the store is closed first. A second signal ends the command at o
 
 Sizes can have a unit: 65536, 64K, 64MiB, \"1 GB\". All units are powers of 1024.
 
-Durations are written as 500ms, 5s, 2m, 1h30m or 3d. Each option names the unit of a bare number.
+Durations are written as 500ms, 5s, 2m, 1h30m or 3d. A day has 24 hours. A capital M, as in 5M, is \
+refused, because it could mean months. Each option names the unit of a bare number.
 
 Times can be a date (2026-12-18, 20261218, today, yesterday), a time of day (12:00), both \
-(\"2026-12-18 12:00\", 20261218120000), a relative time (\"1h ago\"), or seconds or milliseconds \
-since 1970. They are local times unless they name a time zone (2026-12-18T12:00Z). In the output, \
-times are milliseconds since 1970. The store time of a message is the time of its append.
+(\"2026-12-18 12:00\", 20261218120000), a relative time (\"1h ago\"), 0, or the seconds (10 \
+digits) or milliseconds (13 digits) since 1970. They are local times unless they name a time zone \
+(2026-12-18T12:00Z). In the output, times are milliseconds since 1970. The store time of a message \
+is the time of its append.
 
 Output: In scripts, use --json. Errors, warnings and summaries on standard error begin with \
 \"cairnlog:\". A terminal gets control codes as text, such as \\u{1b}, and a pipe or a file gets \

@@ -4,13 +4,13 @@ use std::iter::successors;
 use std::path::PathBuf;
 use std::time::{Duration, UNIX_EPOCH};
 
-use cairnlog::Due;
+use cairnlog::{Due, parse_duration};
 use clap::Args;
+use jiff::ZonedDateTime;
 use jiff::civil::Date;
-use jiff::{Unit, ZonedDateTime};
 
 use super::LockTimeout;
-use super::values::{moment_of, parse_time, span, total};
+use super::values::{moment_of, parse_time};
 
 /// The first delivery time, in 1973. A smaller number was meant as something else.
 const FIRST_DELIVERY_MS: i64 = 100_000_000_000;
@@ -61,9 +61,9 @@ pub(crate) fn parse_delay(text: &str) -> Result<Due, String> {
 
 /// The TTL of a message: seconds, or a duration with a unit.
 pub(crate) fn parse_expires(text: &str) -> Result<Duration, String> {
-    let seconds: Option<f64> = text.parse().ok().or_else(|| total(text, Unit::Second));
+    let seconds = text.parse().ok().and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
     seconds
-        .and_then(|seconds| Duration::try_from_secs_f64(seconds).ok())
+        .or_else(|| parse_duration(text).ok())
         .ok_or_else(|| "expected a duration, for example 90s, 15m, \"1h 30m\" or 2d".to_owned())
 }
 
@@ -82,21 +82,14 @@ fn delivery_ms(text: &str, now: &ZonedDateTime) -> Option<i64> {
     if text.is_empty() {
         return None;
     }
-    if let Some(span) = span(text.strip_prefix("in ").unwrap_or(text)) {
-        let time = now.checked_add(span).ok()?.timestamp().as_millisecond();
-        return (!span.is_negative()).then_some(time);
+    if let Ok(delay) = parse_duration(text.strip_prefix("in ").unwrap_or(text)) {
+        return Some(now.timestamp().checked_add(delay).ok()?.as_millisecond());
     }
     let begins_with_time = matches!(text.find(':'), Some(1 | 2));
     let day_and_time = if begins_with_time { Some(("", text)) } else { text.split_once(' ') };
     let (day, time) = day_and_time.unwrap_or((text, "0:00"));
-    let time = time.trim_start_matches("at ").replace(' ', "");
-    let is_hour = !time.is_empty() && time.bytes().all(|byte| byte.is_ascii_digit());
-    let time = match time.find(':') {
-        Some(1) => format!("0{time}"),
-        None if is_hour => format!("{time:0>2}:00"),
-        Some(_) => time,
-        None => return None,
-    };
+    let time = time.replace(' ', "");
+    let time = if time.find(':')? == 1 { format!("0{time}") } else { time };
     let at = |date: Date| moment_of(&format!("{date}T{time}"));
     let today = now.date();
     let date = match day.to_lowercase().as_str() {
@@ -141,8 +134,6 @@ mod tests {
             ("today 9:00", december(23, 9, 0)),
             ("tomorrow", december(24, 0, 0)),
             ("Tomorrow 9:00", december(24, 9, 0)),
-            ("tomorrow at 9:00", december(24, 9, 0)),
-            ("tomorrow 9", december(24, 9, 0)),
             ("monday 9:00", december(28, 9, 0)),
             ("Mon 18:30", december(28, 18, 30)),
             ("wednesday 9:00", december(30, 9, 0)),
@@ -183,13 +174,15 @@ mod tests {
             "-5s",
             "25:00",
             "tomorrow x",
-            "today 123",
+            "tomorrow 9",
+            "monday at 9:00",
+            "in 5M",
             "31.12.2026",
         ] {
             let read = parse_deliver_at(text);
             assert!(read.as_ref().is_err_and(|error| error.contains("9:00")), "{text}: {read:?}");
         }
-        for text in ["", "soon", "-1", "1 month", "9:00"] {
+        for text in ["", "soon", "-1", "5M", "1 month", "9:00"] {
             assert!(parse_delay(text).unwrap_err().contains("90s"), "{text}");
         }
         assert_eq!(parse_delay("90"), Ok(Due::After(Duration::from_secs(90))));

@@ -2,10 +2,10 @@
 
 use std::sync::Once;
 
-use cairnlog::{StartFrom, StoreOptions};
+use cairnlog::{StartFrom, StoreOptions, parse_duration};
 use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::TimeZone;
-use jiff::{Span, SpanTotal, Timestamp, Unit, ZonedDateTime};
+use jiff::{Timestamp, ZonedDateTime};
 
 use super::MAX_HOURS;
 use crate::failure::report;
@@ -43,7 +43,7 @@ pub(super) fn parse_delay_level(text: &str) -> Result<u32, String> {
 
 /// Seconds, or a duration with a unit.
 pub(super) fn parse_seconds(text: &str) -> Result<f64, String> {
-    let seconds = text.parse().ok().or_else(|| total(text, Unit::Second));
+    let seconds = text.parse().ok().or_else(|| Some(parse_duration(text).ok()?.as_secs_f64()));
     match seconds {
         Some(seconds) if seconds > 0.0 && seconds <= 86_400.0 => Ok(seconds),
         _ => Err("expected more than 0 and at most 86400 seconds".to_owned()),
@@ -52,35 +52,24 @@ pub(super) fn parse_seconds(text: &str) -> Result<f64, String> {
 
 /// Milliseconds, or a duration with a unit.
 pub(super) fn parse_milliseconds(text: &str) -> Result<u64, String> {
-    text.parse().ok().or_else(|| whole(total(text, Unit::Millisecond)?)).ok_or_else(|| {
+    in_units_of(1, text).ok_or_else(|| {
         "expected milliseconds, or a number with a unit, for example 500ms or 5s".to_owned()
     })
 }
 
 /// Hours, or a duration with a unit. Only whole hours, because the store option is in hours.
 pub(super) fn parse_hours(text: &str) -> Result<u64, String> {
-    let hours = text.parse().ok().or_else(|| whole(total(text, Unit::Hour)?));
-    hours.filter(|hours| *hours <= MAX_HOURS).ok_or_else(|| {
+    in_units_of(3_600_000, text).filter(|hours| *hours <= MAX_HOURS).ok_or_else(|| {
         format!("expected whole hours, at most {MAX_HOURS}, or days, for example 72, 72h or 3d")
     })
 }
 
-/// The length of a duration such as `3d` or `1h 30m`.
-pub(super) fn total(text: &str, unit: Unit) -> Option<f64> {
-    let span = span(text)?;
-    span.total(SpanTotal::from(unit).days_are_24_hours()).ok()
-}
-
-/// Parses a duration. Jiff knows units only in lower case. Text with an `M` is not converted,
-/// because `M` could mean minutes or months.
-pub(super) fn span(text: &str) -> Option<Span> {
-    let text = if text.contains('M') { text.to_owned() } else { text.to_lowercase() };
-    text.parse().ok()
-}
-
-fn whole(number: f64) -> Option<u64> {
-    // The conversion is exact, because a duration has far fewer than 2^53 milliseconds.
-    (number >= 0.0 && number.fract() == 0.0).then_some(number as u64)
+/// A number of units, or a duration that is a whole number of them.
+fn in_units_of(unit_ms: u64, text: &str) -> Option<u64> {
+    text.parse().ok().or_else(|| {
+        let ms = u64::try_from(parse_duration(text).ok()?.as_millis()).ok()?;
+        ms.is_multiple_of(unit_ms).then_some(ms / unit_ms)
+    })
 }
 
 /// Parses a time. If it is a day or a second, returns its first millisecond.
@@ -88,8 +77,12 @@ pub(crate) fn parse_time(text: &str) -> Result<i64, String> {
     milliseconds_of(text).map(|(first, _)| first)
 }
 
-/// Parses a time. If it is a day or a second, returns its last millisecond.
+/// Parses a time. If it is a day or a second, returns its last millisecond. The largest number
+/// means no end.
 pub(crate) fn parse_end_time(text: &str) -> Result<i64, String> {
+    if text.parse() == Ok(i64::MAX) {
+        return Ok(i64::MAX);
+    }
     milliseconds_of(text).map(|(_, last)| last)
 }
 
@@ -98,57 +91,40 @@ pub(crate) fn parse_end_time(text: &str) -> Result<i64, String> {
 fn milliseconds_of(text: &str) -> Result<(i64, i64), String> {
     let text = text.trim();
     let text = text.strip_prefix('@').unwrap_or(text);
-    let moment = || moment_of(text).map(|time| (time, time));
-    let found = date_of(text).or_else(|| match text.parse() {
-        Ok(_) if may_be_date(text) => moment(),
-        Ok(number) => Some(number_of(text, number)),
-        Err(_) => moment(),
-    });
+    let found = match text.parse() {
+        Ok(number) => number_of(number),
+        Err(_) => date_of(text).or_else(|| moment_of(text).map(|time| (time, time))),
+    };
     found.ok_or_else(|| {
         "expected a time, for example 2026-12-18, \"2026-12-18 12:00\", \"1h ago\", or the seconds \
-         or milliseconds since 1970"
+         (10 digits) or milliseconds (13 digits) since 1970"
             .to_owned()
     })
 }
 
-/// Converts a number to milliseconds. Programs print times in different units, and the number of
-/// digits shows which one it is. 10 digits are seconds (from 2001 to 2286), 16 are microseconds, 19
-/// are nanoseconds. All other numbers are milliseconds.
-fn number_of(text: &str, number: i64) -> (i64, i64) {
-    match text.trim_start_matches('+').len() {
-        _ if number < 0 => (number, number),
-        10 => (number * 1000, number * 1000 + 999),
-        16 => (number / 1000, number / 1000),
-        19 => (number / 1_000_000, number / 1_000_000),
-        _ => (number, number),
+/// Reads a time that has only digits: 0, a date, a date with a time of day, or the seconds or
+/// milliseconds since 1970.
+fn number_of(number: u64) -> Option<(i64, i64)> {
+    let digits = number.to_string();
+    let number = i64::try_from(number).ok()?;
+    let as_date_and_time = || {
+        let (date, time) = digits.split_at_checked(8).filter(|_| begins_with_year(&digits))?;
+        local(format!("{date}T{time}").parse().ok()?)
+    };
+    match digits.len() {
+        _ if number == 0 => Some((0, 0)),
+        8 if begins_with_year(&digits) => date_of(&digits),
+        // 2026121812 is more likely an hour than a second in 2034.
+        10 if number > Timestamp::now().as_second() && as_date_and_time().is_some() => None,
+        10 => Some((number * 1000, number * 1000 + 999)),
+        13 => Some((number, number)),
+        14 => as_date_and_time().map(|time| (time, time)),
+        _ => None,
     }
 }
 
-/// Whether a number is probably a date and a time of day without separators. As a number of
-/// milliseconds it would be a time long before or after all messages.
-fn may_be_date(text: &str) -> bool {
-    let is_year = || text.get(..4).is_some_and(|year| ("1970".."2300").contains(&year));
-    match text.len() {
-        8 | 12 | 14 => is_year(),
-        // This can be an hour, as in 2026121812, or seconds since 1970. Until they are in the past,
-        // the hour is more likely.
-        10 => {
-            is_year()
-                && text.parse().is_ok_and(|seconds: i64| seconds > Timestamp::now().as_second())
-                && text.get(..8).and_then(date_of).is_some()
-                && text.get(8..).is_some_and(|hour| hour < "24")
-        }
-        _ => false,
-    }
-}
-
-/// Puts a `T` between date and time of day if there are only digits, as in 20261218120000.
-fn with_separator(text: &str) -> String {
-    let is_number = text.bytes().all(|byte| byte.is_ascii_digit());
-    match text.split_at_checked(8) {
-        Some((date, time)) if is_number && !time.is_empty() => format!("{date}T{time}"),
-        _ => text.replace('/', "-"),
-    }
+fn begins_with_year(digits: &str) -> bool {
+    digits.get(..4).is_some_and(|year| ("1970".."2300").contains(&year))
 }
 
 /// A day, from its first millisecond to its last one in the local time zone.
@@ -161,10 +137,6 @@ fn date_of(text: &str) -> Option<(i64, i64)> {
         _ if matches!(text.len(), 8 | 10) => text.replace('/', "-").parse::<Date>().ok()?,
         _ => return None,
     };
-    if date.year() < 1970 {
-        // This is a number of eight digits, not a date.
-        return None;
-    }
     let begin = |date: Date| local(date.at(0, 0, 0, 0));
     Some((begin(date)?, begin(date.tomorrow().ok()?)? - 1))
 }
@@ -181,7 +153,7 @@ fn local(time: DateTime) -> Option<i64> {
 }
 
 pub(super) fn moment_of(text: &str) -> Option<i64> {
-    let written = with_separator(text);
+    let written = text.replace('/', "-");
     let moment = if text == "now" {
         Timestamp::now()
     } else if let Ok(moment) = written.parse::<Timestamp>() {
@@ -195,7 +167,8 @@ pub(super) fn moment_of(text: &str) -> Option<i64> {
         return text.parse::<f64>().ok().map(|seconds| (seconds * 1000.0) as i64);
     } else {
         // Users ask for messages that are already stored, so "1h" means "1h ago".
-        ZonedDateTime::now().checked_sub(span(text)?.abs()).ok()?.timestamp()
+        let distance = parse_duration(text.strip_suffix(" ago").unwrap_or(text)).ok()?;
+        Timestamp::now().checked_sub(distance).ok()?
     };
     Some(moment.as_millisecond())
 }
@@ -216,7 +189,7 @@ pub(super) fn parse_from(text: &str) -> Result<StartFrom, String> {
 /// The new position of a group.
 pub(crate) fn parse_reset(text: &str) -> Result<ResetTo, String> {
     // No queue has as many messages as a number with date and time of day.
-    let is_time = matches!(text.len(), 12 | 14) && may_be_date(text);
+    let is_time = matches!(text.len(), 12 | 14) && begins_with_year(text);
     let parsed = match (text, text.strip_prefix('@')) {
         ("first", _) => Some(ResetTo::First),
         ("last", _) => Some(ResetTo::Last),
@@ -245,17 +218,12 @@ mod tests {
     }
 
     #[test]
-    fn numbers_are_read_in_the_unit_that_their_digits_tell() {
-        for text in ["1797937282123", "1797937282123456", "1797937282123456789"] {
-            assert_eq!(milliseconds_of(text), Ok((1_797_937_282_123, 1_797_937_282_123)), "{text}");
-        }
+    fn numbers_are_seconds_or_milliseconds() {
+        assert_eq!(milliseconds_of("1797937282123"), Ok((1_797_937_282_123, 1_797_937_282_123)));
         assert_eq!(milliseconds_of("1797937282"), Ok((1_797_937_282_000, 1_797_937_282_999)));
         assert_eq!(parse_time("1797937282.25"), Ok(1_797_937_282_250));
-        for small in [0, 1, 5000, -1] {
-            assert_eq!(parse_time(&small.to_string()), Ok(small));
-        }
-        // Scripts use this number for "no end".
-        assert!(parse_end_time(&i64::MAX.to_string()).unwrap() > 9_000_000_000_000);
+        assert_eq!(parse_time("0"), Ok(0));
+        assert_eq!(parse_end_time(&i64::MAX.to_string()), Ok(i64::MAX));
     }
 
     #[test]
@@ -270,13 +238,13 @@ mod tests {
             "2026-12-18T12:30:00",
             "2026/12/18 12:30",
             "@2026-12-18 12:30",
-            "202612181230",
             "20261218123000",
             "20261218T1230",
         ] {
             assert_eq!(parse_time(text), Ok(at(12, 30)), "{text}");
         }
         assert_eq!(parse_reset("20261218123000"), Ok(ResetTo::TimeMs(at(12, 30))));
+        assert!(parse_reset("202612181230").is_err());
         assert_eq!(parse_reset("20261218"), Ok(ResetTo::Offset(20_261_218)));
         for text in ["2026-12-18", "2026/12/18", "20261218"] {
             assert_eq!(parse_time(text), Ok(at(0, 0)), "{text}");
@@ -304,7 +272,13 @@ mod tests {
             "1M ago",
             "2026-13-01",
             "20261301",
-            "202612182500",
+            "2026",
+            "1200",
+            "-1",
+            "2226121812",
+            "202612181230",
+            "1797937282123456",
+            "1797937282123456789",
             "20261218126000",
         ] {
             assert!(parse_time(text).is_err(), "{text}");
@@ -321,7 +295,7 @@ mod tests {
         assert_eq!(parse_milliseconds("1500"), Ok(1500));
         assert_eq!(parse_milliseconds("1.5s"), Ok(1500));
         assert_eq!(parse_seconds("2m"), Ok(120.0));
-        for text in ["90m", "1 month", "-3d", "8760001", "x"] {
+        for text in ["90m", "120M", "1 month", "-3d", "8760001", "x"] {
             assert!(parse_hours(text).is_err(), "{text}");
         }
     }

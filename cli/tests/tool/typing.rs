@@ -42,20 +42,17 @@ fn times_are_dates_distances_and_numbers() {
     };
     for before in [
         "0",
-        "1000",
         "2020-02-29",
         "2020/02/29 12:00",
         "20200229",
         "1h ago",
-        "-1h",
         "2 days",
         "@2020-02-29",
-        "202002291200",
         "20200229120000",
     ] {
         assert_eq!(cat(before), "now\n", "{before}");
     }
-    for after in ["2200-01-01", "2200-01-01T00:00:00+02:00", "22000101", "220001011200"] {
+    for after in ["2200-01-01", "2200-01-01T00:00:00+02:00", "22000101", "22000101120000"] {
         assert_eq!(cat(after), "", "{after}");
     }
     let seconds = stored_ms / 1000;
@@ -67,7 +64,16 @@ fn times_are_dates_distances_and_numbers() {
         cat(&time.strftime("%Y-%m-%d %H:%M:%S").to_string())
     };
     assert_eq!((on_the_wall(0), on_the_wall(1)), ("now\n".to_owned(), String::new()));
-    for wrong in ["soon", "18.12.2026", "12/18/2026", "20261318", "20261218250000"] {
+    for wrong in [
+        "soon",
+        "18.12.2026",
+        "12/18/2026",
+        "20261318",
+        "20261218250000",
+        "2026",
+        "202612181200",
+        "5M ago",
+    ] {
         let output = run(&["cat", &store, "--from-time", wrong]);
         assert_fails(&output, 2, &["--from-time", "2026-12-18", "1h ago"]);
     }

@@ -99,16 +99,20 @@ pub(crate) fn hours(text: &str) -> Parsed<u64> {
 
 /// A time in units of `unit_ms` milliseconds. A number without a unit has this one, too.
 fn time(text: &str, unit_ms: u64) -> Option<u64> {
-    let Some(ms) = duration_ms(text) else {
-        // `5M` is five minutes, so it must never be read as a size.
-        let is_time = milliseconds_of(&number_and_unit(text).1).is_some();
-        return if is_time { None } else { size(text).ok() };
-    };
+    if let Ok(number) = text.replace('_', "").parse() {
+        return Some(number);
+    }
+    let ms = duration_ms(text)?;
     ms.is_multiple_of(unit_ms).then_some(ms / unit_ms)
 }
 
 /// The whole milliseconds of a time with units, in any case. A day has 24 hours.
 fn duration_ms(text: &str) -> Option<u64> {
+    // `5M` could be minutes or months. In ISO 8601, as in `PT5M`, the place of the `M` decides.
+    let mut units = text.split(|c: char| !c.is_ascii_alphabetic());
+    if !text.trim_start_matches('+').starts_with(['P', 'p']) && units.any(|unit| unit == "M") {
+        return None;
+    }
     let (number, unit) = number_and_unit(text);
     if let (Ok(number), Some(ms)) = (number.parse::<u64>(), milliseconds_of(&unit)) {
         return number.checked_mul(ms);
@@ -134,7 +138,8 @@ fn milliseconds_of(unit: &str) -> Option<u64> {
     })
 }
 
-/// Reads a time with its units, for example `500ms`, `10 min`, `1h30m`, `1.5h` or `1d`.
+/// Reads a time with its units, for example `500ms`, `10 min`, `1h30m`, `1.5h`, `1d` or
+/// `PT10M`. A day has 24 hours. The unit `M` is refused, because it could mean months.
 ///
 /// # Errors
 ///
@@ -308,7 +313,7 @@ mod tests {
 
     #[test]
     fn times_can_have_several_units() {
-        for text in ["1h30m", "1h 30m", "1H30M", "1 hour 30 minutes", "1.5h", "PT1H30M"] {
+        for text in ["1h30m", "1h 30m", "1H30MIN", "1 hour 30 minutes", "1.5h", "PT1H30M"] {
             assert_eq!(parse_duration(text).unwrap(), Duration::from_mins(90), "{text}");
             assert_eq!(ms(text), Ok(5_400_000), "{text}");
         }
@@ -317,6 +322,16 @@ mod tests {
         for wrong in ["1h30", "-1h30m", "1h ago", "1 month", "P1M", "1:30:00", "1.5ms", "90"] {
             assert!(parse_duration(wrong).is_err(), "{wrong}");
         }
+    }
+
+    #[test]
+    fn a_capital_m_is_neither_minutes_nor_months_nor_a_size() {
+        for wrong in ["5M", "5 M", "1H30M", "1.5M", "60M", "5MB", "5K"] {
+            assert!(parse_duration(wrong).is_err(), "{wrong}");
+            assert!(ms(wrong).is_err() && hours(wrong).is_err(), "{wrong}");
+            assert!(durations(wrong).is_err(), "{wrong}");
+        }
+        assert_eq!((ms("5MS"), ms("1_000")), (Ok(5), Ok(1000)));
     }
 
     #[test]
