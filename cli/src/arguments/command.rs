@@ -18,9 +18,11 @@ pub(crate) enum Command {
     /// with `shared`. While the command runs, the store delivers delayed messages that are due,
     /// also those of earlier runs.
     ///
-    /// Empty lines are skipped. Files can be UTF-8 or UTF-16, with or without a byte-order mark,
-    /// but not compressed. Lines end with LF, or all with CR LF, or all with CR. A line has at most
-    /// max_message_size_bytes.
+    /// Empty lines are skipped. A line ends with LF or CR LF, and has at most
+    /// max_message_size_bytes. A byte-order mark at the beginning is left out, and UTF-16 with such
+    /// a mark becomes UTF-8. All other bytes are stored as they are. Compressed input is refused,
+    /// and so is input with CR but without any LF. For binary bodies, use body_base64 with --format
+    /// jsonl.
     ///
     /// If a line is wrong, the command names it and the cause. It then appends nothing of a file.
     /// Of a pipe, the lines before are stored, and the error tells their number.

@@ -60,7 +60,7 @@ fn empty_lines_are_counted_but_not_stored() {
     assert!(summary.contains("3 empty lines"), "{summary}");
     let acks = acks(&fs::read_to_string(&acks_file).unwrap());
     assert_eq!(acks.iter().map(|ack| ack.line).collect::<Vec<_>>(), [2, 5, 6]);
-    assert_eq!(run(&["cat", &store]).stdout, b"one\ntwo\r\nlast\n");
+    assert_eq!(run(&["cat", &store]).stdout, b"one\ntwo\nlast\n");
 }
 
 #[test]

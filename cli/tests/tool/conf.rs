@@ -98,6 +98,8 @@ fn a_wrong_value_is_reported_with_file_and_line() {
         let output = run(&["--conf", &conf, "cat", &store]);
         assert_fails(&output, 1, &[&["broker.conf: line 2: "], &parts[..]].concat());
     }
+    fs::write(&conf, b"# f\xfcr uns\nstorePathCommitLog=/b\xfccher\n").unwrap();
+    assert_fails(&run(&["--conf", &conf, "cat", &store]), 1, &["broker.conf: line 2: ", "UTF-8"]);
     fs::remove_file(&conf).unwrap();
     assert_fails(&run(&["--conf", &conf, "cat", &store]), 1, &["broker.conf", "No such file"]);
 }

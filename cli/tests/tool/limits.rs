@@ -69,7 +69,7 @@ fn wrong_input_is_refused_within_a_few_times_its_size() {
         (format!(r#"{{"{unprintable}":1}}"#), "the name of a field is too long"),
         (format!(r#""{unprintable}""#), "it is a single value"),
         (format!(r#"["t",0,"x",null,null,[{texts}""]]"#), "it begins an array"),
-        (many("x\r"), "not a message object"),
+        (many("x\r") + "\n", "not a message object"),
     ];
     let (directory, store) = new_store();
     let input = directory.path().join("input");

@@ -21,6 +21,14 @@ fn append_file(content: &[u8], extra: &[&str]) -> (Output, Vec<u8>) {
     (output, run(&["cat", &store]).stdout)
 }
 
+/// Like [`append_file`], with a pipe.
+fn append_pipe(content: &[u8], extra: &[&str]) -> (Output, Vec<u8>) {
+    let (_directory, store) = new_store();
+    let arguments = ["append", &store, "-t", "T", "--segment-size", "64K"];
+    let output = run_with_input(&[&arguments[..], extra].concat(), content);
+    (output, run(&["cat", &store]).stdout)
+}
+
 #[test]
 fn the_messages_are_the_lines_that_an_editor_shows() {
     let windows = LINES.replace('\n', "\r\n");
@@ -28,40 +36,36 @@ fn the_messages_are_the_lines_that_an_editor_shows() {
         LINES.as_bytes().to_vec(),
         format!("\u{feff}{LINES}").into_bytes(),
         windows.clone().into_bytes(),
-        LINES.replace('\n', "\r").into_bytes(),
-        utf16(&format!("\u{feff}{}", LINES.trim_end().replace('\n', "\r")), u16::to_le_bytes),
+        LINES.replacen('\n', "\r\n", 1).into_bytes(),
         windows.trim_end().as_bytes().to_vec(),
         format!("\u{feff}\r\n{windows}").into_bytes(),
         utf16(&format!("\u{feff}{windows}"), u16::to_le_bytes),
         utf16(&format!("\u{feff}{LINES}"), u16::to_be_bytes),
     ] {
-        let (output, stored) = append_file(&content, &[]);
-        assert!(stdout_of(&output).starts_with("2 messages"), "{content:?}");
-        assert_eq!(String::from_utf8(stored).unwrap(), LINES, "{content:?}");
+        for (output, stored) in [append_file(&content, &[]), append_pipe(&content, &[])] {
+            assert!(stdout_of(&output).starts_with("2 messages"), "{content:?}");
+            assert_eq!(String::from_utf8(stored).unwrap(), LINES, "{content:?}");
+        }
     }
 }
 
 #[test]
-fn a_carriage_return_that_is_no_line_end_is_stored() {
-    let mixed = b"one\r\ntwo\nthree\r\n";
-    assert_eq!(append_file(mixed, &[]).1, mixed);
+fn bytes_that_are_no_line_end_are_stored() {
+    for append in [append_file, append_pipe] {
+        assert_eq!(append(b"a\rb\r\r\n\xC4\0\xFF\n", &[]).1, b"a\rb\r\n\xC4\0\xFF\n");
+        assert_eq!(append(b"\xEF\xBB\xBF\xC4pfel\n", &[]).1, b"\xC4pfel\n");
+    }
 }
 
 #[test]
-fn carriage_returns_alone_end_lines() {
-    let keyed = ["--key-separator", ";"];
-    assert_eq!(append_file(b"a;1\rb;2\r", &keyed).1, b"1\n2\n");
-    assert_eq!(append_file(b"a;1\rb;2\n", &keyed).1, b"1\rb;2\n");
-    assert_fails(&append_file(b"a;1\rb;\r", &keyed).0, 1, &["line 2", "nothing was appended"]);
-    let objects = b"{\"body\":\"1\"}\r{\"body\":\"2\"}\r";
-    assert_eq!(append_file(objects, &["--format", "jsonl"]).1, b"1\n2\n");
-    let (directory, store) = new_store();
+fn carriage_returns_without_a_line_feed_are_named_also_in_a_long_input() {
+    let (directory, _) = new_store();
     let conf = conf_with(&directory, "maxMessageSize=1000\n");
-    let append = ["append", &store, "-t", "T", "--segment-size", "64K", "--conf", &conf];
-    assert!(stdout_of(&run_with_input(&append, b"1\r2\r")).starts_with("2 messages"));
-    let many = b"123456789\r".repeat(200);
-    assert_fails(&run_with_input(&append, &many), 1, &["too long", "carriage returns"]);
-    assert!(stdout_of(&append_file(&many, &["--conf", &conf]).0).starts_with("200 messages"));
+    for append in [append_file, append_pipe] {
+        let (output, stored) = append(&b"123456789\r".repeat(200), &["--conf", &conf]);
+        assert_fails(&output, 1, &["carriage returns", "tr "]);
+        assert_eq!(stored, b"");
+    }
 }
 
 /// Each error names the line, the column, the field, and what was expected.
@@ -131,23 +135,14 @@ fn standard_input_can_be_a_file() {
     assert_eq!(run(&["cat", &store]).stdout, b"one\ntwo\n");
 }
 
-/// When the first line is appended, the tool cannot know whether all later lines end in the same
-/// way.
-#[test]
-fn carriage_returns_from_a_pipe_are_stored_and_told() {
-    let (_directory, store) = new_store();
-    let arguments = ["append", &store, "-t", "T", "--segment-size", "64K"];
-    let output = run_with_input(&arguments, b"one\r\ntwo\r\n");
-    assert_fails(&output, 0, &["carriage return"]);
-    assert_eq!(run(&["cat", &store]).stdout, b"one\r\ntwo\r\n");
-}
-
 #[test]
 fn what_is_no_text_is_named_before_anything_is_made() {
     for (content, cause) in [
         (&b"\x1F\x8B\x08\0\0\0\0\0"[..], "compressed"),
         (b"PK\x03\x04....", "zip"),
         (b"\xFF\xFE\0\0a\0\0\0", "UTF-32"),
+        (b"a\0b\0\n\0", "UTF-16 without a byte-order mark"),
+        (b"one\rtwo\r", "carriage returns"),
     ] {
         let (output, stored) = append_file(content, &[]);
         assert_fails(&output, 1, &["input", cause]);

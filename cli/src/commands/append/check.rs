@@ -2,6 +2,7 @@
 //! correct a file and append it again, and no message is stored twice.
 
 use std::fs::File;
+use std::io::{self, Read, Seek};
 use std::path::Path;
 use std::sync::mpsc::sync_channel;
 use std::thread;
@@ -12,9 +13,9 @@ use super::CHUNKS_AHEAD;
 use super::copy::Kind;
 use super::input::{self, InputProgress, Reader};
 use super::message::{JsonMessage, Shared};
-use super::text::PeekReader;
 use crate::arguments::{Append, Format};
 use crate::failure::{Failure, Outcome};
+use crate::sys::files::FileExt;
 use crate::sys::interrupt;
 use crate::threads;
 
@@ -76,9 +77,7 @@ fn check_lines(
     let (sender, chunks) = sync_channel(CHUNKS_AHEAD);
     thread::scope(|scope| {
         let reader = threads::start_in(scope, || {
-            let mut reader = Reader::new(sender, max_line_bytes, &progress);
-            reader.find_line_end(file, name)?;
-            reader.read_source(&mut ahead, name).map(|_| ())
+            Reader::new(sender, max_line_bytes, &progress).read_source(&mut ahead, name).map(|_| ())
         })?;
         for chunk in chunks {
             interrupt::check()?;
@@ -91,4 +90,24 @@ fn check_lines(
         }
         reader.join().unwrap_or_else(|_| Err(Failure::Failed("the check has failed".to_owned())))
     })
+}
+
+/// Reads a file from its current position on, without changing that position.
+struct PeekReader<'a> {
+    file: &'a File,
+    position: u64,
+}
+
+impl<'a> PeekReader<'a> {
+    fn new(mut file: &'a File) -> io::Result<Self> {
+        Ok(Self { file, position: file.stream_position()? })
+    }
+}
+
+impl Read for PeekReader<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let count = self.file.read_at(buffer, self.position)?;
+        self.position += count as u64;
+        Ok(count)
+    }
 }

@@ -6,14 +6,17 @@ use std::fs::File;
 use std::io::{self, IsTerminal, Read};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::SyncSender;
 
-use super::text::{LineEnd, PeekReader, READ_BYTES, Text};
+use super::text::Text;
 use super::waiting::{HeldRecords, MAX_HELD_BYTES};
 use crate::arguments::Format;
 use crate::failure::{Failure, Outcome};
 use crate::sys::closed;
+
+const ONLY_CARRIAGE_RETURNS: &str = "it has carriage returns, but a line ends with LF or CR LF: \
+    convert them with tr '\\r' '\\n'";
 
 /// An input line that becomes a message.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -22,7 +25,7 @@ pub(crate) struct Line {
     pub(crate) number: u64,
     /// Its index among the lines that become messages, from 0.
     pub(crate) ordinal: u64,
-    /// The position of the line in the chunk, without the newline.
+    /// The position of the line in the chunk, without its LF or CR LF.
     pub(crate) range: Range<usize>,
 }
 
@@ -49,8 +52,6 @@ pub(crate) struct InputProgress {
     pub(crate) empty_lines: AtomicU64,
     /// Records that were skipped because their delay or transaction has ended.
     pub(crate) ended_records: AtomicU64,
-    /// Whether an input that can be read only once had a carriage return at the end of every line.
-    pub(crate) carriage_returns: AtomicBool,
 }
 
 /// The size of all inputs in bytes. `None` unless all are regular files.
@@ -81,8 +82,7 @@ fn check_file(file: &Path) -> io::Result<()> {
         let is_directory = file.is_dir().then(|| io::ErrorKind::IsADirectory.into());
         return is_directory.map_or(Ok(()), Err);
     }
-    let file = open(file)?;
-    if file.metadata()?.is_file() { Text::new(PeekReader::new(&file)?).check() } else { Ok(()) }
+    open(file).map(|_| ())
 }
 
 /// The inputs. If no file is named, this is standard input.
@@ -121,9 +121,6 @@ pub(crate) struct Reader<'a> {
     pub(crate) progress: &'a InputProgress,
     number: u64,
     ordinal: u64,
-    line_end: LineEnd,
-    /// The numbers of lines of this input that ended with and without a carriage return.
-    line_ends: [u64; 2],
     /// The records that are held back. Only for `--format jsonl`.
     waiting: Option<HeldRecords>,
 }
@@ -134,16 +131,7 @@ impl<'a> Reader<'a> {
         max_line_bytes: usize,
         progress: &'a InputProgress,
     ) -> Self {
-        Self {
-            chunks,
-            max_line_bytes,
-            progress,
-            number: 0,
-            ordinal: 0,
-            line_end: LineEnd::Newline,
-            line_ends: [0; 2],
-            waiting: None,
-        }
+        Self { chunks, max_line_bytes, progress, number: 0, ordinal: 0, waiting: None }
     }
 
     /// Reads all inputs to their ends. Returns early, without an error, if the appending threads
@@ -151,31 +139,11 @@ impl<'a> Reader<'a> {
     pub(crate) fn run(&mut self, files: &[PathBuf], format: Format) -> Outcome {
         for name in all(files) {
             let mut source = open(name).map_err(|error| cannot_read(name, &error))?;
-            self.find_line_end(&source, name)?;
             self.waiting = (format == Format::Jsonl).then(HeldRecords::default);
-            self.line_ends = [0; 2];
             if !self.read_source(&mut source, name)? {
                 break;
             }
-            let [returns, others] = self.line_ends;
-            if format == Format::Lines && returns > 0 && others == 0 {
-                self.progress.carriage_returns.store(true, Ordering::Relaxed);
-            }
         }
-        Ok(())
-    }
-
-    /// Only the last line shows whether all lines end with a carriage return. So a regular file is
-    /// read twice.
-    pub(super) fn find_line_end(&mut self, file: &File, name: &Path) -> Outcome {
-        let find = || {
-            if file.metadata()?.is_file() {
-                LineEnd::of(PeekReader::new(file)?, self.max_line_bytes)
-            } else {
-                Ok(LineEnd::Newline)
-            }
-        };
-        self.line_end = find().map_err(|error| cannot_read(name, &error))?;
         Ok(())
     }
 
@@ -191,31 +159,25 @@ impl<'a> Reader<'a> {
         loop {
             let kept = bytes.len();
             let count = text.read_to(&mut bytes).map_err(|error| cannot_read(name, &error))?;
-            let has_only_returns = || self.number == first_number && bytes.contains(&b'\r');
-            if count == 0 {
-                // The line ends of a pipe are known only now.
-                if has_only_returns() {
-                    self.line_end = LineEnd::CarriageReturn;
-                    return Ok(self.send_in_parts(&bytes)? && self.send_waiting());
-                }
-                return Ok(self.send(bytes, kept)? && self.send_waiting());
-            }
             self.progress.bytes.fetch_add(count as u64, Ordering::Relaxed);
             let fresh = bytes.get(kept..).unwrap_or_default();
-            let Some(newline) = memchr::memrchr(self.line_end.byte(), fresh) else {
+            let Some(newline) = memchr::memrchr(b'\n', fresh) else {
                 let length = bytes.strip_suffix(b"\r").unwrap_or(&bytes).len();
-                if length > self.max_line_bytes && has_only_returns() {
-                    return Err(self.too_long(
-                        "; if carriage returns end the lines, convert them with tr '\\r' '\\n'",
-                    ));
+                if count > 0 && length <= self.max_line_bytes {
+                    continue;
+                }
+                // The input has ended, or the line is too long and its LF may follow.
+                let line = bytes.get(..if count == 0 { bytes.len() } else { length });
+                if self.number == first_number && line.is_some_and(|line| line.contains(&b'\r')) {
+                    return Err(cannot_read(name, &io::Error::other(ONLY_CARRIAGE_RETURNS)));
                 }
                 self.check_length(length)?;
-                continue;
+                return Ok(self.send(bytes)? && self.send_waiting());
             };
             let complete = kept + newline + 1;
             let rest = bytes.get(complete..).unwrap_or_default().to_vec();
             bytes.truncate(complete);
-            if !self.send(bytes, complete)? {
+            if !self.send(bytes)? {
                 return Ok(false);
             }
             bytes = rest;
@@ -223,47 +185,27 @@ impl<'a> Reader<'a> {
     }
 
     fn check_length(&self, length: usize) -> Outcome {
-        if length > self.max_line_bytes { Err(self.too_long("")) } else { Ok(()) }
-    }
-
-    fn too_long(&self, advice: &str) -> Failure {
-        Failure::failed(
-            format!("line {} is too long", self.number + 1),
-            format!("expected at most {} bytes{advice}", self.max_line_bytes),
-        )
-    }
-
-    /// Sends a whole input like [`Self::send`], but in several chunks. One list of all its lines
-    /// could take many times the memory of the input.
-    fn send_in_parts(&mut self, mut bytes: &[u8]) -> Result<bool, Failure> {
-        while !bytes.is_empty() {
-            let after = bytes.get(READ_BYTES..).unwrap_or_default();
-            let line_end = memchr::memchr(self.line_end.byte(), after);
-            let (part, rest) =
-                bytes.split_at(line_end.map_or(bytes.len(), |at| READ_BYTES + at + 1));
-            if !self.send(part.to_vec(), part.len())? {
-                return Ok(false);
-            }
-            bytes = rest;
+        if length <= self.max_line_bytes {
+            return Ok(());
         }
-        Ok(true)
+        Err(Failure::failed(
+            format!("line {} is too long", self.number + 1),
+            format!("expected at most {} bytes", self.max_line_bytes),
+        ))
     }
 
-    /// Splits the bytes before `end` into lines and sends them. Returns false if the appending
-    /// threads have stopped.
-    fn send(&mut self, bytes: Vec<u8>, end: usize) -> Result<bool, Failure> {
+    /// Splits the bytes into lines and sends them. Returns false if the appending threads have
+    /// stopped.
+    fn send(&mut self, bytes: Vec<u8>) -> Result<bool, Failure> {
         let mut lines = Vec::new();
         let mut start = 0;
-        while start < end {
-            let rest = bytes.get(start..end).unwrap_or_default();
-            let newline = memchr::memchr(self.line_end.byte(), rest);
+        while start < bytes.len() {
+            let rest = bytes.get(start..).unwrap_or_default();
+            let newline = memchr::memchr(b'\n', rest);
             let mut line = rest.get(..newline.unwrap_or(rest.len())).unwrap_or_default();
             let next = start + line.len() + 1;
-            if self.line_end == LineEnd::Windows {
+            if newline.is_some() {
                 line = line.strip_suffix(b"\r").unwrap_or(line);
-            } else if newline.is_some() {
-                let [returns, others] = &mut self.line_ends;
-                *(if line.ends_with(b"\r") { returns } else { others }) += 1;
             }
             self.check_length(line.len())?;
             self.number += 1;
@@ -343,11 +285,11 @@ mod tests {
 
     #[test]
     fn lines_survive_any_cut_between_reads() {
-        let (lines, empty) = lines_of(vec![b"one\ntw", b"o\n\n", b"\nthr", b"ee\r\nend"]);
+        let (lines, empty) = lines_of(vec![b"one\ntw", b"o\n\n", b"\r\nthr", b"ee\r", b"\nend"]);
         let expected: Vec<(u64, u64, Vec<u8>)> = vec![
             (1, 0, b"one".to_vec()),
             (2, 1, b"two".to_vec()),
-            (5, 2, b"three\r".to_vec()),
+            (5, 2, b"three".to_vec()),
             (6, 3, b"end".to_vec()),
         ];
         assert_eq!(lines, expected);

@@ -100,12 +100,6 @@ pub(crate) fn run(command: &Append, mut options: StoreOptions) -> Outcome {
     closed?;
     // If Ctrl-C has also ended the program that wrote the input, this looks like its end.
     interrupt::check()?;
-    if progress.carriage_returns.load(Ordering::Relaxed) {
-        report(
-            "every message ends with a carriage return, because the input has Windows line ends: \
-             name the file instead of piping it, or remove them with tr -d '\\r'",
-        );
-    }
     written
 }
 

@@ -1,131 +1,94 @@
-//! Decodes text as other programs save it: with a byte-order mark, in UTF-16, with the line ends
-//! of Windows or of the old Mac OS.
+//! Decodes an input by its byte-order mark, and refuses one that is compressed.
 
-use std::fs::File;
-use std::io::{self, Read, Seek};
+use std::io::{self, Read};
 
-use crate::sys::files::FileExt;
+use encoding_rs::{Decoder, DecoderResult, Encoding, UTF_8};
 
 /// The most bytes that one read returns.
-pub(super) const READ_BYTES: usize = 64 * 1024;
+const READ_BYTES: usize = 64 * 1024;
+/// The most bytes that [`check_begin`] needs.
+const BEGIN_BYTES: usize = 10;
 
-/// The first bytes of files that are not plain UTF-8. If one mark begins with another one, the
-/// longer mark comes first.
-const MARKS: [(&[u8], Kind); 9] = [
-    (b"\xEF\xBB\xBF", Kind::Utf8),
-    (b"\xFF\xFE\0\0", Kind::Foreign("it is text in UTF-32: save it as UTF-8")),
-    (b"\xFF\xFE", Kind::Utf16 { big_endian: false }),
-    (b"\xFE\xFF", Kind::Utf16 { big_endian: true }),
-    (b"\x1F\x8B\x08", Kind::Foreign("it is compressed: unpack it first, for example with gunzip")),
-    (b"\x28\xB5\x2F\xFD", Kind::Foreign("it is compressed: unpack it first with unzstd")),
-    (b"\xFD7zXZ\0", Kind::Foreign("it is compressed: unpack it first with unxz")),
-    (b"BZh91AY&SY", Kind::Foreign("it is compressed: unpack it first with bunzip2")),
-    (b"PK\x03\x04", Kind::Foreign("it is a zip archive or an office document, not text")),
-];
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Kind {
-    Utf8,
-    Utf16 { big_endian: bool },
-    Foreign(&'static str),
-}
-
-/// Decodes an input to UTF-8. Recognizes byte-order marks, and UTF-16 also without one. Returns all
-/// other bytes unchanged.
+/// An input without its byte-order mark. After a mark of UTF-16 it is converted to UTF-8. All other
+/// bytes stay unchanged.
 pub(super) struct Text<R> {
     source: R,
-    kind: Option<Kind>,
-    /// Bytes that were read but not yet returned.
-    ahead: Vec<u8>,
+    has_begun: bool,
+    has_ended: bool,
+    utf16: Option<Decoder>,
 }
 
 impl<R: Read> Text<R> {
     pub(super) fn new(source: R) -> Self {
-        Self { source, kind: None, ahead: Vec::new() }
+        Self { source, has_begun: false, has_ended: false, utf16: None }
     }
 
     /// Appends text to `text`. Returns the number of bytes that were read from the source; 0 at its
     /// end.
     pub(super) fn read_to(&mut self, text: &mut Vec<u8>) -> io::Result<usize> {
-        let (kind, found) = match self.kind {
-            Some(kind) => (kind, 0),
-            None => self.find_kind()?,
-        };
-        let Kind::Utf16 { big_endian } = kind else {
-            text.append(&mut self.ahead);
-            return if found > 0 { Ok(found) } else { read_some(&mut self.source, text) };
-        };
-        // If `find_kind` has read something, another read could block until the user types the next
-        // line.
-        let count = if found > 0 { found } else { read_some(&mut self.source, &mut self.ahead)? };
-        self.decode(big_endian, count == 0, text)?;
+        let kept = text.len();
+        let count = if self.has_begun { self.read(text)? } else { self.begin(text)? };
+        if let Some(decoder) = &mut self.utf16 {
+            let units = text.split_off(kept);
+            // Two bytes become at most three. The decoder can hold three bytes of an earlier read.
+            text.resize(kept + 2 * (units.len() + 3), 0);
+            let room = text.get_mut(kept..).unwrap_or_default();
+            let (result, _, written) =
+                decoder.decode_to_utf8_without_replacement(&units, room, count == 0);
+            text.truncate(kept + written);
+            if result != DecoderResult::InputEmpty {
+                return Err(refused("it is damaged text in UTF-16"));
+            }
+        }
         Ok(count)
     }
 
-    /// Fails if the input is not text.
-    pub(super) fn check(&mut self) -> io::Result<()> {
-        self.find_kind().map(|_| ())
+    /// Reads the first bytes, and takes the mark away. It never waits for bytes after a line,
+    /// because the next line may be typed much later.
+    fn begin(&mut self, text: &mut Vec<u8>) -> io::Result<usize> {
+        self.has_begun = true;
+        let mut begin = Vec::new();
+        while begin.len() < BEGIN_BYTES && !begin.contains(&b'\n') && self.read(&mut begin)? > 0 {}
+        check_begin(&begin)?;
+        let (encoding, mark_bytes) = Encoding::for_bom(&begin).unwrap_or((UTF_8, 0));
+        self.utf16 = (encoding != UTF_8).then(|| encoding.new_decoder_without_bom_handling());
+        text.extend_from_slice(begin.get(mark_bytes..).unwrap_or_default());
+        Ok(begin.len())
     }
 
-    /// Finds the encoding. Also returns the number of bytes that it read. It reads no more than it
-    /// needs, because the next line may be typed much later.
-    fn find_kind(&mut self) -> io::Result<(Kind, usize)> {
-        let is_begun = |begin: &[u8]| {
-            MARKS.iter().any(|(mark, _)| mark.len() > begin.len() && mark.starts_with(begin))
-        };
-        while is_begun(&self.ahead) && read_some(&mut self.source, &mut self.ahead)? > 0 {}
-        let count = self.ahead.len();
-        let kind = match MARKS.iter().find(|(mark, _)| self.ahead.starts_with(mark)) {
-            Some((_, Kind::Foreign(what))) => {
-                return Err(io::Error::new(io::ErrorKind::InvalidData, *what));
-            }
-            Some((mark, kind)) => {
-                self.ahead.drain(..mark.len());
-                *kind
-            }
-            None => unmarked_utf16(&self.ahead).unwrap_or(Kind::Utf8),
-        };
-        self.kind = Some(kind);
-        Ok((kind, count))
-    }
-
-    /// Decodes all complete characters that were read.
-    fn decode(&mut self, big_endian: bool, is_end: bool, text: &mut Vec<u8>) -> io::Result<()> {
-        let unit = |pair: &[u8]| match *pair {
-            [high, low] if big_endian => u16::from_be_bytes([high, low]),
-            [low, high] => u16::from_le_bytes([low, high]),
-            _ => 0,
-        };
-        let mut units: Vec<u16> = self.ahead.chunks_exact(2).map(unit).collect();
-        // The second half of this surrogate pair may follow in the next read.
-        if !is_end && units.last().is_some_and(|last| (0xD800..0xDC00).contains(last)) {
-            units.pop();
-        }
-        self.ahead.drain(..units.len() * 2);
-        let broken = || io::Error::new(io::ErrorKind::InvalidData, "it is damaged text in UTF-16");
-        for character in char::decode_utf16(units) {
-            let character = character.map_err(|_| broken())?;
-            text.extend_from_slice(character.encode_utf8(&mut [0; 4]).as_bytes());
-        }
-        if is_end && !self.ahead.is_empty() {
-            return Err(broken());
-        }
-        Ok(())
+    /// A terminal reports its end only once.
+    fn read(&mut self, bytes: &mut Vec<u8>) -> io::Result<usize> {
+        let count = if self.has_ended { 0 } else { read_some(&mut self.source, bytes)? };
+        self.has_ended = count == 0;
+        Ok(count)
     }
 }
 
-/// Recognizes UTF-16 without a mark. In Latin text every other byte is 0, also in line ends.
-fn unmarked_utf16(begin: &[u8]) -> Option<Kind> {
-    let begin = begin.get(..begin.len().min(1024)).unwrap_or(begin);
-    let is = |newline: [u8; 2], zero: usize| {
-        let mut pairs = begin.chunks_exact(2);
-        pairs.clone().any(|pair| pair == newline)
-            && pairs.all(|pair| pair.get(zero) == Some(&0) && pair.get(1 - zero) != Some(&0))
-    };
-    if is([b'\n', 0], 1) {
-        return Some(Kind::Utf16 { big_endian: false });
-    }
-    is([0, b'\n'], 0).then_some(Kind::Utf16 { big_endian: true })
+/// Fails if the first bytes show that the lines of an input would not be those that its user means.
+fn check_begin(begin: &[u8]) -> io::Result<()> {
+    let is_text = |byte: &u8| !byte.is_ascii_control() || byte.is_ascii_whitespace();
+    const UTF_32: &str = "it is text in UTF-32: save it as UTF-8";
+    Err(refused(match begin {
+        [0x1F, 0x8B, 8, ..] => "it is compressed: unpack it first, for example with gunzip",
+        [0x28, 0xB5, 0x2F, 0xFD, ..] => "it is compressed: unpack it first with unzstd",
+        [0xFD, b'7', b'z', b'X', b'Z', 0, ..] => "it is compressed: unpack it first with unxz",
+        [b'B', b'Z', b'h', _, rest @ ..] if rest.starts_with(b"1AY&SY") => {
+            "it is compressed: unpack it first with bunzip2"
+        }
+        [b'P', b'K', 3, 4, ..] => "it is a zip archive or an office document, not text",
+        [0xFF, 0xFE, 0, 0, ..] | [0, 0, 0xFE, 0xFF, ..] => UTF_32,
+        [a, 0, 0, 0, b, 0, 0, 0, ..] | [0, 0, 0, a, 0, 0, 0, b, ..] if is_text(a) && is_text(b) => {
+            UTF_32
+        }
+        [a, 0, b, 0, ..] | [0, a, 0, b, ..] if is_text(a) && is_text(b) => {
+            "it seems to be text in UTF-16 without a byte-order mark: save it as UTF-8"
+        }
+        _ => return Ok(()),
+    }))
+}
+
+fn refused(why: &str) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, why)
 }
 
 /// Appends the bytes of one read to `bytes`.
@@ -140,67 +103,6 @@ fn read_some(source: &mut impl Read, bytes: &mut Vec<u8>) -> io::Result<usize> {
     };
     bytes.truncate(kept + read.as_ref().copied().unwrap_or_default());
     read
-}
-
-/// Reads a file from its current position on, without changing that position.
-pub(super) struct PeekReader<'a> {
-    file: &'a File,
-    position: u64,
-}
-
-impl<'a> PeekReader<'a> {
-    pub(super) fn new(mut file: &'a File) -> io::Result<Self> {
-        Ok(Self { file, position: file.stream_position()? })
-    }
-}
-
-impl Read for PeekReader<'_> {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let count = self.file.read_at(buffer, self.position)?;
-        self.position += count as u64;
-        Ok(count)
-    }
-}
-
-/// How all lines of an input end.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) enum LineEnd {
-    /// With a newline. Carriage returns belong to the lines.
-    #[default]
-    Newline,
-    /// With a carriage return and a newline.
-    Windows,
-    /// With a carriage return. The input has no newline.
-    CarriageReturn,
-}
-
-impl LineEnd {
-    /// Reads as much of an input as is needed to know. Stops in a line that is too long.
-    pub(super) fn of(source: impl Read, max_line_bytes: usize) -> io::Result<Self> {
-        let mut text = Text::new(source);
-        let mut bytes = Vec::new();
-        let mut found = Self::Newline;
-        let mut last = 0;
-        let mut line_bytes = 0;
-        while line_bytes <= max_line_bytes && text.read_to(&mut bytes)? > 0 {
-            for byte in bytes.drain(..) {
-                (found, line_bytes) = match (last, byte, found) {
-                    (b'\r', b'\n', _) => (Self::Windows, 0),
-                    (_, b'\n', _) => return Ok(Self::Newline),
-                    (_, b'\r', Self::Newline | Self::CarriageReturn) => (Self::CarriageReturn, 0),
-                    (_, b'\r', Self::Windows) => (found, line_bytes),
-                    _ => (found, line_bytes + 1),
-                };
-                last = byte;
-            }
-        }
-        Ok(found)
-    }
-
-    /// The last byte of a line end.
-    pub(super) fn byte(self) -> u8 {
-        if self == Self::CarriageReturn { b'\r' } else { b'\n' }
-    }
 }
 
 #[cfg(test)]
@@ -248,14 +150,11 @@ mod tests {
                 assert_eq!(found, (text.as_bytes().to_vec(), form.len()), "{form:?} {piece}");
             }
         }
-        for bytes in [u16::to_le_bytes, u16::to_be_bytes] {
-            assert_eq!(text_of(&utf16("a\nb\n", bytes), 1000).unwrap().0, b"a\nb\n");
-        }
     }
 
     #[test]
     fn bytes_without_a_mark_stay_as_they_are() {
-        for bytes in [&b""[..], b"P", b"\xFF\0\nx", b"a\0b\0\n", b"a\0b\0", b"\x1F\x8B", b"BZh\n"] {
+        for bytes in [&b""[..], b"P", b"\xFF\0\nx", b"\x01\0\x02\0\n", b"\x1F\x8B", b"BZh\n"] {
             assert_eq!(text_of(bytes, 1).unwrap().0, bytes);
             assert_eq!(text_of(bytes, 100).unwrap().0, bytes);
         }
@@ -265,7 +164,12 @@ mod tests {
     fn what_is_no_text_is_refused() {
         for (bytes, cause) in [
             (&b"\x1F\x8B\x08\0"[..], "compressed"),
+            (b"BZh11AY&SY", "compressed"),
             (b"PK\x03\x04", "zip"),
+            (b"a\0b\0\n\0", "without a byte-order mark"),
+            (b"\0a\0\n", "without a byte-order mark"),
+            (b"a\0\0\0\n\0\0\0", "UTF-32"),
+            (b"\0\0\xFE\xFF\0\0\0a", "UTF-32"),
             (b"\xFF\xFE\0\0a\0\0\0", "UTF-32"),
             (b"\xFF\xFEa", "damaged"),
             (b"\xFF\xFE\x00\xD8a\0", "damaged"),
@@ -275,18 +179,12 @@ mod tests {
     }
 
     #[test]
-    fn line_ends_are_those_of_all_lines() {
-        for (text, expected) in [
-            (&b"a\r\n\r\nb\r\n"[..], LineEnd::Windows),
-            (b"a\r\nb", LineEnd::Windows),
-            (b"a\rb\r\nc\r", LineEnd::Windows),
-            (b"a\r\nb\n", LineEnd::Newline),
-            (b"a\rb\n", LineEnd::Newline),
-            (b"a\rb", LineEnd::CarriageReturn),
-            (b"", LineEnd::Newline),
-        ] {
-            assert_eq!(LineEnd::of(Pieces(text, 2), 9).unwrap(), expected, "{text:?}");
+    fn a_short_first_line_does_not_wait_for_the_next() {
+        for line in [&b"\n"[..], b"P\n", b"\xFF\xFEa\0\n\0"] {
+            let mut text = Text::new(line.chain(&b"b\0"[..]));
+            let mut found = Vec::new();
+            assert_eq!(text.read_to(&mut found).unwrap(), line.len());
+            assert!(found.ends_with(b"\n"), "{line:?}");
         }
-        assert_eq!(LineEnd::of(io::repeat(b'a'), 9).unwrap(), LineEnd::Newline);
     }
 }

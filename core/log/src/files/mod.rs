@@ -1,4 +1,4 @@
-//! The bytes of records, mapped files, disk space, the lock, the clock and the files in `config/`.
+//! The bytes of records, mapped files, disk space, the lock, the clock, and files with text.
 
 pub mod allocate;
 pub mod clock;
@@ -7,3 +7,4 @@ pub mod config;
 pub mod lock;
 pub mod mapped;
 pub mod space;
+pub mod text;

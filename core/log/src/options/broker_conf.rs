@@ -43,7 +43,8 @@ impl StoreOptions {
     }
 
     /// Reads the options from a `broker.conf` as [`StoreOptions::from_properties`] does. The file
-    /// can be in UTF-8, UTF-16 or ISO 8859-1, and has at most 1 MiB.
+    /// is in UTF-8, or in UTF-16 with a byte-order mark, and has at most 1 MiB. A setting that is
+    /// not UTF-8 is an error. A comment can have any bytes but zero.
     ///
     /// A broker also runs with values that it cannot read, such as `fileReservedTime=48 # hours`.
     /// It then has the default, and so has this call. It logs a warning.
@@ -55,10 +56,9 @@ impl StoreOptions {
     ///   read.
     pub fn from_file(path: impl AsRef<Path>) -> Result<(Self, Vec<String>)> {
         let path = path.as_ref();
-        let bytes = properties_file::read(path)
-            .map_err(|source| Error::io("cannot read the options", source));
-        bytes
-            .and_then(|bytes| read(&properties_file::decode(&bytes), Some(path)))
+        properties_file::read(path)
+            .map_err(|source| Error::io("cannot read the options", source))
+            .and_then(|text| read(&text, Some(path)))
             .map_err(|error| error.at_path(path))
     }
 

@@ -10,7 +10,6 @@ use self::broker_conf::Origin;
 pub use self::modes::{AppendLockKind, DamagePolicy, FlushMode, RetentionRule, Role, WhenFull};
 pub use self::preset::Preset;
 pub use self::properties_file::PropertiesFile;
-pub use self::properties_file::decode as decode_text;
 pub use self::secret::Secret;
 use self::settings::Named;
 pub use self::settings::Settings;
@@ -699,7 +698,8 @@ impl StoreOptions {
     ///   work, too.
     /// - Several paths are separated by commas.
     ///
-    /// Units, switches and modes can be in any case.
+    /// Units, switches and modes can be in any case. Only a time cannot have the unit `M`, which
+    /// could mean months.
     ///
     /// # Errors
     ///

@@ -1,11 +1,11 @@
 //! Reads and writes the text files of `java.util.Properties`, such as a `broker.conf`.
 
-use std::borrow::Cow;
 use std::fmt::Write;
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
+use crate::files::text;
 use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
 
@@ -14,13 +14,14 @@ const BLANK: [char; 3] = [' ', '\t', '\u{c}'];
 /// A file with all settings of a broker and their comments has a tenth of this.
 const MAX_FILE_BYTES: u64 = 1 << 20;
 
-/// Reads a file of options, which can be a pipe or a device without an end.
-pub(crate) fn read(path: &Path) -> io::Result<Vec<u8>> {
+/// Reads a file of options, which can be a pipe or a device without an end. Bytes that are not
+/// UTF-8 become replacement characters, which [`parse`] accepts only in comments.
+pub(crate) fn read(path: &Path) -> io::Result<String> {
     let mut bytes = Vec::new();
     if File::open(path)?.take(MAX_FILE_BYTES + 1).read_to_end(&mut bytes)? as u64 > MAX_FILE_BYTES {
         return Err(io::Error::other("a text file of options has at most 1 MiB"));
     }
-    Ok(bytes)
+    Ok(String::from_utf8_lossy(&text::decode(&bytes)).into_owned())
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -128,33 +129,13 @@ fn escape(value: &str) -> String {
     text
 }
 
-/// Decodes a file as UTF-8 if it is valid, otherwise as ISO 8859-1. UTF-16 is recognised by its
-/// byte-order mark, or by a zero byte in the first character.
-pub fn decode(bytes: &[u8]) -> Cow<'_, str> {
-    let wide = |bytes: &[u8], unit: fn([u8; 2]) -> u16| {
-        let pairs = bytes.chunks_exact(2);
-        let units: Vec<u16> = pairs.map(|pair| unit([pair[0], pair[1]])).collect();
-        Cow::Owned(String::from_utf16_lossy(&units))
-    };
-    match bytes {
-        [0xff, 0xfe, text @ ..] => wide(text, u16::from_le_bytes),
-        [0xfe, 0xff, text @ ..] => wide(text, u16::from_be_bytes),
-        [1..=255, 0, ..] => wide(bytes, u16::from_le_bytes),
-        [0, 1..=255, ..] => wide(bytes, u16::from_be_bytes),
-        // This is not text, and may be a large log file. `parse` refuses the zero byte.
-        _ if bytes.contains(&0) => Cow::Borrowed("\0"),
-        _ => match std::str::from_utf8(bytes) {
-            Ok(text) => Cow::Borrowed(text),
-            Err(_) => Cow::Owned(bytes.iter().copied().map(char::from).collect()),
-        },
-    }
-}
-
 /// The properties in the order of the text. If a name occurs several times, Java uses the last one.
 pub(crate) fn parse(text: &str) -> Result<Vec<Property>> {
+    // A program that has read a file itself passes the mark on.
     let text = text.strip_prefix('\u{feff}').unwrap_or(text).replace("\r\n", "\n");
     if text.contains('\0') {
-        return Err(Error::new(Status::InvalidArgument, "this is not a text file"));
+        let what = "this is not a text file in UTF-8, or in UTF-16 with a byte-order mark";
+        return Err(Error::new(Status::InvalidArgument, what));
     }
     let mut lines = text.split(['\n', '\r']).map(|line| line.trim_start_matches(BLANK)).zip(1..);
     let mut properties = Vec::new();
@@ -172,6 +153,10 @@ pub(crate) fn parse(text: &str) -> Result<Vec<Property>> {
             }
             (last, last_line) = lines.next().unwrap_or(("", last_line));
             whole.push_str(last);
+        }
+        if whole.contains(char::REPLACEMENT_CHARACTER) {
+            let what = format!("line {line}: the setting is not UTF-8: save the file as UTF-8");
+            return Err(Error::new(Status::InvalidArgument, what));
         }
         if !whole.is_empty() {
             let (name, value) = split(&whole);
@@ -315,18 +300,5 @@ mod tests {
             let read = PropertiesFile::parse(after).unwrap();
             assert_eq!((read.get("a"), read.get("c")), (Some("x"), Some("3")));
         }
-    }
-
-    #[test]
-    fn knows_the_encodings_of_editors() {
-        let text = "a=\u{fc}";
-        let little: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
-        let big: Vec<u8> = text.encode_utf16().flat_map(u16::to_be_bytes).collect();
-        for bytes in [text.as_bytes(), b"a=\xfc", &little, &big] {
-            assert_eq!(decode(bytes), text, "{bytes:x?}");
-        }
-        assert_eq!(decode(&[b"\xff\xfe", &*little].concat()), text);
-        assert_eq!(decode(&[b"\xfe\xff", &*big].concat()), text);
-        assert!(parse(&decode(b"\x1f\x8b\x08\x00\x00")).is_err());
     }
 }

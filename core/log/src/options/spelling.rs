@@ -8,8 +8,8 @@ const OTHER_NAMES: [&str; 3] = [LOCK_SWITCHES[0], LOCK_SWITCHES[1], "storePathRo
 /// The known name that is closest to a misspelt one. Ignores case, underscores and a missing unit,
 /// and allows up to two wrong letters. All other names of RocketMQ differ in more.
 pub(crate) fn nearest_name(name: &str) -> Option<&'static str> {
-    let letters = |name: &str| -> Vec<u8> {
-        name.bytes().filter(u8::is_ascii_alphanumeric).map(|c| c.to_ascii_lowercase()).collect()
+    let letters = |name: &str| -> String {
+        name.chars().filter(char::is_ascii_alphanumeric).map(|c| c.to_ascii_lowercase()).collect()
     };
     let typed = letters(name);
     let known = StoreOptions::NAMES.iter().flat_map(|(ours, theirs)| [*ours, *theirs]);
@@ -20,22 +20,9 @@ pub(crate) fn nearest_name(name: &str) -> Option<&'static str> {
     });
     let known = known.map(|(short, known)| (letters(short), known));
     let known = known.filter(|(letters, _)| letters.len().abs_diff(typed.len()) <= 2);
-    let near = known.map(|(letters, known)| (distance(&typed, &letters), known)).min()?;
+    let near =
+        known.map(|(letters, known)| (strsim::levenshtein(&typed, &letters), known)).min()?;
     (near.0 <= 2).then_some(near.1)
-}
-
-/// The number of letters to insert, remove or replace to turn one word into the other.
-fn distance(from: &[u8], to: &[u8]) -> usize {
-    let mut row: Vec<usize> = (0..=to.len()).collect();
-    for (above, a) in from.iter().enumerate() {
-        let mut diagonal = std::mem::replace(&mut row[0], above + 1);
-        for (column, b) in to.iter().enumerate() {
-            let change = diagonal + usize::from(a != b);
-            diagonal = row[column + 1];
-            row[column + 1] = change.min(diagonal + 1).min(row[column] + 1);
-        }
-    }
-    row[to.len()]
 }
 
 #[cfg(test)]

@@ -2,7 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use super::{Preset, Settings, StoreOptions, decode_text};
+use super::{Preset, Settings, StoreOptions};
+use crate::files::text;
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::sys::disk::Disk;
 use crate::types::names::CONFIG_DIRECTORY;
@@ -18,36 +19,75 @@ pub fn path_in(store: &Path) -> PathBuf {
     store.join(CONFIG_DIRECTORY).join(FILE)
 }
 
-pub fn read_text(disk: &dyn Disk, store: &Path) -> Result<Option<String>> {
+pub fn read_text(disk: &dyn Disk, store: &Path) -> Result<Option<Vec<u8>>> {
     use std::io::ErrorKind::{NotADirectory, NotFound};
     let path = path_in(store);
     match disk.read_whole(&path, MAX_FILE_BYTES) {
         Err(error) if matches!(error.kind(), NotFound | NotADirectory) => Ok(None),
-        bytes => Ok(Some(decode_text(&bytes.or_fail("cannot read", &path)?).to_string())),
+        bytes => Ok(Some(text::decode(&bytes.or_fail("cannot read", &path)?).into_owned())),
     }
 }
 
-pub fn parse(text: &str, store: &Path) -> Result<Settings> {
+pub fn parse(text: &[u8], store: &Path) -> Result<Settings> {
     let damaged = |why: &dyn std::fmt::Display| {
         Error::new(Status::Corruption, format!("the settings of the store cannot be read: {why}"))
             .at_path(path_in(store))
             .advise("correct the file, or remove it and name the settings again")
     };
-    let text = text.trim_start_matches('\u{feff}');
-    let values: serde_json::Map<_, _> = serde_json::from_str(text).map_err(|why| damaged(&why))?;
+    if text.contains(&0) {
+        return Err(damaged(&"this is not a text file in UTF-8"));
+    }
+    let values: serde_json::Map<_, _> =
+        serde_json::from_slice(text).map_err(|why| damaged(&why))?;
     let as_text = |(name, value): (String, serde_json::Value)| {
         (name, value.as_str().map_or_else(|| value.to_string(), str::to_owned))
     };
-    let settings = values.into_iter().map(as_text).collect();
-    StoreOptions::default().with_settings(&settings).map_err(|why| damaged(&why))?;
+    let mut settings: Settings = values.into_iter().map(as_text).collect();
+    let options = StoreOptions::default().with_settings(&settings).map_err(|why| damaged(&why))?;
+    // Callers compare this text, which a person may have typed in another case.
+    if let Some(preset) = settings.get_mut(PRESET) {
+        *preset = options.preset.to_string();
+    }
     Ok(settings)
 }
 
 /// The preset that a store remembers. An exclusive store without one needs no settings, so their
 /// damage does not matter there.
 pub fn stored_preset(disk: &dyn Disk, store: &Path) -> Result<Preset> {
-    let Some(text) = read_text(disk, store)?.filter(|text| text.contains(PRESET)) else {
+    // In a wider encoding than UTF-8, the name has zero bytes between its letters.
+    let has_preset =
+        |text: &Vec<u8>| String::from_utf8_lossy(text).replace('\0', "").contains(PRESET);
+    let Some(text) = read_text(disk, store)?.filter(has_preset) else {
         return Ok(Preset::None);
     };
     Ok(StoreOptions::default().with_settings(&parse(&text, store)?)?.preset)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+    use crate::sys::disk::OsDisk;
+
+    #[test]
+    fn a_typed_preset_gets_the_spelling_that_the_store_writes() {
+        let settings = parse(br#"{"preset": " JOBS "}"#, Path::new("store")).unwrap();
+        assert_eq!(settings.get(PRESET).unwrap(), "jobs");
+    }
+
+    #[test]
+    fn a_preset_in_another_encoding_is_read_or_refused_but_never_lost() {
+        let store = tempfile::tempdir().unwrap();
+        fs::create_dir(store.path().join(CONFIG_DIRECTORY)).unwrap();
+        let read = |bytes: &[u8]| {
+            fs::write(path_in(store.path()), bytes).unwrap();
+            stored_preset(&OsDisk, store.path()).map_err(|error| error.to_string())
+        };
+        let text = "\u{feff}{\"preset\": \"jobs\"}";
+        let utf16: Vec<u8> = text.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        assert_eq!(read(&utf16), Ok(Preset::Jobs));
+        assert!(read(&utf16[2..]).unwrap_err().contains("UTF-8"));
+        assert!(read(b"{\n\"preset\": \"j\xF6bs\"}").unwrap_err().contains("line 2"));
+    }
 }

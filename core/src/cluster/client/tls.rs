@@ -13,6 +13,7 @@ use rustls::{ClientConfig, ClientConnection, InconsistentKeys, RootCertStore};
 
 use super::certificates::{Trusted, Verifier};
 use crate::cluster::address::Address;
+use crate::files::text;
 use crate::protocol::remoting::Link;
 use crate::runtime::error::{Error, Result};
 use crate::sys::sync::Mutex;
@@ -182,11 +183,10 @@ fn certificates(name: &str, path: &str) -> Result<Vec<CertificateDer<'static>>> 
     found.ok_or_else(|| illegal(name, "it has no certificate in PEM").at_path(path))
 }
 
-/// Leaves out the byte order mark that some editors write.
 fn read(name: &str, path: &str) -> Result<Vec<u8>> {
     let failed = |source| Error::io(format!("cannot read {name}"), source).at_path(path);
     let bytes = std::fs::read(path).map_err(failed)?;
-    Ok(bytes.strip_prefix(b"\xef\xbb\xbf").unwrap_or(&bytes).to_vec())
+    Ok(text::decode(&bytes).into_owned())
 }
 
 fn illegal(name: &str, why: impl Display) -> Error {

@@ -11,6 +11,7 @@ use std::str::Chars;
 use serde_json::{Map, Value};
 
 use crate::collections::{OrderedMap, json_object};
+use crate::files::text;
 
 /// The largest number of values in a file. Each value takes about fifty bytes of memory, even if it
 /// is one byte in the file. Each topic has ten values.
@@ -23,11 +24,8 @@ pub fn count_values(text: &str) -> usize {
 
 /// The fields of the object in a file. `None` if the file is blank.
 pub fn parse(bytes: &[u8]) -> Result<Option<Map<String, Value>>, String> {
-    if bytes.starts_with(&[0xff, 0xfe]) || bytes.starts_with(&[0xfe, 0xff]) {
-        return Err("it was saved as UTF-16, not as UTF-8".to_owned());
-    }
-    let text = std::str::from_utf8(bytes).map_err(|error| error.to_string())?;
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text);
+    let bytes = text::decode(bytes);
+    let text = std::str::from_utf8(&bytes).map_err(|error| error.to_string())?;
     if text.trim().is_empty() {
         return Ok(None);
     }
@@ -298,7 +296,7 @@ mod tests {
             assert!(parse(text.as_bytes()).is_err(), "{text}");
         }
         assert!(parse(&[b'{', 0xff, b'}']).is_err());
-        assert!(parse(&[0xff, 0xfe, b'{', 0]).unwrap_err().contains("UTF-16"));
+        assert_eq!(parse(b"\xFF\xFE{\0}\0"), Ok(Some(Map::new())));
         for blank in ["", " \r\n\t"] {
             assert_eq!(parse(blank.as_bytes()), Ok(None));
         }

@@ -77,7 +77,8 @@ final class Wire {
   }
 
   /**
-   * Encodes text in UTF-8. Refuses half of a surrogate pair, which would become a question mark.
+   * Encodes text in UTF-8. Refuses half of a surrogate pair, which would become a question mark. A
+   * {@code CharsetEncoder} refuses it, too, but takes over 20 times as long for a body in ASCII.
    */
   static byte[] utf8(String text) {
     for (int i = 0; i < text.length(); i++) {
