@@ -19,8 +19,8 @@ from typing import Any
 
 import pytest
 
-from cairnlog import MessageView, ReadableStore, Store, StoreReader
-from fixtures.moment import OTHER_BOOT_ID, compile_library, environment_at
+from cairnlog import Error, MessageView, ReadableStore, Status, Store, StoreReader
+from fixtures.moment import OTHER_BOOT_ID, compile_library, environment_at, pass_for_the_original
 from forked_checks import run_check, start_server
 from harness.build_outputs import built
 from languages.lite.steps import BODY_BYTES, MANY, Library
@@ -28,14 +28,22 @@ from languages.lite.steps import BODY_BYTES, MANY, Library
 FIXTURES = Path(__file__).parents[1] / "fixtures"
 MANIFESTS = sorted(FIXTURES.glob("format-*/*/manifest.json"))
 CONTENTS = {path.parent: json.loads(path.read_text()) for path in MANIFESTS}
+
+
+def of_kind(kind: str) -> list[Path]:
+    return [kept for kept, manifest in CONTENTS.items() if manifest.get("kind") == kind]
+
+
 STORES = [kept for kept, manifest in CONTENTS.items() if "messages" in manifest]
 JOB_STORES = [kept for kept, manifest in CONTENTS.items() if "work" in manifest]
-PRESET_STORES = [kept for kept, manifest in CONTENTS.items() if manifest.get("kind") == "preset"]
-STEERED_STORES = [kept for kept, manifest in CONTENTS.items() if manifest.get("kind") == "steered"]
-BATCH_STORES = [kept for kept, manifest in CONTENTS.items() if manifest.get("kind") == "batches"]
-HISTORY_STORES = [kept for kept, manifest in CONTENTS.items() if manifest.get("kind") == "history"]
-WORKER_STORES = [kept for kept, manifest in CONTENTS.items() if manifest.get("kind") == "workers"]
-LITE_STORES = [kept for kept, manifest in CONTENTS.items() if manifest.get("kind") == "lite"]
+PRESET_STORES = of_kind("preset")
+STEERED_STORES = of_kind("steered")
+BATCH_STORES = of_kind("batches")
+HISTORY_STORES = of_kind("history")
+WORKER_STORES = of_kind("workers")
+LITE_STORES = of_kind("lite")
+PACK_STORES = of_kind("packs")
+REFUSING_STORES = of_kind("refusing")
 TASK_STORES = [kept for kept, manifest in CONTENTS.items() if "ids" in manifest]
 # A message must become visible within this time on a busy machine, in seconds.
 PATIENCE = 60
@@ -44,8 +52,8 @@ PATIENT = {"sync_flush_timeout_ms": PATIENCE * 1000, "page_cache_busy_timeout_ms
 # When a store with jobs is opened, in minutes after it was written. No job is due in the 20 minutes
 # after each of these times.
 OPENINGS = (80, 145, 27 * 60 + 30, 6 * 24 * 60 + 30)
-# The offset of the notes on the log's locations in the checkpoint; see docs/internals/formats.md.
-PLACES_AT = 2560
+# The bits of the system flag that tell the compression.
+COMPRESSION_BITS = 0x701
 
 
 def output_of(command: list[str | Path], environment: dict[str, str] | None) -> str:
@@ -88,18 +96,6 @@ class Copy:
         printed = output_of(command, environment)
         assert printed.startswith("0 findings"), printed
 
-    def pass_for_the_original(self) -> None:
-        """Sets the inode number, the creation time and the machine's start to "unknown" in the
-        checkpoint. Otherwise the engine sees a copy, and in a copy no live positions count."""
-        checkpoint = self.path / "checkpoint"
-        content = bytearray(checkpoint.read_bytes())
-        notes = memoryview(content)[PLACES_AT:]
-        assert bytes(notes[:8]) == b"CAIRNLP1"
-        length = int.from_bytes(notes[8:12])
-        notes[12:36] = bytes(24)
-        notes[length : length + 4] = zlib.crc32(notes[:length]).to_bytes(4)
-        checkpoint.write_bytes(content)
-
     def files(self) -> dict[str, tuple[int, int]]:
         """Returns each file with its modification time and its CRC, and each directory."""
         found = {}
@@ -138,7 +134,8 @@ def check_message(found: MessageView, told: dict[str, Any]) -> None:
 
 def check_messages(store: ReadableStore, copy: Copy) -> None:
     """Checks that every message of the manifest is in the log, in its queue and under its keys."""
-    log = {(found.topic, found.queue_id, found.queue_offset): found for found in store.scan()}
+    records = store.scan(unpack=False)
+    log = {(found.topic, found.queue_id, found.queue_offset): found for found in records}
     for told in copy.manifest["messages"]:
         topic, queue_id, offset = told["topic"], told["queue_id"], told["queue_offset"]
         check_message(log[topic, queue_id, offset], told)
@@ -212,6 +209,7 @@ def go_on(store: Store, manifest: dict[str, Any]) -> None:
 def test_there_are_stores_of_each_format() -> None:
     tested = STORES + JOB_STORES + PRESET_STORES + STEERED_STORES + TASK_STORES
     tested += BATCH_STORES + HISTORY_STORES + WORKER_STORES + LITE_STORES
+    tested += PACK_STORES + REFUSING_STORES
     counts = Counter(path.parent.name for path in tested)
     assert counts == {
         "format-1": 7,
@@ -222,6 +220,7 @@ def test_there_are_stores_of_each_format() -> None:
         "format-4-a4c7c0d": 20,
         "format-4-9a6c58a": 25,
         "format-4-83ac274": 27,
+        "format-4-7bd7394": 34,
     }
 
 
@@ -290,6 +289,101 @@ def test_a_marked_batch_is_kept_whole_or_not_at_all(
     copy.verify()
 
 
+def check_contents(found: list[MessageView], records: list[dict[str, Any]]) -> None:
+    """Checks the messages of some records. Each has its own fields, or else those of its record."""
+    expected = [(record, told) for record in records for told in record["contents"]]
+    for message, (record, told) in zip(found, expected, strict=True):
+        key = record["key"]
+        assert message.content() == told["text"].encode() * told["repeats"]
+        assert (message.tag, message.keys) == (told.get("tag", key), told.get("keys", [key]))
+        assert told.get("properties", {"record": key}).items() <= message.properties.items()
+
+
+def check_packs(store: ReadableStore, copy: Copy) -> None:
+    """Checks that each record is as it was stored, and that each way to it gives its messages."""
+    for topic in {record["topic"] for record in copy.manifest["records"]}:
+        records = [record for record in copy.manifest["records"] if record["topic"] == topic]
+        check_contents(list(store.scan(topic=topic, unpack=True)), records)
+        for found, record in zip(store.scan(topic=topic, unpack=False), records, strict=True):
+            assert found.physical_offset == record["physical_offset"]
+            assert found.queue_offset == record["queue_offset"]
+            assert found.sys_flag & COMPRESSION_BITS == record["compression_flag"]
+            check_contents(found.unpack(), [record])
+            check_contents(store.read_at(record["physical_offset"]).unpack(), [record])
+            if not copy.has_queues:
+                continue
+            with store.read(topic, 0, record["queue_offset"], max_messages=1) as batch:
+                check_contents(batch[0].unpack(), [record])
+            (by_key,) = store.query_key(topic, record["key"])
+            check_contents(by_key.unpack(), [record])
+        if topic == "failing":
+            check_contents(list(store.scan(topic="%DLQ%failing", unpack=True)), records)
+
+
+def finish_jobs(store: Store, group: str, topic: str, count: int) -> list[MessageView]:
+    """Finishes `count` jobs, and checks that the group gets no others."""
+    messages: list[MessageView] = []
+    with store.consumer(group, topic, start_from="first") as consumer:
+        while len(messages) < count:
+            deliveries = consumer.poll(timeout=PATIENCE)
+            assert deliveries, f"{group} got {len(messages)} jobs of {count}"
+            for delivery in deliveries:
+                messages.append(delivery.message)
+                assert delivery.acknowledge()
+        assert consumer.poll(timeout=0) == []
+    return messages
+
+
+@pytest.mark.parametrize("kept", PACK_STORES, ids=name_of)
+def test_packs_and_compressed_messages_give_their_contents(kept: Path, tmp_path: Path) -> None:
+    copy = Copy(kept, tmp_path)
+    before = copy.files()
+    copy.verify()
+    with Store.open_reader(copy.path, **copy.options) as reader:
+        check_packs(reader, copy)
+    assert copy.files() == before
+    with copy.open() as store:
+        report = store.recovery_report
+        assert report.clean_stop == (copy.manifest["closed"] == "clean shutdown")
+        assert (report.damage, report.end_offset) == (None, copy.manifest["max_offset"])
+        check_packs(store, copy)
+        packs = [record for record in copy.manifest["records"] if record["topic"] == "readings"]
+        if copy.has_queues:
+            jobs = finish_jobs(store, "new", "readings", len(packs))
+            check_contents([message for job in jobs for message in job.unpack()], packs)
+        placed = store.append_packed("readings", ["one", "more"], compression="zstd", queue_id=0)
+        assert placed.queue_offset == len(packs)
+    copy.verify()
+
+
+@pytest.mark.parametrize("kept", REFUSING_STORES, ids=name_of)
+def test_a_store_that_refuses_appends_at_its_limit_keeps_its_unfinished_jobs(
+    kept: Path, tmp_path: Path
+) -> None:
+    """The test names only `shared`, so the store has the settings that its writer recorded."""
+    copy = Copy(kept, tmp_path)
+    ready = copy.manifest["ready"]
+    copy.verify()
+    with copy.open() as store:
+        assert store.recovery_report.clean_stop == (copy.manifest["closed"] == "clean shutdown")
+        in_log = [message.text() for message in store.scan(topic="readings", unpack=False)]
+        assert sorted(in_log) == sorted([*copy.manifest["finished"], *ready])
+        added = 0
+        with pytest.raises(Error) as refusal:
+            # This is twice the limit.
+            while added < 128:
+                store.append("readings", "x" * 8192, queue_id=0)
+                added += 1
+        assert refusal.value.status == Status.DISK_USAGE_HIGH
+        store.remove_expired()
+        assert {store.job_state("uplink", job) for job in ready.values()} == {"ready"}
+        jobs = finish_jobs(store, "uplink", "readings", len(ready) + added)
+        assert Counter(job.text() for job in jobs) == Counter([*ready, *["x" * 8192] * added])
+        scheduled = [job.message.text() for job in store.delays("readings").first]
+        assert scheduled == copy.manifest["scheduled"]
+    copy.verify()
+
+
 @pytest.fixture(scope="module")
 def small_library(tmp_path_factory: pytest.TempPathFactory) -> Library:
     return Library(tmp_path_factory.mktemp("lite"), "cairnlog-lite", "")
@@ -304,7 +398,7 @@ def test_the_small_library_continues_its_store(
     copy = Copy(kept, tmp_path)
     count, ends = copy.manifest["message_count"], copy.manifest["queue_ends"]
     if where == "original":
-        copy.pass_for_the_original()
+        pass_for_the_original(copy.path)
     said = small_library.run(copy.path, "scan reader append @early append close")
     assert {line["status"] for line in said} == {"OK"}, small_library.errors
     opened, scanned, read, appended, _, appended_early, _ = said
@@ -382,7 +476,7 @@ def test_jobs_continue(kept: Path, where: str, moment_library: Path, tmp_path: P
     live positions count. A copy is opened on another machine."""
     copy = Copy(kept, tmp_path)
     if where != "copy":
-        copy.pass_for_the_original()
+        pass_for_the_original(copy.path)
     check: list[str | Path] = [FIXTURES / "check_jobs.py", tmp_path]
     for number, minutes in enumerate(OPENINGS):
         environment = moment(copy, moment_library, minutes, where)
@@ -398,7 +492,7 @@ def test_a_job_queue_continues(
     copy = Copy(kept, tmp_path)
     monkeypatch.chdir(tmp_path)
     if where != "copy":
-        copy.pass_for_the_original()
+        pass_for_the_original(copy.path)
     for step, minutes in (("read", 1), ("waiting", 1), ("due", 145)):
         environment, before = moment(copy, moment_library, minutes, where), copy.files()
         run_check([FIXTURES / "check_preset.py", step], environment)
@@ -414,7 +508,7 @@ def test_pauses_outboxes_retries_and_levels_continue(
     copy = Copy(kept, tmp_path)
     monkeypatch.chdir(tmp_path)
     if where != "copy":
-        copy.pass_for_the_original()
+        pass_for_the_original(copy.path)
     check: list[str | Path] = [FIXTURES / "check_steered.py"]
     environment = moment(copy, moment_library, 1, where)
     before = copy.files()
@@ -435,7 +529,7 @@ def test_jobs_continue_after_a_replaced_group_a_restore_and_a_reboot(
     copy = Copy(kept, tmp_path)
     monkeypatch.chdir(tmp_path)
     if where != "copy":
-        copy.pass_for_the_original()
+        pass_for_the_original(copy.path)
     # The last job to be due is the run of a series, after 4 days.
     for step, minutes in (("waiting", 1), ("due", 5 * 24 * 60)):
         environment = moment(copy, moment_library, minutes, where)
@@ -451,7 +545,7 @@ def test_results_snoozes_and_limits_for_keys_continue(
     copy = Copy(kept, tmp_path)
     monkeypatch.chdir(tmp_path)
     if where != "copy":
-        copy.pass_for_the_original()
+        pass_for_the_original(copy.path)
     for step, minutes in (("waiting", 1), ("due", 2 * 24 * 60)):
         environment = moment(copy, moment_library, minutes, where)
         run_check([FIXTURES / "check_workers.py", step], environment)
