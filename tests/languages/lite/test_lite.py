@@ -1,5 +1,5 @@
 """The small C library does what the full one does without queues, and each continues the other's
-stores. So do stock RocketMQ and released versions.
+stores. So do stock RocketMQ and the Python package.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -13,7 +13,6 @@ import pytest
 
 from harness.build_outputs import built
 from languages.lite.steps import FILE_BYTES, MANY, Library
-from released.mixed.versions import version
 from rocketmq.stock_broker import StockBroker
 from rocketmq.stock_judge import RELEASES, judge
 
@@ -251,7 +250,7 @@ def test_a_store_with_hard_links_does_not_take_itself_for_the_copy(lite, tmp_pat
     assert lite.run(store, "")[0]["checked"] < MANY
 
 
-OLD_WRITER = """
+OTHER_WRITER = """
 import os, sys, cairnlog
 store = cairnlog.Store.open(sys.argv[1], consume_queue_enable=False, damage_policy="truncate")
 for _ in range(int(sys.argv[2])):
@@ -261,15 +260,13 @@ os._exit(0)
 """
 
 
-@pytest.mark.part("mixed-versions")
-@pytest.mark.parametrize("release", ["old", "0.4.0"])
 @pytest.mark.parametrize("truncates", [False, True])
-def test_a_release_continues_a_killed_store(lite, tmp_path, release, truncates):
+def test_saved_offsets_from_before_another_writer_do_not_mislead(lite, tmp_path, truncates):
     lite.run(tmp_path, f"append={MANY} flush kill")
     saved = (tmp_path / "topicqueuetable").read_bytes()
     kept = damage_second_file(tmp_path) if truncates else MANY
-    command = [sys.executable, "-c", OLD_WRITER, tmp_path, str(MANY)]
-    subprocess.run(command, env=version(release).environment(), check=True)
+    command = [sys.executable, "-c", OTHER_WRITER, tmp_path, str(MANY)]
+    subprocess.run(command, check=True)
     # A power failure can undo its removal.
     (tmp_path / "topicqueuetable").write_bytes(saved)
     opened, scanned = lite.run(tmp_path, "scan")

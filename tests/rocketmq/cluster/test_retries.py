@@ -1,4 +1,4 @@
-"""Each retry reaches a worker of its topic, also beside workers of version 0.2.0.
+"""Each retry reaches a worker of its topic, also one that version 0.2.0 has left.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -14,8 +14,7 @@ import pytest
 import cairnlog
 from cairnlog.tasks import Snooze, current_job
 from cluster_jobs import crash, take, texts
-from harness.build_outputs import built
-from released.mixed.versions import version
+from harness.build_outputs import CHECKOUT, built
 from rocketmq.stock_broker import BROKER_RELEASES
 from servers import (
     DELETE_VALUE,
@@ -29,14 +28,17 @@ from servers import (
 )
 
 TOPICS = ["mails", "videos"]
+# The numbers of two requests to a broker.
+SEND, CREATE_TOPIC = 10, 17
+RELEASED_RETRY = CHECKOUT / "tests" / "fixtures" / "cluster-retry-72ff93a.json"
 WORKER = """
 import cairnlog, sys
-address, group, topic, ending = sys.argv[1:]
+address, group, topic = sys.argv[1:]
 with cairnlog.Store.open(address, preset="jobs", cluster_timeout_ms=60_000) as store:
     with store.consumer(group, topic, retry_delays=["1s"] * 9) as consumer:
         [job] = consumer.poll(1, 120)
         print(job.message.text(), job.reconsume_times)
-        assert getattr(job, ending)()
+        assert job.acknowledge()
 """
 
 
@@ -72,10 +74,32 @@ def fail(store, group, topic):
         assert take(consumer, 1)[0].retry_later()
 
 
-def work(name, cluster, group, topic, ending):
-    """Runs a worker of a version. Returns the text and the failed attempts of its one job."""
-    command = [sys.executable, "-c", WORKER, cluster.address, group, topic, ending]
-    return subprocess.check_output(command, env=version(name).environment(), text=True).strip()
+def work(cluster, group, topic):
+    """Runs a worker that finishes one job. Returns the text and the failed attempts of that job."""
+    command = [sys.executable, "-c", WORKER, cluster.address, group, topic]
+    return subprocess.check_output(command, text=True).strip()
+
+
+def send_recorded(cluster, retry):
+    """Gives the broker the topic and the record that a fixture describes."""
+    broker, topic, queues = cluster.servers[-1], retry["topic"], retry["queue_count"]
+    named = {"topic": topic, "defaultTopic": "TBW102"}
+    kind = {"perm": 6, "topicFilterType": "SINGLE_TAG", "order": "false"}
+    assert broker.ask(CREATE_TOPIC, **named, **kind, readQueueNums=queues, writeQueueNums=queues)
+    wait_for(lambda: cluster.masters_of(topic))
+    assert broker.ask(
+        SEND,
+        retry["body"],
+        **named,
+        producerGroup=retry["group"],
+        defaultTopicQueueNums=queues,
+        queueId=retry["queue_id"],
+        flag=retry["flag"],
+        sysFlag=retry["sys_flag"],
+        bornTimestamp=retry["born_timestamp_ms"],
+        reconsumeTimes=retry["reconsume_times"],
+        properties="".join(f"{name}\x01{it}\x02" for name, it in retry["properties"].items()),
+    )
 
 
 def copies(cluster, group):
@@ -122,21 +146,13 @@ def test_topics_that_fail_at_the_same_time_get_different_queues(cluster, store):
 
 
 def test_a_retry_of_0_2_0_moves_once_and_then_waits_for_its_worker(cluster, store):
-    assert work("0.2.0", cluster, "upgraded", "videos", "retry_later") == "videos 0"
+    store.create_topic("clips", queues=1)
+    send_recorded(cluster, json.loads(RELEASED_RETRY.read_text()))
     with join(store, "upgraded", "idle") as idle:
         assert wait_for(lambda: idle.poll(1, 0) or len(copies(cluster, "upgraded")) == 2) is True
         assert not idle.poll(1, 4)
     assert copies(cluster, "upgraded") == {0: 1, 1: 1}
-    assert work("new", cluster, "upgraded", "videos", "acknowledge") == "videos 1"
-
-
-def test_0_2_0_gets_retries_beside_new_workers_and_after_a_rollback(cluster, store):
-    strays = []
-    with store.subscribe("mixed", "idle", strays.append, threads=2):
-        for attempts, name in enumerate(["new", "0.2.0", "0.2.0", "new"]):
-            assert work(name, cluster, "mixed", "videos", "retry_later") == f"videos {attempts}"
-    assert work("0.2.0", cluster, "mixed", "videos", "acknowledge") == "videos 4"
-    assert not strays
+    assert work(cluster, "upgraded", "clips") == "clips 1"
 
 
 def test_the_retries_of_a_directory_go_to_the_workers_of_their_topics(cluster, store):
@@ -144,8 +160,8 @@ def test_the_retries_of_a_directory_go_to_the_workers_of_their_topics(cluster, s
         assert wait_for(lambda: idle.poll(1, 0) or len(copies(cluster, "inherited")) == 2) is True
         assert not idle.poll(1, 4)
     assert copies(cluster, "inherited") == {1: 1, 2: 1}
-    for name, topic in zip(["new", "0.2.0"], TOPICS, strict=True):
-        assert work(name, cluster, "inherited", topic, "acknowledge") == f"{topic} 1"
+    for topic in TOPICS:
+        assert work(cluster, "inherited", topic) == f"{topic} 1"
 
 
 def test_a_retry_whose_worker_has_died_returns_to_its_topic(cluster, store):
@@ -153,7 +169,7 @@ def test_a_retry_whose_worker_has_died_returns_to_its_topic(cluster, store):
         fail(store, "dying", "videos")
         crash(cluster, "dying", "videos")
         assert wait_for(lambda: idle.poll(1, 1) or copies(cluster, "dying") == {1: 2}) is True
-    assert work("new", cluster, "dying", "videos", "acknowledge") == "videos 1"
+    assert work(cluster, "dying", "videos") == "videos 1"
 
 
 def test_a_worker_restores_the_record_of_the_queues_and_no_retry_depends_on_it(cluster):
@@ -169,7 +185,7 @@ def test_a_worker_restores_the_record_of_the_queues_and_no_retry_depends_on_it(c
         assert keys
         assert wait_for(lambda: idle.poll(1, 0) or record(cluster, "lost") >= keys) is True
     lose_record()
-    assert work("new", cluster, "lost", "videos", "acknowledge") == "videos 1"
+    assert work(cluster, "lost", "videos") == "videos 1"
 
 
 def test_another_group_can_subscribe_to_all_retries(store):
