@@ -82,7 +82,6 @@ pub(crate) enum Unique {
     /// For one hour, or as in --conf
     Window,
     /// Until its job is finished, dead or cancelled
-    #[value(alias = "until_finished")]
     UntilFinished,
 }
 

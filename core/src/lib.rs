@@ -189,7 +189,7 @@ pub use runtime::metrics::{Histogram, Metrics};
 pub use runtime::progress::RecoveryProgress;
 pub use state::{ConsumerOffsets, DelayOffsets, TopicConfig, Topics};
 #[doc(hidden)]
-pub use store::{Following, MessageCheck, StoreHandle, StoreHandle as Opened};
+pub use store::{Following, MessageCheck, StoreHandle};
 pub use store::{PolledResult, QueueAppender, ResultWait, Store};
 #[doc(hidden)]
 pub use sys::{Event, Origin, path_from_bytes};

@@ -93,10 +93,10 @@ impl cairn_tail {
         let mut messages = Vec::new();
         if let Some(tail) = &mut guard.tail {
             let left = timeout.saturating_sub(begin.elapsed());
-            let taken = tail.take(max_messages, left);
+            let taken = tail.refill(&mut messages, max_messages, left);
             // If the store was closed during the read, its files are gone. Such an error does not
             // mean damage, so report the close.
-            messages = taken.or_else(|error| self.range().and(Err(error)))?;
+            taken.or_else(|error| self.range().and(Err(error)))?;
         }
         let position = guard.tail.as_ref().map(Following::offset);
         drop(guard);

@@ -856,10 +856,6 @@ class _Appended(Coroutine[Any, Any, AppendResult]):
     def __await__(self) -> Generator[Any, None, AppendResult]:
         return asyncio.wrap_future(self._future).__await__()
 
-    def __getattr__(self, name: str) -> Any:
-        # Programs can also use the methods of the future, such as `add_done_callback`.
-        return getattr(self._future, name)
-
     def _begun(self) -> Generator[Any, None, AppendResult]:
         if self._steps is None:
             self._steps = self.__await__()

@@ -49,18 +49,16 @@ pub(crate) fn host(address: SocketAddr) -> (String, u16) {
     (address.ip().to_string(), address.port())
 }
 
-/// The fields that make a result, for `pickle`. One more tells whether the message is repeated.
-type Fields = (u64, u32, u64, i32, u32, i64, String);
+/// The fields that make a result, for `pickle`.
+type Fields = (u64, u32, u64, i32, u32, i64, String, bool);
 
 #[pymethods]
 impl AppendResult {
     #[new]
     #[pyo3(signature = (*fields))]
     fn new(fields: &Bound<'_, PyTuple>) -> PyResult<Self> {
-        // Results that an earlier version has pickled do not have the last field.
-        let is_repeated = fields.len() > 7 && fields.get_item(7)?.extract()?;
-        let fields: Fields = fields.get_slice(0, 7).extract()?;
-        let (physical_offset, size_bytes, queue_offset, queue_id, count, time_ms, host) = fields;
+        let (physical_offset, size_bytes, queue_offset, queue_id, count, time_ms, host, repeated) =
+            fields.extract::<Fields>()?;
         Ok(Self(cairnlog::AppendResult {
             physical_offset: PhysicalOffset::new(physical_offset),
             size_bytes,
@@ -69,7 +67,7 @@ impl AppendResult {
             message_count: count,
             store_timestamp_ms: time_ms,
             store_host: host.parse()?,
-            is_repeated,
+            is_repeated: repeated,
         }))
     }
 

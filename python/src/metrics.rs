@@ -80,9 +80,7 @@ impl<'py> FromPyObject<'_, 'py> for Metrics {
         metrics.messages = number("messages")?;
         metrics.bytes = number("bytes")?;
         metrics.refused = number("refused")?;
-        // A pickle of version 0.5.0 lacks it.
-        let skipped = object.getattr_opt("skipped_bytes")?;
-        metrics.skipped_bytes = skipped.map_or(Ok(0), |it| it.extract())?;
+        metrics.skipped_bytes = number("skipped_bytes")?;
         metrics.fenced = object.getattr("fenced")?.extract::<bool>()?.then_some(Status::Fenced);
         Ok(Self(metrics))
     }

@@ -31,17 +31,6 @@ pub(crate) fn _restore<'py>(
     class: &str,
     fields: &Bound<'py, PyAny>,
 ) -> PyResult<Bound<'py, PyAny>> {
-    // Results that an earlier version has pickled do not have these fields.
-    if class == "StoreStats" && !fields.hasattr("expired")? {
-        fields.setattr("expired", 0)?;
-    }
-    if class == "Metrics" && !fields.hasattr("fenced")? {
-        fields.setattr("fenced", false)?;
-    }
-    if class == "Backlog" && !fields.hasattr("paused")? {
-        fields.setattr("oldest_ready_age_seconds", 0.0)?;
-        fields.setattr("paused", false)?;
-    }
     match all().find(|(name, _)| *name == class) {
         Some((_, restore)) => restore(fields),
         None => Err(PyTypeError::new_err(format!("{class} is not a result"))),

@@ -71,10 +71,6 @@ def test_tasks_take_appends(directory: Path) -> None:
         waiting = [asyncio.ensure_future(store.append("orders", b"x")) for _ in range(2)]
         done, _ = await asyncio.wait(waiting)
         assert done == set(waiting)
-        called: list[object] = []
-        appended: Any = store.append("orders", b"x")
-        appended.add_done_callback(called.append)
-        assert await appended is called[0].result()  # type: ignore[attr-defined]
         assert await asyncio.wait_for(store.append("orders", b"x"), LONG)
 
     run(directory, work)

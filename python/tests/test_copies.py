@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import copy
-import copyreg
 import inspect
 import multiprocessing
 import pickle
@@ -66,16 +65,6 @@ def test_results_can_be_copied_and_pickled(open_store: OpenStore) -> None:
             assert type(again) is type(result)
             assert again == result
             assert repr(again) == repr(result)
-
-
-def test_results_that_an_earlier_version_has_pickled_can_be_read(store: Store) -> None:
-    placed = store.append("orders", b"x")
-    kind, fields = placed.__reduce__()
-    assert kind(*fields[:7]) == placed
-    stats = store.stats()
-    restore, (name, attributes) = copyreg.dispatch_table[type(stats)](stats)
-    del attributes.expired
-    assert restore(name, attributes) == stats
 
 
 def test_no_class_of_results_is_forgotten() -> None:

@@ -67,17 +67,6 @@ impl Following {
         }
     }
 
-    /// Waits for a message, and also takes those after it that are there already, up to `max`.
-    ///
-    /// # Errors
-    ///
-    /// Those of [`Following::refill`].
-    pub fn take(&mut self, max: usize, timeout: Duration) -> Result<Vec<MessageView>> {
-        let mut messages = Vec::new();
-        self.refill(&mut messages, max, timeout)?;
-        Ok(messages)
-    }
-
     /// Replaces `messages` with the next ones, up to `max`. Waits only for the first one. After an
     /// error, `messages` is empty.
     ///
