@@ -12,11 +12,11 @@ use crate::sys::disk::{Disk, IfExists};
 use crate::types::status::Status;
 
 const FILE: &str = "manifest";
-/// The file has these letters, a CRC of the rest, and then [`Fields`] as JSON.
-const LETTERS: &[u8] = b"CAIRNJT1";
-/// The letters if the log has had a delay level. [`Fields`] are then the first item of a list.
-/// Version 0.1.0 has no rows for delay levels, and builds its own table if it finds these.
-const WITH_LEVELS: &[u8] = b"CAIRNJT2";
+/// The file has these letters, a CRC of the rest, and then a JSON list: [`Fields`], and two items
+/// about delay levels.
+const LETTERS: &[u8] = b"CAIRNJT2";
+/// The letters of a file that has only [`Fields`], as versions up to 0.6.0 write it.
+const WITHOUT_LEVELS: &[u8] = b"CAIRNJT1";
 /// So many bytes before the position tell the log from another one.
 const COMPARED_BYTES: u64 = 4096;
 
@@ -59,9 +59,9 @@ pub(super) fn read(
         let (sum, json) = bytes.strip_prefix(letters)?.split_first_chunk()?;
         (u32::from_be_bytes(*sum) == crc::sum(json)).then_some(json)
     };
-    let fields: Option<(Fields, u64, bool)> = match after(LETTERS) {
+    let fields: Option<(Fields, u64, bool)> = match after(WITHOUT_LEVELS) {
         Some(json) => serde_json::from_slice(json).ok().map(|fields| (fields, 0, false)),
-        None => after(WITH_LEVELS).and_then(|json| serde_json::from_slice(json).ok()),
+        None => after(LETTERS).and_then(|json| serde_json::from_slice(json).ok()),
     };
     let (fields, level_change, has_limited_waits) =
         fields.ok_or_else(|| wrong("the file is damaged"))?;
@@ -116,15 +116,9 @@ pub(super) fn write(
     let path = path_in(directory);
     let new = directory.join(format!("{FILE}.new"));
     let replace = || {
-        let (letters, json) = match summary.level_change {
-            0 => (LETTERS, serde_json::to_vec(&fields)?),
-            level_change => (
-                WITH_LEVELS,
-                serde_json::to_vec(&(&fields, level_change, summary.has_limited_waits))?,
-            ),
-        };
+        let json = serde_json::to_vec(&(&fields, summary.level_change, summary.has_limited_waits))?;
         disk.remove(&new).if_exists()?;
-        disk.create_with(&new, &[letters, &crc::sum(&json).to_be_bytes(), &json].concat())?;
+        disk.create_with(&new, &[LETTERS, &crc::sum(&json).to_be_bytes(), &json].concat())?;
         // If a power failure keeps this name and loses that of a run, the table is rebuilt.
         disk.rename(&new, &path)?;
         disk.sync_directory(directory)

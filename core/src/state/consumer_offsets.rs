@@ -723,11 +723,6 @@ impl ConsumerOffsets {
         self.0.change(|table| table.remove_topic(group, topic));
     }
 
-    /// Call this before the last write. The file of an open store has a shorter form.
-    pub(crate) fn close(&self) {
-        self.0.change(|table| table.delivery_state.close());
-    }
-
     /// Like [`Self::persist_after`], also if nothing has changed.
     pub(crate) fn rewrite(&self, before: impl FnOnce() -> Result<()>) -> Result<()> {
         self.0.change_durably(&|_| false, before)

@@ -10,18 +10,14 @@ use crate::state::OffsetSet;
 use crate::state::live::RecoveredPosition;
 
 /// The names of the lists in the file.
-const DONE: &str = "done";
 const COUNTS: [&str; 5] = ["attempts", "crashes", "recent", "expired", "deleted"];
 const DELIVERED: &str = "delivered";
-/// The names of the sets in the file, which versions up to 0.2.0 ignore and drop.
+/// Versions up to 0.6.0 write this list, and add [`ALL_DONE`] only if they have cut it.
+const DONE: &str = "done";
+/// The names of the sets in the file. Versions up to 0.2.0 write none.
 const ALL_DONE: &str = "allDone";
 const TAKEN: &str = "taken";
-/// The most runs in [`DONE`], for all groups together. If there are more, the file also has
-/// [`ALL_DONE`], which takes much less space.
-const MAX_LISTED_RUNS: usize = if cfg!(test) { 2 } else { 1000 };
-/// The same in the file of a closed store. Versions up to 0.2.0 read only the list.
-const MAX_LISTED_RUNS_AT_CLOSE: usize = if cfg!(test) { 20 } else { 200_000 };
-/// The most items of each other list in the file, for all groups together.
+/// The most items of each list of [`COUNTS`] in the file, for all groups together.
 const MAX_SAVED_COUNTS: usize = 100_000;
 
 /// What a group knows about the messages of a queue from its offset on.
@@ -35,7 +31,7 @@ pub(crate) struct DeliveryState {
     pub(crate) attempts: Vec<(u64, i32)>,
     /// The messages whose crashes are counted. Each has its crashes times 4, plus 2 if the last one
     /// was a timeout, plus 1 if the message is running. Bit 18 says that its consumer is stopping,
-    /// and the higher bits count excused kills. With any of these, 0.4.0 reads 0 crashes.
+    /// and the higher bits count excused kills.
     pub(crate) crashes: Vec<(u64, i32)>,
     /// For a group with a rate: times in milliseconds since 1970, each with a number of deliveries
     /// from any queue.
@@ -98,7 +94,6 @@ pub(super) struct DeliveryStateTable {
     counts: [ByQueue<Vec<(u64, i32)>>; COUNTS.len()],
     /// At most one range: from the offset of the group to [`DeliveryState::delivered`].
     delivered: ByQueue<Runs>,
-    is_closing: bool,
 }
 
 impl DeliveryStateTable {
@@ -159,28 +154,12 @@ impl DeliveryStateTable {
             taken: decode_sets(notes.get(TAKEN)).unwrap_or_else(|| sets_of(&delivered)),
             counts: COUNTS.map(|name| serde_json::from_value(note(name)).unwrap_or_default()),
             delivered,
-            is_closing: false,
         }
-    }
-
-    /// Lets the file have the long lists. Returns whether this changes it.
-    pub(super) fn close(&mut self) -> bool {
-        self.is_closing = true;
-        values(&self.done).flat_map(OffsetSet::runs).nth(MAX_LISTED_RUNS).is_some()
     }
 
     pub(super) fn encode(&self, notes: &mut Map<String, Value>) {
         if !self.done.is_empty() {
-            let room = if self.is_closing { MAX_LISTED_RUNS_AT_CLOSE } else { MAX_LISTED_RUNS };
-            let count = |done: &OffsetSet| done.runs().take(room + 1).count();
-            let longest = longest_list(values(&self.done).map(count).collect(), room);
-            let list = |done: &OffsetSet| {
-                done.runs().take(longest).map(|run| pair(&(run.start, run.end))).collect()
-            };
-            notes.insert(DONE.to_owned(), encode_each(&self.done, &list));
-            if longest < usize::MAX {
-                notes.insert(ALL_DONE.to_owned(), encode_sets(&self.done));
-            }
+            notes.insert(ALL_DONE.to_owned(), encode_sets(&self.done));
         }
         if !self.delivered.is_empty() {
             let list = |runs: &Runs| runs.iter().map(pair).collect();
@@ -278,6 +257,8 @@ fn longest_list(mut lengths: Vec<usize>, mut room: usize) -> usize {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
 
     #[test]
@@ -286,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn the_sets_are_whole_and_the_lists_of_version_0_2_0_replace_missing_ones() {
+    fn the_file_has_the_whole_sets() {
         let done: OffsetSet = (1..1000).step_by(2).map(|at| at..at + 1).collect();
         let delivery_state =
             DeliveryState { done: done.clone(), delivered: 1000, ..DeliveryState::default() };
@@ -294,19 +275,25 @@ mod tests {
         table.set("t@g", 0, 0, delivery_state);
         let mut notes = Map::new();
         table.encode(&mut notes);
-        let read = DeliveryStateTable::decode(&notes.clone().into()).get("t@g", 0);
+        assert!(!notes.contains_key(DONE));
+        let read = DeliveryStateTable::decode(&notes.into()).get("t@g", 0);
         assert_eq!(read.done, done);
         assert!(read.taken.is_empty());
+    }
 
-        notes.remove(ALL_DONE);
-        notes.remove(TAKEN);
-        let read = DeliveryStateTable::decode(&notes.into()).get("t@g", 0);
+    #[test]
+    fn the_lists_of_earlier_versions_replace_missing_sets() {
+        let mut notes = json!({
+            "done": {"t@g": {"0": [[1, 2], [3, 4]]}},
+            "delivered": {"t@g": {"0": [[0, 1000]]}},
+        });
+        let read = DeliveryStateTable::decode(&notes).get("t@g", 0);
         assert!(read.done.runs().eq([1..2, 3..4]));
         assert_eq!(read.taken, OffsetSet::from(0..1000));
 
-        assert!(table.close());
-        let mut notes = Map::new();
-        table.encode(&mut notes);
-        assert_eq!(notes[DONE]["t@g"]["0"].as_array().unwrap().len(), MAX_LISTED_RUNS_AT_CLOSE);
+        // Beside the set, the list lacks its end.
+        notes["allDone"] = json!({"t@g": {"0": "0:1:2a"}});
+        let read = DeliveryStateTable::decode(&notes).get("t@g", 0);
+        assert!(read.done.runs().eq([1..2, 3..4, 5..6]));
     }
 }

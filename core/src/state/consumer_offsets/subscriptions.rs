@@ -27,7 +27,8 @@ fn groups_in(keys: &OrderedSet<String>) -> OrderedSet<String> {
 }
 
 impl Subscriptions {
-    /// `begun` has the topics of each group. Version 0.1.0 names only groups as orderly.
+    /// `begun` has the topics of each group. Version 0.1.0 names only groups as orderly, and the
+    /// versions up to 0.6.0 name them beside their keys.
     pub(super) fn decode(notes: &Value, begun: &OrderedMap<String, OrderedSet<String>>) -> Self {
         let note = |name| notes.get(name).cloned().unwrap_or_default();
         let names: OrderedSet<String> = serde_json::from_value(note(ORDERLY)).unwrap_or_default();
@@ -41,9 +42,7 @@ impl Subscriptions {
 
     pub(super) fn encode(&self, notes: &mut Map<String, Value>) {
         if !self.orderly.is_empty() {
-            let mut names = groups_in(&self.orderly);
-            names.extend(self.orderly.clone());
-            notes.insert(ORDERLY.to_owned(), json!(names));
+            notes.insert(ORDERLY.to_owned(), json!(self.orderly));
         }
         if !self.filters.is_empty() {
             notes.insert(FILTERS.to_owned(), json!(self.filters));

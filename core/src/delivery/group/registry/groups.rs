@@ -824,7 +824,6 @@ impl ConfigService {
             group.state.lock().release_all();
         }
         self.groups.collect();
-        self.groups.offsets.close();
         self.groups.write()?;
         if let Some(live) = &self.groups.live {
             live.remove();
