@@ -23,8 +23,6 @@ from .errors import Error
 _LOOK_SECONDS = 0.5
 _JOIN_SECONDS = 5.0
 """A worker changes the series before it joins its group. After this time it has joined, or gone."""
-_WITH_MARKS = " marks"
-"""Ends the change of a worker that marks the series that it ends. Those of 0.5.0 do not."""
 
 
 class SeriesKeeper:
@@ -42,7 +40,6 @@ class SeriesKeeper:
         self._file = directory and directory / name
         self._change_at_update = self._change_seen = ""
         self._joined_by = math.inf
-        self._may_lack_marks = False
         # Processes in containers can have the same id.
         self._present: Counter[str] = Counter()
 
@@ -51,12 +48,12 @@ class SeriesKeeper:
         self._run(SeriesUpdate(self._store))
 
     def _restore(self) -> None:
-        self._run(SeriesUpdate(self._store, needs_marks=not self._may_lack_marks))
+        self._run(SeriesUpdate(self._store, needs_marks=True))
 
     def _run(self, update: SeriesUpdate) -> None:
         change = self._read_change()
         self._store_series(update)
-        self._change_at_update, self._may_lack_marks = change, False
+        self._change_at_update = change
         if update.has_changed:
             self._record_change()
 
@@ -88,14 +85,12 @@ class SeriesKeeper:
 
     def _look(self, is_stopped: Callable[[], bool]) -> None:
         present, change = self._processes(), self._read_change()
-        is_of_another = change != self._change_at_update
         if change != self._change_seen:
             self._change_seen, self._joined_by = change, time.monotonic() + _JOIN_SECONDS
-            self._may_lack_marks |= is_of_another and not change.endswith(_WITH_MARKS)
         is_gone = change.partition(" ")[0] not in present and time.monotonic() > self._joined_by
         # The file names only the last change, so any worker that leaves can have made one.
         has_left = is_gone or self._others_in(self._present - present)
-        if is_of_another and has_left and not is_stopped():
+        if change != self._change_at_update and has_left and not is_stopped():
             self._restore()
         self._present = present
 
@@ -145,7 +140,7 @@ class CommandSeriesKeeper(SeriesKeeper):
 
 def _write_change(file: Path, process: int) -> str:
     make_directory(file.parent)
-    change = f"{process} {uuid.uuid4()}{_WITH_MARKS}"
+    change = f"{process} {uuid.uuid4()}"
     new = file.with_name(change)
     try:
         new.write_text(change)

@@ -36,7 +36,7 @@ _UNIQUE_KEY = "UNIQ_KEY"
 _SPECIAL = re.compile(r"[^A-Za-z0-9_-]")
 _DELETED = 1
 _MAX_CHANGES = 256
-TRANSIENT = (
+_TRANSIENT = (
     BusyError,
     FencedError,
     FlushTimeoutError,
@@ -78,11 +78,7 @@ def open_store(path: str | os.PathLike[str], options: Mapping[str, Any]) -> Stor
         return _stores[name]
 
 
-def with_retries(
-    call: Callable[[], _Value],
-    gives_up: Callable[[], bool] = bool,
-    transient: tuple[type[Error], ...] = TRANSIENT,
-) -> _Value:
+def with_retries(call: Callable[[], _Value], gives_up: Callable[[], bool] = bool) -> _Value:
     """Repeats a call while the store refuses it for a reason that can pass, such as a full disk.
 
     Raises the last error as soon as `gives_up` returns True.
@@ -91,7 +87,7 @@ def with_retries(
     while True:
         try:
             return call()
-        except transient as error:
+        except _TRANSIENT as error:
             if gives_up():
                 raise
             if backoff == first:

@@ -4,7 +4,6 @@ import functools
 import sqlite3
 from dataclasses import make_dataclass
 from datetime import date
-from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
@@ -199,15 +198,6 @@ def test_a_series_is_restored_after_a_short_visit_but_not_after_an_operator(stor
     assert [series.topic for series in store.series()] == ["renamed"]
     start_keeper(store, a="1h")
     assert len(store.series()) == 2
-
-
-def test_a_series_that_a_worker_without_marks_has_ended_is_restored(store, monkeypatch):
-    monkeypatch.setattr("cairnlog._series_keeper._JOIN_SECONDS", -1)
-    keeper = start_keeper(store, a="1h")
-    store.cancel("a", "periodic")
-    Path(store.path, "schedules", "tasks-tasks").write_text("1 of-0.5.0")
-    keeper._look(bool)
-    assert len(store.series()) == 1
 
 
 @pytest.mark.parametrize(("stays", "goes"), [("1h", None), (None, "1h"), ("1h", "2h")])

@@ -52,7 +52,6 @@ PAGE_LIMIT = count("limit", "how many jobs to return at most, from 1 to 10,000",
 ANY_STATE = job_set("ready, running, scheduled, retrying or dead")
 WAITING_STATE = job_set("dead, retrying or scheduled")
 DELETABLE_STATE = job_set("ready, scheduled, retrying or dead")
-OLD_LEADER = {"UNSUPPORTED": "the leader of the store has a version before 0.4.0"}
 ANY_TOPIC = optional_text("topic", "one topic, or {none} for all", illegal="TopicIllegal")
 
 CALLS = [
@@ -176,7 +175,7 @@ CALLS = [
         """Lists only those jobs that have a key among their keys. Otherwise this is {job_page}. A
         page also ends when it has passed 10,000 jobs with other keys.""",
         page(JOB_PAGE),
-        errors={"INVALID_ARGUMENT": "the key, the limit or the cursor is wrong", **OLD_LEADER},
+        errors={"INVALID_ARGUMENT": "the key, the limit or the cursor is wrong"},
         java="ReadableStore",
         is_readable=True,
     ),
@@ -280,7 +279,7 @@ CALLS = [
         letters of one customer. Otherwise this is {retry_jobs}.""",
         COUNT,
         "how many there were",
-        errors={"INVALID_ARGUMENT": "the key or the state is wrong", **OLD_LEADER},
+        errors={"INVALID_ARGUMENT": "the key or the state is wrong"},
         writes=True,
         is_slow=True,
     ),
@@ -308,7 +307,7 @@ CALLS = [
         {delete_jobs}. The call reads each job in the state.""",
         COUNT,
         "how many there were",
-        errors={"INVALID_ARGUMENT": "the key or the state is wrong", **OLD_LEADER},
+        errors={"INVALID_ARGUMENT": "the key or the state is wrong"},
         writes=True,
         is_slow=True,
     ),

@@ -173,7 +173,7 @@ impl Store {
     ///   [`Error::next_queue_offset`] has. Nothing was stored.
     /// - [`Status::InvalidArgument`]: the message has a delay, belongs to a transaction, or could
     ///   go to any of several queues.
-    /// - [`Status::Unsupported`]: the store is a cluster, or its leader has a version before 0.4.0.
+    /// - [`Status::Unsupported`]: the store is a cluster.
     /// - Those of [`Store::append`].
     pub fn append_if(
         &self,

@@ -90,7 +90,6 @@ impl Store {
     /// # Errors
     ///
     /// - [`Status::InvalidArgument`]: the key is empty, or has a space.
-    /// - [`Status::Unsupported`]: the leader of the store has a version before 0.4.0.
     /// - Those of [`Store::job_page`].
     pub fn job_page_with_key(
         &self,

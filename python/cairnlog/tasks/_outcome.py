@@ -3,14 +3,13 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable
 from datetime import timedelta
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from .._native import Delivery, seconds
-from .._tasks import TRANSIENT, with_retries
-from ..errors import InvalidMessageError, UnsupportedError
+from .._tasks import with_retries
+from ..errors import InvalidMessageError
 from ._definition import Definition
 from ._hooks import logger
 
@@ -60,24 +59,20 @@ def answer(task: Definition, job: Delivery, outcome: Outcome) -> None:
     match outcome:
         case Finished(result):
             try:
-                _patiently(partial(job.acknowledge, result=result))
+                with_retries(partial(job.acknowledge, result=result))
             except InvalidMessageError as refusal:
                 reason = task._signature.in_place_of_result(refusal)
-                _patiently(partial(job.acknowledge, result=reason))
+                with_retries(partial(job.acknowledge, result=reason))
         case Snoozed(delay):
-            _patiently(partial(job.snooze, delay))
+            with_retries(partial(job.snooze, delay))
         case Failed(error, is_last):
             _fail(task, job, error, None if is_last else task._retry_delay(job.reconsume_times))
 
 
-def _patiently(call: Callable[[], bool]) -> bool:
-    """The work is done, so the answer also waits while an older version leads the store."""
-    return with_retries(call, transient=(*TRANSIENT, UnsupportedError))
-
-
 def _fail(task: Definition, job: Delivery, error: BaseException, delay: float | None) -> None:
     job.note_error(error)
-    is_taken = _patiently(job.give_up if delay is None else partial(job.retry_later, delay=delay))
+    call = job.give_up if delay is None else partial(job.retry_later, delay=delay)
+    is_taken = with_retries(call)
     level = logging.WARNING
     if not is_taken:
         step = "its attempt had ended before"

@@ -157,8 +157,8 @@ numbers! {
         NotEnoughReplicas = 113, "NOT_ENOUGH_REPLICAS";
         /// The program has interrupted the poll. The consumer can poll again.
         Interrupted = 114, "INTERRUPTED";
-        /// A cluster, or a leader of an earlier version, lacks this call. Or the store has the
-        /// format of a later version. Nothing was changed.
+        /// A cluster lacks this call, or the store has the format of a later version. Nothing was
+        /// changed.
         Unsupported = 115, "UNSUPPORTED";
         /// The answer of a broker was lost. The message may or may not be stored.
         OutcomeUnknown = 116, "OUTCOME_UNKNOWN";

@@ -3,7 +3,6 @@ package io.cairnlog.spring;
 import io.cairnlog.CairnException;
 import io.cairnlog.CairnStore;
 import io.cairnlog.ConsumerOptions;
-import io.cairnlog.Status;
 import io.cairnlog.spring.GroupOwners.Owner;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -167,22 +166,12 @@ final class ListenerGroups {
   }
 
   private void continueGroup(ListenerDefinition listener, Owner old) {
-    String start = "begins with the unfinished jobs of " + old.group();
-    try {
-      join(listener.optionsToContinue(old.group()));
-    } catch (CairnException failure) {
-      if (failure.status() != Status.UNSUPPORTED) {
-        throw failure;
-      }
-      join(listener.options());
-      start =
-          "starts as an additional group, because the leader of the store has an earlier version"
-              + " of cairnlog. So it also runs the jobs that were finished by "
-              + old.group();
-    }
-    LOG.warn(
-        "in the topic %s, the group %s %s. The old group stays, and keeps each job. %s"
-            .formatted(listener.topic(), listener.group(), start, oldGroups().adviceFor(old)));
+    join(listener.optionsToContinue(old.group()));
+    String message =
+        "in the topic %s, the group %s begins with the unfinished jobs of %s."
+            + " The old group stays, and keeps each job. %s";
+    String advice = oldGroups().adviceFor(old);
+    LOG.warn(message.formatted(listener.topic(), listener.group(), old.group(), advice));
   }
 
   private List<Owner> readOwners() {

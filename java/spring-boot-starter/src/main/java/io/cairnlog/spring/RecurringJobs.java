@@ -96,7 +96,6 @@ final class RecurringJobs {
     try {
       declared.stream().filter(Series::runs).forEach(this::store);
       obsoleteTopics().forEach(this::end);
-      changes.endUpdate();
       hasStoredAll = true;
       return true;
     } catch (CairnException failure) {

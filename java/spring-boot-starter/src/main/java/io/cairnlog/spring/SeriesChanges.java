@@ -24,16 +24,12 @@ final class SeriesChanges {
   /** A process changes the series before it joins its groups. Then it has joined, or gone. */
   private static final Duration JOIN_TIME = Duration.ofSeconds(5);
 
-  /** Ends the change of a process that leaves marks. Those of 0.5.0 do not. */
-  private static final String WITH_MARKS = " marks";
-
   private final CairnStore store;
   private final List<String> groups;
   private final Path file;
   private String changeAtUpdate = "";
   private String changeSeen = "";
   private long seenAt;
-  private boolean mayLackMarks;
 
   /** One element for each worker, because processes in containers can have the same id. */
   private List<String> processes = List.of();
@@ -49,13 +45,9 @@ final class SeriesChanges {
     lookAtWorkers();
   }
 
-  synchronized void endUpdate() {
-    mayLackMarks = false;
-  }
-
-  /** Removes the mark of a series. Returns whether a process can have ended it. */
+  /** Removes the mark of a series. Returns whether there was one. */
   synchronized boolean takeMark(String topic) {
-    return markOf(topic).toFile().delete() || mayLackMarks;
+    return markOf(topic).toFile().delete();
   }
 
   synchronized void setMark(String topic) {
@@ -80,7 +72,7 @@ final class SeriesChanges {
   }
 
   synchronized void recordChange() {
-    String change = ProcessHandle.current().pid() + " " + UUID.randomUUID() + WITH_MARKS;
+    String change = ProcessHandle.current().pid() + " " + UUID.randomUUID();
     Path next = file.resolveSibling(change);
     try {
       makeDirectory();
@@ -101,7 +93,6 @@ final class SeriesChanges {
     if (!change.equals(changeSeen)) {
       changeSeen = change;
       seenAt = System.nanoTime();
-      mayLackMarks |= !change.equals(changeAtUpdate) && !change.endsWith(WITH_MARKS);
     }
     boolean isGone =
         !processes.contains(change.split(" ", 2)[0])
