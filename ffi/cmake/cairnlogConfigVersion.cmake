@@ -1,5 +1,5 @@
-# A program may ask for the installed version or an earlier one, because each version runs the
-# programs of all earlier ones.
+# A program may ask for the installed version or an earlier one, because later versions only add to
+# the C ABI.
 
 set(PACKAGE_VERSION "@VERSION@")
 

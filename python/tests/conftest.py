@@ -26,7 +26,7 @@ except ImportError as error:
 from processes import Process, Start
 
 # Whether tests may use what only Linux has. tests/harness/systems.py of the repository explains
-# this. It is not imported, because the tests of a released version run without it.
+# this.
 USES_LINUX = sys.platform == "linux" and os.environ.get("CAIRNLOG_TEST_SYSTEM") != "macos"
 LEFT_OUT = pytest.StashKey[list[str]]()
 

@@ -1,9 +1,9 @@
 //! Which queue of `%CAIRN_RETRY%group` has the retries of a topic.
 //!
 //! A queue is *shared* or *claimed*. All members read the shared queues, whose id is the priority
-//! of their jobs. A group with one topic needs no others, and versions up to 0.2.0 append only to
-//! them. In a group with several topics, the first retry of a topic and a priority claims a new
-//! queue on its broker. Only the members for that topic read it. Versions up to 0.2.0 read all.
+//! of their jobs. A group with one topic needs no others. In a group with several topics, the first
+//! retry of a topic and a priority claims a new queue on its broker. Only the members for that
+//! topic read it.
 //!
 //! The name servers record the topics of a group and its claims. No job depends on this record: a
 //! queue without a valid claim is shared, and a member moves the retries of other topics from there

@@ -22,7 +22,7 @@ impl StoreReader {
             for topic in offsets.begun(&group) {
                 for identity in offsets.filters(&group, &topic) {
                     let Ok(filter) = Filter::with_identity(&identity) else { continue };
-                    // A writer of version 0.2.0 tells only whether the topic has consumers.
+                    // If the live file lacks the filter, any consumer of the topic counts.
                     let has_consumer = attendance
                         .has_consumer(&group, &topic, &identity)
                         .unwrap_or_else(|| !offsets.processes(&group, &topic, 0).is_empty());

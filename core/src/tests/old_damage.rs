@@ -351,7 +351,6 @@ fn an_update_with_a_new_damaged_header_writes_no_full_file_of_the_backup_again()
     backup(scene.path(), copy.path(), &scene.options).unwrap();
     assert_eq!(inode(), before);
     check(&Store::open(copy.path(), &scene.options).unwrap(), &placed, &damaged, "update");
-    // 0.5.0 reads one number there.
     let recorded = std::fs::read_to_string(copy.path().join("backup-damage")).unwrap();
     assert_eq!(recorded.parse(), Ok(placed[COUNT + 1].physical_offset.get()));
 }

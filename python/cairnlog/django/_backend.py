@@ -309,7 +309,7 @@ class TaskBackend(backends.BaseTaskBackend):
         for topic in topics:
             try:
                 waiting = self.store.delays(topic, key=_RECURRING, limit=_MAX_RECURRING).first
-                # Workers of version 0.2.0 continue such a series. Only its runs show it then.
+                # If version 0.2.0 has appended the next runs of a series, only these show it.
                 runs = [*(run.message for run in waiting), *self.store.query_key(topic, _RECURRING)]
                 for key in {run.keys[0] for run in runs}:
                     self.store.cancel(topic, key)

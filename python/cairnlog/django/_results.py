@@ -2,7 +2,7 @@
 
 The arguments of an unfinished task are only in its job. Retention deletes a finished job, so the
 last state takes them over. Each state has the key `ID-state`. A state with arguments also has the
-key `ID`, the only one that version 0.1.0 reads and writes.
+key `ID`. The states that version 0.1.0 has stored have only that key.
 
 No worker stores a state when the tool cancels a job, or when the store makes it a dead letter. So
 `find` takes the status of a task from its job.

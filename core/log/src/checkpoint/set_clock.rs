@@ -15,7 +15,7 @@ pub(super) fn encode(known: &KnownClock) -> Vec<u8> {
     let KnownClock { boot_id, seen_ms, ahead_ms, boot_began, boot_began_ms, .. } = *known;
     let mut numbers = vec![boot_id, seen_ms, ahead_ms.cast_unsigned(), boot_began, boot_began_ms];
     for ClockStep { by_ms, records } in known.clock_steps.iter().take(MAX_CLOCK_STEPS) {
-        // Version 0.0.3 reads the end twice.
+        // The layout has the end twice.
         numbers.extend([by_ms.cast_unsigned(), records.start, records.end, records.end]);
     }
     numbers.resize(FIELDS + 4 * MAX_CLOCK_STEPS, 0);

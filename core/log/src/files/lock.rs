@@ -33,7 +33,7 @@ const LOCK_CONTENT: &[u8] = b"lock";
 /// The length of a leader's lock.
 const LEADER_BYTES: u64 = 2;
 const SHARING_BYTE: u64 = 2;
-/// The numbers of consumers. Version 0.1.0 takes the numbers of commands for them, too.
+/// The numbers of consumers.
 pub const CONSUMERS: Range<u64> = 3..COMMANDS.start;
 /// The numbers of commands with temporary settings.
 pub const COMMANDS: Range<u64> = LAST_BYTE - (1 << 40)..LAST_BYTE;
@@ -129,7 +129,7 @@ impl StoreLock {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum LockOwner {
     Nobody,
-    /// A program with an exclusive store, RocketMQ, or a leader of version 0.0.3.
+    /// A program with an exclusive store, or RocketMQ.
     Other,
     Leader,
 }

@@ -221,8 +221,8 @@ impl CopyLog for OnBroker<'_> {
             if !is_of_missing_queue(&error) || begin.elapsed() >= client.timeout {
                 return Err(error);
             }
-            // An operator may have deleted the topic, or a worker of 0.3.0 has lowered the number
-            // of its queues. Another worker can be the first to restore them.
+            // An operator may have deleted the topic, or lowered the number of its queues. Another
+            // worker can be the first to restore them.
             if !client.restore_queues(self.broker, copy.topic, copy.queue_id + 1)? {
                 client.pause(begin)?;
             }

@@ -1,7 +1,7 @@
 //! The jobs that each group has skipped. A position alone does not tell them from finished ones.
 //!
-//! The list of a group is complete, or missing. Version 0.3.0 drops all lists when it writes the
-//! file. Without a list, only [`Start::skipped_before`] is known.
+//! The list of a group is complete, or missing, as in a file of version 0.3.0. Without a list, only
+//! [`Start::skipped_before`] is known.
 
 use std::ops::Range;
 

@@ -33,7 +33,7 @@ pub(super) fn decode(notes: &Value) -> Starts {
     let start = |(key, fields): (&String, &Value)| {
         let number = |index: usize| fields.get(index)?.as_u64();
         let skipped_before = number(1)?;
-        // Versions up to 0.4.0 drop this field.
+        // Versions up to 0.4.0 do not write this field.
         let unrecorded_before = number(2).unwrap_or(skipped_before);
         Some((key.clone(), Start { log_end: number(0)?, skipped_before, unrecorded_before }))
     };

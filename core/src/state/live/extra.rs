@@ -1,7 +1,7 @@
 //! The blocks that only some positions need. Each has its kind and the index of its position.
 //!
-//! Older versions skip these blocks by their length, and then redeliver more messages. No extra
-//! block has the length of a done block, which has no word for a kind.
+//! A reader skips a block of an unknown kind by its length. No extra block has the length of a done
+//! block, which has no word for a kind.
 
 use std::ops::Range;
 
@@ -312,8 +312,6 @@ mod tests {
         assert_eq!(recovered(&path)[0].counts[0], Some(Vec::new()));
     }
 
-    /// Version 0.0.3 steps from block to block by their lengths, and reads only positions and done
-    /// blocks.
     #[test]
     fn a_reader_that_skips_extra_blocks_finds_the_near_messages_and_all_positions() {
         let directory = tempfile::tempdir().unwrap();

@@ -153,7 +153,7 @@ function timeColumn(rows, state) {
     return { Due: (row) => (row.state === "ready" ? badge("ready") : relativeTime(row.due_ms)) };
   }
   if (state !== "running") return { Since: (row) => relativeTime(row.due_ms) };
-  // A writer before version 0.5.0 does not note the start.
+  // The start is missing if the writer has had no room for it in the live file.
   return rows.some((row) => row.running_since_ms != null)
     ? { Since: (row) => relativeTime(row.running_since_ms) }
     : { "Ready at": (row) => relativeTime(row.due_ms) };

@@ -64,9 +64,9 @@ pub fn queue_kind(sys_flag: i32) -> QueueKind {
 }
 
 /// The batch mark of the record at a physical offset. It takes the place of the prepared
-/// transaction offset, because RocketMQ and earlier versions set that field anew in each copy of a
-/// message. They would copy a bit of the system flag. With the physical offset in it, the value is
-/// no mark in any other record.
+/// transaction offset, because RocketMQ sets that field anew in each copy of a message. It would
+/// copy a bit of the system flag. With the physical offset in it, the value is no mark in any other
+/// record.
 #[inline(always)]
 pub(crate) fn batch_mark(physical_offset: u64) -> i64 {
     const LETTERS: i64 = i64::from_be_bytes(*b"CB\0\0\0\0\0\0");

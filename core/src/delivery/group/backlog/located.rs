@@ -37,7 +37,7 @@ pub struct JobInfo {
     /// The id of the process that runs the job. A reader does not know it.
     pub process: Option<u32>,
     /// Since when that process has run it, or since the last failover. In milliseconds since 1970.
-    /// A reader knows it unless the writer has a version before 0.5.0.
+    /// A reader knows it unless the writer has had no room for it in `consumerOffset.json.live`.
     pub running_since_ms: Option<i64>,
     /// Whether the job was cancelled or purged. It can still be running.
     pub cancelled: bool,

@@ -39,7 +39,7 @@ pub(crate) const BUSY_QUEUE_WAIT: Duration = Duration::from_millis(500);
 
 /// A queue, and a number that only its consumer knows. With [`ConsumeMode::Broadcasting`], that is
 /// the queue offset of its next message. Otherwise it is for how many more milliseconds the queue
-/// pauses, which version 0.1.0 ignores.
+/// pauses.
 pub(crate) type QueueResumePoint = ((String, i32), u64);
 
 /// Where the consumer of a member runs.
