@@ -281,8 +281,8 @@ enum cairn_status
     CAIRN_STATUS_NOT_ENOUGH_REPLICAS = 113,
     // The program has interrupted the poll. The consumer can poll again.
     CAIRN_STATUS_INTERRUPTED = 114,
-    // A cluster, or a leader of an earlier version, lacks this call. Or the store has the format
-    // of a later version. Nothing was changed.
+    // A cluster lacks this call, or the store has the format of a later version. Nothing was
+    // changed.
     CAIRN_STATUS_UNSUPPORTED = 115,
     // The answer of a broker was lost. The message may or may not be stored.
     CAIRN_STATUS_OUTCOME_UNKNOWN = 116,
@@ -3343,8 +3343,7 @@ cairn_status cairn_store_job_page(const struct cairn_store *store,
 // `cursor` is that of the page before, or empty for the first page. `limit` is how many jobs to
 // return at most, from 1 to 10,000. The state is a `cairn_job_set`. Free the list with
 // `cairn_job_list_free`. The store can be open for reading only. Gives
-// `CAIRN_STATUS_INVALID_ARGUMENT` if the key, the limit or the cursor is wrong. Gives
-// `CAIRN_STATUS_UNSUPPORTED` if the leader of the store has a version before 0.4.0.
+// `CAIRN_STATUS_INVALID_ARGUMENT` if the key, the limit or the cursor is wrong.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_job_page_with_key(const struct cairn_store *store,
                                            struct cairn_str group,
@@ -3475,8 +3474,7 @@ cairn_status cairn_store_retry_jobs(struct cairn_store *store,
 //
 // `state` is dead, retrying or scheduled. `key` is one key, without spaces. The state is a
 // `cairn_job_set`. `*out_count` is how many there were. The pointer can be NULL. Gives
-// `CAIRN_STATUS_INVALID_ARGUMENT` if the key or the state is wrong. Gives
-// `CAIRN_STATUS_UNSUPPORTED` if the leader of the store has a version before 0.4.0.
+// `CAIRN_STATUS_INVALID_ARGUMENT` if the key or the state is wrong.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_retry_jobs_with_key(struct cairn_store *store,
                                              struct cairn_str group,
@@ -3509,8 +3507,7 @@ cairn_status cairn_store_delete_jobs(struct cairn_store *store,
 //
 // `state` is ready, scheduled, retrying or dead. `key` is one key, without spaces. The state is a
 // `cairn_job_set`. `*out_count` is how many there were. The pointer can be NULL. Gives
-// `CAIRN_STATUS_INVALID_ARGUMENT` if the key or the state is wrong. Gives
-// `CAIRN_STATUS_UNSUPPORTED` if the leader of the store has a version before 0.4.0.
+// `CAIRN_STATUS_INVALID_ARGUMENT` if the key or the state is wrong.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_delete_jobs_with_key(struct cairn_store *store,
                                               struct cairn_str group,

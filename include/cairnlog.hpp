@@ -1577,8 +1577,7 @@ public:
     // state is ready, running, scheduled, retrying or dead. key is one key, without spaces. cursor
     // is that of the page before, or empty for the first page. limit is how many jobs to return at
     // most, from 1 to 10,000. Fails with CAIRN_STATUS_INVALID_ARGUMENT if the key, the limit or the
-    // cursor is wrong. Fails with CAIRN_STATUS_UNSUPPORTED if the leader of the store has a version
-    // before 0.4.0.
+    // cursor is wrong.
     JobPage job_page_with_key(std::string_view group,
                               std::string_view topic,
                               cairn_job_set state,
@@ -1693,8 +1692,7 @@ public:
     // letters of one customer. Otherwise this is retry_jobs.
     //
     // state is dead, retrying or scheduled. key is one key, without spaces. Returns how many there
-    // were. Fails with CAIRN_STATUS_INVALID_ARGUMENT if the key or the state is wrong. Fails with
-    // CAIRN_STATUS_UNSUPPORTED if the leader of the store has a version before 0.4.0.
+    // were. Fails with CAIRN_STATUS_INVALID_ARGUMENT if the key or the state is wrong.
     std::uint64_t retry_jobs_with_key(std::string_view group, std::string_view topic,
                                       cairn_job_set state, std::string_view key) {
         return detail::ask<std::uint64_t>(cairn_store_retry_jobs_with_key, get(),
@@ -1720,8 +1718,7 @@ public:
     // call reads each job in the state.
     //
     // state is ready, scheduled, retrying or dead. key is one key, without spaces. Returns how many
-    // there were. Fails with CAIRN_STATUS_INVALID_ARGUMENT if the key or the state is wrong. Fails
-    // with CAIRN_STATUS_UNSUPPORTED if the leader of the store has a version before 0.4.0.
+    // there were. Fails with CAIRN_STATUS_INVALID_ARGUMENT if the key or the state is wrong.
     std::uint64_t delete_jobs_with_key(std::string_view group, std::string_view topic,
                                        cairn_job_set state, std::string_view key) {
         return detail::ask<std::uint64_t>(cairn_store_delete_jobs_with_key, get(),

@@ -206,8 +206,7 @@ pub unsafe extern "C" fn cairn_store_job_page(
 /// `cursor` is that of the page before, or empty for the first page. `limit` is how many jobs to
 /// return at most, from 1 to 10,000. The state is a `cairn_job_set`. Free the list with
 /// `cairn_job_list_free`. The store can be open for reading only. Gives
-/// `CAIRN_STATUS_INVALID_ARGUMENT` if the key, the limit or the cursor is wrong. Gives
-/// `CAIRN_STATUS_UNSUPPORTED` if the leader of the store has a version before 0.4.0.
+/// `CAIRN_STATUS_INVALID_ARGUMENT` if the key, the limit or the cursor is wrong.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_store_job_page_with_key(
@@ -473,8 +472,7 @@ pub unsafe extern "C" fn cairn_store_retry_jobs(
 ///
 /// `state` is dead, retrying or scheduled. `key` is one key, without spaces. The state is a
 /// `cairn_job_set`. `*out_count` is how many there were. The pointer can be NULL. Gives
-/// `CAIRN_STATUS_INVALID_ARGUMENT` if the key or the state is wrong. Gives
-/// `CAIRN_STATUS_UNSUPPORTED` if the leader of the store has a version before 0.4.0.
+/// `CAIRN_STATUS_INVALID_ARGUMENT` if the key or the state is wrong.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_store_retry_jobs_with_key(
@@ -538,8 +536,7 @@ pub unsafe extern "C" fn cairn_store_delete_jobs(
 ///
 /// `state` is ready, scheduled, retrying or dead. `key` is one key, without spaces. The state is a
 /// `cairn_job_set`. `*out_count` is how many there were. The pointer can be NULL. Gives
-/// `CAIRN_STATUS_INVALID_ARGUMENT` if the key or the state is wrong. Gives
-/// `CAIRN_STATUS_UNSUPPORTED` if the leader of the store has a version before 0.4.0.
+/// `CAIRN_STATUS_INVALID_ARGUMENT` if the key or the state is wrong.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_store_delete_jobs_with_key(

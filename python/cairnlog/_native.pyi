@@ -1812,8 +1812,7 @@ class ReadableStore:
           cursor: that of the page before, or None for the first page; default None
           limit: how many jobs to return at most, from 1 to 10,000; default 100
 
-        Raises InvalidArgumentError if the key, the limit or the cursor is wrong. Raises
-        UnsupportedError if the leader of the store has a version before 0.4.0.
+        Raises InvalidArgumentError if the key, the limit or the cursor is wrong.
         """
     def job(self, group: str, id: str) -> JobInfo | None:
         """Looks up a job in a group, with its errors, and with the process that runs it.
@@ -2718,7 +2717,7 @@ class Store(ReadableStore):
           key: one key, without spaces
 
         Returns how many there were. Raises InvalidArgumentError if the key or the state is
-        wrong. Raises UnsupportedError if the leader of the store has a version before 0.4.0.
+        wrong.
         """
     def delete_jobs(self, group: str, topic: str, state: str) -> int:
         """Deletes some of the jobs that a group has in a topic, durably. Series stay, and other
@@ -2741,7 +2740,7 @@ class Store(ReadableStore):
           key: one key, without spaces
 
         Returns how many there were. Raises InvalidArgumentError if the key or the state is
-        wrong. Raises UnsupportedError if the leader of the store has a version before 0.4.0.
+        wrong.
         """
     def cancel_job(self, id: str) -> bool:
         """Cancels a job in all groups, also if it is running. Nothing interrupts its worker,

@@ -89,8 +89,8 @@ class Status(IntEnum):
     INTERRUPTED = 114
     """The program has interrupted the poll. The consumer can poll again."""
     UNSUPPORTED = 115
-    """A cluster, or a leader of an earlier version, lacks this call. Or the store has the format of
-    a later version. Nothing was changed."""
+    """A cluster lacks this call, or the store has the format of a later version. Nothing was
+    changed."""
     OUTCOME_UNKNOWN = 116
     """The answer of a broker was lost. The message may or may not be stored."""
     BROKER_UNAVAILABLE = 117

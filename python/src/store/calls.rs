@@ -80,8 +80,7 @@ impl ReadableStore {
     ///   cursor: that of the page before, or None for the first page; default None
     ///   limit: how many jobs to return at most, from 1 to 10,000; default 100
     ///
-    /// Raises InvalidArgumentError if the key, the limit or the cursor is wrong. Raises
-    /// UnsupportedError if the leader of the store has a version before 0.4.0.
+    /// Raises InvalidArgumentError if the key, the limit or the cursor is wrong.
     #[expect(clippy::too_many_arguments, reason = "they are those in Python")]
     #[pyo3(signature = (group, topic, state, key, cursor=None, limit=100))]
     fn job_page_with_key(
@@ -254,7 +253,6 @@ impl Store {
     ///   key: one key, without spaces
     ///
     /// Returns how many there were. Raises InvalidArgumentError if the key or the state is wrong.
-    /// Raises UnsupportedError if the leader of the store has a version before 0.4.0.
     fn retry_jobs_with_key(
         &self,
         py: Python<'_>,
@@ -300,7 +298,6 @@ impl Store {
     ///   key: one key, without spaces
     ///
     /// Returns how many there were. Raises InvalidArgumentError if the key or the state is wrong.
-    /// Raises UnsupportedError if the leader of the store has a version before 0.4.0.
     fn delete_jobs_with_key(
         &self,
         py: Python<'_>,

@@ -745,8 +745,7 @@ public final class CairnStore extends ReadableStore {
    * @param state dead, retrying or scheduled
    * @param key one key, without spaces
    * @return how many there were
-   * @throws CairnException {@link Status#INVALID_ARGUMENT} if the key or the state is wrong; {@link
-   *     Status#UNSUPPORTED} if the leader of the store has a version before 0.4.0
+   * @throws CairnException {@link Status#INVALID_ARGUMENT} if the key or the state is wrong
    */
   public long retryJobsWithKey(String group, String topic, JobSet state, String key) {
     byte[] groupBytes = Wire.utf8(group);
@@ -788,8 +787,7 @@ public final class CairnStore extends ReadableStore {
    * @param state ready, scheduled, retrying or dead
    * @param key one key, without spaces
    * @return how many there were
-   * @throws CairnException {@link Status#INVALID_ARGUMENT} if the key or the state is wrong; {@link
-   *     Status#UNSUPPORTED} if the leader of the store has a version before 0.4.0
+   * @throws CairnException {@link Status#INVALID_ARGUMENT} if the key or the state is wrong
    */
   public long deleteJobsWithKey(String group, String topic, JobSet state, String key) {
     byte[] groupBytes = Wire.utf8(group);

@@ -627,7 +627,7 @@ public abstract class ReadableStore extends NativeHandle {
    * @param cursor that of the page before, or null for the first page
    * @param limit how many jobs to return at most, from 1 to 10,000
    * @throws CairnException {@link Status#INVALID_ARGUMENT} if the key, the limit or the cursor is
-   *     wrong; {@link Status#UNSUPPORTED} if the leader of the store has a version before 0.4.0
+   *     wrong
    */
   public final JobPage jobPageWithKey(
       String group, String topic, JobSet state, String key, @Nullable String cursor, int limit) {

@@ -106,8 +106,7 @@ public enum Status {
   /** The program has interrupted the poll. The consumer can poll again. */
   INTERRUPTED(114),
   /**
-   * A cluster, or a leader of an earlier version, lacks this call. Or the store has the format of a
-   * later version. Nothing was changed.
+   * A cluster lacks this call, or the store has the format of a later version. Nothing was changed.
    */
   UNSUPPORTED(115),
   /** The answer of a broker was lost. The message may or may not be stored. */
