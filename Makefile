@@ -166,9 +166,11 @@ lint:
 system-calls: python-package
 	$(pytest) -o python_files=test_system_calls.py
 
-# Opens the stores of the released versions.
+# Opens the stores of the released versions (PIECE=stores). Runs the examples of the last release's
+# manual, and programs with its headers (PIECE=programs). ALL=1 adds the examples that other parts
+# run unchanged, and those for Spring Boot, which needs Java 17, and for replication.
 released: python-package
-	$(pytest)
+	$(pytest) $(if $(ALL),,-m 'not long')
 
 # Kills writers in Rust, C, Python and Java KILLS=200 times with SIGKILL at random moments, and
 # checks their stores. A failure prints the SEED and STORE that repeat it. Writes target/crash.json.
@@ -176,8 +178,8 @@ crash: python-package
 	KILLS=$(or $(KILLS),200) STORE=$(STORE) tests/durability/crash/run.sh
 
 # --- Parts of `make test-long` --------------------------------------------------------------------
-# The tier also runs `crash`, and with ALL=1 `rust` and `c`. It runs some targets in pieces, which
-# tests/harness/tiers.py lists. PIECE=... runs only one piece of such a target.
+# The tier also runs `crash`, and with ALL=1 `rust`, `c` and `released`. It runs some targets in
+# pieces, which tests/harness/tiers.py lists. PIECE=... runs only one piece of such a target.
 
 # Tests `cairnlog web` and Django's admin in Chromium, which must be installed. CHROMIUM=... names
 # the program.
@@ -267,12 +269,6 @@ hosts: python-package
 portable: venv
 	PYTHONPATH=tests $(venv)/bin/python tests/languages/portable/run.py \
 		$(if $(NAME),--only $(NAME)) $(PIECE)
-
-# Builds the last release, 0.4.0 and 0.2.0 from git, once. Shares stores with the last release, as
-# its leader and its client. Also checks how a later format can keep that release and 0.2.0 out.
-mixed-versions: python-package
-	PYTHONPATH=tests $(PYTHON) tests/released/mixed/versions.py
-	$(pytest)
 
 # Compares cairnlog with stock RocketMQ in random queries, and hands stores to brokers and back.
 # One of them has JOBS=200000 delayed jobs. PIECE=languages is the smallest piece: RocketMQ reads
@@ -488,7 +484,7 @@ generated:
 header:
 	$(bless) --test library header::
 
-# Writes the lists of symbols and struct layouts that later versions must keep.
+# Writes the lists of symbols and struct layouts in ffi/abi.
 abi: programs
 	$(bless) --test library abi::
 

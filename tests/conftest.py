@@ -38,7 +38,8 @@ PARTS_OF_FILES = {
     "rocketmq/test_stock_*.py": "compat.brokers",
     "languages/*.py": "languages.others",
     "languages/scans/*.py": "languages.others",
-    "released/*.py": "released",
+    "released/programs/*.py": "released.programs",
+    "released/*.py": "released.stores",
     "cluster/test_access.py": "cluster.access",
     "cluster/test_bad_days.py": "cluster.bad-days-{release}",
     "cluster/test_handover_history.py": "cluster.handover-history",
@@ -52,7 +53,6 @@ PARTS_OF_FILES = {
     "cluster/test_workload.py": "cluster.workload-{release}",
     "cluster/*.py": "cluster.frameworks",
     "hosts/*.py": "hosts.{piece}",
-    "mixed/*.py": "mixed-versions",
     "frameworks/test_webhooks.py": "webhooks",
     "frameworks/*.py": "frameworks",
     "spring/*.py": "spring.boot-4",
@@ -73,6 +73,14 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def runs_default_parts(config: pytest.Config) -> bool:
     option = config.option
     return not (option.file_or_dir or option.part or option.keyword or option.markexpr)
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """Collecting the last release's programs needs the history of git, unlike all other parts."""
+    is_other_part = config.option.part not in (None, "released", "released.programs")
+    if collection_path.match("released/programs") and (is_other_part or runs_default_parts(config)):
+        return True
+    return None
 
 
 def pytest_sessionstart(session: pytest.Session) -> None:

@@ -11,7 +11,7 @@ import pytest
 
 import cairnlog
 from harness.build_outputs import built
-from project.test_docs import blocks
+from harness.pages import blocks
 
 pytestmark = pytest.mark.part("data-frames")
 

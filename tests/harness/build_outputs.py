@@ -37,7 +37,13 @@ def calls_library(library: Path) -> Path:
     return library
 
 
-def c_program(source: Path, folder: Path, *flags: str, library: str = "cairnlog") -> list[str]:
+def c_program(
+    source: Path,
+    folder: Path,
+    *flags: str,
+    library: str = "cairnlog",
+    headers: Path = CHECKOUT / "include",
+) -> list[str]:
     """Compiles a program in C or C++ that uses the library. Returns the command that runs it."""
     file = built(shared_library(library.replace("-", "_")))
     for name in (shared_library(library), SONAME.replace("cairnlog", library)):
@@ -46,7 +52,7 @@ def c_program(source: Path, folder: Path, *flags: str, library: str = "cairnlog"
         shutil.copy(file, folder / name)
     program = folder / source.stem
     compiler = ["c++", "-std=c++17"] if source.suffix == ".cc" else ["cc", "-std=c11"]
-    command = [*compiler, "-O2", "-Wall", "-Wextra", "-Werror", f"-I{CHECKOUT / 'include'}"]
+    command = [*compiler, "-O2", "-Wall", "-Wextra", "-Werror", f"-I{headers}"]
     command += ["-o", str(program), str(source), f"-L{folder}", f"-l{library}", "-pthread"]
     subprocess.run([*command, *flags, f"-Wl,-rpath,{folder}"], check=True)
     return [str(program)]
@@ -63,6 +69,17 @@ def java_program(source: Path, folder: Path, *flags: str) -> list[str]:
     subprocess.run([*command, *sorted(package), source], check=True)
     library = f"-Dio.cairnlog.library.path={built(shared_library('cairnlog_jni'))}"
     return ["java", *flags, library, "-cp", str(classes), source.stem]
+
+
+def rust_program(source: Path, folder: Path) -> list[str]:
+    """Compiles a program in Rust that uses only the engine. Returns the command that runs it."""
+    engine = built("libcairnlog.rlib")
+    program = folder / source.stem
+    command = ["rustc", "--edition=2024", "-Cstrip=debuginfo", f"--extern=cairnlog={engine}"]
+    command += [f"-Ldependency={engine.parent / 'deps'}", "-o", str(program), str(source)]
+    # In the checkout, rustup chooses the compiler that has built the engine.
+    subprocess.run(command, cwd=CHECKOUT, check=True)
+    return [str(program)]
 
 
 @cache

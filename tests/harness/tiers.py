@@ -80,7 +80,8 @@ TIERS: dict[str, tuple[Part, ...]] = {
         Part("python-types", _PACKAGE),
         Part("lint"),
         Part("crash", _PACKAGE, size=("KILLS=40",)),
-        Part("released", _PACKAGE),
+        Part("released.programs", _PACKAGE, needs=("java",), is_isolated=True),
+        Part("released.stores", _PACKAGE, is_isolated=True),
     ),
     # By default, each of these parts should take at most ten minutes on two cores, without its
     # build. Make a part that takes longer smaller, or divide it into pieces.
@@ -128,7 +129,7 @@ TIERS: dict[str, tuple[Part, ...]] = {
         Part("simulation", _PROGRAMS),
         Part("deployments", _PACKAGE, needs=("java",), on_disk=True),
         Part("failover", _PACKAGE, needs=("java",)),
-        Part("mixed-versions", _PACKAGE),
+        Part("released.programs", _PACKAGE, size=_ALL, needs=("java",)),
         *Part("spring", _PACKAGE, needs=("java",)).in_pieces("boot-3", "boot-4"),
         Part("counts", needs=("valgrind",)),
         Part("cross"),

@@ -2,17 +2,7 @@
 
 `make site` checks its links.
 
-The language of a code block decides what the test does with it:
-
-* `console`: commands after `$ `, and their output. The commands of a page run in one directory, in
-  their order. `...` stands for any text, and on a line of its own for any lines.
-* `sh`: a script. It runs in the same directory, unless `<!-- not run: REASON -->` is above it.
-* A programming language: a part of the program that `<!-- file: PATH -->` above it names.
-* `python` without such a comment: a whole program. It runs in the same directory.
-* Any language below `<!-- add to: PATH -->`: lines that are appended to this file of the directory.
-* `sh` below `<!-- in the background -->`: a command that runs until the end of the page.
-* Any of them below `<!-- run by PATH -->`: the test at PATH reads the page.
-
+`harness/pages.py` says what the tests do with each code block.
 `test_tutorial.py` and `test_first_steps.py` run the tutorials, whose commands need one shell.
 
 SPDX-License-Identifier: Apache-2.0
@@ -20,17 +10,16 @@ SPDX-License-Identifier: Apache-2.0
 
 from __future__ import annotations
 
-import os
 import re
 import subprocess
-import sys
 import textwrap
-from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
 
-from harness.build_outputs import CHECKOUT, built
+from harness.build_outputs import CHECKOUT
+from harness.page_runs import run_page
+from harness.pages import blocks, is_whole_program
 
 PROGRAMS = {"rust", "python", "java", "c", "cpp", "go", "js"}
 NOT_RUN = {"text", "json", "properties", "xml", "toml", "cmake"}
@@ -82,7 +71,6 @@ TERMS = {
 }
 # The width at which paragraphs are wrapped.
 MAX_COLUMNS = 132
-BLOCK = re.compile(r"(?:^<!-- (.*?) -->\n)?^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 FILE = re.compile(r"`((?:[\w.-]+/)+[\w.-]*)`")
 
 
@@ -98,19 +86,6 @@ FOLDERS_OF_PAGES = r"docs(?:/\w+)?|python|tests|bench|ffi/examples|core/src/test
 PAGES = sorted(
     name for name in FILES if re.fullmatch(rf"(?:(?:{FOLDERS_OF_PAGES})/)?[\w-]+\.md", name)
 )
-
-
-@dataclass(frozen=True)
-class Block:
-    """A code block of a page, and the comment above it."""
-
-    note: str
-    language: str
-    text: str
-
-
-def blocks(page: str) -> list[Block]:
-    return [Block(*found) for found in BLOCK.findall((CHECKOUT / page).read_text())]
 
 
 def flattened(text: str) -> list[str]:
@@ -175,87 +150,9 @@ def test_the_disk_space_in_the_readme_is_that_of_the_page_on_performance() -> No
     assert set(re.findall(r"\d+", " ".join(cells))) <= set(packs.split())
 
 
-def environment_of_examples() -> dict[str, str]:
-    tools = (built("cairnlog").parent, Path(sys.executable).parent)
-    path = os.pathsep.join([*map(str, tools), os.environ["PATH"]])
-    environment = {**os.environ, "PATH": path, "COLUMNS": "80"}
-    # The package is imported from its sources, so it has no entry point.
-    environment["PYTEST_PLUGINS"] = "cairnlog.pytest_plugin"
-    return environment
-
-
 @pytest.mark.parametrize("page", [page for page in PAGES if "tutorial" not in page])
-def test_commands_do_what_the_page_shows(
-    page: str, tmp_path: Path, request: pytest.FixtureRequest
-) -> None:
-    environment = environment_of_examples()
-    for block in blocks(page):
-        if block.note.startswith("run by "):
-            continue
-        if block.language == "console":
-            for command, shown in commands(block.text):
-                ended = run(command, tmp_path, environment)
-                pattern = matching(shown)
-                assert re.fullmatch(pattern, ended.stdout), f"$ {command}\n{ended.stdout}"
-            continue
-        if block.note.startswith("add to: "):
-            with open(tmp_path / block.note.removeprefix("add to: "), "a") as file:
-                file.write(block.text)
-            continue
-        if block.note == "in the background":
-            process = subprocess.Popen(block.text.split(), cwd=tmp_path, env=environment)
-            request.addfinalizer(process.wait)
-            request.addfinalizer(process.terminate)
-            continue
-        if is_whole_program(block):
-            script = f"python - <<'END'\n{block.text}END"
-        elif block.language == "sh" and not block.note.startswith("not run: "):
-            script = f"set -e\n{block.text}"
-        else:
-            continue
-        ended = run(script, tmp_path, environment)
-        assert ended.returncode == 0, f"{block.text}\n{ended.stdout}"
-
-
-def is_whole_program(block: Block) -> bool:
-    return block.language == "python" and not block.note
-
-
-def run(
-    command: str, directory: Path, environment: dict[str, str]
-) -> subprocess.CompletedProcess[str]:
-    return subprocess.run(
-        ["bash", "-c", command],
-        cwd=directory,
-        env=environment,
-        stdin=subprocess.DEVNULL,
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        text=True,
-        timeout=60,
-        check=False,
-    )
-
-
-def commands(console: str) -> list[tuple[str, str]]:
-    """Returns each command with its output. A line after `> ` continues the command."""
-    found: list[tuple[str, str]] = []
-    for line in console.splitlines():
-        if line.startswith("$ "):
-            found.append((line[2:], ""))
-        elif line.startswith("> ") and not found[-1][1]:
-            found[-1] = (f"{found[-1][0]}\n{line[2:]}", "")
-        else:
-            found[-1] = (found[-1][0], f"{found[-1][1]}{line}\n")
-    return found
-
-
-def matching(shown: str) -> str:
-    """Returns the regular expression for the output that a page shows."""
-    return "".join(
-        r"(?:.*\n)*" if line == "..." else ".*".join(map(re.escape, line.split("..."))) + r"\n"
-        for line in shown.splitlines()
-    )
+def test_commands_do_what_the_page_shows(page: str, tmp_path: Path) -> None:
+    run_page(blocks(page), tmp_path)
 
 
 @pytest.mark.parametrize("page", PAGES)

@@ -19,13 +19,10 @@ from types import ModuleType
 import pytest
 
 import cairnlog
-from test_docs import blocks, environment_of_examples, run
+from harness.page_runs import environment_of_examples, run
+from harness.pages import blocks, saved_files
 
-FILES = {
-    block.note.removeprefix("add to: "): block.text
-    for block in blocks("docs/recipes.md")
-    if block.note.startswith("add to: ")
-}
+FILES = saved_files(blocks("docs/recipes.md"))
 JOBS = {"preset": "jobs", "flush_mode": "sync", "segment_size_bytes": "1M"}
 
 

@@ -1,8 +1,8 @@
 //! The built library exports what `abi/symbols.txt` lists, and the header's structs and numbers
-//! are those of `abi/layout.txt`. A line may be added; one that changes or goes breaks programs and
-//! needs a new major half of the ABI version and a new soname.
+//! are those of `abi/layout.txt`. `make abi` writes both anew.
 //!
-//! `make abi` writes both anew.
+//! A line may be added; one that changes or goes breaks programs and needs a new major half of the
+//! ABI version and a new soname. `make released` compares with the lists of the last release.
 
 use std::collections::BTreeSet;
 use std::fmt::Write;

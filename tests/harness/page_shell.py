@@ -13,7 +13,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from subprocess import PIPE, STDOUT, Popen
 
-from test_docs import matching
+from harness.pages import matching
 
 # These commands only look at what a background process does. They are repeated, as a reader would.
 LOOKING = ("grep ", "cairnlog jobs ", "cairnlog cat ")
