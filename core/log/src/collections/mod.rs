@@ -1,9 +1,12 @@
 //! Maps and sorting that cost the compiler little.
 //!
-//! The compiler makes a copy of generic code for each type that uses it. A copy of the standard
-//! library's B-tree or sort is so large that together they would be a third of the engine. So the
-//! engine uses this module, with two exceptions for the B-tree: public signatures, and long-lived
-//! maps that grow with the number of messages.
+//! The compiler makes a copy of generic code for each type that uses it, and the standard library's
+//! B-tree and sort are large. So the engine uses this module, with two exceptions for the B-tree:
+//! public signatures, and long-lived maps that grow with the number of messages.
+//!
+//! With aliases of `BTreeMap` and `BTreeSet`, and with `sort_by`, the C library is 8.8% larger
+//! (17.9 instead of 16.5 MB), and the small one 3.3%. These are the files that the profiles
+//! `release` and `lite` build for x86_64 with Rust 1.95.
 
 mod json;
 mod ordered_map;
