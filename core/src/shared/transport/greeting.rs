@@ -49,7 +49,8 @@ impl Greeting {
         if self.has_own_protocol() {
             return Ok(());
         }
-        let (process, own) = (process(), Self::own());
+        let process = process();
+        let own = Self::own();
         let what =
             format!("{process} leads the store with cairnlog {self}, and this process has {own}");
         Err(Error::new(Status::StoreLocked, what)
