@@ -1,9 +1,9 @@
 //! A durable message log inside your program: the storage engine of Apache RocketMQ as a library.
 //!
 //! A store is one directory, in the file format of RocketMQ 4.9 and 5.x. [`Store::open`] opens it
-//! and recovers it after a crash. [`Store::append`] adds a message, [`Store::scan`] and
-//! [`Store::read`] read messages without copying them, and [`Store::consumer`] delivers them to a
-//! consumer group.
+//! and recovers it after a crash. [`Store::append`] adds a message, [`ReadableStore::scan`] and
+//! [`ReadableStore::read`] read messages without copying them, and [`Store::consumer`] delivers
+//! them to a consumer group.
 //!
 //! ```
 //! use cairnlog::{FlushMode, Message, PhysicalOffset, Store, StoreOptions};
@@ -60,8 +60,8 @@
 //! | [`Store::begin_flush`] | all messages so far are durable |
 //! | [`Store::wait_durable_async`] | all messages up to a physical offset are durable |
 //! | [`Store::wait_dispatched_async`] | all messages up to a physical offset are in their queues |
-//! | [`Store::wait_message_async`] | a queue has a message |
-//! | [`Store::wait_readable_async`] | the log has a message at a physical offset |
+//! | [`ReadableStore::wait_message_async`] | a queue has a message |
+//! | [`ReadableStore::wait_readable_async`] | the log has a message at a physical offset |
 //! | [`Store::tail_async`] | a queue has its next message; the stream ends when the store closes |
 //!
 //! The message of an append is in the log when the call returns. If you drop the [`Pending`] or the

@@ -493,7 +493,6 @@ impl Message {
         named.set_item("debounce_key", fields.debounce_key.as_deref())?;
         named.set_item("expires", fields.expires.map(|expires| expires.as_secs_f64()))?;
         named.set_item("priority", fields.priority)?;
-        // Earlier versions can read the pickle of a message without it.
         match fields.compression {
             Compression::Lz4 => named.set_item("compression", "lz4")?,
             Compression::Zstd => named.set_item("compression", "zstd")?,

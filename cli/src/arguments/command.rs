@@ -231,10 +231,9 @@ pub(crate) enum Command {
     ///
     /// The page reads the files, so it counts jobs as `cairnlog jobs` does. The files do not tell
     /// which process runs which job, nor when a job has finished. They have the start of a running
-    /// job unless the store's writer has a version before 0.5.0. Times are those of the store's
-    /// machine. Throughput and latency are those since the command began, for at most 5 minutes.
-    /// The chart of finished and failed jobs has the last 32 minutes, which the store itself
-    /// counts.
+    /// job. Times are those of the store's machine. Throughput and latency are those since the
+    /// command began, for at most 5 minutes. The chart of finished and failed jobs has the last 32
+    /// minutes, which the store itself counts.
     ///
     /// Of a log with more than 64 MiB, the page reads pieces. Sizes are then estimates, and only
     /// `cairnlog verify` finds all damage. A search runs until it has 50 jobs or messages, and a

@@ -31,7 +31,7 @@ impl Store {
     ///
     /// - [`Status::GroupIllegal`], [`Status::TopicEmpty`], [`Status::TopicTooLong`],
     ///   [`Status::TopicIllegal`]: there can be no such group or topic.
-    /// - Those of [`Store::read`].
+    /// - Those of [`crate::ReadableStore::read`].
     pub fn backlog(&self, group: &str, topic: &str) -> Result<Backlog> {
         let found = self.backend().backlogs(Some(group), Some(topic))?;
         Ok(found.first().map(|found| found.counts).unwrap_or_default())
@@ -43,7 +43,7 @@ impl Store {
     ///
     /// # Errors
     ///
-    /// Those of [`Store::read`].
+    /// Those of [`crate::ReadableStore::read`].
     pub fn backlogs(&self) -> Result<Vec<GroupBacklog>> {
         self.backend().backlogs(None, None)
     }
@@ -83,7 +83,7 @@ impl Store {
     ///
     /// - [`Status::InvalidArgument`]: `id` is no id.
     /// - [`Status::GroupIllegal`]: there can be no such group.
-    /// - Those of [`Store::read`] and [`Store::persist_offsets`].
+    /// - Those of [`crate::ReadableStore::read`] and [`Store::persist_offsets`].
     pub fn delete_dead_letter(&self, group: &str, id: &str) -> Result<bool> {
         self.backend().delete_dead_letter(group, id)
     }

@@ -168,7 +168,7 @@ impl Store {
     /// # Errors
     ///
     /// - [`Status::GroupIllegal`]: there can be no such group.
-    /// - Those of [`Store::read`], [`Store::append`] and [`Store::persist_offsets`].
+    /// - Those of [`crate::ReadableStore::read`], [`Store::append`] and [`Store::persist_offsets`].
     pub fn retry_dead_letters(&self, group: &str) -> Result<u64> {
         self.backend().retry_dead_letters(group)
     }

@@ -111,7 +111,7 @@ impl Store {
     ///
     /// # Errors
     ///
-    /// Those of [`Store::job_state`] and [`Store::read`].
+    /// Those of [`Store::job_state`] and [`crate::ReadableStore::read`].
     pub fn job(&self, group: &str, id: &str) -> Result<Option<JobInfo>> {
         self.backend().job(group, id)
     }

@@ -13,7 +13,6 @@ mod kind;
 mod listing;
 mod log_alone;
 mod message_check;
-mod own_methods;
 mod queue_appender;
 mod replication;
 mod results;
@@ -66,8 +65,8 @@ const LISTENER_GRACE: Duration = Duration::from_secs(10);
 ///   appends several, and waits once. [`Store::append_async`] returns a future. The other methods
 ///   that append are for RocketMQ's batches, for bindings, and for programs that wait later.
 /// - [`Store::flush`] makes all messages so far durable.
-/// - [`Store::scan`] reads all messages, [`Store::read`] those of a queue, and [`Store::tail`]
-///   follows a queue.
+/// - [`ReadableStore::scan`] reads all messages, [`ReadableStore::read`] those of a queue, and
+///   [`ReadableStore::tail`] follows a queue.
 /// - [`Store::consumer`] shares messages with other workers, which poll for them.
 ///   [`Store::push_consumer`] does the same, and calls a function for them.
 ///

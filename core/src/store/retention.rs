@@ -47,7 +47,7 @@ impl Store {
     ///
     /// # Errors
     ///
-    /// Those of [`Store::remove_expired`] and [`Store::read`].
+    /// Those of [`Store::remove_expired`] and [`crate::ReadableStore::read`].
     pub fn remove_consumed(&self) -> Result<RemovedFiles> {
         self.backend().remove_consumed()
     }

@@ -19,7 +19,7 @@ impl Store {
     ///
     /// # Errors
     ///
-    /// Those of [`Store::tail`].
+    /// Those of [`crate::ReadableStore::tail`].
     pub fn tail_async(
         &self,
         topic: &str,

@@ -37,10 +37,6 @@ const DIRECTORY: &str = "CAIRNLOG_READER_TEST_DIRECTORY";
 const MODE: &str = "CAIRNLOG_READER_TEST_MODE";
 const QUEUES: i32 = 4;
 
-// Both types have the methods of `ReadableStore` as their own, so that programs can name them.
-const _: fn(&Store) -> PhysicalOffset = Store::min_offset;
-const _: fn(&StoreReader) -> PhysicalOffset = StoreReader::min_offset;
-
 fn options(mode: usize) -> StoreOptions {
     let mut options = patient_options();
     options.segment_size_bytes = 64 * 1024;

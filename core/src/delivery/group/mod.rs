@@ -2,9 +2,9 @@
 //! what happens to messages that failed.
 //!
 //! One engine serves three styles. *Pull*: the application reads queues itself and keeps or commits
-//! offsets ([`crate::Store::read`], [`crate::Store::commit_offset`]). *Poll*: a [`Consumer`]
-//! delivers messages of its queues and waits for more. *Push*: a [`PushConsumer`] polls on threads
-//! of its own and calls a listener.
+//! offsets ([`crate::ReadableStore::read`], [`crate::Store::commit_offset`]). *Poll*: a
+//! [`Consumer`] delivers messages of its queues and waits for more. *Push*: a [`PushConsumer`]
+//! polls on threads of its own and calls a listener.
 //!
 //! A group lives in the engine. In a shared store, each consumer has a member there, and both speak
 //! of messages by receipts. Delivery is at least once.

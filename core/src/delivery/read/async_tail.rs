@@ -69,7 +69,7 @@ impl AsyncTail {
     ///
     /// # Errors
     ///
-    /// Those of [`Store::read`](crate::Store::read).
+    /// Those of [`crate::ReadableStore::read`].
     pub async fn next(&mut self) -> Option<Result<MessageView>> {
         poll_fn(|context| self.poll(context)).await
     }

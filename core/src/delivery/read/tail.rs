@@ -82,7 +82,7 @@ impl Tail {
     ///
     /// # Errors
     ///
-    /// Those of [`Store::read`](crate::Store::read). If files of the queue are lost, a reader fails
+    /// Those of [`crate::ReadableStore::read`]. If files of the queue are lost, a reader fails
     /// only when the time has run out without a writer, which builds them again.
     pub fn next_timeout(&mut self, timeout: Duration) -> Result<Option<MessageView>> {
         let deadline = Instant::now().checked_add(timeout);

@@ -12,7 +12,7 @@ use crate::runtime::watermark::{Registration, Watermark};
 use crate::types::status::Status;
 
 /// A future that is ready when a store has what a task waits for, from
-/// [`Store::wait_message_async`](crate::Store::wait_message_async) and the methods beside it.
+/// [`crate::ReadableStore::wait_message_async`] and the methods beside it.
 ///
 /// Its output is true, or false if the store was closed first. It works with every runtime and
 /// without one, and it has no thread. A thread that appends or dispatches wakes the task, so the
