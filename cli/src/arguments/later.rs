@@ -79,7 +79,9 @@ pub(crate) fn parse_deliver_at(text: &str) -> Result<Due, String> {
 }
 
 fn delivery_ms(text: &str, now: &ZonedDateTime) -> Option<i64> {
-    if text.is_empty() {
+    // 1:30:00 can be a delay or a time of day.
+    let is_ambiguous = text.split(':').filter(|part| part.parse::<f64>().is_ok()).count() == 3;
+    if text.is_empty() || is_ambiguous {
         return None;
     }
     if let Ok(delay) = parse_duration(text.strip_prefix("in ").unwrap_or(text)) {
@@ -173,6 +175,7 @@ mod tests {
             "1h ago",
             "-5s",
             "25:00",
+            "9:00:30",
             "tomorrow x",
             "tomorrow 9",
             "monday at 9:00",

@@ -74,7 +74,7 @@ final class Diagnostics {
 
   /**
    * Returns the logger for a module, such as {@code cairnlog::retention::cleaner}. It has the name
-   * of the module's folder. The folders that open and close a store share the logger {@code store}.
+   * of the module's folder. The engine and the log share the logger {@code store}.
    */
   private static String loggerName(String module) {
     String[] path = module.split("::");
