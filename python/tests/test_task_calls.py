@@ -335,7 +335,7 @@ def test_an_answer_that_waits_blocks_no_loop(tasks, monkeypatch, error):
     async def release():
         released.set()
 
-    monkeypatch.setattr(_outcome, "_patiently", slowly)
+    monkeypatch.setattr(_outcome, "with_retries", slowly)
     with tasks.worker():
         end.enqueue()
         assert waiting.wait(LONG)
