@@ -411,9 +411,6 @@ pub(crate) struct Retain {
     pub(crate) lock: LockTimeout,
 }
 
-/// The largest age that a store accepts.
-pub(crate) const MAX_HOURS: u64 = 8_760_000;
-
 /// The arguments of `replication`.
 #[derive(Debug, Args)]
 pub(crate) struct List {

@@ -9,15 +9,24 @@ use crate::failure::Failure;
 use crate::progress;
 use crate::sys::interrupt;
 
+/// The file of `--conf`, if there is one.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Conf<'a> {
+    pub(crate) file: Option<&'a Path>,
+    /// Whether the command only reads the store. It then also runs with an unreadable value that
+    /// decides about deleting or syncing.
+    pub(crate) only_reads: bool,
+}
+
 /// The options from the file of `--conf`, or the defaults. Checks that they fit the store. Opening
 /// the store with them shows a progress bar.
-pub(crate) fn options(conf: Option<&Path>, store: &Path) -> Result<StoreOptions, Failure> {
+pub(crate) fn options(conf: Conf<'_>, store: &Path) -> Result<StoreOptions, Failure> {
     Ok(options_and_other_names(conf, store)?.0)
 }
 
 /// Like [`options`], but also returns the names in the file that are not options of a store.
 pub(crate) fn options_and_other_names(
-    conf: Option<&Path>,
+    conf: Conf<'_>,
     store: &Path,
 ) -> Result<(StoreOptions, Vec<String>), Failure> {
     let (mut options, other_names) = read_all(conf)?;
@@ -33,7 +42,7 @@ pub(crate) fn options_and_other_names(
 }
 
 /// Like [`options`], for a command that also takes the address of a cluster.
-pub(crate) fn options_of_any(conf: Option<&Path>, store: &Path) -> Result<StoreOptions, Failure> {
+pub(crate) fn options_of_any(conf: Conf<'_>, store: &Path) -> Result<StoreOptions, Failure> {
     if Store::is_cluster(store) { read(conf).map(interruptible) } else { options(conf, store) }
 }
 
@@ -44,16 +53,23 @@ fn interruptible(mut options: StoreOptions) -> StoreOptions {
 }
 
 /// The options from the file of `--conf`, or the defaults.
-pub(crate) fn read(conf: Option<&Path>) -> Result<StoreOptions, Failure> {
+pub(crate) fn read(conf: Conf<'_>) -> Result<StoreOptions, Failure> {
     Ok(read_all(conf)?.0)
 }
 
-fn read_all(conf: Option<&Path>) -> Result<(StoreOptions, Vec<String>), Failure> {
-    match conf {
+fn read_all(conf: Conf<'_>) -> Result<(StoreOptions, Vec<String>), Failure> {
+    match conf.file {
         Some(path) => {
             // The file can be a pipe.
             let path = path.to_owned();
-            let read = || StoreOptions::from_file(path);
+            let only_reads = conf.only_reads;
+            let read = move || {
+                if only_reads {
+                    StoreOptions::from_file_for_reading(&path)
+                } else {
+                    StoreOptions::from_file(&path)
+                }
+            };
             Ok(interrupt::unless_interrupted(Duration::ZERO, read)??)
         }
         None => Ok((StoreOptions::default(), Vec::new())),

@@ -40,6 +40,7 @@ use std::ffi::OsString;
 use std::path::Path;
 
 use arguments::{Arguments, Command, LockTimeout};
+use conf::Conf;
 use failure::{Failure, Outcome};
 pub use launcher::Launcher;
 pub use sys::closed::remember_closed_streams;
@@ -98,6 +99,12 @@ fn run(mut arguments: Arguments, launcher: &Launcher) -> Outcome {
         | Command::Completions { .. }
         | Command::Man { .. } => Interruption::End,
     };
+    let only_reads = match &arguments.command {
+        Command::Web(command) => !command.allow_changes,
+        Command::Recover(command) => command.dry_run,
+        _ => matches!(interruption, Interruption::End),
+    };
+    let conf = Conf { file: arguments.conf.as_deref(), only_reads };
     if is_only_for_output(&arguments.command) {
         closed::check_stdout()?;
     }
@@ -107,17 +114,17 @@ fn run(mut arguments: Arguments, launcher: &Launcher) -> Outcome {
     // The file of `--conf` can be a pipe, so it is read only once.
     let mut known = None;
     if let Some(names) = arguments.command.typed_names().filter(TypedNames::may_name_task) {
-        let options = conf::options_of_any(arguments.conf.as_deref(), names.dir)?;
+        let options = conf::options_of_any(conf, names.dir)?;
         names.resolve(known.insert(options));
     }
     let options = |store: &Path| match &known {
         Some(known) => Ok(known.check_store(store).map(|()| known.clone())?),
-        None => conf::options(arguments.conf.as_deref(), store),
+        None => conf::options(conf, store),
     };
     let writing =
         |store: &Path, lock: LockTimeout| options(store).map(|options| lock.add_to(options));
     let anywhere = |store: &Path, lock: LockTimeout| {
-        let read = || conf::options_of_any(arguments.conf.as_deref(), store);
+        let read = || conf::options_of_any(conf, store);
         known.clone().map_or_else(read, Ok).map(|options| lock.add_to(options))
     };
     match &arguments.command {
@@ -174,7 +181,7 @@ fn run(mut arguments: Arguments, launcher: &Launcher) -> Outcome {
         Command::FollowBroker(command) => {
             commands::follow_broker::run(command, writing(&command.dir, command.lock)?)
         }
-        Command::Handover(command) => commands::handover::run(command, arguments.conf.as_deref()),
+        Command::Handover(command) => commands::handover::run(command, conf),
         Command::StockSlave(command) => {
             commands::stock_slave::run(command, &options(&command.dir)?)
         }
@@ -184,9 +191,7 @@ fn run(mut arguments: Arguments, launcher: &Launcher) -> Outcome {
         Command::Recover(command) => {
             commands::recover::run(command, writing(&command.dir, command.lock)?)
         }
-        Command::Bench(command) => {
-            commands::bench::run(command, conf::read(arguments.conf.as_deref())?)
-        }
+        Command::Bench(command) => commands::bench::run(command, conf::read(conf)?),
         Command::Doctor(command) => commands::doctor::run(command, launcher),
         Command::Options => commands::options::run(),
         Command::Completions { shell } => commands::help::completions(*shell),

@@ -137,18 +137,17 @@ impl TransactionChecker for Checker {
 ///
 /// The store asks first when the message is older than the option `transaction_timeout_ms`, or than
 /// the seconds in its property `CHECK_IMMUNITY_TIME_IN_SECONDS`. While the answer is unknown, it
-/// asks again every `transaction_check_interval_ms`, at most `transaction_check_max` times. Then it
-/// ends the transaction and puts the half message into queue 0 of the topic
-/// `TRANS_CHECK_MAX_TIME_TOPIC`. The count continues after the store is closed and opened again.
+/// asks again every `transaction_check_interval_ms`. If you name `transaction_check_max`, it asks
+/// at most so many times, also across openings. Then it ends the transaction and puts the half
+/// message into queue 0 of the topic `TRANS_CHECK_MAX_TIME_TOPIC`.
 ///
 /// `release` can be NULL. It is called when `callback` is not called again, because another one was
 /// set or the store was closed. It is not called if this function fails.
 ///
 /// Gives `CAIRN_STATUS_INVALID_ARGUMENT` in a store without queues.
 ///
-/// By default, the store asks after 6 seconds, then every 30 seconds, and 15 times in all. So raise
-/// `transaction_check_max` if your work can take more than 7 minutes. A shared store asks in any
-/// process that has a checker.
+/// By default, the store asks after 6 seconds, and then every 30 seconds. A shared store asks in
+/// any process that has a checker.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_store_set_transaction_checker(

@@ -237,7 +237,8 @@ def test_a_listener_may_close_its_consumer(directory: Path) -> None:
 
 def test_retention(directory: Path) -> None:
     async def main() -> None:
-        async with await AsyncStore.open(directory, segment_size_bytes="64K") as store:
+        opening = AsyncStore.open(directory, segment_size_bytes="64K", file_reserved_time_hours=72)
+        async with await opening as store:
             for _ in range(100):
                 await store.append("orders", bytes(1000))
             await store.flush()

@@ -32,7 +32,7 @@ def every_result(store: Store) -> list[Any]:
         store.queue_range("orders", 0),
         told[-1],
         plan,
-        store.remove_expired(),
+        store.remove_before(0),
         store.replication_status(),
         store.stats(),
         store.stats().topics["orders"],

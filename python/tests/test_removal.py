@@ -25,6 +25,7 @@ with open("of another program", "wb") as file:
         file.write(bytes(65536))
         file.flush()
 options |= {"clean_resource_interval_ms": 20, "delete_commit_log_files_interval_ms": 0}
+options |= {"clean_file_forcibly_enable": True}
 with cairnlog.Store.open("store", retention_enable=True, **options):
     time.sleep(0.5)
 print(before, len(os.listdir("store/commitlog")))

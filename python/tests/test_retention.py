@@ -190,7 +190,7 @@ def test_a_forwarded_message_is_not_delayed_again(open_store: OpenStore) -> None
 
 
 def test_files_in_front_of_an_offset_go(open_store: OpenStore) -> None:
-    store = open_store(segment_size_bytes=64 * 1024)
+    store = open_store(segment_size_bytes=64 * 1024, file_reserved_time_hours=72)
     for _ in range(200):
         store.append("orders", bytes(1000))
     store.flush()

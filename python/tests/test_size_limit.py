@@ -1,10 +1,8 @@
 """The files of index and queues under `max_total_bytes`."""
 
-import logging
-
 import pytest
 
-from conftest import settle, wait_until
+from conftest import settle
 
 LIMIT = 1 << 20
 SMALL = {"segment_size_bytes": "64K", "max_message_size_bytes": "8K"}
@@ -71,25 +69,3 @@ def test_an_open_store_leaves_an_index_file_that_outgrows_the_limit(open_store, 
         store.remove_expired()
     (size,) = sizes(store.path / "index")
     assert size < LIMIT
-
-
-def test_one_opening_warns_that_refusing_turns_on_retention(open_store, tmp_path, caplog):
-    refuse = {"when_full": "refuse", "max_total_bytes": LIMIT}
-    openings = {
-        "new": [refuse, refuse],
-        "asked": [{}, refuse | {"retention_enable": True}],
-        "existing": [{}, refuse, {}, refuse],
-        "last": [{}, refuse | {"shared": True}],
-    }
-    caplog.set_level(logging.WARNING)
-    for name, options_of_each in openings.items():
-        for options in options_of_each:
-            with open_store(tmp_path / name, **SMALL, **options) as store:
-                store.append("t", "message")
-
-    def warned():
-        lines = [line for line in caplog.messages if "turns on retention" in line]
-        return [name for line in lines for name in openings if str(tmp_path / name) in line]
-
-    wait_until(lambda: "last" in warned())
-    assert warned() == ["existing", "last"]

@@ -314,12 +314,12 @@ pub(crate) enum Command {
     /// --max-bytes, --before and --consumed; a file is deleted if one of them applies. Scheduled
     /// messages are kept. Try it with --dry-run first.
     ///
-    /// Without a rule, the command deletes files whose newest message is older than 72 hours, or
-    /// follows the rules of --conf. At a terminal it then asks first. Elsewhere, as in cron, it
-    /// prints a warning and deletes them.
+    /// Without these flags, the command follows the rules of --conf and those that the store keeps.
+    /// At a terminal it then asks first. If it finds no rule, it fails.
     ///
     /// In a store with the preset jobs, it deletes finished jobs without asking. Only --before
-    /// deletes unfinished ones.
+    /// deletes unfinished ones. With when_full=refuse alone, it deletes finished jobs only if a
+    /// flag names them, or their room is needed.
     ///
     /// The report names the groups that had not consumed all deleted messages. It also counts the
     /// deleted dead letters of each group, except those that were retried.

@@ -7,7 +7,6 @@ use jiff::civil::{Date, DateTime, Time};
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, ZonedDateTime};
 
-use super::MAX_HOURS;
 use crate::failure::report;
 
 /// The new position of a group.
@@ -59,8 +58,9 @@ pub(super) fn parse_milliseconds(text: &str) -> Result<u64, String> {
 
 /// Hours, or a duration with a unit. Only whole hours, because the store option is in hours.
 pub(super) fn parse_hours(text: &str) -> Result<u64, String> {
-    in_units_of(3_600_000, text).filter(|hours| *hours <= MAX_HOURS).ok_or_else(|| {
-        format!("expected whole hours, at most {MAX_HOURS}, or days, for example 72, 72h or 3d")
+    let max = StoreOptions::MAX_HOURS;
+    in_units_of(3_600_000, text).filter(|hours| *hours <= max).ok_or_else(|| {
+        format!("expected whole hours, at most {max}, or days, for example 72, 72h or 3d")
     })
 }
 

@@ -2,10 +2,12 @@
 
 mod missed;
 
-use cairnlog::{PhysicalOffset, RemovedFiles, RetentionRule, Store, StoreOptions};
+use cairnlog::{
+    LogFile, PhysicalOffset, RemovedFiles, RetentionRule, Store, StoreOptions, StoreReader,
+};
 use serde::Serialize;
 
-use crate::arguments::{MAX_HOURS, Retain};
+use crate::arguments::Retain;
 use crate::failure::{self, Failure, Outcome};
 use crate::output::Output;
 use crate::plural::counted;
@@ -20,16 +22,24 @@ pub(crate) fn run(command: &Retain, mut options: StoreOptions) -> Outcome {
         return Err(Failure::failed("--consumed", "a store without queues has no groups"));
     }
     set_rules(command, has_rule, &mut rules)?;
+    if rules.check_has_rule().is_err() {
+        // What is wrong with the store comes first.
+        open::queues(&command.dir, &rules)?;
+        return Err(Failure::failed(
+            "no rule says which log files to delete",
+            "use --max-age, --max-bytes, --before or --consumed, or name a rule with --conf",
+        ));
+    }
     let keeps_jobs = rules.retention_rule == RetentionRule::Jobs;
     if keeps_jobs && has_limit(command) {
         failure::report("this store keeps unfinished jobs, whatever their age and size");
     }
     let report = if command.dry_run {
         plan(command, &rules)?
-    } else if has_rule || command.yes || keeps_jobs {
+    } else if has_rule || command.yes || keeps_jobs || !question::can_ask() {
         remove(command, &rules)?
     } else {
-        remove_by_default(command, &rules)?
+        ask_and_remove(command, &rules)?
     };
     let mut output = Output::new();
     output.summary(command.json, &report, report.text())?;
@@ -40,10 +50,13 @@ fn has_limit(command: &Retain) -> bool {
     command.max_age.is_some() || command.max_bytes.is_some()
 }
 
-/// Whether the command deletes the files whose jobs are finished.
+/// Whether the command lets the store delete the files whose jobs are finished, by its own rule.
 fn deletes_finished(command: &Retain, options: &StoreOptions) -> bool {
-    options.retention_rule == RetentionRule::Jobs
-        && (has_limit(command) || command.before.is_none() && !command.consumed)
+    match options.retention_rule {
+        RetentionRule::Age => false,
+        RetentionRule::Jobs if has_limit(command) => !options.deletes_only_for_room(),
+        RetentionRule::Jobs => command.before.is_none() && !command.consumed,
+    }
 }
 
 /// The log files that were or would be deleted.
@@ -74,21 +87,12 @@ impl Report {
     }
 }
 
-/// Deletes files although the user gave no rule. Asks first, or prints a warning if no user can
-/// answer.
-fn remove_by_default(command: &Retain, options: &StoreOptions) -> Result<Report, Failure> {
-    let mut rule = format!("older than {}", counted(options.file_reserved_time_hours, "hour"));
-    if options.max_total_bytes > 0 {
-        rule += &format!(", or beyond {} bytes", options.max_total_bytes);
-    }
-    if !question::can_ask() {
-        let report = remove(command, options)?;
-        failure::report(&format!(
-            "no rule was given, so log files {rule} are deleted; \
-             to choose, use --max-age, --max-bytes or --before"
-        ));
-        return Ok(report);
-    }
+/// Asks the user at the terminal, who has given no rule in the command line.
+fn ask_and_remove(command: &Retain, options: &StoreOptions) -> Result<Report, Failure> {
+    let age = options.max_age_hours().map(|hours| format!("older than {}", counted(hours, "hour")));
+    let max = options.max_total_bytes;
+    let size = (max > 0).then(|| format!("beyond {max} bytes"));
+    let rule = age.into_iter().chain(size).collect::<Vec<_>>().join(", or ");
     let planned = plan(command, options)?;
     if planned.files > 0 {
         for line in planned.losses.lines(true) {
@@ -107,7 +111,7 @@ fn remove_by_default(command: &Retain, options: &StoreOptions) -> Result<Report,
 /// Sets the rules for deletion. If the user gave one, all others are turned off.
 fn set_rules(command: &Retain, has_rule: bool, options: &mut StoreOptions) -> Outcome {
     if has_rule {
-        options.file_reserved_time_hours = command.max_age.unwrap_or(MAX_HOURS);
+        options.file_reserved_time_hours = command.max_age.unwrap_or(StoreOptions::MAX_HOURS);
         options.max_total_bytes = command.max_bytes.map_or(0, |bytes| bytes as u64);
     }
     options.validate().map_err(|error| Failure::Usage(format!("wrong usage: {error}")))
@@ -168,23 +172,44 @@ fn remove_expired(
     store: &Store,
     options: &StoreOptions,
 ) -> cairnlog::Result<RemovedFiles> {
-    if options.retention_rule == RetentionRule::Jobs {
+    let keeps_jobs = options.retention_rule == RetentionRule::Jobs;
+    if deletes_finished(command, options) || keeps_jobs && !has_limit(command) {
         return Ok(RemovedFiles::default());
     }
-    let expired =
-        open::queues(&command.dir, options)?.removable_files(PhysicalOffset::new(0), options)?;
+    let reader = open::queues(&command.dir, options)?;
+    let expired = removable_files(command, &reader, PhysicalOffset::new(0), options)?;
     let end = expired.last().map(|last| last.start_offset.get() + last.size_bytes);
     end.map_or(Ok(RemovedFiles::default()), |end| store.remove_before(PhysicalOffset::new(end)))
+}
+
+/// The files that end at or before a physical offset, and those that are due.
+fn removable_files(
+    command: &Retain,
+    reader: &StoreReader,
+    before: PhysicalOffset,
+    options: &StoreOptions,
+) -> cairnlog::Result<Vec<LogFile>> {
+    if options.retention_rule == RetentionRule::Age || deletes_finished(command, options) {
+        return reader.removable_files(before, options);
+    }
+    // Of the finished files, only those go that the command line names.
+    let by_rule = |rule| {
+        let mut options = options.clone();
+        options.set("retention_rule", rule)?;
+        reader.removable_files(before, &options)
+    };
+    let mut files = by_rule("age")?;
+    if has_limit(command) {
+        files.truncate(by_rule("jobs")?.len());
+    }
+    Ok(files)
 }
 
 /// What [`remove`] would do. Reads only files.
 fn plan(command: &Retain, options: &StoreOptions) -> Result<Report, Failure> {
     let reader = open::queues(&command.dir, options)?;
     let before = PhysicalOffset::new(command.before.unwrap_or(0));
-    let mut files = reader.removable_files(before, options)?;
-    if options.retention_rule == RetentionRule::Jobs && !deletes_finished(command, options) {
-        files.retain(|file| file.start_offset.get() + file.size_bytes <= before.get());
-    }
+    let files = removable_files(command, &reader, before, options)?;
     let end = files.last().map(|last| last.start_offset.get() + last.size_bytes);
     let losses = match end {
         Some(end) if options.consume_queue_enable => missed::plan(&command.dir, &reader, end)?,

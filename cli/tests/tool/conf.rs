@@ -68,10 +68,7 @@ fn values_that_a_broker_takes_are_taken_as_it_reads_them() {
         ("e", "maxMessageSize=4M", Some("maxMessageSize=4M is ignored by a broker")),
         ("f", "deleteWhen=04;24", None),
         ("g", "messageDelayLevel=1s 1h", None),
-        ("h", "deleteWhen=04 # at night", Some("a comment needs a line of its own")),
-        ("i", "fileReservedTime=48 # hours", Some("counts as the default, 72 hours")),
         ("j", "fileReservedTime=48 ", Some("has a blank at its end")),
-        ("k", "flushDiskType=SYNC_FLUSH # wait", Some("counts as the default, async")),
         ("n", "flushDiskType=sync", Some("is ignored by a broker, which knows only ASYNC_FLUSH")),
         ("l", "diskSpaceWarningLevelRatio=0.90", Some("counts as the default, 90%")),
         ("m", "mappedFileSizeCommitLog=1024*1024", Some("counts as the default, 1 GiB")),
@@ -83,6 +80,26 @@ fn values_that_a_broker_takes_are_taken_as_it_reads_them() {
         let text = stderr(&output);
         assert_eq!(text.contains("broker.conf: line 1: "), warning.is_some(), "{text}");
         assert!(text.contains(warning.unwrap_or_default()), "{text}");
+    }
+}
+
+#[test]
+fn an_unreadable_value_for_deleting_or_syncing_stops_only_commands_that_write() {
+    let (_directory, store, conf) = store_and_conf();
+    for (line, warning) in [
+        ("deleteWhen=04 # at night", "a comment needs a line of its own"),
+        ("fileReservedTime=48 # hours", "counts as the default, 72 hours"),
+        ("flushDiskType=SYNC_FLUSH # wait", "counts as the default, async"),
+        ("cleanFileForciblyEnable=yes", "counts as false"),
+    ] {
+        fs::write(&conf, line).unwrap();
+        for command in [&["retain"][..], &["append", "-t", "T"], &["handover"]] {
+            let output = run(&[&["--conf", &conf], command, &[&store]].concat());
+            assert_fails(&output, 1, &["broker.conf: line 1: ", line, "cannot be read"]);
+        }
+        let output = run(&["--conf", &conf, "cat", &store]);
+        assert_eq!(stdout_of(&output), "one\n", "{line}");
+        assert!(stderr(&output).contains(warning), "{}", stderr(&output));
     }
 }
 

@@ -424,8 +424,8 @@ fn looking_after_a_store_delivers_nothing() {
         &["verify", &store],
         &["inspect", &store, "records"],
         &["groups", &store, "--group", "g", "-t", "orders", "--reset-to", "first"],
-        &["retain", &store],
-        &["retain", &store, "--dry-run"],
+        &["retain", &store, "--max-age", "72"],
+        &["retain", &store, "--max-age", "72", "--dry-run"],
     ] {
         stdout_of(&run(maintenance));
         assert_eq!(waiting(&store), 1, "{maintenance:?}");

@@ -146,9 +146,16 @@ fn each_option_that_a_broker_has_reaches_it() {
 #[test]
 fn the_broker_keeps_messages_as_long_as_the_store() {
     let shop = Shop::new();
-    shop.hand_over(&[]).has("fileReservedTime=87600 cleanFileForciblyEnable=false");
+    shop.hand_over(&[])
+        .has("fileReservedTime=87600 cleanFileForciblyEnable=false transactionCheckMax=2147483647");
+    shop.hand_over_with("retention_enable=true\nmax_total_bytes=1G")
+        .has("fileReservedTime=87600 cleanFileForciblyEnable=false")
+        .warns(&["max_total_bytes"]);
+    Shop::new()
+        .hand_over_with("retention_enable=true\ntransaction_check_max=15")
+        .has("fileReservedTime=72 cleanFileForciblyEnable=false transactionCheckMax=15");
     shop.hand_over_with("retention_enable=true\nfile_reserved_time_hours=720\ndelete_when=")
-        .has("fileReservedTime=720 cleanFileForciblyEnable=true deleteWhen=24 timerRollWindowSlot")
+        .has("fileReservedTime=720 cleanFileForciblyEnable=false deleteWhen=24 timerRollWindowSlot")
         .warns(&[]);
     shop.append("", &Message::new("orders", b"later").delay(HOUR));
     shop.hand_over_with("retention_enable=true\nfile_reserved_time_hours=10\nmax_total_bytes=1G")

@@ -276,7 +276,7 @@ fn a_missing_log_is_no_empty_store() {
         &["inspect", &store, "files"],
         &["recover", &store],
         &["recover", &store, "--dry-run"],
-        &["retain", &store, "--dry-run"],
+        &["retain", &store, "--max-age", "72", "--dry-run"],
     ];
     let elsewhere = directory.path().join("elsewhere.conf");
     let log = text(&directory.path().join("logs"));

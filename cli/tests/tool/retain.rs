@@ -105,8 +105,7 @@ fn files_in_front_of_an_offset_go() {
 fn old_files_go() {
     let (directory, store) = full();
     assert_eq!(retained(&store, &["--max-age", "1"]), 0);
-    // Without a rule, the default of RocketMQ applies, or the value in its configuration.
-    assert_eq!(retained(&store, &[]), 0);
+    // Without a flag, the value in the configuration applies.
     let conf = text(&directory.path().join("broker.conf"));
     fs::write(&conf, "fileReservedTime=0\n").unwrap();
     assert_eq!(retained(&store, &["--conf", &conf, "--max-bytes", "1G"]), 0);
@@ -169,18 +168,32 @@ fn what_is_no_store_is_told() {
 }
 
 #[test]
-fn without_a_rule_a_warning_names_the_default() {
-    let (_directory, store) = full();
-    let warned = run(&["retain", &store]);
-    assert!(stdout_of(&warned).starts_with("deleted 0 files"));
-    for part in ["no rule was given", "older than 72 hours", "--max-age"] {
-        assert!(stderr(&warned).contains(part), "{}", stderr(&warned));
+fn without_a_rule_the_command_fails() {
+    let (directory, store) = full();
+    let conf = conf_with(&directory, "deleteWhen=04\nbrokerName=a\n");
+    for extra in [&[][..], &["--yes"], &["--dry-run"], &["--conf", &conf]] {
+        let output = run(&[&["retain", store.as_str()], extra].concat());
+        assert_fails(&output, 1, &["no rule", "--max-age"]);
     }
-    for rule in [&["--yes"][..], &["--dry-run"], &["--max-age", "72"]] {
-        let output = run(&[&["retain", store.as_str()], rule].concat());
-        stdout_of(&output);
-        assert_eq!(stderr(&output), "", "{rule:?}");
+    for rule in ["retention_enable=true", "max_total_bytes=1G", "when_full=refuse"] {
+        let output = run(&["retain", &store, "--conf", &conf_with(&directory, rule)]);
+        assert!(stdout_of(&output).starts_with("deleted 0 files"), "{rule}");
+        assert_eq!(stderr(&output), "", "{rule}");
     }
+}
+
+#[test]
+fn a_refusing_store_loses_finished_files_only_for_room_or_by_a_flag() {
+    let (directory, store) = full();
+    stdout_of(&run(&["groups", &store, "--group", "g", "-t", "t", "--reset-to", "70"]));
+    let retained_with = |limit: &str, flags: &[&str]| {
+        let conf = conf_with(&directory, &format!("when_full=refuse\nmax_total_bytes={limit}"));
+        retained(&store, &[&["--conf", &conf], flags].concat())
+    };
+    assert_eq!(retained_with("1G", &[]), 0);
+    assert_eq!(retained_with("1G", &["--max-age", "1"]), 0);
+    assert_eq!(retained_with("384K", &[]), 2);
+    assert_eq!(retained_with("1G", &["--max-age", "0"]), 2);
 }
 
 #[test]
@@ -231,7 +244,7 @@ fn answered(store: &str, answer: &[u8]) -> (Option<i32>, String) {
 }
 
 #[test]
-fn without_a_rule_a_terminal_is_asked() {
+fn without_a_flag_a_terminal_is_asked() {
     let (_directory, store) = full();
     fs::write(format!("{store}.conf"), "fileReservedTime=0\n").unwrap();
     let (status, question) = answered(&store, b"\n");

@@ -168,3 +168,19 @@ fn offsets_are_saved_between_batches() {
         assert_eq!(next % 7, 0);
     }
 }
+
+#[test]
+fn a_limit_that_cannot_hold_is_refused() {
+    let directory = tempdir().unwrap();
+    let path = directory.path().join("store");
+    let open = |when_full, max_total_bytes| {
+        let mut options = options();
+        options.set("when_full", when_full).unwrap();
+        options.max_total_bytes = max_total_bytes;
+        Log::open(&path, &options).map(drop).map_err(|error| error.status())
+    };
+    assert_eq!(open("delete", 16 * FILE_BYTES), Err(Status::Unsupported));
+    assert_eq!(open("refuse", 2 * FILE_BYTES - 1), Err(Status::InvalidArgument));
+    assert!(!path.exists());
+    assert_eq!(open("refuse", 2 * FILE_BYTES), Ok(()));
+}

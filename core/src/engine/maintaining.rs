@@ -24,6 +24,8 @@ impl Maintaining for Engine {
     }
 
     fn remove_expired(&self) -> Result<RemovedFiles> {
+        self.writer.log.check_usable()?;
+        self.writer.options.check_has_rule()?;
         self.prepare_removal()?;
         self.cleaner.remove_expired()
     }

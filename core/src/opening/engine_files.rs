@@ -15,7 +15,6 @@ use crate::files::lock::LOCK_FILE;
 use crate::indexes::consume_queue::DiscardedQueues;
 use crate::options::{RetentionRule, Role, StoreOptions};
 use crate::replication::adopt_options;
-use crate::retention::warn_of_new_retention;
 use crate::runtime::error::Result;
 use crate::state::ConsumerOffsets;
 use crate::sys::disk::Disk;
@@ -83,7 +82,7 @@ impl DerivedFiles for EngineFiles {
         fields: &mut StoreCheckpoint,
         notes: &mut Notes,
     ) -> Result<()> {
-        let FoundLog { path, options, before, .. } = found;
+        let FoundLog { options, before, .. } = found;
         let queues = &self.queues;
         queues.index.repair(&queues.index_repairs)?;
         if let Some((offsets, _)) = &self.state.groups
@@ -93,9 +92,6 @@ impl DerivedFiles for EngineFiles {
             offsets.persist()?;
         }
         if options.retention_enable && options.retention_rule == RetentionRule::Jobs {
-            if !notes.retention.has_deleted_finished && log_end > 0 {
-                warn_of_new_retention(path, options);
-            }
             notes.retention.has_deleted_finished = true;
         }
         // A backup is what its store is.

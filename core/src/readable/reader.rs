@@ -199,7 +199,7 @@ impl StoreReader {
             let what = format!("the log ends at {end}: there is nothing");
             return Err(Error::new(Status::OffsetOutOfRange, what).at_offset(before.get()));
         }
-        let before = match options.retention_rule {
+        let first_unfinished = match options.retention_rule {
             RetentionRule::Age => before,
             // Without queues, there are no jobs.
             RetentionRule::Jobs
@@ -207,11 +207,12 @@ impl StoreReader {
             {
                 end
             }
-            RetentionRule::Jobs => before.max(self.first_unfinished()?),
+            RetentionRule::Jobs => self.first_unfinished()?,
         };
         let paths = paths_of(self.path(), options);
         let clock = read_checkpoint(&OsDisk, self.path())?.unwrap_or_default().clock;
-        let files = removable_files(log, &paths, options, before.get(), &clock)?;
+        let files =
+            removable_files(log, &paths, options, before.get(), first_unfinished.get(), &clock)?;
         let file_of = |file: &Arc<MappedFile>| LogFile {
             path: file.path().to_owned(),
             start_offset: PhysicalOffset::new(file.start()),

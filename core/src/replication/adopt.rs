@@ -5,7 +5,7 @@ use std::ops::Range;
 use serde_json::Value;
 
 use super::own_log::ask_log;
-use crate::options::StoreOptions;
+use crate::options::{Preset, RetentionRule, StoreOptions};
 use crate::protocol::remoting::{Request, ask, host_and_port, info_address};
 use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
@@ -34,16 +34,7 @@ pub(crate) fn adopt_options(
     for name in ["mappedFileSizeCommitLog", "messageDelayLevel"] {
         find(name).map_or(Ok(()), |value| options.set(name, &value))?;
     }
-    // Otherwise the slave could delete jobs by their age, which its master still needs.
-    if let Some(rule) = find("retention_rule") {
-        options.set("retention_rule", &rule)?;
-    }
-    if let Some(preset) = find("preset")
-        && options.chosen_preset().is_none()
-    {
-        options.set("preset", &preset)?;
-        options.apply_preset();
-    }
+    adopt_retention(&mut options, &find)?;
     options.any_segment_size = true;
     if let Some(own) =
         own_file_bytes.filter(|own| !answer.is_empty() && *own != options.segment_size_bytes)
@@ -59,6 +50,50 @@ pub(crate) fn adopt_options(
         options.ha_master_address = format!("{host}:{port}");
     }
     Ok(options)
+}
+
+/// The lines of a master's configuration that [`adopt_retention`] reads.
+pub(super) fn retention_for_slave(master: &StoreOptions) -> String {
+    match (master.preset, master.retention_rule) {
+        (Preset::Jobs, RetentionRule::Jobs) => "preset=jobs\nretention_rule=jobs\n".to_owned(),
+        (Preset::Jobs, RetentionRule::Age) => format!(
+            "preset=jobs\nretention_rule=age\nfile_reserved_time_hours={}\nmax_total_bytes={}\n",
+            master.max_age_hours().unwrap_or(StoreOptions::MAX_HOURS),
+            master.max_total_bytes,
+        ),
+        _ if master.deletes_only_for_room() => "retention_rule=jobs\nwhen_full=refuse\n".to_owned(),
+        (Preset::None, RetentionRule::Jobs) => "retention_rule=jobs\n".to_owned(),
+        (Preset::None, RetentionRule::Age) => String::new(),
+    }
+}
+
+/// Keeps a slave from deleting what its master keeps, also after its promotion. `find` returns an
+/// option of the master.
+fn adopt_retention(
+    options: &mut StoreOptions,
+    find: &dyn Fn(&str) -> Option<String>,
+) -> Result<()> {
+    match find("retention_rule").as_deref() {
+        None => {}
+        Some("jobs") if options.retention_rule == RetentionRule::Jobs => {}
+        Some("jobs") if find("when_full").is_some() => options.imply_rule_jobs(),
+        Some(rule) => options.set("retention_rule", rule)?,
+    }
+    // The preset turns on retention, which would have an age that nobody has named.
+    if options.file_reserved_time_hours == StoreOptions::UNNAMED_HOURS
+        && options.max_total_bytes == 0
+    {
+        for name in ["file_reserved_time_hours", "max_total_bytes"] {
+            find(name).map_or(Ok(()), |value| options.set(name, &value))?;
+        }
+    }
+    if let Some(preset) = find("preset")
+        && options.chosen_preset().is_none()
+    {
+        options.set("preset", &preset)?;
+        options.apply_preset();
+    }
+    Ok(())
 }
 
 /// Where the log of the master of a slave with these options begins and ends.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use serde_json::{Map, Value, json};
 
+use super::adopt::retention_for_slave;
 use super::master::MasterParts;
 use super::own_log::OwnLog;
 use crate::delivery::delay::timer_state;
@@ -12,7 +13,7 @@ use crate::delivery::dispatch::Dispatcher;
 use crate::delivery::group::Groups;
 use crate::files::config;
 use crate::indexes::consume_queue::without_queues;
-use crate::options::{FlushMode, Preset, RetentionRule, StoreOptions};
+use crate::options::{FlushMode, StoreOptions};
 use crate::protocol::remoting::Request;
 use crate::runtime::error::Result;
 use crate::state::{ConsumerOffsets, DelayOffsets};
@@ -149,14 +150,9 @@ impl ReplicationParts {
     fn configuration(&self) -> String {
         let StoreOptions { message_delay_level, ha_listen_port, append_record_crc, .. } =
             &self.writer.options;
-        let of_jobs = match (self.writer.options.preset, self.writer.options.retention_rule) {
-            (Preset::Jobs, RetentionRule::Jobs) => "preset=jobs\nretention_rule=jobs\n",
-            (Preset::Jobs, RetentionRule::Age) => "preset=jobs\nretention_rule=age\n",
-            (Preset::None, RetentionRule::Jobs) => "retention_rule=jobs\n",
-            (Preset::None, RetentionRule::Age) => "",
-        };
+        let retention = retention_for_slave(&self.writer.options);
         format!(
-            "{of_jobs}brokerRole=ASYNC_MASTER\nhaListenPort={ha_listen_port}\n\
+            "{retention}brokerRole=ASYNC_MASTER\nhaListenPort={ha_listen_port}\n\
              mappedFileSizeCommitLog={}\n\
              messageDelayLevel={message_delay_level}\nenabledAppendPropCRC={append_record_crc}\n",
             self.writer.log.files().file_size_bytes()

@@ -145,8 +145,8 @@ impl Queued<'_> {
         }
         let keep_ms = match claimant {
             Claimant::Group(_) => None,
-            _ if topic.starts_with(DEAD_LETTER_TOPIC_PREFIX) => Some(self.rules.dead_letters_ms),
-            _ => Some(self.rules.unconsumed_ms),
+            _ if topic.starts_with(DEAD_LETTER_TOPIC_PREFIX) => self.rules.dead_letters_ms,
+            _ => self.rules.unconsumed_ms,
         };
         let ranges = needed.difference(&unneeded.into_iter().collect()).runs().collect();
         Ok(Claim { queue: Arc::clone(queue), claimant, ranges, running, end: all.end, keep_ms })

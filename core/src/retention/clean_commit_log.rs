@@ -17,6 +17,8 @@ use crate::types::status::Status;
 /// round took. With the rule `jobs`, each round looks at all queues.
 const REST_PER_WORK: u32 = 20;
 const LONGEST_REST: Duration = Duration::from_secs(10);
+/// The longest pause while an append may begin to wait for the service.
+const SHORT_REST: Duration = Duration::from_millis(20);
 
 /// Measures how full the disk is, and starts the service. After it was told to stop, a round ends
 /// with its current file.
@@ -30,6 +32,7 @@ pub(crate) fn start_clean_commit_log(
     let pause = Duration::from_millis(options.delete_commit_log_files_interval_ms);
     let keeps_jobs = options.retention_rule == RetentionRule::Jobs;
     cleaner.begin();
+    cleaner.let_appends_wait(!cleaner.is_near_limit());
     let signal = Arc::clone(cleaner.signal());
     let body = move |signal: &Signal| {
         let mut round_at = Instant::now() + interval;
@@ -41,17 +44,22 @@ pub(crate) fn start_clean_commit_log(
                 signal.rest(left);
             }
             if signal.is_stopped() {
+                cleaner.let_appends_wait(false);
                 return;
             }
             let begin = Instant::now();
-            let rest = if begin < round_at {
-                rest_after(cleaner.extra_pass(|| signal.rest(pause)), begin, keeps_jobs)
+            let was_near_limit = cleaner.is_near_limit();
+            let removed = if begin < round_at {
+                cleaner.extra_pass(|| signal.rest(pause))
             } else {
                 let removed = cleaner.round(|| signal.rest(pause));
                 round_at = Instant::now() + interval;
-                rest_after(removed, begin, keeps_jobs)
+                removed
             };
-            signal.rest(rest);
+            let can_free = removed.as_ref().is_ok_and(|it| it.files > 0 || !was_near_limit);
+            let may_be_awaited = cleaner.let_appends_wait(can_free);
+            let rest = rest_after(removed, begin, keeps_jobs);
+            signal.rest(if may_be_awaited { rest.min(SHORT_REST) } else { rest });
         }
     };
     let on_panic = |message: String| tracing::error!(message, "cairn-clean panicked");

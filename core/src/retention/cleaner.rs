@@ -11,7 +11,7 @@ use cairnlog_log::internals::{Caller, Removal};
 use super::CleanerParts;
 use super::age::NewestTime;
 use super::claims::Queued;
-use super::copy_forward::{copy_forward, copy_waiting};
+use super::copy_forward::{copy_forward, copy_waiting, wait_for_master};
 use super::finished::{MoveEstimate, Verdict};
 use super::missed::warn_of_missed;
 use super::moving::Move;
@@ -42,6 +42,10 @@ struct CleanerState {
     need: NeedEstimate,
     /// In a slave: the log of its master, until the slave has copied all of that.
     master_log: Option<Range<u64>>,
+    /// In a slave: the physical offset before which its master is known to have removed its files.
+    released: u64,
+    /// In a slave: whether the oldest file stays for what only its master can end or copy.
+    waits_for_master: bool,
     /// Whether the oldest file stays because copying would free too little.
     is_dense: bool,
 }
@@ -148,13 +152,24 @@ impl Cleaner {
         wanted: impl Fn(&mut CleanerState, &Oldest) -> bool,
         is_enough: impl Fn(RemovedFiles) -> bool,
     ) -> Result<RemovedFiles> {
+        let has_waited = std::mem::take(&mut self.state.lock().waits_for_master);
+        if has_waited && !self.follows_master() {
+            self.released_by_master();
+        }
         let release = |state: &mut CleanerState, oldest: &Oldest, end| {
             let wanted =
                 |state: &mut _, oldest: &Oldest| oldest[0].end() <= end && wanted(state, oldest);
             if !wanted(state, oldest) {
                 return Ok(false);
             }
-            let copy = || copy_forward(&self.parts, &oldest[0], |later| wanted(state, later));
+            let copy = || {
+                if !self.parts.writer.log.is_copy() {
+                    return copy_forward(&self.parts, &oldest[0], |later| wanted(state, later));
+                }
+                let removal = wait_for_master(&self.parts, &oldest[0], state.released)?;
+                state.waits_for_master = matches!(removal, Removal::Blocked(_));
+                Ok(removal)
+            };
             match self.prepare(&oldest[0])?.and_then(copy)? {
                 Removal::Allowed => Ok(true),
                 Removal::Blocked(reason) => Ok(self.keep(&oldest[0], &reason)),
@@ -169,10 +184,13 @@ impl Cleaner {
             let released = self.released_by_master();
             return self.remove_while(|_, [oldest, _]| oldest.end() <= released, is_enough);
         }
-        let release = |state: &mut _, [oldest, _]: &Oldest, end| match self.parts.queued() {
-            Some(queued) if oldest.end() <= end => self.release_finished(state, queued, oldest),
-            _ => Ok(false),
-        };
+        let release =
+            |state: &mut CleanerState, [oldest, _]: &Oldest, end| match self.parts.queued() {
+                Some(queued) if oldest.end() <= end && self.wants_finished(state) => {
+                    self.release_finished(state, queued, oldest)
+                }
+                _ => Ok(false),
+            };
         self.make_room();
         let removed = self.remove_released(release, is_enough);
         if let Some(space) = self.space_for_moves()
@@ -182,6 +200,29 @@ impl Cleaner {
             self.update_need()?;
         }
         removed
+    }
+
+    /// Whether a finished file goes now.
+    fn wants_finished(&self, state: &CleanerState) -> bool {
+        let CleanerParts { writer, rules, .. } = &self.parts;
+        !rules.only_for_room
+            || self.is_near_limit()
+            || writer.space.needs_room(state.held.coming_bytes(writer.clock.monotonic_ms()))
+    }
+
+    /// Whether the limit needs the room of the finished files that were kept until now.
+    pub(super) fn is_near_limit(&self) -> bool {
+        let log = self.parts.writer.log.files();
+        self.parts.rules.is_near_limit(log, log.min_offset())
+    }
+
+    /// Lets appends at the limit wait for the cleaner's thread, if it keeps finished files and
+    /// `can_free` some. Returns whether they wait.
+    pub(super) fn let_appends_wait(&self, can_free: bool) -> bool {
+        let CleanerParts { writer, rules, .. } = &self.parts;
+        let waits = can_free && rules.only_for_room && rules.has_extra_passes;
+        writer.space.set_can_free_log(waits);
+        waits
     }
 
     /// The physical offset before which the master has removed its files, if this slave has the
@@ -201,7 +242,9 @@ impl Cleaner {
         };
         let released = [&earlier, &told].into_iter().flatten().filter(|told| has(told));
         let released = released.map(|told| told.start).max().unwrap_or(0);
-        self.state.lock().master_log = told.filter(|told| told.start > released);
+        let mut state = self.state.lock();
+        state.master_log = told.filter(|told| told.start > released);
+        state.released = released;
         released
     }
 
@@ -356,9 +399,13 @@ impl Cleaner {
         let pressure = Cell::new(self.measure());
         let is_enough = |removed: RemovedFiles| {
             pressure.set(self.measure());
-            let is_urgent = pass != Pass::Round && rules.is_too_much(log, log.min_offset());
+            let is_urgent = pass != Pass::Round
+                && (rules.only_for_room || rules.is_too_much(log, log.min_offset()));
             !is_urgent && (removed.files >= rules.batch_max || pause())
         };
+        if self.is_near_limit() && !writer.log.is_copy() {
+            self.catch_up()?;
+        }
         if rules.keeps_jobs {
             return self.remove_finished(is_enough);
         }

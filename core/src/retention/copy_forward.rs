@@ -22,9 +22,6 @@ pub(super) fn copy_forward(
     mut is_due: impl FnMut(&[Arc<MappedFile>; 2]) -> bool,
 ) -> Result<Removal> {
     let writer = &parts.writer;
-    if writer.log.is_copy() {
-        return wait_for_master(parts, file);
-    }
     let Some(mut live) = live_bytes(parts, file, 1)? else { return Ok(blocked_by_transaction()) };
     if !live.is_worth_copying() {
         let files = writer.log.files().files();
@@ -96,12 +93,21 @@ pub(super) fn live_bytes(
 }
 
 /// A slave cannot append. Its file stays until its master has ended or copied all that is live.
-fn wait_for_master(parts: &CleanerParts, file: &MappedFile) -> Result<Removal> {
+///
+/// A master writes no record if a transaction ends for its age. So one in a file before `released`,
+/// which the master has removed without a copy, has ended.
+pub(super) fn wait_for_master(
+    parts: &CleanerParts,
+    file: &MappedFile,
+    released: u64,
+) -> Result<Removal> {
     let CleanerParts { transactions, delays, queues, groups, .. } = parts;
     let (Some(queues), Some(groups), Some(delays)) = (queues, groups, delays) else {
         return Ok(Removal::Allowed);
     };
-    if transactions.are_open_in_slave(file.end(), &queues.queues, groups)? {
+    if file.end() > released
+        && transactions.are_open_in_slave(file.end(), &queues.queues, groups)?
+    {
         return Ok(Removal::Blocked("a slave cannot copy its open transactions".to_owned()));
     }
     let mut live = LiveBytes::new(file.start(), file.size_bytes(), 1);

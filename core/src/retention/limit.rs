@@ -1,9 +1,7 @@
 //! What the size limit of the log means for queues, index and jobs.
 
-use std::path::Path;
-
 use crate::files::codec::QueueKind;
-use crate::options::{Preset, StoreOptions};
+use crate::options::StoreOptions;
 
 /// A file of the index has one entry for so many bytes of the limit. With its slots, it then takes
 /// about an eighth of it.
@@ -41,17 +39,4 @@ pub(crate) fn fit_to_limit(options: &StoreOptions) -> StoreOptions {
         max_hash_slot_num = keys.max(fitted.max_index_num) / 4;
     }
     fitted
-}
-
-/// Call this when an existing log gets the rule `jobs`. Warns if the program has not asked for it.
-pub(crate) fn warn_of_new_retention(store_path: &Path, options: &StoreOptions) {
-    if options.refuses_until_finished()
-        && options.preset == Preset::None
-        && !options.is_named("retention_enable")
-    {
-        let what = "when_full=refuse turns on retention, which deletes finished jobs, and messages \
-                    without a group after keep_unconsumed_hours: to keep them, name \
-                    retention_enable=false";
-        tracing::warn!(path = %store_path.display(), "{what}");
-    }
 }

@@ -5,7 +5,8 @@
 //!
 //! With `retention_rule = jobs`, age and size do not count. `claims.rs` finds the messages that
 //! groups still need, `finished.rs` decides whether the oldest file goes, and `moving.rs` moves
-//! these messages out of it.
+//! these messages out of it. If only `when_full` has chosen that rule, this happens only while the
+//! limit or the disk needs room.
 //!
 //! Only whole files are removed, always the oldest first, and never the newest. A file is removed
 //! only when it is durable and its messages are in durable consume queues. So the files on the disk
@@ -31,7 +32,7 @@ mod room;
 
 pub(crate) use clean_commit_log::start_clean_commit_log;
 pub(crate) use cleaner::Cleaner;
-pub(crate) use limit::{fit_to_limit, warn_of_new_retention};
+pub(crate) use limit::fit_to_limit;
 pub(crate) use plan::removable_files;
 
 use std::sync::Arc;
@@ -45,6 +46,7 @@ use crate::delivery::group::Groups;
 use crate::delivery::transaction::Transactions;
 use crate::files::clock::ClockSteps;
 use crate::files::mapped::{MappedFile, MappedFileQueue};
+use crate::options::size_limit::max_history_bytes;
 use crate::options::{RetentionRule, StoreOptions, delete_hours};
 use crate::runtime::error::Result;
 use crate::writer::Writer;
@@ -79,9 +81,12 @@ const LONGEST_INTERVAL_MS: u64 = 10_000;
 pub(crate) struct RetentionRules {
     /// Whether the rule is `jobs`.
     keeps_jobs: bool,
-    unconsumed_ms: i64,
-    dead_letters_ms: i64,
-    reserved_ms: i64,
+    /// Whether finished files stay until their room is needed.
+    only_for_room: bool,
+    // An age is `None` if it does not apply.
+    unconsumed_ms: Option<i64>,
+    dead_letters_ms: Option<i64>,
+    reserved_ms: Option<i64>,
     /// One bit for each hour of the day.
     delete_hours: u32,
     max_total_bytes: u64,
@@ -94,12 +99,13 @@ pub(crate) struct RetentionRules {
 impl RetentionRules {
     /// The caller has validated the options.
     pub(crate) fn new(options: &StoreOptions) -> Result<Self> {
-        let ms = |hours| i64::try_from(hours).unwrap_or(i64::MAX).saturating_mul(3_600_000);
+        let ms = |hours: u64| i64::try_from(hours).unwrap_or(i64::MAX).saturating_mul(3_600_000);
         Ok(Self {
             keeps_jobs: options.retention_rule == RetentionRule::Jobs,
-            unconsumed_ms: ms(options.keep_unconsumed_hours),
-            dead_letters_ms: ms(options.keep_dead_letters_hours),
-            reserved_ms: ms(options.file_reserved_time_hours),
+            only_for_room: options.deletes_only_for_room(),
+            unconsumed_ms: options.max_unconsumed_hours().map(ms),
+            dead_letters_ms: options.max_dead_letter_hours().map(ms),
+            reserved_ms: options.max_age_hours().map(ms),
             delete_hours: delete_hours(&options.delete_when)?,
             max_total_bytes: options.max_total_bytes,
             has_extra_passes: options.clean_resource_interval_ms <= LONGEST_INTERVAL_MS,
@@ -114,6 +120,12 @@ impl RetentionRules {
         max > 0 && log.published().saturating_sub(from) > max
     }
 
+    /// Whether the limit needs the room of finished files, if the log begins at a physical offset.
+    fn is_near_limit(&self, log: &MappedFileQueue, from: u64) -> bool {
+        let max = max_history_bytes(self.max_total_bytes, log.file_size_bytes());
+        self.only_for_room && self.max_total_bytes > 0 && log.published().saturating_sub(from) > max
+    }
+
     /// Whether the oldest file of a log has expired or is too much. `next` is the file after it.
     fn is_due(
         &self,
@@ -123,8 +135,9 @@ impl RetentionRules {
         [oldest, next]: [&MappedFile; 2],
         stop: impl Fn() -> bool,
     ) -> bool {
-        let ages = Ages { log, clock_steps, old_ms: self.reserved_ms };
-        self.is_too_much(log, oldest.start()) || newest.is_old(&ages, [oldest, next], stop)
+        let is_old =
+            |old_ms| newest.is_old(&Ages { log, clock_steps, old_ms }, [oldest, next], stop);
+        self.is_too_much(log, oldest.start()) || self.reserved_ms.is_some_and(is_old)
     }
 
     fn is_delete_hour(&self, hour: Option<u32>) -> bool {

@@ -15,7 +15,7 @@ use super::temporary::{self, Command};
 use crate::backend::Backend;
 use crate::engine::Engine;
 use crate::opening::{Environment, stays_log_alone};
-use crate::options::stored::{PRESET, parse, path_in, read_text, stored_preset};
+use crate::options::stored::{PRESET, parse, path_in, read_text, stored_preset, to_text};
 use crate::options::{Preset, RetentionRule, Settings, StoreOptions};
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::sys::disk::{Disk, OsDisk};
@@ -133,7 +133,7 @@ fn add(disk: &dyn Disk, store: &Path, named: &Settings) -> Result<()> {
 pub(super) fn write(disk: &dyn Disk, store: &Path, settings: &Settings) -> Result<()> {
     let path = path_in(store);
     let temporary = path.with_extension("json.tmp");
-    let text = format!("{:#}\n", serde_json::json!(settings));
+    let text = to_text(settings);
     // If this fails, so does creating the file.
     let _ = disk.remove(&temporary);
     let directory = store.join(CONFIG_DIRECTORY);
@@ -152,7 +152,7 @@ pub(super) fn merged(stored: &Settings, named: &Settings) -> Settings {
 /// Logs each setting that a process changes for all.
 pub(super) fn log_changes(store: &Path, stored: &Settings, named: &Settings, process: u32) {
     let path = store.display();
-    let defaults = StoreOptions::default().settings();
+    let defaults = StoreOptions::shown_defaults().settings();
     let what = "a setting changes for all processes of the store";
     for (name, to) in named {
         match (stored.get(name), defaults.get(name)) {
@@ -314,7 +314,12 @@ impl OwnOptions {
         let settings = in_force(&merged(stored, &named));
         let mut options = self.given.with_only_settings(&settings)?;
         options.schedule_enable = self.is_worker() || serves_workers;
-        options.retention_enable &= !is_alone;
+        if is_alone {
+            // Removals on request keep the age that retention has.
+            options.file_reserved_time_hours =
+                options.max_age_hours().unwrap_or(StoreOptions::UNNAMED_HOURS);
+            options.retention_enable = false;
+        }
         options.keeps_log_alone &= !serves_workers
             && !self.serves_program.load(Ordering::Acquire)
             && !settings.contains_key("consume_queue_enable");

@@ -13,11 +13,12 @@ impl Store {
     /// oldest ones while the log is larger than `max_total_bytes`. Then removes their entries from
     /// the queues.
     ///
-    /// It does so at any hour, and also when `retention_enable` is off. With the default options,
-    /// it removes all files whose newest message is older than 72 hours.
+    /// It does so at any hour, and also when `retention_enable` is off. An age applies if you have
+    /// named one. With `retention_enable` and without a size, it is 72 hours by default.
     ///
     /// With [`RetentionRule::Jobs`](crate::RetentionRule::Jobs), age and size do not count. The
-    /// call then removes the files whose jobs are finished, and moves single unfinished ones.
+    /// call then removes the files whose jobs are finished, and moves single unfinished ones. If
+    /// only `when_full` has chosen that rule, it removes them only if their room is needed.
     ///
     /// The documentation of the option `retention_rule` says how messages move. With that rule, a
     /// log that is larger than `max_total_bytes` only causes a warning. A master keeps the files
@@ -32,6 +33,8 @@ impl Store {
     ///
     /// # Errors
     ///
+    /// - [`Status::InvalidArgument`]: the options have no rule: no age, size, preset,
+    ///   `retention_enable`, rule `jobs` or `when_full=refuse`.
     /// - [`Status::Io`], [`Status::PermissionDenied`], [`Status::DiskFull`]: a file cannot be
     ///   removed. It stays, and so do all after it. Call again.
     /// - Those of [`Store::flush`].
@@ -47,7 +50,7 @@ impl Store {
     ///
     /// # Errors
     ///
-    /// Those of [`Store::remove_expired`] and [`crate::ReadableStore::read`].
+    /// Those of [`Store::remove_before`] and [`crate::ReadableStore::read`].
     pub fn remove_consumed(&self) -> Result<RemovedFiles> {
         self.backend().remove_consumed()
     }
@@ -59,7 +62,7 @@ impl Store {
     /// # Errors
     ///
     /// - [`Status::OffsetOutOfRange`]: the offset is after the end of the log.
-    /// - Those of [`Store::remove_expired`].
+    /// - Those of [`Store::remove_expired`], except that this call needs no rule.
     pub fn remove_before(&self, offset: PhysicalOffset) -> Result<RemovedFiles> {
         self.backend().remove_before(offset)
     }

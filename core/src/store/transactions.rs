@@ -75,8 +75,8 @@ impl Store {
     /// seconds in its property `CHECK_IMMUNITY_TIME_IN_SECONDS`. While the answer is unknown, it
     /// asks again every `transaction_check_interval_ms`.
     ///
-    /// It asks at most `transaction_check_max` times, and the count continues when the store is
-    /// opened again. Then it copies the half message to queue 0 of the topic
+    /// If you name `transaction_check_max`, it asks at most so many times, and the count continues
+    /// when the store is opened again. Then it copies the half message to queue 0 of the topic
     /// `TRANS_CHECK_MAX_TIME_TOPIC` and ends the transaction.
     ///
     /// In a shared store, any process that has a checker can be asked about each transaction.

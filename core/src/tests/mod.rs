@@ -44,6 +44,7 @@ mod limits;
 mod long_jobs;
 mod many;
 mod many_queues;
+mod named_rules;
 mod next_offsets;
 mod old_damage;
 mod panics;

@@ -14,9 +14,11 @@ pub(super) const HOUR_MS: i64 = 3_600_000;
 /// The size of a message, of which three fill a log file.
 pub(super) const THIRD: usize = 20_000;
 
-/// A scene without automatic retention. Its queue files have two units.
+/// A scene with an age of 72 hours, and without automatic retention. Its queue files have two
+/// units.
 pub(super) fn scene() -> Scene {
     let mut scene = Scene::new(FlushMode::Async);
+    scene.options.file_reserved_time_hours = 72;
     scene.options.consume_queue_file_size_bytes = 40;
     scene
 }

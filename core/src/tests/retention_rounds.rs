@@ -12,6 +12,7 @@ use crate::{EncodedBatch, Message, PhysicalOffset, ReadOutcome, Status, encode_b
 fn periodic() -> Scene {
     let mut scene = scene();
     scene.options.retention_enable = true;
+    scene.options.clean_file_forcibly_enable = true;
     scene.options.clean_resource_interval_ms = 5;
     scene.options.delete_commit_log_files_interval_ms = 0;
     scene.disk.fill_to("", 50);

@@ -151,6 +151,27 @@ fn the_unknown_is_asked_again_until_it_was_too_often() {
     assert!(scene.open().unwrap().open_transactions().unwrap().is_empty());
 }
 
+#[test]
+fn without_a_limit_checks_end_no_transaction_and_stop_growing_the_log() {
+    let scene = Scene::new(FlushMode::Async);
+    let half = begin(&scene.open().unwrap(), b"slow").half_offset();
+    for first in [1, 16] {
+        let store = scene.open().unwrap();
+        let asked = Asked::answering(&store, TransactionAnswer::Unknown);
+        for time in first..100 {
+            wait(&scene, INTERVAL_MS);
+            store.check_transactions();
+            // After an opening, the thread of the store can have made an overdue check, too.
+            assert!(asked.taken().last().unwrap().1 >= time);
+        }
+        assert_eq!(read(&store, HALF, 0).len(), 16);
+        store.close().unwrap();
+    }
+    let store = scene.open().unwrap();
+    store.commit_transaction(half).unwrap();
+    assert_eq!(bodies(&store, "orders", 3), [b"slow"]);
+}
+
 /// A program can end a transaction with its handle or with an earlier offset of its half message.
 #[test]
 fn where_a_half_message_was_before_leads_to_its_transaction() {

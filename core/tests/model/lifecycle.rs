@@ -123,11 +123,14 @@ impl Pair {
 
     pub(crate) fn remove_expired(&mut self) {
         self.deliver_first();
-        let removed = self.store.remove_expired().unwrap();
         let max = self.options.max_total_bytes;
+        if max == 0 {
+            let error = self.store.remove_expired().unwrap_err();
+            return assert_eq!(error.status(), Status::InvalidArgument);
+        }
+        let removed = self.store.remove_expired().unwrap();
         let end = self.store.max_offset().get();
-        let may_go =
-            |pair: &Self, min: u64| max > 0 && end - min > max && min + SEGMENT <= pair.removable();
+        let may_go = |pair: &Self, min: u64| end - min > max && min + SEGMENT <= pair.removable();
         self.removed(removed, may_go);
     }
 

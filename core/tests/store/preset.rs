@@ -5,8 +5,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use cairnlog::{
-    Backlog, ConsumerOptions, Message, PhysicalOffset, Preset, RetentionRule, Status, Store,
-    StoreOptions, backup,
+    Backlog, ConsumerOptions, Message, PhysicalOffset, Preset, QueueOffset, RetentionRule, Status,
+    Store, StoreOptions, backup,
 };
 
 use crate::common::{LONG, patient_options, wait_until};
@@ -259,6 +259,48 @@ fn damaged_settings_do_not_turn_a_job_queue_into_a_log() {
     std::fs::write(directory.path().join("config/settings.json"), "{\"preset\": \"jo").unwrap();
     let refused = Store::open(directory.path(), &with(&[])).unwrap_err();
     assert_eq!(refused.status(), Status::Corruption);
+}
+
+#[test]
+fn a_promoted_slave_deletes_no_sooner_than_its_master() {
+    let refusing = [("when_full", "refuse"), ("max_total_bytes", "1G")];
+    let by_size = [("preset", "jobs"), ("retention_rule", "age"), ("max_total_bytes", "1G")];
+    for rules in [&refusing[..], &by_size] {
+        let [one, other] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let options = with(&[rules, &[("segment_size_bytes", "64K")]].concat());
+        let (master, address) = open_master(&one, options);
+        let mut options = slave_of(&address);
+        // The master has closed this port before its slave listens.
+        options.set("ha_listen_port", address.rsplit(':').next().unwrap()).unwrap();
+        let slave = Store::open(other.path(), &options).unwrap();
+        let mut old = Message::new("t", b"begun long ago");
+        old.born_timestamp_ms = Some(1);
+        let half = master.begin_transaction(&old).unwrap().half_offset();
+        append(&master, 300);
+        wait_until(|| slave.max_offset() == master.max_offset());
+        master.close().unwrap();
+        slave.promote().unwrap();
+        slave.commit_offset("g", "t", 0, QueueOffset::new(300)).unwrap();
+        assert_eq!(slave.remove_expired().unwrap().files, 0);
+        assert_eq!(slave.remove_before(PhysicalOffset::new(SEGMENT)).unwrap().files, 1);
+        slave.commit_transaction(half).unwrap();
+    }
+}
+
+#[test]
+fn a_slave_without_an_age_keeps_a_transaction_as_long_as_its_master() {
+    let [one, other] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let options = with(&[("segment_size_bytes", "64K"), ("file_reserved_time_hours", "72")]);
+    let (master, address) = open_master(&one, options);
+    let slave = Store::open(other.path(), &slave_of(&address)).unwrap();
+    let mut old = Message::new("t", b"begun long ago");
+    old.born_timestamp_ms = Some(1);
+    master.begin_transaction(&old).unwrap();
+    append(&master, 300);
+    wait_until(|| slave.max_offset() == master.max_offset());
+    let remove = |store: &Store| store.remove_before(PhysicalOffset::new(SEGMENT)).unwrap().files;
+    assert_eq!([remove(&slave), remove(&slave), remove(&master)], [0, 0, 1]);
+    wait_until(|| remove(&slave) == 1);
 }
 
 #[test]

@@ -36,7 +36,7 @@ fn append(store: &Store, count: usize) {
 fn options_have_rocketmq_s_names_and_limits() {
     let text = "fileReservedTime=48\ndeleteWhen=04;16\ndeleteFileBatchMax=3\n\
                 deleteCommitLogFilesInterval=5\ncleanResourceInterval=1000\n\
-                cleanFileForciblyEnable=false\ndiskMaxUsedSpaceRatio=70\n\
+                cleanFileForciblyEnable=true\ndiskMaxUsedSpaceRatio=70\n\
                 diskSpaceCleanForciblyRatio=80\ndiskSpaceWarningLevelRatio=88\n";
     let (options, unknown) = StoreOptions::from_properties(text).unwrap();
     assert!(unknown.is_empty());
@@ -45,7 +45,7 @@ fn options_have_rocketmq_s_names_and_limits() {
     assert_eq!(options.delete_file_batch_max, 3);
     assert_eq!(options.delete_commit_log_files_interval_ms, 5);
     assert_eq!(options.clean_resource_interval_ms, 1000);
-    assert!(!options.clean_file_forcibly_enable);
+    assert!(options.clean_file_forcibly_enable);
     let ratios = (
         options.disk_max_used_space_ratio,
         options.disk_space_clean_forcibly_ratio,
@@ -78,8 +78,10 @@ fn expired_files_go_when_asked_and_stay_gone() {
     let mut options = small();
     let store = TestStore::open(directory.path(), &options).unwrap();
     append(&store, 200);
-    store.flush().unwrap();
-    assert!(store.wait_dispatched(store.max_offset(), LONG).unwrap());
+    assert_eq!(store.remove_expired().unwrap_err().status(), Status::InvalidArgument);
+    store.close().unwrap();
+    options.file_reserved_time_hours = 72;
+    let store = TestStore::open(directory.path(), &options).unwrap();
     assert_eq!(store.remove_expired().unwrap(), RemovedFiles::default());
     store.close().unwrap();
     assert_eq!(store.remove_expired().unwrap_err().status(), Status::StoreClosed);

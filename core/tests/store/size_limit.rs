@@ -16,6 +16,7 @@ in_each_role!(
     short_openings_delete_finished_jobs,
     a_long_interval_turns_the_extra_passes_off,
     a_full_log_refuses_appends_until_its_jobs_are_finished,
+    a_refusing_log_keeps_its_history_and_takes_appends_while_workers_keep_up,
     an_orderly_group_skips_a_retried_message_that_was_deleted,
     a_strict_tail_fails_if_it_may_have_missed_messages,
 );
@@ -30,12 +31,16 @@ const SLOW_ROUNDS: [(&str, &str); 3] = [
     ("delete_commit_log_files_interval_ms", "1h"),
 ];
 
-fn open(path: &Path, named: &[(&str, &str)]) -> TestStore {
+fn limited(named: &[(&str, &str)]) -> StoreOptions {
     let mut options: StoreOptions = patient_options();
     options.segment_size_bytes = SEGMENT;
     options.max_total_bytes = LIMIT;
     named.iter().for_each(|(name, value)| options.set(name, value).unwrap());
-    TestStore::open(path, &options).unwrap()
+    options
+}
+
+fn open(path: &Path, named: &[(&str, &str)]) -> TestStore {
+    TestStore::open(path, &limited(named)).unwrap()
 }
 
 fn append(store: &Store, count: usize) {
@@ -134,6 +139,39 @@ fn a_full_log_refuses_appends_until_its_jobs_are_finished() {
             wait_until(|| store.append(&job).is_ok());
         }
     }
+}
+
+fn a_refusing_log_keeps_its_history_and_takes_appends_while_workers_keep_up() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path(), &[("when_full", "refuse"), ("max_total_bytes", "1M")]);
+    for _ in 0..20 {
+        append(&store, 80);
+        work(&store, 80);
+    }
+    store.close().unwrap();
+    assert!((13..=16).contains(&log_files(directory.path())), "{}", log_files(directory.path()));
+}
+
+#[test]
+fn a_stored_rule_jobs_beside_refusing_counts_only_if_a_program_has_named_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path();
+    let open = |named: &[_]| {
+        let named = [&[("shared", "true")], named].concat();
+        Store::open(path, &limited(&named)).unwrap()
+    };
+    let store = open(&[("when_full", "refuse")]);
+    append(&store, 20);
+    work(&store, 20);
+    store.close().unwrap();
+    let of_0_6_0 = r#"{"shared": "true", "when_full": "refuse", "retention_rule": "jobs"}"#;
+    std::fs::write(path.join("config/settings.json"), of_0_6_0).unwrap();
+    for _ in 0..2 {
+        assert_eq!(open(&[]).remove_expired().unwrap().files, 0);
+    }
+    assert_eq!(log_files(path), 2);
+    open(&[("retention_rule", "jobs"), ("retention_enable", "false")]).close().unwrap();
+    assert_eq!(open(&[]).remove_expired().unwrap().files, 1);
 }
 
 fn an_orderly_group_skips_a_retried_message_that_was_deleted() {

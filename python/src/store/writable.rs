@@ -571,9 +571,9 @@ impl Store {
     /// every `transaction_check_interval_ms`. An exception, None and any other value mean UNKNOWN;
     /// all but None are logged. A check that SystemExit or a cancelled task stops does not count.
     ///
-    /// After `transaction_check_max` checks the store ends the transaction and appends its message
-    /// to queue 0 of the topic "TRANS_CHECK_MAX_TIME_TOPIC". The count continues when the store is
-    /// opened again.
+    /// If you name `transaction_check_max`, the store ends the transaction after so many checks,
+    /// and appends its message to queue 0 of the topic "TRANS_CHECK_MAX_TIME_TOPIC". The count
+    /// continues when the store is opened again.
     ///
     /// The function runs on one thread of the store. It may use the store, but must not close it.
     /// `close` waits for it. An `async def` function runs there, too, in an event loop of its own.

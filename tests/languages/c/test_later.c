@@ -283,6 +283,9 @@ static void files_are_removed(const char *directory) {
     CHECK_OK(cairn_store_wait_dispatched(store, result.end_offset, LONG_MS, &error));
     uint64_t files = 99;
     uint64_t bytes = 99;
+    INVALID(cairn_store_remove_expired(store, &files, &bytes, &error));
+    close_store(store);
+    store = open_set(directory, "removed", "file_reserved_time_hours", "72");
     CHECK_OK(cairn_store_remove_expired(store, &files, &bytes, &error));
     CHECK(files == 0 && bytes == 0);
     cairn_batch *kept = NULL;

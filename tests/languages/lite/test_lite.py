@@ -104,6 +104,7 @@ def test_both_get_free_of_a_full_disk(lite, full, tmp_path, mode):
     "option",
     [
         "consume_queue_enable=true",
+        "max_total_bytes=1G",
         "preset=jobs",
         "retention_enable=true",
         "retention_rule=jobs",

@@ -233,8 +233,9 @@ def small_slave(work: Path, kind: Kind = None) -> Iterator[Machine]:
                 yield stock_broker(root, "SLAVE", release=kind, others=others)
             else:
                 often = ("retention_enable=true", "clean_resource_interval_ms=100")
+                forcibly = "clean_file_forcibly_enable=true"
                 options = (f"ha_master_address=127.0.0.1:{MASTER_PORT}", "reserve_ahead_bytes=1M")
-                yield machine(root, "role=slave", *often, *options, *our_options(4 * MIB))
+                yield machine(root, "role=slave", *often, forcibly, *options, *our_options(4 * MIB))
         finally:
             # Otherwise the disk cannot be unmounted.
             for process in started[before:]:

@@ -16,8 +16,8 @@ pub(super) fn decide(plan: &mut Plan, survey: &Survey) {
     groups(plan, survey);
     if survey.open_transactions > 0 {
         plan.warn(
-            "the broker gives up an open transaction after transactionCheckMax checks, also if no \
-             producer of its group is connected",
+            "the broker appends an open transaction again at each check, up to transactionCheckMax \
+             times, also if no producer of its group is connected",
         );
     }
 }

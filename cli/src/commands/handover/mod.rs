@@ -37,8 +37,7 @@ const CONF: &str = "broker.conf";
 /// messages again.
 const ROCKSDB: &str = "rocksdbstore";
 
-/// `conf` is the file of `--conf`.
-pub(crate) fn run(command: &Handover, conf: Option<&Path>) -> Outcome {
+pub(crate) fn run(command: &Handover, conf: conf::Conf<'_>) -> Outcome {
     let (given, other_names) = conf::options_and_other_names(conf, &command.dir)?;
     identity::check(command)?;
     let root = broker::path_text(&command.dir)?;
@@ -60,7 +59,8 @@ pub(crate) fn run(command: &Handover, conf: Option<&Path>) -> Outcome {
     let mut survey = take_survey(command, dir, &given, &alone)?;
     let mut plan = decide(earlier, &survey);
     let own_file = dir.join(CONF).canonicalize().ok();
-    if let Some(other) = conf.filter(|it| own_file.is_none() || it.canonicalize().ok() != own_file)
+    if let Some(other) =
+        conf.file.filter(|it| own_file.is_none() || it.canonicalize().ok() != own_file)
     {
         let text = format!(
             "the broker gets these settings of {} only if you copy them to its {CONF}",
@@ -80,7 +80,7 @@ pub(crate) fn run(command: &Handover, conf: Option<&Path>) -> Outcome {
     plan.print_differences(&mut output)?;
     cluster::print(&mut output, &plan, &options, &survey.features)?;
     steps::print(&mut output, &survey.differences)?;
-    if conf.is_none() {
+    if conf.file.is_none() {
         output.line("If your program sets options, such as flush_mode, pass them with --conf.")?;
     }
     // The warnings and the handover also matter if no process reads the output.

@@ -35,7 +35,7 @@ const LONG_NUMBERS: [&str; 4] = [
 enum Decision {
     /// The broker has this option with the same default. It gets any other value.
     Same(fn(&StoreOptions) -> String),
-    /// Like `Same`, but only if the store deletes files by their age, as a broker does.
+    /// Like `Same`, but only if the store has retention with the rule `age`, as a broker has.
     Retention(fn(&StoreOptions) -> String),
     /// A function writes settings or warnings.
     Code(fn(&mut Plan, &Facts<'_>)),
@@ -111,7 +111,7 @@ const DECISIONS: &[(&str, Decision)] = &[
     ("schedule_enable", Code(schedule)),
     plain!(Same, flush_delay_offset_interval_ms),
     plain!(Same, transaction_timeout_ms),
-    plain!(Same, transaction_check_max),
+    ("transaction_check_max", Code(transaction_checks)),
     plain!(Same, transaction_check_interval_ms),
     ("retention_enable", Code(retention)),
     ("retention_rule", With("retention_enable")),
@@ -349,6 +349,16 @@ fn schedule(plan: &mut Plan, facts: &Facts<'_>) {
     }
 }
 
+/// A broker has no setting for "without a limit", and its default is 15.
+fn transaction_checks(plan: &mut Plan, Facts { options, defaults, .. }: &Facts<'_>) {
+    if options.transaction_check_max == defaults.transaction_check_max {
+        let effect = "the broker gives up an open transaction after that many checks";
+        plan.recommend("transactionCheckMax", i32::MAX, effect);
+    } else {
+        pass_on(plan, "transaction_check_max", &options.transaction_check_max.to_string());
+    }
+}
+
 fn preset(plan: &mut Plan, facts: &Facts<'_>) {
     if facts.options.preset == Preset::Jobs {
         plan.differs("has no preset, and leaves it to its consumers where a new group begins");
@@ -366,8 +376,13 @@ fn retention(plan: &mut Plan, Facts { options, paths, survey, .. }: &Facts<'_>) 
              to an age at which all jobs are finished",
         );
     }
+    if let Some(hours) = options.max_age_hours().filter(|_| deletes_by_age(options)) {
+        plan.require("fileReservedTime", hours);
+    } else {
+        let effect = "the broker deletes messages after that many hours";
+        plan.recommend("fileReservedTime", TEN_YEARS_HOURS, effect);
+    }
     if deletes_by_age(options) {
-        plan.require("fileReservedTime", options.file_reserved_time_hours);
         plan.require("cleanFileForciblyEnable", options.clean_file_forcibly_enable);
         if options.max_total_bytes > 0 {
             plan.warn(format!(
@@ -376,8 +391,6 @@ fn retention(plan: &mut Plan, Facts { options, paths, survey, .. }: &Facts<'_>) 
             ));
         }
     } else {
-        let effect = "the broker deletes messages after that many hours";
-        plan.recommend("fileReservedTime", TEN_YEARS_HOURS, effect);
         let effect = "the broker deletes messages of any age when the disk is 85% full";
         plan.recommend("cleanFileForciblyEnable", false, effect);
         plan.differs("refuses messages when the disk is 90% full");

@@ -53,7 +53,7 @@ pub(super) fn find(
     let max = options.disk_space_warning_ratio;
     if used + NEARLY > max {
         let what = format!("The disk is {used} % full. Above {max} %, the store refuses appends.");
-        add(what, "Free some space, or delete old messages with `cairnlog retain`.");
+        add(what, "Free some space, or delete old messages with `cairnlog retain --max-age`.");
     }
     let mut failures: Vec<_> = seen.failures.iter().collect();
     failures.sort_by_key(|(_, why)| *why);

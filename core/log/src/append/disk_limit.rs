@@ -1,10 +1,15 @@
 //! Refuses appends while the disk is too full for them, or the log has reached its limit.
 
+use std::time::{Duration, Instant};
+
 use super::Appender;
 use crate::files::codec::properties::PROPERTY_FINISHES;
 use crate::runtime::error::{Error, Result};
 use crate::types::message::Message;
 use crate::types::status::Status;
+
+/// How often an append that waits for retention looks at the log.
+const LOOK: Duration = Duration::from_millis(1);
 
 impl Appender {
     /// Fails with [`Status::DiskUsageHigh`] while the file system or the log is too full for a
@@ -31,14 +36,29 @@ impl Appender {
             return self.space.check_outcome(bytes);
         }
         self.space.check_new(bytes)?;
-        if !self.is_log_full() {
+        if self.wait_for_room() {
             return Ok(());
         }
-        self.space.cleaner.wakeup();
         let what = format!("the log has reached its limit of {} bytes", self.max_log_bytes);
         Err(Error::new(Status::DiskUsageHigh, what).at_path(&self.space.store_path).advise(
             "finish the oldest jobs, retry or delete dead letters, let slaves catch up, keep \
              results for less time, or set a larger max_total_bytes",
         ))
+    }
+
+    /// Returns whether the log is within its limit. Waits while retention deletes the finished
+    /// messages that it has kept until now.
+    fn wait_for_room(&self) -> bool {
+        let mut began = None;
+        while self.is_log_full() {
+            self.space.cleaner.wakeup();
+            let waited = began.get_or_insert_with(Instant::now).elapsed();
+            let max = Duration::from_millis(self.options.page_cache_busy_timeout_ms);
+            if !self.space.can_free_log() || waited >= max {
+                return false;
+            }
+            std::thread::sleep(LOOK);
+        }
+        true
     }
 }

@@ -71,6 +71,8 @@ impl Log {
     ///
     /// - [`Status::Unsupported`]: the store has queues, or the options ask for retention, sharing,
     ///   replication, jobs, or by [`StoreOptions::set`] for queues. The crate `cairnlog` has these.
+    ///   A `max_total_bytes` without `when_full=refuse` asks for retention, too.
+    /// - [`Status::InvalidArgument`]: `max_total_bytes` is less than two log files.
     /// - [`Status::StoreLocked`]: it is open for writing already.
     /// - [`Status::Corruption`], [`Status::MissingFile`]: the log is damaged. Nothing was changed.
     /// - [`Status::Io`], [`Status::DiskFull`], [`Status::PermissionDenied`]: a system call failed.

@@ -11,6 +11,7 @@ use crate::commit_log::last_shutdown::LastShutdown;
 use crate::commit_log::presence::has_queues;
 use crate::commit_log::walk_files::WalkStart;
 use crate::files::mapped::MappedFileQueue;
+use crate::options::size_limit::check_limit_of_log;
 use crate::options::stored::stored_preset;
 use crate::options::{Preset, StoreOptions};
 use crate::runtime::error::{Result, needs_engine};
@@ -86,9 +87,11 @@ impl DerivedFiles for NoDerivedFiles {
         disk: &dyn Disk,
         path: &Path,
         options: &StoreOptions,
-        _file_bytes: Option<u64>,
+        file_bytes: Option<u64>,
     ) -> Result<StoreOptions> {
-        check_has_only_log(disk, path).map(|()| options.clone())
+        check_has_only_log(disk, path)?;
+        check_limit_of_log(options, file_bytes)?;
+        Ok(options.clone())
     }
 
     fn look(found: FoundLog<'_>, _notes: Option<Notes>) -> Result<(Self, WalkStart)> {

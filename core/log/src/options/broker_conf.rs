@@ -39,15 +39,16 @@ impl StoreOptions {
     /// - [`Status::InvalidArgument`]: an option has an impossible value. The text of the error
     ///   begins with the line.
     pub fn from_properties(text: &str) -> Result<(Self, Vec<String>)> {
-        read(text, None)
+        read(text, None, Purpose::Writing)
     }
 
     /// Reads the options from a `broker.conf` as [`StoreOptions::from_properties`] does. The file
     /// is in UTF-8, or in UTF-16 with a byte-order mark, and has at most 1 MiB. A setting that is
     /// not UTF-8 is an error. A comment can have any bytes but zero.
     ///
-    /// A broker also runs with values that it cannot read, such as `fileReservedTime=48 # hours`.
-    /// It then has the default, and so has this call. It logs a warning.
+    /// A broker also runs with values that it cannot read, such as `maxMessageSize=4*1024`. It then
+    /// has the default, and so has this call. It logs a warning. But such a value is an error if it
+    /// decides about deleting or syncing, as `fileReservedTime=48 # hours` does.
     ///
     /// # Errors
     ///
@@ -55,11 +56,14 @@ impl StoreOptions {
     /// - [`Status::PathNotFound`], [`Status::PermissionDenied`], [`Status::Io`]: the file cannot be
     ///   read.
     pub fn from_file(path: impl AsRef<Path>) -> Result<(Self, Vec<String>)> {
-        let path = path.as_ref();
-        properties_file::read(path)
-            .map_err(|source| Error::io("cannot read the options", source))
-            .and_then(|text| read(&text, Some(path)))
-            .map_err(|error| error.at_path(path))
+        read_file(path.as_ref(), Purpose::Writing)
+    }
+
+    /// Like [`StoreOptions::from_file`], for a caller that only reads the store. Each value that a
+    /// broker cannot read is only a warning.
+    #[doc(hidden)]
+    pub fn from_file_for_reading(path: &Path) -> Result<(Self, Vec<String>)> {
+        read_file(path, Purpose::Reading)
     }
 
     /// Checks that the options do not lead from this store to the log of another one. It logs a
@@ -122,7 +126,47 @@ impl StoreOptions {
     }
 }
 
-fn read(text: &str, file: Option<&Path>) -> Result<(StoreOptions, Vec<String>)> {
+/// What the caller does with the store.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    Reading,
+    Writing,
+}
+
+/// The options that decide about deleting or syncing, by RocketMQ's names.
+const DECISIVE: [&str; 22] = [
+    "cleanFileForciblyEnable",
+    "cleanResourceInterval",
+    "commitCommitLogLeastPages",
+    "commitCommitLogThoroughInterval",
+    "commitIntervalCommitLog",
+    "deleteCommitLogFilesInterval",
+    "deleteFileBatchMax",
+    "deleteWhen",
+    "diskMaxUsedSpaceRatio",
+    "diskSpaceCleanForciblyRatio",
+    "fileReservedTime",
+    "flushCommitLogLeastPages",
+    "flushCommitLogThoroughInterval",
+    "flushCommitLogTimed",
+    "flushConsumerOffsetInterval",
+    "flushDelayOffsetInterval",
+    "flushDiskType",
+    "flushIntervalCommitLog",
+    "flushIntervalConsumeQueue",
+    "inSyncReplicas",
+    "transactionCheckMax",
+    "wakeFlushWhenPutMessage",
+];
+
+fn read_file(path: &Path, purpose: Purpose) -> Result<(StoreOptions, Vec<String>)> {
+    properties_file::read(path)
+        .map_err(|source| Error::io("cannot read the options", source))
+        .and_then(|text| read(&text, Some(path), purpose))
+        .map_err(|error| error.at_path(path))
+}
+
+fn read(text: &str, file: Option<&Path>, purpose: Purpose) -> Result<(StoreOptions, Vec<String>)> {
     let mut properties = properties_file::parse(text)?;
     let last: HashMap<_, _> = properties.iter().map(|it| (it.name.clone(), it.line)).collect();
     properties.retain(|it| last.get(&it.name) == Some(&it.line));
@@ -148,10 +192,14 @@ fn read(text: &str, file: Option<&Path>) -> Result<(StoreOptions, Vec<String>)> 
                 let text = as_written(&error.to_string(), name);
                 Error::new(error.status(), format!("line {line}: {text}"))
             };
+            let must_be_read = purpose == Purpose::Writing && DECISIVE.contains(&name.as_str());
             match set(&mut options, name, value).map_err(at_line)? {
                 // A program may not show warnings. It gets an error, as from `set`.
                 Some(remark) if remark.is_unread && file.is_none() => {
                     options.set(name, value).map_err(at_line)?;
+                }
+                Some(remark) if remark.is_unread && must_be_read => {
+                    return Err(at_line(unreadable(name, value)));
                 }
                 Some(remark) => warn(*line, format!("{name}={value} {}", remark.text)),
                 None => {}
@@ -181,6 +229,13 @@ fn read(text: &str, file: Option<&Path>) -> Result<(StoreOptions, Vec<String>)> 
     let log = options.log_paths();
     options.origin = store.map(|store| Origin { file: file.map(Path::to_owned), store, log });
     Ok((options, unknown))
+}
+
+fn unreadable(name: &str, value: &str) -> Error {
+    let what = format!("{name}={value} cannot be read, and decides about deleting or syncing");
+    let advice =
+        if value.contains('#') { "a comment needs a line of its own" } else { "correct the value" };
+    Error::new(Status::InvalidArgument, format!("{what}: {advice}"))
 }
 
 /// The name that cairnlog has for an option of RocketMQ.
@@ -240,7 +295,8 @@ fn set(options: &mut StoreOptions, name: &str, text: &str) -> Result<Option<Rema
         if !is_switch {
             options.set(name, "false")?;
         }
-        (!is_switch).then(|| Remark::new("counts as false: to a broker, only true is true"))
+        let text = "counts as false: to a broker, only true is true".to_owned();
+        (!is_switch).then(|| Remark { text, is_unread: DECISIVE.contains(&name) })
     } else if takes("1") {
         set_number(options, name, value)?
     } else {
@@ -349,7 +405,7 @@ mod tests {
         assert_eq!(read("diskMaxUsedSpaceRatio=5").disk_max_used_space_ratio, 10);
         assert_eq!(read("fileReservedTime=99999999").file_reserved_time_hours, 8_760_000);
         assert_eq!(read("flushIntervalCommitLog=0").flush_interval_ms, 1);
-        assert_eq!(read("fileReservedTime=").file_reserved_time_hours, 72);
+        assert_eq!(read("fileReservedTime=").max_age_hours(), None);
         assert_eq!(read("deleteWhen=04;24").delete_when, "04");
         assert_eq!(read("mappedFileSizeCommitLog=1000000").segment_size_bytes, 1_000_000);
         assert_eq!(read("fileReservedTime=x\nfileReservedTime=1").file_reserved_time_hours, 1);
@@ -365,7 +421,7 @@ mod tests {
         let file = tempfile::NamedTempFile::new().unwrap();
         let read = |text: &str| {
             fs::write(&file, text).unwrap();
-            StoreOptions::from_file(&file).unwrap().0
+            StoreOptions::from_file_for_reading(file.path()).unwrap().0
         };
         for line in [
             "fileReservedTime=48 # hours",
@@ -390,6 +446,23 @@ mod tests {
         {
             assert_eq!(read(&format!("deleteWhen={value}")).delete_when, hours, "{value}");
         }
+    }
+
+    #[test]
+    fn a_writer_gets_no_default_for_a_value_that_decides_about_deleting_or_syncing() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for name in DECISIVE {
+            assert!(our_name(name).is_some(), "{name}");
+            let line = format!("{name}=720 # 30 days");
+            fs::write(&file, &line).unwrap();
+            let error = StoreOptions::from_file(&file).unwrap_err();
+            assert_eq!(error.status(), Status::InvalidArgument);
+            assert!(error.to_string().contains(&format!("line 1: {line} cannot")), "{error}");
+            StoreOptions::from_properties(&line).unwrap_err();
+            StoreOptions::from_file_for_reading(file.path()).unwrap();
+        }
+        fs::write(&file, "maxMessageSize=4*1024").unwrap();
+        StoreOptions::from_file(&file).unwrap();
     }
 
     #[test]

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::net::IpAddr;
 
+use super::ages::is_unnamed_age;
 use super::{
     Preset, RetentionRule, Role, SEGMENT_SIZE_UNIT_BYTES, StoreOptions, WhenFull, delete_hours,
 };
@@ -33,7 +34,9 @@ impl StoreOptions {
         for limited in Self::LIMITED {
             let value = (limited.get)(self);
             let expected = limited.text(|number| number.to_string());
-            check(limited.limits.contains(&value), limited.name, expected, value)?;
+            let is_possible =
+                limited.limits.contains(&value) || is_unnamed_age(limited.name, value);
+            check(is_possible, limited.name, expected, value)?;
         }
         // Two buffers are needed, because the next file takes its buffer before the current one
         // returns its own.
@@ -160,10 +163,10 @@ mod tests {
     fn every_default_can_be_set_by_both_names() {
         for option in StoreOptions::table() {
             for name in [option.name, option.rocketmq].iter().filter(|name| !name.is_empty()) {
-                let mut options = StoreOptions::default();
+                let mut options = StoreOptions::shown_defaults();
                 options.set(name, &option.default).unwrap();
                 options.segment_size_is_set = false;
-                assert_eq!(options, StoreOptions::default(), "{name}");
+                assert_eq!(options, StoreOptions::shown_defaults(), "{name}");
             }
         }
     }

@@ -26,6 +26,7 @@ use crate::runtime::error::{Error, Result};
 use crate::runtime::progress::{Callback, RecoveryListener, RecoveryProgress};
 use crate::types::status::Status;
 
+mod ages;
 mod broker_conf;
 pub mod choices;
 pub mod delay_levels;
@@ -192,7 +193,7 @@ macro_rules! options {
             #[doc(hidden)]
             #[must_use]
             pub fn table() -> Vec<OptionInfo> {
-                let defaults = Self::default();
+                let defaults = Self::shown_defaults();
                 let values = [$(value::show(stringify!($field), &defaults.$field),)+];
                 let texts: &[(&str, &[&str])] = &[$((stringify!($type), &[$($doc),+]),)+];
                 let choices = [$(<$type as choices::Choices>::in_words(),)+];
@@ -447,9 +448,12 @@ options! {
         "flushDelayOffsetInterval", value::positive_ms, from 1;
     /// The age at which the store first asks the transaction checker about an open transaction.
     transaction_timeout_ms: u64 = 6000, "transactionTimeOut", value::positive_ms, from 1;
-    /// How many checks one transaction gets. Then the store moves its message to the topic
-    /// `TRANS_CHECK_MAX_TIME_TOPIC`.
-    transaction_check_max: u32 = 15, "transactionCheckMax", value::small, from 1;
+    /// How many checks one transaction gets, by default without a limit. After the last one, the
+    /// store moves its message to the topic `TRANS_CHECK_MAX_TIME_TOPIC`.
+    ///
+    /// To count a check, the store appends the message again. Without a limit it does so only 15
+    /// times, and after a restart the count continues from at most 15.
+    transaction_check_max: u32 = u32::MAX, "transactionCheckMax", value::small, from 1;
     /// The time between two checks of one transaction.
     transaction_check_interval_ms: u64 = 30_000,
         "transactionCheckInterval", value::positive_ms, from 1;
@@ -459,8 +463,8 @@ options! {
     /// Scheduled messages, unique keys and open transactions are appended again before their file
     /// is deleted, if they fill at most half of it, or of it and the next files that are due. So
     /// the log has at most twice their size more than the rules allow, plus one file. A warning
-    /// says why a file stays. Transactions older than `file_reserved_time_hours` are deleted, each
-    /// with a warning.
+    /// says why a file stays. If `file_reserved_time_hours` applies, older transactions
+    /// are deleted, each with a warning.
     ///
     /// A group skips deleted messages, and the store logs their number. In `group_progress`,
     /// `committed` is then below `min_offset`. A message that your program holds keeps its deleted
@@ -474,15 +478,27 @@ options! {
     /// disk space that they need.
     retention_rule: RetentionRule = RetentionRule::Age, "", value::choice;
     /// With the rule `jobs`: how long the store keeps the messages that wait for a group.
-    keep_unconsumed_hours: u64 = 720, "", value::hours, from 0 to 8_760_000;
+    ///
+    /// If only `when_full` has chosen that rule, they stay unless you name this option. Otherwise
+    /// they stay for 720 hours by default.
+    keep_unconsumed_hours: u64 = StoreOptions::UNNAMED_HOURS,
+        "", value::hours, from 0 to 8_760_000;
     /// With the rule `jobs`: how long the store keeps a dead letter that is not retried or deleted.
-    keep_dead_letters_hours: u64 = 720, "", value::hours, from 0 to 8_760_000;
-    /// The age at which a log file expires. Its newest message counts, so a copy of the store does
-    /// not become younger.
+    ///
+    /// If only `when_full` has chosen that rule, it stays unless you name this option. Otherwise it
+    /// stays for 720 hours by default.
+    keep_dead_letters_hours: u64 = StoreOptions::UNNAMED_HOURS,
+        "", value::hours, from 0 to 8_760_000;
+    /// The age at which a log file expires, by default only with `retention_enable` and without a
+    /// size. Its newest message counts, so a copy of the store does not become younger.
+    ///
+    /// Unless you name it, the age is 72 hours with `retention_enable`, the rule `age` and no
+    /// `max_total_bytes`. With all other options, no age applies.
     ///
     /// Files can be deleted too early if the store was closed with a clock that was behind, and the
     /// machine was started again before the clock was right.
-    file_reserved_time_hours: u64 = 72, "fileReservedTime", value::hours, from 0 to 8_760_000;
+    file_reserved_time_hours: u64 = StoreOptions::UNNAMED_HOURS,
+        "fileReservedTime", value::hours, from 0 to 8_760_000;
     /// The hours of the day, in local time, in which the store deletes files that are old enough: 0
     /// to 23, separated by `;`. Empty means never.
     ///
@@ -506,8 +522,12 @@ options! {
     ///
     /// With `refuse`, `retention_enable` is `true` unless you name it, `retention_rule` is `jobs`,
     /// and `clean_resource_interval_ms` is 1 second by default. So no size or age deletes an
-    /// unfinished job. A new group begins with the unfinished jobs, as with the preset. The first
-    /// opening that turns on retention for an existing log in this way logs a warning.
+    /// unfinished job. A new group begins with the unfinished jobs, as with the preset.
+    ///
+    /// Unless you name the preset or `retention_rule=jobs`, finished messages stay until their room
+    /// is needed. That is two log files before the limit, but at least an eighth and at most a
+    /// quarter of it. On a disk, it is 5% or at most 1 GiB before appends would fail. An append
+    /// that reaches the limit sooner waits for retention, up to `page_cache_busy_timeout_ms`.
     ///
     /// The log can always have two files. Dead letters count towards the limit. Retries and appends
     /// that finish jobs are not refused. Each retry is a copy, so while many jobs fail quickly, the
@@ -527,13 +547,13 @@ options! {
     /// beyond `max_total_bytes`, but a file stays that a slave has not copied. Closing waits for
     /// its pass, which a slave leaves out.
     clean_resource_interval_ms: u64 = 10_000, "cleanResourceInterval", value::positive_ms, from 1;
-    /// With `false`, the store ignores `disk_space_clean_forcibly_ratio`: a full disk does not make
-    /// it delete young files.
-    clean_file_forcibly_enable: bool = true, "cleanFileForciblyEnable", value::switch;
+    /// Lets a full disk delete log files of any age. Without it, appends fail there, and young
+    /// files stay.
+    clean_file_forcibly_enable: bool = false, "cleanFileForciblyEnable", value::switch;
     /// If the disk is fuller than this, expired files are deleted at any hour.
     disk_max_used_space_ratio: u32 = 75, "diskMaxUsedSpaceRatio", value::percent, from 10 to 95;
-    /// If the disk is fuller than this, the oldest files are deleted at any age, if this can bring
-    /// it below the limit.
+    /// With `clean_file_forcibly_enable`: if the disk is fuller than this, the oldest files are
+    /// deleted at any age, if this can bring it below the limit.
     disk_space_clean_forcibly_ratio: u32 = 85,
         "diskSpaceCleanForciblyRatio", value::percent, from 30 to 85;
     /// If the disk is fuller than this, appends and new transactions fail with `DISK_USAGE_HIGH`.

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use super::settings::RETENTION_RULE;
 use super::{RetentionRule, Role, StoreOptions, WhenFull};
 
 /// The defaults of a store and its consumers. The store remembers its preset.
@@ -45,6 +46,22 @@ impl StoreOptions {
         self.when_full == WhenFull::Refuse && self.consume_queue_enable
     }
 
+    /// Whether finished messages stay until the limit or the disk needs their room. That is so if
+    /// the store has the rule `jobs`, and no program has asked for it.
+    #[doc(hidden)]
+    pub fn deletes_only_for_room(&self) -> bool {
+        self.retention_rule == RetentionRule::Jobs
+            && self.preset != Preset::Jobs
+            && self.named.has_default(RETENTION_RULE)
+    }
+
+    /// Sets the rule `jobs` without naming it.
+    #[doc(hidden)]
+    pub fn imply_rule_jobs(&mut self) {
+        self.retention_rule = RetentionRule::Jobs;
+        self.named.add_default(RETENTION_RULE);
+    }
+
     /// Gives the defaults of the preset and of `when_full` to each option that the program has not
     /// chosen. The size of log files depends on other options, and is chosen when the store is
     /// created.
@@ -63,8 +80,10 @@ impl StoreOptions {
         }
         defaults! {
             retention_enable = true;
-            retention_rule = RetentionRule::Jobs;
             clean_resource_interval_ms = 1000;
+        }
+        if self.retention_rule == plain.retention_rule && !self.named.has(RETENTION_RULE) {
+            self.imply_rule_jobs();
         }
         if self.preset != Preset::Jobs {
             return;

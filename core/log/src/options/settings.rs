@@ -3,12 +3,14 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use super::ages::is_unnamed_age;
 use super::{RetentionRule, StoreOptions};
 use crate::collections::{OrderedMap, OrderedSet};
 use crate::runtime::error::Result;
 use crate::runtime::progress::Callback;
 
 const STORE_HOST: &str = "store_host";
+pub(super) const RETENTION_RULE: &str = "retention_rule";
 
 /// Names of options, and their values as text.
 pub type Settings = OrderedMap<String, String>;
@@ -17,7 +19,7 @@ pub type Settings = OrderedMap<String, String>;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Named {
     all: OrderedSet<&'static str>,
-    /// Those that no process of a shared store has named, and that were set to their defaults.
+    /// Those that were set to their defaults, and that no program has named.
     defaults: OrderedSet<&'static str>,
 }
 
@@ -29,6 +31,14 @@ impl Named {
 
     pub(super) fn has(&self, name: &str) -> bool {
         self.all.contains(name)
+    }
+
+    pub(super) fn add_default(&mut self, name: &'static str) {
+        self.defaults.insert(name);
+    }
+
+    pub(super) fn has_default(&self, name: &str) -> bool {
+        self.defaults.contains(name)
     }
 }
 
@@ -81,13 +91,17 @@ impl StoreOptions {
         let defaults = Self::default().settings();
         let mut named = self.settings();
         named.retain(|name, value| self.named.has(name) || defaults.get(name) != Some(value));
+        named.retain(|name, value| !value.parse().is_ok_and(|hours| is_unnamed_age(name, hours)));
+        if self.deletes_only_for_room() {
+            named.remove(RETENTION_RULE);
+        }
         named
     }
 
     /// Whether a program has set this option by name.
     #[doc(hidden)]
     pub fn is_named(&self, name: &str) -> bool {
-        self.named.has(name) && !self.named.defaults.contains(name)
+        self.named.has(name) && !self.named.has_default(name)
     }
 
     /// The store host, if the program has chosen it.
@@ -169,7 +183,9 @@ mod tests {
         assert!(defaults.named_settings().is_empty());
         let read = defaults.with_settings(&defaults.settings()).unwrap();
         assert_eq!(read, defaults);
-        assert_eq!(read.named_settings().len(), NAMES.len());
+        // No release could read an unnamed age.
+        let ages = NAMES.iter().filter(|name| name.ends_with("_hours")).count();
+        assert_eq!(read.named_settings().len(), NAMES.len() - ages);
     }
 
     #[test]

@@ -4,6 +4,8 @@ use std::path::Path;
 
 use crate::files::mapped::{MAX_SEGMENT_SIZE_BYTES, MIN_SEGMENT_SIZE_BYTES};
 use crate::options::{Preset, RetentionRule, StoreOptions, WhenFull};
+use crate::runtime::error::{Error, Result, needs_engine};
+use crate::types::status::Status;
 
 /// The number of log files that fit into the `max_total_bytes` of a new store. Large messages need
 /// larger files, and then there are fewer.
@@ -46,6 +48,33 @@ pub fn max_log_bytes(options: &StoreOptions, file_bytes: u64) -> u64 {
         (WhenFull::Delete, _) | (_, 0) => 0,
         (WhenFull::Refuse, max) => max.max(LEAST_FILES * file_bytes),
     }
+}
+
+/// The size of the log above which finished messages go, if they go only for room. The rest of the
+/// limit takes the appends that come meanwhile.
+pub fn max_history_bytes(max_total_bytes: u64, file_bytes: u64) -> u64 {
+    let max = max_total_bytes.max(LEAST_FILES * file_bytes);
+    max - (2 * file_bytes).clamp(max / 8, max / 4)
+}
+
+/// Fails unless a log without the engine stays within `max_total_bytes`. `file_bytes` is the size
+/// of its files, if it has any.
+pub(crate) fn check_limit_of_log(options: &StoreOptions, file_bytes: Option<u64>) -> Result<()> {
+    let max = options.max_total_bytes;
+    if max == 0 {
+        return Ok(());
+    }
+    if options.when_full == WhenFull::Delete {
+        return Err(needs_engine("max_total_bytes without when_full=refuse"));
+    }
+    let least = LEAST_FILES * file_bytes.unwrap_or_else(|| new_file_bytes(options));
+    if max < least {
+        let what = "max_total_bytes cannot hold, because the log can always have two files";
+        return Err(Error::new(Status::InvalidArgument, what)
+            .expected(format!("at least {least}"), max)
+            .advise("raise it, or create the store with a smaller segment_size_bytes"));
+    }
+    Ok(())
 }
 
 /// Warns if the log of a store will not stay within `max_total_bytes`.

@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
+use super::settings::RETENTION_RULE;
 use super::{Preset, Settings, StoreOptions};
 use crate::files::text;
 use crate::runtime::error::{Error, OrFail, Result};
@@ -12,6 +13,10 @@ use crate::types::status::Status;
 const FILE: &str = "settings.json";
 
 pub const PRESET: &str = "preset";
+
+/// Says that a program has named the rule `jobs` beside `when_full=refuse`. Releases up to 0.6.0
+/// have stored that rule there by themselves.
+const RULE_IS_NAMED: &str = "retention_rule_is_named";
 
 const MAX_FILE_BYTES: usize = 1 << 20;
 
@@ -43,12 +48,29 @@ pub fn parse(text: &[u8], store: &Path) -> Result<Settings> {
         (name, value.as_str().map_or_else(|| value.to_string(), str::to_owned))
     };
     let mut settings: Settings = values.into_iter().map(as_text).collect();
+    if settings.remove(RULE_IS_NAMED).is_none() && refuses_with_rule_jobs(&settings) {
+        settings.remove(RETENTION_RULE);
+    }
     let options = StoreOptions::default().with_settings(&settings).map_err(|why| damaged(&why))?;
     // Callers compare this text, which a person may have typed in another case.
     if let Some(preset) = settings.get_mut(PRESET) {
         *preset = options.preset.to_string();
     }
     Ok(settings)
+}
+
+/// The text from which [`parse`] reads these settings.
+pub fn to_text(settings: &Settings) -> String {
+    let mut settings = settings.clone();
+    if refuses_with_rule_jobs(&settings) {
+        settings.insert(RULE_IS_NAMED.to_owned(), true.to_string());
+    }
+    format!("{:#}\n", serde_json::json!(settings))
+}
+
+fn refuses_with_rule_jobs(settings: &Settings) -> bool {
+    let has = |name: &str, value: &str| settings.get(name).is_some_and(|it| it == value);
+    has("when_full", "refuse") && has(RETENTION_RULE, "jobs")
 }
 
 /// The preset that a store remembers. An exclusive store without one needs no settings, so their

@@ -2,7 +2,7 @@
 //!
 //! 1. The store counts a check before it makes it: it appends the half message again with the new
 //!    count, and ends the older copy by an op message. So a check that crashes the process counts,
-//!    too.
+//!    too. Without a limit of checks, it counts only the first ones so, and the others in memory.
 //! 2. When a store is opened, the times in the half messages and the wall clock decide when the
 //!    next check is due. After that only the steady clock counts, because it cannot be set.
 //! 3. The thread starts when there is a checker and an open transaction. It sleeps until the next
@@ -35,6 +35,11 @@ use crate::types::status::Status;
 const MAX_SLEEP: Duration = Duration::from_secs(30);
 /// The shortest sleep. Checks that become due within it are made together.
 const MIN_SLEEP: Duration = Duration::from_millis(50);
+/// The `transaction_check_max` that is no limit.
+const NO_LIMIT: u32 = u32::MAX;
+/// Without a limit, so many checks of a transaction append its message again. The copies of further
+/// ones would fill the disk.
+const MAX_STORED_CHECKS: u32 = 15;
 
 /// The checker's decision about an open transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -121,7 +126,8 @@ impl TransactionCheck {
         self.message.property(PROPERTY_UNIQUE_KEY).map(std::borrow::Cow::into_owned)
     }
 
-    /// The number of this check of the transaction, counted from 1.
+    /// The number of this check of the transaction, counted from 1. Unless you name
+    /// `transaction_check_max`, the count continues from at most 15 after a restart.
     #[must_use]
     pub fn times(&self) -> u32 {
         self.times
@@ -375,13 +381,18 @@ impl Transactions {
             }
         };
         match real_queue(&message) {
-            Ok((topic, queue_id)) if times < max => {
-                let times = times + 1;
-                let record = message.record();
-                let name = PROPERTY_TRANSACTION_CHECK_TIMES;
-                let properties = with_number(record.properties_raw(), name, times);
-                let appended = self.write_renewed(&record, &properties);
-                let half = self.move_half(&mut halves, half, appended, times)?;
+            Ok((topic, queue_id)) if max == NO_LIMIT || times < max => {
+                let times = times.saturating_add(1);
+                let half = if max == NO_LIMIT && times > MAX_STORED_CHECKS {
+                    open.times = times;
+                    half
+                } else {
+                    let record = message.record();
+                    let name = PROPERTY_TRANSACTION_CHECK_TIMES;
+                    let properties = with_number(record.properties_raw(), name, times);
+                    let appended = self.write_renewed(&record, &properties);
+                    self.move_half(&mut halves, half, appended, times)?
+                };
                 let is_stopped = Arc::default();
                 Some(TransactionCheck { message, half, topic, queue_id, times, is_stopped })
             }

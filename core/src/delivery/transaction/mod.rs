@@ -141,8 +141,8 @@ impl Transaction {
     /// # Errors
     ///
     /// - [`Status::NoSuchTransaction`]: the store ended the transaction without its message,
-    ///   because the transaction checker answered [`TransactionAnswer::Rollback`] or did not know
-    ///   the answer too often.
+    ///   because the transaction checker answered [`TransactionAnswer::Rollback`], or did not
+    ///   know the answer `transaction_check_max` times.
     /// - Those of [`Store::commit_transaction`](crate::Store::commit_transaction).
     ///
     /// [`TransactionAnswer::Rollback`]: crate::TransactionAnswer::Rollback
@@ -349,8 +349,8 @@ impl Transactions {
     }
 
     /// Returns the half messages of open transactions that begin before `end`. The second list has
-    /// those that are so old that RocketMQ gives up their transactions. Returns `None` while a call
-    /// ends one of these transactions, because the transaction is open again if that call fails.
+    /// those that have reached the age of retention. Returns `None` while a call ends one of these
+    /// transactions, because the transaction is open again if that call fails.
     ///
     /// Leaves out unreadable half messages, because they cannot be committed.
     pub(crate) fn halves_before(&self, end: u64) -> Option<(Vec<MessageView>, Vec<MessageView>)> {
@@ -366,9 +366,10 @@ impl Transactions {
         Some(readable.partition(|half| !self.is_too_old(half)))
     }
 
-    /// Whether RocketMQ would give up the transaction of a half message.
+    /// Whether the transaction of a half message has reached the age of retention, if one applies.
     fn is_too_old(&self, half: &MessageView) -> bool {
-        let old_ms = self.writer.options.file_reserved_time_hours.saturating_mul(3_600_000);
+        let Some(hours) = self.writer.options.max_age_hours() else { return false };
+        let old_ms = hours.saturating_mul(3_600_000);
         // A half message that was appended again keeps the time at which its transaction began.
         let begun = beginning(&half.record());
         let age_ms = self.writer.clock_steps.age_ms(begun, half.born_timestamp_ms());

@@ -69,12 +69,18 @@ pub(super) struct Run {
     serial: u64,
 }
 
+/// No run lasts so long.
+pub(super) const NO_AGE_HOURS: u64 = 100_000;
+
 impl Setup {
     fn store_options(self) -> Checked<StoreOptions> {
         let mut options = Machine::options().with(|it| {
             it.max_total_bytes = self.max_files * SEGMENT;
             it.dedup_window_ms = self.dedup_window.ms().unsigned_abs();
-            it.file_reserved_time_hours = self.reserved_hours;
+            // With a size, no age is the default.
+            if self.reserved_hours != NO_AGE_HOURS || self.max_files == 0 {
+                it.file_reserved_time_hours = self.reserved_hours;
+            }
             it.keep_unconsumed_hours = self.keep_unconsumed_hours;
             it.keep_dead_letters_hours = self.keep_dead_letters_hours;
         });

@@ -8,6 +8,7 @@ use super::plan::{
     Answer, How, Job, KEYS, Kind, Profile, Repeat, Rule, SETUP, Series, Setup, Span, Stop, TOPICS,
     When,
 };
+use super::run::NO_AGE_HOURS;
 use crate::tests::scene::Random;
 
 const SPANS: [Span; 14] = [
@@ -179,7 +180,7 @@ impl Generator {
             tags: SETUP.tags,
             max_files: self.pick(&[0, 0, 2, 4]),
             dedup_window: self.pick(&[Secs(10), Hours(1), Hours(1), Days(30)]),
-            reserved_hours: self.pick(&[1, 72, 72, 100_000]),
+            reserved_hours: self.pick(&[1, 72, 72, NO_AGE_HOURS]),
             keep_unconsumed_hours: self.pick(&[5, 720, 720]),
             keep_dead_letters_hours: self.pick(&[5, 720, 720]),
             competing: self.percent(85),

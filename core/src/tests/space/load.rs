@@ -1,5 +1,6 @@
 //! A random mix of imports, keys, results, retries, readers and restarts, in virtual time.
 
+use std::cell::Cell;
 use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
@@ -62,6 +63,8 @@ pub(super) struct Load<'d> {
     pub(super) jobs: Vec<Job>,
     /// The number of jobs when an append was first refused.
     first_refused: Option<usize>,
+    /// Whether a call has found no space since the last round with room.
+    pub(super) was_refused: Cell<bool>,
     seed: u64,
     random: Random,
     clock: Arc<TestClock>,
@@ -113,6 +116,7 @@ impl<'d> Load<'d> {
             options,
             jobs: Vec::new(),
             first_refused: None,
+            was_refused: Cell::new(false),
             seed,
             random,
             clock,
@@ -210,6 +214,7 @@ impl<'d> Load<'d> {
         if let Err(error) = &outcome {
             let for_space = [Status::DiskFull, Status::DiskUsageHigh, Status::DispatchBlocked];
             assert!(for_space.contains(&error.status()), "{self}: {error}");
+            self.was_refused.set(true);
         }
         outcome.ok()
     }

@@ -11,6 +11,7 @@ fn options() -> StoreOptions {
     StoreOptions::default().with(|it| {
         it.segment_size_bytes = 16 * MIB;
         it.retention_enable = true;
+        it.clean_file_forcibly_enable = true;
         it.clean_resource_interval_ms = 3_600_000;
     })
 }

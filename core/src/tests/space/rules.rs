@@ -6,13 +6,18 @@ use crate::{RetentionRule, StoreOptions, WhenFull};
 
 pub(super) const KEPT_MS: i64 = 3_600_000;
 const MAX_TOTAL_BYTES: u64 = 4 << 20;
-/// Above this, retention may delete young messages. The first pages of a reserve count as used, so
-/// it is less than the option.
+/// With `when_full=refuse`, finished messages stay while the log has at most this size, and the
+/// disk is at most so full.
+const HISTORY_BYTES: u64 = MAX_TOTAL_BYTES / 8 * 7;
+const HISTORY_PERCENT: u32 = 60;
+/// Above this, `clean_file_forcibly_enable` may delete young messages. The first pages of a reserve
+/// count as used, so it is less than the option.
 const FORCIBLY_PERCENT: u32 = 83;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Rule {
     Age,
+    /// A size without an age.
     Size,
     Jobs,
     RefuseAtLimit,
@@ -40,8 +45,12 @@ impl Rule {
             it.segment_size_bytes =
                 (128 << 10) << random.below(if self.keeps_jobs() { 2 } else { 4 });
             it.retention_enable = true;
-            it.file_reserved_time_hours = 1;
         });
+        // Without an age, nothing else would free a disk that is full below the limit.
+        options.clean_file_forcibly_enable = random.below(2) == 0 || self == Self::Size;
+        if self != Self::Size {
+            options.file_reserved_time_hours = 1;
+        }
         if matches!(self, Self::Size | Self::RefuseAtLimit) {
             options.max_total_bytes = MAX_TOTAL_BYTES;
         } else {
@@ -59,8 +68,8 @@ impl Rule {
 }
 
 impl Load<'_> {
-    /// Runs a round of retention. Checks what the rules `Age` and `Size` have deleted. For the
-    /// others, the end of the load shows whether a job is lost.
+    /// Runs a round of retention. Checks that the rule allows what it has deleted. The end of the
+    /// load shows whether an unfinished job is lost.
     pub(super) fn retain(&mut self) {
         self.settle();
         let store = &self.store;
@@ -69,7 +78,15 @@ impl Load<'_> {
         // the other order.
         let reserved = self.disk.reserved_bytes(store);
         let usage = self.disk.usage().with_freed(reserved.min(self.disk.reserved_bytes(store)));
+        let has_room = store.max_offset().get() - first <= HISTORY_BYTES
+            && usage.used_percent() <= HISTORY_PERCENT;
         self.unless_full(store.cleaner().round(|| false));
+        if self.rule == Rule::RefuseAtLimit && has_room {
+            // An append that has found the disk full in the meantime gets one file.
+            let deleted = store.min_offset().get() - first;
+            let max = if self.was_refused.take() { self.options.segment_size_bytes } else { 0 };
+            assert!(deleted <= max, "{self}: {deleted} bytes were deleted without a need");
+        }
         if self.rule.keeps_jobs() {
             return;
         }
@@ -77,11 +94,12 @@ impl Load<'_> {
         let end = store.max_offset().get();
         for start in (first..store.min_offset().get()).step_by(file_bytes as usize) {
             let newest = self.jobs.iter().rfind(|job| job.offset < start + file_bytes).unwrap();
-            let is_old = self.now_ms() - newest.stored_ms >= KEPT_MS;
+            let is_old = self.rule == Rule::Age && self.now_ms() - newest.stored_ms >= KEPT_MS;
             let is_too_much = self.rule == Rule::Size && end - start > MAX_TOTAL_BYTES;
             // The end of a file can be without space.
             let percent = usage.with_freed((start - first) / 8 * 7).used_percent();
-            let is_allowed = is_old || is_too_much || percent > FORCIBLY_PERCENT;
+            let is_forced = self.options.clean_file_forcibly_enable && percent > FORCIBLY_PERCENT;
+            let is_allowed = is_old || is_too_much || is_forced;
             assert!(is_allowed, "{self}: the young file {start} was deleted at {percent}%");
         }
     }

@@ -7,6 +7,7 @@
 //! | the *room of retention* for its copies | free, but not for appends | `retention_room` |
 
 pub(crate) mod ballast;
+mod demand;
 mod reserves;
 mod retention_room;
 
@@ -15,6 +16,8 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 
+use demand::Demand;
+pub use demand::is_nearly_full;
 pub(crate) use reserves::LEAST_KEPT_BYTES;
 pub use reserves::{Reserves, device_of};
 use retention_room::RetentionRoom;
@@ -108,6 +111,7 @@ pub struct SpaceAccount {
     /// Whether retention moves jobs by itself, and so needs room.
     keeps_room: AtomicBool,
     room: Mutex<RetentionRoom>,
+    demand: Demand,
     /// How full the file system is while appends are refused for it, in per cent. Otherwise 0.
     refusing_percent: AtomicU32,
     /// Up to this physical offset, no append needs a look at the disk.
@@ -135,6 +139,7 @@ impl SpaceAccount {
             created: Mutex::default(),
             keeps_room: AtomicBool::new(false),
             room: Mutex::default(),
+            demand: Demand::default(),
             refusing_percent: AtomicU32::new(0),
             unchecked_end: AtomicU64::new(u64::MAX),
         }

@@ -49,13 +49,12 @@ public final class Transactions {
    * <p>The store asks first when the message is older than the option {@code
    * transaction_timeout_ms}, or than the seconds in its property {@code
    * CHECK_IMMUNITY_TIME_IN_SECONDS}. While the answer is {@link TransactionAnswer#UNKNOWN}, it asks
-   * again every {@code transaction_check_interval_ms}, at most {@code transaction_check_max} times.
-   * Then it ends the transaction and puts the half message into queue 0 of the topic {@code
-   * TRANS_CHECK_MAX_TIME_TOPIC}. The count continues after the store is closed and opened again.
+   * again every {@code transaction_check_interval_ms}. If you name {@code transaction_check_max},
+   * it asks at most so many times, also across openings. Then it ends the transaction and puts the
+   * half message into queue 0 of the topic {@code TRANS_CHECK_MAX_TIME_TOPIC}.
    *
-   * <p>By default, the store asks after 6 seconds, then every 30 seconds, and 15 times in all. So
-   * raise {@code transaction_check_max} if your work can take more than 7 minutes. A shared store
-   * asks in any process that has a checker.
+   * <p>By default, the store asks after 6 seconds, and then every 30 seconds. A shared store asks
+   * in any process that has a checker.
    *
    * @param checker the checker. If it refers to the store, the store is never garbage collected,
    *     and you must close it

@@ -227,7 +227,7 @@ class RetentionTest extends StoreTestCase {
 
   @Test
   void filesGoWhenAskedAndWhatWasReadStays() {
-    try (CairnStore store = openWithFiles(StoreOptions.builder())) {
+    try (CairnStore store = openWithFiles(StoreOptions.builder().maxTotalBytes(1L << 30))) {
       fill(store, 200);
       assertEquals(0, store.removeExpired().files());
       long end = store.positions().maxOffset();
