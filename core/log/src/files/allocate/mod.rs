@@ -324,6 +324,9 @@ impl Allocator {
                 return Ok(value);
             }
             if let Some(error) = state.failure.take() {
+                if error.status() == Status::DiskFull {
+                    self.settings.space.report_full();
+                }
                 return Err(error);
             }
             if state.stopped {
