@@ -3678,13 +3678,16 @@ cairn_status cairn_store_rollback_transaction(struct cairn_store *store,
 // log is larger than `max_total_bytes`. It does this at any hour, also without `retention_enable`.
 // The queues then begin later.
 //
+// An age applies if you have named one. With `retention_enable` and without a size, it is 72 hours
+// by default. The call fails if the options have no rule at all.
+//
 // First syncs the log. Only whole files are deleted, the oldest first. The newest file stays, and
 // so do files with messages that are not yet dispatched. Messages that you have read stay valid.
 // If a file cannot be deleted, the call fails, and this file and all after it stay.
 //
 // With the `retention_rule` `jobs`, which the preset `jobs` chooses, age and size do not count.
 // The call then deletes the files whose jobs are finished, and moves the messages that are still
-// needed.
+// needed. If only `when_full` has chosen that rule, it does so only if their room is needed.
 //
 // The documentation of the option `retention_rule` says how messages move. With that rule, a log
 // that is larger than `max_total_bytes` loses no job. A master keeps the files that a slave has
@@ -3865,18 +3868,17 @@ void cairn_open_transactions_free(struct cairn_open_transactions *transactions);
 //
 // The store asks first when the message is older than the option `transaction_timeout_ms`, or than
 // the seconds in its property `CHECK_IMMUNITY_TIME_IN_SECONDS`. While the answer is unknown, it
-// asks again every `transaction_check_interval_ms`, at most `transaction_check_max` times. Then it
-// ends the transaction and puts the half message into queue 0 of the topic
-// `TRANS_CHECK_MAX_TIME_TOPIC`. The count continues after the store is closed and opened again.
+// asks again every `transaction_check_interval_ms`. If you name `transaction_check_max`, it asks
+// at most so many times, also across openings. Then it ends the transaction and puts the half
+// message into queue 0 of the topic `TRANS_CHECK_MAX_TIME_TOPIC`.
 //
 // `release` can be NULL. It is called when `callback` is not called again, because another one was
 // set or the store was closed. It is not called if this function fails.
 //
 // Gives `CAIRN_STATUS_INVALID_ARGUMENT` in a store without queues.
 //
-// By default, the store asks after 6 seconds, then every 30 seconds, and 15 times in all. So raise
-// `transaction_check_max` if your work can take more than 7 minutes. A shared store asks in any
-// process that has a checker.
+// By default, the store asks after 6 seconds, and then every 30 seconds. A shared store asks in
+// any process that has a checker.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_set_transaction_checker(struct cairn_store *store,
                                                  cairn_transaction_callback callback,

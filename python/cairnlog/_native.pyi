@@ -2130,7 +2130,8 @@ class Store(ReadableStore):
               messages with a delay level it has delivered; at least 1 ms; default 10000 ms
           transaction_timeout_ms: The age at which the store first asks the transaction
               checker about an open transaction; at least 1 ms; default 6000 ms
-          transaction_check_max: How many checks one transaction gets; at least 1; default 15
+          transaction_check_max: How many checks one transaction gets, by default without a
+              limit; at least 1; default 4294967295
           transaction_check_interval_ms: The time between two checks of one transaction; at
               least 1 ms; default 30000 ms
 
@@ -2144,8 +2145,8 @@ class Store(ReadableStore):
               that wait for a group; at most 8760000 hours; default 720 hours
           keep_dead_letters_hours: With the rule `jobs`: how long the store keeps a dead
               letter that is not retried or deleted; at most 8760000 hours; default 720 hours
-          file_reserved_time_hours: The age at which a log file expires; at most 8760000
-              hours; default 72 hours
+          file_reserved_time_hours: The age at which a log file expires, by default only with
+              `retention_enable` and without a size; at most 8760000 hours; default 72 hours
           delete_when: The hours of the day, in local time, in which the store deletes files
               that are old enough: 0 to 23, separated by `;`; default 04
           max_total_bytes: The log's size limit, or 0 for none; default 0 B
@@ -2157,12 +2158,11 @@ class Store(ReadableStore):
               at least 1 ms; default 10000 ms
           disk_max_used_space_ratio: If the disk is fuller than this, expired files are
               deleted at any hour; 10% to 95%; default 75%
-          clean_file_forcibly_enable: With `false`, the store ignores
-              `disk_space_clean_forcibly_ratio`: a full disk does not make it delete young
-              files; default True
-          disk_space_clean_forcibly_ratio: If the disk is fuller than this, the oldest files
-              are deleted at any age, if this can bring it below the limit; 30% to 85%;
-              default 85%
+          clean_file_forcibly_enable: Lets a full disk delete log files of any age; default
+              False
+          disk_space_clean_forcibly_ratio: With `clean_file_forcibly_enable`: if the disk is
+              fuller than this, the oldest files are deleted at any age, if this can bring it
+              below the limit; 30% to 85%; default 85%
           disk_space_warning_ratio: If the disk is fuller than this, appends and new
               transactions fail with `DISK_USAGE_HIGH`; 35% to 90%; default 90%
 
@@ -2855,6 +2855,9 @@ class Store(ReadableStore):
         while the log is larger than `max_total_bytes`. It does this at any hour, also without
         `retention_enable`. The queues then begin later.
 
+        An age applies if you have named one. With `retention_enable` and without a size, it
+        is 72 hours by default. The call fails if the options have no rule at all.
+
         First syncs the log. Only whole files are deleted, the oldest first. The newest file
         stays, and so do files with messages that are not yet dispatched. Messages that you
         have read stay valid. If a file cannot be deleted, the call fails, and this file and
@@ -2862,7 +2865,8 @@ class Store(ReadableStore):
 
         With the `retention_rule` `jobs`, which the preset `jobs` chooses, age and size do not
         count. The call then deletes the files whose jobs are finished, and moves the messages
-        that are still needed.
+        that are still needed. If only `when_full` has chosen that rule, it does so only if
+        their room is needed.
 
         The documentation of the option `retention_rule` says how messages move. With that
         rule, a log that is larger than `max_total_bytes` loses no job. A master keeps the
@@ -3099,9 +3103,9 @@ class Store(ReadableStore):
         value mean UNKNOWN; all but None are logged. A check that SystemExit or a cancelled
         task stops does not count.
 
-        After `transaction_check_max` checks the store ends the transaction and appends its
-        message to queue 0 of the topic "TRANS_CHECK_MAX_TIME_TOPIC". The count continues when
-        the store is opened again.
+        If you name `transaction_check_max`, the store ends the transaction after so many
+        checks, and appends its message to queue 0 of the topic "TRANS_CHECK_MAX_TIME_TOPIC".
+        The count continues when the store is opened again.
 
         The function runs on one thread of the store. It may use the store, but must not close
         it. `close` waits for it. An `async def` function runs there, too, in an event loop of

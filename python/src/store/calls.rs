@@ -472,13 +472,17 @@ impl Store {
     /// the log is larger than `max_total_bytes`. It does this at any hour, also without
     /// `retention_enable`. The queues then begin later.
     ///
+    /// An age applies if you have named one. With `retention_enable` and without a size, it is 72
+    /// hours by default. The call fails if the options have no rule at all.
+    ///
     /// First syncs the log. Only whole files are deleted, the oldest first. The newest file stays,
     /// and so do files with messages that are not yet dispatched. Messages that you have read stay
     /// valid. If a file cannot be deleted, the call fails, and this file and all after it stay.
     ///
     /// With the `retention_rule` `jobs`, which the preset `jobs` chooses, age and size do not
     /// count. The call then deletes the files whose jobs are finished, and moves the messages that
-    /// are still needed.
+    /// are still needed. If only `when_full` has chosen that rule, it does so only if their room is
+    /// needed.
     ///
     /// The documentation of the option `retention_rule` says how messages move. With that rule, a
     /// log that is larger than `max_total_bytes` loses no job. A master keeps the files that a

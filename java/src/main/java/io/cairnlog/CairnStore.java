@@ -861,13 +861,17 @@ public final class CairnStore extends ReadableStore {
    * while the log is larger than {@code max_total_bytes}. It does this at any hour, also without
    * {@code retention_enable}. The queues then begin later.
    *
+   * <p>An age applies if you have named one. With {@code retention_enable} and without a size, it
+   * is 72 hours by default. The call fails if the options have no rule at all.
+   *
    * <p>First syncs the log. Only whole files are deleted, the oldest first. The newest file stays,
    * and so do files with messages that are not yet dispatched. Messages that you have read stay
    * valid. If a file cannot be deleted, the call fails, and this file and all after it stay.
    *
    * <p>With the {@code retention_rule} {@code jobs}, which the preset {@code jobs} chooses, age and
    * size do not count. The call then deletes the files whose jobs are finished, and moves the
-   * messages that are still needed.
+   * messages that are still needed. If only {@code when_full} has chosen that rule, it does so only
+   * if their room is needed.
    *
    * <p>The documentation of the option {@code retention_rule} says how messages move. With that
    * rule, a log that is larger than {@code max_total_bytes} loses no job. A master keeps the files

@@ -569,8 +569,9 @@ public final class StoreOptions {
     }
 
     /**
-     * How many checks one transaction gets. Then the store moves its message to the topic {@code
-     * TRANS_CHECK_MAX_TIME_TOPIC}. A shared store keeps it. At least 1; default 15.
+     * How many checks one transaction gets, by default without a limit. After the last one, the
+     * store moves its message to the topic {@code TRANS_CHECK_MAX_TIME_TOPIC}. A shared store keeps
+     * it. At least 1; default 4294967295.
      */
     public Builder transactionCheckMax(int value) {
       return set("transaction_check_max", value);
@@ -618,8 +619,9 @@ public final class StoreOptions {
     }
 
     /**
-     * The age at which a log file expires. Its newest message counts, so a copy of the store does
-     * not become younger. A shared store keeps it. At most 8760000 hours; default 72 hours.
+     * The age at which a log file expires, by default only with {@code retention_enable} and
+     * without a size. Its newest message counts, so a copy of the store does not become younger. A
+     * shared store keeps it. At most 8760000 hours; default 72 hours.
      */
     public Builder fileReservedTimeHours(int value) {
       return set("file_reserved_time_hours", value);
@@ -677,8 +679,8 @@ public final class StoreOptions {
     }
 
     /**
-     * With {@code false}, the store ignores {@code disk_space_clean_forcibly_ratio}: a full disk
-     * does not make it delete young files. A shared store keeps it. Default true.
+     * Lets a full disk delete log files of any age. Without it, appends fail there, and young files
+     * stay. A shared store keeps it. Default false.
      */
     public Builder cleanFileForciblyEnable(boolean value) {
       return set("clean_file_forcibly_enable", value);
@@ -693,8 +695,9 @@ public final class StoreOptions {
     }
 
     /**
-     * If the disk is fuller than this, the oldest files are deleted at any age, if this can bring
-     * it below the limit. A shared store keeps it. 30% to 85%; default 85%.
+     * With {@code clean_file_forcibly_enable}: if the disk is fuller than this, the oldest files
+     * are deleted at any age, if this can bring it below the limit. A shared store keeps it. 30% to
+     * 85%; default 85%.
      */
     public Builder diskSpaceCleanForciblyRatio(int value) {
       return set("disk_space_clean_forcibly_ratio", value);
