@@ -369,7 +369,7 @@ options! {
     ///
     /// The mark is in the field `prepared_transaction_offset`, which must be 0 in a batch. This
     /// version reads it as 0. RocketMQ and earlier versions ignore the mark, but show it there.
-    append_batch_mark: bool = false, "", value::switch;
+    append_batch_mark: bool = true, "", value::switch;
     /// Verifies the CRCs of the records that recovery reads.
     check_crc_on_recover: bool = true, "checkCRCOnRecover", value::switch;
     /// Verifies the CRC of each message that the store returns. `read_at` verifies it in any case.
