@@ -125,6 +125,9 @@ pub use cairnlog_log::{
 
 pub use backup::{BackupReport, backup, backup_with_progress};
 #[doc(hidden)]
+pub use cairnlog_log::{BatchEncoder, Input};
+pub use cairnlog_log::{encode_batch, encode_batch_item};
+#[doc(hidden)]
 pub use delivery::delay::check_local_time_zone;
 pub use delivery::delay::{DelayQuery, DelayedMessage, DelayedMessages, Schedule};
 #[doc(hidden)]
@@ -142,7 +145,6 @@ pub use delivery::read::{
 pub use delivery::transaction::{
     Transaction, TransactionAnswer, TransactionCheck, TransactionChecker,
 };
-pub use files::codec::batch::{encode_batch, encode_batch_item};
 pub use files::codec::properties::{
     PROPERTY_CHECK_IMMUNITY_TIME, PROPERTY_DELAY, PROPERTY_ERROR, PROPERTY_FINISHES,
     PROPERTY_INNER_BASE, PROPERTY_INNER_NUM, PROPERTY_KEYS, PROPERTY_OUTBOX_ID, PROPERTY_PACK,

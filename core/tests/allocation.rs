@@ -73,7 +73,7 @@ fn an_append_allocates_nothing() {
                 .properties(&properties)
                 .wait_store_ok(false),
             Message::new("delayed", &body).tag("tag").delay_level(18),
-            Message::new("delayed", &body).properties(&[("DELAY", "17")]),
+            Message::new("delayed", &body).properties(&properties).delay_level(17),
             Message {
                 born_host: Some("[2001:db8::1]:65535".parse().unwrap()),
                 ..Message::new("plain", &body)

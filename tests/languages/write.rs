@@ -132,7 +132,8 @@ fn append(store: &Store, lines: &[String], in_flight: &mut InFlight) -> Outcome<
             }
         }
         "batch" => {
-            let items = &encode_batch(&messages)?;
+            let without_time = |it: &_| Message { born_timestamp_ms: None, ..*it };
+            let items = &encode_batch(&messages.iter().map(without_time).collect::<Vec<_>>())?;
             let shared =
                 Message { tag: None, keys: &[], properties: &[], body: b"", ..messages[0] };
             show(store, id, store.append_batch(&EncodedBatch { shared, items })?)?;

@@ -165,7 +165,7 @@ fn only_messages_that_wait_are_copied_as_such() {
     let record = |topic: &str, body: &str, offset: i64, names: i64, properties: Value| {
         json!({
             "topic": topic, "body": body, "physical_offset": offset,
-            "born_timestamp": 1000 + offset,
+            "born_timestamp": 1000 + offset, "born_host": "10.0.0.1:4711",
             "prepared_transaction_offset": names, "properties": properties,
         })
     };
@@ -260,11 +260,16 @@ fn revoked_jobs_with_a_delay_level_are_neither_counted_nor_copied() {
 }
 
 #[test]
-fn a_line_with_the_property_delay_is_delayed() {
+fn only_the_copy_of_a_record_can_have_the_property_delay() {
     let (_directory, store) = new_store();
-    let line = b"{\"topic\":\"T\",\"body\":\"x\",\"properties\":{\"DELAY\":\"18\"}}\n";
+    let mut line = json!({"topic": "T", "body": "x", "properties": {"DELAY": "18"}});
     let arguments = ["append", &store, "--format", "jsonl", "--segment-size", "64K"];
-    stdout_of(&run_with_input(&arguments, line));
+    let refused = run_with_input(&arguments, format!("{line}\n").as_bytes());
+    assert_eq!(refused.status.code(), Some(1));
+    assert!(String::from_utf8_lossy(&refused.stderr).contains("use delay_level"));
+    line["born_timestamp"] = json!(7);
+    line["born_host"] = json!("10.0.0.1:4711");
+    stdout_of(&run_with_input(&arguments, format!("{line}\n").as_bytes()));
     assert_eq!(records(&store)[0]["topic"], "SCHEDULE_TOPIC_XXXX");
 }
 

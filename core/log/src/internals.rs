@@ -27,9 +27,10 @@ pub use crate::commit_log::next_offsets::{SavedOffsets, TOPIC_QUEUE_TABLE_FILE};
 
 // Checks messages, and builds their records.
 pub use crate::commit_log::{
-    Delayed, RAISE_SIZE, RecordBuilder, StoredBody, check_batch_size, check_queue_id, check_topic,
-    properties_of, same_directory, waits,
+    Delayed, RAISE_SIZE, RecordBuilder, StoredBody, check_queue_id, check_topic, properties_of,
+    same_directory,
 };
+pub use crate::files::codec::compression::MAX_CONTENT_BYTES;
 
 // Describes an append to a `Log`, and takes over those that are jobs.
 pub use crate::append::{Appends, Caller, JobWriter, Placement, out_of_line};

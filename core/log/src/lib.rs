@@ -164,11 +164,16 @@ mod tests;
 #[doc(hidden)]
 pub mod types;
 
+#[doc(hidden)]
+pub use append::Input;
 pub use append::{ANY_QUEUE, AppendFuture, Pending, QueueAppender};
 pub use checkpoint::StoreCheckpoint;
 pub use commit_log::recover::RecoveryReport;
 pub use commit_log::{Batch, MessageView, Scan};
-pub use files::codec::batch::{encode_batch, encode_batch_item};
+pub use files::codec::batch::encode_batch_item;
+#[doc(hidden)]
+pub use files::codec::batch_encoder::BatchEncoder;
+pub use files::codec::batch_encoder::encode_batch;
 pub use files::codec::properties::{
     PROPERTY_CHECK_IMMUNITY_TIME, PROPERTY_DELAY, PROPERTY_ERROR, PROPERTY_FINISHES,
     PROPERTY_INNER_BASE, PROPERTY_INNER_NUM, PROPERTY_KEYS, PROPERTY_OUTBOX_ID, PROPERTY_PACK,

@@ -9,7 +9,7 @@ use crate::collections::{json_fields, json_object};
 use crate::files::clock::{Clock, SystemClock};
 use crate::files::codec::inherited::own_properties;
 use crate::files::codec::properties::{
-    PROPERTY_DELAY, PROPERTY_EXPIRES, PROPERTY_OUTBOX_ID, PROPERTY_TOPIC_PRIORITIES,
+    PROPERTY_EXPIRES, PROPERTY_OUTBOX_ID, PROPERTY_TOPIC_PRIORITIES,
 };
 use crate::job_types::row_id::RowId;
 use crate::jobs::Rule;
@@ -86,7 +86,7 @@ pub(crate) fn encode_options(message: &Message<'_>, now_ms: i64, level_ms: i64) 
         return Err(Error::new(Status::InvalidArgument, what));
     }
     let due_ms = message.due.at_ms(now_ms).max(now_ms).saturating_add(level_ms);
-    let properties = own_properties(message).into_iter().filter(|it| it.0 != PROPERTY_DELAY);
+    let properties = own_properties(message)?.into_iter();
     let for_relay = topic_priorities_of(message).map(|count| (PROPERTY_TOPIC_PRIORITIES, count));
     let properties = properties.chain(for_relay);
     let properties = json_fields(properties.map(|(name, it)| (name.to_owned(), json!(it))));
@@ -195,7 +195,7 @@ impl<'a> RowJob<'a> {
                 _ => return Err(wrong("options", "the names in the manual", name)),
             }
         }
-        let mut properties = own_properties(&message.properties(&pairs));
+        let mut properties = own_properties(&message.properties(&pairs))?;
         properties.extend(expiry.as_deref().map(|end| (PROPERTY_EXPIRES, end)));
         properties.push((PROPERTY_OUTBOX_ID, self.id_text));
         properties.extend(more);

@@ -1,6 +1,6 @@
 //! What a process of a shared store can ask its leader to append.
 
-use cairnlog_log::internals::{Appends, waits};
+use cairnlog_log::internals::Appends;
 
 use crate::types::message::Message;
 
@@ -25,7 +25,7 @@ impl Submission<'_> {
     pub(crate) fn wait(&self) -> bool {
         match self {
             Self::Messages(appends) => appends.wait(),
-            Self::Half(message) => waits(message),
+            Self::Half(message) => message.wait_store_ok,
         }
     }
 }

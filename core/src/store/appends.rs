@@ -1,13 +1,13 @@
 //! The append calls of a store and of its prepared queues.
 
+use std::ops::Range;
 use std::sync::Arc;
 
-use cairnlog_log::internals::{Appends, Caller, Placement, check_batch_size};
-use cairnlog_log::{AppendFuture, CompletionSink, Compression, Pending};
+use cairnlog_log::internals::{Appends, Caller, Placement};
+use cairnlog_log::{AppendFuture, CompletionSink, Compression, Input, Pending};
 
 use super::Store;
 use super::queue_appender::QueueAppender;
-use crate::files::codec::batch::{encode_batch, encoded_batch_bytes};
 use crate::runtime::error::Result;
 use crate::types::message::{EncodedBatch, Message};
 use crate::types::offset::{AppendResult, QueueOffset};
@@ -107,9 +107,8 @@ impl Store {
     }
 
     /// Appends the messages of an encoded batch as consecutive records in one log file: all of them
-    /// or none. This also holds for readers in other processes, and after a crash of this one.
-    /// After a power failure, it holds with
-    /// [`append_batch_mark`](crate::StoreOptions::append_batch_mark).
+    /// or none. This also holds for readers in other processes, and after a crash of this one or a
+    /// power failure.
     ///
     /// If the batch names neither a queue nor keys, and all its messages have the same first key,
     /// it goes to the queue of this key.
@@ -117,7 +116,8 @@ impl Store {
     /// # Errors
     ///
     /// - [`Status::BatchIllegal`]: the encoding is malformed, the batch is empty or too large, an
-    ///   item has no body, or the batch is transactional or delayed.
+    ///   item has no body or contradicts [what all share](EncodedBatch::shared), or the batch is
+    ///   transactional or delayed.
     /// - Those of [`Store::append`].
     pub fn append_batch(&self, batch: &EncodedBatch<'_>) -> Result<AppendResult> {
         self.kind.append_one(Appends::batch(batch))
@@ -139,12 +139,10 @@ impl Store {
         self.kind.begin_one(Appends::batch(batch), Caller::WaitsLater)
     }
 
-    /// Like [`encode_batch`], but first fails if the batch is too large for this store.
+    /// Fails if an input that has grown over these sizes is too large for this store.
     #[doc(hidden)]
-    pub fn encode_batch(&self, messages: &[Message<'_>]) -> Result<Vec<u8>> {
-        let bytes = encoded_batch_bytes(messages);
-        check_batch_size(bytes, self.kind.size_limit_for(bytes)?)?;
-        encode_batch(messages)
+    pub fn check_growth(&self, input: Input, bytes: Range<usize>) -> Result<()> {
+        self.kind.check_growth(input, bytes)
     }
 
     /// Appends a message only if it gets this queue offset, so only if no other message was

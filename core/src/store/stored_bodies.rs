@@ -1,8 +1,11 @@
-//! Compresses messages in the process of their caller, before they go to a leader or a broker. The
-//! log does that itself for the appends that reach it directly.
+//! Compresses messages in the process of their caller, before they go to a leader or a broker, and
+//! refuses oversized ones before they are copied. The log does that itself for the appends that
+//! reach it directly.
 
-use cairnlog_log::Pending;
-use cairnlog_log::internals::{Appends, Caller, StoredBody};
+use std::ops::Range;
+
+use cairnlog_log::internals::{Appends, Caller, MAX_CONTENT_BYTES, StoredBody};
+use cairnlog_log::{Input, Pending};
 
 use super::Store;
 use super::kind::Kind;
@@ -12,9 +15,16 @@ use crate::runtime::error::Result;
 use crate::types::message::Message;
 use crate::types::offset::AppendResult;
 
+/// A smaller body is left to the leader, because its copy takes little memory.
+const LARGE_BODY_BYTES: usize = 8 << 20;
+
+fn needs_step(message: &Message<'_>) -> bool {
+    StoredBody::is_needed(message) || message.body.len() > LARGE_BODY_BYTES
+}
+
 impl Kind {
     /// The store's `max_message_size_bytes`, as far as it matters for so many bytes.
-    pub(super) fn size_limit_for(&self, bytes: usize) -> Result<u32> {
+    fn size_limit_for(&self, bytes: usize) -> Result<u32> {
         let readable = self.backend().readable();
         match (self, readable.options().map(|options| options.max_message_size_bytes)) {
             // Only the broker knows its limit.
@@ -28,8 +38,19 @@ impl Kind {
         }
     }
 
+    pub(super) fn check_growth(&self, input: Input, bytes: Range<usize>) -> Result<()> {
+        let end = bytes.end;
+        input.check_growth(bytes, || match (self, input) {
+            (Self::Cluster(handle), Input::Batch) => Ok(handle.of_this_process().max_batch_bytes()),
+            // The body may still be compressed.
+            (Self::Cluster(_), Input::Body) => Ok(MAX_CONTENT_BYTES as u32),
+            _ => self.size_limit_for(end),
+        })
+    }
+
     fn stored_body<'m>(&self, message: &Message<'m>) -> Result<StoredBody<'m>> {
-        StoredBody::of(message, self.size_limit_for(message.body.len())?)
+        let stored = StoredBody::of(message, self.size_limit_for(message.body.len())?)?;
+        self.check_growth(Input::Body, 0..stored.message().body.len()).map(|()| stored)
     }
 
     /// Calls `append` with the message as the log gets it.
@@ -38,7 +59,7 @@ impl Kind {
         message: &Message<'_>,
         append: impl FnOnce(&Message<'_>) -> Result<T>,
     ) -> Result<T> {
-        if StoredBody::is_needed(message) {
+        if needs_step(message) {
             append(&self.stored_body(message)?.message())
         } else {
             append(message)
@@ -56,9 +77,7 @@ impl Kind {
         let refused = |error| (Pending::done(), Err(error));
         match appends {
             _ if matches!(self, Self::Exclusive(_)) => append(appends),
-            Appends::Each(messages) if !messages.iter().any(StoredBody::is_needed) => {
-                append(appends)
-            }
+            Appends::Each(messages) if !messages.iter().any(needs_step) => append(appends),
             Appends::Each(messages) => {
                 let mut stored = Vec::new();
                 let add = |message| self.stored_body(message).map(|body| stored.push(body));
@@ -71,7 +90,9 @@ impl Kind {
                 .with_stored_body(message, |message| Ok(append(Appends::At(message, offset))))
                 .unwrap_or_else(refused),
             Appends::Batch(batch, _) | Appends::InnerBatch(batch) => {
-                check_uncompressed(&batch.shared).map_or_else(refused, |()| append(appends))
+                let checked = check_uncompressed(&batch.shared)
+                    .and_then(|()| self.check_growth(Input::Batch, 0..batch.items.len()));
+                checked.map_or_else(refused, |()| append(appends))
             }
         }
     }

@@ -59,7 +59,8 @@ fn assert_has(crashed: &Scene, count: usize) {
 /// A store that was killed after two batches, and the second one.
 fn killed(marks: bool) -> (Scene, AppendResult) {
     let mut scene = Scene::new(FlushMode::Async);
-    scene.options.append_batch_mark = marks;
+    // The mark is the default.
+    scene.options.append_batch_mark &= marks;
     scene.options.flush_consume_queue_interval_ms = 3_600_000;
     let store = scene.open().unwrap();
     append_batch(&store);
@@ -183,8 +184,7 @@ fn a_part_of_a_marked_batch_stays_if_a_record_follows_it() {
 
 #[test]
 fn programs_and_retries_do_not_get_the_mark() {
-    let mut scene = Scene::new(FlushMode::Async);
-    scene.options.append_batch_mark = true;
+    let scene = Scene::new(FlushMode::Async);
     let store = scene.open().unwrap();
     let consumer = store.consumer("g", ConsumerOptions::of_topic("t")).unwrap();
     append_batch(&store);
@@ -201,6 +201,11 @@ fn programs_and_retries_do_not_get_the_mark() {
     let shared = Message { prepared_transaction_offset: 7, ..Message::new("t", b"-") };
     assert_eq!(append_batch_like(&store, shared, 1).unwrap_err().status(), Status::BatchIllegal);
     assert_eq!(store.max_offset(), end);
+    // A batch of one message needs no mark. The tool copies delivered messages in this way.
+    let mut items = Vec::new();
+    encode_batch_item(&mut items, 0, b"one", b"").unwrap();
+    let placed = store.append_batch(&EncodedBatch { shared, items: &items }).unwrap();
+    assert_eq!(store.read_at(placed.physical_offset).unwrap().prepared_transaction_offset(), 7);
 }
 
 #[test]
@@ -209,6 +214,8 @@ fn a_promoted_slave_has_no_part_of_a_batch() {
     let mut of_slave = Scene::new(FlushMode::Sync);
     for (scene, role) in [(&mut of_master, Role::AsyncMaster), (&mut of_slave, Role::Slave)] {
         scene.options.role = role;
+        // A master marks its batches nevertheless.
+        scene.options.append_batch_mark = false;
         scene.options.set("segment_size_bytes", "64K").unwrap();
         "test:none".clone_into(&mut scene.options.ha_master_address);
         "test:none".clone_into(&mut scene.options.master_address);

@@ -193,6 +193,7 @@ fn a_delivery_says_nothing_about_messages_before_it() {
     let properties = [(PROPERTY_DELAY, "1"), (PROPERTY_REAL_TOPIC, "orders"), ("REAL_QID", "2")];
     let delivered = Message {
         born_timestamp_ms: Some(second.born_timestamp_ms()),
+        born_host: Some(second.born_host()),
         prepared_transaction_offset: second.physical_offset().to_i64(),
         // Otherwise the level in its properties would delay it. This keeps it out of its queue.
         sys_flag: 0x4,
@@ -535,6 +536,7 @@ fn deliveries_of_rocketmq_are_recognised() {
     // RocketMQ appends the delivery as a plain message. Only its properties have the delay level.
     let delivered = Message {
         born_timestamp_ms: Some(one.born_timestamp_ms()),
+        born_host: Some(one.born_host()),
         sys_flag: 0x4,
         ..Message::new("orders", one.body()).queue_id(2).properties(&properties)
     };
@@ -745,6 +747,7 @@ fn deliveries_of_rocketmq_end_no_equal_message_that_waits() {
     let properties: Vec<_> = all.map(|(name, value)| (text(name), text(value))).collect();
     let delivered = Message {
         born_timestamp_ms: Some(waited.born_timestamp_ms()),
+        born_host: Some(waited.born_host()),
         sys_flag: 0x4,
         ..Message::new("orders", waited.body()).queue_id(2).properties(&properties)
     };

@@ -8,7 +8,6 @@ use crate::{FlushMode, Message, Status};
 fn the_second_of_two_topics_is_refused_and_names_both() {
     let scene = Scene::new(FlushMode::Async);
     scene.disk.ignore_case();
-    let delays = [("DELAY", "1")];
     for _ in 0..2 {
         let store = scene.open().unwrap();
         store.append(&Message::new("Orders", b"body")).unwrap();
@@ -16,7 +15,7 @@ fn the_second_of_two_topics_is_refused_and_names_both() {
         let message = Message::new("orders", b"body");
         let refusals = [
             store.append(&message).unwrap_err(),
-            store.append(&message.properties(&delays)).unwrap_err(),
+            store.append(&message.delay_level(1)).unwrap_err(),
             store.begin_transaction(&message).unwrap_err(),
         ];
         for error in refusals {

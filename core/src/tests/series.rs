@@ -205,12 +205,14 @@ fn a_run_that_a_broker_has_rolled_keeps_its_series() {
 fn the_same_call_keeps_a_series_whatever_its_message_has() {
     let store = Scene::new(FlushMode::Async).open().unwrap();
     let plain = Message::new("jobs", b"look");
+    let record =
+        Message { born_timestamp_ms: Some(7), born_host: "10.0.0.1:4711".parse().ok(), ..plain };
     let messages = [
         plain.properties(&[("TAGS", "a")]),
         plain.properties(&[("TAGS", "b")]),
         plain.properties(&[("_SYS_MSG_PRIORITY_", "2")]),
-        plain.properties(&[("DELAY", "0")]),
-        plain.properties(&[("__S", "1.1"), ("INNER_MULTI_QUEUE_OFFSET", "7")]),
+        record.properties(&[("DELAY", "0")]),
+        record.properties(&[("__S", "1.1"), ("INNER_MULTI_QUEUE_OFFSET", "7")]),
         // A directory does not add this property of brokers.
         plain.properties(&[("CLUSTER", "east")]),
         plain.properties(&[("CLUSTER", "west")]),

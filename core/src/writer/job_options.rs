@@ -246,7 +246,7 @@ pub(crate) fn check_message(builder: &RecordBuilder, message: &Message<'_>) -> R
     if message.queue_id != ANY_QUEUE {
         check_queue_id(message.queue_id)?;
     }
-    let message = Message { properties: &own_properties(message), ..*message };
+    let message = Message { properties: &own_properties(message)?, ..*message };
     if message.has_job_options() {
         check_special(builder, &message)?;
     }

@@ -87,3 +87,9 @@ pub(crate) fn fixtures() -> Vec<(PathBuf, serde_json::Value)> {
     assert!(found.len() >= 11, "{} fixtures", found.len());
     found
 }
+
+/// The message as the copy of a record from another store, which can have any property.
+pub(crate) fn as_record(message: cairnlog::Message<'_>) -> cairnlog::Message<'_> {
+    let born_host = "10.0.0.1:4711".parse().ok();
+    cairnlog::Message { born_timestamp_ms: Some(7), born_host, ..message }
+}

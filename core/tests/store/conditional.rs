@@ -17,6 +17,7 @@ in_each_role!(
     a_conditional_append_needs_a_queue_and_has_no_delay,
     a_repeated_unique_key_is_no_conflict,
     a_batch_goes_to_the_queue_of_its_key,
+    a_batch_replaces_no_tag_key_or_property_of_a_message,
 );
 
 fn append_if(store: &Store, message: &Message<'_>, queue_offset: u64) -> Result<AppendResult> {
@@ -152,8 +153,28 @@ fn a_batch_goes_to_the_queue_of_its_key() {
     let other = (of_key + 1) % 4;
     assert_eq!(queues_of(plain.queue_id(other), [keyed; 2]), [other; 4]);
     let named = plain.keys(&["account-8"]);
-    assert_eq!(queues_of(named, [keyed; 2]), [store.append(&named).unwrap().queue_id; 4]);
+    assert_eq!(queues_of(named, [plain, named]), [store.append(&named).unwrap().queue_id; 4]);
     for mixed in [[plain; 2], [keyed, plain], [keyed, named]] {
         assert_eq!(queues_of(plain, mixed), [0, 1, 2, 3]);
     }
+}
+
+fn a_batch_replaces_no_tag_key_or_property_of_a_message() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open_small(directory.path());
+    let plain = Message::new("t", b"event");
+    let own = plain.tag("new").keys(&["ada"]).properties(&[("shop", "north")]);
+    let items = &encode_batch(&[plain, own]).unwrap();
+    let others = [
+        ("TAGS", plain.tag("old")),
+        ("KEYS", plain.keys(&["bob"])),
+        ("shop", plain.properties(&[("shop", "south")])),
+    ];
+    for (name, shared) in others {
+        let error = store.append_batch(&EncodedBatch { shared, items }).unwrap_err();
+        assert_eq!(error.status(), Status::BatchIllegal);
+        assert!(error.to_string().contains(name), "{error}");
+    }
+    assert_eq!(store.max_offset().get(), 0);
+    store.append_batch(&EncodedBatch { shared: own, items }).unwrap();
 }

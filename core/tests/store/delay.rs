@@ -7,7 +7,7 @@ use cairnlog::{
     StoreOptions, Topics, encode_batch_item,
 };
 
-use crate::common::{LONG, patient_options};
+use crate::common::{LONG, as_record, patient_options};
 use crate::roles::TestStore;
 
 in_each_role!(
@@ -49,7 +49,9 @@ fn delayed_messages_come_to_their_queue_by_themselves() {
         let queue = store.queue("orders", 4).unwrap();
         let pair = [("DELAY", "1"), ("shop", "north")];
         store.append(&Message::new("orders", b"field").queue_id(4).delay_level(1)).unwrap();
-        store.append(&Message::new("orders", b"pair").queue_id(4).properties(&pair)).unwrap();
+        store
+            .append(&as_record(Message::new("orders", b"pair").queue_id(4).properties(&pair)))
+            .unwrap();
         let placed = queue.append(&Message::new("", b"handle").delay_level(1)).unwrap();
         assert_eq!((placed.queue_id, placed.queue_offset.get()), (0, 2));
         queue.append(&Message::new("", b"much later").delay_level(99)).unwrap();
@@ -99,12 +101,13 @@ fn only_what_asks_for_a_delay_is_delayed() {
     };
     let plain = Message::new("t", b"b");
     assert!(!is_delayed(&plain));
+    let record = as_record(plain);
     for (level, delayed) in [("0", false), ("-3", false), ("2", true), ("2147483647", true)] {
-        assert_eq!(is_delayed(&plain.properties(&[("DELAY", level)])), delayed, "{level}");
+        assert_eq!(is_delayed(&record.properties(&[("DELAY", level)])), delayed, "{level}");
     }
     // If a name occurs twice, its last value counts. The field has priority over the property.
-    assert!(!is_delayed(&plain.properties(&[("DELAY", "2"), ("DELAY", "0")])));
-    assert!(is_delayed(&plain.properties(&[("DELAY", "0")]).delay_level(2)));
+    assert!(!is_delayed(&record.properties(&[("DELAY", "2"), ("DELAY", "0")])));
+    assert!(is_delayed(&record.properties(&[("DELAY", "0")]).delay_level(2)));
     for (sys_flag, delayed) in [(0x0, true), (0x4, false), (0x8, true), (0xC, false)] {
         let message = Message { sys_flag, ..plain.delay_level(2) };
         assert_eq!(is_delayed(&message), delayed, "{sys_flag}");
@@ -119,7 +122,7 @@ fn only_what_asks_for_a_delay_is_delayed() {
     let properties: Vec<_> =
         late.properties().map(|(name, value)| (text(name), text(value))).collect();
     assert!(!properties.is_empty() && !is_delayed(&plain.properties(&properties)));
-    let error = store.append(&plain.properties(&[("DELAY", "soon")])).unwrap_err();
+    let error = store.append(&record.properties(&[("DELAY", "soon")])).unwrap_err();
     assert_eq!(error.status(), Status::PropertiesIllegal);
     assert_eq!(
         store.append(&Message::new("t", b"").delay_level(1)).unwrap_err().status(),

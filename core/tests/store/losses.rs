@@ -279,7 +279,6 @@ fn a_scan_does_not_end_at_damage_that_is_far_from_the_end() {
 fn a_repair_cuts_before_a_marked_batch() {
     let directory = tempfile::tempdir().unwrap();
     let mut options = options();
-    options.append_batch_mark = true;
     options.consume_queue_enable = false;
     options.damage_policy = DamagePolicy::Truncate;
     let store = TestStore::open(directory.path(), &options).unwrap();

@@ -49,6 +49,7 @@ mod reader_with_damaged_metrics;
 mod reader_without_queues;
 mod recurring;
 mod replication;
+mod reserved_properties;
 mod results;
 mod retention;
 mod rocketmq5;

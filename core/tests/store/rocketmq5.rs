@@ -9,7 +9,7 @@ use cairnlog::{
     Status, Store, StoreOptions, encode_batch_item,
 };
 
-use crate::common::{LONG, patient_options};
+use crate::common::{LONG, as_record, patient_options};
 use crate::roles::TestStore;
 
 in_each_role!(
@@ -122,8 +122,8 @@ fn light_queues_are_built_and_read() {
     ];
     let messages = [
         Message::new("devices", b"other"),
-        Message::new("devices", b"both").properties(&places[0]),
-        Message::new("devices", b"second").properties(&places[1]),
+        as_record(Message::new("devices", b"both").properties(&places[0])),
+        as_record(Message::new("devices", b"second").properties(&places[1])),
     ];
     write_orders(path, &messages);
     for topic in ["%LMQ%a", "%LMQ%b"] {
@@ -163,10 +163,12 @@ fn an_inner_batch_hides_no_message_behind_it_in_a_light_queue() {
     }
     let store = TestStore::open(directory.path(), &options()).unwrap();
     let properties = place("0");
-    let shared = Message::new("batches", b"").properties(&properties);
+    let shared = as_record(Message::new("batches", b"").properties(&properties));
     store.append_inner_batch(&EncodedBatch { shared, items: &items }).unwrap();
     for offset in ["1", "2"] {
-        store.append(&Message::new("devices", b"single").properties(&place(offset))).unwrap();
+        store
+            .append(&as_record(Message::new("devices", b"single").properties(&place(offset))))
+            .unwrap();
     }
     store.close().unwrap();
     fs::remove_dir_all(directory.path().join("consumequeue")).unwrap();
@@ -189,7 +191,7 @@ fn a_dead_letter_does_not_take_the_place_of_its_message_in_light_queues() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path();
     let place = [("INNER_MULTI_DISPATCH", "%LMQ%a"), ("INNER_MULTI_QUEUE_OFFSET", "0")];
-    write_orders(path, &[Message::new("devices", b"light").properties(&place)]);
+    write_orders(path, &[as_record(Message::new("devices", b"light").properties(&place))]);
     let store = TestStore::open(path, &options()).unwrap();
     let mut consuming = ConsumerOptions::of_topic("devices");
     consuming.max_reconsume_times = 0;

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::{Appender, Caller, Pending};
-use crate::commit_log::waits;
 use crate::flush::{Acknowledged, CompletionSink, PendingCompletion};
 use crate::runtime::error::{Error, Result};
 use crate::types::message::Message;
@@ -20,7 +19,7 @@ impl Appender {
     /// Whether the append of a message waits for its sync or for slaves.
     #[inline]
     pub(super) fn waits(&self, message: &Message<'_>) -> bool {
-        self.appends_wait() && waits(message)
+        self.appends_wait() && message.wait_store_ok
     }
 
     #[inline]

@@ -1,7 +1,6 @@
 //! The messages of one append, and the calls that take all kinds of them.
 
 use super::{Appender, Caller, Pending, Placement};
-use crate::commit_log::waits;
 use crate::runtime::error::{Error, Result};
 use crate::types::message::{EncodedBatch, Message};
 use crate::types::offset::AppendResult;
@@ -39,9 +38,9 @@ impl<'a> Appends<'a> {
     /// Whether one of the messages waits for its sync in a sync store.
     pub fn wait(&self) -> bool {
         match self {
-            Self::Each(messages) => messages.iter().any(waits),
-            Self::Batch(batch, _) | Self::InnerBatch(batch) => waits(&batch.shared),
-            Self::At(message, _) => waits(message),
+            Self::Each(messages) => messages.iter().any(|message| message.wait_store_ok),
+            Self::Batch(batch, _) | Self::InnerBatch(batch) => batch.shared.wait_store_ok,
+            Self::At(message, _) => message.wait_store_ok,
         }
     }
 }

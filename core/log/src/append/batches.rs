@@ -4,7 +4,7 @@ use std::slice;
 
 use super::{Appender, Placement};
 use crate::commit_log::{Publish, RecordBuilder};
-use crate::files::codec::batch::key_of_batch;
+use crate::files::codec::batch::{check_plain, key_of_batch};
 use crate::files::codec::inherited::own_properties;
 use crate::files::codec::properties::InnerBatch;
 use crate::runtime::error::{Error, Result};
@@ -20,7 +20,8 @@ impl Appender {
         placement: Placement,
     ) -> Result<AppendResult> {
         let (topic, queue_id) = self.queue_of_batch(batch, placement)?;
-        let shared = Message { properties: &own_properties(&batch.shared), ..batch.shared };
+        check_plain(&batch.shared)?;
+        let shared = Message { properties: &own_properties(&batch.shared)?, ..batch.shared };
         let new_records =
             self.builder.batch(&EncodedBatch { shared, ..*batch }, topic, queue_id)?;
         let count = u32::try_from(new_records.len())
@@ -50,7 +51,8 @@ impl Appender {
     /// Writes a batch to the log as one record.
     pub fn write_inner_batch(&self, batch: &EncodedBatch<'_>) -> Result<AppendResult> {
         let (topic, queue_id) = self.queue_of_batch(batch, Placement::BY_KEY)?;
-        let shared = Message { properties: &own_properties(&batch.shared), ..batch.shared };
+        check_plain(&batch.shared)?;
+        let shared = Message { properties: &own_properties(&batch.shared)?, ..batch.shared };
         self.write_as_inner_batch(
             &self.builder,
             &EncodedBatch { shared, ..*batch },

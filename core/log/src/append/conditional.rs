@@ -12,7 +12,7 @@ use crate::types::status::Status;
 impl Appender {
     /// Writes a message if it gets this queue offset, without waiting for its sync.
     pub fn write_if(&self, message: &Message<'_>, queue_offset: u64) -> Result<AppendResult> {
-        let own = Message { properties: &own_properties(message), ..*message };
+        let own = Message { properties: &own_properties(message)?, ..*message };
         // Such a message gets its queue offset only later.
         if message.due != Due::Now
             || self.builder.level(&own, message.topic)? > 0

@@ -38,8 +38,8 @@ impl Appender {
         self.job_writer.get().map(|writer| writer.upgrade().ok_or_else(store_closed)).transpose()
     }
 
-    /// Writes a message that may be a job, be a pack, ask for compression, or have properties that
-    /// were copied from a job. The caller has checked `topic` and `queue_id`.
+    /// Writes a message that may be a job, be a pack, ask for compression, or have properties of
+    /// the store. The caller has checked `topic` and `queue_id`.
     #[cold]
     pub(super) fn write_possible_job(
         &self,
@@ -51,7 +51,7 @@ impl Appender {
         let stored = StoredBody::of(message, self.options.max_message_size_bytes)?;
         let message = &stored.message();
         let properties =
-            if builder.are_new() { own_properties(message) } else { message.properties.to_vec() };
+            if builder.are_new() { own_properties(message)? } else { message.properties.to_vec() };
         let message = Message { topic, queue_id, properties: &properties, ..*message };
         if let Some(writer) = self.job_writer()? {
             return writer.write_job(builder, message);

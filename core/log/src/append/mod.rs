@@ -24,6 +24,7 @@ mod batches;
 mod conditional;
 mod disk_limit;
 mod fast_path;
+mod input_size;
 mod jobs;
 mod many;
 mod partitioner;
@@ -38,6 +39,7 @@ pub use acknowledge::{check_within, not_durable_in_time};
 pub use appends::Appends;
 pub(crate) use fast_path::has_fast_path;
 pub use fast_path::out_of_line;
+pub use input_size::Input;
 pub use jobs::JobWriter;
 use jobs::no_jobs;
 pub use partitioner::ANY_QUEUE;
@@ -49,7 +51,7 @@ pub use queue_appender::QueueAppender;
 
 use crate::commit_log::{
     CommitLog, FindQueue, MessageKind, Publish, QueueByName, QueueState, RecordBuilder, TopicTable,
-    check_topic, waits,
+    check_topic,
 };
 use crate::files::clock::{Clock, ClockSteps};
 use crate::files::codec::record::NewRecord;
@@ -214,7 +216,7 @@ impl Appender {
     /// Checks that a message which waits for slaves could be acknowledged now.
     #[inline(always)]
     fn check_copies(&self, message: &Message<'_>) -> Result<()> {
-        if self.acknowledged.copies.are_needed() && waits(message) {
+        if self.acknowledged.copies.are_needed() && message.wait_store_ok {
             self.acknowledged.copies.check(self.commit_log.files().published())
         } else {
             Ok(())

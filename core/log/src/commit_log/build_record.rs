@@ -3,8 +3,8 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use crate::files::codec::batch::{BatchItems, check_plain, check_uncompressed};
-use crate::files::codec::inherited::may_inherit;
+use crate::files::codec::batch::{BatchItems, SharedProperties, check_plain, check_uncompressed};
+use crate::files::codec::inherited::has_store_properties;
 use crate::files::codec::pack::check_unmarked;
 use crate::files::codec::plain::{PLAIN_OVERHEAD_BYTES, PlainBody};
 use crate::files::codec::properties::{
@@ -138,7 +138,8 @@ impl RecordBuilder {
     pub(crate) fn classify(&self, message: &Message<'_>, topic: &str) -> Result<MessageKind> {
         let is_waiting = || !message.properties.is_empty() && topic == SCHEDULE_TOPIC;
         let compresses = message.compression != Compression::None;
-        if message.has_job_options() || may_inherit(message) || is_waiting() || compresses {
+        let is_rare = message.has_job_options() || has_store_properties(message);
+        if is_rare || is_waiting() || compresses {
             return Ok(MessageKind::Job);
         }
         Ok(match self.level(message, topic)? {
@@ -366,11 +367,13 @@ impl RecordBuilder {
     ) -> Result<Vec<NewRecord<'m>>> {
         let shared = &batch.shared;
         self.check_batch(batch)?;
+        let of_all = SharedProperties::of(shared);
         let mut records = Vec::new();
         for item in BatchItems::new(batch.items) {
             let item = item?;
             if self.are_new && !(item.properties.is_empty() && shared.properties.is_empty()) {
                 check_unmarked(shared, &item)?;
+                of_all.check(&item)?;
             }
             let properties = properties_of(shared, item.properties);
             let common = self.fields(shared, topic, queue_id, properties);
@@ -378,8 +381,8 @@ impl RecordBuilder {
             records.push(self.checked(fields)?);
         }
         self.check_fits(records.iter().map(|record| u64::from(record.size_bytes())).sum())?;
-        if self.marks_batch(shared)?
-            && let Some((_, all_but_last)) = records.split_last_mut()
+        if let Some((_, all_but_last @ [_, ..])) = records.split_last_mut()
+            && self.marks_batch(shared)?
         {
             all_but_last.iter_mut().for_each(NewRecord::set_batch_mark);
         }
@@ -390,8 +393,9 @@ impl RecordBuilder {
     fn marks_batch(&self, shared: &Message<'_>) -> Result<bool> {
         let has_room = shared.prepared_transaction_offset == 0;
         if self.must_mark_batches && !has_room {
-            let what = "with append_batch_mark, a batch can have no prepared_transaction_offset";
-            return Err(Error::new(Status::BatchIllegal, what));
+            let what = "a batch can have no prepared_transaction_offset, because its mark is there";
+            return Err(Error::new(Status::BatchIllegal, what)
+                .advise("leave it out, or set append_batch_mark=false"));
         }
         Ok(has_room && (self.must_mark_batches || self.is_replicated))
     }
@@ -504,12 +508,7 @@ impl RecordBuilder {
         if body.is_empty() {
             return Err(Error::new(Status::BodyEmpty, "the message has no body"));
         }
-        if body.len() as u64 > u64::from(self.max_message_size_bytes) {
-            return Err(Error::new(Status::BodyTooLarge, "the body is too large")
-                .expected(format!("at most {} bytes", self.max_message_size_bytes), body.len())
-                .advise(RAISE_SIZE));
-        }
-        Ok(())
+        check_body_size(body.len(), self.max_message_size_bytes)
     }
 
     fn check_batch(&self, batch: &EncodedBatch<'_>) -> Result<()> {
@@ -525,11 +524,7 @@ impl RecordBuilder {
         if batch.shared.sys_flag & sys_flag::TRANSACTION_TYPE != 0 {
             return Err(illegal("a batch cannot be transactional"));
         }
-        let named = |(name, _): &(&str, &str)| *name == PROPERTY_DELAY;
         check_plain(&batch.shared)?;
-        if batch.shared.delay_level > 0 || batch.shared.properties.iter().any(named) {
-            return Err(illegal("a batch cannot be delayed"));
-        }
         properties_of(&batch.shared, &[]).validate()
     }
 }
@@ -550,8 +545,19 @@ pub fn properties_of<'m>(message: &Message<'m>, raw: &'m [u8]) -> PropertySource
 /// The advice for a message that is too large.
 pub const RAISE_SIZE: &str = "set a larger max_message_size_bytes";
 
+/// Fails if a body has more bytes than `max_message_size_bytes`.
+#[inline]
+pub(crate) fn check_body_size(bytes: usize, max_bytes: u32) -> Result<()> {
+    if bytes as u64 <= u64::from(max_bytes) {
+        return Ok(());
+    }
+    Err(Error::new(Status::BodyTooLarge, "the body is too large")
+        .expected(format!("at most {max_bytes} bytes"), bytes)
+        .advise(RAISE_SIZE))
+}
+
 /// Fails if the encoded items of a batch have more bytes than `max_message_size_bytes`.
-pub fn check_batch_size(bytes: usize, max_bytes: u32) -> Result<()> {
+pub(crate) fn check_batch_size(bytes: usize, max_bytes: u32) -> Result<()> {
     if bytes as u64 <= u64::from(max_bytes) {
         return Ok(());
     }
@@ -565,7 +571,7 @@ fn too_large(what: &'static str, max: u64, size: u64) -> Error {
     Error::new(Status::MessageTooLarge, what).expected(format!("at most {max} bytes"), size)
 }
 
-/// The delay level of a message, from its field or its property. 0 for none.
+/// The delay level of a message. 0 for none. A retry or the copy of a record has it in a property.
 fn level_of(message: &Message<'_>) -> Result<u32> {
     if message.delay_level > 0 {
         return Ok(message.delay_level);
@@ -593,13 +599,6 @@ fn check_sys_flag(message: &Message<'_>) -> Result<()> {
         return Err(Error::new(Status::InvalidArgument, "this call cannot compress a message"));
     }
     Ok(())
-}
-
-/// Whether an append waits for its sync. Both `wait_store_ok` and the property `WAIT` can turn this
-/// off.
-pub fn waits(message: &Message<'_>) -> bool {
-    let property = message.properties.iter().rev().find(|(name, _)| *name == "WAIT");
-    message.wait_store_ok && property.is_none_or(|(_, value)| value.eq_ignore_ascii_case("true"))
 }
 
 /// Checks a topic's length and characters.

@@ -27,10 +27,8 @@ pub(crate) use append::QueueByName;
 pub(crate) use append::{BetweenAppends, FindQueue, LockedLog};
 pub(crate) use append::{CommitLog, CommitLogParts, Publish};
 pub use build_record::Delayed;
-pub(crate) use build_record::MessageKind;
-pub use build_record::{
-    RAISE_SIZE, RecordBuilder, check_batch_size, check_queue_id, check_topic, properties_of, waits,
-};
+pub(crate) use build_record::{MessageKind, check_batch_size, check_body_size};
+pub use build_record::{RAISE_SIZE, RecordBuilder, check_queue_id, check_topic, properties_of};
 pub use damage::{check_undamaged_at, end_of_frame, record_before};
 pub(crate) use free_space::FreeSpace;
 pub use message_view::MessageView;

@@ -1,9 +1,10 @@
 //! The append calls of a [`Log`]. The module [`append`](crate::append) has their steps.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use super::Log;
-use crate::append::{AppendFuture, Appends, Caller, Pending, Placement, QueueAppender};
+use crate::append::{AppendFuture, Appends, Caller, Input, Pending, Placement, QueueAppender};
 use crate::commit_log::{check_queue_id, check_topic};
 use crate::flush::CompletionSink;
 use crate::runtime::error::Result;
@@ -87,8 +88,7 @@ impl Log {
         self.append_one(Appends::At(message, queue_offset.get()))
     }
 
-    /// Like [`Log::append`], for all messages of a batch or none. To keep it whole also in a power
-    /// failure before its sync, set `append_batch_mark`.
+    /// Like [`Log::append`], for all messages of a batch or none, also after a power failure.
     pub fn append_batch(&self, batch: &EncodedBatch<'_>) -> Result<AppendResult> {
         self.append_one(Appends::Batch(*batch, Placement::BY_KEY))
     }
@@ -127,6 +127,12 @@ impl Log {
         compression: Compression,
     ) -> Result<AppendResult> {
         batch.with_pack(compression, |pack| self.append(pack))
+    }
+
+    /// Fails if an input that has grown over these sizes is too large for this log.
+    #[doc(hidden)]
+    pub fn check_growth(&self, input: Input, bytes: Range<usize>) -> Result<()> {
+        input.check_growth(bytes, || Ok(self.appender.options.max_message_size_bytes))
     }
 
     /// Looks up a queue once, for many appends. Fails if its topic or id is illegal.

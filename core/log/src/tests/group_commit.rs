@@ -87,14 +87,12 @@ fn a_message_that_does_not_wait_returns_during_a_sync() {
     let (_, pending) = log.begin_append(&Message::new("t", b"waits")).unwrap();
     gate.wait_for_call();
     let placed = log.append(&Message::new("t", b"goes").wait_store_ok(false)).unwrap();
-    let named = log.append(&Message::new("t", b"goes").properties(&[("WAIT", "false")])).unwrap();
     let future = log.append_async(&Message::new("t", b"goes").wait_store_ok(false)).unwrap();
     assert_eq!(log.durable_offset().get(), 0);
     assert!(pending.wait_for(Duration::ZERO).is_none());
     gate.open();
     pending.wait().unwrap();
-    future.wait().unwrap();
-    assert!(placed.end_offset() <= named.physical_offset);
+    assert!(placed.end_offset() <= future.wait().unwrap().physical_offset);
     log.wait_durable(log.max_offset(), PATIENCE).unwrap();
     log.close().unwrap();
 }

@@ -30,6 +30,11 @@ pub struct Message<'a> {
     ///
     /// If you copy the properties of a job to a new message, it inherits neither the id, nor the
     /// unique key, nor the TTL.
+    ///
+    /// An append refuses the names on which RocketMQ or the store acts, such as `WAIT`, `DELAY` and
+    /// `TIMER_DELAY_SEC`, and names the field to use. You can still pass on all properties of a
+    /// message that you have read. A message with a born time and a born host is the copy of a
+    /// record, and can have any property.
     pub properties: &'a [(&'a str, &'a str)],
     /// A number for the program. The store ignores it.
     pub flag: i32,
@@ -50,8 +55,9 @@ pub struct Message<'a> {
     /// wait until they get to their queue. 0 means no delay. A number above the highest level
     /// counts as that level.
     ///
-    /// With 0, the property `DELAY` decides. A delayed message waits in the topic
-    /// `SCHEDULE_TOPIC_XXXX`, and [`AppendResult`](crate::AppendResult) has its position there.
+    /// A delayed message waits in the topic `SCHEDULE_TOPIC_XXXX`, and
+    /// [`AppendResult`](crate::AppendResult) has its position there. The copy of a record can have
+    /// its level in the property `DELAY`.
     ///
     /// The properties of a delivered message do not list `DELAY`, so you can append another message
     /// with them. Asking for this property by its name still finds it.
@@ -370,6 +376,9 @@ pub fn milliseconds(duration: Duration) -> i64 {
 pub struct EncodedBatch<'a> {
     /// The fields that all messages share: topic, queue, system flag, addresses, tag, keys and
     /// properties. The properties are added to those of each item. Body and flag are ignored.
+    ///
+    /// `append_batch` refuses an item that has another tag, other keys, or another value of a
+    /// property than these. In a pack or an inner batch, each item keeps its own.
     pub shared: Message<'a>,
     /// The items, one after the other.
     pub items: &'a [u8],

@@ -85,6 +85,10 @@ impl Cluster {
         &self.offsets.client
     }
 
+    pub(crate) fn max_batch_bytes(&self) -> u32 {
+        self.client().options.max_message_size_bytes
+    }
+
     fn timers(&self) -> Timers<'_> {
         Timers { client: self.client(), queues: &self.offsets.queues }
     }

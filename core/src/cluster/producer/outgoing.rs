@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use cairnlog_log::internals::{RecordBuilder, check_topic, properties_of, waits};
+use cairnlog_log::internals::{RecordBuilder, check_topic, properties_of};
 
 use crate::cluster::client::{Call, Client, Queue, now_ms};
 use crate::files::clock::{Clock, SystemClock};
@@ -10,12 +10,12 @@ use crate::files::codec::batch::{BatchItems, encode_batch_item};
 use crate::files::codec::inherited::own_properties;
 use crate::files::codec::properties::table::properties_that_are;
 use crate::files::codec::properties::{
-    MAX_PROPERTIES_BYTES, PROPERTY_ATTEMPTS, PROPERTY_CLUSTER, PROPERTY_DELAY, PROPERTY_DELIVER_MS,
-    PROPERTY_DEQUEUED, PROPERTY_ENQUEUED, PROPERTY_EXPIRES, PROPERTY_OWN_PRIORITY,
-    PROPERTY_PRIORITY, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_TIMER_DELAY_MS,
-    PROPERTY_UNIQUE_KEY, PropertyIter, PropertySource,
+    MAX_PROPERTIES_BYTES, PROPERTY_CLUSTER, PROPERTY_DELAY, PROPERTY_DELIVER_MS, PROPERTY_EXPIRES,
+    PROPERTY_OWN_PRIORITY, PROPERTY_PRIORITY, PROPERTY_TIMER_DELAY_MS, PROPERTY_UNIQUE_KEY,
+    PropertyIter, PropertySource,
 };
 use crate::files::codec::record::sys_flag;
+use crate::files::codec::reserved::are_passed_on;
 use crate::job_types::row_id::RowId;
 use crate::options::delay_levels::{DEFAULT_DELAY_LEVELS, DelayLevels};
 use crate::protocol::remoting::Request;
@@ -78,7 +78,7 @@ impl Encoder {
         message: &Message<'_>,
         more: &[(&str, &str)],
     ) -> Result<Outgoing> {
-        let mut own = own_properties(message);
+        let mut own = own_properties(message)?;
         if message.due != Due::Now && are_passed_on(&|name| has(message.properties, name)) {
             // The timer would cancel all messages with this key that are due in the same second.
             own.retain(|(name, _)| *name != PROPERTY_UNIQUE_KEY);
@@ -240,12 +240,13 @@ impl Encoder {
         let shared = &batch.shared;
         check_topic(shared.topic)?;
         let count = self.builder.batch(batch, shared.topic, 0)?.len();
+        let mut of_all = own_properties(shared)?;
+        of_all.retain(|(name, _)| !is_priority(name));
         let mut body = Vec::with_capacity(batch.items.len() + 64 * count);
         for item in BatchItems::new(batch.items) {
             let item = item?;
             let key = client.new_key();
-            let mut pairs = own_properties(shared);
-            pairs.retain(|(name, _)| !is_priority(name));
+            let mut pairs = of_all.clone();
             let has_key = PropertyIter::new(item.properties).find(PROPERTY_UNIQUE_KEY).is_some();
             pairs.extend((!has_key).then_some((PROPERTY_UNIQUE_KEY, &*key)));
             let source = PropertySource { pairs: &pairs, ..properties_of(shared, item.properties) };
@@ -266,7 +267,7 @@ impl Encoder {
 
 /// Whether the item of a batch can have all fields of a message, except its delay.
 fn fits_into_batch(message: &Message<'_>) -> bool {
-    waits(message)
+    message.wait_store_ok
         && (message.sys_flag, message.reconsume_times) == (0, 0)
         && message.born_timestamp_ms.is_none()
         && !message.topic.starts_with(RETRY_TOPIC_PREFIX)
@@ -293,21 +294,9 @@ fn has(properties: &[(&str, &str)], wanted: &str) -> bool {
     properties.iter().any(|(name, _)| *name == wanted)
 }
 
-/// Whether a program passes on all properties of a message that it has read. Those of its record
-/// are then left out. In the row of an outbox, only the last two pairs may be left of them.
-fn are_passed_on(has: &dyn Fn(&str) -> bool) -> bool {
-    let pairs = [
-        [PROPERTY_CLUSTER, PROPERTY_UNIQUE_KEY],
-        [PROPERTY_REAL_TOPIC, PROPERTY_REAL_QUEUE_ID],
-        [PROPERTY_CLUSTER, PROPERTY_ATTEMPTS],
-        [PROPERTY_ENQUEUED, PROPERTY_DEQUEUED],
-    ];
-    pairs.into_iter().any(|pair| pair.into_iter().all(has))
-}
-
-/// Refuses a property that would not arrive.
+/// Refuses a property that would not arrive. If they are passed on, such ones are left out instead.
 fn check_names(has: &dyn Fn(&str) -> bool) -> Result<()> {
-    // As in a directory, `DELAY` sets the delay level.
+    // As in a directory, `DELAY` sets the delay level of a copied record.
     let of_record = properties_that_are!(NotSentToBroker);
     match of_record.iter().find(|name| **name != PROPERTY_DELAY && has(name)) {
         Some(name) => {

@@ -219,7 +219,7 @@ impl Transactions {
             queue_id,
             born_timestamp_ms: Some(born_ms),
             prepared_transaction_offset: 0,
-            properties: &own_properties(message),
+            properties: &own_properties(message)?,
             ..*message
         };
         let new_record = self.writer.log.builder().half(message, HALF_TOPIC, QUEUE_ID)?;

@@ -9,6 +9,7 @@ use crate::backend::Submission;
 use crate::backend::Submission::{Half, Messages};
 use crate::files::codec::RecordView;
 use crate::files::codec::properties::PROPERTY_SENDER;
+use crate::files::codec::reserved::is_sender;
 use crate::runtime::error::{Error, Result};
 use crate::types::message::{Compression, Due, EncodedBatch, KeyRule, Message, milliseconds};
 use crate::types::offset::AppendResult;
@@ -233,8 +234,8 @@ pub(crate) fn with_appends<T>(
         let properties = lists.properties.len();
         messages.push(take_message(&mut fields, &mut lists)?);
         // A program may have copied all properties of another message.
-        let is_sender = |(name, _): &mut (&str, &str)| *name == PROPERTY_SENDER;
-        lists.properties.extract_if(properties.., is_sender).for_each(drop);
+        let is_copied = |it: &mut (&str, &str)| it.0 == PROPERTY_SENDER && is_sender(it.1);
+        lists.properties.extract_if(properties.., is_copied).for_each(drop);
         lists.properties.push((PROPERTY_SENDER, sender));
         sizes.push((lists.keys.len() - keys, lists.properties.len() - properties));
     }

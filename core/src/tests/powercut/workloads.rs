@@ -29,10 +29,10 @@ pub(super) const WORKLOADS: [Workload; 20] = [
     Workload { name: "queues", options: small_index, script: queues },
     Workload { name: "queue-files", options: small_queue_files, script: queues },
     Workload { name: "no-queues", options: without_queues, script: reopened },
-    Workload { name: "batches", options: synced, script: batches },
+    Workload { name: "batches", options: unmarked, script: batches },
     Workload { name: "batches-async", options: small_queue_files, script: batches },
-    Workload { name: "marked-batches", options: marked_synced, script: large_batches },
-    Workload { name: "marked-batches-async", options: marked, script: large_batches },
+    Workload { name: "marked-batches", options: synced, script: large_batches },
+    Workload { name: "marked-batches-async", options: unsynced, script: large_batches },
     Workload { name: "config", options: synced, script: config },
     Workload { name: "copied", options: synced, script: copied },
 ];
@@ -53,12 +53,8 @@ fn pooled_synced() -> StoreOptions {
     synced().with(|it| it.transient_store_pool_enable = true)
 }
 
-fn marked() -> StoreOptions {
-    unsynced().with(|it| it.append_batch_mark = true)
-}
-
-fn marked_synced() -> StoreOptions {
-    synced().with(|it| it.append_batch_mark = true)
+fn unmarked() -> StoreOptions {
+    synced().with(|it| it.append_batch_mark = false)
 }
 
 fn without_queues() -> StoreOptions {

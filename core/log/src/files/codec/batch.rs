@@ -3,10 +3,9 @@
 //! An item has its size, 8 bytes that are ignored, the flag, and body and properties with their
 //! lengths.
 
-use super::inherited::own_properties;
 use super::properties::{
-    PROPERTY_DELAY, PROPERTY_KEYS, PROPERTY_REAL_TOPIC, PROPERTY_RECORD_CRC, PropertyIter,
-    PropertySource, split_keys,
+    PROPERTY_DELAY, PROPERTY_KEYS, PROPERTY_REAL_TOPIC, PROPERTY_RECORD_CRC, PROPERTY_SENDER,
+    PROPERTY_WAIT, PropertyIter, PropertySource, split_keys,
 };
 use super::{read_i16, read_i32};
 use crate::runtime::error::{Error, Result};
@@ -116,66 +115,50 @@ pub fn items_after(mut items: &[u8], count: usize) -> &[u8] {
     items
 }
 
-/// Encodes messages as the items of an [`EncodedBatch`](crate::EncodedBatch).
-///
-/// Body, flag, tag, keys and properties of each message are encoded. All other fields are the same
-/// for the whole batch: pass them in [`EncodedBatch::shared`](crate::EncodedBatch::shared).
-///
-/// # Errors
-///
-/// - [`Status::BatchIllegal`]: the messages have different topics, queues or system flags, or one
-///   has a delay or is too long.
-/// - [`Status::PropertiesIllegal`]: a tag, key or property is illegal.
-///
-/// ```
-/// use cairnlog_log::{Message, encode_batch};
-///
-/// let items = encode_batch(&[Message::new("t", b"b0").tag("a"), Message::new("t", b"b1")])?;
-/// assert_eq!(items.len(), 55);
-/// # Ok::<(), cairnlog_log::Error>(())
-/// ```
-pub fn encode_batch(messages: &[Message<'_>]) -> Result<Vec<u8>> {
-    let mut items = Vec::new();
-    for message in messages {
-        check_shared(message, &messages[0])?;
-        let pairs = own_properties(message);
-        let source = item_properties(message, &pairs);
-        source.validate()?;
-        let mut properties = Vec::with_capacity(source.length());
-        source.encode(&mut properties);
-        check_plain(message)?;
-        if message.delay_level > 0 || asks_for_delay(&properties) {
-            return Err(delayed());
-        }
-        encode_batch_item(&mut items, message.flag, message.body, &properties)?;
-    }
-    Ok(items)
-}
-
 /// The bytes of an item beside its body and its properties.
 const ITEM_HEAD_BYTES: usize = 22;
 
-/// The size of what [`encode_batch`] returns.
-pub fn encoded_batch_bytes(messages: &[Message<'_>]) -> usize {
-    let bytes = |it: &Message<'_>| {
-        ITEM_HEAD_BYTES + it.body.len() + item_properties(it, &own_properties(it)).length()
-    };
-    messages.iter().map(bytes).sum()
-}
+/// The properties that all records of a batch get. They come after those of an item, so they would
+/// hide one with the same name.
+pub(crate) struct SharedProperties(Vec<u8>);
 
-fn item_properties<'m>(
-    message: &Message<'m>,
-    pairs: &'m [(&'m str, &'m str)],
-) -> PropertySource<'m> {
-    PropertySource { tag: message.tag, keys: message.keys, pairs, ..PropertySource::raw(&[]) }
+impl SharedProperties {
+    pub(crate) fn of(shared: &Message<'_>) -> Self {
+        // These two tell how the batch was appended, and belong to none of its messages.
+        let mut pairs = shared.properties.to_vec();
+        pairs.retain(|(name, _)| ![PROPERTY_SENDER, PROPERTY_WAIT].contains(name));
+        let (tag, keys) = (shared.tag, shared.keys);
+        let mut encoded = Vec::new();
+        PropertySource { tag, keys, pairs: &pairs, ..PropertySource::raw(&[]) }
+            .encode(&mut encoded);
+        Self(encoded)
+    }
+
+    /// Refuses an item that has another value for one of them.
+    pub(crate) fn check(&self, item: &BatchItem<'_>) -> Result<()> {
+        for (name, _) in PropertyIter::new(&self.0) {
+            let name = String::from_utf8_lossy(name);
+            let find = |encoded| PropertyIter::new(encoded).find(&name);
+            if find(item.properties).is_some_and(|own| Some(own) != find(&self.0)) {
+                let what = format!("a message has another value of {name} than its batch");
+                return Err(Error::new(Status::BatchIllegal, what)
+                    .advise("give a tag, keys or a property to the batch or to its messages"));
+            }
+        }
+        Ok(())
+    }
 }
 
 /// Refuses settings that a message of a batch cannot have. Also for what the messages share.
 pub(crate) fn check_plain(message: &Message<'_>) -> Result<()> {
-    if message.has_job_options() {
-        let what = "a message of a batch cannot have delay, deliver_at, expires, priority or \
-                    unique_key";
+    if message.has_job_options() || message.no_overlap {
+        let what = "a message of a batch cannot have delay, deliver_at, expires, priority, \
+                    unique_key or no_overlap";
         return Err(Error::new(Status::BatchIllegal, what));
+    }
+    let property = message.properties.iter().rfind(|(name, _)| *name == PROPERTY_DELAY);
+    if message.delay_level > 0 || property.is_some_and(|(_, level)| is_delay(level.as_bytes())) {
+        return Err(delayed());
     }
     check_uncompressed(message)
 }
@@ -189,28 +172,9 @@ pub fn check_uncompressed(message: &Message<'_>) -> Result<()> {
     Err(error.advise("compress all together with append_packed"))
 }
 
-/// Checks that a message has the topic, queue and system flag of the first one. A batch has only
-/// one of each.
-fn check_shared(message: &Message<'_>, first: &Message<'_>) -> Result<()> {
-    let [one, other] = [first, message].map(|message| (message.topic, message.queue_id.max(0)));
-    let queue = |(topic, queue_id): (&str, i32)| format!("{topic}/{queue_id}");
-    let (one, other, what) = if one != other {
-        (queue(one), queue(other), "go to one queue")
-    } else if first.sys_flag != message.sys_flag {
-        let flag = |message: &Message<'_>| format!("{:#x}", message.sys_flag);
-        (flag(first), flag(message), "have one sys_flag")
-    } else {
-        return Ok(());
-    };
-    let what = format!("the messages of a batch {what}, not {one} and {other}");
-    Err(Error::new(Status::BatchIllegal, what))
-}
-
-/// Whether encoded properties have a delay level above 0.
-fn asks_for_delay(properties: &[u8]) -> bool {
-    let level = PropertyIter::new(properties).find(PROPERTY_DELAY);
-    let level = level.and_then(|level| str::from_utf8(level).ok()?.parse::<i32>().ok());
-    level.is_some_and(|level| level > 0)
+/// Whether a value of `DELAY` is a level above 0.
+fn is_delay(level: &[u8]) -> bool {
+    str::from_utf8(level).is_ok_and(|level| level.parse::<i32>().is_ok_and(|level| level > 0))
 }
 
 fn delayed() -> Error {
@@ -218,7 +182,8 @@ fn delayed() -> Error {
 }
 
 /// Adds a message to the items of an [`EncodedBatch`](crate::EncodedBatch). `properties` are
-/// encoded: name, 0x01, value, 0x02. [`encode_batch`] takes [messages](Message).
+/// encoded: name, 0x01, value, 0x02. [`encode_batch`](crate::encode_batch) takes
+/// [messages](Message).
 ///
 /// # Errors
 ///
@@ -239,7 +204,7 @@ pub fn encode_batch_item(
     body: &[u8],
     properties: &[u8],
 ) -> Result<()> {
-    if asks_for_delay(properties)
+    if PropertyIter::new(properties).find(PROPERTY_DELAY).is_some_and(is_delay)
         && PropertyIter::new(properties).find(PROPERTY_REAL_TOPIC).is_none()
     {
         return Err(delayed());
@@ -280,23 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_that_would_lose_a_field_is_refused() {
-        let first = Message::new("t", b"a");
-        let delay = [("DELAY", "3"), ("REAL_TOPIC", "t")];
-        let others = [
-            ("go to one queue, not t/0 and u/0", Message::new("u", b"b")),
-            ("go to one queue, not t/0 and t/1", first.queue_id(1)),
-            ("have one sys_flag, not 0x0 and 0x1", Message { sys_flag: 1, ..first }),
-            ("cannot have a delay", first.delay_level(1)),
-            ("cannot have a delay", first.properties(&delay)),
-        ];
-        for (text, other) in others {
-            let error = encode_batch(&[first, other]).unwrap_err();
-            assert_eq!(error.status(), Status::BatchIllegal);
-            assert!(error.to_string().contains(text), "{error}");
-        }
-        encode_batch(&[first.properties(&[("DELAY", "0")]), first.wait_store_ok(false)]).unwrap();
-
+    fn an_item_that_asks_for_a_delay_is_refused() {
         let mut items = Vec::new();
         let error = encode_batch_item(&mut items, 0, b"b", b"DELAY\x013\x02").unwrap_err();
         assert_eq!((error.status(), items.len()), (Status::BatchIllegal, 0));

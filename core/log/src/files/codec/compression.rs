@@ -8,7 +8,7 @@ use crate::types::message::Compression;
 use crate::types::status::Status;
 
 /// No content can be larger. Otherwise a small body could fill the memory.
-pub(crate) const MAX_CONTENT_BYTES: usize = if cfg!(test) { 1 << 20 } else { 1 << 30 };
+pub const MAX_CONTENT_BYTES: usize = if cfg!(test) { 1 << 20 } else { 1 << 30 };
 
 impl Compression {
     /// The bits that the system flag of a record has for it.

@@ -5,25 +5,37 @@
 
 use super::properties::table::properties_that_are;
 use super::properties::{PROPERTY_DUE, PROPERTY_JOB, PROPERTY_RULE, PROPERTY_UNIQUE};
+use super::reserved::{check_unreserved, replacement};
+use crate::runtime::error::Result;
 use crate::types::message::Message;
 use crate::types::names::{HALF_TOPIC, SCHEDULE_TOPIC, TIMER_TOPIC};
 
-/// Whether [`own_properties`] may leave one out.
+/// Whether [`own_properties`] may refuse a property, or leave one out.
 #[inline(always)]
-pub(crate) fn may_inherit(message: &Message<'_>) -> bool {
-    message.properties.iter().any(|(name, _)| name.starts_with("CAIRN_") || *name == PROPERTY_DUE)
+pub(crate) fn has_store_properties(message: &Message<'_>) -> bool {
+    let is_of_store = |(name, value): &(&str, &str)| {
+        name.starts_with("CAIRN_") || replacement(name, value).is_some()
+    };
+    message.properties.iter().any(is_of_store)
 }
 
-/// The properties of a message, without those that the store has given to another one.
+/// The properties of a new message, without those that the store has given to another one. Fails
+/// for a [reserved](super::reserved) one.
 ///
 /// A message with a born time and a born host is the copy of a record from another store, and so is
-/// one to a topic in which messages wait. It loses only what names a place in that store.
-pub fn own_properties<'m>(message: &Message<'m>) -> Vec<(&'m str, &'m str)> {
-    if !may_inherit(message) {
-        return message.properties.to_vec();
-    }
+/// one to a topic in which messages wait. It can have any property, and loses only what names a
+/// place in that store.
+pub fn own_properties<'m>(message: &Message<'m>) -> Result<Vec<(&'m str, &'m str)>> {
     let is_record = message.born_timestamp_ms.is_some() && message.born_host.is_some()
         || [TIMER_TOPIC, SCHEDULE_TOPIC, HALF_TOPIC].contains(&message.topic);
+    if !is_record {
+        check_unreserved(message.properties)?;
+    }
+    let may_inherit =
+        |(name, _): &(&str, &str)| name.starts_with("CAIRN_") || *name == PROPERTY_DUE;
+    if !message.properties.iter().any(may_inherit) {
+        return Ok(message.properties.to_vec());
+    }
     let has = |wanted| message.properties.iter().any(|(name, _)| *name == wanted);
     let is_of_job =
         [PROPERTY_DUE, PROPERTY_UNIQUE, PROPERTY_JOB, PROPERTY_RULE].into_iter().any(has);
@@ -36,5 +48,5 @@ pub fn own_properties<'m>(message: &Message<'m>) -> Vec<(&'m str, &'m str)> {
         _ if properties_that_are!(NotInheritedFromJob).contains(&name) => !is_of_job,
         _ => !properties_that_are!(OfTheTimer).contains(&name),
     };
-    message.properties.iter().copied().filter(|(name, _)| is_own(name)).collect()
+    Ok(message.properties.iter().copied().filter(|(name, _)| is_own(name)).collect())
 }

@@ -5,6 +5,7 @@
 
 pub mod atomic_batch;
 pub mod batch;
+pub mod batch_encoder;
 pub(crate) mod compression;
 #[cfg(feature = "compression")]
 mod compressors;
@@ -19,6 +20,7 @@ pub mod properties;
 mod queue_kind;
 pub mod record;
 mod record_view;
+pub mod reserved;
 
 pub use content::content_of;
 pub use properties::PropertyIter;

@@ -64,6 +64,8 @@ pub const PROPERTY_DELIVER_MS: &str = "TIMER_DELIVER_MS";
 pub const PROPERTY_DUE: &str = "TIMER_OUT_MS";
 /// The property that asks a broker to delay a message by so many milliseconds.
 pub const PROPERTY_TIMER_DELAY_MS: &str = "TIMER_DELAY_MS";
+/// The same in seconds.
+pub const PROPERTY_TIMER_DELAY_SEC: &str = "TIMER_DELAY_SEC";
 /// The property with the time at which a broker has taken a message out of its timer.
 pub const PROPERTY_DEQUEUED: &str = "TIMER_DEQUEUE_MS";
 /// The property with the time at which a broker has put a message into its timer.
@@ -177,7 +179,7 @@ pub(crate) const PROPERTY_FIRST_POP_TIME: &str = "1ST_POP_TIME";
 /// The length of the record CRC property: name, separator, ten digits, separator.
 pub const RECORD_CRC_BYTES: usize = RECORD_CRC_NAME.len() + RECORD_CRC_DIGITS + 1;
 const RECORD_CRC_NAME: &[u8] = b"__CRC32#\x01";
-const RECORD_CRC_DIGITS: usize = 10;
+pub(super) const RECORD_CRC_DIGITS: usize = 10;
 
 /// The number of messages in an inner batch, and the queue offset of the first.
 #[derive(Debug, Clone, Copy)]

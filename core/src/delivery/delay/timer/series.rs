@@ -32,7 +32,7 @@ pub(crate) fn every(
 ) -> Result<AppendResult> {
     let mut keys = vec![key];
     keys.extend(message.keys.iter().filter(|other| **other != key));
-    let properties = own_properties(message);
+    let properties = own_properties(message)?;
     let message = Message { keys: &keys, properties: &properties, ..*message };
     writer.with_jobs(|table, now_ms| {
         let next_ms = recurrence.next_ms(now_ms, now_ms)?;

@@ -112,7 +112,7 @@ const TABLE: &[(&str, &[Handling])] = &[
     (name::PROPERTY_ROLLED, &[OfTheTimer, NotInNextRun, NotSentToBroker]),
     (name::PROPERTY_CANCELS, &[OfTheTimer, NotSentToBroker]),
     (name::PROPERTY_TIMER_DELAY_MS, &[OfTheTimer, NotSentToBroker]),
-    ("TIMER_DELAY_SEC", &[OfTheTimer, NotSentToBroker]),
+    (name::PROPERTY_TIMER_DELAY_SEC, &[OfTheTimer, NotSentToBroker]),
     ("TIMER_DELAY_LEVEL", &[NotSentToBroker]),
     (name::PROPERTY_ENQUEUED, &[NotSentToBroker]),
     ("TIMER_ROLL_LABEL", &[NotSentToBroker]),
