@@ -136,8 +136,6 @@ static void check_that_snapshot_fits_log(void) {
 static void recover(void) {
     cairn_str options = CAIRN_STR("# Only whole files are deleted, so keep them small.\n"
                                   "segment_size_bytes=1M\n"
-                                  "# A batch stays whole after a power failure, too.\n"
-                                  "append_batch_mark=true\n"
                                   "# A scan needs no queues.\n"
                                   "consume_queue_enable=false\n");
     must(cairn_store_open_with(CAIRN_STR("log"), options, &store, &error));

@@ -184,6 +184,7 @@ def write(command: list[str], root: Path) -> str:
     options = [
         "flush_mode=sync",
         "append_record_crc=false",
+        "append_batch_mark=false",
         f"segment_size_bytes={FILE_SIZE_BYTES}",
     ]
     lines = "".join(message.line(number) for number, message in enumerate(messages()))

@@ -29,7 +29,7 @@ class Scenario:
         return self.library == FULL_LIBRARY and _WITHOUT_QUEUES not in self.options
 
 
-_SYNC = ("flush_mode=sync", "append_batch_mark=true", "segment_size_bytes=8M")
+_SYNC = ("flush_mode=sync", "segment_size_bytes=8M")
 _POOL = ("transient_store_pool_enable=true", "transient_store_pool_size=2")
 # With these, a load of a few seconds begins new files of each kind, and saves its group often.
 _SMALL_FILES = (

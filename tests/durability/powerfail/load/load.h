@@ -38,8 +38,6 @@ struct settings {
     bool has_keys;
     // An append returns only when its message is durable.
     bool is_sync;
-    // A power failure must leave all of a batch or none.
-    bool marks_batches;
     // The load confirms messages without a flush, so the check must fail.
     bool omits_flush;
 };

@@ -59,5 +59,5 @@ void check_log(int64_t min_offset, struct found_queue found[QUEUES]) {
         FAIL(EXIT_LOST, "the log begins at %" PRId64 ", but was removed only before %" PRId64,
              scan.first_offset, marks.kept_offset);
     }
-    if (settings.marks_batches && scan.rest_of_batch > 0) FAULT("the log ends inside a batch");
+    if (scan.rest_of_batch > 0) FAULT("the log ends inside a batch");
 }

@@ -69,7 +69,6 @@ int main(int argc, char **argv) {
     settings.has_keys = true;
 #endif
     settings.is_sync = strstr(options, "flush_mode=sync") != NULL;
-    settings.marks_batches = strstr(options, "append_batch_mark=true") != NULL;
     settings.omits_flush = strcmp(argv[4], "without-flush") == 0;
 
     open_marks(argv[3]);

@@ -52,6 +52,8 @@ pub(crate) fn small_files() -> StoreOptions {
     options.max_index_num = 4000;
     // RocketMQ before 5.2 shows the record CRC as an ordinary property.
     options.append_record_crc = false;
+    // The records of a batch must have the bytes that RocketMQ writes.
+    options.append_batch_mark = false;
     options
 }
 
@@ -234,7 +236,7 @@ fn batch(writer: &mut Writer) -> Outcome<()> {
     let bare = OwnedMessage::new("batches", 0, Vec::new());
     let shared = OwnedMessage::new("batches", 1, Vec::new())
         .property("CLUSTER", "\u{96c6}\u{7fa4}")
-        .tag("of-all")
+        .tag("in-item")
         .born(BORN_MS, Some(BORN_V6));
     for round in 0..6 {
         writer.put_batch(&bare, &items(&mut numbers, 3 + round, 200))?;
