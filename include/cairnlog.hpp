@@ -289,50 +289,14 @@ struct GivenMessage {
     cairn_message given = CAIRN_MESSAGE_INIT;
 };
 
-// Adds a property in the stored form. An empty value adds nothing.
-inline void add_property(std::string &stored, std::string_view name, std::string_view value) {
-    const auto has_separator = [](std::string_view part) {
-        return part.find_first_of("\x01\x02") != std::string_view::npos;
-    };
-    if (name.empty() || has_separator(name) || has_separator(value)) {
-        throw Error(CAIRN_STATUS_PROPERTIES_ILLEGAL,
-                    "a property has no name, or a tag, key or property has the byte 0x01 or 0x02");
-    }
-    if (!value.empty()) {
-        stored.append(name).append(1, '\x01').append(value).append(1, '\x02');
-    }
-}
-
-// The tag, the keys and the properties of a message in the stored form.
-inline std::string stored_properties(const Message &message) {
-    std::string keys;
-    for (const auto key : message.keys) {
-        if (key.empty() || key.find(' ') != std::string_view::npos) {
-            throw Error(CAIRN_STATUS_PROPERTIES_ILLEGAL, "a key is empty, or has a space");
-        }
-        keys.append(keys.empty() ? "" : " ").append(key);
-    }
-    std::string stored;
-    add_property(stored, "TAGS", message.tag);
-    add_property(stored, "KEYS", keys);
-    for (const auto &[name, value] : message.properties) {
-        add_property(stored, name, value);
-    }
-    return stored;
-}
-
-// Collects messages for cairn_store_append_batch. It copies them.
+// Collects messages for cairn_store_append_batch or cairn_store_append_packed. It copies them.
 class GivenBatch {
 public:
+    enum class Kind { batch, pack };
+
+    GivenBatch(cairn_store *store, Kind kind) : store_(store), kind_(kind) {}
+
     void add(const Message &message) {
-        if (is_job(message)) {
-            throw Error(CAIRN_STATUS_BATCH_ILLEGAL, "a message of a batch can have no delay, TTL, "
-                                                    "priority, unique key or debounce key");
-        }
-        if (message.compression != CAIRN_COMPRESSION_NONE) {
-            throw Error(CAIRN_STATUS_BATCH_ILLEGAL, "a message of a batch cannot be compressed; "
-                                                    "compress all together with append_packed");
-        }
         if (bytes().length == 0) {
             topic_ = message.topic;
             queue_id_ = message.queue_id;
@@ -341,27 +305,28 @@ public:
                         "the messages of a batch must have the same topic and queue");
         }
         wait_ = wait_ || message.wait;
-        const std::string properties = stored_properties(message);
-        run(cairn_batch_items_add, items_.get(), 0, bytes_of(message.body), bytes_of(properties));
+        const GivenMessage lent(message);
+        const auto add_to =
+            kind_ == Kind::pack ? cairn_store_add_to_pack : cairn_store_add_to_batch;
+        run(add_to, store_, items_.get(), &lent.given);
     }
 
     // With a queue offset, the append is conditional.
-    cairn_append_result append_to(cairn_store *store,
-                                  std::optional<std::int64_t> queue_offset = {}) const {
+    cairn_append_result append(std::optional<std::int64_t> queue_offset = {}) const {
         const cairn_message shared = this->shared();
         cairn_append_result result = CAIRN_APPEND_RESULT_INIT;
         if (queue_offset) {
-            run(cairn_store_append_batch_if, store, &shared, bytes(), *queue_offset, &result);
+            run(cairn_store_append_batch_if, store_, &shared, bytes(), *queue_offset, &result);
         } else {
-            run(cairn_store_append_batch_in_turn, store, &shared, bytes(), &result);
+            run(cairn_store_append_batch, store_, &shared, bytes(), &result);
         }
         return result;
     }
 
-    cairn_append_result pack_to(cairn_store *store, cairn_compression compression) const {
+    cairn_append_result append_packed(cairn_compression compression) const {
         const cairn_message shared = this->shared();
         cairn_append_result result = CAIRN_APPEND_RESULT_INIT;
-        run(cairn_store_append_packed, store, &shared, bytes(), compression, &result);
+        run(cairn_store_append_packed, store_, &shared, bytes(), compression, &result);
         return result;
     }
 
@@ -377,19 +342,10 @@ private:
         return fields;
     }
 
-    static bool is_job(const Message &message) {
-        const bool is_delayed =
-            message.delay_level != 0 || message.delay.count() != 0 || message.deliver_at;
-        const bool has_job_key = !message.unique_key.empty() || !message.debounce_key.empty();
-        return is_delayed || has_job_key || message.expires.count() != 0 || message.priority != 0;
-    }
-
-    static cairn_bytes bytes_of(std::string_view text) {
-        return {reinterpret_cast<const std::uint8_t *>(text.data()), text.size()};
-    }
-
     cairn_bytes bytes() const { return cairn_batch_items_bytes(items_.get()); }
 
+    cairn_store *store_;
+    Kind kind_;
     std::unique_ptr<cairn_batch_items, void (*)(cairn_batch_items *)> items_{
         cairn_batch_items_new(), cairn_batch_items_free};
     std::string topic_;
@@ -1155,36 +1111,36 @@ public:
     // first message, and ends after the last one.
     //
     // The messages must have the same topic and queue_id. Each has its own body, tag, keys and
-    // properties, but keys do not choose the queue. None can have a delay, a TTL, a priority, a
-    // unique key or a debounce key. The call waits for the sync if one of them has `wait`.
+    // properties. A first key that all have chooses the queue, unless they name one. None can have
+    // a delay, a TTL, a priority, a unique key or a debounce key. The call waits for the sync if
+    // one of them has `wait`.
     template <typename Range = std::initializer_list<Message>>
     cairn_append_result append_batch(const Range &messages) {
-        detail::GivenBatch batch;
+        detail::GivenBatch batch(get(), detail::GivenBatch::Kind::batch);
         for (const Message &message : messages) {
             batch.add(message);
         }
-        return batch.append_to(get());
+        return batch.append();
     }
 
-    // Appends a batch only if its first message gets this queue offset, as append_if does. Here a
-    // first key that all messages have chooses the queue, unless they name one.
+    // Appends a batch only if its first message gets this queue offset, as append_if does.
     template <typename Range = std::initializer_list<Message>>
     cairn_append_result append_batch_if(const Range &messages, std::int64_t queue_offset) {
-        detail::GivenBatch batch;
+        detail::GivenBatch batch(get(), detail::GivenBatch::Kind::batch);
         for (const Message &message : messages) {
             batch.add(message);
         }
-        return batch.append_to(get(), queue_offset);
+        return batch.append(queue_offset);
     }
 
     // Appends a batch with one message for each body in a container.
     template <typename Texts = std::initializer_list<std::string_view>>
     cairn_append_result append_batch(std::string_view topic, const Texts &bodies) {
-        detail::GivenBatch batch;
+        detail::GivenBatch batch(get(), detail::GivenBatch::Kind::batch);
         for (const auto &body : bodies) {
             batch.add(Message{topic, body});
         }
-        return batch.append_to(get());
+        return batch.append();
     }
 
     // Appends messages as one compressed message: a pack. They are as for append_batch. A cursor
@@ -1192,22 +1148,22 @@ public:
     template <typename Range = std::initializer_list<Message>>
     cairn_append_result append_packed(const Range &messages,
                                       cairn_compression compression = CAIRN_COMPRESSION_ZSTD) {
-        detail::GivenBatch batch;
+        detail::GivenBatch batch(get(), detail::GivenBatch::Kind::pack);
         for (const Message &message : messages) {
             batch.add(message);
         }
-        return batch.pack_to(get(), compression);
+        return batch.append_packed(compression);
     }
 
     // Appends a pack with one message for each body in a container.
     template <typename Texts = std::initializer_list<std::string_view>>
     cairn_append_result append_packed(std::string_view topic, const Texts &bodies,
                                       cairn_compression compression = CAIRN_COMPRESSION_ZSTD) {
-        detail::GivenBatch batch;
+        detail::GivenBatch batch(get(), detail::GivenBatch::Kind::pack);
         for (const auto &body : bodies) {
             batch.add(Message{topic, body});
         }
-        return batch.pack_to(get(), compression);
+        return batch.append_packed(compression);
     }
 
     // Appends a message, and does not wait for its sync. The future has its position when it is as

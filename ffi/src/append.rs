@@ -283,12 +283,13 @@ pub unsafe extern "C" fn cairn_store_append_async(
 
 /// Appends an encoded batch as consecutive records: all of them or none.
 ///
-/// This also holds for readers in other processes, and after a crash of this one. After a power
-/// failure, it holds with the option `append_batch_mark`.
+/// This also holds for readers in other processes, and after a crash of this one or a power
+/// failure.
 ///
 /// `items` comes from `cairn_batch_items_bytes` or a RocketMQ client. `shared` has what all
 /// messages have in common: topic, queue, system flags, addresses, tag, keys and properties. Its
-/// body and flag are ignored. `out_result` can be NULL.
+/// body and flag are ignored. An item must not have another tag, other keys or another value of a
+/// property than `shared`. `out_result` can be NULL.
 ///
 /// If `shared` has `CAIRN_ANY_QUEUE` and no keys, and all items have the same first key, the batch
 /// goes to the queue of this key.

@@ -1,10 +1,12 @@
 //! Encodes a batch as a client does, one item after the other.
 
-use engine::encode_batch_item;
+use engine::{Input, Message, Result, encode_batch, encode_batch_item};
 
 use crate::boundary;
 use crate::error::cairn_error;
+use crate::message::{MessageParts, UseTopic, cairn_message};
 use crate::status::cairn_status;
+use crate::store::cairn_store;
 use crate::text::cairn_bytes;
 
 /// Messages in the encoding of RocketMQ's clients, for `cairn_store_append_batch` and
@@ -43,6 +45,70 @@ pub unsafe extern "C" fn cairn_batch_items_add(
         let properties = bytes!(properties);
         encode_batch_item(&mut items.bytes, flag, body, properties)
     })
+}
+
+/// Adds a message to a batch for this store: its body, flag, tag, keys and properties. Pass its
+/// topic, queue and `wait_mode` to the append.
+///
+/// Gives `CAIRN_STATUS_BATCH_ILLEGAL` if the message has any other field, such as a delay or a born
+/// time, and soon after the batch has passed `max_message_size_bytes`. After a failure, `items` is
+/// as it was.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_store_add_to_batch(
+    store: *mut cairn_store,
+    items: *mut cairn_batch_items,
+    message: *const cairn_message,
+    out_error: *mut *mut cairn_error,
+) -> cairn_status {
+    boundary!(out_error, {
+        // SAFETY: the caller gives the same guarantee.
+        unsafe { add_message(store, items, message, Input::Batch) }
+    })
+}
+
+/// Like `cairn_store_add_to_batch`, for `cairn_store_append_packed`. A pack that is too large gives
+/// `CAIRN_STATUS_BODY_TOO_LARGE`.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_store_add_to_pack(
+    store: *mut cairn_store,
+    items: *mut cairn_batch_items,
+    message: *const cairn_message,
+    out_error: *mut *mut cairn_error,
+) -> cairn_status {
+    boundary!(out_error, {
+        // SAFETY: the caller gives the same guarantee.
+        unsafe { add_message(store, items, message, Input::Body) }
+    })
+}
+
+/// # Safety
+///
+/// - As for [`cairn_store_add_to_batch`].
+unsafe fn add_message(
+    store: *const cairn_store,
+    items: *mut cairn_batch_items,
+    message: *const cairn_message,
+    input: Input,
+) -> Result<()> {
+    let store = require!(store);
+    let items = require!(mut items);
+    // SAFETY: the caller guarantees that this is null, or that the message and its data are
+    // readable and do not change.
+    let parts = unsafe { MessageParts::read(message, "message") }?;
+    let _inside = store.fence.enter_write()?;
+    let writer = store.writer()?;
+    let before = items.bytes.len();
+    let encode = |message: &Message<'_>| {
+        writer.check_growth(input, before..before + message.body.len())?;
+        encode_batch(&[*message])
+    };
+    // SAFETY: the caller guarantees that the message's data is readable during the call.
+    let item = unsafe { parts.with_message(UseTopic::Yes, encode) }?;
+    writer.check_growth(input, before..before + item.len())?;
+    items.bytes.extend(item);
+    Ok(())
 }
 
 /// Returns the encoded batch. It is valid until you add a message or free the batch.

@@ -71,7 +71,8 @@ pub struct cairn_message {
     pub keys: *const cairn_str,
     /// The number of keys.
     pub key_count: usize,
-    /// More properties. With the tag and the keys, they have at most 32767 bytes.
+    /// More properties. With the tag and the keys, they have at most 32767 bytes. An append
+    /// refuses the names on which RocketMQ acts, such as `WAIT` and `DELAY`.
     pub properties: *const cairn_property,
     /// The number of these properties.
     pub property_count: usize,

@@ -7,7 +7,7 @@ use crate::status::cairn_status;
 
 /// The version of the ABI in this header. The upper 16 bits change only together with the soname.
 /// The lower 16 bits change with every added function, number or field.
-pub const CAIRN_ABI_VERSION: u32 = 9;
+pub const CAIRN_ABI_VERSION: u32 = 10;
 
 /// A timeout in milliseconds that never ends.
 pub const CAIRN_WAIT_FOREVER: u64 = 0xFFFF_FFFF_FFFF_FFFF;

@@ -51,6 +51,17 @@ static void batches(const std::string &path) {
     Message job{"changes", "y"};
     job.delay = 1s;
     CHECK(refusal(job) == CAIRN_STATUS_BATCH_ILLEGAL);
+    Message unskipped{"changes", "y"};
+    unskipped.no_overlap = true;
+    CHECK(refusal(unskipped) == CAIRN_STATUS_BATCH_ILLEGAL);
+    CHECK(refusal({"changes", "y", {}, {}, {{"colour", ""}}}) == CAIRN_STATUS_PROPERTIES_ILLEGAL);
+    CHECK(refusal({"changes", "y", {}, {}, {{"WAIT", "no"}}}) == CAIRN_STATUS_PROPERTIES_ILLEGAL);
+    // The calls end soon after the limit, so they do not get to the illegal message.
+    const std::string body(1 << 20, 'x');
+    std::vector<Message> oversized(6, {"changes", body});
+    oversized.back().tag = "a\x02";
+    CHECK(status_of([&] { store.append_batch(oversized); }) == CAIRN_STATUS_BATCH_ILLEGAL);
+    CHECK(status_of([&] { store.append_packed(oversized); }) == CAIRN_STATUS_BODY_TOO_LARGE);
     const auto empty = [&] { store.append_batch(std::vector<Message>()); };
     CHECK(status_of(empty) == CAIRN_STATUS_BATCH_ILLEGAL);
     CHECK(bodies_of(store.messages()) == "a b c d e ");
@@ -189,12 +200,14 @@ static void cursors(const std::string &path) {
 }
 
 #ifndef ONLY_LOG
-static void the_keys_of_a_batch_choose_no_queue(const std::string &path) {
+static void a_batch_goes_to_the_queue_of_its_key(const std::string &path) {
     Store store = open_small(path);
     CHECK(cairn_store_create_topic(store.get(), CAIRN_STR("events"), 4, nullptr) == 0);
     const std::vector<Message> batch(2, {"events", "a", {}, {"key"}});
-    const auto first = store.append_batch(batch).queue_id;
-    CHECK(store.append_batch(batch).queue_id != first);
+    const auto of_key = store.append(batch[0]).queue_id;
+    for (int round = 0; round < 4; round++) {
+        CHECK(store.append_batch(batch).queue_id == of_key);
+    }
 }
 
 static void look_ups(const std::string &path) {
@@ -229,7 +242,11 @@ static void a_cursor_resumes_in_a_light_queue(const std::string &path) {
         Message message{"devices", offset};
         message.properties = {{"INNER_MULTI_DISPATCH", "%LMQ%a"},
                               {"INNER_MULTI_QUEUE_OFFSET", offset}};
-        store.append(message);
+        // Only the copy of a record can name its place in a light queue.
+        cairnlog::detail::GivenMessage copy(message);
+        copy.given.born_timestamp_ms = 7;
+        copy.given.born_host.address_length = 4;
+        CHECK(cairn_store_append(store.get(), &copy.given, nullptr, nullptr) == CAIRN_STATUS_OK);
     }
     store.close();
     // An opening builds the light queues, if it finds no queues.
@@ -250,7 +267,7 @@ int main(int argc, char **argv) {
     readers_and_tails(directory + "/readers");
     cursors(directory + "/cursors");
 #ifndef ONLY_LOG
-    the_keys_of_a_batch_choose_no_queue(directory + "/keys");
+    a_batch_goes_to_the_queue_of_its_key(directory + "/keys");
     look_ups(directory + "/look-ups");
     a_cursor_resumes_in_a_light_queue(directory + "/light-queue");
 #endif
