@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from abc import ABC, abstractmethod
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from concurrent.futures import Future
 from contextlib import contextmanager
 from typing import Generic, TypeAlias, TypeVar
@@ -87,9 +87,14 @@ class ManyRequest(AppendRequest[PendingAppends]):
         #: The results of the messages that were written while the iterator ran.
         self._results: list[AppendResult] = []
         self._iterator_error: BaseException | None = None
+        #: The error for an oversized message, after which the iterator was not continued.
+        self._refusal: Error | None = None
 
     def take(self) -> None:
         """Runs an iterator to its end. If it fails, the messages that it has given are kept."""
+        if isinstance(self._messages, Mapping):
+            # This raises the error that names the argument.
+            self._store._begin_append_many(self._messages)
         try:
             iterator = iter(self._messages)
         except TypeError:
@@ -111,6 +116,11 @@ class ManyRequest(AppendRequest[PendingAppends]):
                 if type(message) is not Message:
                     # This raises the error that names the argument.
                     self._store._begin_append_many([message])
+                try:
+                    self._store._check_size(message)
+                except Error as error:
+                    self._refusal = error
+                    return False
                 self._taken.append(message)
                 held_bytes += len(message.body)
                 # The loop must not wait for another process.
@@ -134,6 +144,9 @@ class ManyRequest(AppendRequest[PendingAppends]):
             results = await results_in_loop(pending)
         if self._iterator_error is not None:
             raise self._iterator_error
+        if self._refusal is not None:
+            self._refusal.results = self._results + results
+            raise self._refusal
         return self._results + results
 
     @contextmanager

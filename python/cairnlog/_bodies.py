@@ -5,7 +5,10 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Mapping
-from typing import Any
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING:
+    from ._native import Message
 
 # The format of a buffer has the name of each field between colons.
 _FIELD_NAME = re.compile(":[^:]*:")
@@ -24,7 +27,13 @@ class _Encoder(json.JSONEncoder):
             raise
 
 
-_JSON = _Encoder(ensure_ascii=False, separators=(",", ":"))
+_JSON = _Encoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+
+
+class EncodedItems(bytes):
+    """The result of ``encode_batch`` for messages that have more fields than their items."""
+
+    shared: Message
 
 
 def bytes_of(body: Any) -> bytes:

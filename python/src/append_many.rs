@@ -11,7 +11,7 @@ use pyo3::prelude::*;
 use pyo3::types::PyList;
 
 use crate::errors::OrRaise;
-use crate::message::{collect, lend_all};
+use crate::message::{Message, each_message, lend_all};
 use crate::wait::Wait;
 use crate::{append_result, blocking};
 
@@ -19,6 +19,22 @@ use crate::{append_result, blocking};
 struct Written {
     results: Py<PyList>,
     refused: cairnlog::Result<()>,
+}
+
+/// Takes messages up to the first that is far too large, and returns the error for that one.
+fn collect(
+    store: &Store,
+    messages: &Bound<'_, PyAny>,
+) -> PyResult<(Vec<Py<Message>>, cairnlog::Result<()>)> {
+    let mut taken = Vec::new();
+    for message in each_message("messages", messages)? {
+        let message = message?;
+        if let Err(error) = message.get().check_size(store) {
+            return Ok((taken, Err(error)));
+        }
+        taken.push(message.unbind());
+    }
+    Ok((taken, Ok(())))
 }
 
 /// Writes messages to the log, up to the first that fails. Waits at most `slice` for their sync,
@@ -29,13 +45,13 @@ fn write(
     slice: Duration,
 ) -> PyResult<(Written, Pending, Option<cairnlog::Result<()>>)> {
     let py = messages.py();
-    let messages = collect("messages", messages)?;
+    let (messages, oversized) = collect(store, messages)?;
     let mut results = Vec::with_capacity(messages.len());
     let (pending, refused, first) = blocking::run(py, || {
         let begin = |lent: &[cairnlog::Message<'_>]| store.begin_append_many(lent, &mut results);
         let (pending, refused) = lend_all(&messages, begin);
         let first = pending.wait_for(slice);
-        (pending, refused, first)
+        (pending, refused.and(oversized), first)
     })?;
     let results = append_result::list(py, results)?.unbind();
     Ok((Written { results, refused }, pending, first))

@@ -24,7 +24,7 @@ macro_rules! append_method {
                 &self,
                 py: Python<'_>,
                 $($topic: &str,)?
-                body: $crate::body::Body<'_>,
+                body: &Bound<'_, PyAny>,
                 $($queue_id: Option<i32>,)?
                 tag: Option<Bound<'_, pyo3::types::PyString>>,
                 keys: Option<$crate::message::Keys>,
@@ -46,6 +46,7 @@ macro_rules! append_method {
                 $($priority: u32,)?
                 compression: Option<&str>,
             ) -> PyResult<$Result> {
+                let body = $crate::body::Body::for_store(self.engine(), body)?;
                 let common = $crate::message::CommonFields {
                     queue_id: None $(.or($queue_id))?,
                     tag,

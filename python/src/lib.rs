@@ -16,8 +16,10 @@ mod append_result;
 mod argument;
 mod backup;
 mod batch;
+mod batch_items;
 mod blocking;
 mod body;
+mod body_size;
 mod checker;
 mod completion;
 mod consumer;
@@ -67,6 +69,8 @@ mod _native {
     #[pymodule_export]
     use super::batch::Batch;
     #[pymodule_export]
+    use super::batch_items::encode_batch;
+    #[pymodule_export]
     use super::checker::TransactionCheck;
     #[pymodule_export]
     use super::completion::CompletionGroup;
@@ -83,7 +87,7 @@ mod _native {
     #[pymodule_export]
     use super::listener::ListenerLoop;
     #[pymodule_export]
-    use super::message::{Message, encode_batch};
+    use super::message::Message;
     #[pymodule_export]
     use super::metrics::{Histogram, Metrics};
     #[pymodule_export]

@@ -4,8 +4,9 @@
 use std::net::SocketAddr;
 use std::time::{Duration, UNIX_EPOCH};
 
-use cairnlog::{ANY_QUEUE, Compression, Due, Error, KeyRule, Status};
+use cairnlog::{ANY_QUEUE, Compression, Due, Error, Input, KeyRule, Status};
 use pyo3::exceptions::PyTypeError;
+use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::pybacked::{PyBackedBytes, PyBackedStr};
 use pyo3::sync::critical_section::with_critical_section;
@@ -18,6 +19,31 @@ use crate::errors::{OrRaise, exception, invalid_argument};
 use crate::options::address;
 use crate::threads::share_interpreter;
 use crate::time::{Delay, Moment};
+
+/// The most bytes that tag, keys and properties of a message have together.
+const MAX_PROPERTIES_BYTES: usize = i16::MAX as usize;
+
+/// Collects keys or properties. Stops with an error if more follow when they are too large already.
+fn collect_properties<T>(
+    py: Python<'_>,
+    all: impl Iterator<Item = PyResult<T>>,
+    bytes_of: impl Fn(&T) -> usize,
+) -> PyResult<Vec<T>> {
+    let mut collected = Vec::new();
+    let mut bytes = 0;
+    for one in all {
+        if bytes > MAX_PROPERTIES_BYTES {
+            let error = Error::new(Status::PropertiesTooLarge, "the properties are too large")
+                .expected(format!("at most {MAX_PROPERTIES_BYTES} bytes"), format!("over {bytes}"));
+            return Err(exception(py, &error));
+        }
+        let one = one?;
+        // Each has a separator.
+        bytes += bytes_of(&one) + 1;
+        collected.push(one);
+    }
+    Ok(collected)
+}
 
 /// Keys: several strings, not a single one. They are boxed, like properties, because few messages
 /// have them. Moving an unused vector costs as much as moving a used one.
@@ -32,7 +58,7 @@ impl FromPyObject<'_, '_> for Keys {
             return Err(PyTypeError::new_err("must be a list of str, not one str"));
         }
         let keys = object.try_iter()?.map(|key| key?.extract());
-        Ok(Self(Box::new(keys.collect::<PyResult<_>>()?)))
+        Ok(Self(Box::new(collect_properties(object.py(), keys, |key: &PyBackedStr| key.len())?)))
     }
 }
 
@@ -47,15 +73,16 @@ impl FromPyObject<'_, '_> for Properties {
         let pair = |(name, value): (Bound<'_, PyAny>, Bound<'_, PyAny>)| {
             PyResult::Ok((name.extract()?, value.extract()?))
         };
+        let py = object.py();
+        let bytes_of = |(name, value): &(PyBackedStr, PyBackedStr)| name.len() + value.len();
         if let Ok(dict) = object.cast::<PyDict>() {
             // Without the interpreter's lock, another thread could change the dict meanwhile.
-            let pairs: PyResult<_> =
-                with_critical_section(&dict, || dict.iter().map(pair).collect());
-            return Ok(Self(Box::new(pairs?)));
+            let collect = || collect_properties(py, dict.iter().map(pair), bytes_of);
+            return Ok(Self(Box::new(with_critical_section(&dict, collect)?)));
         }
-        let items = object.cast::<PyMapping>()?.items()?;
-        let items = items.iter().map(|item| pair(item.extract()?));
-        Ok(Self(Box::new(items.collect::<PyResult<_>>()?)))
+        let items = object.cast::<PyMapping>()?.call_method0(intern!(py, "items"))?;
+        let items = items.try_iter()?.map(|item| pair(item?.extract()?));
+        Ok(Self(Box::new(collect_properties(py, items, bytes_of)?)))
     }
 }
 
@@ -402,6 +429,26 @@ impl Message {
     pub(crate) fn lend<'a>(&'a self, lists: &'a Lists<'a>) -> cairnlog::Message<'a> {
         self.fields.message(&self.topic, &self.body, lists)
     }
+
+    /// Fails if the body is far too large for a store.
+    pub(crate) fn check_size(&self, store: &cairnlog::Store) -> cairnlog::Result<()> {
+        store.check_growth(Input::Body, 0..self.body.len())
+    }
+
+    /// A message of this topic without a body, with those fields of `shared` that a batch can get
+    /// from its messages.
+    pub(crate) fn with_only_shared(&self, py: Python<'_>, shared: &cairnlog::Message<'_>) -> Self {
+        let fields = Fields {
+            queue_id: shared.queue_id,
+            sys_flag: shared.sys_flag,
+            born_timestamp_ms: shared.born_timestamp_ms,
+            born_host: shared.born_host,
+            reconsume_times: shared.reconsume_times,
+            no_wait: !shared.wait_store_ok,
+            ..Fields::default()
+        };
+        Self { topic: self.topic.clone_ref(py), body: PyBytes::new(py, &[]).into(), fields }
+    }
 }
 
 /// The positional and the named arguments of a call.
@@ -430,7 +477,7 @@ impl Message {
 
     /// The topic.
     #[getter]
-    fn topic(&self) -> &str {
+    pub(crate) fn topic(&self) -> &str {
         &self.topic
     }
 
@@ -511,17 +558,20 @@ impl Message {
     }
 }
 
-/// Takes messages from a Python iterable, and keeps them while the engine reads them.
-/// `argument` is the name for errors.
-pub(crate) fn collect(
+/// The messages of a Python iterable. `argument` is the name for errors.
+pub(crate) fn each_message<'py>(
     argument: &'static str,
-    messages: &Bound<'_, PyAny>,
-) -> PyResult<Vec<Py<Message>>> {
-    let take = |(index, message): (usize, PyResult<Bound<'_, PyAny>>)| {
+    messages: &Bound<'py, PyAny>,
+) -> PyResult<impl Iterator<Item = PyResult<Bound<'py, Message>>>> {
+    if messages.cast::<PyMapping>().is_ok() {
+        let what = format!("{argument} must be a list of messages, and not a mapping");
+        return Err(PyTypeError::new_err(what));
+    }
+    let all = keyword(argument, messages, || messages.try_iter())?;
+    Ok(all.enumerate().map(move |(index, message)| {
         share_interpreter(messages.py(), index);
-        Ok(message?.cast_into::<Message>()?.unbind())
-    };
-    keyword(argument, messages, || messages.try_iter()?.enumerate().map(take).collect())
+        keyword(argument, messages, || Ok(message?.cast_into()?))
+    }))
 }
 
 /// Calls `append` with the engine's messages. This needs no interpreter.
@@ -533,29 +583,4 @@ pub(crate) fn lend_all<T>(
     let lists: Vec<_> = messages.clone().map(Message::lists).collect();
     let lent: Vec<_> = messages.zip(&lists).map(|(message, lists)| message.lend(lists)).collect();
     append(&lent)
-}
-
-/// Encodes `Message` objects for `Store.append_batch`, `append_packed` and `append_inner_batch`.
-///
-/// Only body, flag, tag, keys and properties of each message are used. Topic, queue and all other
-/// fields are the same for the whole batch: pass them to the append.
-///
-/// Raises InvalidMessageError if the messages have different topics, queues or system flags, or a
-/// delay.
-///
-/// >>> items = cairnlog.encode_batch(cairnlog.Message("orders", body) for body in (b"a", b"b"))
-/// >>> len(items)
-/// 46
-#[pyfunction(crate = "crate::argument")]
-pub(crate) fn encode_batch<'py>(
-    py: Python<'py>,
-    messages: &Bound<'py, PyAny>,
-) -> PyResult<Bound<'py, PyBytes>> {
-    let messages = collect("messages", messages)?;
-    let items = lend_all(&messages, cairnlog::encode_batch).or_raise(py)?;
-    // Unlike `PyBytes::new`, this raises MemoryError.
-    PyBytes::new_with(py, items.len(), |bytes| {
-        bytes.copy_from_slice(&items);
-        Ok(())
-    })
 }

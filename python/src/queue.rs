@@ -25,6 +25,11 @@ impl QueueAppender {
     }
 
     #[inline(always)]
+    fn engine(&self) -> &cairnlog::Store {
+        self.store.get().engine()
+    }
+
+    #[inline(always)]
     fn append_given(&self, py: Python<'_>, body: &[u8], given: &Given) -> PyResult<AppendResult> {
         let begin = || given.lend("", body, |message| self.appender.begin_append_and_wait(message));
         Ok(acknowledged(py, begin)?.into())

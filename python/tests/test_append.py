@@ -11,6 +11,7 @@ import struct
 import zlib
 from collections.abc import Iterator
 from contextlib import contextmanager
+from types import MappingProxyType
 from typing import Any
 
 import numpy
@@ -212,11 +213,11 @@ def test_malformed_batches_are_refused(store: Store) -> None:
 
 
 def test_what_a_batch_cannot_keep_of_a_message_is_refused() -> None:
-    first = Message("orders", b"a")
+    first = Message("orders", b"a", queue_id=0)
     others = {
-        "orders/0 and invoices/0": Message("invoices", b"b"),
-        "orders/0 and orders/1": Message("orders", b"b", queue_id=1),
-        "0x0 and 0x1": Message("orders", b"b", sys_flag=1),
+        "another topic": Message("invoices", b"b"),
+        "another queue_id": Message("orders", b"b", queue_id=1),
+        "another sys_flag": Message("orders", b"b", sys_flag=1),
         "cannot have a delay": Message("orders", b"b", delay_level=3),
         "have a delay": Message("orders", b"b", properties={"DELAY": "3"}),
     }
@@ -224,6 +225,48 @@ def test_what_a_batch_cannot_keep_of_a_message_is_refused() -> None:
         with pytest.raises(cairnlog.InvalidMessageError, match=text) as caught:
             cairnlog.encode_batch([first, other])
         assert caught.value.status is Status.BATCH_ILLEGAL
+
+
+@pytest.mark.parametrize("call", ["append_batch", "append_inner_batch", "append_packed"])
+@pytest.mark.parametrize("encode", [list, cairnlog.encode_batch])
+@pytest.mark.parametrize(
+    ("field", "value", "other"),
+    [
+        ("queue_id", 2, 3),
+        ("born_timestamp_ms", 1_750_000_000_000, 1_750_000_060_000),
+        ("born_host", ("10.0.0.1", 80), ("10.0.0.2", 80)),
+        ("reconsume_times", 2, 3),
+    ],
+)
+def test_a_batch_keeps_a_field_that_all_its_messages_have(
+    store: Store, call: str, encode: Any, field: str, value: Any, other: Any
+) -> None:
+    append = getattr(store, call)
+    one, another = (Message("orders", b"a", **{field: it}) for it in (value, other))
+    with pytest.raises(cairnlog.InvalidMessageError, match=field):
+        append("orders", encode([one, another]))
+    with pytest.raises(cairnlog.InvalidMessageError, match=field):
+        append("orders", encode([one, one]), **{field: other})
+    append("orders", encode([one, one]))
+    append("orders", encode([one]), **{field: value})
+    assert [getattr(message, field) for message in store.scan(unpack=True)] == [value] * 3
+
+
+def test_a_batch_has_no_flag(store: Store) -> None:
+    with pytest.raises(cairnlog.InvalidMessageError, match="flag"):
+        store.append_batch("orders", [Message("orders", b"a")], flag=7)
+
+
+def test_a_mapping_is_no_list_of_messages(store: Store) -> None:
+    message = Message("orders", b"a")
+    for mapping in {message: 1}, MappingProxyType({message: 1}):
+        for append in store.append_batch, store.append_inner_batch:
+            with pytest.raises(TypeError, match="must be a list of messages"):
+                append("orders", mapping)
+        for take in store.append_many, cairnlog.encode_batch:
+            with pytest.raises(TypeError, match="must be a list of messages"):
+                take(mapping)
+    assert store.max_offset == 0
 
 
 def test_a_prepared_queue_appends(store: Store) -> None:

@@ -177,6 +177,23 @@ def test_the_result_of_a_job_has_these_rules(store: Store) -> None:
     assert through_result(store, TICKS) == TICKS.tobytes()
 
 
+@pytest.mark.parametrize("number", [float("nan"), float("inf"), float("-inf")])
+def test_a_number_that_json_lacks_is_refused(store: Store, number: float) -> None:
+    for body in {"degrees": number}, [[number]], MappingProxyType({number: "degrees"}):
+        with pytest.raises(ValueError, match="JSON"):
+            store.append("readings", body)
+    assert store.max_offset == 0
+    stored = store.read_at(store.append("readings", '{"degrees":Infinity}').physical_offset)
+    assert stored.json() == {"degrees": float("inf")}
+
+
+def test_a_list_that_contains_itself_is_refused(store: Store) -> None:
+    circle: list[Any] = []
+    circle += [circle, circle]
+    with pytest.raises(ValueError, match="Circular"):
+        store.append("readings", circle)
+
+
 def test_an_encoded_batch_can_be_any_buffer(store: Store) -> None:
     items = cairnlog.encode_batch([Message("orders", b"0123456789")])
     assert store.append_batch("orders", numpy.frombuffer(items, "M8[s]")).message_count == 1

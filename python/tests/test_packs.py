@@ -2,7 +2,9 @@
 
 import asyncio
 import pickle
+from collections import UserDict
 from contextlib import closing
+from types import MappingProxyType
 
 import pytest
 
@@ -143,7 +145,9 @@ def test_a_task_packs_and_unpacks(directory):
     asyncio.run(main())
 
 
-@pytest.mark.parametrize("items", ["one line", {"order": 1}])
+@pytest.mark.parametrize(
+    "items", ["one line", {"order": 1}, MappingProxyType({"order": 1}), UserDict(order=1)]
+)
 def test_one_body_is_no_list_of_bodies(store, items):
     with pytest.raises(TypeError, match="must be a list of bodies"):
         store.append_packed("orders", items)

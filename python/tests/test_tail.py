@@ -260,7 +260,9 @@ def test_a_tail_resumes_in_a_light_queue(open_store: OpenStore, directory: Path)
         store.append("devices", "other")
         for offset in "012":
             light = {"INNER_MULTI_DISPATCH": "%LMQ%a", "INNER_MULTI_QUEUE_OFFSET": offset}
-            store.append("devices", offset, properties=light)
+            # Only the copy of a record can name its place in a light queue.
+            born = {"born_timestamp_ms": 1_700_000_000_000, "born_host": ("10.0.0.1", 4711)}
+            store.append("devices", offset, properties=light, **born)
     # An opening builds the light queues, if it finds no queues.
     shutil.rmtree(directory / "consumequeue")
     tail = open_store().tail("%LMQ%a", 0, 0, timeout=LONG)

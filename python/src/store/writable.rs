@@ -10,7 +10,7 @@ use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyList, PyString, PyTuple, PyType};
 
-use super::encoded::{BatchKind, append_items, append_pack};
+use super::encoded::{BatchKind, append_items};
 use super::{ReadableStore, Store, StoreReader};
 use crate::append_many::{self, PendingAppends};
 use crate::append_result::AppendResult;
@@ -124,7 +124,7 @@ impl Store {
         py: Python<'_>,
         schedule: Every,
         topic: &str,
-        body: Body<'_>,
+        body: &Bound<'_, PyAny>,
         key: &str,
         queue_id: Option<i32>,
         tag: Option<Bound<'_, PyString>>,
@@ -138,6 +138,7 @@ impl Store {
         let common = CommonFields { queue_id, tag, keys, properties, wait_store_ok: true };
         let rare = RareFields { expires, priority, compression, ..RareFields::default() };
         let given = common.given(py, rare)?;
+        let body = Body::for_store(&self.engine, body)?;
         let body = body.as_bytes();
         let every = || {
             given.lend(topic, body, |message| {
@@ -186,6 +187,11 @@ impl Store {
         append_many::append(&self.engine, messages)
     }
 
+    /// Raises the error of an append if the body of a message is far too large.
+    fn _check_size(&self, py: Python<'_>, message: &crate::message::Message) -> PyResult<()> {
+        message.check_size(&self.engine).or_raise(py)
+    }
+
     /// Appends as `append_many` does, and leaves the wait for the sync to the caller.
     fn _begin_append_many(&self, messages: &Bound<'_, PyAny>) -> PyResult<PendingAppends> {
         append_many::begin(&self.engine, messages)
@@ -209,7 +215,7 @@ impl Store {
         &self,
         py: Python<'_>,
         topic: &str,
-        body: Body<'_>,
+        body: &Bound<'_, PyAny>,
         queue_offset: u64,
         queue_id: Option<i32>,
         tag: Option<Bound<'_, PyString>>,
@@ -221,6 +227,7 @@ impl Store {
         let common = CommonFields { queue_id, tag, keys, properties, wait_store_ok };
         let fields = common.with(py, rare)?;
         let lists = fields.lists();
+        let body = Body::for_store(&self.engine, body)?;
         let message = fields.message(topic, body.as_bytes(), &lists);
         let queue_offset = QueueOffset::new(queue_offset);
         Ok(acknowledged(py, || self.engine.begin_append_if(&message, queue_offset))?.into())
@@ -255,7 +262,12 @@ impl Store {
     ///       a batch that a RocketMQ client encoded
     ///
     /// The other arguments are those of `Store.append` and apply to every message. A batch can have
-    /// no delay, no time, no unique key and no TTL. In place of a priority, name its queue.
+    /// no delay, no time, no unique key, no TTL and no flag. In place of a priority, name its
+    /// queue.
+    ///
+    /// Each message has its own body, flag, tag, keys and properties. Its other fields, such as
+    /// `born_timestamp_ms`, must be the same in all messages. A message that contradicts the others
+    /// or an argument is refused.
     ///
     /// Without `queue_id` and `keys`, a batch whose messages all have the same first key goes to
     /// the queue of this key.
@@ -286,7 +298,8 @@ impl Store {
     ///
     /// The other arguments are those of `Store.append`, also a delay or a unique key, and are those
     /// of the pack. Queues, `query_key`, consumers and RocketMQ see one message with these fields.
-    /// `scan(unpack=True)` returns the messages in it, and so does `MessageView.unpack`.
+    /// `scan(unpack=True)` returns the messages in it, and so does `MessageView.unpack`. They
+    /// can differ only in body, flag, tag, keys and properties.
     #[pyo3(signature = (topic, items, *, compression=Some("zstd"), queue_id=None, tag=None,
                         keys=None, properties=None, wait_store_ok=true, **rare),
            text_signature = "($self, topic, items, *, compression='zstd', queue_id=None, tag=None, \
@@ -307,7 +320,8 @@ impl Store {
     ) -> PyResult<AppendResult> {
         let common = CommonFields { queue_id, tag, keys, properties, wait_store_ok };
         let fields = common.with(py, rare)?;
-        append_pack(py, &self.engine, topic, items, &fields, compression_of(py, compression)?)
+        let kind = BatchKind::Pack(compression_of(py, compression)?);
+        append_items(py, &self.engine, kind, topic, items, &fields)
     }
 
     /// Like `append_batch`, but stores all messages in one record. You read it as one message,

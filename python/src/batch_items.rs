@@ -1,0 +1,68 @@
+//! Encodes the items of a batch without a store.
+
+use cairnlog::{ANY_QUEUE, BatchEncoder};
+use pyo3::intern;
+use pyo3::prelude::*;
+use pyo3::sync::PyOnceLock;
+use pyo3::types::PyBytes;
+
+use crate::argument::keyword;
+use crate::errors::OrRaise;
+use crate::message::{Message, each_message};
+
+static ENCODED_ITEMS: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
+
+/// The subclass of `bytes` that also has the fields which all messages share.
+fn encoded_items(py: Python<'_>) -> PyResult<&Bound<'_, PyAny>> {
+    ENCODED_ITEMS.import(py, "cairnlog._bodies", "EncodedItems")
+}
+
+/// Encodes `Message` objects for `Store.append_batch`, `append_packed` and `append_inner_batch`.
+///
+/// The bytes have only body, flag, tag, keys and properties of each message. The append names the
+/// topic. It gets the other fields that all messages have, such as their queue, from the returned
+/// object. If you copy or send its bytes, pass these fields to the append.
+///
+/// Raises InvalidMessageError if the messages differ in such a field, or have a delay.
+///
+/// >>> items = cairnlog.encode_batch(cairnlog.Message("orders", body) for body in (b"a", b"b"))
+/// >>> len(items)
+/// 46
+#[pyfunction(crate = "crate::argument")]
+pub(crate) fn encode_batch<'py>(
+    py: Python<'py>,
+    messages: &Bound<'py, PyAny>,
+) -> PyResult<Bound<'py, PyBytes>> {
+    let mut all = each_message("messages", messages)?;
+    let Some(first) = all.next().transpose()? else { return Ok(PyBytes::new(py, &[])) };
+    let unset = cairnlog::Message::new(first.get().topic(), &[]).queue_id(ANY_QUEUE);
+    let mut encoder = BatchEncoder::adopting(unset);
+    for message in [Ok(first.clone())].into_iter().chain(all) {
+        let message = message?;
+        let lists = message.get().lists();
+        encoder.add(&message.get().lend(&lists)).or_raise(py)?;
+    }
+    let batch = encoder.batch();
+    // Unlike `PyBytes::new`, this raises MemoryError.
+    let bytes = PyBytes::new_with(py, batch.items.len(), |bytes| {
+        bytes.copy_from_slice(batch.items);
+        Ok(())
+    })?;
+    if batch.shared == unset {
+        return Ok(bytes);
+    }
+    let items = encoded_items(py)?.call1((bytes,))?;
+    items.setattr(intern!(py, "shared"), first.get().with_only_shared(py, &batch.shared))?;
+    Ok(items.cast_into()?)
+}
+
+/// The fields that the messages in a result of `encode_batch` have in common, if there are any.
+pub(crate) fn shared_of_encoded<'py>(
+    items: &Bound<'py, PyAny>,
+) -> PyResult<Option<Bound<'py, Message>>> {
+    let py = items.py();
+    if !items.is_instance(encoded_items(py)?)? {
+        return Ok(None);
+    }
+    keyword("items", items, || Ok(Some(items.getattr(intern!(py, "shared"))?.cast_into()?)))
+}

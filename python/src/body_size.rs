@@ -1,0 +1,58 @@
+//! Finds out how large a body is at least, without converting it.
+
+use pyo3::intern;
+use pyo3::prelude::*;
+use pyo3::types::{PyDict, PyList, PyMemoryView, PyString, PyTuple};
+
+use crate::body::Limit;
+
+/// What is nested more deeply is left to the encoder, which also finds a list that contains itself.
+const MAX_DEPTH: usize = 32;
+
+/// Fails if the bytes of a buffer, a text, or the JSON of a dict or list would be too large.
+pub(crate) fn check_size(body: &Bound<'_, PyAny>, limit: Limit<'_>) -> PyResult<()> {
+    let py = body.py();
+    if body.is_instance_of::<PyString>()
+        || body.is_instance_of::<PyDict>()
+        || body.is_instance_of::<PyList>()
+    {
+        return Count { bytes: 0, limit, is_too_deep: false }.add(body, 0);
+    }
+    match PyMemoryView::from(body) {
+        Ok(buffer) => limit.check(py, 0..buffer.getattr(intern!(py, "nbytes"))?.extract()?),
+        Err(_) => Ok(()),
+    }
+}
+
+/// Counts one byte for each character, and one for each element of a dict, list or tuple.
+struct Count<'s> {
+    bytes: usize,
+    limit: Limit<'s>,
+    is_too_deep: bool,
+}
+
+impl Count<'_> {
+    fn add(&mut self, value: &Bound<'_, PyAny>, depth: usize) -> PyResult<()> {
+        self.is_too_deep |= depth > MAX_DEPTH;
+        if self.is_too_deep {
+            return Ok(());
+        }
+        let before = self.bytes;
+        self.bytes += usize::from(depth > 0);
+        if value.is_exact_instance_of::<PyString>() {
+            self.bytes += value.len()?;
+        }
+        self.limit.check(value.py(), before..self.bytes)?;
+        let add = |element: Bound<'_, PyAny>| self.add(&element, depth + 1);
+        if let Ok(dict) = value.cast::<PyDict>() {
+            // A list of the values, because another thread could change the dict meanwhile.
+            dict.values().iter().try_for_each(add)
+        } else if let Ok(list) = value.cast::<PyList>() {
+            list.iter().try_for_each(add)
+        } else if let Ok(tuple) = value.cast::<PyTuple>() {
+            tuple.iter().try_for_each(add)
+        } else {
+            Ok(())
+        }
+    }
+}

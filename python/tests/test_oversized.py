@@ -1,0 +1,89 @@
+"""An input that is too large is refused while it is read."""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import mmap
+import tracemalloc
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+import cairnlog
+from cairnlog import Message, Status, Store
+from cairnlog.aio import AsyncStore
+from conftest import OpenStore
+
+LIMIT_BYTES = 4 << 20
+READING = Message("readings", bytes(1000))
+
+
+def at_most(count: int, item: Any) -> Iterator[Any]:
+    """Fails the test if it is asked for more items."""
+    yield from itertools.repeat(item, count)
+    pytest.fail("the input was read far beyond the limit")
+
+
+def status_of(call: Callable[[], object]) -> Status:
+    with pytest.raises(cairnlog.InvalidMessageError) as caught:
+        call()
+    return caught.value.status
+
+
+@pytest.mark.parametrize("shared", [False, True])
+def test_batches_and_packs_end_soon_after_the_limit(open_store: OpenStore, shared: bool) -> None:
+    store = open_store(shared=shared)
+
+    def readings(item: Any = READING) -> Iterator[Any]:
+        return at_most(LIMIT_BYTES // 900, item)
+
+    for append in store.append_batch, store.append_inner_batch:
+        assert status_of(lambda call=append: call("readings", readings())) is Status.BATCH_ILLEGAL
+    conditional = status_of(lambda: store.append_batch_if("readings", readings(), 0))
+    assert conditional is Status.BATCH_ILLEGAL
+    for item in READING, bytes(1000), {"text": "x" * 1000}:
+        packed = status_of(lambda it=item: store.append_packed("readings", readings(it)))
+        assert packed is Status.BODY_TOO_LARGE
+    assert store.max_offset == 0
+
+
+def test_keys_end_soon_after_the_limit(store: Store) -> None:
+    for key in "key", "":
+        status = status_of(lambda it=key: store.append("t", "x", keys=at_most(40_000, it)))
+        assert status is Status.PROPERTIES_TOO_LARGE
+
+
+def test_many_messages_end_at_an_oversized_one(directory: Path) -> None:
+    def messages() -> Iterator[Message]:
+        yield READING
+        yield from at_most(1, Message("readings", bytes(2 * LIMIT_BYTES)))
+
+    async def append_in_task() -> None:
+        async with await AsyncStore.open(directory) as store:
+            await store.append_many(messages())
+
+    def append() -> None:
+        with Store.open(directory) as store:
+            store.append_many(messages())
+
+    for call in append, lambda: asyncio.run(append_in_task()):
+        with pytest.raises(cairnlog.InvalidMessageError) as caught:
+            call()
+        assert (caught.value.status, len(caught.value.results)) == (Status.BODY_TOO_LARGE, 1)
+
+
+def test_an_oversized_body_is_not_copied(store: Store) -> None:
+    line = "x" * (1 << 20)
+    queue = store.queue("t", 0)
+    with mmap.mmap(-1, 8 * LIMIT_BYTES) as mapped:
+        for body in mapped, line * 32, [line] * 32, {"lines": (line,) * 32}:
+            tracemalloc.start()
+            try:
+                assert status_of(lambda it=body: store.append("t", it)) is Status.BODY_TOO_LARGE
+                assert status_of(lambda it=body: queue.append(it)) is Status.BODY_TOO_LARGE
+                assert tracemalloc.get_traced_memory()[1] < LIMIT_BYTES
+            finally:
+                tracemalloc.stop()
