@@ -3,7 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::time::{Duration, UNIX_EPOCH};
 
-use cairnlog::{Compression, Due, Error, Message, Result, Status, encode_batch};
+use cairnlog::{BatchEncoder, Compression, Due, Error, Message, Result, Status};
 use jni::Env;
 use jni::objects::{JByteArray, JClass};
 
@@ -133,15 +133,23 @@ pub(crate) fn with_messages<T>(
     Ok(take(&messages))
 }
 
-/// Encodes messages as a client's batch, with flag, body and properties of each.
+/// Encodes messages as a client's batch, with flag, body and properties of each. The first message
+/// of the request is what they share.
 pub(crate) fn encode_batch_items<'local>(
     env: &mut Env<'local>,
     _class: JClass<'local>,
     request: JByteArray<'local>,
 ) -> Outcome<JByteArray<'local>> {
     let request = env.convert_byte_array(&request)?;
-    let items = with_messages(&request, encode_batch)??;
+    let items = with_messages(&request, encode_items)??;
     Ok(env.byte_array_from_slice(&items)?)
+}
+
+fn encode_items(messages: &[Message<'_>]) -> Result<Vec<u8>> {
+    let Some((shared, items)) = messages.split_first() else { return Ok(Vec::new()) };
+    let mut encoder = BatchEncoder::exact(*shared);
+    items.iter().try_for_each(|item| encoder.add(item))?;
+    Ok(encoder.into_items())
 }
 
 /// Four bytes of the head. All callers pass constants inside it.

@@ -213,6 +213,12 @@ const NATIVES: &[Entry] = &[
     native! {
         store_appends_wait(store: StoreHandle) -> jboolean { store.writer()?.appends_wait() }
     },
+    native! {
+        store_check_size(store: StoreHandle, is_batch: jboolean, bytes: jint) {
+            let input = if is_batch { cairnlog::Input::Batch } else { cairnlog::Input::Body };
+            store.writer()?.check_growth(input, 0..bytes.unsigned_abs() as usize)?
+        }
+    },
     native! { store_positions(store: StoreHandle) -> jlong[] },
     native! { store_range(store: StoreHandle) -> jlong[] },
     native! {

@@ -9,6 +9,9 @@ import java.util.concurrent.CompletableFuture;
  * The body of a message can be a buffer that no other thread may read.
  */
 final class Appending {
+  /** A smaller input is left to the append, because its copy takes little memory. */
+  private static final int MAX_UNCHECKED_BYTES = 8 << 20;
+
   private Appending() {}
 
   /**
@@ -34,8 +37,8 @@ final class Appending {
         store.run(handle -> append.call(handle, scratch, length, capacity));
   }
 
-  static AppendResult append(Message message, Append append) {
-    try (Scratch scratch = scratchFor(message)) {
+  static AppendResult append(CairnStore store, Message message, Append append) {
+    try (Scratch scratch = scratchFor(store, message)) {
       message.write(scratch.buffer());
       append.call(scratch.address(), scratch.length(), scratch.capacity());
       scratch.buffer().clear();
@@ -43,7 +46,8 @@ final class Appending {
     }
   }
 
-  static AppendResult append(EncodedBatch batch, Append append) {
+  static AppendResult append(CairnStore store, EncodedBatch batch, boolean isPack, Append append) {
+    checkSize(store, !isPack, batch.sizeBytes());
     long bytes = Math.max(batch.encodedBytes(), AppendResult.BYTES);
     try (Scratch scratch = Scratch.withCapacity(bytes)) {
       batch.write(scratch.buffer());
@@ -53,18 +57,32 @@ final class Appending {
     }
   }
 
-  private static Scratch scratchFor(Message message) {
+  private static Scratch scratchFor(CairnStore store, Message message) {
+    checkSize(store, false, message.bodyBytes());
     return Scratch.withCapacity(Math.max(message.encodedBytes(), AppendResult.BYTES));
   }
 
+  /** Returns memory for a body without other fields. */
+  static Scratch scratchForBody(CairnStore store, int bytes) {
+    checkSize(store, false, bytes);
+    return Scratch.withCapacity(Math.max(bytes, AppendResult.BYTES));
+  }
+
+  /** Refuses a body or a batch that is too large, before it is copied. */
+  private static void checkSize(CairnStore store, boolean isBatch, int bytes) {
+    if (bytes > MAX_UNCHECKED_BYTES) {
+      store.run(handle -> Native.storeCheckSize(handle, isBatch, bytes));
+    }
+  }
+
   /** Appends and waits without a platform thread. No pool of the program completes the future. */
-  static AppendResult appendAndPark(Message message, AppendAsync append) {
-    return LentThreads.join(appendAsync(message, Completer.DIRECT, append));
+  static AppendResult appendAndPark(CairnStore store, Message message, AppendAsync append) {
+    return LentThreads.join(appendAsync(store, message, Completer.DIRECT, append));
   }
 
   static CompletableFuture<AppendResult> appendAsync(
-      Message message, Completer completer, AppendAsync append) {
-    try (Scratch scratch = scratchFor(message)) {
+      CairnStore store, Message message, Completer completer, AppendAsync append) {
+    try (Scratch scratch = scratchFor(store, message)) {
       CompletableFuture<AppendResult> future = new CompletableFuture<>();
       message.write(scratch.buffer());
       // Register the future first, because its completion can arrive before the call returns.

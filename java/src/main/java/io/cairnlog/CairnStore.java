@@ -192,12 +192,13 @@ public final class CairnStore extends ReadableStore {
   public AppendResult append(Message message) {
     if (appendBlocksCarrier()) {
       return needsLentThread()
-          ? Appending.append(message, Appending.on(this, Native::storeAppend))
-          : Appending.appendAndPark(message, this::submit);
+          ? Appending.append(this, message, Appending.on(this, Native::storeAppend))
+          : Appending.appendAndPark(this, message, this::submit);
     }
     long store = enter();
     try {
       return Appending.append(
+          this,
           message,
           (scratch, length, capacity) -> Native.storeAppend(store, scratch, length, capacity));
     } finally {
@@ -259,7 +260,7 @@ public final class CairnStore extends ReadableStore {
     Appending.AppendTo every =
         (store, scratch, length, capacity) ->
             Native.storeEvery(store, scratch, length, capacity, scheduleBytes, zoneBytes, keyBytes);
-    return Appending.append(message, Appending.on(this, every));
+    return Appending.append(this, message, Appending.on(this, every));
   }
 
   /** The name of a zone for the store. The database names whole hours, with the other sign. */
@@ -308,7 +309,7 @@ public final class CairnStore extends ReadableStore {
    * @throws CairnException if the message is refused, as {@link #append}
    */
   public CompletableFuture<AppendResult> appendAsync(Message message) {
-    return Appending.appendAsync(message, completer, this::submit);
+    return Appending.appendAsync(this, message, completer, this::submit);
   }
 
   private void submit(long scratch, int length, int capacity, long token) {
@@ -353,7 +354,8 @@ public final class CairnStore extends ReadableStore {
    * nor keys, and all its messages have the same first key, it goes to the queue of this key.
    *
    * @return the position of the first record, and the number of messages
-   * @throws CairnException {@link Status#BATCH_ILLEGAL} if the batch is not encoded correctly;
+   * @throws CairnException {@link Status#BATCH_ILLEGAL} if the batch is not encoded correctly, or
+   *     if a message has another tag, other keys or another value of a property than the batch;
    *     otherwise as {@link #append}
    */
   public AppendResult appendBatch(EncodedBatch batch) {
@@ -371,7 +373,7 @@ public final class CairnStore extends ReadableStore {
    * @throws CairnException {@link Status#UNSUPPORTED} on a cluster; otherwise as {@link #append}
    */
   public AppendResult appendIf(Message message, long queueOffset) {
-    return Appending.append(message, conditional(false, queueOffset));
+    return Appending.append(this, message, conditional(false, queueOffset));
   }
 
   /**
@@ -382,7 +384,7 @@ public final class CairnStore extends ReadableStore {
    * @throws ConflictException if the queue is at another queue offset; nothing was stored
    */
   public AppendResult appendBatchIf(EncodedBatch batch, long queueOffset) {
-    return Appending.append(batch, conditional(true, queueOffset));
+    return Appending.append(this, batch, false, conditional(true, queueOffset));
   }
 
   private Appending.Append conditional(boolean isBatch, long queueOffset) {
@@ -421,14 +423,14 @@ public final class CairnStore extends ReadableStore {
     Appending.AppendTo append =
         (store, scratch, length, capacity) ->
             Native.storeAppendPacked(store, scratch, length, capacity, method);
-    return Appending.append(batch, Appending.on(this, append));
+    return Appending.append(this, batch, true, Appending.on(this, append));
   }
 
   private AppendResult appendEncoded(EncodedBatch batch, boolean inner) {
     Appending.AppendTo append =
         (store, scratch, length, capacity) ->
             Native.storeAppendBatch(store, scratch, length, capacity, inner);
-    return Appending.append(batch, Appending.on(this, append));
+    return Appending.append(this, batch, false, Appending.on(this, append));
   }
 
   /**

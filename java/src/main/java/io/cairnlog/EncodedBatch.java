@@ -10,6 +10,9 @@ import java.util.Objects;
  * CairnStore#appendInnerBatch} as one record.
  */
 public final class EncodedBatch {
+  /** The length of the longest array. */
+  private static final int MAX_REQUEST_BYTES = Integer.MAX_VALUE - 8;
+
   private final Message shared;
   private final byte[] items;
 
@@ -23,21 +26,31 @@ public final class EncodedBatch {
    *
    * @param shared what all messages have in common: topic, queue, system flags, addresses, tag,
    *     keys and properties; its body and flag are ignored
-   * @param items the messages, of which body, flag, tag, keys and properties count
-   * @throws CairnException {@link Status#BATCH_ILLEGAL} if the items have different topics, queues
-   *     or system flags, or if one has a delay or is too large; {@link Status#PROPERTIES_ILLEGAL}
-   *     if a property is empty or contains a separator
+   * @param items the messages, each with its own body, flag, tag, keys and properties. If they name
+   *     a queue, the batch goes there
+   * @throws CairnException {@link Status#BATCH_ILLEGAL} if an item has another topic or queue than
+   *     the batch, or any other field that {@code shared} does not have, such as a born time, or if
+   *     it has a delay or is too large; {@link Status#PROPERTIES_ILLEGAL} if a property is empty,
+   *     contains a separator, or has a reserved name
    */
   public static EncodedBatch of(Message shared, List<Message> items) {
     NativeLoader.load();
-    long bytes = 4;
+    Message placed = Objects.requireNonNull(shared, "shared");
+    ByteBuffer noBody = ByteBuffer.allocate(0);
+    long bytes = 4 + shared.encodedBytes(noBody);
     for (Message item : items) {
+      placed = placed.orInQueueOf(item);
       bytes += item.encodedBytes();
+      if (bytes > MAX_REQUEST_BYTES) {
+        throw new CairnException.Failure(Status.BATCH_ILLEGAL, "the batch has more than 2 GiB")
+            .toException();
+      }
     }
-    ByteBuffer request = Wire.reader(new byte[Math.toIntExact(bytes)]);
-    request.putInt(items.size());
+    ByteBuffer request = Wire.reader(new byte[(int) bytes]);
+    request.putInt(1 + items.size());
+    placed.writeWithBody(request, noBody);
     items.forEach(item -> item.write(request));
-    return new EncodedBatch(shared, Native.encodeBatchItems(request.array()));
+    return new EncodedBatch(placed, Native.encodeBatchItems(request.array()));
   }
 
   /**

@@ -54,6 +54,25 @@ public final class Message {
     head = like.head;
   }
 
+  private Message(Message like, int queueId) {
+    topic = like.topic;
+    this.queueId = queueId;
+    body = like.body;
+    plainBody = like.plainBody;
+    head = like.head.clone();
+    Wire.reader(head).putInt(queueId);
+  }
+
+  /** Returns this message. If it names no queue, it gets that of the other one. */
+  Message orInQueueOf(Message other) {
+    boolean adopts = queueId == ANY_QUEUE && other.queueId != ANY_QUEUE;
+    return adopts ? new Message(this, other.queueId) : this;
+  }
+
+  int bodyBytes() {
+    return body == null ? plainBody.length : body.remaining();
+  }
+
   private static Message plain(String topic, byte[] body) {
     return new Message(empty(topic), null, Objects.requireNonNull(body, "body"));
   }
@@ -275,7 +294,8 @@ public final class Message {
     }
 
     /**
-     * Adds a property.
+     * Adds a property. An append refuses the names on which RocketMQ acts, such as {@code WAIT} and
+     * {@code DELAY}.
      *
      * @param name the name, not empty, without the characters 0x01 and 0x02
      * @param value the value, not empty, without the character 0x02

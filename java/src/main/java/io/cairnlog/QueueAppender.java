@@ -46,8 +46,8 @@ public final class QueueAppender extends NativeHandle {
   public AppendResult append(Message message) {
     if (store.appendBlocksCarrier()) {
       return store.needsLentThread()
-          ? Appending.append(message, this::appendOnLentThread)
-          : Appending.appendAndPark(message, this::submit);
+          ? Appending.append(store, message, this::appendOnLentThread)
+          : Appending.appendAndPark(store, message, this::submit);
     }
     return message.plainBody == null ? appendEncoded(message) : appendPlain(message.plainBody);
   }
@@ -57,7 +57,7 @@ public final class QueueAppender extends NativeHandle {
   }
 
   private AppendResult appendPlain(byte[] body) {
-    try (Scratch scratch = Scratch.withCapacity(Math.max(body.length, AppendResult.BYTES))) {
+    try (Scratch scratch = Appending.scratchForBody(store, body.length)) {
       scratch.buffer().put(body);
       appendBody(scratch);
       return AppendResult.read(scratch.buffer().clear());
@@ -68,6 +68,7 @@ public final class QueueAppender extends NativeHandle {
     long queue = enter();
     try {
       return Appending.append(
+          store,
           message,
           (scratch, length, capacity) -> Native.queueAppend(queue, scratch, length, capacity));
     } finally {
@@ -92,7 +93,7 @@ public final class QueueAppender extends NativeHandle {
     if (store.appendBlocksCarrier()) {
       return appendBody(ByteBuffer.wrap(bytes, offset, length));
     }
-    try (Scratch scratch = Scratch.withCapacity(Math.max(length, AppendResult.BYTES))) {
+    try (Scratch scratch = Appending.scratchForBody(store, length)) {
       scratch.buffer().put(bytes, offset, length);
       return appendBody(scratch);
     }
@@ -106,7 +107,7 @@ public final class QueueAppender extends NativeHandle {
     if (store.appendBlocksCarrier()) {
       return append(Message.of(topic, body)).physicalOffset();
     }
-    try (Scratch scratch = Scratch.withCapacity(Math.max(body.remaining(), AppendResult.BYTES))) {
+    try (Scratch scratch = Appending.scratchForBody(store, body.remaining())) {
       int position = body.position();
       scratch.buffer().put(body);
       body.position(position);
@@ -133,7 +134,7 @@ public final class QueueAppender extends NativeHandle {
    * @throws CairnException if the message is refused, as {@link CairnStore#append}
    */
   public CompletableFuture<AppendResult> appendAsync(Message message) {
-    return Appending.appendAsync(message, completer, this::submit);
+    return Appending.appendAsync(store, message, completer, this::submit);
   }
 
   private void submit(long scratch, int length, int capacity, long token) {

@@ -24,7 +24,7 @@ public final class Transactions {
    *     {@link CairnStore#append}
    */
   public AppendResult begin(Message message) {
-    return Appending.append(message, Appending.on(store, Native::storeBeginTransaction));
+    return Appending.append(store, message, Appending.on(store, Native::storeBeginTransaction));
   }
 
   /**

@@ -8,12 +8,14 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.lang.management.ManagementFactory;
+import java.net.InetSocketAddress;
 import java.nio.ByteBuffer;
 import java.nio.channels.FileChannel;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardOpenOption;
 import java.time.Duration;
+import java.time.Instant;
 import java.util.ArrayList;
 import java.util.Iterator;
 import java.util.List;
@@ -223,6 +225,9 @@ class CursorTest extends StoreTestCase {
             Message.builder(TOPIC, new byte[offset < 2 ? 1 : 1000])
                 .property("INNER_MULTI_DISPATCH", "%LMQ%a")
                 .property("INNER_MULTI_QUEUE_OFFSET", Integer.toString(offset))
+                // Only the copy of a record can name its place in a light queue.
+                .bornTime(Instant.ofEpochMilli(7))
+                .bornHost(new InetSocketAddress("10.0.0.1", 4711))
                 .build());
       }
     }

@@ -15,6 +15,7 @@ import java.time.Duration;
 import java.time.Instant;
 import java.util.ArrayList;
 import java.util.Arrays;
+import java.util.Collections;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -196,8 +197,7 @@ class RoundTripTest extends StoreTestCase {
   @Test
   void theMarkOfABatchIsNotShown() {
     List<Message> items = List.of(message("a"), message("b"), message("c"));
-    StoreOptions options = StoreOptions.builder().appendBatchMark(true).build();
-    try (CairnStore store = CairnStore.open(directory, options)) {
+    try (CairnStore store = openSmall()) {
       store.appendBatch(EncodedBatch.of(Message.builder(TOPIC).build(), items));
       try (MessageBatch read = store.readLog(0, 10, 1 << 20)) {
         assertEquals(3, read.size());
@@ -234,7 +234,8 @@ class RoundTripTest extends StoreTestCase {
         }
       }
       Message inOther = Message.builder("inner").queueId(1).build();
-      AppendResult inner = store.appendInnerBatch(EncodedBatch.of(inOther, items));
+      List<Message> ofOther = List.of(Message.of("inner", "a"), Message.of("inner", "b"));
+      AppendResult inner = store.appendInnerBatch(EncodedBatch.of(inOther, ofOther));
       assertEquals(2, inner.messageCount());
       try (MessageBatch read = store.readLog(inner.physicalOffset(), 10, 1 << 20)) {
         assertEquals(1, read.size());
@@ -247,15 +248,41 @@ class RoundTripTest extends StoreTestCase {
 
   @Test
   void aBatchRefusesMessagesThatWouldLoseAField() {
-    Message first = message("a");
+    Message first = Message.builder(TOPIC, "a").queueId(0).build();
     List<Message> others =
         List.of(
             Message.of("invoices", new byte[] {1}),
             Message.builder(TOPIC, new byte[] {1}).queueId(1).build(),
             Message.builder(TOPIC, new byte[] {1}).sysFlag(1).build(),
+            Message.builder(TOPIC, new byte[] {1}).bornTime(Instant.ofEpochMilli(7)).build(),
+            Message.builder(TOPIC, new byte[] {1}).reconsumeTimes(1).build(),
             Message.builder(TOPIC, new byte[] {1}).property("DELAY", "3").build());
     for (Message other : others) {
       refused(Status.BATCH_ILLEGAL, () -> EncodedBatch.of(first, List.of(first, other)));
+      refused(Status.BATCH_ILLEGAL, () -> EncodedBatch.of(first, List.of(other)));
+    }
+  }
+
+  @Test
+  void aBatchGoesToTheQueueThatItsMessagesName() {
+    List<Message> items = List.of(message("a"), Message.builder(TOPIC, "b").queueId(2).build());
+    try (CairnStore store = openSmall()) {
+      assertEquals(2, store.appendBatch(EncodedBatch.of(Message.of(TOPIC, ""), items)).queueId());
+    }
+  }
+
+  @Test
+  void anOversizedInputIsRefusedBeforeItIsCopied() {
+    Message large = Message.of(TOPIC, new byte[16 << 20]);
+    List<Message> many = Collections.nCopies(1000, large);
+    refused(Status.BATCH_ILLEGAL, () -> EncodedBatch.of(Message.of(TOPIC, ""), many));
+    EncodedBatch batch = EncodedBatch.ofEncoded(large, new byte[16 << 20]);
+    try (CairnStore store = openSmall()) {
+      refused(Status.BODY_TOO_LARGE, () -> store.append(large));
+      refused(Status.BODY_TOO_LARGE, () -> store.appendPacked(batch, Compression.LZ4));
+      refused(Status.BATCH_ILLEGAL, () -> store.appendBatch(batch));
+      // The engine counts each message that it gets and refuses.
+      assertEquals(0, store.metrics().refused());
     }
   }
 
