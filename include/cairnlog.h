@@ -192,7 +192,7 @@ extern "C++" template <typename Struct> inline Struct cairn_init() {
 
 // The version of the ABI in this header. The upper 16 bits change only together with the soname.
 // The lower 16 bits change with every added function, number or field.
-#define CAIRN_ABI_VERSION 9
+#define CAIRN_ABI_VERSION 10
 
 // A timeout in milliseconds that never ends.
 #define CAIRN_WAIT_FOREVER 18446744073709551615ull
@@ -978,7 +978,8 @@ typedef struct cairn_message {
     const struct cairn_str *keys;
     // The number of keys.
     size_t key_count;
-    // More properties. With the tag and the keys, they have at most 32767 bytes.
+    // More properties. With the tag and the keys, they have at most 32767 bytes. An append
+    // refuses the names on which RocketMQ acts, such as `WAIT` and `DELAY`.
     const struct cairn_property *properties;
     // The number of these properties.
     size_t property_count;
@@ -1656,12 +1657,13 @@ cairn_status cairn_store_append(struct cairn_store *store,
 
 // Appends an encoded batch as consecutive records: all of them or none.
 //
-// This also holds for readers in other processes, and after a crash of this one. After a power
-// failure, it holds with the option `append_batch_mark`.
+// This also holds for readers in other processes, and after a crash of this one or a power
+// failure.
 //
 // `items` comes from `cairn_batch_items_bytes` or a RocketMQ client. `shared` has what all
 // messages have in common: topic, queue, system flags, addresses, tag, keys and properties. Its
-// body and flag are ignored. `out_result` can be NULL.
+// body and flag are ignored. An item must not have another tag, other keys or another value of a
+// property than `shared`. `out_result` can be NULL.
 //
 // If `shared` has `CAIRN_ANY_QUEUE` and no keys, and all items have the same first key, the batch
 // goes to the queue of this key.
@@ -2212,6 +2214,26 @@ cairn_status cairn_batch_items_add(struct cairn_batch_items *items,
                                    struct cairn_bytes body,
                                    struct cairn_bytes properties,
                                    struct cairn_error **out_error);
+
+// Adds a message to a batch for this store: its body, flag, tag, keys and properties. Pass its
+// topic, queue and `wait_mode` to the append.
+//
+// Gives `CAIRN_STATUS_BATCH_ILLEGAL` if the message has any other field, such as a delay or a born
+// time, and soon after the batch has passed `max_message_size_bytes`. After a failure, `items` is
+// as it was.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_add_to_batch(struct cairn_store *store,
+                                      struct cairn_batch_items *items,
+                                      const struct cairn_message *message,
+                                      struct cairn_error **out_error);
+
+// Like `cairn_store_add_to_batch`, for `cairn_store_append_packed`. A pack that is too large gives
+// `CAIRN_STATUS_BODY_TOO_LARGE`.
+CAIRN_MUST_CHECK
+cairn_status cairn_store_add_to_pack(struct cairn_store *store,
+                                     struct cairn_batch_items *items,
+                                     const struct cairn_message *message,
+                                     struct cairn_error **out_error);
 
 // Returns the encoded batch. It is valid until you add a message or free the batch.
 //

@@ -163,11 +163,11 @@ def encode_batch(messages: Iterable[Message]) -> bytes:
     """Encodes `Message` objects for `Store.append_batch`, `append_packed` and
     `append_inner_batch`.
 
-    Only body, flag, tag, keys and properties of each message are used. Topic, queue and all
-    other fields are the same for the whole batch: pass them to the append.
+    The bytes have only body, flag, tag, keys and properties of each message. The append names
+    the topic. It gets the other fields that all messages have, such as their queue, from the
+    returned object. If you copy or send its bytes, pass these fields to the append.
 
-    Raises InvalidMessageError if the messages have different topics, queues or system flags,
-    or a delay.
+    Raises InvalidMessageError if the messages differ in such a field, or have a delay.
 
     >>> items = cairnlog.encode_batch(cairnlog.Message("orders", body) for body in (b"a", b"b"))
     >>> len(items)
@@ -2086,7 +2086,7 @@ class Store(ReadableStore):
           append_record_crc: Adds a CRC of the whole record, in the property `__CRC32#`;
               default True
           append_batch_mark: Marks the records of `append_batch`, so that a power failure
-              leaves all of a batch or none; default False
+              leaves all of a batch or none; default True
           check_crc_on_recover: Verifies the CRCs of the records that recovery reads; default
               True
           check_crc_on_read: Verifies the CRC of each message that the store returns; default
@@ -2262,13 +2262,14 @@ class Store(ReadableStore):
         In a store with `flush_mode="sync"` it is on the disk and survives a power failure.
 
           topic: 1 to 255 ASCII letters, digits and the characters % - _ |
-          body: text, a buffer without objects, or a mapping or list that becomes JSON; 1 byte
-              to max_message_size_bytes
+          body: text, a buffer without objects, or a mapping or list that becomes JSON, which
+              has no NaN and no infinity; 1 byte to max_message_size_bytes
           queue_id: number of the queue inside the topic; 0 or more; default None: queue 0,
               unless `create_topic` gave the topic more queues
           tag: text that filters can select by; default None
           keys: list of texts without spaces, for query_key; default None
-          properties: dict of texts; with tag and keys at most 32767 bytes; default None
+          properties: dict of texts; with tag and keys at most 32767 bytes; default None.
+              Names on which RocketMQ acts, such as WAIT and DELAY, are refused
           wait_store_ok: with flush_mode="sync", wait for the sync; default True
           delay: deliver after these seconds, a timedelta or text such as "30s"; default None:
               at once
@@ -2427,8 +2428,12 @@ class Store(ReadableStore):
               `encode_batch`, or a batch that a RocketMQ client encoded
 
         The other arguments are those of `Store.append` and apply to every message. A batch
-        can have no delay, no time, no unique key and no TTL. In place of a priority, name its
-        queue.
+        can have no delay, no time, no unique key, no TTL and no flag. In place of a priority,
+        name its queue.
+
+        Each message has its own body, flag, tag, keys and properties. Its other fields, such
+        as `born_timestamp_ms`, must be the same in all messages. A message that contradicts
+        the others or an argument is refused.
 
         Without `queue_id` and `keys`, a batch whose messages all have the same first key goes
         to the queue of this key.
@@ -2455,7 +2460,7 @@ class Store(ReadableStore):
         The other arguments are those of `Store.append`, also a delay or a unique key, and are
         those of the pack. Queues, `query_key`, consumers and RocketMQ see one message with
         these fields. `scan(unpack=True)` returns the messages in it, and so does
-        `MessageView.unpack`.
+        `MessageView.unpack`. They can differ only in body, flag, tag, keys and properties.
         """
     def append_inner_batch(
         self,
@@ -2589,6 +2594,8 @@ class Store(ReadableStore):
         Stops at the first message that fails. The `results` of the exception then have the
         positions of the messages before it.
         """
+    def _check_size(self, message: Message) -> None:
+        """Raises the error of an append if the body of a message is far too large."""
     def _begin_append_many(self, messages: Iterable[Message]) -> PendingAppends:
         """Appends as `append_many` does, and leaves the wait for the sync to the caller."""
     def _give_up_on_stalled_leader(self) -> None:

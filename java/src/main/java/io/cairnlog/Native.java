@@ -4,7 +4,7 @@ package io.cairnlog;
 /** The native methods of the engine. */
 final class Native {
   /** A hash of these methods and the version of their formats. The library must have the same. */
-  static final int ABI_VERSION = 1913261310;
+  static final int ABI_VERSION = 852894322;
 
   private Native() {}
 
@@ -50,6 +50,8 @@ final class Native {
   static native boolean storeIsRemote(long store);
 
   static native boolean storeAppendsWait(long store);
+
+  static native void storeCheckSize(long store, boolean isBatch, int bytes);
 
   static native long[] storePositions(long store);
 

@@ -399,7 +399,7 @@ public final class StoreOptions {
     /**
      * Marks the records of {@code append_batch}, so that a power failure leaves all of a batch or
      * none. After a crash of the process, this is so in any case. A master always marks its
-     * batches, so that a slave has none in part. A shared store keeps it. Default false.
+     * batches, so that a slave has none in part. A shared store keeps it. Default true.
      */
     public Builder appendBatchMark(boolean value) {
       return set("append_batch_mark", value);
