@@ -1201,8 +1201,12 @@ public:
     // Makes all messages durable that were appended before the call.
     void flush() { detail::run(cairn_store_flush, get()); }
 
-    // All messages, from the oldest one on.
-    Messages messages() const { return {get(), positions().min_offset}; }
+    // All messages, from the oldest one on. Throws an Error with CAIRN_STATUS_MISSING_FILE if the
+    // oldest log file is lost.
+    Messages messages() const {
+        cairn_cursor_free(detail::ask<cairn_cursor *>(cairn_cursor_open, get(), std::int64_t{0}));
+        return {get(), positions().min_offset};
+    }
 
     // The messages from a physical offset on, such as the `end_offset` of the last one that you
     // had. 0 is the oldest message. For another offset that retention has deleted, the loop throws

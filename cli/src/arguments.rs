@@ -528,6 +528,8 @@ pub(crate) struct Recover {
     ///
     /// Damage in the durable part of the log is only reported if a good record follows it, because
     /// all other messages can still be read. After a clean shutdown, that part is the whole log.
+    ///
+    /// This also accepts that the oldest log files are lost, and cuts nothing for that.
     #[arg(long)]
     pub(crate) truncate: bool,
     /// Print the report as a JSON object

@@ -7,7 +7,9 @@
 
 use std::time::Duration;
 
-use cairnlog::{Filter, Message, MessageView, ReadRequest, Store, StoreOptions, TimeBoundary};
+use cairnlog::{
+    Filter, Message, MessageView, ReadRequest, ScanOptions, Store, StoreOptions, TimeBoundary,
+};
 
 type Outcome = Result<(), Box<dyn std::error::Error>>;
 
@@ -37,11 +39,11 @@ fn handle(message: &MessageView) {
 }
 
 fn read_all(store: &Store) -> Outcome {
-    for message in store.scan(store.min_offset())? {
+    for message in store.scan_with(&ScanOptions::new())? {
         let message = message?;
         println!("{}: {}", message.topic(), message.text()?);
     }
-    let orders = store.scan(store.min_offset())?.select(Some("orders"), Filter::all());
+    let orders = store.scan_with(&ScanOptions::new().topic("orders"))?;
     println!("{} orders", orders.count());
     Ok(())
 }
@@ -70,7 +72,7 @@ fn read_queue(store: &Store) -> Outcome {
 fn read_beside(directory: &str) -> Outcome {
     let reader = Store::open_reader(directory, &StoreOptions::default())?;
 
-    for message in reader.scan(reader.min_offset())? {
+    for message in reader.scan_with(&ScanOptions::new())? {
         handle(&message?);
     }
     Ok(())

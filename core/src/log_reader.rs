@@ -9,9 +9,10 @@ use std::time::Duration;
 
 use cairnlog_log::MessageView;
 use cairnlog_log::internals::{
-    Checkpoint, LastShutdown, LogItem, SavedOffsets, Walk, check_has_next_file, copy_lacks_end,
-    damage_at, durable_is_missing, end_of_frame, ends_in_zero, find_record, not_found, open_log,
-    open_read_only, paths_of, raise_durable_offset, read_checkpoint_if_possible, used_range,
+    Checkpoint, LastShutdown, LogItem, SavedOffsets, Walk, check_has_next_file, check_none_lost,
+    copy_lacks_end, damage_at, durable_is_missing, end_of_frame, ends_in_zero, find_record,
+    not_found, open_log, open_read_only, paths_of, raise_durable_offset,
+    read_checkpoint_if_possible, used_range,
 };
 
 use crate::files::clock::{Clock, SystemClock};
@@ -117,7 +118,10 @@ impl LogReader {
         let parts = list_parts(&OsDisk, &paths_of(path.as_ref(), options))?;
         let mut readers = Vec::new();
         for (number, found) in parts.iter().enumerate() {
-            let log = open_read_only(found)?;
+            let mut log = open_read_only(found)?;
+            if number == 0 {
+                log = log.of_store(path.as_ref());
+            }
             // The checkpoint says where the last part must end.
             let mut of_part = Checkpoint::default();
             if number + 1 == parts.len() {
@@ -168,6 +172,15 @@ impl LogReader {
     #[must_use]
     pub fn min_offset(&self) -> PhysicalOffset {
         PhysicalOffset::new(self.queue.min_offset())
+    }
+
+    /// Checks that the log lacks only what retention has removed before [`Self::min_offset`].
+    ///
+    /// # Errors
+    ///
+    /// - [`Status::MissingFile`]: the oldest file is lost, and no operator has accepted that.
+    pub fn check_beginning(&self) -> Result<()> {
+        check_none_lost(&self.queue, 0)
     }
 
     /// The directory of the store, its log, and its checkpoint as it was before the log files were

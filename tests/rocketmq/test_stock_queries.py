@@ -164,6 +164,8 @@ def stores(base: Path) -> dict[str, tuple[Path, Limits]]:
     shutil.copytree(base / "mixed", base / "retained")
     for path in sorted((base / "retained" / "commitlog").iterdir())[:2]:
         path.unlink()
+    accept = [built("cairnlog"), "recover", base / "retained", "--truncate"]
+    subprocess.run(accept, capture_output=True, check=True)
     return found
 
 

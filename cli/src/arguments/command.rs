@@ -379,8 +379,8 @@ pub(crate) enum Command {
     /// Recover a store after a crash, and report what was done
     ///
     /// Opening a store does the same, so that this command is needed only to see the report, or to
-    /// cut a damaged log with --truncate. No other process may have the store open for writing,
-    /// except with --dry-run.
+    /// cut a damaged log or accept a loss with --truncate. No other process may have the store open
+    /// for writing, except with --dry-run.
     ///
     /// Recovery moves a record that a crash cut short to lost+found/. If the last durable
     /// record is damaged, or a later one that good records follow, opening the store fails and

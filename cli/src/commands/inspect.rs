@@ -69,7 +69,8 @@ impl Viewer<'_> {
         let Some(reader) = &self.reader else {
             return Ok(());
         };
-        for entry in reader.entries(reader.min_offset()) {
+        let lost = reader.check_beginning().err().map(Err);
+        for entry in lost.into_iter().chain(reader.entries(reader.min_offset())) {
             interrupt::check()?;
             match entry {
                 Ok(entry) => look(&mut self.output, &entry)?,

@@ -97,7 +97,8 @@ fn max_messages(command: &Query) -> usize {
 /// Searches the whole log for the newest matching messages. Reports damage.
 fn search(command: &Query, log: &LogReader) -> Result<Vec<MessageView>, Failure> {
     let mut found = VecDeque::new();
-    for entry in log.entries(log.min_offset()) {
+    let lost = log.check_beginning().err().map(Err);
+    for entry in lost.into_iter().chain(log.entries(log.min_offset())) {
         interrupt::check()?;
         match entry {
             Ok(LogEntry::Message(message)) if is_wanted(command, &message.record()) => {

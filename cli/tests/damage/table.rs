@@ -149,7 +149,7 @@ fn log_files(base: &Base, all: &mut Vec<Damage>) {
     all.push(damage("the last record is zeros", Found::Always, zero_record(last, 3500)));
     let name = "the end of the last record is zeros";
     all.push(damage(name, Found::Always, zero_record(last + 2000, 1500)));
-    for (name, number) in [("middle", 1), ("last", last_file)] {
+    for (name, number) in [("first", 0), ("middle", 1), ("last", last_file)] {
         let make = move |store: &Path| fs::remove_file(store.join(log_file(number))).unwrap();
         all.push(damage(format!("the {name} log file is missing"), Found::Always, make));
     }

@@ -210,6 +210,25 @@ fn a_missing_end_of_the_log_is_reported() {
 }
 
 #[test]
+fn a_lost_oldest_file_is_reported_until_it_is_accepted() {
+    let (_directory, store) = new_store();
+    append(&store, "T", &[], &format!("{}\n", "x".repeat(20_000)).repeat(5));
+    fs::remove_file(Path::new(&store).join("commitlog/00000000000000000000")).unwrap();
+    assert!(stdout_of(&run(&["recover", &store])).contains("is lost"));
+    let verified = run(&["verify", &store]);
+    assert_eq!(verified.status.code(), Some(1));
+    assert!(stdout(&verified).contains("is lost"));
+    for arguments in [&["cat", store.as_str()][..], &["cat", &store, "-t", "T", "-q", "0"]] {
+        let output = run(arguments);
+        assert_eq!((output.status.code(), stdout(&output).lines().count()), (Some(1), 2));
+        assert!(stderr(&output).contains("cairnlog recover --truncate"), "{arguments:?}");
+    }
+    stdout_of(&run(&["recover", &store, "--truncate"]));
+    stdout_of(&run(&["verify", &store]));
+    assert_eq!(lines(&["cat", &store]).len(), 2);
+}
+
+#[test]
 fn a_missing_end_of_a_log_of_rocketmq_is_reported() {
     let (_directory, store) = fixture_copy("v533-basic");
     fs::remove_file(Path::new(&store).join("commitlog/00000000000000196608")).unwrap();

@@ -19,7 +19,7 @@ pub use crate::opening::{check_has_only_log, is_log_alone};
 
 // Reads and writes the checkpoint, and finds out how far a log is durable.
 pub use crate::checkpoint::{
-    Checkpoint, CheckpointFile, Notes, QueueSummary, UNTRUSTED_CACHE, check_format,
+    Beginning, Checkpoint, CheckpointFile, Notes, QueueSummary, UNTRUSTED_CACHE, check_format,
     read as read_checkpoint, read_if_possible as read_checkpoint_if_possible,
 };
 pub use crate::commit_log::durable::{check_has_next_file, raise_durable_offset};
@@ -54,6 +54,7 @@ pub use crate::commit_log::{
 // Tells damage from the end of the log, and names it.
 pub use crate::commit_log::last_shutdown::ends_in_zero;
 pub use crate::commit_log::old_damage::with_damaged_bodies;
+pub use crate::commit_log::presence::check_none_lost;
 pub use crate::commit_log::recover::{copy_lacks_end, durable_is_missing};
 pub use crate::commit_log::{
     check_pages, check_undamaged_at, damage_at, defect_at, end_of_frame, find_record, used_range,

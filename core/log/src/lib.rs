@@ -4,14 +4,14 @@
 //! [`Log`], and adds queues, consumer groups, jobs, retention, sharing and replication.
 //!
 //! ```
-//! use cairnlog_log::{Log, Message, StoreOptions};
+//! use cairnlog_log::{Log, Message, ScanOptions, StoreOptions};
 //!
 //! # let directory = tempfile::tempdir()?;
 //! # let path = directory.path();
 //! let log = Log::open(path, &StoreOptions::default())?;
 //! log.append(&Message::new("orders", b"20 pears"))?; // survives a crash of the process
 //! log.flush()?; // survives a power failure
-//! for message in log.scan(log.min_offset())? {
+//! for message in log.scan_with(&ScanOptions::new())? {
 //!     assert_eq!(message?.body(), b"20 pears");
 //! }
 //! log.close()?;

@@ -52,6 +52,11 @@ impl Damage {
         }
     }
 
+    /// Whether a physical offset is in a damaged place.
+    pub(super) fn has(&self, offset: u64) -> bool {
+        self.places.iter().any(|place| place.contains(&offset))
+    }
+
     /// Whether no intact record follows the damage in a log with this `end`.
     pub(super) fn reaches(&self, end: u64) -> bool {
         self.places.last().is_some_and(|last| last.end >= end)

@@ -6,7 +6,7 @@
 //! | `backup-of` | the path of the store |
 //! | `backup-damage` | the physical offset of the first damage that was copied |
 //! | `backup-damaged-places` | the places that were copied with damage, each a line `START-END` |
-//! | `backup-dropped/` | log files with messages that a repair has cut from the store |
+//! | `backup-dropped/` | log files with messages that the store has lost, or a repair has cut |
 //! | `backup-unfinished/` | a new copy, until it is complete |
 //! | everything else | a store |
 
@@ -17,8 +17,8 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use cairnlog_log::internals::{
-    LogItem, TOPIC_QUEUE_TABLE_FILE, Walk, check_format, find_record, has_queues, open_listed,
-    paths_of, read_checkpoint, record_before,
+    Beginning, LogItem, TOPIC_QUEUE_TABLE_FILE, UNTRUSTED_CACHE, Walk, check_format, find_record,
+    has_queues, open_listed, paths_of, read_checkpoint, record_before,
 };
 
 use super::copy::LOG_DIRECTORY;
@@ -26,7 +26,7 @@ use super::damage::restore_intact;
 use super::{DERIVED, copy};
 use crate::files::codec::record::CrcCheck;
 use crate::files::lock::{ABORT_FILE, AbortMarker, LOCK_FILE, StoreLock};
-use crate::files::mapped::{MappedFileQueue, is_left_by_system, start_of};
+use crate::files::mapped::{MappedFile, MappedFileQueue, is_left_by_system, start_of};
 use crate::options::StoreOptions;
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::runtime::paths;
@@ -44,8 +44,8 @@ const DROPPED_DIRECTORY: &str = "backup-dropped";
 const TIMER: [&str; 3] = [TIMER_WHEEL_FILE, TIMER_LOG_DIRECTORY, JOB_TABLE_DIRECTORY];
 /// Names that may be in a directory that counts as empty. A volume or an earlier call may have
 /// created them.
-const COUNTS_AS_EMPTY: [&str; 5] =
-    ["lost+found", LOCK_FILE, BACKUP_SOURCE_FILE, DAMAGE_FILE, PLACES_FILE];
+const COUNTS_AS_EMPTY: [&str; 6] =
+    ["lost+found", LOCK_FILE, BACKUP_SOURCE_FILE, "backup-of.tmp", DAMAGE_FILE, PLACES_FILE];
 /// An update checks so many bytes at the end of the older copy, and copies them again if they are
 /// damaged.
 const CHECKED_BYTES: u64 = 16 << 20;
@@ -139,8 +139,15 @@ impl Destination {
     }
 
     /// Releases the lock, so that the copy can be opened.
-    pub(super) fn unlock(&mut self) {
+    pub(super) fn unlock(&mut self) -> Result<()> {
+        self.set_lock_mark()?;
         self.lock = None;
+        Ok(())
+    }
+
+    /// Makes the beginning in the checkpoint count, also if an earlier version has made the copy.
+    fn set_lock_mark(&self) -> Result<()> {
+        self.lock.as_ref().map_or(Ok(()), |lock| lock.mark.set())
     }
 
     fn has_other_messages(&self) -> Error {
@@ -154,6 +161,18 @@ impl Destination {
     pub(super) fn durable_offset(&self) -> Result<u64> {
         let notes = read_checkpoint(&OsDisk, &self.path)?.and_then(|known| known.notes);
         Ok(notes.map_or(0, |notes| notes.durable_offset))
+    }
+
+    /// Whether the call that has written the older copy has opened and closed it.
+    pub(super) fn was_opened(&self) -> Result<bool> {
+        let notes = read_checkpoint(&OsDisk, &self.path)?.and_then(|known| known.notes);
+        Ok(notes.is_some_and(|notes| notes.boot_id != UNTRUSTED_CACHE)
+            && !AbortMarker::exists(&OsDisk, &self.path)?)
+    }
+
+    /// Whether the older copy lacks the oldest file of the store's `log`.
+    pub(super) fn begins_after(&self, log: &MappedFileQueue) -> Result<bool> {
+        Ok(log_of(&self.path)?.is_some_and(|older| older.min_offset() > log.min_offset()))
     }
 
     /// Fails if the older copy has an intact record after the `end` of the store's log.
@@ -185,15 +204,39 @@ impl Destination {
                 continue;
             }
             let file = message.file();
-            let directory = self.path.join(DROPPED_DIRECTORY);
-            let path =
-                directory.join(format!("{:020}.{}", file.start(), message.store_timestamp_ms()));
-            copy::set_aside(file.path(), &directory, &path)?;
-            let what =
-                "the store no longer has some messages of the backup, so it keeps their file";
-            tracing::warn!(path = %path.display(), "{what}");
+            self.set_aside(file, message.store_timestamp_ms())?;
             walk = Walk::new(&older, file.end(), CrcCheck::Verify);
         }
+        Ok(())
+    }
+
+    /// Keeps the log files of the older copy that the store has lost: in their place while the rest
+    /// follows them and the loss is not accepted. Returns the physical offset before which the log
+    /// files of the target can be removed.
+    pub(super) fn keep_lost(&self, target: &Target, of_store: Beginning) -> Result<u64> {
+        let lost = of_store.lost();
+        if target.is_older_copy && of_store.has_open_loss() && lost.end == of_store.first_offset {
+            return Ok(lost.start);
+        }
+        let older = if lost.is_empty() { None } else { log_of(&self.path)? };
+        let Some(older) = older else { return Ok(of_store.first_offset) };
+        for file in older.files().iter().filter(|file| lost.contains(&file.start())) {
+            let mut walk = Walk::new(&older, file.start(), CrcCheck::Verify);
+            if let Some(first) = walk.next_good_before(file.end())? {
+                self.set_aside(file, first.store_timestamp_ms())?;
+            }
+        }
+        Ok(of_store.first_offset)
+    }
+
+    /// Copies a log file to `backup-dropped/`. The first message that only it has was stored at
+    /// `stored_ms`.
+    fn set_aside(&self, file: &MappedFile, stored_ms: i64) -> Result<()> {
+        let directory = self.path.join(DROPPED_DIRECTORY);
+        let path = directory.join(format!("{:020}.{stored_ms}", file.start()));
+        copy::set_aside(file.path(), &directory, &path)?;
+        let what = "the store no longer has some messages of the backup, so it keeps their file";
+        tracing::warn!(path = %path.display(), "{what}");
         Ok(())
     }
 
@@ -211,7 +254,12 @@ impl Destination {
             }
         }
         let directory = self.path.join(UNFINISHED);
-        let from = match log_of(&directory)?.map(|begun| fit(&begun, 0, log)).transpose()? {
+        // A kill during the removal of this directory leaves any part of its files.
+        let begun = match log_of(&directory) {
+            Err(error) if error.is_damage() => None,
+            begun => begun?.filter(|begun| begun.min_offset() <= log.min_offset()),
+        };
+        let from = match begun.map(|begun| fit(&begun, 0, log)).transpose()? {
             Some(Fit::Goes(end)) => Some(end),
             _ => None,
         };
@@ -284,7 +332,7 @@ impl Destination {
         let file_of = |place: &Range<u64>| place.start - place.start % older.file_size_bytes();
         let intact =
             older.min_offset()..self.damaged_places().iter().map(file_of).fold(end, u64::min);
-        let from = (intact.end > log.min_offset().max(intact.start)).then_some(intact.end);
+        let from = intact.contains(&log.min_offset()).then_some(intact.end);
         if from.is_some() {
             let rest = copy::link_log(&older, intact.end, &directory)?..intact.end;
             copy::log(&older, rest, &directory, &mut |_| Ok(()), &mut |_| {})
@@ -357,12 +405,14 @@ impl Destination {
         };
         let entries = fs::read_dir(new).or_fail("cannot list", new)?;
         let names = entries.filter_map(|entry| entry.ok()?.file_name().into_string().ok());
-        let others =
-            names.filter(|name| ![LOG_DIRECTORY, CONFIG_DIRECTORY, LOCK_FILE].contains(&&**name));
-        let others: Vec<_> = others.collect();
-        for name in [first, second].into_iter().chain(others.iter().map(String::as_str)) {
+        let known = [LOG_DIRECTORY, CONFIG_DIRECTORY, CHECKPOINT_FILE, LOCK_FILE];
+        let others: Vec<_> = names.filter(|name| !known.contains(&&**name)).collect();
+        let others = others.iter().map(String::as_str);
+        // The checkpoint says that the copy is complete.
+        for name in [first, second].into_iter().chain(others).chain([CHECKPOINT_FILE]) {
             put(&new.join(name), &old.join(name))?;
         }
+        self.set_lock_mark()?;
         remove(&old.join(ABORT_FILE))?;
         OsDisk.sync_directory(old).or_fail("cannot sync", old)?;
         remove(new)?;

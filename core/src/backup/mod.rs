@@ -24,8 +24,9 @@ use std::time::{Duration, Instant};
 
 use cairnlog_log::StoreCheckpoint;
 use cairnlog_log::internals::{
-    Checkpoint, CheckpointFile, Notes, SavedOffsets, TOPIC_QUEUE_TABLE_FILE, UNTRUSTED_CACHE,
-    has_queues, open_listed, paths_of, raise_durable_offset, read_checkpoint,
+    Beginning, Checkpoint, CheckpointFile, Notes, SavedOffsets, TOPIC_QUEUE_TABLE_FILE,
+    UNTRUSTED_CACHE, check_none_lost, has_queues, open_listed, paths_of, raise_durable_offset,
+    read_checkpoint,
 };
 
 use damage::Damage;
@@ -86,6 +87,9 @@ pub struct BackupReport {
 /// If a record that it copies is damaged, the copy gets the damaged bytes and all intact messages,
 /// and this call and each later one log a warning. After a repair of the store, the next call
 /// copies the log again from there. A record that is intact in the older copy stays so.
+///
+/// If the store has lost its oldest log file, this call logs a warning, and an older copy keeps
+/// that file. It moves it to `backup-dropped/` once a gap would arise or the loss is accepted.
 ///
 /// If the call fails, or the process is killed, an older copy stays usable. Call again to resume.
 ///
@@ -176,6 +180,10 @@ pub(crate) fn copy_store(
                     also those that it has copied before the damage";
         tracing::warn!(places = places.len(), %first, "{what}");
     }
+    if let (Ok(_), Err(error)) = (&copied, check_none_lost(&backup.reader.log, 0)) {
+        let what = "the store is damaged: the backup has its lost file only if it had it before";
+        tracing::warn!(%error, "{what}");
+    }
     copied
 }
 
@@ -204,11 +212,16 @@ impl Backup<'_> {
         let Self { store, destination, .. } = self;
         let log = self.log()?;
         let older_end = destination.durable_offset()?;
-        // A copy with a damaged end was never opened.
+        // A copy that was never opened can have damage with which it cannot be continued.
+        let was_opened = destination.was_opened()?;
         let unchanged = Damage::find_again(&log, &destination.damaged_places())
-            .filter(|damage| !damage.reaches(older_end));
+            .filter(|it| it.places.is_empty() || was_opened && !it.reaches(older_end));
+        let lacks_beginning = destination.begins_after(&log)?;
+        if lacks_beginning {
+            destination.check_ends_by(self.log_and_end()?.1)?;
+        }
         let has_old_queues = destination.has_queues() && Store::is_log_alone(store)?;
-        let Some(damage) = unchanged.filter(|_| !has_old_queues) else {
+        let Some(damage) = unchanged.filter(|_| !has_old_queues && !lacks_beginning) else {
             return Ok((destination.renewed(&log)?, Damage::default()));
         };
         let target = destination.target(&log)?;
@@ -279,6 +292,7 @@ impl Backup<'_> {
         }
         let saved = raise_durable_offset(&mut known, saved, store, &log)?.map(|it| it.saved);
         let has_notes = known.notes.is_some();
+        let beginning = beginning_for_copy(store, &known, &log)?;
         let checkpoint = if target.is_older_copy {
             let own = read_checkpoint(&OsDisk, &target.directory)?.unwrap_or_default();
             let retention = known.notes.unwrap_or_default().retention;
@@ -288,7 +302,8 @@ impl Backup<'_> {
             known
         };
         self.destination.save_source()?;
-        let copy = Copy::begin(&target.directory, checkpoint, log.file_size_bytes())?;
+        let copy =
+            Copy::begin(&target.directory, checkpoint, log.file_size_bytes(), Some(beginning))?;
         let needs_new_copy = &mut self.needs_new_copy;
         let mut check = |part: Range<u64>| {
             damage.find(&log, part.clone())?;
@@ -323,16 +338,22 @@ impl Backup<'_> {
             offsets.persist()?;
         }
         self.destination.install_timer(&target)?;
-        let files_removed = copy::remove_log_before(copy.path, log.min_offset())?;
+        let beginning = beginning.found_at(log.min_offset());
+        let kept_from = self.destination.keep_lost(&target, beginning)?;
+        let files_removed = copy::remove_log_before(copy.path, kept_from)?;
         if target.is_older_copy {
-            self.destination.unlock();
+            self.destination.unlock()?;
         }
         let options = options_of_copy(store, options, has_queues);
-        let finished = copy.finish(end, log.min_offset(), &options, environment);
+        let finished = copy.finish(end, kept_from, &options, environment);
         let is_refused = finished.as_ref().is_err_and(Error::is_damage);
+        let is_of_store = |error: &Error| {
+            let is_damaged = |at| beginning.lost().contains(&at) || damage.has(at);
+            damage.reaches(end) || error.offset().is_some_and(is_damaged)
+        };
         let min_offset = match finished {
             // Its files are complete. The checkpoint tells readers and a repair where the log ends.
-            Err(_) if is_refused && damage.reaches(end) && has_notes => {
+            Err(error) if is_refused && has_notes && is_of_store(&error) => {
                 PhysicalOffset::new(log.min_offset())
             }
             finished => finished.map_err(|error| name_damage(error, store, &target, from))?,
@@ -366,8 +387,21 @@ impl Backup<'_> {
         }
         let notes = Some(Notes { durable_offset, ..Notes::of_log(file_bytes) });
         let checkpoint = Checkpoint { notes, ..Checkpoint::default() };
-        Copy::begin(self.destination.path(), checkpoint, file_bytes).map(drop)
+        Copy::begin(self.destination.path(), checkpoint, file_bytes, None).map(drop)
     }
+}
+
+/// The note on the beginning of the log with which a copy opens as its store does.
+fn beginning_for_copy(
+    store: &Path,
+    known: &Checkpoint,
+    log: &MappedFileQueue,
+) -> Result<Beginning> {
+    let first_file = log.min_offset();
+    let recorded = Beginning::read(&OsDisk, store, first_file)?;
+    // An opening demands the counts of lost messages only if they were durable. In a copy, all are.
+    let was_durable = known.notes.is_some_and(|notes| notes.durable_offset >= first_file);
+    Ok(if was_durable { recorded } else { recorded.found_at(first_file) })
 }
 
 /// Lets an error about a damaged file of the copy name the store, if this call has copied the
@@ -412,7 +446,7 @@ fn options_of_copy(store: &Path, options: &StoreOptions, has_queues: bool) -> St
         it.retention_rule = RetentionRule::Age;
         it.max_total_bytes = 0;
         it.when_full = WhenFull::Delete;
-        it.accepts_old_damage = true;
+        it.accepts_old_damage = false;
         it.is_of_backup = true;
     })
 }
@@ -426,8 +460,14 @@ struct Copy<'a> {
 }
 
 impl<'a> Copy<'a> {
-    fn begin(path: &'a Path, checkpoint: Checkpoint, segment_size_bytes: u64) -> Result<Self> {
+    fn begin(
+        path: &'a Path,
+        checkpoint: Checkpoint,
+        segment_size_bytes: u64,
+        beginning: Option<Beginning>,
+    ) -> Result<Self> {
         let notes = checkpoint.notes.unwrap_or(Notes::of_log(segment_size_bytes));
+        let notes = Notes { beginning, ..notes };
         let copy = Self { path, fields: checkpoint.fields, notes, clock: checkpoint.clock };
         AbortMarker::set(&OsDisk, path)?;
         copy.save_checkpoint(copy.notes.durable_offset, None)?;

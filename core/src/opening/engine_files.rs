@@ -47,11 +47,10 @@ impl DerivedFiles for EngineFiles {
     }
 
     fn count(&self, topics: &TopicTable) -> u64 {
-        if !self.queues.trusted {
-            return 0;
+        if self.queues.trusted {
+            raise_next_offsets(&self.queues.queues, topics);
         }
-        raise_next_offsets(&self.queues.queues, topics);
-        self.queues.start.position
+        self.queues.counted_to
     }
 
     fn plan(&mut self, found: FoundLog<'_>, log_end: u64) -> Result<bool> {

@@ -37,6 +37,8 @@ pub(crate) struct FoundQueues {
     pub(crate) trusted: bool,
     /// Where the queues ended, if they are built again although they match the checkpoint.
     pub(crate) former_ends: Vec<QueueEnd>,
+    /// The queues, or their former ends, count all messages before this physical offset.
+    pub(crate) counted_to: u64,
 }
 
 impl FoundQueues {
@@ -55,9 +57,10 @@ impl FoundQueues {
         let index = Index::open(Arc::clone(disk), path, settings)?;
         let index = Arc::new(index.with_size_limit(options.max_total_bytes, settings));
         let uses_index = options.consume_queue_enable && options.message_index_enable;
-        if options.consume_queue_enable
-            && let Some(notes) = notes
+        // Also an opening without queues needs their counts.
+        if let Some(notes) = notes
             && let Some((start, left_out)) = trusted_start(&queues, log, notes)?
+            && options.consume_queue_enable
         {
             let from = uses_index.then(|| index_start(&index, log, notes.index_end, start));
             let from = from.transpose()?;
@@ -76,10 +79,13 @@ impl FoundQueues {
                 dispatch_from: walk.position,
                 trusted: true,
                 former_ends: Vec::new(),
+                counted_to: start.position,
             });
         }
         let are_whole = notes.is_some_and(|notes| notes.queues == queues.summary());
         let former_ends = if are_whole { ends_of(&queues) } else { Vec::new() };
+        let counting = notes.filter(|_| !former_ends.is_empty());
+        let counted_to = counting.map_or(0, |notes| notes.dispatched_offset);
         let min = log.min_offset();
         let left_out = queues.load(min, min)?;
         let start = WalkStart { position: min, timestamp_ms: 0 };
@@ -94,6 +100,7 @@ impl FoundQueues {
             dispatch_from: min,
             trusted: false,
             former_ends,
+            counted_to,
         })
     }
 

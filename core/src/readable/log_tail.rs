@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use cairnlog_log::Scan;
 use cairnlog_log::internals::{
-    DurableHere, DurableThere, FollowLog, TailLimit, check_topic, open_tail,
+    DurableHere, DurableThere, FollowLog, TailLimit, check_none_lost, check_topic, open_tail,
     read_checkpoint_if_possible, warn_of_missed,
 };
 
@@ -34,6 +34,7 @@ impl ReadableStore {
     /// - [`Status::OffsetOutOfRange`]: the physical offset is after the end of the log. Or it is
     ///   not 0, and the queues show that retention has already removed messages of the topic after
     ///   it. With the option `strict_tail`, also if no queues show that it has not.
+    /// - [`Status::MissingFile`]: the oldest log file is lost, and the tail would need it.
     pub fn follow(&self, topic: &str, from: PhysicalOffset, filter: Filter) -> Result<Scan> {
         check_topic(topic)?;
         self.tail_log(Some(topic), from).map(|tail| tail.select(Some(topic), filter))
@@ -48,6 +49,7 @@ impl ReadableStore {
         let first = self.min_offset();
         let is_strict = self.options().is_some_and(|options| options.strict_tail);
         if from.get() > 0 && from < first && log.after_last_removed(from.get()).is_none() {
+            check_none_lost(log, from.get())?;
             let has_lost = topic.map_or(Ok(Some(true)), |it| self.has_lost_since(it, from))?;
             let what = match has_lost {
                 Some(true) => Some("retention has removed messages that the tail would return"),

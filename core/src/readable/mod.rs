@@ -209,6 +209,7 @@ impl ReadableStore {
     /// # Errors
     ///
     /// - [`Status::OffsetOutOfRange`]: the physical offset is outside the readable log.
+    /// - [`Status::MissingFile`]: the oldest log file is lost, and the scan would need it.
     pub fn scan(&self, from: PhysicalOffset) -> Result<Scan> {
         self.log_for("scan")?.scan(from)
     }
@@ -226,6 +227,7 @@ impl ReadableStore {
     /// - [`Status::InvalidArgument`]: a reverse scan would end after the offset at which it begins.
     /// - [`Status::TopicEmpty`], [`Status::TopicTooLong`], [`Status::TopicIllegal`]: there can be
     ///   no such topic.
+    /// - [`Status::MissingFile`]: the oldest log file is lost, and the scan would need it.
     pub fn scan_with(&self, options: &ScanOptions<'_>) -> Result<Scan> {
         self.log_for("scan")?.scan_with(options)
     }

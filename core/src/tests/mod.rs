@@ -42,6 +42,7 @@ mod lag;
 mod letter_case;
 mod limits;
 mod long_jobs;
+mod lost_files;
 mod many;
 mod many_queues;
 mod named_rules;

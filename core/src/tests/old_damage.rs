@@ -145,21 +145,71 @@ fn an_opening_that_passes_old_damage_reports_it() {
 fn lost_queues_are_built_again_unless_an_offset_could_come_twice() {
     let (whole, placed) = written(true, false);
     std::fs::remove_dir_all(whole.path().join("consumequeue")).unwrap();
-    for (harm, number) in [(Harm::Body, QUIET[1]), (Harm::QueueId, 4), (Harm::Zeros, QUIET[0])] {
-        let scene = whole.copy();
+    let scene = whole.copy();
+    let damaged = Harm::Body.apply(scene.path(), &placed, QUIET[1]);
+    check(&scene.open().unwrap(), &placed, &damaged, "a body");
+    // Even if each known queue has a later message, the damage can hide the only one of another.
+    for (harm, number) in [(Harm::QueueId, 4), (Harm::Zeros, QUIET[0]), (Harm::Zeros, QUIET[1])] {
+        let mut scene = whole.copy();
         let damaged = harm.apply(scene.path(), &placed, number);
-        check(&scene.open().unwrap(), &placed, &damaged, &format!("{harm:?}"));
+        let before = snapshot(scene.path());
+        let copy = tempfile::tempdir().unwrap();
+        backup(scene.path(), copy.path(), &scene.options).unwrap();
+        for refused in [scene.open(), Store::open(copy.path(), &scene.options)] {
+            let error = refused.unwrap_err();
+            assert!(error.to_string().contains("would be given again"), "{error}");
+        }
+        assert_unchanged(&before, &snapshot(scene.path()));
+        let options = scene.options.clone();
+        for_repair(&mut scene);
+        let store = scene.open().unwrap();
+        backup(scene.path(), copy.path(), &options).unwrap();
+        for store in [store, Store::open(copy.path(), &options).unwrap()] {
+            assert_eq!(store.max_offset(), placed[COUNT - 1].end_offset());
+            if number != QUIET[1] {
+                check(&store, &placed, &damaged, &format!("{harm:?}"));
+            }
+        }
     }
-    let mut scene = whole.copy();
+}
+
+#[test]
+fn the_queues_count_damaged_messages_for_an_opening_without_them() {
+    let (mut scene, placed) = written(true, false);
     Harm::Zeros.apply(scene.path(), &placed, QUIET[1]);
-    let before = snapshot(scene.path());
-    let error = scene.open().unwrap_err();
-    assert!(error.to_string().contains("would be given again"), "{error}");
-    assert_unchanged(&before, &snapshot(scene.path()));
-    // This is what `cairnlog recover --truncate` does.
-    scene.options.damage_policy = DamagePolicy::Truncate;
-    scene.options.accepts_old_damage = true;
-    assert_eq!(scene.open().unwrap().max_offset(), placed[COUNT - 1].end_offset());
+    scene.options.consume_queue_enable = false;
+    assert_eq!(scene.open().unwrap().next_queue_offset("quiet", 0).get(), 2);
+}
+
+#[test]
+fn a_copy_of_an_open_store_keeps_what_the_store_keeps() {
+    for has_queues in [false, true] {
+        let scene = new_scene(has_queues);
+        scene.disk.identify_files();
+        let store = scene.open().unwrap();
+        let placed = append(&scene, &store, 0..COUNT);
+        let new_copy = |is_repair| {
+            let mut copy = scene.copy();
+            copy.disk.identify_files();
+            if is_repair {
+                for_repair(&mut copy);
+            }
+            copy
+        };
+        for (harm, is_repair) in Harm::ALL.map(|it| [(it, false), (it, true)]).concat() {
+            for number in [4, QUIET[1], COUNT - 5] {
+                let case = format!("{harm:?} of {number}, queues {has_queues}, repair {is_repair}");
+                let copy = new_copy(is_repair);
+                let damaged = harm.apply(copy.path(), &placed, number);
+                check(&copy.open().unwrap(), &placed, &damaged, &case);
+            }
+        }
+        // A gap that comes from copying still ends the log.
+        let copy = new_copy(true);
+        let gap = placed[COUNT - 10].physical_offset;
+        copy.overwrite(gap.get(), &vec![0; 4096 - gap.get() as usize % 4096]);
+        assert_eq!(copy.open().unwrap().max_offset(), gap);
+    }
 }
 
 #[test]
@@ -261,6 +311,7 @@ fn an_update_does_not_give_a_backup_the_damaged_state_of_its_store() {
     check(&restored(copy.path(), &scene.options).0, &placed, &(0..0), "after a failed update");
 }
 
+/// This is what `cairnlog recover --truncate` does.
 fn for_repair(scene: &mut Scene) {
     scene.options.damage_policy = DamagePolicy::Truncate;
     scene.options.accepts_old_damage = true;
@@ -404,8 +455,17 @@ fn a_restore_knows_the_newest_messages_in_the_queues_of_a_killed_store() {
     placed.extend(append(&scene, &store, QUIET[1] + 1..COUNT));
     let killed = scene.copy();
     std::fs::write(killed.path().join("checkpoint"), checkpoint).unwrap();
-    let damaged = Harm::Zeros.apply(killed.path(), &placed, QUIET[1]);
-    let copy = tempfile::tempdir().unwrap();
-    backup(killed.path(), copy.path(), &scene.options).unwrap();
-    check(&Store::open(copy.path(), &scene.options).unwrap(), &placed, &damaged, "restore");
+    // The zeros also hide messages after the checkpoint, so an operator must accept them.
+    for (harm, is_counted) in [(Harm::QueueId, true), (Harm::Zeros, false)] {
+        let mut killed = killed.copy();
+        let damaged = harm.apply(killed.path(), &placed, QUIET[1]);
+        let copy = tempfile::tempdir().unwrap();
+        backup(killed.path(), copy.path(), &killed.options).unwrap();
+        if !is_counted {
+            let error = Store::open(copy.path(), &killed.options).unwrap_err();
+            assert!(error.to_string().contains("would be given again"), "{error}");
+            for_repair(&mut killed);
+        }
+        check(&Store::open(copy.path(), &killed.options).unwrap(), &placed, &damaged, "restore");
+    }
 }

@@ -105,7 +105,7 @@ fn a_directory_of_the_log_that_is_not_there_is_named() {
     // Opening creates a directory that is new in the list.
     let more = test_dir.options(&["disk1/log", "disk2/log", "disk3/log"]);
     assert_eq!(bodies(&Store::open(test_dir.at("store"), &more).unwrap()).len(), 4);
-    // Retention or a user has removed the oldest file.
+    // The oldest file is lost, and its directory is there.
     fs::remove_file(test_dir.at("disk1/log").join("0".repeat(20))).unwrap();
     assert_eq!(bodies(&Store::open(test_dir.at("store"), &more).unwrap()).len(), 1);
 }

@@ -27,6 +27,7 @@ in_each_role!(
     a_damaged_record_is_copied_as_it_is,
     a_backup_has_the_damage_of_its_store_and_loses_it_with_a_repair,
     a_backup_that_was_never_completed_is_no_empty_store,
+    a_backup_succeeds_whatever_a_kill_has_left,
     a_store_without_queues_is_copied_without,
     a_copy_is_as_open_to_others_as_its_store,
     a_copy_uses_the_same_file_with_group_offsets,
@@ -437,4 +438,29 @@ fn a_backup_that_was_never_completed_is_no_empty_store() {
     fs::write(scene.path("copy/lock"), "lock").unwrap();
     let error = backup(scene.path("copy"), scene.path("restored"), &scene.options).unwrap_err();
     assert!(error.to_string().contains("never completed"), "{error}");
+    let error = Store::open(scene.path("copy"), &scene.options).unwrap_err();
+    assert!(error.to_string().contains("never completed"), "{error}");
+}
+
+fn a_backup_succeeds_whatever_a_kill_has_left() {
+    let scene = Scene::new();
+    let store = scene.open("store");
+    append(&store, 0..500);
+    let back_up = || {
+        scene.back_up();
+        assert_eq!(numbers(&scene.open("copy")), (0..500).collect::<Vec<_>>());
+    };
+    // The kill came while the path of the store was written.
+    fs::create_dir_all(scene.path("copy/backup-unfinished/index")).unwrap();
+    fs::write(scene.path("copy/backup-of.tmp"), "").unwrap();
+    back_up();
+    // It came while an unfinished copy was removed.
+    for removed in [0, 64 * 1024] {
+        let [log, unfinished] =
+            ["commitlog", "backup-unfinished"].map(|it| scene.path("copy").join(it));
+        fs::create_dir(&unfinished).unwrap();
+        fs::remove_file(log.join(format!("{removed:020}"))).unwrap();
+        fs::rename(log, unfinished.join("commitlog")).unwrap();
+        back_up();
+    }
 }

@@ -106,6 +106,12 @@ static void replay_after_retention(const std::string &path) {
     CHECK(bodies_of(store.messages_from(0)) == large + " ");
     const auto lost = [&] { bodies_of(store.messages_from(first.end_offset)); };
     CHECK(status_of(lost) == CAIRN_STATUS_OFFSET_OUT_OF_RANGE);
+
+    store.append("changes", large);
+    CHECK(std::filesystem::remove(path + "/commitlog/00000000000000131072"));
+    const Store reader = Store::open_reader(path);
+    CHECK(status_of([&] { reader.messages(); }) == CAIRN_STATUS_MISSING_FILE);
+    CHECK(bodies_of(reader.messages_from(reader.positions().min_offset)) == large + " ");
 }
 
 static void readers_and_tails(const std::string &path) {

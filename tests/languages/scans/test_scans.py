@@ -154,6 +154,10 @@ def expected(row, messages):
     return " ".join(words + error), found, within
 
 
+def line_of(row: Row) -> str:
+    return " ".join("-" if it is None else str(it) for it in astuple(row)) + "\n"
+
+
 def commands(language, folder):
     if language == "python":
         return [[sys.executable, HERE / "scan.py", way] for way in ("for", "async")]
@@ -173,11 +177,27 @@ JAVA = pytest.param("java", marks=pytest.mark.part("languages.java"))
 
 
 @pytest.mark.parametrize("language", ["python", "rust", "c", "lite", "cc", JAVA])
+def test_a_lost_oldest_file_is_reported_in_each_language(language, tmp_path):
+    path = tmp_path / "store"
+    with cairnlog.Store.open(path, segment_size_bytes=FILE_BYTES) as store:
+        for _ in range(2):
+            store.append("pears", bytes(FILE_BYTES // 2))
+    (path / "commitlog" / ("0" * 20)).unlink()
+    text = line_of(Row()) + line_of(Row(start=FILE_BYTES))
+    for command in commands(language, tmp_path):
+        ended = subprocess.run(
+            [*command, path], input=text, capture_output=True, text=True, timeout=120
+        )
+        assert ended.returncode == 0, ended.stderr[-3000:]
+        printed = [line.partition("offset ")[0].strip() for line in ended.stdout.splitlines()]
+        assert printed == ["error MISSING_FILE", f"message {FILE_BYTES} {FILE_BYTES // 2}"]
+
+
+@pytest.mark.parametrize("language", ["python", "rust", "c", "lite", "cc", JAVA])
 def test_a_table_of_scans_gives_the_same_in_each_language(language, log, tmp_path):
     path, messages = log
     rows = list(table(messages))
-    lines = (["-" if it is None else str(it) for it in astuple(row)] for row, _ in rows)
-    text = "".join(" ".join(words) + "\n" for words in lines)
+    text = "".join(line_of(row) for row, _ in rows)
     for command in commands(language, tmp_path):
         ended = subprocess.run(
             [*command, path], input=text, capture_output=True, text=True, timeout=120

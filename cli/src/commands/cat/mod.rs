@@ -37,6 +37,13 @@ pub(crate) fn run(command: &Cat, options: &StoreOptions) -> Outcome {
         None => command.from_offset.map(PhysicalOffset::new),
     };
     printer.begin_time();
+    let has_start = command.from_offset.is_some() || command.last.is_some();
+    if !has_start
+        && printer.next_index == 0
+        && let Some(oldest) = open::log_parts(&command.dir, options)?.first()
+    {
+        printer.tell(oldest.check_beginning().err())?;
+    }
     // The library reads no queue of a log that lacks files in the middle.
     if let (Some(topic), Some(queue), None) = (&command.topic, command.queue, from)
         && command.last.is_none()

@@ -150,8 +150,14 @@ struct Check<'a> {
 }
 
 impl Check<'_> {
-    /// Checks that the log files have the same size and no gaps between them.
+    /// Checks that the log files have the same size, and no gaps before or between them.
     fn files(&mut self, findings: &mut Findings) -> Outcome {
+        match self.reader.check_beginning() {
+            Err(error) if open::is_damage(error.status()) => {
+                findings.add(Finding::of_error("missing_file", &error))?;
+            }
+            checked => checked?,
+        }
         let segment = self.reader.segment_size_bytes();
         let mut expected: Option<u64> = None;
         for file in self.reader.files() {

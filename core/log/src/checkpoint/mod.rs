@@ -3,8 +3,9 @@
 //! The file has 4096 bytes. The first 40 bytes are RocketMQ's five fields. RocketMQ does not change
 //! the bytes after 2048, so cairnlog keeps blocks of its own there: [`Notes`], their write limit,
 //! `HostNote`, the number of the store's format, [`KnownClock`], the files of the index,
-//! `LogLocations`, the mounts and `RetentionNote`. Each has a checksum.
+//! `LogLocations`, [`Beginning`], the mounts and `RetentionNote`. Each has a checksum.
 
+mod beginning;
 mod format;
 mod host;
 mod index_files;
@@ -28,6 +29,7 @@ use crate::sys::disk::{Access, Disk, IfExists, OsDisk};
 use crate::sys::sync::Mutex;
 use crate::types::names::CHECKPOINT_FILE;
 use crate::types::status::Status;
+pub use beginning::Beginning;
 pub(crate) use host::HostNote;
 pub(crate) use locations::{LogDirectory, LogLocations};
 pub(crate) use retention::RetentionNote;
@@ -50,6 +52,7 @@ const INDEX_FILES_AT: usize = 2552;
 const LOCATIONS_AT: usize = 2560;
 const RETENTION_AT: usize = CHECKPOINT_BYTES - retention::RETENTION_BYTES;
 const MOUNTS_AT: usize = RETENTION_AT - mounts::MOUNTS_BYTES;
+const BEGINNING_AT: usize = MOUNTS_AT - beginning::BEGINNING_BYTES;
 const _: () = assert!(HOST_AT + host::HOST_BYTES <= FORMAT_AT);
 const _: () = assert!(FORMAT_AT + format::FORMAT_BYTES <= CLOCK_AT);
 const _: () = assert!(CLOCK_AT + set_clock::CLOCK_BYTES <= INDEX_FILES_AT);
@@ -101,6 +104,8 @@ pub struct Notes {
     /// `None` if a version before 0.3.0 wrote the file.
     pub host: Option<HostNote>,
     pub retention: RetentionNote,
+    /// `None` if a version before 0.7.0 wrote the file. [`Beginning::read`] knows when it counts.
+    pub beginning: Option<Beginning>,
     /// Whether the store is a copy that was never opened. This is not stored. It is derived from
     /// `LogLocations::identity`, which does not name the checkpoint file of a copy.
     pub copied: bool,
@@ -364,6 +369,7 @@ pub fn read(disk: &dyn Disk, store_path: &Path) -> Result<Option<Checkpoint>> {
             .map(i64::cast_unsigned)
             .filter(|limit| block(LIMIT_AT).starts_with(&encode_limit(&bytes, *limit)))
             .filter(is_current);
+        notes.beginning = Beginning::decode(&bytes, block(BEGINNING_AT));
     }
     let clock = set_clock::decode(block(CLOCK_AT)).unwrap_or_default();
     Ok(Some(Checkpoint { fields, notes, clock, locations }))
@@ -406,6 +412,7 @@ fn decode_notes(bytes: &[u8]) -> Option<Notes> {
         write_limit: None,
         host: bytes.get(HOST_AT - NOTES_AT..).and_then(HostNote::decode),
         retention: retention_block.and_then(RetentionNote::decode).unwrap_or_default(),
+        beginning: None,
         copied: false,
     })
 }
@@ -461,13 +468,17 @@ fn encode(
         place(INDEX_FILES_AT, &index_files::encode(fingerprint, notes.index_end));
     }
     if *locations != LogLocations::default() {
-        place(LOCATIONS_AT, &locations.encode(store_path, MOUNTS_AT - LOCATIONS_AT));
+        place(LOCATIONS_AT, &locations.encode(store_path, BEGINNING_AT - LOCATIONS_AT));
     }
     if let Some(fingerprint) = notes.mounts {
         place(MOUNTS_AT, &mounts::encode(fingerprint));
     }
     if notes.retention != RetentionNote::default() {
         place(RETENTION_AT, &notes.retention.encode());
+    }
+    if let Some(beginning) = notes.beginning {
+        let block = beginning.encode(&bytes);
+        bytes.splice(BEGINNING_AT..MOUNTS_AT, block);
     }
     if let Some(limit) = notes.write_limit {
         let block = encode_limit(&bytes, limit);
@@ -505,6 +516,7 @@ mod tests {
                 has_deleted_finished: true,
                 is_log_alone: true,
             },
+            beginning: Some(Beginning::default().found_at(65_536).accepted()),
             copied: false,
         };
         let clock = KnownClock { boot_id: 5, ..KnownClock::default() };
@@ -520,7 +532,8 @@ mod tests {
         assert_eq!(bytes[..8], 7i64.to_be_bytes());
         // A broker has written to the log, and has changed its own field.
         std::fs::write(&path, [&8i64.to_be_bytes(), &bytes[8..]].concat()).unwrap();
-        assert_eq!(read_back().unwrap().notes, Some(Notes { write_limit: None, ..notes }));
+        let left = Notes { write_limit: None, beginning: None, ..notes };
+        assert_eq!(read_back().unwrap().notes, Some(left));
         bytes[NOTES_AT + 20] ^= 1;
         std::fs::write(&path, &bytes).unwrap();
         assert_eq!(read_back(), Some(Checkpoint { fields, clock, ..Checkpoint::default() }));

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use super::next_offsets;
 use crate::checkpoint::Checkpoint;
-use crate::files::lock::{ABORT_FILE, LOCK_FILE};
+use crate::files::lock::{ABORT_FILE, LOCK_CONTENT, LOCK_FILE};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::metrics;
 use crate::sys::disk::{Disk, Entry};
@@ -39,7 +39,7 @@ const fn known(name: &'static str, is_ours: fn(&[u8]) -> bool, is_of_rocketmq: b
 /// The files that a store creates, replaces or deletes. The caller has already looked for a valid
 /// checkpoint.
 const FILES: [Known; 11] = [
-    known(LOCK_FILE, |content| content == b"lock", true),
+    known(LOCK_FILE, is_lock, true),
     known(CHECKPOINT_FILE, |_| false, true),
     known(ABORT_FILE, is_abort, true),
     known("abort.tmp", is_abort, false),
@@ -52,11 +52,15 @@ const FILES: [Known; 11] = [
     known("config/topics.json", is_state, true),
 ];
 
+fn is_lock(content: &[u8]) -> bool {
+    matches!(content.strip_prefix(LOCK_CONTENT), Some(b"" | b"k" | b"\0"))
+}
+
 /// The file has the id of the process that opened the store. If the disk was full, it is a second
 /// name of `lock`.
 fn is_abort(content: &[u8]) -> bool {
     let is_number = !content.is_empty() && content.iter().all(u8::is_ascii_digit);
-    is_number || content == b"lock"
+    is_number || is_lock(content)
 }
 
 fn is_state(content: &[u8]) -> bool {

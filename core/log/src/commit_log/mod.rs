@@ -9,6 +9,7 @@ pub(crate) mod dledger;
 pub(crate) mod durable;
 pub(crate) mod foreign;
 mod free_space;
+mod gap_of_copy;
 pub(crate) mod last_shutdown;
 mod message_view;
 pub(crate) mod next_offsets;

@@ -1,16 +1,17 @@
 //! Lets recovery pass *old damage*: damaged bytes in the durable part of the log that an intact
 //! record follows. They stay where they are, and fail only the reads that meet them.
 //!
-//! The queue offset of a damaged message must not be given again. Recovery knows it in three ways:
+//! The queue offset of a damaged message must not be given again. Recovery knows it in two ways:
 //!
 //! 1. Only the body is damaged, which the record's two CRCs prove. The record is counted as usual.
 //! 2. `topicqueuetable` or the consume queues have counted the message before.
-//! 3. Each queue has a later message.
 //!
-//! If none of them holds, the store opens only after an operator has accepted that.
+//! Later messages prove nothing, because the damage can hide the only message of a queue. So
+//! otherwise the store opens only after an operator has accepted that.
 
 use std::ops::Range;
 
+use super::gap_of_copy::is_gap_of_copy;
 use super::last_shutdown::LastShutdown;
 use super::message_view::MessageView;
 use super::topics::TopicTable;
@@ -20,6 +21,11 @@ use crate::files::codec::record::CrcCheck;
 use crate::files::mapped::MappedFileQueue;
 use crate::options::StoreOptions;
 use crate::runtime::error::{Error, Result};
+
+/// The advice for damage whose messages no other file has counted.
+pub(crate) const ACCEPT_UNCOUNTED: &str = "the newest message of a queue may be in the damaged \
+    part, and its queue offset would be given again: `cairnlog recover --truncate` accepts that, \
+    and keeps the messages after the damage";
 
 /// The old damage that recovery has passed.
 #[derive(Debug, Default)]
@@ -58,9 +64,8 @@ impl Rules<'_> {
     ) -> Result<(Walked, OldDamage)> {
         let mut walked = walk(start, topics)?;
         let mut passed = OldDamage::default();
-        // The last place with messages that nothing has counted, and the messages after it.
-        let mut uncounted = None;
-        let mut later = TopicTable::default();
+        // The end and the error of the last place that hides messages.
+        let mut last_unreadable = None;
         while let Some(Place { range, messages }) = self.place_at(walked.end) {
             let missing = || damage_in_log(self.log, range.start, "a record is missing");
             let error = walked.damage.take().unwrap_or_else(missing);
@@ -68,44 +73,40 @@ impl Rules<'_> {
             passed.places += 1;
             let batch = std::mem::take(&mut walked.open_batch);
             for message in batch.iter().chain(messages.iter().flatten()) {
-                walked.count(message, &later);
+                walked.count(message, topics);
             }
             if messages.is_none() {
                 passed.unreadable.push(range.clone());
-                if range.end > self.counted_to {
-                    topics.take_in(std::mem::take(&mut later));
-                    uncounted = Some(error);
-                }
+                last_unreadable = Some((range.end, error));
             }
             let next = WalkStart { position: range.end, timestamp_ms: walked.last_timestamp_ms };
             let records = walked.records;
-            walked = walk(next, &later)?;
+            walked = walk(next, topics)?;
             walked.records += records;
         }
-        if let Some(error) = uncounted
+        // The counts of a copy are of no use if they are ahead of its log.
+        let is_ahead = self.before.is_copy_of_open() && self.counted_to > walked.end;
+        if let Some((end, error)) = last_unreadable
+            && (end > self.counted_to || is_ahead)
             && !self.options.accepts_old_damage
-            && topics.queues().iter().any(|it| later.end_of(it.topic_name(), it.queue_id) == 0)
         {
-            return Err(error.advise(
-                "the newest message of a queue may be in the damaged part, and its queue offset \
-                 would be given again: `cairnlog recover --truncate` accepts that, and keeps the \
-                 messages after the damage",
-            ));
+            return Err(error.advise(ACCEPT_UNCOUNTED));
         }
-        topics.take_in(later);
         Ok((walked, passed))
     }
 
     /// The old damage at a position where a walk has stopped.
     fn place_at(&self, position: u64) -> Option<Place> {
-        let durable = self.before.notes?.durable_offset;
+        // In a copy of an open store, `topicqueuetable` has not raised the durable offset.
+        let durable = self.before.notes?.durable_offset.max(self.counted_to);
         if position >= durable || self.options.cuts_at_old_damage() {
             return None;
         }
         let range = position..find_record(self.log, position + 1..durable + 1)?;
         let messages = with_damaged_bodies(self.log, range.clone());
-        // Other damage can come from copying.
-        (messages.is_some() || !self.before.is_copy_of_open()).then_some(Place { range, messages })
+        let is_from_copying = self.before.is_copy_of_open()
+            && (self.log.is_pending_at(position) || is_gap_of_copy(self.log, range.clone()));
+        (!is_from_copying).then_some(Place { range, messages })
     }
 }
 

@@ -7,20 +7,23 @@
 //! - A directory of the log that the checkpoint notes does not exist, or files are missing and its
 //!   disk is not mounted.
 //! - The options leave out a directory with other files of the log.
+//! - A backup has begun to write the directory, and has not put the log there.
+//!
+//! If only the oldest files are lost, the store opens, and the scans fail that need them.
 
 use std::ffi::OsStr;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use crate::checkpoint::{Checkpoint, LogDirectory};
+use crate::checkpoint::{Beginning, Checkpoint, LogDirectory};
 use crate::commit_log::dledger::refuse_dledger;
 use crate::files::codec::QueueKind;
 use crate::files::lock::{ABORT_FILE, LOCK_FILE};
-use crate::files::mapped::{FoundFile, QueuePaths, list_files, start_of};
+use crate::files::mapped::{FoundFile, MappedFileQueue, QueuePaths, list_files, start_of};
 use crate::options::StoreOptions;
 use crate::runtime::error::{Error, Result};
 use crate::sys::disk::{Access, Disk, Entry};
-use crate::types::names::CHECKPOINT_FILE;
+use crate::types::names::{BACKUP_UNFINISHED_DIRECTORY, CHECKPOINT_FILE};
 use crate::types::status::Status;
 
 const MOUNT_IT: &str = "mount its disk or correct the path; \
@@ -28,6 +31,8 @@ const MOUNT_IT: &str = "mount its disk or correct the path; \
 const NAME_IT: &str = "name it in commit_log_paths (storePathCommitLog)";
 const FIND_IT: &str =
     "mount its disk, or give its path with commit_log_paths (storePathCommitLog in broker.conf)";
+pub(crate) const RESTORE_OR_ACCEPT: &str = "put it back while the store is closed, or accept the \
+    loss with `cairnlog recover --truncate`, which cuts nothing for it";
 
 /// The directories of a store's log as they are now, writable ones first. Leaves out read-only ones
 /// that do not exist. Otherwise the next open would report them as missing.
@@ -87,7 +92,7 @@ pub(crate) fn check_is_no_part(disk: &dyn Disk, store_path: &Path) -> Result<()>
 }
 
 /// Lists the files of a store's log. Fails if the log, or one of its directories, is missing. It is
-/// no error if only the oldest files are missing, because retention or a user removes them.
+/// no error if only the oldest files are missing.
 pub(crate) fn find_files(
     disk: &dyn Disk,
     store_path: &Path,
@@ -102,6 +107,10 @@ pub(crate) fn find_files(
     }
     let lacks_some = match &listed {
         Ok(files) if files.is_empty() => {
+            if disk.has_directory(&store_path.join(BACKUP_UNFINISHED_DIRECTORY)) {
+                let error = Error::new(Status::MissingFile, "this backup was never completed");
+                return Err(error.at_path(store_path).advise("make the backup again"));
+            }
             let had = had_messages(disk, store_path, known);
             return if had { Err(log_is_missing(paths.writable(), known)) } else { listed };
         }
@@ -146,6 +155,24 @@ pub(crate) fn find_files(
         }
     }
     listed
+}
+
+/// Fails if the log has lost its oldest files, which had messages at or after a physical offset,
+/// and no operator has accepted that. Reads the checkpoint if the offset is before the log.
+pub fn check_none_lost(log: &MappedFileQueue, from: u64) -> Result<()> {
+    let (Some(first), Some(store_path)) = (log.removed_up_to(from), &log.store_path) else {
+        return Ok(());
+    };
+    let beginning = match Beginning::read(log.disk(), store_path, first) {
+        // A reader needs access only to the log.
+        Err(error) if error.status() == Status::PermissionDenied => return Ok(()),
+        recorded => recorded?.found_at(first),
+    };
+    let error = log.last().and_then(|file| beginning.error(file.path()));
+    match error.filter(|_| from < beginning.lost().end) {
+        Some(error) => Err(error.advise(RESTORE_OR_ACCEPT)),
+        None => Ok(()),
+    }
 }
 
 fn is_absent(disk: &dyn Disk, directory: &Path) -> bool {

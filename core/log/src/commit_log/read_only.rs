@@ -17,7 +17,7 @@ use crate::options::StoreOptions;
 use crate::runtime::error::{Error, Result};
 use crate::sys::disk::{Access, Disk, OsDisk};
 use crate::sys::not_a_directory;
-use crate::types::names::{BACKUP_UNFINISHED_DIRECTORY, JOB_TABLE_DIRECTORY};
+use crate::types::names::JOB_TABLE_DIRECTORY;
 use crate::types::status::Status;
 
 /// How often the files are listed at most, if some of them are removed meanwhile.
@@ -64,16 +64,13 @@ pub fn open_log(
     let (found, log) = open_found(disk, || find_files(&**disk, store_path, options, &known))?;
     if !found.is_empty() {
         raise_durable_offset(&mut known, saved, store_path, &log)?;
-        return Ok((known, found, log));
-    }
-    if disk.find(&store_path.join(BACKUP_UNFINISHED_DIRECTORY)).is_ok_and(|it| it.is_some()) {
-        let error = Error::new(Status::MissingFile, "this backup was never completed");
-        return Err(error.at_path(store_path).advise("make the backup again"));
+        return Ok((known, found, log.of_store(store_path)));
     }
     // The log has no file yet. Its first one will have this size.
     let size = known.notes.map(|notes| notes.segment_size_bytes);
     let size = size.unwrap_or(options.segment_size_bytes);
-    Ok((known, found, MappedFileQueue::new(Arc::clone(disk), size, Vec::new())))
+    let log = MappedFileQueue::new(Arc::clone(disk), size, Vec::new());
+    Ok((known, found, log.of_store(store_path)))
 }
 
 /// Maps the log files read-only. A writer can remove some of them meanwhile: old ones, or the next

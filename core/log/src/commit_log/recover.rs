@@ -29,6 +29,7 @@ use std::time::{Duration, Instant};
 
 use super::damage::record_before;
 use super::durable::check_has_next_file;
+use super::gap_of_copy::is_gap_of_copy;
 use super::last_shutdown::{LastShutdown, PROPERTIES_LENGTH_BYTES};
 use super::message_view::MessageView;
 use super::old_damage::{OldDamage, Rules};
@@ -56,9 +57,6 @@ pub(crate) const LOST_AND_FOUND: &str = "lost+found";
 /// belongs to the file system, and only the administrator may enter it.
 const LOST_AND_FOUND_OF_ROOT: &str = "lost+found.log";
 
-/// The size of a page. Programs that copy files read whole pages.
-const PAGE_BYTES: u64 = 4096;
-
 /// The findings and actions of recovery, when a store was opened.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RecoveryReport {
@@ -79,7 +77,8 @@ pub struct RecoveryReport {
     pub end_offset: PhysicalOffset,
     /// The damage at the end of the log, if there are bytes after it, or if the store is a copy
     /// that was made while the store was open and lacks the newest messages. Otherwise the first
-    /// damage in the durable part of the log that recovery has met, and has left where it is.
+    /// damage in the durable part of the log that recovery has met, and has left where it is,
+    /// or a lost oldest file.
     pub damage: Option<String>,
     /// How many bytes after the end were copied to `lost+found/` and then zeroed. A batch that a
     /// kill has interrupted gets no copy. Neither does a part of a record if the disk is full.
@@ -209,7 +208,8 @@ pub fn plan_with(
         let tail_end = tail.as_ref().map_or(end, |tail| tail.end);
         let next = find_record(queue, end + 1..tail_end);
         let refused = if before.is_copy_of_open() {
-            next.is_some_and(|next| !is_gap_of_copy(queue, end..next, tail_end))
+            let is_newest = queue.find(end).is_some_and(|file| tail_end <= file.end());
+            next.is_some_and(|next| !(is_newest && is_gap_of_copy(queue, end..next)))
         } else {
             lacks_end || next.is_some()
         };
@@ -312,29 +312,6 @@ fn has_whole_record(queue: &MappedFileQueue, tail: Range<u64>) -> bool {
     let written = tail.end - tail.start + PROPERTIES_LENGTH_BYTES as u64;
     size != 0 && i64::from(size) <= written.cast_signed()
         || find_record(queue, tail.start + 1..tail.end).is_some()
-}
-
-/// Whether the gap between the last record and the next one comes from copying the log file while
-/// records were appended.
-///
-/// The program that made the copy read a page that ended with free space. When it read the next
-/// page, the writer had filled both. So the gap begins inside a page and has zeros up to the end of
-/// that page. After that comes the end of the record that began in the gap. Only the newest file
-/// can have such a gap.
-fn is_gap_of_copy(queue: &MappedFileQueue, gap: Range<u64>, tail_end: u64) -> bool {
-    let page_end = gap.start.next_multiple_of(PAGE_BYTES);
-    let is_newest = queue.find(gap.start).is_some_and(|file| tail_end <= file.end());
-    let bytes = queue.pin(gap.start);
-    let within = |from: u64, to: u64| {
-        let range =
-            usize::try_from(from - gap.start).ok()?..usize::try_from(to - gap.start).ok()?;
-        bytes.as_ref()?.bytes().get(range)
-    };
-    is_newest
-        && page_end > gap.start
-        && page_end < gap.end
-        && within(gap.start, page_end).is_some_and(|free| free.iter().all(|byte| *byte == 0))
-        && within(page_end, gap.end).is_some_and(|rest| rest.iter().any(|byte| *byte != 0))
 }
 
 fn free_space_is_used(queue: &MappedFileQueue, end: u64, tail: &Range<u64>) -> Error {

@@ -11,10 +11,11 @@
 //! | one of [`CONSUMERS`] | a consumer of a shared store |
 //! | one of [`COMMANDS`] | a command whose settings count only while it runs |
 
+use std::fs::File;
 use std::io::{self, ErrorKind, Write};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use crate::runtime::error::{Error, OrFail, Result};
@@ -23,13 +24,14 @@ use crate::sys::disk::{Disk, Held, IfExists};
 use crate::sys::is_alive;
 use crate::sys::{
     FileLock, LAST_BYTE, LockRefused, Own, check_file_limit, has_open, is_other_byte_locked,
-    lock_length, open_directory,
+    lock_length, open_directory, sync_file,
 };
 use crate::types::status::Status;
 
 /// The file whose first byte is locked. RocketMQ uses the same name and range.
 pub const LOCK_FILE: &str = "lock";
-const LOCK_CONTENT: &[u8] = b"lock";
+/// One letter less than RocketMQ writes. See [`LockMark`].
+pub(crate) const LOCK_CONTENT: &[u8] = b"loc";
 /// The length of a leader's lock.
 const LEADER_BYTES: u64 = 2;
 const SHARING_BYTE: u64 = 2;
@@ -51,6 +53,7 @@ pub struct StoreLock {
     _locks: Vec<FileLock>,
     /// The open directories in which the files of the store are found.
     held: Arc<Held>,
+    pub mark: LockMark,
 }
 
 impl StoreLock {
@@ -83,6 +86,7 @@ impl StoreLock {
             file.write_all(LOCK_CONTENT).map_err(failed)?;
         }
         let mut directories = vec![(store_path.to_owned(), Own::new(store).map_err(failed)?)];
+        let mark = LockMark { file: Arc::downgrade(lock.file()), path };
         let mut locks = vec![lock];
         for path in log_paths {
             let directory = match open_directory(path).and_then(Own::new) {
@@ -115,13 +119,57 @@ impl StoreLock {
         let locked = locks.iter().map(|lock| Arc::clone(lock.file())).collect();
         let held = Arc::new(Held { directories, locked, alarm: Arc::default() });
         disk.hold(&held);
-        Ok(Self { _locks: locks, held })
+        Ok(Self { _locks: locks, held, mark })
     }
 
     /// Calls `tell` if the store finds that another part of the program has closed one of its
     /// descriptors. The store must not write then.
     pub(crate) fn on_lost(&self, tell: impl Fn(io::Error) + Send + Sync + 'static) {
         self.held.alarm.set(tell);
+    }
+}
+
+/// Says that the checkpoint knows of each log file that was removed.
+///
+/// The mark is set while the `lock` file has less than four bytes. RocketMQ writes four when it
+/// starts, which can be its only trace if it appends nothing. Only the length counts, because
+/// changing it needs no space, and reading it needs no descriptor, whose closing can end a lock.
+#[derive(Debug, Clone)]
+pub struct LockMark {
+    file: Weak<Own<File>>,
+    path: PathBuf,
+}
+
+impl LockMark {
+    const SET_BYTES: u64 = LOCK_CONTENT.len() as u64;
+
+    pub(crate) fn is_set(disk: &dyn Disk, store_path: &Path) -> Result<bool> {
+        let path = store_path.join(LOCK_FILE);
+        let found = disk.find(&path).or_fail("cannot find out the size", &path)?;
+        Ok(found.is_none_or(|file| file.size_bytes <= Self::SET_BYTES))
+    }
+
+    /// Call this when the checkpoint has the beginning of the log.
+    pub fn set(&self) -> Result<()> {
+        self.resize(Self::SET_BYTES)
+    }
+
+    pub(crate) fn clear(&self) -> Result<()> {
+        self.resize(Self::SET_BYTES + 1)
+    }
+
+    /// Does nothing after the lock is released.
+    fn resize(&self, bytes: u64) -> Result<()> {
+        let Some(file) = self.file.upgrade() else { return Ok(()) };
+        let resize = |file: &File| {
+            if file.metadata()?.len() == bytes {
+                return Ok(());
+            }
+            check_file_limit(bytes)?;
+            file.set_len(bytes)?;
+            sync_file(file)
+        };
+        file.get().and_then(resize).or_fail("cannot write", &self.path)
     }
 }
 
@@ -290,7 +338,6 @@ impl AbortMarker {
 
 #[cfg(test)]
 mod tests {
-    use std::fs::File;
     use std::process::{Command, Stdio};
 
     use super::*;

@@ -310,6 +310,7 @@ impl Log {
 
     /// Begins an empty log at a physical offset other than 0.
     pub fn begin_copy_at(&self, position: u64) -> Result<()> {
+        self.remover.record_beginning(position)?;
         self.appender.commit_log.lock_for_copy().map(|mut locked| locked.begin_at(position))
     }
 

@@ -53,7 +53,9 @@ impl Log {
     pub fn new(recovered: &Recovered, services: LogServices, abort: AbortMarker) -> Result<Self> {
         let Recovered { path, options, log, checkpoint, paths, .. } = recovered;
         let appender = Arc::new(new_appender(recovered, services)?);
-        let remover = Remover::new(Arc::clone(&appender), paths.clone(), Arc::clone(checkpoint));
+        let mark = recovered.lock_mark.clone();
+        let remover =
+            Remover::new(Arc::clone(&appender), paths.clone(), Arc::clone(checkpoint), mark);
         let remover = Arc::new(remover);
         let mut ending = Ending { abort: Some(abort), ..Ending::default() };
         if !options.consume_queue_enable {

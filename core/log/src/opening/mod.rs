@@ -17,6 +17,7 @@
 
 mod created;
 mod derived;
+mod lost_files;
 mod recovered;
 mod saved_offsets;
 mod store_host;
@@ -29,6 +30,7 @@ use std::time::Duration;
 use created::CreatedPaths;
 pub(crate) use derived::NoDerivedFiles;
 pub use derived::{DerivedFiles, FoundLog, check_has_only_log, is_log_alone};
+use lost_files::LostFiles;
 use recovered::Buffers;
 pub(crate) use recovered::LogServices;
 pub use recovered::{Environment, Opening, Recovered};
@@ -47,7 +49,7 @@ use crate::commit_log::recover::{self, KnownPart, Plan, RecoveryReport};
 use crate::commit_log::used_range;
 use crate::commit_log::{TopicTable, check_locations, open_read_only, paths_of};
 use crate::files::clock::{ClockSteps, KeepClock};
-use crate::files::lock::{ABORT_FILE, AbortMarker, LockDeadline, StoreLock, is_locked};
+use crate::files::lock::{ABORT_FILE, AbortMarker, LockDeadline, LockMark, StoreLock, is_locked};
 use crate::files::mapped::list_parts;
 use crate::files::mapped::{FoundFile, MappedFileQueue, QueuePaths, open_files};
 use crate::files::space::ballast::Ballast;
@@ -124,21 +126,6 @@ impl StoreFiles {
         Ok(offsets)
     }
 
-    /// Warns if the oldest log files were removed while the store was closed.
-    fn warn_of_missing_beginning(&self) {
-        let recorded = self.checkpoint.locations.as_ref().map(|locations| locations.first_offset);
-        if let (Some(recorded), Some(first)) = (recorded, self.files.first())
-            && self.before.clean_stop
-            && first.start > recorded
-        {
-            let what = "the oldest log files were removed since cairnlog closed the store";
-            tracing::warn!(
-                path = %first.path.display(), from = recorded, to = first.start,
-                "{what}"
-            );
-        }
-    }
-
     fn file_size_bytes(&self, options: &StoreOptions) -> u64 {
         let found = self.files.first().map(|file| file.size_bytes);
         let recorded = self.before.notes.map(|notes| notes.segment_size_bytes);
@@ -197,7 +184,7 @@ pub(crate) fn open<D: DerivedFiles, S, U: FnOnce()>(
     let mut undo = None;
     let opened = when_locked().and_then(|function| {
         undo = Some(function);
-        recover(&path, options, environment).and_then(start)
+        recover(&path, options, environment, &lock.mark).and_then(start)
     });
     match opened {
         Ok(store) => Ok((store, lock)),
@@ -216,6 +203,7 @@ fn recover<D: DerivedFiles>(
     path: &Path,
     options: &StoreOptions,
     environment: &Environment,
+    lock_mark: &LockMark,
 ) -> Result<Opening<D>> {
     let disk = &environment.disk;
     let saved = saved_offsets::read(&**disk, path, options);
@@ -223,28 +211,29 @@ fn recover<D: DerivedFiles>(
 
     let size = found.file_size_bytes(options);
     let files = open_files(disk, &found.files)?;
-    let log = Arc::new(MappedFileQueue::new(Arc::clone(disk), size, files));
+    let log = Arc::new(MappedFileQueue::new(Arc::clone(disk), size, files).of_store(path));
+    let lost = LostFiles::find(&log, path)?;
     let mut reporter = Reporter::new(&options.recovery_listener);
     let saved = found.fit_saved_offsets(saved, path, &log)?;
     let checkpoint = &found.checkpoint;
     let before = found.before;
     let access = Access::Write;
     let found_log = FoundLog { disk, path, options, access, log: &log, checkpoint, before };
-    let (mut derived, topics, mut plan) = decide::<D>(found_log, &saved, &mut reporter)?;
-    saved.add_to(&topics, &plan, options);
+    let (mut derived, topics, mut plan) = decide::<D>(found_log, &saved, &lost, &mut reporter)?;
+    saved.add_to(&topics, &plan, options, &lost);
     if !options.consume_queue_enable {
         restore_queue_ends(disk, path, &topics);
     }
     check_last_is_writable(&found.files, plan.end)?;
     derived.load(found_log, plan.end, &topics)?;
     let buffers = Buffers::new(options, size)?;
-    found.warn_of_missing_beginning();
     let ballast = Ballast(&**disk, path);
     if ballast.is_needed() {
         ballast.release();
     }
     let abort = AbortMarker::set(&**disk, path)?;
     let host = store_host::choose(&**disk, path, options, &found, &plan)?;
+    lost.save_queue_ends(found_log, &topics)?;
     saved.remove_if_outdated(&**disk, path, &plan, options)?;
     remove_empty_last_files(&**disk, &found)?;
     log.unshare_from(plan.end)?;
@@ -267,6 +256,7 @@ fn recover<D: DerivedFiles>(
         write_limit: hides_holes.then_some(plan.end),
         host: Some(host),
         retention,
+        beginning: Some(lost.accept_or_warn(options)),
         ..before
     };
     let mut fields = found.checkpoint.fields;
@@ -283,6 +273,8 @@ fn recover<D: DerivedFiles>(
         directories,
         ..LogLocations::default()
     })?;
+    lock_mark.set()?;
+    lost.add_to(&mut plan.report);
     let keeper: Arc<dyn KeepClock> = Arc::clone(&checkpoint) as _;
     let clock_steps = Arc::new(ClockSteps::new(clock, &log, known, Some(keeper)));
     let metrics = Arc::new(Recorder::new(&**disk, path)?);
@@ -299,6 +291,7 @@ fn recover<D: DerivedFiles>(
         log,
         topics: Arc::new(topics),
         checkpoint,
+        lock_mark: lock_mark.clone(),
         clock_steps,
         fence: Arc::new(Fence::shown_in(&metrics)),
         metrics,
@@ -346,7 +339,9 @@ pub fn plan<D: DerivedFiles>(path: &Path, options: &StoreOptions) -> Result<Reco
         checkpoint: &found.checkpoint,
         before: found.before,
     };
-    let (_, _, plan) = decide::<D>(found_log, &saved, &mut reporter)?;
+    let lost = LostFiles::find(&queue, path)?;
+    let (_, _, mut plan) = decide::<D>(found_log, &saved, &lost, &mut reporter)?;
+    lost.add_to(&mut plan.report);
     Ok(plan.report)
 }
 
@@ -354,11 +349,12 @@ pub fn plan<D: DerivedFiles>(path: &Path, options: &StoreOptions) -> Result<Reco
 fn decide<D: DerivedFiles>(
     found: FoundLog<'_>,
     saved: &FoundOffsets,
+    lost: &LostFiles,
     reporter: &mut Reporter,
 ) -> Result<(D, TopicTable, Plan)> {
     let FoundLog { options, log, checkpoint, before, .. } = found;
     if before.is_copy_of_open()
-        && let Some(decided) = decide_of_copy(found, reporter)?
+        && let Some(decided) = decide_of_copy(found, saved, reporter)?
     {
         return Ok(decided);
     }
@@ -368,6 +364,7 @@ fn decide<D: DerivedFiles>(
         let (mut derived, start) = D::look(found, notes)?;
         let (topics, start) = skipped.take().unwrap_or_else(|| (TopicTable::default(), start));
         let known = KnownPart { start, counted_to: derived.count(&topics).max(saved.counted_to()) };
+        lost.check_counted(found, known.counted_to)?;
         let plan = recover::plan(log, options, before, known, &topics, reporter)?;
         check_newest(checkpoint, log, before, options, &plan)?;
         if derived.plan(found, plan.end)? && !plan.cuts_batch(log) {
@@ -381,15 +378,18 @@ fn decide<D: DerivedFiles>(
 
 /// Decides how to recover a copy that was made while the store was open. Its files were copied at
 /// different times, so the derived files may have gaps. Recovery therefore reads the whole log.
-/// Returns `None` if the log has damage that does not come from copying.
+/// Returns `None` if the log has damage that it cannot pass without them.
 fn decide_of_copy<D: DerivedFiles>(
     found: FoundLog<'_>,
+    saved: &FoundOffsets,
     reporter: &mut Reporter,
 ) -> Result<Option<(D, TopicTable, Plan)>> {
-    let options = StoreOptions { damage_policy: DamagePolicy::Refuse, ..found.options.clone() };
+    let mut options = found.options.clone();
+    options.damage_policy = DamagePolicy::Refuse;
+    options.accepts_old_damage = false;
     let (mut derived, start) = D::look(found, None)?;
     let topics = TopicTable::default();
-    let known = KnownPart { start, counted_to: 0 };
+    let known = KnownPart { start, counted_to: saved.counted_to() };
     match recover::plan(found.log, &options, found.before, known, &topics, reporter) {
         Ok(plan) => {
             derived.plan(found, plan.end)?;

@@ -10,7 +10,7 @@ use crate::commit_log::last_shutdown::LastShutdown;
 use crate::commit_log::recover::Plan;
 use crate::files::allocate::{AllocateMappedFileService, AllocateSettings};
 use crate::files::clock::{Clock, ClockSteps, LEAST_WARNING_MS, SystemClock};
-use crate::files::lock::AbortMarker;
+use crate::files::lock::{AbortMarker, LockMark};
 use crate::files::mapped::{MappedFileQueue, QueuePaths, StagingBuffer, TransientStorePool};
 use crate::files::space::SpaceAccount;
 use crate::flush::{Acknowledged, FlushServices, Flusher};
@@ -73,6 +73,7 @@ pub struct Recovered {
     pub log: Arc<MappedFileQueue>,
     pub topics: Arc<TopicTable>,
     pub checkpoint: Arc<CheckpointFile>,
+    pub(crate) lock_mark: LockMark,
     pub clock_steps: Arc<ClockSteps>,
     pub fence: Arc<Fence>,
     pub metrics: Arc<Recorder>,

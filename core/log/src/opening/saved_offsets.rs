@@ -4,6 +4,7 @@
 use std::path::Path;
 
 use super::FoundLog;
+use super::lost_files::LostFiles;
 use crate::checkpoint::Checkpoint;
 use crate::commit_log::TopicTable;
 use crate::commit_log::durable::{FittingOffsets, raise_durable_offset};
@@ -34,6 +35,8 @@ pub(super) fn read(
 pub(super) struct FoundOffsets {
     /// `None` if there is none, or it belongs to another log.
     fitting: Option<FittingOffsets>,
+    /// It, if the log begins after the messages that it counts.
+    before_log: Option<SavedOffsets>,
     /// Its position, also if it does not fit. 0 without a table.
     position: u64,
 }
@@ -41,18 +44,20 @@ pub(super) struct FoundOffsets {
 impl FoundOffsets {
     /// Compares the table with the log, and raises the durable offset of the checkpoint.
     pub(super) fn fit(
-        saved: Option<SavedOffsets>,
+        mut saved: Option<SavedOffsets>,
         checkpoint: &mut Checkpoint,
         store_path: &Path,
         log: &MappedFileQueue,
     ) -> Result<Self> {
         let position = saved.as_ref().map_or(0, |saved| saved.start.position);
-        Ok(Self { fitting: raise_durable_offset(checkpoint, saved, store_path, log)?, position })
+        let before_log = saved.take_if(|_| position <= log.min_offset());
+        let fitting = raise_durable_offset(checkpoint, saved, store_path, log)?;
+        Ok(Self { fitting, before_log, position })
     }
 
     /// The physical offset before which the table has counted all messages.
     pub(super) fn counted_to(&self) -> u64 {
-        self.fitting.as_ref().map_or(0, |_| self.position)
+        if self.fitting.is_some() || self.before_log.is_some() { self.position } else { 0 }
     }
 
     /// The queues, and the position from which recovery must read the log. `None` if it must read
@@ -75,12 +80,20 @@ impl FoundOffsets {
     }
 
     /// Adds the counts of the table to those that recovery has found in the log.
-    pub(super) fn add_to(&self, topics: &TopicTable, plan: &Plan, options: &StoreOptions) {
+    pub(super) fn add_to(
+        &self,
+        topics: &TopicTable,
+        plan: &Plan,
+        options: &StoreOptions,
+        lost: &LostFiles,
+    ) {
         let is_added = plan.report.walked_from.get() == self.position;
-        if !is_added
-            && is_needed(plan, options)
+        let is_needed = lost.are_new || !is_added && is_needed(plan, options);
+        let of_lost = self.before_log.as_ref().filter(|_| lost.are_new);
+        let saved = self.fitting.as_ref().map(|it| &it.saved).or(of_lost);
+        if is_needed
             && self.position <= plan.end
-            && let Some(counted) = self.fitting.as_ref().and_then(|it| it.saved.topics())
+            && let Some(counted) = saved.and_then(SavedOffsets::topics)
         {
             topics.take_in(counted);
         }

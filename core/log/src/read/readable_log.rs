@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use super::{DurableHere, DurableThere, LogFollower, OnDamage, ScanOptions};
 use crate::append::Appender;
+use crate::commit_log::presence::check_none_lost;
 use crate::commit_log::{
     self, Batch, FollowLog, MessageView, Scan, ScanContext, check_range, check_topic,
 };
@@ -142,6 +143,7 @@ impl ReadableLog {
     /// # Errors
     ///
     /// - [`Status::OffsetOutOfRange`]: the physical offset is outside the readable log.
+    /// - [`Status::MissingFile`]: the oldest log file is lost, and the scan would need it.
     pub fn scan(&self, from: PhysicalOffset) -> Result<Scan> {
         let scan = commit_log::open_scan(self.files_now()?, from, self.crc)?;
         Ok(scan.following(self.readable_end()))
@@ -160,6 +162,7 @@ impl ReadableLog {
     /// - [`Status::InvalidArgument`]: a reverse scan would end after the offset at which it begins.
     /// - [`Status::TopicEmpty`], [`Status::TopicTooLong`], [`Status::TopicIllegal`]: there can be
     ///   no such topic.
+    /// - [`Status::MissingFile`]: the oldest log file is lost, and the scan would need it.
     pub fn scan_with(&self, options: &ScanOptions<'_>) -> Result<Scan> {
         let ScanOptions { from_offset, until, topic, reverse, durable, on_damage, .. } = *options;
         topic.map_or(Ok(()), check_topic)?;
@@ -171,8 +174,7 @@ impl ReadableLog {
             let range = reverse_range(files, options, end.as_deref())?;
             commit_log::open_reverse(files, &self.scans, range, crc)
         } else {
-            let from =
-                from_offset.filter(|from| from.get() > 0).unwrap_or_else(|| self.min_offset());
+            let from = self.start_of_scan(from_offset.unwrap_or_default())?;
             let until = until.map_or(u64::MAX, PhysicalOffset::get);
             commit_log::open_scan(files, from, crc)?.ending_at(until)
         };
@@ -186,6 +188,15 @@ impl ReadableLog {
             scan = scan.select(topic, options.filter.clone().unwrap_or_else(Filter::all));
         }
         Ok(scan.following(end))
+    }
+
+    /// Where a scan begins if 0 stands for the oldest message.
+    fn start_of_scan(&self, from: PhysicalOffset) -> Result<PhysicalOffset> {
+        if from.get() > 0 {
+            return Ok(from);
+        }
+        let first = self.min_offset();
+        check_none_lost(&self.files, 0).map(|()| first)
     }
 
     /// The end of the log for scans. `None` if that is the committed position of this process.
@@ -219,7 +230,7 @@ impl ReadableLog {
     /// Those of [`Self::scan`].
     #[doc(hidden)]
     pub fn scan_from(&self, from: PhysicalOffset) -> Result<Scan> {
-        self.scan(if from.get() == 0 { self.min_offset() } else { from })
+        self.scan(self.start_of_scan(from)?)
     }
 
     /// Like [`Self::scan_from`], for the messages that consumers of a topic see.

@@ -7,11 +7,12 @@ mod queue_ends;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-pub(crate) use queue_ends::restore_queue_ends;
 pub use queue_ends::{QueueEnd, read_queue_ends};
+pub(crate) use queue_ends::{add_queue_ends, restore_queue_ends};
 
 use crate::append::{Appender, Caller};
 use crate::checkpoint::CheckpointFile;
+use crate::files::lock::LockMark;
 use crate::files::mapped::{MappedFile, QueuePaths};
 use crate::options::RetentionRule;
 use crate::runtime::error::Result;
@@ -54,6 +55,7 @@ pub struct Remover {
     appender: Arc<Appender>,
     paths: QueuePaths,
     checkpoint: Arc<CheckpointFile>,
+    lock_mark: LockMark,
     /// The saved ends of the queues count the log up to here.
     ends_saved_at: AtomicU64,
     /// Whether the disk had no room for these ends.
@@ -69,11 +71,13 @@ impl Remover {
         appender: Arc<Appender>,
         paths: QueuePaths,
         checkpoint: Arc<CheckpointFile>,
+        lock_mark: LockMark,
     ) -> Self {
         Self {
             appender,
             paths,
             checkpoint,
+            lock_mark,
             ends_saved_at: 0.into(),
             has_unsaved_ends: false.into(),
             saving: Mutex::default(),
@@ -102,11 +106,30 @@ impl Remover {
     /// Removes the oldest file, which [`Self::prepare`] has allowed.
     pub fn remove(&self, oldest: &MappedFile) -> Result<()> {
         let log = self.appender.commit_log.files();
-        last_record::save_last_record_end(log, &self.checkpoint, oldest);
+        if let Some(end) = last_record::find_blank(log, oldest) {
+            log.set_removed_ends(log.removed_ends().with(end));
+        }
+        self.record_beginning(oldest.end())?;
         log.remove_first()?;
         let path = oldest.path().display();
         tracing::info!(%path, "a commit log file was removed");
         Ok(())
+    }
+
+    /// Records durably that the files before a physical offset are not lost if they are missing.
+    pub(crate) fn record_beginning(&self, first_offset: u64) -> Result<()> {
+        let removed_ends = self.appender.commit_log.files().removed_ends();
+        let mut has_open_loss = false;
+        let recorded = self.checkpoint.update(|_, notes| {
+            notes.retention.removed_ends = removed_ends;
+            let beginning = notes.beginning.get_or_insert_default();
+            beginning.first_offset = first_offset;
+            has_open_loss = beginning.has_open_loss();
+        });
+        let Err(error) = recorded else { return self.lock_mark.set() };
+        // On a full disk, only the removal can make room for this write.
+        tracing::debug!(%error, "the beginning of the log is not recorded");
+        if has_open_loss { Ok(()) } else { self.lock_mark.clear() }
     }
 
     /// Saves what [`Self::prepare`] had no room for. Drop the removed files first, which frees

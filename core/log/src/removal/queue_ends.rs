@@ -1,4 +1,4 @@
-//! `config/queueEnds.json`: the next queue offsets when log files were last removed.
+//! `config/queueEnds.json`: the next queue offsets when log files were last removed or lost.
 //!
 //! Without consume queues, a store counts the messages in its log. If retention has removed all
 //! messages of a queue, this file keeps their queue offsets from being given out again.
@@ -39,20 +39,47 @@ pub struct QueueEnd {
 pub(super) fn save(appender: &Appender, flush: &dyn Fn() -> Result<()>) -> Result<u64> {
     let log = appender.commit_log.files();
     let log_end = log.published();
-    let mut ends = QueueEnds::new();
-    let mut kinds = Kinds::new();
-    for queue in appender.topics.queues() {
-        let of_topic = ends.entry(queue.topic_name().to_owned()).or_default();
-        of_topic.insert(queue.queue_id, queue.next_offset());
-        if let Some(kind) = queue.topic.kind() {
-            kinds.insert(queue.topic_name().to_owned(), kind == QueueKind::Batch);
-        }
-    }
+    let text = encode(ends_of(&appender.topics));
     // A power failure must not remove messages that they count.
     flush()?;
-    let text = serde_json::json!({ TOPICS: ends, HAS_BATCHES: kinds }).to_string();
     let store_path = &appender.space.store_path;
     config::overwrite_file(log.shared_disk(), store_path, FILE, text.as_bytes()).map(|()| log_end)
+}
+
+/// Saves these ends durably, and keeps the saved ones that are higher.
+pub(crate) fn add_queue_ends(
+    disk: &Arc<dyn Disk>,
+    store_path: &Path,
+    topics: &TopicTable,
+) -> Result<()> {
+    let mut ends = read_queue_ends(disk, store_path);
+    ends.extend(ends_of(topics));
+    config::overwrite_file(disk, store_path, FILE, encode(ends).as_bytes())
+}
+
+fn ends_of(topics: &TopicTable) -> Vec<QueueEnd> {
+    let queues = topics.queues();
+    let ends = queues.iter().map(|queue| QueueEnd {
+        topic: queue.topic_name().to_owned(),
+        queue_id: queue.queue_id,
+        next_offset: queue.next_offset(),
+        kind: queue.topic.kind(),
+    });
+    ends.collect()
+}
+
+/// The text of the file, with the highest end of each queue.
+fn encode(all: Vec<QueueEnd>) -> String {
+    let mut ends = QueueEnds::new();
+    let mut kinds = Kinds::new();
+    for QueueEnd { topic, queue_id, next_offset, kind } in all {
+        if let Some(kind) = kind {
+            kinds.insert(topic.clone(), kind == QueueKind::Batch);
+        }
+        let end = ends.entry(topic).or_default().entry(queue_id).or_default();
+        *end = next_offset.max(*end);
+    }
+    serde_json::json!({ TOPICS: ends, HAS_BATCHES: kinds }).to_string()
 }
 
 /// Gives each queue its saved end, unless the log has messages of it.

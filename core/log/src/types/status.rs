@@ -205,7 +205,7 @@ numbers! {
         ForeignFile = 301, "FOREIGN_FILE";
         /// A file has a size that it cannot have in a store.
         WrongFileSize = 302, "WRONG_FILE_SIZE";
-        /// A file in the middle of the log is missing.
+        /// A file of the log is missing.
         MissingFile = 303, "MISSING_FILE";
 
         /// A bug of cairnlog. Please report it.

@@ -118,6 +118,10 @@ impl Harm {
         self.is_in("commitlog")
     }
 
+    pub(super) fn loses_oldest_file(&self) -> bool {
+        self.kind == Kind::Delete && self.log_range().is_some_and(|range| range.start == 0)
+    }
+
     /// Whether it is in a log file that another scene has, too.
     pub(super) fn can_hit_log_of(&self, other: &Scene) -> bool {
         let files = if self.kind == Kind::PutBack { &other.earlier_files } else { &other.files };

@@ -12,6 +12,7 @@ mod reads;
 mod scene;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use cairnlog::{PhysicalOffset, Status, Store, backup};
@@ -172,10 +173,11 @@ fn try_updates(expected: &Expected<'_>, scene: &Scene, random: &mut TestRng) -> 
         };
         first = report.as_ref().map_or(first, |report| report.min_offset.get());
         let reader = Store::open_reader(path, &scene.options).unwrap();
-        for original in earlier.iter().filter(|it| it.range.start >= first) {
+        for original in earlier {
+            let is_dropped = original.range.start < first && has_dropped(path, &original.bytes);
             let found = reader.read_at(PhysicalOffset::new(original.range.start));
             let is_kept = found.is_ok_and(|message| message.bytes() == original.bytes);
-            assert!(is_kept, "{expected}: an update has lost {:?}", original.range);
+            assert!(is_kept || is_dropped, "{expected}: an update has lost {:?}", original.range);
         }
         if report.is_some() && !has_new_damage {
             expected.check_has_intact_messages(&reader);
@@ -183,6 +185,13 @@ fn try_updates(expected: &Expected<'_>, scene: &Scene, random: &mut TestRng) -> 
         updates += usize::from(report.is_some());
     }
     updates
+}
+
+/// Whether a file in `backup-dropped/` has a record.
+fn has_dropped(backup: &Path, record: &[u8]) -> bool {
+    let entries = std::fs::read_dir(backup.join("backup-dropped")).into_iter().flatten();
+    let mut files = entries.map(|entry| std::fs::read(entry.unwrap().path()).unwrap());
+    files.any(|file| file.windows(record.len()).any(|bytes| bytes == record))
 }
 
 /// A slave gets the whole log of its master, or says why it does not.
@@ -201,6 +210,6 @@ fn try_slave(expected: &Expected<'_>, scene: &Scene) {
     let has_failed = || slave.replication_status().failure.is_some();
     wait_until(|| has_all() || has_failed());
     if has_all() {
-        expected.check_log(&slave);
+        expected.of_slave().check_log(&slave);
     }
 }

@@ -26,6 +26,8 @@ pub(super) struct Expected<'a> {
     required: Vec<&'a Original>,
     /// The keys of the records in this part of the log need not be found.
     unindexed: Range<u64>,
+    /// Whether a scan from the beginning must fail.
+    reports_loss: bool,
     name: String,
 }
 
@@ -39,8 +41,8 @@ impl<'a> Expected<'a> {
     pub(super) fn new(scene: &'a Scene, harm: &'a Harm, name: String) -> Self {
         let mut required: Vec<_> = scene.originals.iter().collect();
         if let Some(harmed) = harm.log_range() {
-            // A log without its oldest file is a log after retention.
-            if harm.kind == Kind::Delete && harmed.start == 0 {
+            // Only a scan from the beginning needs the oldest file.
+            if harm.loses_oldest_file() {
                 required.retain(|it| it.range.start >= harmed.end);
             }
             // After the durable offset, the kill may have torn the last record or batch.
@@ -53,12 +55,24 @@ impl<'a> Expected<'a> {
                 required.retain(|it| it.range.start < first.batch_start);
             }
         }
-        Self { scene, harm, required, unindexed: 0..0, name }
+        Self {
+            scene,
+            harm,
+            required,
+            unindexed: 0..0,
+            reports_loss: harm.loses_oldest_file(),
+            name,
+        }
     }
 
     /// A backup builds its newest index file again, and warns of the damage.
     pub(super) fn without_harmed_keys(self) -> Self {
         Self { unindexed: self.harm.log_range().unwrap_or_default(), ..self }
+    }
+
+    /// A slave begins where its master does.
+    pub(super) fn of_slave(&self) -> Self {
+        Self { reports_loss: false, ..self.clone() }
     }
 
     /// `None` if the call has failed, which it may only for damage.
@@ -180,6 +194,12 @@ impl<'a> Expected<'a> {
 
     fn check_reads_of_log(&self, store: &ReadableStore) {
         let first = store.min_offset();
+        if self.reports_loss {
+            for options in [ScanOptions::new(), ScanOptions::new().reverse(true)] {
+                let found = store.scan_with(&options).and_then(Iterator::collect::<Result<Vec<_>>>);
+                assert!(self.answer("scan_with", found).is_none(), "{self}: the log is shorter");
+            }
+        }
         self.compare("scan", |_| true, store.scan(first).and_then(Iterator::collect));
         let pears = |it: &Original| it.topic == "pears";
         let of_topic = store.scan_topic("pears", first).and_then(Iterator::collect);

@@ -21,6 +21,7 @@ pub(crate) use self::reverse::open_reverse;
 use self::unpacking::Unpacking;
 use super::damage::not_a_record;
 use super::message_view::MessageView;
+use super::presence::check_none_lost;
 use super::walk::{Cursor, NoRecord, defect_at};
 use crate::files::codec::RecordView;
 use crate::files::codec::record::{CrcCheck, RecordLayout};
@@ -123,7 +124,10 @@ pub(crate) fn open_scan(
     from: PhysicalOffset,
     crc: CrcCheck,
 ) -> Result<Scan> {
-    let continued = |error| queue.after_last_removed(from.get()).ok_or(error);
+    let continued = |error| {
+        check_none_lost(queue, from.get())?;
+        queue.after_last_removed(from.get()).ok_or(error)
+    };
     let from = check_range(queue, from).map(|()| from.get()).or_else(continued)?;
     Ok(Scan::new(queue, PhysicalOffset::new(from), crc))
 }
@@ -140,6 +144,7 @@ pub fn open_tail(
     if from.get() > queue.published() {
         check_range(queue, from)?;
     }
+    check_none_lost(queue, from.get())?;
     let from = from.max(PhysicalOffset::new(queue.min_offset()));
     Ok(Scan { skips_removed: !is_strict, ..Scan::new(queue, from, crc) })
 }
@@ -231,6 +236,7 @@ impl Scan {
     /// - [`Status::NotARecord`]: no record begins where the scan began.
     /// - [`Status::OffsetOutOfRange`]: retention removed the next message.
     /// - [`Status::Corruption`]: the next record is damaged.
+    /// - [`Status::MissingFile`]: its file is lost.
     /// - [`Status::WrongFileSize`], [`Status::Io`]: another program shortened the log file, or its
     ///   device fails.
     /// - [`Status::InvalidArgument`]: the scan is a reverse one, and the timeout is not zero.
@@ -356,6 +362,7 @@ impl Scan {
             return self.queue.check_has_file(at).map(|()| false);
         };
         if self.queue.after_last_removed(at) != Some(first) {
+            check_none_lost(&self.queue, at)?;
             if !self.skips_removed {
                 return Err(was_removed(at, first));
             }

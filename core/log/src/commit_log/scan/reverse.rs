@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use super::{Scan, ScanContext, was_removed};
 use crate::commit_log::damage::{Part, damage_of, part_at};
+use crate::commit_log::presence::check_none_lost;
 use crate::files::codec::record::{CrcCheck, RecordLayout};
 use crate::files::mapped::{MappedFileQueue, Pin};
 use crate::runtime::error::{Error, Result};
@@ -102,6 +103,7 @@ impl Scan {
             return Err(Error::new(Status::StoreClosed, "the store was closed"));
         }
         self.queue.check_has_file(self.cursor.position - 1)?;
+        check_none_lost(&self.queue, self.until)?;
         let first = self.queue.min_offset();
         let has_missed_none = self.queue.after_last_removed(self.until) == Some(first);
         if self.until == 0 || has_missed_none {

@@ -223,6 +223,8 @@ pub struct MappedFileQueue {
     write_policy: WritePolicy,
     syncs: AtomicU64,
     removed_ends: Mutex<RemovedEnds>,
+    /// The store whose checkpoint tells lost files from removed ones.
+    pub(crate) store_path: Option<PathBuf>,
     /// The numbers of the chunks that were [passed](super::passed) last, the oldest one first.
     pub(super) passed_chunks: Mutex<VecDeque<u64>>,
     pub(super) keeps_pages_mapped: AtomicBool,
@@ -245,6 +247,7 @@ impl MappedFileQueue {
             write_policy: WritePolicy::default(),
             syncs: AtomicU64::new(0),
             removed_ends: Mutex::default(),
+            store_path: None,
             passed_chunks: Mutex::default(),
             keeps_pages_mapped: AtomicBool::new(false),
             sleepers: Mutex::default(),
@@ -252,6 +255,13 @@ impl MappedFileQueue {
         };
         queue.set_end(queue.files.read().last().map_or(0, |last| last.end()));
         queue
+    }
+
+    /// Makes it the log of a store.
+    #[must_use]
+    pub fn of_store(mut self, store_path: &Path) -> Self {
+        self.store_path = Some(store_path.to_owned());
+        self
     }
 
     /// Sets all positions. Call this only while there is nothing to commit or to sync.

@@ -146,9 +146,18 @@ public abstract class ReadableStore extends NativeHandle {
     return new LogScan(new RecordSource(this, from));
   }
 
-  /** Returns an iterator over the messages of the log, from the oldest one on. For one thread. */
+  /**
+   * Returns an iterator over the messages of the log, from the oldest one on. For one thread.
+   *
+   * @throws CorruptionException {@link Status#MISSING_FILE} if the oldest log file is lost
+   */
   public final LogScan scan() {
-    return scan(minOffset());
+    return scan(oldestOffset());
+  }
+
+  /** Like {@link #minOffset()}, but throws if messages before it are lost. */
+  private long oldestOffset() {
+    return new ScanReads(this, ScanOptions.defaults()).start();
   }
 
   /**
@@ -235,7 +244,7 @@ public abstract class ReadableStore extends NativeHandle {
 
   /** Like {@link #scan()}, but allocates nothing for a message. */
   public final MessageCursor cursor() {
-    return cursor(minOffset());
+    return cursor(oldestOffset());
   }
 
   /** Like {@link #scan(long)}, but allocates nothing for a message. */

@@ -7,6 +7,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.cairnlog.VirtualThreads.Running;
 import java.io.RandomAccessFile;
+import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
@@ -37,6 +38,21 @@ class ScanOptionsTest extends StoreTestCase {
       assertEquals(List.of("a"), texts(scan.stream().limit(1)));
       assertEquals(List.of("b", "c"), texts(store.scan(scan.offset()).stream()));
       assertEquals(List.of("b", "c"), texts(scan.stream().parallel()));
+    }
+  }
+
+  @Test
+  void aScanWithoutAnOffsetReportsALostOldestFile() throws Exception {
+    try (CairnStore store = openSmall()) {
+      while (store.maxOffset() <= store.segmentSizeBytes()) {
+        store.append(message("x".repeat(20_000)));
+      }
+    }
+    Files.delete(directory.resolve("commitlog").resolve("0".repeat(20)));
+    try (CairnStore store = openSmall()) {
+      assertEquals(Status.MISSING_FILE, assertThrows(CairnException.class, store::scan).status());
+      assertEquals(Status.MISSING_FILE, assertThrows(CairnException.class, store::cursor).status());
+      assertEquals(1, store.scan(store.minOffset()).stream().count());
     }
   }
 

@@ -1,0 +1,82 @@
+//! What an opening does if the oldest log files are lost.
+//!
+//! The store opens, and reports the loss until an operator accepts it. The opening that finds it
+//! saves the ends of the queues, as a removal would have done.
+
+use std::path::Path;
+
+use super::FoundLog;
+use crate::checkpoint::Beginning;
+use crate::commit_log::TopicTable;
+use crate::commit_log::old_damage::ACCEPT_UNCOUNTED;
+use crate::commit_log::presence::RESTORE_OR_ACCEPT;
+use crate::commit_log::recover::RecoveryReport;
+use crate::files::mapped::MappedFileQueue;
+use crate::options::StoreOptions;
+use crate::removal::add_queue_ends;
+use crate::runtime::error::{Error, Result};
+use crate::types::status::Status;
+
+/// The lost files of a log. Mostly there are none.
+#[derive(Debug)]
+pub(super) struct LostFiles {
+    beginning: Beginning,
+    /// Whether no earlier opening has found them.
+    pub(super) are_new: bool,
+    /// `None` unless there are some, and no operator has accepted that.
+    error: Option<Error>,
+}
+
+impl LostFiles {
+    pub(super) fn find(log: &MappedFileQueue, store_path: &Path) -> Result<Self> {
+        let first_file = log.min_offset();
+        let recorded = Beginning::read(log.disk(), store_path, first_file)?;
+        let beginning = recorded.found_at(first_file);
+        let error = log.last().and_then(|file| beginning.error(file.path()));
+        Ok(Self { beginning, are_new: first_file > recorded.first_offset, error })
+    }
+
+    /// Fails if the files that had counted their messages are lost, too. Those that are left have
+    /// counted the log up to `counted_to`.
+    pub(super) fn check_counted(&self, found: FoundLog<'_>, counted_to: u64) -> Result<()> {
+        let durable = found.before.notes.map_or(0, |notes| notes.durable_offset);
+        let end = self.beginning.lost().end;
+        let is_uncounted = self.are_new && counted_to < end && end <= durable;
+        match &self.error {
+            Some(error) if is_uncounted && !found.options.accepts_old_damage => {
+                Err(error.clone().advise(ACCEPT_UNCOUNTED))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Names the loss, unless the report has other damage.
+    pub(super) fn add_to(&self, report: &mut RecoveryReport) {
+        report.damage = report.damage.take().or_else(|| self.error.as_ref().map(Error::to_string));
+    }
+
+    /// Call this before the checkpoint has the loss.
+    pub(super) fn save_queue_ends(&self, found: FoundLog<'_>, topics: &TopicTable) -> Result<()> {
+        if !self.are_new {
+            return Ok(());
+        }
+        match add_queue_ends(found.disk, found.path, topics) {
+            // Only an open store can make room. Its next removal saves them.
+            Err(error) if error.status() == Status::DiskFull => Ok(()),
+            saved => saved,
+        }
+    }
+
+    /// The note for the checkpoint. A repair accepts the loss, and any other opening warns of it.
+    pub(super) fn accept_or_warn(&self, options: &StoreOptions) -> Beginning {
+        if options.is_repair() {
+            return self.beginning.accepted();
+        }
+        // A backup warns of it by itself.
+        if let Some(error) = self.error.clone().filter(|_| !options.is_of_backup) {
+            let error = error.advise(RESTORE_OR_ACCEPT);
+            tracing::warn!(%error, "the log is damaged: a scan from its beginning fails");
+        }
+        self.beginning
+    }
+}
