@@ -325,7 +325,7 @@ enum cairn_status
     CAIRN_STATUS_FOREIGN_FILE = 301,
     // A file has a size that it cannot have in a store.
     CAIRN_STATUS_WRONG_FILE_SIZE = 302,
-    // A file in the middle of the log is missing.
+    // A file of the log is missing.
     CAIRN_STATUS_MISSING_FILE = 303,
     // A bug of cairnlog. Please report it.
     CAIRN_STATUS_INTERNAL = 900,

@@ -134,6 +134,6 @@ class Status(IntEnum):
     WRONG_FILE_SIZE = 302
     """A file has a size that it cannot have in a store."""
     MISSING_FILE = 303
-    """A file in the middle of the log is missing."""
+    """A file of the log is missing."""
     INTERNAL = 900
     """A bug of cairnlog. Please report it."""

@@ -158,7 +158,7 @@ public enum Status {
   FOREIGN_FILE(301),
   /** A file has a size that it cannot have in a store. */
   WRONG_FILE_SIZE(302),
-  /** A file in the middle of the log is missing. */
+  /** A file of the log is missing. */
   MISSING_FILE(303),
   /** A bug of cairnlog. Please report it. */
   INTERNAL(900);
