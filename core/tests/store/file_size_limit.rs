@@ -3,7 +3,10 @@
 use std::path::PathBuf;
 use std::sync::{Arc, mpsc};
 
-use cairnlog::{Completion, CompletionSink, FlushMode, Message, Status, Store, StoreOptions};
+use cairnlog::{
+    Completion, CompletionSink, EncodedBatch, FlushMode, Message, Status, Store, StoreOptions,
+    encode_batch_item,
+};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 use crate::alone::ran_in_own_process;
@@ -74,4 +77,42 @@ fn a_limit_on_file_sizes_is_an_error_and_no_signal() {
     let sink: Arc<dyn CompletionSink> = Arc::new(Writes(directory.path().join("file"), sender));
     store.append_to_sink(&Message::new("t", b"x"), &sink, 0).unwrap();
     assert_eq!(written.recv().unwrap(), Some(libc::EFBIG));
+}
+
+/// Such records wait in a buffer, and their write must not fail.
+#[test]
+fn a_lower_limit_does_not_fence_a_store_with_buffers() {
+    if ran_in_own_process() {
+        return;
+    }
+    let usual = getrlimit(Resource::Fsize).current;
+    for buffers in ["flush_mode=sync", "transient_store_pool_enable=true"] {
+        let directory = tempfile::tempdir().unwrap();
+        let text = format!("segment_size_bytes=262144\nsync_flush_timeout_ms=60s\n{buffers}");
+        let (options, _) = StoreOptions::from_properties(&text).unwrap();
+        let store = Store::open(directory.path(), &options).unwrap();
+        let body = vec![1; 1000];
+        let message = Message::new("t", &body);
+        let mut items = Vec::new();
+        (0..2).for_each(|_| encode_batch_item(&mut items, 0, &body, &[]).unwrap());
+        store.append(&message).unwrap();
+        limit_to(Some(10_000));
+        let mut stored = 1;
+        let error = loop {
+            match store
+                .append_batch(&EncodedBatch { shared: Message::new("t", b""), items: &items })
+            {
+                Ok(_) => stored += 2,
+                Err(error) => break error,
+            }
+        };
+        assert_eq!((error.status(), error.appended()), (Status::FileTooLarge, None), "{error}");
+        store.flush().unwrap();
+        limit_to(usual);
+        store.append(&message).unwrap();
+        store.close().unwrap();
+        let store = Store::open(directory.path(), &options).unwrap();
+        let found = store.scan(store.min_offset()).unwrap().map(Result::unwrap);
+        assert_eq!(found.filter(|it| it.body() == body).count(), stored + 1, "{buffers}");
+    }
 }

@@ -263,10 +263,12 @@ impl CommitLog {
         let mut locked =
             LockedLog { log: self, state: self.lock.try_lock()?, unpublished_ms: None };
         let size = body.max_record_bytes();
+        let end = locked.state.position + size;
+        let target = locked.state.target.as_ref();
         let policy = self.parts.queue.write_policy();
         if self.check_open().is_err()
             || !locked.has_room(size)
-            || policy.needs_whole_folios(locked.state.position, size)
+            || target.is_none_or(|target| policy.must_avoid_mapping(&target.file, end))
             || policy.buffer_for(locked.state.position, size).is_some()
         {
             return None;
@@ -746,21 +748,29 @@ impl<'p> WriteTarget<'p> {
         if let Some(buffer) = &target.buffer {
             return Ok(Self::Pool(file, buffer));
         }
+        let end = position + size;
+        let policy = parts.queue.write_policy();
         let Some(staging) = parts.queue.staging() else {
-            let policy = parts.queue.write_policy();
-            if policy.needs_whole_folios(position, size) {
-                parts.allocate.wait_for_folios(file, position + size)?;
+            let avoids_mapping = policy.must_avoid_mapping(file, end);
+            let buffer = if avoids_mapping {
+                policy.buffer(size)
+            } else {
+                policy.buffer_for(position, size)
+            };
+            // The mapping needs no descriptor, knows no limit on file sizes, and notices by itself
+            // if a page is lost.
+            if let Some(buffer) = buffer.filter(|_| file.can_write_through(end)) {
+                return Ok(Self::Through(file, buffer, position));
             }
-            return Ok(match policy.buffer_for(position, size) {
-                // The mapping needs no descriptor, knows no limit on file sizes, and notices by
-                // itself if a page is lost.
-                Some(buffer) if file.can_write_through(position + size) => {
-                    Self::Through(file, buffer, position)
-                }
-                _ => Self::Mapping(file),
-            });
+            if avoids_mapping {
+                parts.allocate.wait_for_folios(file, end)?;
+            }
+            return Ok(Self::Mapping(file));
         };
         if size > staging.max_bytes() {
+            if policy.must_avoid_mapping(file, end) {
+                parts.allocate.wait_for_folios(file, end)?;
+            }
             // Records in the mapping are committed at once. So commit all records before them
             // first.
             parts.commit()?;

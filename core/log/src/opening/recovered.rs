@@ -97,10 +97,14 @@ impl Recovered {
     /// Starts the service that creates log files.
     fn start_allocation(&self, buffers: Buffers) -> Result<AllocateMappedFileService> {
         let Self { options, log, fence, paths, .. } = self;
+        let has_large_folios =
+            HAS_LARGE_FOLIOS && !paths.writable().iter().all(|it| log.disk().is_in_memory(it));
+        if has_large_folios {
+            log.write_policy().expect_large_folios();
+        }
         if let Some(staging) = buffers.staging {
             log.set_staging(staging);
-        } else if HAS_LARGE_FOLIOS && !paths.writable().iter().all(|it| log.disk().is_in_memory(it))
-        {
+        } else if has_large_folios {
             log.write_policy().enable(log.published());
         }
         if options.warm_mapped_file_enable {

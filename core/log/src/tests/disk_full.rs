@@ -68,6 +68,32 @@ fn no_append_goes_beyond_reserved_space() {
     }
 }
 
+/// A store through the mapping needs space for its whole folio. Another program can take that at
+/// any moment, however empty the disk is.
+#[test]
+#[cfg_attr(any(not(target_os = "linux"), cairnlog_portable), ignore = "needs Linux: folios")]
+fn no_record_is_mapped_into_a_folio_that_is_reserved_in_part() {
+    for mode in [FlushMode::Async, FlushMode::Sync] {
+        let mut scene = Scene::new(mode);
+        scene.options.segment_size_bytes = 32 << 20;
+        scene.options.reserve_ahead_bytes = 7 << 19;
+        let log = scene.open().unwrap();
+        scene.disk.fail(Call::Allocate, "commitlog", Hits::From(2), libc::ENOSPC);
+        // Such records are too large for a buffer. The second one would end in the second folio.
+        let large = vec![1; 1_500_000];
+        log.append(&Message::new("t", &large)).unwrap();
+        let error = log.append(&Message::new("t", &large)).unwrap_err();
+        assert_eq!(error.status(), Status::DiskFull, "{mode:?}");
+        log.append(&Message::new("t", &large[..700_000])).unwrap();
+        let writes = scene.disk.count(Call::WriteAt, "commitlog");
+        fill(&log, 12, 100_000);
+        assert_eq!(scene.disk.count(Call::WriteAt, "commitlog") - writes, 12, "{mode:?}");
+        scene.disk.clear_faults();
+        log.append(&Message::new("t", &large)).unwrap();
+        log.close().unwrap();
+    }
+}
+
 /// The store reserves space ahead. If this fails while an append begins to wait for space, the
 /// append must get the error of the full disk. It must not wait until its timeout.
 #[test]

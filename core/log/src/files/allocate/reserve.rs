@@ -82,7 +82,6 @@ impl Allocator {
             let least = wanted_end.max(position + step / 2);
             file.reserved_end() < file.end() && (next_is_due || file.reserved_end() < least)
         };
-        self.limit_mapping(file);
         if is_short(step) {
             let whole_folios = growing.map(|bytes| with_whole_folios(file, position, bytes));
             step = at_once(whole_folios.unwrap_or(step)).min(space.max_reserve(file));
@@ -101,7 +100,6 @@ impl Allocator {
             if wanted.is_some_and(|wanted| wanted > file.reserved_end()) {
                 ahead?;
             }
-            self.limit_mapping(file);
         }
         self.changed.notify_all();
         if file.reserved_end() < file.end() {
@@ -116,18 +114,6 @@ impl Allocator {
         let appended = position.saturating_sub(self.settings.grows_from?);
         let bytes = appended.saturating_mul(GROWTH).max(FIRST_RESERVE_BYTES);
         Some(bytes).filter(|bytes| *bytes < self.settings.reserve_ahead_bytes)
-    }
-
-    /// Lets appends map only the folios that the current file has reserved, if the disk is nearly
-    /// full or the reserve is small.
-    fn limit_mapping(&self, file: &MappedFile) {
-        let policy = self.queue.write_policy();
-        let is_small = self.growing_reserve(self.queue.published()).is_some();
-        let is_needed =
-            policy.is_enabled() && (is_small || self.settings.space.is_nearly_full(file));
-        let end = file.reserved_end();
-        let in_last = if end < file.end() { (end - file.start()) % LARGE_FOLIO_BYTES } else { 0 };
-        policy.limit_mapping(is_needed.then_some(end - in_last));
     }
 
     fn reserve_beside_appends(&self, file: &MappedFile, end: u64) -> Result<()> {
@@ -209,11 +195,6 @@ impl Allocator {
             if let Err(error) = released {
                 tracing::debug!(%error, "reserved space stays");
             }
-        }
-        if let [_, Some(current)] = &files
-            && current.reserved_end() < current.end()
-        {
-            self.limit_mapping(current);
         }
     }
 

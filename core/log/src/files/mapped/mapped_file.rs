@@ -6,9 +6,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use super::region_writer::{FETCH_MOST_BYTES, published};
+use super::region_writer::{FETCH_MOST_BYTES, published, store_in_order};
 use super::staging::StagingBuffer;
 use super::transient_pool::PoolBuffer;
+use super::write_policy::LARGE_FOLIO_BYTES;
 use crate::files::codec::atomic_batch::{MAGIC_PENDING, PENDING_AT, pending_head};
 use crate::files::codec::record::at;
 use crate::runtime::error::{Error, OrFail, Result};
@@ -274,6 +275,13 @@ impl MappedFile {
         self.start + self.reserved.load(Ordering::Acquire)
     }
 
+    /// Whether the largest folios with the bytes before a physical offset are reserved as a whole.
+    #[inline(always)]
+    pub(super) fn has_reserved_folios_to(&self, end: u64) -> bool {
+        let reserved = self.reserved.load(Ordering::Acquire);
+        end <= self.start + reserved - reserved % LARGE_FOLIO_BYTES || reserved == self.size_bytes()
+    }
+
     /// Whether a search for the data after the end of the log would have to read much of this file.
     /// This is so if the system calls its last byte data, as macOS and gVisor do for each file.
     pub(crate) fn hides_holes_after(&self, log_end: u64) -> bool {
@@ -422,9 +430,20 @@ impl MappedFile {
     }
 
     fn write(&self, position: u64, bytes: &[u8]) -> Result<()> {
-        self.handle()?.write_all_at(bytes, position - self.start).map_err(|source| {
-            Error::io("cannot write", source).at_path(&self.path).at_offset(position)
-        })
+        match self.handle()?.write_all_at(bytes, position - self.start) {
+            Ok(()) => Ok(()),
+            // The limit on file sizes has become lower than this file. It does not apply to the
+            // mapping. A failure would fence the store, because the records may be published.
+            Err(source)
+                if source.kind() == io::ErrorKind::FileTooLarge
+                    && store_in_order(&self.region, self.index(position), bytes) =>
+            {
+                self.check(position..position + bytes.len() as u64)
+            }
+            Err(source) => {
+                Err(Error::io("cannot write", source).at_path(&self.path).at_offset(position))
+            }
+        }
     }
 
     /// Makes the file's bytes durable. Only those in `mapped`, a range of physical offsets, may

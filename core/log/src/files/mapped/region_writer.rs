@@ -24,6 +24,23 @@ pub(super) fn published(region: &Region, range: Range<usize>) -> &[u8] {
     unsafe { region.slice(range) }
 }
 
+/// Stores bytes one by one, so that a kill leaves only their beginning, as with a write to a file.
+/// Returns false if they are not inside the region, or if it is read-only. Only [`super`] calls
+/// this, with bytes after the position up to which the region's owner has committed.
+pub(super) fn store_in_order(region: &Region, start: usize, bytes: &[u8]) -> bool {
+    if start.saturating_add(bytes.len()) > region.len() || !region.takes_records() {
+        return false;
+    }
+    for (index, byte) in (start..).zip(bytes) {
+        fence(Ordering::Release);
+        // SAFETY: the index is inside the region.
+        let target = unsafe { region.base().add(index) };
+        // SAFETY: the byte is not committed, so no slice has it.
+        unsafe { target.write_volatile(*byte) };
+    }
+    true
+}
+
 /// Writes a record into a region. The first four bytes, the record's size, are written last.
 ///
 /// The size is zero until [`RegionWriter::finish`]. So another process that reads the memory, or

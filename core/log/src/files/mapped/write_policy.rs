@@ -15,18 +15,19 @@
 //! So several small records are written through, too, until the log reaches the small folios.
 //!
 //! A store through the mapping also needs disk space for its whole folio, and is a memory fault
-//! without it. So on a nearly full disk, and while the reserve is small, records in a folio
-//! that is reserved only in part are written through.
+//! without it. Another program can fill the disk at any moment. So records in a folio that is
+//! reserved only in part are always written through, or wait for the rest of its space.
 //!
 //! Each way commits the record before its append returns. So the choice affects only the cost, and
 //! threads need no order among the numbers here.
 
 use std::ops::Range;
 use std::sync::OnceLock;
-use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::{Duration, Instant};
 
+use super::MappedFile;
 use crate::sys::region::Region;
 use crate::sys::sync::Mutex;
 
@@ -97,8 +98,7 @@ pub(crate) struct WritePolicy {
     allows_writes_until: AtomicU64,
     /// Until there are so many appends, they are written through even to small folios.
     prefers_writes_until: AtomicU64,
-    /// Records that end at or after this physical offset must avoid the mapping. 0 if none must.
-    unbacked_from: AtomicU64,
+    has_large_folios: AtomicBool,
     small_folios_start: AtomicU64,
     small_folios_end: AtomicU64,
     /// The physical offset at which an append wakes the service that meets the [`Demand`].
@@ -131,35 +131,33 @@ impl WritePolicy {
     /// mapping. The caller holds the append lock.
     #[inline(always)]
     pub(crate) fn buffer_for(&self, position: u64, size: u64) -> Option<&Region> {
-        if self.writes_end.load(Relaxed) | self.unbacked_from.load(Relaxed) == 0 {
+        if self.writes_end.load(Relaxed) == 0 {
             None
         } else {
             self.choose(position, size, Instant::now)
         }
     }
 
-    /// Keeps appends from the mapping after a physical offset. `None` allows all of it.
-    pub(crate) fn limit_mapping(&self, end: Option<u64>) {
-        self.unbacked_from.store(end.map_or(0, |end| end + 1), Relaxed);
+    /// Records that the log's files can be in large folios. Call this before the first append.
+    pub(crate) fn expect_large_folios(&self) {
+        self.has_large_folios.store(true, Relaxed);
     }
 
-    fn avoids_mapping(&self, end: u64) -> bool {
-        (1..=end).contains(&self.unbacked_from.load(Relaxed))
-    }
-
-    /// Whether bytes must wait for the space of their last folio, because the buffer is too small.
+    /// Whether bytes that end at a physical offset can be in a folio that lacks disk space.
     #[inline(always)]
-    pub(crate) fn needs_whole_folios(&self, position: u64, size: u64) -> bool {
-        size > BULK_BYTES && self.avoids_mapping(position + size)
+    pub(crate) fn must_avoid_mapping(&self, file: &MappedFile, end: u64) -> bool {
+        !file.has_reserved_folios_to(end) && self.has_large_folios.load(Relaxed)
+    }
+
+    /// The buffer for writes, if `size` bytes fit into it. The caller holds the append lock.
+    pub(crate) fn buffer(&self, size: u64) -> Option<&Region> {
+        self.buffer.get().filter(|_| size <= BULK_BYTES)
     }
 
     #[inline(never)]
     fn choose(&self, position: u64, size: u64, now: impl Fn() -> Instant) -> Option<&Region> {
         let appends = self.appends.load(Relaxed);
         let end = position + size;
-        if self.avoids_mapping(end) {
-            return self.buffer.get().filter(|_| size <= BULK_BYTES);
-        }
         if self.writes_end.load(Relaxed) == 0 {
             return None;
         }
@@ -174,7 +172,7 @@ impl WritePolicy {
             && end <= small.end
             && size < LARGE_RECORD_BYTES
             && appends >= self.prefers_writes_until.load(Relaxed);
-        self.buffer.get().filter(|_| !is_mapped && size <= BULK_BYTES)
+        self.buffer(size).filter(|_| !is_mapped)
     }
 
     /// Allows some more writes if the last ones were slow, and returns whether they were.
@@ -410,17 +408,6 @@ mod tests {
         assert_eq!(log.repeat(100, 200), 0);
         log.now += SMALL_FOLIOS_LAST;
         assert_eq!(log.repeat(100, 200), 100);
-    }
-
-    #[test]
-    fn even_an_import_avoids_a_folio_that_the_disk_may_have_no_space_for() {
-        let mut log = Log::new();
-        log.append(10_000, 200);
-        log.policy.limit_mapping(Some(log.end + 1000));
-        assert_eq!(log.append(1000, 200), 995);
-        assert!(log.policy.needs_whole_folios(log.end, BULK_BYTES + 1));
-        log.policy.limit_mapping(None);
-        assert_eq!(log.append(1000, 200), 0);
     }
 
     #[test]

@@ -19,7 +19,6 @@ pub(crate) const LEAST_KEPT_BYTES: u64 = 64 << 10;
 /// A file reserves one of so many parts of the room below the next threshold. When that room has
 /// shrunk to half, the two files could fill it, and give back the difference.
 const PARTS_OF_ROOM: u64 = 4;
-const NEARLY_FULL_BYTES: u64 = 64 << 20;
 
 /// The device of a directory. If the directory does not exist yet, that of its parent. It is not
 /// taken from files, because overlay file systems report other devices for them.
@@ -120,12 +119,6 @@ impl SpaceAccount {
             None => self.reserve_ahead_bytes.max(self.kept_bytes()),
         };
         max.min(usage.available_bytes / PARTS_OF_ROOM)
-    }
-
-    /// Whether the disk of a log file may be full before the next look at it.
-    pub(crate) fn is_nearly_full(&self, file: &MappedFile) -> bool {
-        let usage = self.log.disk().usage(file.path());
-        usage.is_ok_and(|usage| usage.total_bytes > 0 && usage.available_bytes < NEARLY_FULL_BYTES)
     }
 
     /// The most that a log file may reserve now.
