@@ -202,3 +202,11 @@ def test_a_wait_for_a_message_outlasts_a_writer_without_queues(open_store, direc
             reader.wait_message("t", 0, 0, 0.5)
         open_store(consume_queue_enable=True).close()
         assert waited.result()
+
+
+def test_a_closed_reader_holds_no_file(directory: Path) -> None:
+    with cairnlog.Store.open(directory, segment_size_bytes="64K") as store:
+        store.append("orders", "20 pears", keys=["pears"])
+    with cairnlog.Store.open_reader(directory) as reader:
+        assert len(list(reader.scan())) == len(reader.read("orders", 0, 0)) == 1
+    assert mapped_files(directory) + open_files(directory) == []

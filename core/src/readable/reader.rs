@@ -221,11 +221,13 @@ impl StoreReader {
         Ok(files.iter().map(file_of).collect())
     }
 
-    /// Closes the reader: ends all waits and refuses further calls. A [`MessageView`] that you hold
-    /// stays valid. A second call changes nothing.
+    /// Closes the reader: ends all waits, refuses further calls, and releases the files. A
+    /// [`MessageView`] that you hold stays valid, and keeps its log file. A second call changes
+    /// nothing.
     pub fn close(&self) {
         self.follower.close();
         self.follower.join_poller();
+        self.follower.forget_files();
     }
 }
 

@@ -180,7 +180,7 @@ fn held(directory: &Path) -> Vec<String> {
     all.filter(|line| line.contains(&directory)).collect()
 }
 
-/// A closed store must release the files of its key index, even if a program still refers to it.
+/// A closed store or reader must release its files, even if a program still refers to it.
 /// Otherwise the file system could not be unmounted until a garbage collector has run.
 #[test]
 #[cfg_attr(any(not(target_os = "linux"), cairnlog_portable), ignore = "needs Linux: /proc")]
@@ -205,14 +205,12 @@ fn a_closed_store_that_is_still_referred_to_holds_no_file() {
         let found = |found: Vec<_>| assert!(found.len() >= 25);
         found(store.query_key("t", "k", 0, i64::MAX, 99).unwrap());
         found(reader.query_key("t", "k", 0, i64::MAX, 99).unwrap());
+        assert!(reader.delays(&crate::DelayQuery::default()).unwrap().count > 0);
         assert!(held(directory.path()).iter().any(|line| line.contains("/index/")));
         store.close().unwrap();
         reader.close();
-        let left = held(directory.path());
-        assert!(!left.iter().any(|line| line.contains("/index/")), "{left:#?}");
-        drop(reader);
         assert_eq!(held(directory.path()), [""; 0]);
-        drop(store);
+        drop((store, reader));
     }
 }
 

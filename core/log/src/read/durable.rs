@@ -80,6 +80,10 @@ impl FollowLog for DurableThere {
             .at_path(&self.0.store_path)
             .advise("scan it without the option durable"))
     }
+
+    fn is_closed_reader(&self) -> bool {
+        self.0.is_closed_reader()
+    }
 }
 
 /// How far the files of a store prove that it is durable.

@@ -148,7 +148,8 @@ impl LogFollower {
         self.list(&mut listed, LIST_SOON);
     }
 
-    /// Unmaps all files of a follower that is closed.
+    /// Unmaps all files of a follower that is closed. Messages and scans keep the file that they
+    /// are in.
     pub fn forget_files(&self) {
         let _listed = self.listed.lock();
         self.log.clear();
@@ -362,5 +363,9 @@ impl FollowLog for LogFollower {
 
     fn check(&self) -> Result<()> {
         self.failure.get().map_or(Ok(()), |error| Err(error.clone()))
+    }
+
+    fn is_closed_reader(&self) -> bool {
+        self.is_closed() && !self.has_leader()
     }
 }

@@ -32,9 +32,11 @@ impl ReadOnlyLog {
         Ok(self.follower.metrics()?.map(|metrics| self.with_metrics_of_scans(metrics)))
     }
 
-    /// Ends all waits, and lets later reads fail. Dropping the reader does this, too.
+    /// Ends all waits, lets later reads fail, and releases the files. Dropping the reader does
+    /// this, too, but lets its scans keep the files.
     pub fn close(&self) {
         self.follower.close();
+        self.follower.forget_files();
     }
 }
 
@@ -48,6 +50,6 @@ impl Deref for ReadOnlyLog {
 
 impl Drop for ReadOnlyLog {
     fn drop(&mut self) {
-        self.close();
+        self.follower.close();
     }
 }

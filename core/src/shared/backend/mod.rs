@@ -363,7 +363,6 @@ impl Backend for Shared {
         let outcome = saved.and(election.resign());
         self.keepalive.stop_and_join();
         self.view.reader.close();
-        follower.forget_files();
         election.directory().release();
         ending.outcome.insert(outcome).clone()
     }

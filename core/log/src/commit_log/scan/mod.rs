@@ -52,6 +52,10 @@ pub trait FollowLog: std::fmt::Debug + Send + Sync {
     fn wait_past(&self, position: u64, deadline: Option<Instant>) -> bool;
     /// Fails if the log can no longer be followed.
     fn check(&self) -> Result<()>;
+    /// Whether the scan belongs to a reader that was closed, and so has released its files.
+    fn is_closed_reader(&self) -> bool {
+        false
+    }
 }
 
 /// Decides whether a scan returns a record.
@@ -72,7 +76,8 @@ impl std::fmt::Debug for Wanted {
 /// Damage is an error, and the scan stays there, unless its [options](crate::ScanOptions) let it
 /// skip. If retention removes the next file, the scan fails with [`Status::OffsetOutOfRange`], and
 /// the error names the new beginning of the log. Begin a new scan there. The messages of the file
-/// that the scan is reading stay readable.
+/// that the scan is reading stay readable. So they do after `close`. For later ones, the scan of a
+/// reader fails with [`Status::StoreClosed`], and that of a store ends.
 ///
 /// The iterator of `ReadableStore::follow` is a tail. It logs a
 /// warning and continues after retention, unless the option `strict_tail` is set.
@@ -111,7 +116,7 @@ pub(crate) fn check_range(queue: &MappedFileQueue, offset: PhysicalOffset) -> Re
     }
     // Another thread may have closed the store, which then forgets its files.
     if queue.committed().is_closed() {
-        return Err(Error::new(Status::StoreClosed, "the store was closed"));
+        return Err(was_closed());
     }
     Err(Error::new(Status::OffsetOutOfRange, "the log has no message")
         .at_offset(offset.get())
@@ -359,6 +364,12 @@ impl Scan {
         self.follower.as_ref().map_or(Ok(()), |follower| follower.check())?;
         let at = self.cursor.position;
         let Some(first) = self.queue.removed_up_to(at) else {
+            if self.follower.as_ref().is_some_and(|follower| follower.is_closed_reader())
+                && at < self.queue.committed().get()
+                && self.queue.find(at).is_none()
+            {
+                return Err(was_closed());
+            }
             return self.queue.check_has_file(at).map(|()| false);
         };
         if self.queue.after_last_removed(at) != Some(first) {
@@ -379,6 +390,10 @@ pub fn warn_of_missed(at: u64, first: u64) {
     let what = "retention has removed a part of the log that the tail has not read, so it may have \
                 missed messages; with the option strict_tail, it fails instead";
     tracing::warn!(from = at, to = first, "{what}");
+}
+
+fn was_closed() -> Error {
+    Error::new(Status::StoreClosed, "the store was closed")
 }
 
 fn was_removed(at: u64, first: u64) -> Error {

@@ -4,7 +4,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::{Scan, ScanContext, was_removed};
+use super::{Scan, ScanContext, was_closed, was_removed};
 use crate::commit_log::damage::{Part, damage_of, part_at};
 use crate::commit_log::presence::check_none_lost;
 use crate::files::codec::record::{CrcCheck, RecordLayout};
@@ -100,7 +100,7 @@ impl Scan {
     fn check_is_complete(&self) -> Result<()> {
         self.follower.as_ref().map_or(Ok(()), |follower| follower.check())?;
         if self.queue.committed().is_closed() {
-            return Err(Error::new(Status::StoreClosed, "the store was closed"));
+            return Err(was_closed());
         }
         self.queue.check_has_file(self.cursor.position - 1)?;
         check_none_lost(&self.queue, self.until)?;

@@ -177,3 +177,15 @@ fn the_end_of_a_live_log_is_no_damage() {
         });
     }
 }
+
+#[test]
+fn a_scan_of_a_closed_reader_does_not_look_complete() {
+    let scene = Scene::new(FlushMode::Async);
+    let log = scene.open().unwrap();
+    fill(&log, 9, 20_000);
+    let reader = reader_of(&scene);
+    let mut scan = reader.scan(log.min_offset()).unwrap();
+    scan.next().unwrap().unwrap();
+    reader.close();
+    assert_eq!(scan.find_map(Result::err).unwrap().status(), Status::StoreClosed);
+}
