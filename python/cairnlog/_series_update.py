@@ -7,6 +7,7 @@ a series that is missing without a mark was ended by an operator.
 from __future__ import annotations
 
 import hashlib
+import stat
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
@@ -21,10 +22,13 @@ def directory_of(store: Store) -> Path | None:
 
 
 def make_directory(directory: Path) -> None:
-    """Other users of the store get the rights that they have to its directory."""
+    """Users of the store get the rights that they have to its directory. Those outside its owner
+    and group get them only if they may read the store."""
     with suppress(FileExistsError):
         directory.mkdir()
-        directory.chmod(directory.parent.stat().st_mode)
+        mode = directory.parent.stat().st_mode
+        is_open = directory.with_name("checkpoint").stat().st_mode & stat.S_IROTH
+        directory.chmod(mode if is_open else mode & ~stat.S_IRWXO)
 
 
 class SeriesUpdate:

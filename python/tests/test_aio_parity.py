@@ -32,6 +32,7 @@ ROLES: dict[str, dict[str, Any]] = {
 
 GOOD, EMPTY = Message("orders", "x", keys=["key"]), Message("orders", "")
 # The id of the first message in a store.
+HOST = "127.0.0.1:10911"
 FIRST = "7F00000100002A9F0000000000000000"
 FAR = 1 << 40
 
@@ -254,8 +255,8 @@ def test_each_call_has_the_outcome_of_the_store(
         for attempt in itertools.count():
             path = tmp_path / f"{name}-{attempt}"
             if role == "client":
-                open_store(path, **ROLES[role])
-            store = open_store(path, **ROLES[role])
+                open_store(path, store_host=HOST, **ROLES[role])
+            store = open_store(path, store_host=HOST, **ROLES[role])
             assert store.append("orders", "first").id == FIRST
             # Each record of a client has its random number. With fewer digits, all offsets differ.
             mark = next(store.tail_log(0, timeout=LONG)).property("__S")
@@ -307,7 +308,9 @@ def test_an_iterator_that_is_written_in_parts_has_the_outcome_of_the_store(
         return repr(outcome).replace(str(front.path), "store")
 
     monkeypatch.setattr("cairnlog._append_request._HELD_BYTES", 3)
-    plain, wrapped = (open_store(tmp_path / name, flush_mode=flush_mode) for name in "ab")
+    plain, wrapped = (
+        open_store(tmp_path / name, flush_mode=flush_mode, store_host=HOST) for name in "ab"
+    )
     assert outcome_in(AsyncStore(wrapped)) == outcome_in(plain)
 
 

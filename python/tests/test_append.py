@@ -52,7 +52,8 @@ def test_every_field_comes_back(store: Store) -> None:
     assert message.prepared_transaction_offset == 99
     assert message.born_timestamp_ms == 1_700_000_000_123
     assert message.born_host == ("10.1.2.3", 4567)
-    assert message.store_host == placed.store_host == ("127.0.0.1", 10911)
+    assert message.store_host == placed.store_host
+    assert (placed.store_host[0][:4], placed.store_host[1]) == ("127.", 10911)
     assert message.store_timestamp_ms == placed.store_timestamp_ms
     assert message.offset_message_id == placed.offset_message_id
     assert (message.physical_offset, message.end_offset) == (0, placed.end_offset)

@@ -86,7 +86,7 @@ def test_removal_follows_the_settings_that_were_named_last(
 @pytest.mark.parametrize(
     ("name", "other", "default", "stored"),
     [
-        ("store_host", ("10.0.0.1", 1), ("127.0.0.1", 10911), "127.0.0.1:10911"),
+        ("store_host", ("10.0.0.1", 1), ("0.0.0.0", 0), "0.0.0.0:0"),
         ("max_message_size_bytes", 100, 4 << 20, "4194304"),
     ],
 )

@@ -185,6 +185,7 @@ def write(command: list[str], root: Path) -> str:
         "flush_mode=sync",
         "append_record_crc=false",
         "append_batch_mark=false",
+        f"store_host={STORE_HOST}",
         f"segment_size_bytes={FILE_SIZE_BYTES}",
     ]
     lines = "".join(message.line(number) for number, message in enumerate(messages()))
@@ -211,7 +212,7 @@ def write_java(base: Path, root: Path) -> str:
 def write_cli(base: Path, root: Path) -> str:
     acks, conf = base / "acks", base / "body_crc_only.conf"
     # Without this CRC, the records have the same sizes as those of the other programs.
-    conf.write_text("enabledAppendPropCRC=false\n")
+    conf.write_text(f"enabledAppendPropCRC=false\nstore_host={STORE_HOST}\n")
     options = ["--conf", str(conf), "--format", "jsonl", "--flush", "sync", "--segment-size", "64K"]
     command = [str(built("cairnlog")), "append", str(root), *options, "--acks", str(acks)]
     run(command, "".join(message.json_line() for message in messages()))

@@ -80,7 +80,9 @@ fn prepare(
     segment_bytes: u64,
 ) -> Outcome {
     let config = Path::new(target).join("store/config");
-    fs::create_dir_all(&config).map_err(|error| Failure::write(config.display(), &error))?;
+    // A broker creates its files as the umask allows.
+    crate::sys::files::create_closed_directory(&config)
+        .map_err(|error| Failure::write(config.display(), &error))?;
     for (name, settings) in SETTINGS.into_iter().zip(cairnlog::broker_settings(master)?) {
         broker::write_and_keep(output, &config.join(name), &settings)?;
     }

@@ -1,14 +1,19 @@
 //! Calls on files that the standard library does not have for every system.
 
-use std::fs::{File, Metadata};
+use std::fs::{DirBuilder, File, Metadata};
 use std::io;
 pub(crate) use std::os::unix::fs::FileExt;
-use std::os::unix::fs::{MetadataExt, OpenOptionsExt, fchown};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, fchown};
 use std::path::Path;
 
 /// Standard input as a file.
 pub(crate) fn stdin() -> io::Result<File> {
     Ok(rustix::io::dup(io::stdin())?.into())
+}
+
+/// Creates a directory and its missing parents, without permissions for other users.
+pub(crate) fn create_closed_directory(path: &Path) -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(0o750).create(path)
 }
 
 /// Creates a file that is to replace an `old` one, with its owner and permissions.

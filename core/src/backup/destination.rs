@@ -31,7 +31,7 @@ use crate::options::StoreOptions;
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::runtime::paths;
 use crate::sys::disk::{Disk, IfExists, OsDisk, missing_directories};
-use crate::sys::{exchange, give_owner_of};
+use crate::sys::{admit_others_as, exchange, give_owner_of};
 use crate::types::names::{
     BACKUP_SOURCE_FILE, BACKUP_UNFINISHED_DIRECTORY as UNFINISHED, CHECKPOINT_FILE,
     CONFIG_DIRECTORY, JOB_TABLE_DIRECTORY, TIMER_LOG_DIRECTORY, TIMER_WHEEL_FILE,
@@ -132,6 +132,11 @@ impl Destination {
             }
         }
         let lock = StoreLock::take(&OsDisk, &path, &[], false)?;
+        if !path.join(CHECKPOINT_FILE).exists()
+            && let Err(error) = admit_others_as(store, &path)
+        {
+            tracing::debug!(%error, "the copy stays closed to other users");
+        }
         let source = store.as_os_str().as_encoded_bytes().to_vec();
         let known = OsDisk.read_whole(&path.join(BACKUP_SOURCE_FILE), source.len());
         let is_known = known.is_ok_and(|known| known == source);

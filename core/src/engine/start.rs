@@ -71,7 +71,7 @@ fn new_writer(recovered: &Recovered, log: Log) -> Writer {
         fence: Arc::clone(&recovered.fence),
         metrics: Arc::clone(&recovered.metrics),
         topics: Arc::clone(&recovered.topics),
-        keys: KeyGenerator::new(options.store_host, environment.clock.wall_ms()),
+        keys: KeyGenerator::new(recovered.store_host, environment.clock.wall_ms()),
         jobs: None,
         endings: Endings::new(),
         schedule: OnceLock::new(),

@@ -153,6 +153,17 @@ fn after_a_kill_a_blank_proves_that_the_next_file_was_there() {
 }
 
 #[test]
+fn a_blank_after_the_records_of_an_earlier_opening_proves_it_too() {
+    let scene = with_late_checkpoint(false);
+    fill(&scene.open().unwrap(), 3, 20_000);
+    let store = scene.open().unwrap();
+    assert_eq!(fill(&store, 1, 20_000)[0].get(), SEGMENT);
+    let killed = scene.copy();
+    remove_files_from(&killed, SEGMENT);
+    assert_eq!(killed.open().unwrap_err().status(), Status::MissingFile);
+}
+
+#[test]
 fn the_blank_of_another_writer_proves_nothing() {
     let mut scene = with_late_checkpoint(false);
     scene.options.set("store_host", "10.1.2.3:10911").unwrap();

@@ -1,9 +1,8 @@
 //! An id names one job for ever, also after the end of the log has moved back.
 
 use std::collections::BTreeSet;
-use std::fs::File;
 use std::path::Path;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use super::scene::{OpenShared, SEGMENT, Scene};
 use crate::backup::copy::copy_directories;
@@ -51,7 +50,6 @@ fn each_restore_and_each_copy_gives_new_ids() {
     std::fs::create_dir(path("copy")).unwrap();
     copy_directories(&OsDisk, &path("data"), &path("copy"), &[""]).unwrap();
     let lost = next_id(&path("data"), &options);
-    assert_eq!(lost[..16], kept[..16], "a clean restart keeps the host");
     let mut used = BTreeSet::from([lost.clone()]);
     for name in ["first", "second", "copy", "backup"] {
         let store = Store::open(path(name), &options).unwrap();
@@ -65,13 +63,35 @@ fn each_restore_and_each_copy_gives_new_ids() {
     }
 }
 
-/// `cp -a` over a store keeps its inodes, and sets their times.
+/// The rollback of a snapshot leaves nothing by which a store could notice it.
 #[test]
-fn a_copy_over_the_files_gives_new_ids() {
-    let directory = tempfile::tempdir().unwrap();
-    let before = next_id(directory.path(), &job_queue());
-    File::open(directory.path().join("checkpoint")).unwrap().set_modified(UNIX_EPOCH).unwrap();
-    assert_ne!(next_id(directory.path(), &job_queue())[..16], before[..16]);
+fn a_rollback_of_the_files_gives_new_ids() {
+    let scene = Scene::new(FlushMode::Async);
+    let next_id = || append(&scene.open().unwrap(), job());
+    let kept = next_id();
+    let files = [scene.file(0), scene.path().join("checkpoint")];
+    let snapshot = files.map(|path| (std::fs::read(&path).unwrap(), path));
+    let lost = next_id();
+    snapshot.iter().for_each(|(bytes, path)| std::fs::write(path, bytes).unwrap());
+    std::fs::remove_dir_all(scene.path().join("consumequeue")).unwrap();
+    let new = next_id();
+    assert_eq!(new[16..], lost[16..]);
+    assert_ne!(new, lost);
+    let store = scene.open().unwrap();
+    let is_found = |id: &str| store.find_by_message_id("orders", id).unwrap().is_some();
+    assert_eq!([&kept, &lost, &new].map(|id| is_found(id)), [true, false, true]);
+}
+
+#[test]
+fn the_checkpoint_has_the_host_of_the_last_opening() {
+    let scene = Scene::new(FlushMode::Async);
+    let hosts = [(); 2].map(|()| {
+        let host = scene.open().unwrap().store_host();
+        assert_eq!(host, (scene.notes().host.unwrap().address, 10911).into());
+        assert!(host.ip().is_loopback());
+        host
+    });
+    assert_ne!(hosts[0], hosts[1]);
 }
 
 #[test]
@@ -80,7 +100,7 @@ fn a_named_host_is_never_changed() {
         let directory = tempfile::tempdir().unwrap();
         let path = |name: &str| directory.path().join(name);
         let mut options = job_queue();
-        options.set("store_host", host).unwrap();
+        options.store_host = host.parse().unwrap();
         let before = next_id(&path("data"), &options);
         backup(path("data"), path("backup"), &options).unwrap();
         assert_eq!(next_id(&path("backup"), &job_queue())[..16], before[..16]);
@@ -88,32 +108,16 @@ fn a_named_host_is_never_changed() {
 }
 
 #[test]
-fn all_processes_of_a_shared_store_have_its_new_host() {
+fn a_failover_gives_all_processes_a_new_host() {
     let scene = Scene::new(FlushMode::Async);
-    let old = append(&scene.open_shared(), job());
-    let copy = scene.copy();
-    let leader = copy.open_shared();
-    let client = copy.open_shared();
-    let new = append(&client, job());
-    assert_ne!(new[..16], old[..16]);
+    let [leader, first, second] = [(); 3].map(|()| scene.open_shared());
+    let host_of = |store: &Store| store.append(&job()).unwrap().store_host;
+    let old = host_of(&leader);
+    assert_eq!([host_of(&first), host_of(&second)], [old; 2]);
     leader.close().unwrap();
-    assert_eq!(append(&client, job())[..16], new[..16]);
-}
-
-#[test]
-fn a_kill_changes_the_host_only_if_appends_were_buffered() {
-    for has_pool in [false, true] {
-        let mut scene = Scene::with_pool(FlushMode::Async, 2);
-        scene.options.transient_store_pool_enable = has_pool;
-        let store = scene.open().unwrap();
-        let placed = store.append(&job()).unwrap();
-        store.flush().unwrap();
-        let mut killed = scene.copy();
-        killed.options.transient_store_pool_enable = false;
-        // The kill has torn the next record.
-        killed.overwrite(placed.end_offset().get(), &scene.bytes(0..BODY_AT));
-        assert_eq!(killed.open().unwrap().store_host() != placed.store_host, has_pool);
-    }
+    let new = host_of(&first);
+    assert_ne!(new, old);
+    assert_eq!(host_of(&second), new);
 }
 
 #[test]

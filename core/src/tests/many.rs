@@ -27,8 +27,11 @@ fn many_messages_lie_where_single_appends_put_them() {
     let body = vec![b'x'; 20_000];
     let messages = mixed(&body);
     for mode in [FlushMode::Async, FlushMode::Sync] {
-        let one_by_one = Scene::new(mode);
-        let together = Scene::new(mode);
+        let [one_by_one, together] = [(); 2].map(|()| {
+            let mut scene = Scene::new(mode);
+            scene.options.store_host = ([10, 0, 0, 1], 10_911).into();
+            scene
+        });
         let single = one_by_one.open().unwrap();
         let many = together.open().unwrap();
         let expected: Vec<AppendResult> =

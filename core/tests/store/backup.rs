@@ -323,7 +323,9 @@ fn a_copy_is_as_open_to_others_as_its_store() {
     let store = scene.open("store");
     append(&store, 0..1);
     store.close().unwrap();
-    fs::set_permissions(scene.path("store"), fs::Permissions::from_mode(0o755)).unwrap();
+    for (name, mode) in [("store", 0o755), ("store/checkpoint", 0o644)] {
+        fs::set_permissions(scene.path(name), fs::Permissions::from_mode(mode)).unwrap();
+    }
     scene.back_up();
     for (name, mode) in [("copy", 0o755), ("copy/commitlog", 0o755), ("copy/checkpoint", 0o644)] {
         let found = fs::metadata(scene.path(name)).unwrap().permissions().mode();

@@ -40,6 +40,7 @@ mod listeners;
 mod locking;
 mod losses;
 mod metrics;
+mod other_users;
 mod outbox;
 mod preset;
 mod priorities;

@@ -9,6 +9,7 @@ import shutil
 import sys
 from contextlib import suppress
 from datetime import datetime
+from ipaddress import IPv4Address
 from zoneinfo import ZoneInfo
 
 import pytest
@@ -40,6 +41,11 @@ def order(site, key):
 
 def failed_order(site):
     return order(site, site.markup.replace(" ", ""))["physical_offset"]
+
+
+def id_of_failed_order(site):
+    address, port = order(site, site.markup.replace(" ", ""))["store_host"].split(":")
+    return f"{int(IPv4Address(address)):08X}{int(port):08X}{failed_order(site):016X}"
 
 
 def test_now_shows_speed_and_what_fills_the_disk(page, site):
@@ -131,7 +137,7 @@ def test_messages_are_found_by_key_id_time_and_filter(page, site):
     assert bodies(topic="orders", key="packed") == ["packed"]
     assert bodies(topic="orders", sql="price > 5") == ["(3 bytes)"]
     assert bodies(tag="new || old") == [order(site, "json")["body"]]
-    assert bodies(id=f"7F00000100002A9F{failed_order(site):016X}") == [site.markup]
+    assert bodies(id=id_of_failed_order(site)) == [site.markup]
     soon = order(site, "soon")["store_timestamp"]
     later = bodies(topic="orders", **{"from": soon})
     assert "soon" in later and "packed" not in later
@@ -195,7 +201,7 @@ def test_markup_is_text_and_fits_in_every_view(page, site, scheme, width):
         ("filters", {}, False),
         ("jobs", {"group": "billing", "topic": "orders", "state": "dead"}, True),
         ("jobs", {"group": "mail", "topic": "orders", "state": "retrying"}, True),
-        ("job", {"group": "billing", "id": f"7F00000100002A9F{failed_order(site):016X}"}, True),
+        ("job", {"group": "billing", "id": id_of_failed_order(site)}, True),
         ("group", {"group": "billing"}, True),
         ("group", {"group": "mail"}, True),
         ("group", {"group": site.markup}, True),

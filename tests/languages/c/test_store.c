@@ -64,7 +64,11 @@ static void every_field_comes_back(const char *directory) {
     char same[57];
     CHECK_STATUS(CAIRN_STATUS_OK, cairn_message_view_message_id(&view, id, sizeof id));
     CHECK_STATUS(CAIRN_STATUS_OK, cairn_append_result_message_id(&result, same, sizeof same));
-    CHECK(strcmp(id, "7F00000100002A9F0000000000000000") == 0 && strcmp(id, same) == 0);
+    char expected[57];
+    const uint8_t *host = result.store_host.address;
+    snprintf(expected, sizeof expected, "7F%02X%02X%02X00002A9F0000000000000000", host[1], host[2],
+             host[3]);
+    CHECK(strcmp(id, expected) == 0 && strcmp(id, same) == 0);
     cairn_batch_free(batch);
     close_store(store);
 }

@@ -48,11 +48,14 @@ pub(super) fn decide(plan: &mut Plan, command: &Handover, options: &StoreOptions
         plan.warn(format!("clients on other machines cannot reach a broker at {ip}"));
     }
     let own = ip.trim().parse::<IpAddr>().ok().zip(u16::try_from(port).ok()).map(SocketAddr::from);
-    if own != Some(options.store_host) {
+    let named = options.named_store_host();
+    // A broker listens on all addresses, so on its own machine it also has those that stores draw.
+    let has_drawn = own.is_some_and(|own| own.to_string() == DEFAULT_BROKER);
+    if named.map_or(!has_drawn, |named| own != Some(named)) {
+        let host = named.map_or("127.x.x.x:10911".to_owned(), |named| named.to_string());
         plan.differs(format!(
-            "has another address than the ids of the stored messages ({}), so a client cannot \
-             find them by id",
-            options.store_host
+            "has another address than the ids of the stored messages ({host}), so a client cannot \
+             find them by id"
         ));
     }
 }

@@ -302,15 +302,6 @@ impl KeepClock for CheckpointFile {
     }
 }
 
-/// Replaces only the note on the store host in an existing checkpoint, and syncs it.
-pub(crate) fn write_host(disk: &dyn Disk, store_path: &Path, host: HostNote) -> Result<()> {
-    let path = store_path.join(CHECKPOINT_FILE);
-    let file = disk.open(&path, Access::Write).or_fail("cannot open", &path)?;
-    file.write_all_at(&host.encode(), HOST_AT as u64)
-        .and_then(|()| file.sync_data())
-        .or_fail("cannot write", &path)
-}
-
 /// Fails if the store has the format of a later version. Call this before reading its settings or
 /// joining its leader.
 pub fn check_format(store_path: &Path) -> Result<()> {
@@ -508,7 +499,7 @@ mod tests {
             write_limit: Some(100),
             host: Some(HostNote {
                 address: [127, 1, 2, 3].into(),
-                device: 4,
+                appends_from: Some(4),
                 buffers_appends: true,
             }),
             retention: RetentionNote {

@@ -113,7 +113,11 @@ pub fn check_has_next_file(
     }
     let named = options.named_store_host().filter(|_| options.role != Role::Slave);
     let own = named.or(notes.host.map(|host| own_host(host.address)));
-    let is_own = record_before(log, end).is_some_and(|it| Some(it.record().store_host()) == own);
+    // If the blank is the first thing that an opening wrote, no record has its host.
+    let appends_from = notes.host.and_then(|host| host.appends_from);
+    let is_own = record_before(log, end).is_some_and(|it| {
+        Some(it.record().store_host()) == own || Some(it.end_offset().get()) == appends_from
+    });
     // A writer may have created it since the files were listed.
     let name = format!("{end:020}");
     let next = last.path().with_file_name(&name);

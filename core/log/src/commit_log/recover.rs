@@ -122,8 +122,6 @@ pub struct Plan {
     /// The range after the end with bytes that are not zero.
     tail: Option<Range<u64>>,
     copy: CopyOfTail,
-    /// Whether the log loses more than the unfinished write that a kill can leave.
-    pub(crate) loses_records: bool,
     pub old_damage: OldDamage,
     pub report: RecoveryReport,
 }
@@ -277,7 +275,7 @@ pub fn plan_with(
         duration: started.elapsed(),
     };
     let last_timestamp_ms = walked.last_timestamp_ms;
-    Ok(Plan { end, last_timestamp_ms, tail, copy, loses_records, old_damage, report })
+    Ok(Plan { end, last_timestamp_ms, tail, copy, old_damage, report })
 }
 
 /// Reads the log from `start` to its last good record.

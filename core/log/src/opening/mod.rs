@@ -232,7 +232,7 @@ fn recover<D: DerivedFiles>(
         ballast.release();
     }
     let abort = AbortMarker::set(&**disk, path)?;
-    let host = store_host::choose(&**disk, path, options, &found, &plan)?;
+    let host = store_host::choose(options, found.before, plan.end);
     lost.save_queue_ends(found_log, &topics)?;
     saved.remove_if_outdated(&**disk, path, &plan, options)?;
     remove_empty_last_files(&**disk, &found)?;
@@ -451,10 +451,10 @@ fn make_directories(
         let missing = missing_directories(directory);
         made.directories.extend(missing.iter().rev().map(|one| one.to_path_buf()));
         let is_inside = directory != path && directory.starts_with(path);
-        let created = if is_inside {
-            disk.create_inside(directory)
-        } else {
-            disk.create_directory(directory)
+        let created = match (is_inside, made.is_new) {
+            (true, true) => disk.create_in_new_store(directory),
+            (true, false) => disk.create_inside(directory),
+            (false, _) => disk.create_directory(directory),
         };
         let sync = |()| missing.iter().try_for_each(|one| sync_entry(disk, one));
         created.and_then(sync).or_fail("cannot create", directory)?;

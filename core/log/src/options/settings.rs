@@ -8,8 +8,8 @@ use super::{RetentionRule, StoreOptions};
 use crate::collections::{OrderedMap, OrderedSet};
 use crate::runtime::error::Result;
 use crate::runtime::progress::Callback;
+use crate::types::offset::host::UNNAMED_HOST;
 
-const STORE_HOST: &str = "store_host";
 pub(super) const RETENTION_RULE: &str = "retention_rule";
 
 /// Names of options, and their values as text.
@@ -107,7 +107,7 @@ impl StoreOptions {
     /// The store host, if the program has chosen it.
     #[doc(hidden)]
     pub fn named_store_host(&self) -> Option<SocketAddr> {
-        self.named_settings().contains_key(STORE_HOST).then_some(self.store_host)
+        Some(self.store_host).filter(|host| *host != UNNAMED_HOST)
     }
 
     /// Like [`Self::with_settings`], but all other settings get their defaults.
@@ -115,10 +115,6 @@ impl StoreOptions {
     pub fn with_only_settings(&self, settings: &Settings) -> Result<Self> {
         let all = Self::default().with_settings(settings)?.settings();
         let mut options = self.with_settings(&all)?;
-        if !settings.contains_key(STORE_HOST) {
-            // By default, the store chooses it.
-            options.named.all.remove(STORE_HOST);
-        }
         options
             .named
             .defaults

@@ -105,15 +105,20 @@ pub trait Disk: Debug + Send + Sync {
     fn find(&self, path: &Path) -> io::Result<Option<Entry>>;
     /// Creates a directory and its missing parents, with mode 0750.
     fn create_directory(&self, directory: &Path) -> io::Result<()>;
-    /// Creates a directory inside a store, with the owner and permissions of its parent.
+    /// Creates a directory inside a store, with the owner and permissions of its parent. Other
+    /// users get them only if they may read the store.
     fn create_inside(&self, directory: &Path) -> io::Result<()> {
+        self.create_directory(directory)
+    }
+    /// Like [`Disk::create_inside`], before the store has a file. Other users get no permissions.
+    fn create_in_new_store(&self, directory: &Path) -> io::Result<()> {
         self.create_directory(directory)
     }
     /// Opens a file. Fails if the path is a symbolic link or no file ([`ForeignEntry`]).
     fn open(&self, path: &Path, access: Access) -> io::Result<Box<dyn DiskFile>>;
-    /// Creates a file of this length, with the owner and permissions of its directory. Fails if the
-    /// file exists. If the platform can do it, the file appears with its whole length, because
-    /// RocketMQ refuses a directory with a shorter file.
+    /// Creates a file of this length, with owner and permissions as [`Disk::create_inside`] gives
+    /// them. Fails if the file exists. If the platform can do it, the file appears with its whole
+    /// length, because RocketMQ refuses a directory with a shorter file.
     fn create(&self, path: &Path, size_bytes: u64) -> io::Result<Box<dyn DiskFile>>;
     fn remove(&self, path: &Path) -> io::Result<()>;
     /// If a file has other names, replaces it by a copy of its own and returns true.
@@ -151,11 +156,6 @@ pub trait Disk: Debug + Send + Sync {
     /// nanoseconds. `None` if unknown.
     fn identity(&self, _path: &Path) -> Option<(u64, u64)> {
         None
-    }
-    /// Whether the links, times or permissions of a file were changed after its last write. False
-    /// if unknown.
-    fn is_changed_since_write(&self, _path: &Path) -> bool {
-        false
     }
     /// The number of the disk that has the directory at a path, or to which a link there leads.
     /// `None` if unknown.

@@ -16,6 +16,7 @@ fn it_writes_and_counts_as_the_usual_way_does() {
     let logs = [false, true].map(|is_usual| {
         let mut scene = scene();
         scene.options.wake_flush_when_append = is_usual;
+        scene.options.store_host = ([10, 0, 0, 1], 10_911).into();
         let log = scene.open().unwrap();
         let queue = log.queue("prepared", 3).unwrap();
         let body: Vec<u8> = (0..=255).cycle().take(3000).collect();

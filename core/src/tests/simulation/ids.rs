@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 
 use super::audit::find_in;
 use super::failure::{Checked, ensure};
-use super::plan::{GROUPS, How, Stop, TOPICS};
+use super::plan::{GROUPS, TOPICS};
 use super::run::Run;
 use crate::{JobState, Message, MessageView, PhysicalOffset, Store};
 
@@ -32,11 +32,9 @@ impl UsedIds {
 }
 
 impl Run {
-    /// Checks that a restart has changed the host only if it can have lost records.
-    pub(super) fn check_store_host(&self, stop: Stop, before: SocketAddr) -> Checked {
-        let host = self.store().store_host();
-        let may_change = stop.cuts_power() || stop.how == How::Restore;
-        ensure!(may_change || host == before, "a restart changes the ids", "{before} to {host}");
+    /// Checks that a restart has changed the host.
+    pub(super) fn check_store_host(&self, before: SocketAddr) -> Checked {
+        ensure!(self.store().store_host() != before, "a restart keeps the host", "{before}");
         Ok(())
     }
 

@@ -88,7 +88,7 @@ impl Run {
         if !self.setup.keeps_jobs() {
             self.forget_dropped();
         }
-        self.check_store_host(stop, host)?;
+        self.check_store_host(host)?;
         // The window of a rate is saved with a queue, which a rebuild leaves out if it is empty.
         let loses_queues = stop.deletes_queues && self.start() > 0;
         if stop.cuts_power() || stop.how == How::Restore || loses_queues {

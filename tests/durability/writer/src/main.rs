@@ -100,9 +100,7 @@ fn write(name: &str, directory: &Path, kill_after: Option<usize>) -> Outcome<()>
 /// Appends various messages to an existing store, which RocketMQ may have written.
 fn go_on(directory: &Path, kill_after: Option<usize>) -> Outcome<()> {
     // These sizes apply only to new files. An existing store keeps its own.
-    let mut options = scenarios::small_files();
-    // The expected bytes have this host, also in a copy of a store.
-    options.set("store_host", &options.store_host.to_string())?;
+    let options = scenarios::small_files();
     let mut writer = Writer::new(Store::open(directory, &options)?, &options, kill_after);
     scenarios::continue_mix(&mut writer)?;
     writer.close()

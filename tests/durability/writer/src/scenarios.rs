@@ -54,6 +54,8 @@ pub(crate) fn small_files() -> StoreOptions {
     options.append_record_crc = false;
     // The records of a batch must have the bytes that RocketMQ writes.
     options.append_batch_mark = false;
+    // The expected bytes have this host.
+    options.store_host = SocketAddr::from((Ipv4Addr::LOCALHOST, 10_911));
     options
 }
 

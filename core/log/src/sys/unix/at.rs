@@ -1,5 +1,6 @@
 //! File operations on paths below an open directory. A store uses only its own files and
-//! directories. It gives new ones the owner and permissions of the directory around them.
+//! directories. It gives new ones the owner and permissions of the directory around them, except
+//! for those of [`Others`].
 
 use std::ffi::OsStr;
 use std::fs::{File, Metadata};
@@ -17,6 +18,7 @@ use rustix::fs::{
 use rustix::io::Errno;
 
 use super::os_file::length;
+use super::others::Others;
 use super::own::avoiding_stdio;
 use super::{Kernel, Os};
 use crate::sys::disk::{DiskFile, ForeignEntry, IfExists};
@@ -46,7 +48,7 @@ impl<'a> At<'a> {
         Self { directory: CWD, path }
     }
 
-    fn parent(self) -> Self {
+    pub(super) fn parent(self) -> Self {
         let parent = self.path.parent().filter(|parent| !parent.as_os_str().is_empty());
         Self { path: parent.unwrap_or(Path::new(".")), ..self }
     }
@@ -102,9 +104,13 @@ impl<'a> At<'a> {
 
     /// Creates a file that must not exist yet. If the platform can do it, fills the file before it
     /// gets its name. Then other processes never see an unfinished file, and a kill leaves none.
-    pub(super) fn create(self, fill: impl Fn(&File) -> io::Result<()>) -> io::Result<File> {
+    pub(super) fn create(
+        self,
+        others: Others,
+        fill: impl Fn(&File) -> io::Result<()>,
+    ) -> io::Result<File> {
         if let Some(Ok(file)) = Os::UNNAMED.map(|flag| self.parent().open(flag | OFlags::RDWR)) {
-            self.share_as_directory(&file)?;
+            self.share_as_directory(&file, others)?;
             fill(&file)?;
             if Os::name_file(&file, self.directory, self.path)? {
                 // Opens the file again, because the system shows the first descriptor as that of a
@@ -113,7 +119,7 @@ impl<'a> At<'a> {
             }
         }
         let file = self.open(OFlags::RDWR | OFlags::CREATE | OFlags::EXCL)?;
-        self.share_as_directory(&file).and_then(|()| fill(&file)).inspect_err(|_| {
+        self.share_as_directory(&file, others).and_then(|()| fill(&file)).inspect_err(|_| {
             // The first error is the one to report.
             let _ = self.remove();
         })?;
@@ -122,12 +128,13 @@ impl<'a> At<'a> {
 
     /// Gives a new file or directory the owner and the permissions of the directory around it. So
     /// the store's service can still use the store after the administrator has written to it.
-    pub(super) fn share_as_directory(self, new: &File) -> io::Result<()> {
+    pub(super) fn share_as_directory(self, new: &File, others: Others) -> io::Result<()> {
         let parent = self.parent();
         let directory = statat(parent.directory, parent.path, AtFlags::empty())?;
         let found = fstat(new)?;
         let is_file = FileType::from_raw_mode(found.st_mode).is_file();
-        share(new, &found, &directory, if is_file { MAX_FILE_MODE } else { MAX_DIRECTORY_MODE })
+        let max = if is_file { MAX_FILE_MODE } else { MAX_DIRECTORY_MODE };
+        share(new, &found, &directory, others.limit(max))
     }
 
     /// Replaces this file by another one. The new file gets the owner, group and mode of the old
@@ -151,7 +158,7 @@ impl<'a> At<'a> {
         let copy = At { path: &path, ..self };
         // A crash may have left an unfinished copy.
         copy.remove().if_exists()?;
-        let copied = copy.create(|new| {
+        let copied = copy.create(Others::Excluded, |new| {
             let length = length(file)?;
             let file: &dyn DiskFile = file;
             new.set_len(length)?;

@@ -18,6 +18,7 @@ use rustix::fs::{FlockOperation, OFlags, flock, fstat};
 
 use super::at::At;
 use super::inherited::NotInherited;
+use super::others::Others;
 use super::own::Own;
 use super::{Kernel, Os};
 
@@ -70,7 +71,7 @@ impl FileLock {
             return Err(LockRefused::Held(None));
         }
         if found.len() == 0 {
-            at.share_as_directory(&file).map_err(LockRefused::Failed)?;
+            at.share_as_directory(&file, Others::of(at.parent())).map_err(LockRefused::Failed)?;
         }
         Self::new(file, Part::Bytes(0..count))
     }

@@ -17,6 +17,7 @@ use rustix::fs::{
 use rustix::io::Errno;
 
 use super::at::{At, sync_directory};
+use super::others::Others;
 use super::own::{Alarm, Own};
 use super::store_file::StoreFile;
 use super::{Kernel, Os};
@@ -29,7 +30,7 @@ pub struct OsDisk;
 /// What a store keeps open until it is closed.
 #[derive(Debug)]
 pub struct Held {
-    /// Directories, and the paths that they had when they were opened.
+    /// Directories, and the paths that they had when they were opened. The first is the store's.
     pub directories: Vec<(PathBuf, Own<File>)>,
     /// The locked files. Another process may have the store open if one of them was closed.
     pub locked: Vec<Arc<Own<File>>>,
@@ -66,6 +67,21 @@ impl PathAt<'_> {
     fn at(&self) -> io::Result<At<'_>> {
         let held = self.held.as_ref().map(|(held, index)| held.directory(*index));
         Ok(At { directory: held.unwrap_or(Ok(CWD))?, path: self.path })
+    }
+
+    /// What other users get for something new at this path. An open store decides that for all its
+    /// directories, also for those that it has not created.
+    fn others(&self) -> io::Result<Others> {
+        Ok(Others::of(match &self.held {
+            Some((held, _)) => At { directory: held.directory(0)?, path: Path::new(".") },
+            None => At::named(self.path).parent(),
+        }))
+    }
+
+    /// Gives the directory at this path the owner and permissions of the one around it.
+    fn share_directory(&self, others: Others) -> io::Result<()> {
+        let at = self.at()?;
+        at.share_as_directory(&at.open(OFlags::RDONLY | OFlags::DIRECTORY)?, others)
     }
 
     /// Makes the engine's file of one that was opened here.
@@ -177,15 +193,19 @@ impl<T: Locate> Disk for T {
         if at.directory.as_raw_fd() == CWD.as_raw_fd() {
             Ok(())
         } else {
-            at.share_as_directory(&at.open(OFlags::RDONLY | OFlags::DIRECTORY)?)
+            path_at.share_directory(path_at.others()?)
         }
     }
 
     fn create_inside(&self, directory: &Path) -> io::Result<()> {
         self.create_directory(directory)?;
         let path_at = self.path_at(directory);
-        let at = path_at.at()?;
-        at.share_as_directory(&at.open(OFlags::RDONLY | OFlags::DIRECTORY)?)
+        path_at.share_directory(path_at.others()?)
+    }
+
+    fn create_in_new_store(&self, directory: &Path) -> io::Result<()> {
+        self.create_directory(directory)?;
+        self.path_at(directory).share_directory(Others::Excluded)
     }
 
     fn open(&self, path: &Path, access: Access) -> io::Result<Box<dyn DiskFile>> {
@@ -202,7 +222,7 @@ impl<T: Locate> Disk for T {
     fn create(&self, path: &Path, size_bytes: u64) -> io::Result<Box<dyn DiskFile>> {
         super::limits::check_file_limit(size_bytes)?;
         let path_at = self.path_at(path);
-        path_at.file(path_at.at()?.create(|file| file.set_len(size_bytes))?)
+        path_at.file(path_at.at()?.create(path_at.others()?, |file| file.set_len(size_bytes))?)
     }
 
     fn remove(&self, path: &Path) -> io::Result<()> {
@@ -282,14 +302,6 @@ impl<T: Locate> Disk for T {
         let born = found.created().ok().and_then(|time| time.duration_since(UNIX_EPOCH).ok());
         let born = born.and_then(|born| u64::try_from(born.as_nanos()).ok());
         Some((found.ino(), born.unwrap_or(0)))
-    }
-
-    fn is_changed_since_write(&self, path: &Path) -> bool {
-        let path_at = self.path_at(path);
-        let Ok(at) = path_at.at() else { return false };
-        statat(at.directory, at.path, AtFlags::empty()).is_ok_and(|found| {
-            (found.st_ctime, found.st_ctime_nsec) != (found.st_mtime, found.st_mtime_nsec)
-        })
     }
 
     fn device(&self, directory: &Path) -> Option<u64> {

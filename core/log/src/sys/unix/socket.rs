@@ -12,7 +12,8 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::FileType;
 use rustix::net::{Shutdown, SocketAddrUnix, shutdown};
 
-use super::at::has_owner_of;
+use super::at::{At, has_owner_of};
+use super::others::Others;
 use super::own::{Own, avoiding_stdio};
 use super::{Kernel, Os};
 use crate::sys::disk::ForeignEntry;
@@ -50,8 +51,8 @@ pub struct StoreSocket {
 }
 
 impl StoreSocket {
-    /// Replaces the socket that an earlier process left. Every user who may write to the directory
-    /// may connect. Only the process that has the lock of the store may call this.
+    /// Replaces the socket that an earlier process left. Every user who may write to the directory,
+    /// and read the store, may connect. Only the process that has the store's lock may call this.
     pub fn listen(directory: &Path) -> io::Result<Self> {
         for name in [SOCKET_FILE, NEW_SOCKET_FILE] {
             refuse_other(&directory.join(name))?;
@@ -62,7 +63,8 @@ impl StoreSocket {
         let bind = |path: &Path| avoiding_stdio(|| UnixListener::bind(path));
         let listener = Own::not_inherited(with_address(directory, NEW_SOCKET_FILE, bind)?)?;
         listener.get()?.set_nonblocking(true)?;
-        share_as_directory(&temporary, &fs::metadata(directory)?)?;
+        let others = Others::of(At::named(directory));
+        share_as_directory(&temporary, &fs::metadata(directory)?, others)?;
         let inode = fs::symlink_metadata(&temporary)?.ino();
         fs::rename(&temporary, directory.join(SOCKET_FILE))?;
         Ok(Self { listener, closed, inode })
@@ -102,14 +104,16 @@ impl StoreSocket {
 
 /// Gives a socket the owner and the group of its directory, as far as this process may, and its
 /// permissions.
-fn share_as_directory(socket: &Path, directory: &fs::Metadata) -> io::Result<()> {
+fn share_as_directory(socket: &Path, directory: &fs::Metadata, others: Others) -> io::Result<()> {
     let group = Some(directory.gid());
     let same_group = has_owner_of(directory, socket)
         || lchown(socket, Some(directory.uid()), group).is_ok()
         || lchown(socket, None, group).is_ok();
     // Another group must not get the permissions of that of the directory.
-    let max = if same_group { 0o666 } else { 0o606 };
-    fs::set_permissions(socket, Permissions::from_mode(directory.mode() & max))
+    let of_group = if same_group { 0o060 } else { 0 };
+    let of_others = if others == Others::AsInDirectory { 0o006 } else { 0 };
+    let mode = directory.mode() & (0o600 | of_group | of_others);
+    fs::set_permissions(socket, Permissions::from_mode(mode))
 }
 
 /// Removes the name of the socket in a directory. The process must have the lock of the store.

@@ -12,20 +12,23 @@ pub(crate) const IPV6_HOST_BYTES: usize = 20;
 /// The port on which a broker listens by default.
 const BROKER_PORT: u16 = 10911;
 
+/// The value of the option `store_host` with which each opening draws the host.
+pub(crate) const UNNAMED_HOST: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
+
 /// The store host of a store whose program names none. Its address is one of 127.0.0.0/8, so on
 /// Linux its ids lead RocketMQ's clients to a broker on their own machine.
 pub(crate) fn own_host(address: Ipv4Addr) -> SocketAddr {
     SocketAddr::from((address, BROKER_PORT))
 }
 
-/// A random address for [`own_host`], other than `last` and that of a new store.
-pub(crate) fn draw_address(last: Ipv4Addr) -> Ipv4Addr {
+/// A random address for [`own_host`], other than `last` and 127.0.0.1, which programs name.
+pub(crate) fn draw_address(last: Option<Ipv4Addr>) -> Ipv4Addr {
     loop {
         // Children made by `fork` have the same random state.
         let random = RandomState::new().hash_one((std::process::id(), SystemTime::now()));
         let [second, third, fourth, ..] = random.to_le_bytes();
         let address = Ipv4Addr::new(127, second, third, fourth);
-        if address != last && address != Ipv4Addr::LOCALHOST {
+        if Some(address) != last && address != Ipv4Addr::LOCALHOST {
             return address;
         }
     }

@@ -1,6 +1,7 @@
 package io.cairnlog.spring;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
+import static java.nio.file.attribute.PosixFilePermission.OTHERS_READ;
 
 import io.cairnlog.CairnException;
 import io.cairnlog.CairnStore;
@@ -8,6 +9,7 @@ import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardCopyOption;
+import java.nio.file.attribute.PosixFilePermissions;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -67,6 +69,10 @@ final class SeriesChanges {
   private void makeDirectory() throws IOException {
     if (file.getParent().toFile().mkdir()) {
       var rights = Files.getPosixFilePermissions(store.directory());
+      Path checkpoint = store.directory().resolve("checkpoint");
+      if (!Files.getPosixFilePermissions(checkpoint).contains(OTHERS_READ)) {
+        rights.removeAll(PosixFilePermissions.fromString("------rwx"));
+      }
       Files.setPosixFilePermissions(file.getParent(), rights);
     }
   }

@@ -1,0 +1,64 @@
+//! Decides whether users outside the owner and the group of a directory may read its new files.
+//!
+//! The mode of a directory does not say so, because `mkdir`, systemd and volumes give it 0755
+//! unasked. So a store creates its first file without permissions for others, and that file decides
+//! for all later ones. `chmod -R` changes it, too.
+
+use std::fs::{self, Permissions};
+use std::io;
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+
+use rustix::fs::{FileType, Mode};
+
+use super::at::At;
+
+/// The first file of a store.
+const LOCK_FILE: &str = "lock";
+/// The first of these files that exists decides. A copy of a store can lack either one.
+const DECIDING_FILES: [&str; 2] = ["checkpoint", LOCK_FILE];
+
+/// The permissions that other users get for something new.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Others {
+    Excluded,
+    AsInDirectory,
+}
+
+impl Others {
+    /// Asks the files in a store's directory. A directory further inside has none of them, and has
+    /// got its own mode by this rule.
+    pub(super) fn of(directory: At<'_>) -> Self {
+        if are_admitted(directory) == Some(false) { Self::Excluded } else { Self::AsInDirectory }
+    }
+
+    pub(super) fn limit(self, mode: Mode) -> Mode {
+        match self {
+            Self::Excluded => mode - Mode::RWXO,
+            Self::AsInDirectory => mode,
+        }
+    }
+}
+
+/// Whether other users may read the deciding file in a directory. `None` if it has none.
+fn are_admitted(directory: At<'_>) -> Option<bool> {
+    DECIDING_FILES.into_iter().find_map(|name| {
+        let found = At { path: &directory.path.join(name), ..directory }.look().ok()?;
+        let is_file = FileType::from_raw_mode(found.st_mode).is_file();
+        is_file.then(|| Mode::from_raw_mode(found.st_mode).contains(Mode::ROTH))
+    })
+}
+
+/// If other users may read a store, lets them read its new copy, as far as the directory of the
+/// copy allows it. Call this when the copy has its lock file, and no checkpoint yet.
+pub fn admit_others_as(store: &Path, copy: &Path) -> io::Result<()> {
+    let may_enter = |directory| -> io::Result<bool> {
+        Ok(fs::metadata(directory)?.permissions().mode() & 0o001 != 0)
+    };
+    if are_admitted(At::named(store)) != Some(true) || !may_enter(store)? || !may_enter(copy)? {
+        return Ok(());
+    }
+    let lock = copy.join(LOCK_FILE);
+    let mode = fs::metadata(&lock)?.permissions().mode();
+    fs::set_permissions(lock, Permissions::from_mode(mode | 0o004))
+}
