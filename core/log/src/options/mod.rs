@@ -1,6 +1,6 @@
 //! The options of a store in one table, with the default, unit and limits of each.
 
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -229,6 +229,10 @@ options! {
     /// A new store's directory has mode 0750, so the members of its group can read it. New files
     /// get owner, group and permissions from the directory around them, also if root creates them,
     /// but never write permission for others. Replaced files keep their own.
+    ///
+    /// Users outside owner and group cannot read a new store, also if its directory existed with
+    /// mode 0755. `chmod -R o+rX` lets them. New files follow that, because they are open to others
+    /// only if the file `checkpoint` is.
     create_if_missing: bool = true, "", value::switch;
     /// How long opening waits while the store is in use. Then it fails with `STORE_LOCKED`. With 0
     /// it does not wait.
@@ -568,17 +572,13 @@ options! {
     /// attempt. Other jobs pass it, except in an orderly queue.
     disk_space_warning_ratio: u32 = 90,
         "diskSpaceWarningLevelRatio", value::percent, from 35 to 90;
-    /// The address in the field "store host" of each record, and so in its message id.
+    /// The address in the field "store host" of each record, and so in its message id. With
+    /// `0.0.0.0:0`, each opening draws one.
     ///
-    /// Unless a program names this option, the store draws a random address of 127.0.0.0/8 whenever
-    /// its log may have lost its end, and keeps the port. This happens in a copy or a backup, in a
-    /// slave, and after a power failure or a repair. Two draws are equal with a chance of 1 in 16
-    /// million. A kill changes the address only with `transient_store_pool_enable`, or if the
-    /// machine has no boot id.
-    ///
-    /// A named address is never changed, so new messages can then get the ids of lost ones. That
-    /// can also happen when cairnlog first opens a store that a broker has made and closed.
-    store_host: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 10911),
+    /// A drawn address is a random one of 127.0.0.0/8, with the port 10911. Each failover draws
+    /// one, too. So if the log loses its end, new messages do not get the ids of lost ones. Two
+    /// draws are equal with a chance of 1 in 16 million. A named address is never changed.
+    store_host: SocketAddr = crate::types::offset::host::UNNAMED_HOST,
         "", value::address;
     /// Copies the log to other machines or from one. Without a role, the other options for
     /// replication have no effect, even if a `broker.conf` sets them.
