@@ -127,7 +127,7 @@ impl SharedProperties {
         // These two tell how the batch was appended, and belong to none of its messages.
         let mut pairs = shared.properties.to_vec();
         pairs.retain(|(name, _)| ![PROPERTY_SENDER, PROPERTY_WAIT].contains(name));
-        let (tag, keys) = (shared.tag, shared.keys);
+        let Message { tag, keys, .. } = *shared;
         let mut encoded = Vec::new();
         PropertySource { tag, keys, pairs: &pairs, ..PropertySource::raw(&[]) }
             .encode(&mut encoded);
