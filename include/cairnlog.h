@@ -2221,6 +2221,8 @@ cairn_status cairn_batch_items_add(struct cairn_batch_items *items,
 // Gives `CAIRN_STATUS_BATCH_ILLEGAL` if the message has any other field, such as a delay or a born
 // time, and soon after the batch has passed `max_message_size_bytes`. After a failure, `items` is
 // as it was.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_add_to_batch(struct cairn_store *store,
                                       struct cairn_batch_items *items,
@@ -2229,6 +2231,8 @@ cairn_status cairn_store_add_to_batch(struct cairn_store *store,
 
 // Like `cairn_store_add_to_batch`, for `cairn_store_append_packed`. A pack that is too large gives
 // `CAIRN_STATUS_BODY_TOO_LARGE`.
+//
+// Also in cairnlog-lite.
 CAIRN_MUST_CHECK
 cairn_status cairn_store_add_to_pack(struct cairn_store *store,
                                      struct cairn_batch_items *items,
