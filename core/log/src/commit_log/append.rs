@@ -763,6 +763,8 @@ impl<'p> WriteTarget<'p> {
                 return Ok(Self::Through(file, buffer, position));
             }
             if avoids_mapping {
+                // A lost descriptor has just fenced the store.
+                parts.fence.check()?;
                 parts.allocate.wait_for_folios(file, end)?;
             }
             return Ok(Self::Mapping(file));
