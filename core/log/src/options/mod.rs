@@ -572,8 +572,8 @@ options! {
     /// attempt. Other jobs pass it, except in an orderly queue.
     disk_space_warning_ratio: u32 = 90,
         "diskSpaceWarningLevelRatio", value::percent, from 35 to 90;
-    /// The address in the field "store host" of each record, and so in its message id. With
-    /// `0.0.0.0:0`, each opening draws one.
+    /// The address in the field "store host" of each record, and so in its message id, or
+    /// `0.0.0.0:0` to draw one at each opening.
     ///
     /// A drawn address is a random one of 127.0.0.0/8, with the port 10911. Each failover draws
     /// one, too. So if the log loses its end, new messages do not get the ids of lost ones. Two
