@@ -2169,7 +2169,7 @@ class Store(ReadableStore):
         Other:
 
           store_host: The address in the field "store host" of each record, and so in its
-              message id; default 0.0.0.0:0
+              message id, or `0.0.0.0:0` to draw one at each opening; default 0.0.0.0:0
           role: Copies the log to other machines or from one; none, async_master, sync_master
               or slave; default none
           ha_master_address: For a slave: host and port on which its master sends the log, as

@@ -713,8 +713,8 @@ public final class StoreOptions {
     }
 
     /**
-     * The address in the field "store host" of each record, and so in its message id. With {@code
-     * 0.0.0.0:0}, each opening draws one. A shared store keeps it. Default 0.0.0.0:0.
+     * The address in the field "store host" of each record, and so in its message id, or {@code
+     * 0.0.0.0:0} to draw one at each opening. A shared store keeps it. Default 0.0.0.0:0.
      */
     public Builder storeHost(InetSocketAddress value) {
       return set("store_host", value);
