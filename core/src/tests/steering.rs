@@ -123,12 +123,8 @@ fn a_call_whose_answer_is_lost_leaves_later_jobs_alone() {
     let calls: [(Call, Steer); 7] = [
         (Call::change_dead_letters, |store, id| store.retry_dead_letter("g", id).unwrap()),
         (Call::change_dead_letters, |store, _| store.retry_dead_letters("g").unwrap() == 1),
-        (Call::change_selected, |store, _| {
-            store.retry_jobs("g", "jobs", JobSet::Dead).unwrap() == 1
-        }),
-        (Call::change_selected, |store, _| {
-            store.delete_jobs("g", "jobs", JobSet::Ready).unwrap() == 1
-        }),
+        (Call::change_jobs, |store, _| store.retry_jobs("g", "jobs", JobSet::Dead).unwrap() == 1),
+        (Call::change_jobs, |store, _| store.delete_jobs("g", "jobs", JobSet::Ready).unwrap() == 1),
         (Call::cancel, |store, _| store.cancel_ready("jobs", "k").unwrap() == 1),
         (Call::purge, |store, _| store.purge_topic("jobs").is_ok()),
         (Call::delete, |store, _| store.delete_topic("jobs").unwrap()),

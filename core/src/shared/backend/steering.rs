@@ -46,17 +46,16 @@ impl Shared {
     fn change_jobs(&self, jobs: JobQuery<'_>, change: Change, end: Option<u64>) -> Result<u64> {
         let ask = self.ask_about_groups()?;
         let began = end.map_or_else(|| self.log_end(), Ok)?;
-        let call = |only_counts| ask.change_selected(jobs, change, only_counts, began);
-        let complete = |only_counts| until_answered(|| call(only_counts));
+        let call = || ask.change_jobs(jobs, change, began);
         if end.is_some() {
-            return complete(false);
+            return until_answered(call);
         }
-        let before = complete(true)?;
-        if let Outcome::Answered(count) = call(false)? {
+        let before = ask.count_changes(jobs, change, began)?;
+        if let Outcome::Answered(count) = call()? {
             return Ok(count);
         }
-        let rest = complete(false)?;
-        Ok(before.saturating_sub(complete(true)?).max(rest))
+        let rest = until_answered(call)?;
+        Ok(before.saturating_sub(ask.count_changes(jobs, change, began)?).max(rest))
     }
 }
 

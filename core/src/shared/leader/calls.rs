@@ -196,12 +196,12 @@ calls! {
     looked_up 102 service.run_now(sender: Sender, group: &str, id: &str) -> bool;
     looked_up 103 service.run_series_now(sender: Sender, topic: &str, key: &str) -> bool;
     looked_up 104 service.skip_run(sender: Sender, id: &str) -> bool;
-    looked_up 105 settled.change_selected(jobs: JobQuery<'_>, change: Change, only_counts: bool,
-        began: u64) -> u64;
+    looked_up 105 service.change_jobs(jobs: JobQuery<'_>, change: Change, began: u64) -> u64;
     repeated 106 engine.consumes(group: &str, topic: &str) -> bool;
     looked_up 107 settled.unsubscribe(group: &str, topic: &str) -> bool;
     repeated 108 engine.has_filter(group: &str, topic: &str, filter: &str) -> bool;
     looked_up 109 settled.forget_filter(group: &str, topic: &str, filter: &str) -> bool;
+    repeated 110 service.count_changes(jobs: JobQuery<'_>, change: Change, began: u64) -> u64;
 
     repeated 120 service.check_job(message: MessageBytes) -> i64;
     repeated 121 engine.add_outbox() -> String;

@@ -12,7 +12,8 @@ use super::offers::Pause;
 use crate::backend::Submission;
 use crate::backend::{Appending, Backend, Consuming, Positions, Relaying, Scheduling, Waiting};
 use crate::delivery::delay::{Cancellation, DelayQuery, Recurrence};
-use crate::engine::Engine;
+use crate::engine::{Change, Engine};
+use crate::job_types::jobs::JobQuery;
 use crate::opening::fit_to_log_alone;
 use crate::options::Settings;
 use crate::runtime::error::{Error, Result};
@@ -309,6 +310,25 @@ impl Service {
 
     pub(crate) fn run_series_now(&self, sender: Sender, topic: &str, key: &str) -> Result<bool> {
         self.settled().run_series_now_for(Some(&sender.value()), topic, key)
+    }
+
+    pub(crate) fn change_jobs(
+        &self,
+        jobs: JobQuery<'_>,
+        change: Change,
+        began: u64,
+    ) -> Result<u64> {
+        self.settled().change_selected(jobs, change, false, began)
+    }
+
+    /// The number of jobs that [`Service::change_jobs`] would change.
+    pub(crate) fn count_changes(
+        &self,
+        jobs: JobQuery<'_>,
+        change: Change,
+        began: u64,
+    ) -> Result<u64> {
+        self.settled().change_selected(jobs, change, true, began)
     }
 
     pub(crate) fn check_job(&self, message: MessageBytes) -> Result<i64> {

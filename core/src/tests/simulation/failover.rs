@@ -49,7 +49,7 @@ fn request_of(op: Op) -> Option<u8> {
         Op::Resume(..) => Call::resume,
         Op::RunNow(_) => Call::run_now,
         Op::SkipRun(_) => Call::skip_run,
-        Op::RetryJobs(..) | Op::DeleteJobs(..) => Call::change_selected,
+        Op::RetryJobs(..) | Op::DeleteJobs(..) => Call::change_jobs,
         Op::RetryDead(_) | Op::DeleteDead(_) | Op::RetryAllDead(_) => Call::change_dead_letters,
         Op::Purge(_) => Call::purge,
         Op::DeleteTopic(_) => Call::delete,

@@ -66,7 +66,7 @@ const REQUESTS: [(u8, &str); 46] = [
     (100, "so"),
     (101, "so"),
     (102, "llss"),
-    (105, "ssbobfl"),
+    (105, "ssbobl"),
     (107, "ss"),
 ];
 
