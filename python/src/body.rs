@@ -1,7 +1,5 @@
 //! The bytes that an argument gives as a body. `cairnlog._bodies` has the rules for the rare kinds.
 
-use std::ops::Range;
-
 use cairnlog::{Input, Store};
 use pyo3::intern;
 use pyo3::prelude::*;
@@ -9,8 +7,7 @@ use pyo3::sync::PyOnceLock;
 use pyo3::types::{PyByteArray, PyBytes, PyMemoryView, PyString};
 
 use crate::argument::keyword;
-use crate::body_size::check_size;
-use crate::errors::OrRaise;
+use crate::body_size::{SizeLimit, check_size};
 use crate::view::MappedBytes;
 
 static BYTES_OF: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
@@ -20,35 +17,20 @@ static BYTES_OF: PyOnceLock<Py<PyAny>> = PyOnceLock::new();
 /// JSON.
 pub(crate) struct Body<'py>(pub(crate) Bound<'py, PyBytes>);
 
-/// The size that a store allows for an input.
-#[derive(Clone, Copy)]
-pub(crate) struct Limit<'s> {
-    store: &'s Store,
-    input: Input,
-}
-
-impl<'s> Limit<'s> {
-    pub(crate) fn new(store: &'s Store, input: Input) -> Self {
-        Self { store, input }
-    }
-
-    /// Fails if the input is too large when it has grown over these sizes.
-    #[inline]
-    pub(crate) fn check(self, py: Python<'_>, bytes: Range<usize>) -> PyResult<()> {
-        self.store.check_growth(self.input, bytes).or_raise(py)
-    }
-}
-
 impl<'py> Body<'py> {
     /// Converts the body of an append to this store.
     #[inline(always)]
     pub(crate) fn for_store(store: &Store, body: &Bound<'py, PyAny>) -> PyResult<Self> {
-        Self::within("body", body, Limit::new(store, Input::Body))
+        Self::within("body", body, SizeLimit::new(store, Input::Body))
     }
 
     /// Converts an argument. Refuses one that is far too large before it is copied.
     #[inline(always)]
-    pub(crate) fn within(name: &str, body: &Bound<'py, PyAny>, limit: Limit<'_>) -> PyResult<Self> {
+    pub(crate) fn within(
+        name: &str,
+        body: &Bound<'py, PyAny>,
+        limit: SizeLimit<'_>,
+    ) -> PyResult<Self> {
         if let Ok(bytes) = body.cast::<PyBytes>() {
             return Ok(Self(bytes.clone()));
         }

@@ -1,16 +1,38 @@
 //! Finds out how large a body is at least, without converting it.
 
+use std::ops::Range;
+
+use cairnlog::{Input, Store};
 use pyo3::intern;
 use pyo3::prelude::*;
 use pyo3::types::{PyDict, PyList, PyMemoryView, PyString, PyTuple};
 
-use crate::body::Limit;
+use crate::errors::OrRaise;
 
 /// What is nested more deeply is left to the encoder, which also finds a list that contains itself.
 const MAX_DEPTH: usize = 32;
 
+/// The size that a store allows for an input.
+#[derive(Clone, Copy)]
+pub(crate) struct SizeLimit<'s> {
+    store: &'s Store,
+    input: Input,
+}
+
+impl<'s> SizeLimit<'s> {
+    pub(crate) fn new(store: &'s Store, input: Input) -> Self {
+        Self { store, input }
+    }
+
+    /// Fails if the input is too large when it has grown over these sizes.
+    #[inline]
+    pub(crate) fn check(self, py: Python<'_>, bytes: Range<usize>) -> PyResult<()> {
+        self.store.check_growth(self.input, bytes).or_raise(py)
+    }
+}
+
 /// Fails if the bytes of a buffer, a text, or the JSON of a dict or list would be too large.
-pub(crate) fn check_size(body: &Bound<'_, PyAny>, limit: Limit<'_>) -> PyResult<()> {
+pub(crate) fn check_size(body: &Bound<'_, PyAny>, limit: SizeLimit<'_>) -> PyResult<()> {
     let py = body.py();
     if body.is_instance_of::<PyString>()
         || body.is_instance_of::<PyDict>()
@@ -27,7 +49,7 @@ pub(crate) fn check_size(body: &Bound<'_, PyAny>, limit: Limit<'_>) -> PyResult<
 /// Counts one byte for each character, and one for each element of a dict, list or tuple.
 struct Count<'s> {
     bytes: usize,
-    limit: Limit<'s>,
+    limit: SizeLimit<'s>,
     is_too_deep: bool,
 }
 

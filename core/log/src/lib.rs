@@ -166,7 +166,7 @@ pub mod types;
 
 #[doc(hidden)]
 pub use append::Input;
-pub use append::{ANY_QUEUE, AppendFuture, Pending, QueueAppender};
+pub use append::{AppendFuture, Pending, QueueAppender};
 pub use checkpoint::StoreCheckpoint;
 pub use commit_log::recover::RecoveryReport;
 pub use commit_log::{Batch, MessageView, Scan};
@@ -204,7 +204,7 @@ pub use runtime::metrics::{Histogram, Metrics};
 pub use runtime::progress::RecoveryProgress;
 #[doc(hidden)]
 pub use sys::{Event, Origin, path_from_bytes};
-pub use types::message::{Compression, Due, EncodedBatch, KeyRule, Message};
+pub use types::message::{ANY_QUEUE, Compression, Due, EncodedBatch, KeyRule, Message};
 pub use types::offset::{AppendResult, PhysicalOffset, QueueOffset, decode_offset_message_id};
 pub use types::stats::{APPEND_LATENCY_BOUNDS_MS, StoreStats, TopicStats};
 pub use types::status::{ReadOutcome, RecoveryPhase, Status};

@@ -11,7 +11,8 @@ use crate::append_result::AppendResult;
 use crate::argument::keyword;
 use crate::batch_items::shared_of_encoded;
 use crate::blocking::acknowledged;
-use crate::body::{Body, Limit};
+use crate::body::Body;
+use crate::body_size::SizeLimit;
 use crate::errors::{OrRaise, exception};
 use crate::message::{Fields, Message};
 use crate::threads::share_interpreter;
@@ -60,7 +61,7 @@ pub(super) fn append_items(
         let what = format!("items must be a list of {wanted}, and not one body");
         return Err(PyTypeError::new_err(what));
     }
-    let limit = Limit::new(store, if is_pack { Input::Body } else { Input::Batch });
+    let limit = SizeLimit::new(store, if is_pack { Input::Body } else { Input::Batch });
     let mut encoder = BatchEncoder::adopting(named);
     if is_encoded(items) {
         if let Some(common) = shared_of_encoded(items)? {
@@ -93,7 +94,7 @@ fn add_within(
     py: Python<'_>,
     encoder: &mut BatchEncoder<'_>,
     message: &cairnlog::Message<'_>,
-    limit: Limit<'_>,
+    limit: SizeLimit<'_>,
 ) -> PyResult<()> {
     let before = encoder.batch().items.len();
     limit.check(py, before..before + message.body.len())?;

@@ -42,7 +42,6 @@ pub use fast_path::out_of_line;
 pub use input_size::Input;
 pub use jobs::JobWriter;
 use jobs::no_jobs;
-pub use partitioner::ANY_QUEUE;
 pub(crate) use partitioner::Partitioner;
 pub use partitioner::Placement;
 pub use pending::Caller;

@@ -8,15 +8,8 @@ use crate::commit_log::check_queue_id;
 use crate::files::codec::java_hash;
 use crate::runtime::error::{Error, Result};
 use crate::sys::sync::RwLock;
-use crate::types::message::Message;
+use crate::types::message::{ANY_QUEUE, Message};
 use crate::types::status::Status;
-
-/// As the queue id of a [`Message`]: the store chooses the queue.
-///
-/// Messages with the same first key get to the same queue, and all others go round robin. A batch
-/// without keys of its own has the first key of its messages, if all have the same one. A topic
-/// without a fixed number of queues has all these messages in queue 0; see `Store::create_topic`.
-pub const ANY_QUEUE: i32 = -1;
 
 /// What a call says about the place of its batch, beside the queue id and the keys of the batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

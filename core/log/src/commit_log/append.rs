@@ -268,7 +268,7 @@ impl CommitLog {
         let policy = self.parts.queue.write_policy();
         if self.check_open().is_err()
             || !locked.has_room(size)
-            || target.is_none_or(|target| policy.must_avoid_mapping(&target.file, end))
+            || target.is_none_or(|target| target.file.must_avoid_mapping(policy, end))
             || policy.buffer_for(locked.state.position, size).is_some()
         {
             return None;
@@ -751,7 +751,7 @@ impl<'p> WriteTarget<'p> {
         let end = position + size;
         let policy = parts.queue.write_policy();
         let Some(staging) = parts.queue.staging() else {
-            let avoids_mapping = policy.must_avoid_mapping(file, end);
+            let avoids_mapping = file.must_avoid_mapping(policy, end);
             let buffer = if avoids_mapping {
                 policy.buffer(size)
             } else {
@@ -770,7 +770,7 @@ impl<'p> WriteTarget<'p> {
             return Ok(Self::Mapping(file));
         };
         if size > staging.max_bytes() {
-            if policy.must_avoid_mapping(file, end) {
+            if file.must_avoid_mapping(policy, end) {
                 parts.allocate.wait_for_folios(file, end)?;
             }
             // Records in the mapping are committed at once. So commit all records before them

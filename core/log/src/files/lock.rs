@@ -11,11 +11,10 @@
 //! | one of [`CONSUMERS`] | a consumer of a shared store |
 //! | one of [`COMMANDS`] | a command whose settings count only while it runs |
 
-use std::fs::File;
 use std::io::{self, ErrorKind, Write};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use crate::runtime::error::{Error, OrFail, Result};
@@ -23,8 +22,8 @@ use crate::runtime::service::catch_panic;
 use crate::sys::disk::{Disk, Held, IfExists};
 use crate::sys::is_alive;
 use crate::sys::{
-    FileLock, LAST_BYTE, LockRefused, Own, check_file_limit, has_open, is_other_byte_locked,
-    lock_length, open_directory, sync_file,
+    FileLock, LAST_BYTE, LockRefused, LockedFile, Own, check_file_limit, has_open,
+    is_other_byte_locked, lock_length, open_directory,
 };
 use crate::types::status::Status;
 
@@ -86,7 +85,7 @@ impl StoreLock {
             file.write_all(LOCK_CONTENT).map_err(failed)?;
         }
         let mut directories = vec![(store_path.to_owned(), Own::new(store).map_err(failed)?)];
-        let mark = LockMark { file: Arc::downgrade(lock.file()), path };
+        let mark = LockMark { file: lock.downgrade(), path };
         let mut locks = vec![lock];
         for path in log_paths {
             let directory = match open_directory(path).and_then(Own::new) {
@@ -136,7 +135,7 @@ impl StoreLock {
 /// changing it needs no space, and reading it needs no descriptor, whose closing can end a lock.
 #[derive(Debug, Clone)]
 pub struct LockMark {
-    file: Weak<Own<File>>,
+    file: LockedFile,
     path: PathBuf,
 }
 
@@ -160,16 +159,7 @@ impl LockMark {
 
     /// Does nothing after the lock is released.
     fn resize(&self, bytes: u64) -> Result<()> {
-        let Some(file) = self.file.upgrade() else { return Ok(()) };
-        let resize = |file: &File| {
-            if file.metadata()?.len() == bytes {
-                return Ok(());
-            }
-            check_file_limit(bytes)?;
-            file.set_len(bytes)?;
-            sync_file(file)
-        };
-        file.get().and_then(resize).or_fail("cannot write", &self.path)
+        self.file.resize(bytes).or_fail("cannot write", &self.path)
     }
 }
 
@@ -338,6 +328,7 @@ impl AbortMarker {
 
 #[cfg(test)]
 mod tests {
+    use std::fs::File;
     use std::process::{Command, Stdio};
 
     use super::*;

@@ -3,6 +3,13 @@
 use std::net::SocketAddr;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+/// As the queue id of a [`Message`]: the store chooses the queue.
+///
+/// Messages with the same first key get to the same queue, and all others go round robin. A batch
+/// without keys of its own has the first key of its messages, if all have the same one. A topic
+/// without a fixed number of queues has all these messages in queue 0; see `Store::create_topic`.
+pub const ANY_QUEUE: i32 = -1;
+
 /// A message to append. It borrows everything, so building one copies nothing.
 ///
 /// ```
@@ -16,7 +23,7 @@ pub struct Message<'a> {
     /// The topic: 1 to 255 ASCII letters, digits, `%`, `-`, `_` and `|`. A RocketMQ broker takes at
     /// most 127 from its clients.
     pub topic: &'a str,
-    /// The queue of the topic, from 0 on, or [`ANY_QUEUE`](crate::ANY_QUEUE).
+    /// The queue of the topic, from 0 on, or [`ANY_QUEUE`].
     pub queue_id: i32,
     /// The payload: from 1 byte to `max_message_size_bytes`.
     pub body: &'a [u8],

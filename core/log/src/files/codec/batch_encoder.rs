@@ -8,9 +8,8 @@ use std::fmt::Debug;
 use super::batch::{check_plain, encode_batch_item};
 use super::inherited::own_properties;
 use super::properties::PropertySource;
-use crate::append::ANY_QUEUE;
 use crate::runtime::error::{Error, Result};
-use crate::types::message::{EncodedBatch, Message};
+use crate::types::message::{ANY_QUEUE, EncodedBatch, Message};
 use crate::types::status::Status;
 
 /// Encodes the messages of a batch one after the other.
@@ -110,7 +109,7 @@ fn differs(field: &str, of_batch: &dyn Debug, own: &dyn Debug) -> Error {
 fn add_batch_item(items: &mut Vec<u8>, message: &Message<'_>) -> Result<()> {
     check_plain(message)?;
     let pairs = own_properties(message)?;
-    let (tag, keys) = (message.tag, message.keys);
+    let Message { tag, keys, .. } = *message;
     let source = PropertySource { tag, keys, pairs: &pairs, ..PropertySource::raw(&[]) };
     source.validate()?;
     let mut properties = Vec::with_capacity(source.length());

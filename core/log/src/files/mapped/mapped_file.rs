@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use super::region_writer::{FETCH_MOST_BYTES, published, store_in_order};
 use super::staging::StagingBuffer;
 use super::transient_pool::PoolBuffer;
-use super::write_policy::LARGE_FOLIO_BYTES;
+use super::write_policy::{LARGE_FOLIO_BYTES, WritePolicy};
 use crate::files::codec::atomic_batch::{MAGIC_PENDING, PENDING_AT, pending_head};
 use crate::files::codec::record::at;
 use crate::runtime::error::{Error, OrFail, Result};
@@ -275,11 +275,13 @@ impl MappedFile {
         self.start + self.reserved.load(Ordering::Acquire)
     }
 
-    /// Whether the largest folios with the bytes before a physical offset are reserved as a whole.
+    /// Whether bytes that end at a physical offset can be in a folio that lacks disk space.
     #[inline(always)]
-    pub(super) fn has_reserved_folios_to(&self, end: u64) -> bool {
+    pub(crate) fn must_avoid_mapping(&self, policy: &WritePolicy, end: u64) -> bool {
         let reserved = self.reserved.load(Ordering::Acquire);
-        end <= self.start + reserved - reserved % LARGE_FOLIO_BYTES || reserved == self.size_bytes()
+        end > self.start + reserved - reserved % LARGE_FOLIO_BYTES
+            && reserved != self.size_bytes()
+            && policy.has_large_folios()
     }
 
     /// Whether a search for the data after the end of the log would have to read much of this file.

@@ -27,7 +27,6 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::{Duration, Instant};
 
-use super::MappedFile;
 use crate::sys::region::Region;
 use crate::sys::sync::Mutex;
 
@@ -143,10 +142,9 @@ impl WritePolicy {
         self.has_large_folios.store(true, Relaxed);
     }
 
-    /// Whether bytes that end at a physical offset can be in a folio that lacks disk space.
     #[inline(always)]
-    pub(crate) fn must_avoid_mapping(&self, file: &MappedFile, end: u64) -> bool {
-        !file.has_reserved_folios_to(end) && self.has_large_folios.load(Relaxed)
+    pub(super) fn has_large_folios(&self) -> bool {
+        self.has_large_folios.load(Relaxed)
     }
 
     /// The buffer for writes, if `size` bytes fit into it. The caller holds the append lock.

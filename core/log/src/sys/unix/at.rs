@@ -18,7 +18,6 @@ use rustix::fs::{
 use rustix::io::Errno;
 
 use super::os_file::length;
-use super::others::Others;
 use super::own::avoiding_stdio;
 use super::{Kernel, Os};
 use crate::sys::disk::{DiskFile, ForeignEntry, IfExists};
@@ -41,6 +40,22 @@ const ALL_PERMISSIONS: Mode = Mode::from_bits_retain(0o777);
 pub(super) struct At<'a> {
     pub(super) directory: BorrowedFd<'a>,
     pub(super) path: &'a Path,
+}
+
+/// The permissions that other users get for something new.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Others {
+    Excluded,
+    AsInDirectory,
+}
+
+impl Others {
+    fn limit(self, mode: Mode) -> Mode {
+        match self {
+            Self::Excluded => mode - Mode::RWXO,
+            Self::AsInDirectory => mode,
+        }
+    }
 }
 
 impl<'a> At<'a> {

@@ -12,15 +12,15 @@ use std::ops::Range;
 use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use rustix::fs::{FlockOperation, OFlags, flock, fstat};
 
-use super::at::At;
+use super::at::{At, Others};
 use super::inherited::NotInherited;
-use super::others::Others;
+use super::os_file::sync_file;
 use super::own::Own;
-use super::{Kernel, Os};
+use super::{Kernel, Os, check_file_limit};
 
 /// The calls to try: for an open file, then for a process, where the system has only that.
 const SET_LOCK: &[libc::c_int] = &[libc::F_OFD_SETLK, libc::F_SETLK];
@@ -111,6 +111,28 @@ impl FileLock {
     /// The locked file.
     pub fn file(&self) -> &Arc<Own<File>> {
         &self.file
+    }
+
+    pub fn downgrade(&self) -> LockedFile {
+        LockedFile(Arc::downgrade(&self.file))
+    }
+}
+
+/// The file of a [`FileLock`], without keeping it open.
+#[derive(Debug, Clone)]
+pub struct LockedFile(Weak<Own<File>>);
+
+impl LockedFile {
+    /// Changes the length durably. Does nothing after the file is closed.
+    pub fn resize(&self, bytes: u64) -> io::Result<()> {
+        let Some(file) = self.0.upgrade() else { return Ok(()) };
+        let file = file.get()?;
+        if file.metadata()?.len() == bytes {
+            return Ok(());
+        }
+        check_file_limit(bytes)?;
+        file.set_len(bytes)?;
+        sync_file(file)
     }
 }
 

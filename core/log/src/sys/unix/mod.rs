@@ -38,7 +38,7 @@ pub use handed::{SharedMemory, receive_files, send_files};
 pub(super) use kernel::{Kernel, Os, Waiters};
 pub use limits::descriptor_limit;
 pub(crate) use limits::{check_file_limit, ordinary_stack_bytes, reached_mapping_limit};
-pub use lock::FileLock;
+pub use lock::{FileLock, LockedFile};
 pub(crate) use lock::{LAST_BYTE, LockRefused, has_open, is_other_byte_locked, lock_length};
 pub use os_disk::{Held, HeldDisk, OsDisk, network_file_system};
 pub use os_file::sync_file;

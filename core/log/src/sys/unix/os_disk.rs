@@ -16,8 +16,7 @@ use rustix::fs::{
 };
 use rustix::io::Errno;
 
-use super::at::{At, sync_directory};
-use super::others::Others;
+use super::at::{At, Others, sync_directory};
 use super::own::{Alarm, Own};
 use super::store_file::StoreFile;
 use super::{Kernel, Os};

@@ -11,32 +11,18 @@ use std::path::Path;
 
 use rustix::fs::{FileType, Mode};
 
-use super::at::At;
+use super::at::{At, Others};
 
 /// The first file of a store.
 const LOCK_FILE: &str = "lock";
 /// The first of these files that exists decides. A copy of a store can lack either one.
 const DECIDING_FILES: [&str; 2] = ["checkpoint", LOCK_FILE];
 
-/// The permissions that other users get for something new.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Others {
-    Excluded,
-    AsInDirectory,
-}
-
 impl Others {
     /// Asks the files in a store's directory. A directory further inside has none of them, and has
     /// got its own mode by this rule.
     pub(super) fn of(directory: At<'_>) -> Self {
         if are_admitted(directory) == Some(false) { Self::Excluded } else { Self::AsInDirectory }
-    }
-
-    pub(super) fn limit(self, mode: Mode) -> Mode {
-        match self {
-            Self::Excluded => mode - Mode::RWXO,
-            Self::AsInDirectory => mode,
-        }
     }
 }
 

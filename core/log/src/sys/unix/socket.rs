@@ -12,8 +12,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::fs::FileType;
 use rustix::net::{Shutdown, SocketAddrUnix, shutdown};
 
-use super::at::{At, has_owner_of};
-use super::others::Others;
+use super::at::{At, Others, has_owner_of};
 use super::own::{Own, avoiding_stdio};
 use super::{Kernel, Os};
 use crate::sys::disk::ForeignEntry;
