@@ -52,14 +52,6 @@ def test_results_have_values_errors_and_times(project, monkeypatch):
             tasks.add.get_result(unknown)
 
 
-def test_a_number_that_json_lacks_is_neither_an_argument_nor_a_return_value(project):
-    with pytest.raises(ValueError, match="JSON"):
-        tasks.add.enqueue(1, second=float("nan"))
-    infinite = tasks.add.enqueue(1e308, 1e308)
-    project.run_ready_tasks()
-    assert [error.exception_class for error in refreshed(infinite).errors] == [ValueError]
-
-
 def test_with_a_database_a_task_commits_with_its_transaction(project):
     project.configure(database="default")
     call_command("migrate", verbosity=0)

@@ -18,8 +18,8 @@ from django.utils import timezone
 
 from .._native import seconds
 from ._backend import TaskBackend
-from ._interface import base, signals
-from ._record import Record, TimeLimitError, valid_json
+from ._interface import base, normalize_json, signals
+from ._record import Record, TimeLimitError
 from ._waiting import Stopped, Waiter
 
 _log = logging.getLogger("cairnlog.django")
@@ -138,7 +138,7 @@ class Attempt:
         task, result = self._task, self._record.result(self._task)
         signals.task_started.send(type(self._backend), task_result=result)
         context = [base.TaskContext(task_result=result)] if task.takes_context else []
-        return valid_json(task.call(*context, *result.args, **result.kwargs))
+        return normalize_json(task.call(*context, *result.args, **result.kwargs))
 
     def _fail(self, error: BaseException) -> Failure:
         """Call this inside the handler, because Django's receiver logs the current exception."""

@@ -38,9 +38,9 @@ from ..errors import Error
 from ..status import Status
 from . import _settings, _waiting
 from ._brief import NoAnswerError, calls_of
-from ._interface import InvalidTask, backends, base, exceptions, signals
+from ._interface import InvalidTask, backends, base, exceptions, normalize_json, signals
 from ._outbox import TaskOutbox, insert_rows, leads, outbox_of, unchecked_insert
-from ._record import Record, valid_json
+from ._record import Record
 from ._results import TOPIC_PREFIX, NoResults, TaskResults, first_state, topic_of
 
 if TYPE_CHECKING:
@@ -406,8 +406,8 @@ class TaskBackend(backends.BaseTaskBackend):
 def _record_of(task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Record:
     return Record(
         task=task.module_path,
-        args=valid_json(args),
-        kwargs=valid_json(kwargs),
+        args=normalize_json(args),
+        kwargs=normalize_json(kwargs),
         queue=task.queue_name,
         priority=task.priority,
         run_after=task.run_after and task.run_after.isoformat(),

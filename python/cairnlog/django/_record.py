@@ -11,7 +11,7 @@ from typing import Any
 from django.utils import timezone
 from django.utils.module_loading import import_string
 
-from ._interface import base, normalize_json
+from ._interface import base
 
 _TIMES = ("enqueued_at", "started_at", "last_attempted_at", "finished_at")
 _SHORT_TRACEBACK_CHARS = 1000
@@ -30,13 +30,6 @@ class TaskCancelledError(Exception):
 
     The status is ``FAILED``, and no signal is sent. A running attempt finishes, and gets no retry.
     """
-
-
-def valid_json(value: Any) -> Any:
-    """Normalizes a value as Django does. Raises ValueError for NaN and infinity."""
-    normalized = normalize_json(value)
-    json.dumps(normalized, allow_nan=False)
-    return normalized
 
 
 @dataclass(kw_only=True)
