@@ -13,7 +13,7 @@ use super::queues::{FoundQueues, raise_next_offsets};
 use super::state_files::StateFiles;
 use crate::files::lock::LOCK_FILE;
 use crate::indexes::consume_queue::DiscardedQueues;
-use crate::options::{RetentionRule, Role, StoreOptions};
+use crate::options::{Role, StoreOptions};
 use crate::replication::adopt_options;
 use crate::runtime::error::Result;
 use crate::state::ConsumerOffsets;
@@ -89,9 +89,6 @@ impl DerivedFiles for EngineFiles {
         {
             offsets.mark_untracked(log_end);
             offsets.persist()?;
-        }
-        if options.retention_enable && options.retention_rule == RetentionRule::Jobs {
-            notes.retention.has_deleted_finished = true;
         }
         // A backup is what its store is.
         if !options.consume_queue_enable && !options.is_of_backup {

@@ -502,11 +502,7 @@ mod tests {
                 appends_from: Some(4),
                 buffers_appends: true,
             }),
-            retention: RetentionNote {
-                removed_ends: RemovedEnds([1, 2]),
-                has_deleted_finished: true,
-                is_log_alone: true,
-            },
+            retention: RetentionNote { removed_ends: RemovedEnds([1, 2]), is_log_alone: true },
             beginning: Some(Beginning::default().found_at(65_536).accepted()),
             copied: false,
         };
