@@ -137,7 +137,7 @@ def test_with_asyncio(directory: Path) -> None:
 def test_an_open_transaction_whose_message_is_removed_is_reported(
     open_store: OpenStore, caplog: pytest.LogCaptureFixture
 ) -> None:
-    store = open_store(segment_size_bytes="64K")
+    store = open_store(segment_size_bytes="64K", file_reserved_time_hours=72)
     store.begin_transaction(Message("orders", b"from 1970", born_timestamp_ms=1))
     kept = store.begin_transaction(order(b"new"))
     for _ in range(100):

@@ -31,7 +31,7 @@ use crate::options::StoreOptions;
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::runtime::paths;
 use crate::sys::disk::{Disk, IfExists, OsDisk, missing_directories};
-use crate::sys::{admit_others_as, exchange, give_owner_of};
+use crate::sys::{exchange, give_owner_of};
 use crate::types::names::{
     BACKUP_SOURCE_FILE, BACKUP_UNFINISHED_DIRECTORY as UNFINISHED, CHECKPOINT_FILE,
     CONFIG_DIRECTORY, JOB_TABLE_DIRECTORY, TIMER_LOG_DIRECTORY, TIMER_WHEEL_FILE,
@@ -132,11 +132,6 @@ impl Destination {
             }
         }
         let lock = StoreLock::take(&OsDisk, &path, &[], false)?;
-        if !path.join(CHECKPOINT_FILE).exists()
-            && let Err(error) = admit_others_as(store, &path)
-        {
-            tracing::debug!(%error, "the copy stays closed to other users");
-        }
         let source = store.as_os_str().as_encoded_bytes().to_vec();
         let known = OsDisk.read_whole(&path.join(BACKUP_SOURCE_FILE), source.len());
         let is_known = known.is_ok_and(|known| known == source);
@@ -450,8 +445,8 @@ fn is_begun_copy(directory: &Path) -> bool {
 }
 
 /// Gives a new copy the owner and permissions of its store, as far as this process may. Everything
-/// that is created in the copy takes them over. So if root copies a store, its owner can use the
-/// copy.
+/// that is created in the copy takes them over, except those of other users: the directories around
+/// the store may be all that keeps them out. So if root copies a store, its owner can use the copy.
 fn share(store: &Path, copy: &Path) {
     if let Ok(found) = fs::metadata(store) {
         give_owner_of(&found, copy);

@@ -121,25 +121,23 @@ fn chmod_holds_for_new_files() {
 }
 
 #[test]
-fn a_new_backup_is_open_to_them_only_if_its_store_is() {
+fn a_backup_is_closed_to_them_until_it_is_opened_up_itself() {
     let directory = tempfile::tempdir().unwrap();
     let path = existing(directory.path().join("store"), 0o755);
-    for (number, of_others) in [0, 0o004, 0].into_iter().enumerate() {
-        fill(&path, &options(), "orders").close().unwrap();
-        match number {
-            0 => {}
-            1 => chmod(&["-R", "o+rX"], &path),
-            _ => chmod(&["o-rx"], &path),
-        }
-        let named = |name| directory.path().join(format!("{name}-{number}"));
-        for copy in [named("new"), existing(named("existing"), 0o755)] {
-            backup(&path, &copy, &options()).unwrap();
-            fill(&path, &options(), "mails").close().unwrap();
-            backup(&path, &copy, &options()).unwrap();
-            assert_all(&copy, 0o006, of_others);
-        }
-        let restored = existing(named("restored"), 0o755);
-        backup(named("existing"), &restored, &options()).unwrap();
-        assert_all(&restored, 0o006, of_others);
+    let named = |name| directory.path().join(name);
+    fill(&path, &options(), "orders").close().unwrap();
+    chmod(&["-R", "o+rX"], &path);
+    let restored = existing(named("restored"), 0o755);
+    for copy in [named("new"), existing(named("existing"), 0o755)] {
+        backup(&path, &copy, &options()).unwrap();
+        fill(&path, &options(), "mails").close().unwrap();
+        backup(&path, &copy, &options()).unwrap();
+        assert_all(&copy, 0o006, 0);
+        chmod(&["-R", "o+rX"], &copy);
+        fill(&path, &options(), "mails").close().unwrap();
+        backup(&path, &copy, &options()).unwrap();
+        assert_all(&copy, 0o006, 0o004);
     }
+    backup(named("existing"), &restored, &options()).unwrap();
+    assert_all(&restored, 0o006, 0);
 }

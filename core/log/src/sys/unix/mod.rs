@@ -42,7 +42,6 @@ pub use lock::{FileLock, LockedFile};
 pub(crate) use lock::{LAST_BYTE, LockRefused, has_open, is_other_byte_locked, lock_length};
 pub use os_disk::{Held, HeldDisk, OsDisk, network_file_system};
 pub use os_file::sync_file;
-pub use others::admit_others_as;
 pub use own::{Own, Socket, avoiding_stdio};
 pub use process::Origin;
 pub use process::{ProcessLocal, boot_id, is_stopped, steady_ms, usable_cores, wall_time};

@@ -4,19 +4,12 @@
 //! unasked. So a store creates its first file without permissions for others, and that file decides
 //! for all later ones. `chmod -R` changes it, too.
 
-use std::fs::{self, Permissions};
-use std::io;
-use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
-
 use rustix::fs::{FileType, Mode};
 
 use super::at::{At, Others};
 
-/// The first file of a store.
-const LOCK_FILE: &str = "lock";
 /// The first of these files that exists decides. A copy of a store can lack either one.
-const DECIDING_FILES: [&str; 2] = ["checkpoint", LOCK_FILE];
+const DECIDING_FILES: [&str; 2] = ["checkpoint", "lock"];
 
 impl Others {
     /// Asks the files in a store's directory. A directory further inside has none of them, and has
@@ -33,18 +26,4 @@ fn are_admitted(directory: At<'_>) -> Option<bool> {
         let is_file = FileType::from_raw_mode(found.st_mode).is_file();
         is_file.then(|| Mode::from_raw_mode(found.st_mode).contains(Mode::ROTH))
     })
-}
-
-/// If other users may read a store, lets them read its new copy, as far as the directory of the
-/// copy allows it. Call this when the copy has its lock file, and no checkpoint yet.
-pub fn admit_others_as(store: &Path, copy: &Path) -> io::Result<()> {
-    let may_enter = |directory| -> io::Result<bool> {
-        Ok(fs::metadata(directory)?.permissions().mode() & 0o001 != 0)
-    };
-    if are_admitted(At::named(store)) != Some(true) || !may_enter(store)? || !may_enter(copy)? {
-        return Ok(());
-    }
-    let lock = copy.join(LOCK_FILE);
-    let mode = fs::metadata(&lock)?.permissions().mode();
-    fs::set_permissions(lock, Permissions::from_mode(mode | 0o004))
 }
