@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import re
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, final
 
 if TYPE_CHECKING:
     from ._native import Message
@@ -30,6 +30,7 @@ class _Encoder(json.JSONEncoder):
 _JSON = _Encoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"))
 
 
+@final
 class EncodedItems(bytes):
     """The result of ``encode_batch`` for messages that have more fields than their items."""
 

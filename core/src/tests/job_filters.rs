@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::job_counts::{counts, pass_an_hour, reader};
 use super::job_moves::{finish, move_all};
-use super::job_retention::{scene, take};
+use super::job_retention::{scene, sorted, take};
 use super::retention::HOUR_MS;
 use super::warnings_of;
 use crate::{Consumer, ConsumerOptions, Filter, Message, RetentionRule, StartFrom, Status, Store};
@@ -47,8 +47,7 @@ fn the_jobs_of_an_absent_filter_wait() {
             scene.clock.advance_monotonic(HOUR_MS.cast_unsigned());
             assert_eq!(finish(&store, &mailer), [mail], "{event}");
         }
-        let mut came = finish(&store, &join(&store, "sms"));
-        came.sort();
+        let came = sorted(finish(&store, &join(&store, "sms")));
         assert_eq!(came, texts, "{event}");
         assert_eq!(finish(&store, &mailer), [""; 0]);
         assert_eq!(store.backlog("g", "t").unwrap().unfinished(), 0, "{event}");

@@ -49,7 +49,12 @@ pub(super) fn work(store: &Store, group: &str, topic: &str) -> Vec<String> {
             assert!(consumer.acknowledge(&job));
         }
     }
-    ids.sort();
+    sorted(ids)
+}
+
+/// Sorts ids by their physical offsets. Each opening draws the host that comes before them.
+pub(super) fn sorted(mut ids: Vec<String>) -> Vec<String> {
+    ids.sort_by(|one, other| one[16..].cmp(&other[16..]));
     ids
 }
 

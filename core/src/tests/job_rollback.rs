@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::job_moves::{finish, move_all};
-use super::job_retention::{append, join, scene, take, work};
+use super::job_retention::{append, join, scene, sorted, take, work};
 use super::job_succession::{
     append_tagged, continuing, counts, defaults, live_a_while, replacing, run, sorted_ids, with_tag,
 };
@@ -11,11 +11,6 @@ use super::retention::settle;
 use super::scene::{OpenShared, Scene};
 use super::warnings_of;
 use crate::{ConsumerOptions, FlushMode, JobSet, QueueOffset, Store};
-
-fn sorted(mut ids: Vec<String>) -> Vec<String> {
-    ids.sort();
-    ids
-}
 
 #[test]
 fn a_rename_survives_a_rollback_and_is_deployed_again() {

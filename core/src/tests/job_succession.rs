@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::fault_disk::{Call, Hits};
 use super::job_moves::{finish, move_all};
-use super::job_retention::{append, join, scene, take, work};
+use super::job_retention::{append, join, scene, sorted, take, work};
 use super::retention::settle;
 use super::warnings_of;
 use crate::{
@@ -18,9 +18,7 @@ pub(super) fn defaults() -> ConsumerOptions {
 }
 
 pub(super) fn sorted_ids(store: &Store, consumer: &Consumer) -> Vec<String> {
-    let mut ids = finish(store, consumer);
-    ids.sort();
-    ids
+    sorted(finish(store, consumer))
 }
 
 /// Gives the group `old` a job in each state. Returns the ids of the unfinished ones.
