@@ -64,7 +64,7 @@ fn values_that_a_broker_takes_are_taken_as_it_reads_them() {
         ("a", "messageIndexEnable=TRUE", None),
         ("b", "messageIndexEnable=yes", Some("counts as false: to a broker, only true is true")),
         ("c", "diskMaxUsedSpaceRatio=98", Some("diskMaxUsedSpaceRatio=98 counts as 95")),
-        ("d", "fileReservedTime=", None),
+        ("d", "maxMessageSize=", None),
         ("e", "maxMessageSize=4M", Some("maxMessageSize=4M is ignored by a broker")),
         ("f", "deleteWhen=04;24", None),
         ("g", "messageDelayLevel=1s 1h", None),

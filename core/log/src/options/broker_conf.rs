@@ -48,7 +48,8 @@ impl StoreOptions {
     ///
     /// A broker also runs with values that it cannot read, such as `maxMessageSize=4*1024`. It then
     /// has the default, and so has this call. It logs a warning. But such a value is an error if it
-    /// decides about deleting or syncing, as `fileReservedTime=48 # hours` does.
+    /// decides about deleting or syncing, as `fileReservedTime=48 # hours` does. So is an empty
+    /// value for such an option, and its name in another case.
     ///
     /// # Errors
     ///
@@ -159,6 +160,30 @@ const DECISIVE: [&str; 22] = [
     "wakeFlushWhenPutMessage",
 ];
 
+/// The options that decide about deleting or syncing, and have no name in RocketMQ.
+const OWN_DECISIVE: [&str; 8] = [
+    "keep_dead_letters_hours",
+    "keep_unconsumed_hours",
+    "max_total_bytes",
+    "preset",
+    "retention_enable",
+    "retention_rule",
+    "role",
+    "when_full",
+];
+
+/// Why a line does not set the option for deleting or syncing that it seems to set.
+fn void_decision(name: &str, value: &str) -> Option<String> {
+    let ours = DECISIVE.into_iter().filter_map(our_name).chain(OWN_DECISIVE);
+    let meant = DECISIVE.into_iter().chain(ours).find(|it| it.eq_ignore_ascii_case(name))?;
+    let what = "decides about deleting or syncing";
+    if meant != name {
+        return Some(format!("there is no option {name}, and {meant} {what}: correct the name"));
+    }
+    (DECISIVE.contains(&name) && value.trim().is_empty())
+        .then(|| format!("{name} is empty, and {what}: give it a value, or remove the line"))
+}
+
 fn read_file(path: &Path, purpose: Purpose) -> Result<(StoreOptions, Vec<String>)> {
     properties_file::read(path)
         .map_err(|source| Error::io("cannot read the options", source))
@@ -187,6 +212,14 @@ fn read(text: &str, file: Option<&Path>, purpose: Purpose) -> Result<(StoreOptio
     let mut wrong: Option<(String, Error)> = None;
     for property in properties {
         let Property { line, name, value, .. } = &property;
+        if let Some(why) = void_decision(name, value) {
+            if purpose == Purpose::Writing {
+                return Err(Error::new(Status::InvalidArgument, format!("line {line}: {why}")));
+            }
+            if StoreOptions::is_name(name) {
+                warn(*line, why);
+            }
+        }
         if StoreOptions::is_name(name) {
             let at_line = |error: Error| {
                 let text = as_written(&error.to_string(), name);
@@ -405,7 +438,6 @@ mod tests {
         assert_eq!(read("diskMaxUsedSpaceRatio=5").disk_max_used_space_ratio, 10);
         assert_eq!(read("fileReservedTime=99999999").file_reserved_time_hours, 8_760_000);
         assert_eq!(read("flushIntervalCommitLog=0").flush_interval_ms, 1);
-        assert_eq!(read("fileReservedTime=").max_age_hours(), None);
         assert_eq!(read("deleteWhen=04;24").delete_when, "04");
         assert_eq!(read("mappedFileSizeCommitLog=1000000").segment_size_bytes, 1_000_000);
         assert_eq!(read("fileReservedTime=x\nfileReservedTime=1").file_reserved_time_hours, 1);
@@ -463,6 +495,24 @@ mod tests {
         }
         fs::write(&file, "maxMessageSize=4*1024").unwrap();
         StoreOptions::from_file(&file).unwrap();
+    }
+
+    #[test]
+    fn a_writer_skips_no_line_that_seems_to_decide_about_deleting_or_syncing() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let names = DECISIVE.into_iter().chain(OWN_DECISIVE).chain(["flush_mode"]);
+        let misspelt = names.map(|name| {
+            assert!(StoreOptions::is_name(name), "{name}");
+            (format!("{}=1", name.to_uppercase()), name)
+        });
+        for (line, name) in misspelt.chain(DECISIVE.map(|name| (format!("{name}= "), name))) {
+            fs::write(&file, &line).unwrap();
+            let error = StoreOptions::from_file(&file).unwrap_err().to_string();
+            assert!(error.contains("line 1: ") && error.contains(name), "{error}");
+            StoreOptions::from_properties(&line).unwrap_err();
+            StoreOptions::from_file_for_reading(file.path()).unwrap();
+        }
+        StoreOptions::from_properties("delete_when=\nmaxMessageSize=\nMaxMessageSize=1").unwrap();
     }
 
     #[test]
