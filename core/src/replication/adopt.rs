@@ -5,7 +5,7 @@ use std::ops::Range;
 use serde_json::Value;
 
 use super::own_log::ask_log;
-use crate::options::{Preset, RetentionRule, StoreOptions};
+use crate::options::{Preset, RetentionRule, StoreOptions, WhenFull};
 use crate::protocol::remoting::{Request, ask, host_and_port, info_address};
 use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
@@ -54,17 +54,28 @@ pub(crate) fn adopt_options(
 
 /// The lines of a master's configuration that [`adopt_retention`] reads.
 pub(super) fn retention_for_slave(master: &StoreOptions) -> String {
-    match (master.preset, master.retention_rule) {
-        (Preset::Jobs, RetentionRule::Jobs) => "preset=jobs\nretention_rule=jobs\n".to_owned(),
-        (Preset::Jobs, RetentionRule::Age) => format!(
-            "preset=jobs\nretention_rule=age\nfile_reserved_time_hours={}\nmax_total_bytes={}\n",
-            master.max_age_hours().unwrap_or(StoreOptions::MAX_HOURS),
-            master.max_total_bytes,
-        ),
-        _ if master.deletes_only_for_room() => "retention_rule=jobs\nwhen_full=refuse\n".to_owned(),
-        (Preset::None, RetentionRule::Jobs) => "retention_rule=jobs\n".to_owned(),
-        (Preset::None, RetentionRule::Age) => String::new(),
+    let rule = master.retention_rule;
+    let (head, names): (_, &[_]) = match (master.preset, rule) {
+        (Preset::Jobs, _) => ("preset=jobs\n", &StoreOptions::ADOPTED),
+        _ if master.deletes_only_for_room() => ("when_full=refuse\n", &[]),
+        (Preset::None, RetentionRule::Jobs) => {
+            ("", &["keep_unconsumed_hours", "keep_dead_letters_hours"])
+        }
+        (Preset::None, RetentionRule::Age) => return String::new(),
+    };
+    // The slave gets an age and a size only as far as they delete files of the master.
+    let mut told = master.clone();
+    told.file_reserved_time_hours = match rule {
+        RetentionRule::Age => master.max_age_hours().unwrap_or(StoreOptions::MAX_HOURS),
+        RetentionRule::Jobs => StoreOptions::UNNAMED_HOURS,
+    };
+    if rule == RetentionRule::Jobs || master.when_full == WhenFull::Refuse {
+        told.max_total_bytes = 0;
     }
+    let mut settings = told.settings();
+    settings.retain(|name, _| names.contains(&name.as_str()));
+    let lines: Vec<_> = settings.iter().map(|(name, value)| format!("{name}={value}\n")).collect();
+    format!("{head}retention_rule={rule}\n{}", lines.concat())
 }
 
 /// Keeps a slave from deleting what its master keeps, also after its promotion. `find` returns an
@@ -79,13 +90,15 @@ fn adopt_retention(
         Some("jobs") if find("when_full").is_some() => options.imply_rule_jobs(),
         Some(rule) => options.set("retention_rule", rule)?,
     }
-    // The preset turns on retention, which would have an age that nobody has named.
-    if options.file_reserved_time_hours == StoreOptions::UNNAMED_HOURS
-        && options.max_total_bytes == 0
-    {
-        for name in ["file_reserved_time_hours", "max_total_bytes"] {
-            find(name).map_or(Ok(()), |value| options.set(name, &value))?;
-        }
+    // An age and a size are one rule, so a slave that names one of them takes neither.
+    let limits = ["file_reserved_time_hours", "max_total_bytes"];
+    let has_limit = limits.iter().any(|name| options.is_named(name));
+    let takes_preset = options.chosen_preset() != Some(Preset::None);
+    for name in StoreOptions::ADOPTED {
+        let is_own = options.is_named(name)
+            || has_limit && limits.contains(&name)
+            || !takes_preset && name == "retention_enable";
+        find(name).filter(|_| !is_own).map_or(Ok(()), |value| options.set(name, &value))?;
     }
     if let Some(preset) = find("preset")
         && options.chosen_preset().is_none()

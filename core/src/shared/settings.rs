@@ -16,7 +16,7 @@ use crate::backend::Backend;
 use crate::engine::Engine;
 use crate::opening::{Environment, stays_log_alone};
 use crate::options::stored::{PRESET, parse, path_in, read_text, stored_preset, to_text};
-use crate::options::{Preset, RetentionRule, Settings, StoreOptions};
+use crate::options::{Preset, RetentionRule, Role, Settings, StoreOptions, WhenFull};
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::sys::disk::{Disk, OsDisk};
 use crate::sys::remove_socket;
@@ -26,6 +26,8 @@ use crate::types::status::Status;
 
 /// Says that a program has shared the store, also if it has named no setting.
 const SHARED: &str = "shared";
+/// Ends the name of a setting that a slave has taken from its master.
+const OF_MASTER: &str = "_of_master";
 /// The settings that decide which messages the retention rule `age` deletes.
 const OF_RETENTION: [&str; 7] = [
     "retention_enable",
@@ -52,10 +54,16 @@ fn read_from(disk: &dyn Disk, store: &Path) -> Result<Settings> {
     Ok(stored)
 }
 
-/// The settings by the names of their options. A temporary one hides a lasting one.
+/// The settings by the names of their options. A temporary one hides a lasting one, and that hides
+/// one of a master.
 pub(super) fn in_force(stored: &Settings) -> Settings {
-    let mut settings = stored.clone();
-    settings.retain(|name, _| temporary::parse(name).is_none() && name != SHARED);
+    let of_master = stored.iter().filter_map(|(name, value)| {
+        Some((name.strip_suffix(OF_MASTER)?.to_owned(), value.clone()))
+    });
+    let mut settings = merged(&of_master.collect(), stored);
+    settings.retain(|name, _| {
+        temporary::parse(name).is_none() && name != SHARED && !name.ends_with(OF_MASTER)
+    });
     for (name, value) in stored {
         settings.extend(temporary::parse(name).map(|(_, name)| (name.to_owned(), value.clone())));
     }
@@ -89,14 +97,22 @@ pub(crate) fn open_exclusive(
     // The second look, under the lock, reports an error.
     let before = stored_preset(disk, store).unwrap_or(Preset::None);
     let own = OwnOptions::new(options, options.named_settings());
-    let (in_effect, mut named) = match options.chosen_preset().unwrap_or(before) {
+    let mut stored = Settings::new();
+    let (mut in_effect, mut named) = match options.chosen_preset().unwrap_or(before) {
         Preset::None => {
             let mut options = options.clone();
             options.apply_preset();
             (options, Settings::new())
         }
-        Preset::Jobs => (own.in_effect(&read_from(disk, store)?)?, own.to_store()),
+        Preset::Jobs => {
+            stored = read_from(disk, store)?;
+            (own.in_effect(&stored)?, own.to_store())
+        }
     };
+    let is_slave = options.role == Role::Slave;
+    if is_slave {
+        in_effect.leave_to_master(&merged(&stored, &options.named_settings()));
+    }
     let engine = Engine::open(store, &in_effect, environment, || {
         if stored_preset(disk, store)? != before {
             let what = "another process has just changed the preset of the store";
@@ -111,20 +127,42 @@ pub(crate) fn open_exclusive(
     if preset != before && !options.is_maintenance {
         named.insert(PRESET.to_owned(), preset.to_string());
     }
+    let adopted = (is_slave && preset == Preset::Jobs && !options.is_maintenance)
+        .then(|| adopted(&engine.writer.options));
     // A store on a full disk must open, so that files can be deleted.
-    if let Err(error) = add(disk, engine.readable().path(), &named) {
+    if let Err(error) = add(disk, engine.readable().path(), &named, adopted) {
         tracing::warn!(%error, "the next opening may not have these settings");
     }
     Ok(engine)
 }
 
-/// Adds settings to the file. The caller has the lock of the store.
-fn add(disk: &dyn Disk, store: &Path, named: &Settings) -> Result<()> {
-    if named.is_empty() {
+/// What restrains the preset in a slave, which must also hold when its master is gone.
+fn adopted(slave: &StoreOptions) -> Settings {
+    let mut of_preset = StoreOptions::default().with(|it| it.preset = Preset::Jobs);
+    of_preset.apply_preset();
+    let of_preset = of_preset.settings();
+    // A store that refuses cannot be opened with the rule `age`.
+    let is_adopted = |name: &str| {
+        StoreOptions::ADOPTED.contains(&name)
+            || name == "retention_rule" && slave.when_full == WhenFull::Delete
+    };
+    let mut settings = slave.settings();
+    settings.retain(|name, value| is_adopted(name) && of_preset.get(name) != Some(value));
+    settings.into_iter().map(|(name, value)| (name + OF_MASTER, value)).collect()
+}
+
+/// Adds settings to the file, and replaces those of a master by `adopted`. The caller has the lock
+/// of the store.
+fn add(disk: &dyn Disk, store: &Path, named: &Settings, adopted: Option<Settings>) -> Result<()> {
+    if named.is_empty() && adopted.is_none() {
         return Ok(());
     }
     let stored = read_from(disk, store)?;
-    let all = merged(&stored, named);
+    let mut all = merged(&stored, named);
+    if let Some(adopted) = adopted {
+        all.retain(|name, _| !name.ends_with(OF_MASTER));
+        all.extend(adopted);
+    }
     log_changes(store, &stored, named, std::process::id());
     if all == stored { Ok(()) } else { write(disk, store, &all) }
 }

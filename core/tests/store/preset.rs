@@ -288,6 +288,41 @@ fn a_promoted_slave_deletes_no_sooner_than_its_master() {
 }
 
 #[test]
+fn a_slave_keeps_what_restrains_the_preset_of_its_master() {
+    let [one, other] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+    let follow = |of_master: &[_], own: &[(&str, &str)]| {
+        let preset = [("preset", "jobs"), ("segment_size_bytes", "64K")];
+        let (master, address) = open_master(&one, with(&[&preset, of_master].concat()));
+        let mut options = slave_of(&address);
+        own.iter().for_each(|(name, value)| options.set(name, value).unwrap());
+        let slave = Store::open(other.path(), &options).unwrap();
+        append(&master, 1);
+        wait_until(|| slave.max_offset() == master.max_offset());
+        slave.close().unwrap();
+        master.close().unwrap();
+        // A restart without the master.
+        Store::open(other.path(), &options).unwrap().close().unwrap();
+        Store::options_in_effect(other.path(), &with(&[])).unwrap()
+    };
+    let kept = |it: StoreOptions| {
+        (it.retention_enable, it.keep_unconsumed_hours, it.keep_dead_letters_hours)
+    };
+    let [enable, unconsumed, dead] =
+        ["retention_enable", "keep_unconsumed_hours", "keep_dead_letters_hours"];
+    let found = follow(&[(enable, "false"), (unconsumed, "9999"), (dead, "8888")], &[]);
+    assert_eq!(kept(found), (false, 9999, 8888));
+    // It follows the changes of its master, except in what it has ever named itself.
+    let found = follow(&[(enable, "true"), (unconsumed, "7777")], &[(dead, "5")]);
+    assert_eq!(kept(found), (true, 7777, 5));
+    let by_age = [("retention_rule", "age"), ("fileReservedTime", "999"), ("delete_when", "")];
+    let found = follow(&by_age, &[]);
+    assert_eq!((found.max_age_hours(), &*found.delete_when), (Some(999), ""));
+    assert_eq!((found.retention_rule, found.keep_dead_letters_hours), (RetentionRule::Age, 5));
+    let found = follow(&[("retention_rule", "jobs")], &[]);
+    assert_eq!((found.retention_rule, found.max_age_hours()), (RetentionRule::Jobs, None));
+}
+
+#[test]
 fn a_slave_without_an_age_keeps_a_transaction_as_long_as_its_master() {
     let [one, other] = [(); 2].map(|()| tempfile::tempdir().unwrap());
     let options = with(&[("segment_size_bytes", "64K"), ("file_reserved_time_hours", "72")]);

@@ -104,6 +104,26 @@ impl StoreOptions {
         self.named.has(name) && !self.named.has_default(name)
     }
 
+    /// The settings that a slave takes from its master with the preset, unless it names them.
+    #[doc(hidden)]
+    pub const ADOPTED: [&str; 7] = [
+        "retention_enable",
+        "keep_unconsumed_hours",
+        "keep_dead_letters_hours",
+        "file_reserved_time_hours",
+        "max_total_bytes",
+        "delete_when",
+        "disk_max_used_space_ratio",
+    ];
+
+    /// Lets only those of [`Self::ADOPTED`] count as named that are among a slave's own settings.
+    #[doc(hidden)]
+    pub fn leave_to_master(&mut self, own: &Settings) {
+        for name in Self::ADOPTED {
+            if own.contains_key(name) { self.named.add(name) } else { self.named.add_default(name) }
+        }
+    }
+
     /// The store host, if the program has chosen it.
     #[doc(hidden)]
     pub fn named_store_host(&self) -> Option<SocketAddr> {
