@@ -4,6 +4,7 @@ mod missed;
 
 use cairnlog::{
     LogFile, PhysicalOffset, RemovedFiles, RetentionRule, Store, StoreOptions, StoreReader,
+    WhenFull,
 };
 use serde::Serialize;
 
@@ -91,7 +92,8 @@ impl Report {
 fn ask_and_remove(command: &Retain, options: &StoreOptions) -> Result<Report, Failure> {
     let age = options.max_age_hours().map(|hours| format!("older than {}", counted(hours, "hour")));
     let max = options.max_total_bytes;
-    let size = (max > 0).then(|| format!("beyond {max} bytes"));
+    let deletes_by_size = max > 0 && options.when_full == WhenFull::Delete;
+    let size = deletes_by_size.then(|| format!("beyond {max} bytes"));
     let rule = age.into_iter().chain(size).collect::<Vec<_>>().join(", or ");
     let planned = plan(command, options)?;
     if planned.files > 0 {
@@ -189,6 +191,12 @@ fn removable_files(
     before: PhysicalOffset,
     options: &StoreOptions,
 ) -> cairnlog::Result<Vec<LogFile>> {
+    let mut options = options.clone();
+    if command.max_bytes.is_some() {
+        // This size is an order to delete, and no limit at which appends are refused.
+        options.when_full = WhenFull::Delete;
+    }
+    let options = &options;
     if options.retention_rule == RetentionRule::Age || deletes_finished(command, options) {
         return reader.removable_files(before, options);
     }

@@ -158,6 +158,7 @@ fn new_engine(recovered: &Recovered, services: Services, rules: RetentionRules) 
     let dispatching = queues.as_ref().map(|queues| &queues.dispatching);
     let groups = queues.as_ref().map(|queues| Arc::clone(queues.config.groups()));
     let cleaner = Arc::new(Cleaner::new(CleanerParts {
+        path: path.clone(),
         writer: Arc::clone(&writer),
         queues: dispatching.map(|it| Arc::clone(it.flusher())),
         groups: groups.clone(),

@@ -180,9 +180,9 @@ impl StoreReader {
     /// [`Store::remove_expired`](crate::Store::remove_expired) would remove now from a store with
     /// these options. Changes nothing.
     ///
-    /// Scheduled messages can keep a file longer. With the retention rule `jobs`, the list ends
-    /// before the first file with an unfinished job. The store can remove more, because it moves
-    /// such jobs.
+    /// Scheduled messages and transactions can keep a file longer. With the retention rule `jobs`,
+    /// the list ends before the first file with an unfinished job. The store can remove more,
+    /// because it moves such jobs.
     ///
     /// # Errors
     ///

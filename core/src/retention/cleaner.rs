@@ -11,7 +11,7 @@ use cairnlog_log::internals::{Caller, Removal};
 use super::CleanerParts;
 use super::age::NewestTime;
 use super::claims::Queued;
-use super::copy_forward::{copy_forward, copy_waiting, wait_for_master};
+use super::copy_forward::{copy_forward, copy_waiting, wait_for_master, wait_for_queues};
 use super::finished::{MoveEstimate, Verdict};
 use super::missed::warn_of_missed;
 use super::moving::Move;
@@ -46,6 +46,8 @@ struct CleanerState {
     released: u64,
     /// In a slave: whether the oldest file stays for what only its master can end or copy.
     waits_for_master: bool,
+    /// In an opening without queues: how far the log has no record that may still wait.
+    searched: u64,
     /// Whether the oldest file stays because copying would free too little.
     is_dense: bool,
 }
@@ -164,7 +166,10 @@ impl Cleaner {
             }
             let copy = || {
                 if !self.parts.writer.log.is_copy() {
-                    return copy_forward(&self.parts, &oldest[0], |later| wanted(state, later));
+                    return wait_for_queues(&self.parts, &oldest[0], &mut state.searched)?
+                        .and_then(|| {
+                            copy_forward(&self.parts, &oldest[0], |later| wanted(state, later))
+                        });
                 }
                 let removal = wait_for_master(&self.parts, &oldest[0], state.released)?;
                 state.waits_for_master = matches!(removal, Removal::Blocked(_));
@@ -444,7 +449,7 @@ impl Cleaner {
     ) -> bool {
         let rules = &self.parts.rules;
         let thresholds = self.parts.writer.space.thresholds;
-        if rules.is_too_much(self.parts.writer.log.files(), oldest[0].start()) {
+        if rules.is_due_by_size(self.parts.writer.log.files(), oldest[0].start()) {
             return true;
         }
         if rules.clean_forcibly

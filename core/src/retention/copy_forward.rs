@@ -6,12 +6,14 @@
 
 use std::sync::Arc;
 
-use cairnlog_log::internals::{Caller, Removal};
+use cairnlog_log::internals::{Caller, Removal, Walk, has_queues};
 
 use super::CleanerParts;
 use crate::delivery::delay::LiveBytes;
+use crate::files::codec::record::CrcCheck;
 use crate::files::mapped::MappedFile;
 use crate::runtime::error::{Error, Result};
+use crate::types::names::{HALF_TOPIC, SCHEDULE_TOPIC, TIMER_TOPIC};
 use crate::types::status::Status;
 
 /// Copies what is live in the oldest file, and waits until the copies are durable. Otherwise
@@ -90,6 +92,37 @@ pub(super) fn live_bytes(
     }
     parts.delays.as_ref().map_or(Ok(()), |delays| delays.add_live(&mut live))?;
     Ok(Some(live))
+}
+
+/// Only the queues of a store say which transactions are open, and which messages still wait. If
+/// it was opened without them, a file with such a record stays. `searched` is the physical offset
+/// before which there is none.
+pub(super) fn wait_for_queues(
+    parts: &CleanerParts,
+    file: &MappedFile,
+    searched: &mut u64,
+) -> Result<Removal> {
+    const TOPICS: [&str; 3] = [HALF_TOPIC, SCHEDULE_TOPIC, TIMER_TOPIC];
+    let CleanerParts { path, writer, queues, transactions, .. } = parts;
+    let log = writer.log.files();
+    if queues.is_some()
+        || TOPICS.iter().all(|topic| writer.topics.next_offsets(topic).is_empty())
+        || !has_queues(log.disk(), path)
+    {
+        return Ok(Removal::Allowed);
+    }
+    let mut walk = Walk::new(log, file.start().max(*searched), CrcCheck::Skip);
+    while let Some(message) = walk.next_before(file.end())? {
+        let topic = message.topic();
+        if TOPICS.contains(&&*topic) && !(topic == HALF_TOPIC && transactions.is_too_old(&message))
+        {
+            let reason = "it may have an open transaction or a scheduled message, which only an \
+                          opening with consume_queue_enable=true can keep";
+            return Ok(Removal::Blocked(reason.to_owned()));
+        }
+        *searched = walk.position();
+    }
+    Ok(Removal::Allowed)
 }
 
 /// A slave cannot append. Its file stays until its master has ended or copied all that is live.

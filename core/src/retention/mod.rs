@@ -35,6 +35,7 @@ pub(crate) use cleaner::Cleaner;
 pub(crate) use limit::fit_to_limit;
 pub(crate) use plan::removable_files;
 
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use age::{Ages, NewestTime};
@@ -47,12 +48,13 @@ use crate::delivery::transaction::Transactions;
 use crate::files::clock::ClockSteps;
 use crate::files::mapped::{MappedFile, MappedFileQueue};
 use crate::options::size_limit::max_history_bytes;
-use crate::options::{RetentionRule, StoreOptions, delete_hours};
+use crate::options::{RetentionRule, StoreOptions, WhenFull, delete_hours};
 use crate::runtime::error::Result;
 use crate::writer::Writer;
 
 /// The parts of the store that the cleaner uses.
 pub(crate) struct CleanerParts {
+    pub(crate) path: PathBuf,
     pub(crate) writer: Arc<Writer>,
     /// Absent in a store without consume queues.
     pub(crate) queues: Option<Arc<QueueFlusher>>,
@@ -90,6 +92,7 @@ pub(crate) struct RetentionRules {
     /// One bit for each hour of the day.
     delete_hours: u32,
     max_total_bytes: u64,
+    when_full: WhenFull,
     /// Whether files are also removed when a log file begins, and when the store closes.
     has_extra_passes: bool,
     batch_max: u64,
@@ -108,6 +111,7 @@ impl RetentionRules {
             reserved_ms: options.max_age_hours().map(ms),
             delete_hours: delete_hours(&options.delete_when)?,
             max_total_bytes: options.max_total_bytes,
+            when_full: options.when_full,
             has_extra_passes: options.clean_resource_interval_ms <= LONGEST_INTERVAL_MS,
             batch_max: options.delete_file_batch_max,
             clean_forcibly: options.clean_file_forcibly_enable,
@@ -118,6 +122,11 @@ impl RetentionRules {
     fn is_too_much(&self, log: &MappedFileQueue, from: u64) -> bool {
         let max = self.max_total_bytes;
         max > 0 && log.published().saturating_sub(from) > max
+    }
+
+    /// Whether the limit deletes the file at a physical offset, whatever is in it.
+    fn is_due_by_size(&self, log: &MappedFileQueue, from: u64) -> bool {
+        self.when_full == WhenFull::Delete && self.is_too_much(log, from)
     }
 
     /// Whether the limit needs the room of finished files, if the log begins at a physical offset.
@@ -137,7 +146,7 @@ impl RetentionRules {
     ) -> bool {
         let is_old =
             |old_ms| newest.is_old(&Ages { log, clock_steps, old_ms }, [oldest, next], stop);
-        self.is_too_much(log, oldest.start()) || self.reserved_ms.is_some_and(is_old)
+        self.is_due_by_size(log, oldest.start()) || self.reserved_ms.is_some_and(is_old)
     }
 
     fn is_delete_hour(&self, hour: Option<u32>) -> bool {

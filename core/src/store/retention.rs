@@ -14,7 +14,8 @@ impl Store {
     /// the queues.
     ///
     /// It does so at any hour, and also when `retention_enable` is off. An age applies if you have
-    /// named one. With `retention_enable` and without a size, it is 72 hours by default.
+    /// named one. With `retention_enable` and without a size, it is 72 hours by default. With
+    /// `when_full=refuse`, the size deletes nothing that is unfinished.
     ///
     /// With [`RetentionRule::Jobs`](crate::RetentionRule::Jobs), age and size do not count. The
     /// call then removes the files whose jobs are finished, and moves single unfinished ones. If
@@ -30,6 +31,9 @@ impl Store {
     /// files that are not dispatched or in a read-only directory. A
     /// [`MessageView`](crate::MessageView) into a removed file stays valid and keeps the space on
     /// the disk.
+    ///
+    /// If a store has queues and is opened with `consume_queue_enable` off, a file with a record of
+    /// a transaction or a scheduled message stays, too, and the store logs a warning.
     ///
     /// # Errors
     ///

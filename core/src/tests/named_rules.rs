@@ -1,5 +1,7 @@
 //! A store deletes only by a rule that a program has named.
 
+use std::time::Duration;
+
 use super::PATIENCE;
 use super::fault_disk::{Call, Hits};
 use super::job_retention::join;
@@ -153,5 +155,45 @@ fn only_an_age_that_applies_ends_a_transaction_at_a_removal() {
         scene.clock.advance_wall_and_steady(YEAR_MS);
         assert_eq!(store.remove_before(PhysicalOffset::new(SEGMENT)).unwrap(), removed(1));
         assert_eq!(transaction.commit().is_ok(), stays, "{options}");
+    }
+}
+
+#[test]
+fn an_opening_without_the_queues_keeps_transactions_and_scheduled_messages() {
+    let message = Message::new("orders", b"pears");
+    let waiting: [&dyn Fn(&Store); 3] = [
+        &|store| _ = store.begin_transaction(&message).unwrap(),
+        &|store| _ = store.append(&message.delay(Duration::from_secs(3600))).unwrap(),
+        &|store| _ = store.append(&message.delay_level(18)).unwrap(),
+    ];
+    for append in waiting {
+        let mut scene = scene("max_total_bytes=1");
+        let store = scene.open().unwrap();
+        fill(&store, 4, THIRD);
+        append(&store);
+        fill(&store, 9, THIRD);
+        store.close().unwrap();
+        scene.options.consume_queue_enable = false;
+        let store = scene.open().unwrap();
+        assert_eq!(store.remove_before(store.max_offset()).unwrap(), removed(1));
+        assert_eq!((round(&store), store.remove_expired().unwrap()), (0, removed(0)));
+        store.close().unwrap();
+        scene.options.consume_queue_enable = true;
+        assert_eq!(scene.open().unwrap().remove_expired().unwrap(), removed(3));
+    }
+}
+
+#[test]
+fn a_limit_that_refuses_deletes_nothing_unfinished() {
+    for options in ["consume_queue_enable=false", "retention_rule=age retention_enable=false"] {
+        let mut scene = scene(&format!("{REFUSE} {options} file_reserved_time_hours=72"));
+        let store = scene.open().unwrap();
+        fill(&store, 13, THIRD);
+        store.close().unwrap();
+        scene.options.max_total_bytes = 2 * SEGMENT;
+        let store = scene.open().unwrap();
+        assert_eq!(store.remove_expired().unwrap(), removed(0), "{options}");
+        scene.clock.advance_wall_and_steady(YEAR_MS);
+        assert_eq!(store.remove_expired().unwrap(), removed(4), "{options}");
     }
 }

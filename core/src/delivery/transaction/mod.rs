@@ -367,7 +367,7 @@ impl Transactions {
     }
 
     /// Whether the transaction of a half message has reached the age of retention, if one applies.
-    fn is_too_old(&self, half: &MessageView) -> bool {
+    pub(crate) fn is_too_old(&self, half: &MessageView) -> bool {
         let Some(hours) = self.writer.options.max_age_hours() else { return false };
         let old_ms = hours.saturating_mul(3_600_000);
         // A half message that was appended again keeps the time at which its transaction began.
