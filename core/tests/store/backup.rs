@@ -29,7 +29,7 @@ in_each_role!(
     a_backup_that_was_never_completed_is_no_empty_store,
     a_backup_succeeds_whatever_a_kill_has_left,
     a_store_without_queues_is_copied_without,
-    a_copy_is_as_open_to_others_as_its_store,
+    a_copy_has_the_modes_of_its_store_except_for_others,
     a_copy_uses_the_same_file_with_group_offsets,
     messages_that_wait_for_their_time_wait_in_the_copy,
 );
@@ -318,7 +318,7 @@ fn a_store_without_queues_is_copied_without() {
     assert_eq!(copy.next_queue_offset("t", 0).get(), 2);
 }
 
-fn a_copy_is_as_open_to_others_as_its_store() {
+fn a_copy_has_the_modes_of_its_store_except_for_others() {
     let scene = Scene::new();
     let store = scene.open("store");
     append(&store, 0..1);
@@ -327,7 +327,7 @@ fn a_copy_is_as_open_to_others_as_its_store() {
         fs::set_permissions(scene.path(name), fs::Permissions::from_mode(mode)).unwrap();
     }
     scene.back_up();
-    for (name, mode) in [("copy", 0o755), ("copy/commitlog", 0o755), ("copy/checkpoint", 0o644)] {
+    for (name, mode) in [("copy", 0o755), ("copy/commitlog", 0o750), ("copy/checkpoint", 0o640)] {
         let found = fs::metadata(scene.path(name)).unwrap().permissions().mode();
         assert_eq!(found & 0o777, mode, "{name}: {found:o}");
     }
