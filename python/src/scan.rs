@@ -319,7 +319,7 @@ impl Scan {
     }
 
     /// The damaged parts of the log that `on_damage="skip"` has left out so far, in the order in
-    /// which the scan has met them. Each is a `range` of physical offsets in one log file.
+    /// which the scan has met them. Each is a `range` of physical offsets.
     #[getter]
     fn skipped<'py>(&self, py: Python<'py>) -> PyResult<Vec<Bound<'py, PyRange>>> {
         let skipped = self.lock_skipped().clone();

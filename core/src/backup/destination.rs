@@ -210,23 +210,23 @@ impl Destination {
         Ok(())
     }
 
-    /// Keeps the log files of the older copy that the store has lost: in their place while the rest
-    /// follows them and the loss is not accepted. Returns the physical offset before which the log
-    /// files of the target can be removed.
+    /// Keeps the log files of the older copy that the store may have lost: in their place while
+    /// the rest follows them and the loss is not accepted. Returns the physical offset before which
+    /// the log files of the target can be removed.
     pub(super) fn keep_lost(&self, target: &Target, of_store: Beginning) -> Result<u64> {
         let lost = of_store.lost();
-        if target.is_older_copy && of_store.has_open_loss() && lost.end == of_store.first_offset {
-            return Ok(lost.start);
-        }
-        let older = if lost.is_empty() { None } else { log_of(&self.path)? };
-        let Some(older) = older else { return Ok(of_store.first_offset) };
-        for file in older.files().iter().filter(|file| lost.contains(&file.start())) {
+        let stays =
+            target.is_older_copy && of_store.has_open_loss() && lost.end == of_store.first_offset;
+        let kept_from = if stays { lost.start } else { of_store.first_offset };
+        let Some(older) = log_of(&self.path)? else { return Ok(kept_from) };
+        let is_set_aside = |start| start < kept_from && of_store.may_have_lost(start);
+        for file in older.files().iter().filter(|file| is_set_aside(file.start())) {
             let mut walk = Walk::new(&older, file.start(), CrcCheck::Verify);
             if let Some(first) = walk.next_good_before(file.end())? {
                 self.set_aside(file, first.store_timestamp_ms())?;
             }
         }
-        Ok(of_store.first_offset)
+        Ok(kept_from)
     }
 
     /// Copies a log file to `backup-dropped/`. The first message that only it has was stored at

@@ -89,7 +89,8 @@ pub struct BackupReport {
 /// copies the log again from there. A record that is intact in the older copy stays so.
 ///
 /// If the store has lost its oldest log file, this call logs a warning, and an older copy keeps
-/// that file. It moves it to `backup-dropped/` once a gap would arise or the loss is accepted.
+/// that file. It moves it to `backup-dropped/` once a gap would arise or the loss is accepted. So
+/// it does with each file of which the store no longer knows whether it was removed or lost.
 ///
 /// If the call fails, or the process is killed, an older copy stays usable. Call again to resume.
 ///
@@ -399,9 +400,11 @@ fn beginning_for_copy(
 ) -> Result<Beginning> {
     let first_file = log.min_offset();
     let recorded = Beginning::read(&OsDisk, store, first_file)?;
-    // An opening demands the counts of lost messages only if they were durable. In a copy, all are.
+    // Of queues, an opening demands the counts of lost messages only if these were durable. In a
+    // copy, all are.
     let was_durable = known.notes.is_some_and(|notes| notes.durable_offset >= first_file);
-    Ok(if was_durable { recorded } else { recorded.found_at(first_file) })
+    let needs_counts = was_durable || !has_queues(&OsDisk, store);
+    Ok(if needs_counts { recorded } else { recorded.found_at(first_file) })
 }
 
 /// Lets an error about a damaged file of the copy name the store, if this call has copied the

@@ -7,6 +7,7 @@ use super::fault_disk::{Call, Hits};
 use super::scene::{SEGMENT, Scene, bodies, fill, wait_for_queues};
 use super::warnings::warnings_of;
 use crate::replication::ManualSlave;
+use crate::sys::disk::IfExists;
 use crate::{
     DamagePolicy, Filter, FlushMode, LogReader, Message, OnDamage, PhysicalOffset, ReadableStore,
     Result, Role, ScanOptions, Status, Store, backup,
@@ -60,7 +61,6 @@ fn assert_scans_fail(store: &ReadableStore) {
         store.scan_topic("t", zero),
         store.scan_with(&ScanOptions::new()),
         store.scan_with(&ScanOptions::new().reverse(true)),
-        store.scan_with(&ScanOptions::new().on_damage(OnDamage::Skip)),
         store.follow("t", zero, Filter::all()),
         store.follow("t", inside, Filter::all()),
     ];
@@ -101,6 +101,32 @@ fn the_loss_is_reported_until_it_is_accepted_and_the_store_works() {
         store.close().unwrap();
         lose(&scene, 2);
         assert_eq!(loss_in(scene.path()), Some(2 * SEGMENT));
+    }
+}
+
+#[test]
+fn a_scan_that_skips_damage_skips_the_lost_file_and_reports_it() {
+    let scene = written(false);
+    remove_before(&scene.open().unwrap(), 1);
+    lose(&scene, 1);
+    let reader = Store::open_reader(scene.path(), &scene.options).unwrap();
+    let store = scene.open().unwrap();
+    let [lost, inside, first] = [SEGMENT, SEGMENT + 100, 2 * SEGMENT].map(PhysicalOffset::new);
+    let skipping = || ScanOptions::new().on_damage(OnDamage::Skip);
+    for (options, count, skipped) in [
+        (skipping(), COUNT - 6, Some(lost..first)),
+        (skipping().unpack(true), COUNT - 6, Some(lost..first)),
+        (skipping().reverse(true), COUNT - 6, Some(lost..first)),
+        (skipping().from_offset(inside), COUNT - 6, Some(inside..first)),
+        (skipping().reverse(true).until(inside), COUNT - 6, Some(inside..first)),
+        (skipping().until(inside), 0, Some(lost..inside)),
+        (skipping().until(lost), 0, None),
+    ] {
+        for scan in [reader.scan_with(&options), store.scan_with(&options)] {
+            let mut scan = scan.unwrap();
+            assert_eq!(scan.by_ref().map(Result::unwrap).count(), count, "{options:?}");
+            assert_eq!(scan.skipped(), skipped.as_slice(), "{options:?}");
+        }
     }
 }
 
@@ -150,13 +176,15 @@ fn what_a_broker_or_an_earlier_version_removes_is_no_loss() {
     use std::os::unix::fs::FileExt;
     // A broker starts, or appends; an earlier version opens the store.
     let traces: [(_, _, &[u8]); 3] =
-        [("lock", 0, b"lock"), ("checkpoint", 0, &[1]), ("checkpoint", 4028, &[0; 32])];
+        [("lock", 0, b"lock"), ("checkpoint", 0, &[1]), ("checkpoint", 4020, &[0; 40])];
     for (name, at, bytes) in traces {
         let scene = written(true);
+        let copy = Backup::of(&scene);
         let file = fs::File::options().write(true).open(scene.path().join(name)).unwrap();
         file.write_all_at(bytes, at).unwrap();
         lose(&scene, 0);
         assert_eq!(loss_in(scene.path()), None, "{name} {at}");
+        assert_eq!((copy.update(), copy.dropped().len()), ((1, None), 0), "{name} {at}");
         scene.open().unwrap().close().unwrap();
         assert_eq!(loss_in(scene.path()), None, "{name} {at}");
         lose(&scene, 1);
@@ -224,6 +252,27 @@ fn no_queue_offset_of_a_lost_file_is_given_again() {
     }
 }
 
+#[test]
+fn a_lost_file_that_nothing_had_counted_before_a_kill_must_be_accepted() {
+    let mut scene = Scene::new(FlushMode::Async);
+    scene.options.consume_queue_enable = false;
+    let store = scene.open().unwrap();
+    let checkpoint = fs::read(scene.path().join("checkpoint")).unwrap();
+    store.append(&Message::new("quiet", b"only")).unwrap();
+    fill(&store, COUNT, BODY_BYTES);
+    let killed = scene.copy();
+    fs::write(killed.path().join("checkpoint"), checkpoint).unwrap();
+    fs::remove_file(killed.path().join("topicqueuetable")).if_exists().unwrap();
+    lose(&killed, 0);
+    let copy = Backup::of(&killed);
+    for refused in [killed.open(), Store::open(copy.1.path(), &killed.options)] {
+        let error = refused.unwrap_err();
+        assert!(error.to_string().contains("would be given again"), "{error}");
+    }
+    accept(&killed);
+    assert_eq!(bodies(&killed.open().unwrap()).len(), COUNT - 3);
+}
+
 /// A backup of a scene.
 struct Backup<'a>(&'a Scene, tempfile::TempDir);
 
@@ -272,6 +321,41 @@ fn a_backup_keeps_its_copy_of_a_lost_file() {
             assert_eq!(copy.update(), (2, None));
             assert!(copy.dropped() == lost);
         }
+    }
+}
+
+#[test]
+fn a_backup_keeps_the_file_of_an_earlier_loss() {
+    let scene = written(true);
+    let [early, late] = [(); 2].map(|()| Backup::of(&scene));
+    let lost = [0, SEGMENT].map(|start| fs::read(scene.file(start)).unwrap());
+    lose(&scene, 0);
+    accept(&scene);
+    lose(&scene, 1);
+    assert_eq!(early.update(), (1, None));
+    assert!(early.dropped() == lost[..1]);
+    accept(&scene);
+    remove_before(&scene.open().unwrap(), 3);
+    assert_eq!(late.update(), (3, None));
+    let dropped = late.dropped();
+    assert!(dropped.len() == 2 && lost.iter().all(|file| dropped.contains(file)));
+}
+
+#[test]
+fn a_backup_keeps_a_file_that_was_lost_with_the_checkpoint() {
+    for is_opened in [false, true] {
+        let scene = written(true);
+        let [copy, late] = [(); 2].map(|()| Backup::of(&scene));
+        let lost = [fs::read(scene.file(0)).unwrap()];
+        lose(&scene, 0);
+        fs::remove_file(scene.path().join("checkpoint")).unwrap();
+        if is_opened {
+            scene.open().unwrap().close().unwrap();
+        }
+        assert_eq!(copy.update(), (1, None));
+        remove_before(&scene.open().unwrap(), 2);
+        assert_eq!(late.update(), (2, None));
+        assert!(copy.dropped() == lost && late.dropped() == lost);
     }
 }
 

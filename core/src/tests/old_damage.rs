@@ -213,6 +213,36 @@ fn a_copy_of_an_open_store_keeps_what_the_store_keeps() {
 }
 
 #[test]
+fn a_lost_sector_in_a_copy_is_not_taken_for_a_gap_from_copying() {
+    const SECTOR: u64 = 8192 - 512;
+    for has_queues in [false, true] {
+        let scene = new_scene(has_queues);
+        scene.disk.identify_files();
+        let store = scene.open().unwrap();
+        let mut placed = append(&scene, &store, 0..1);
+        let body = vec![7; (SECTOR + 1000 - 2 * store.max_offset().get()) as usize];
+        placed.push(store.append(&Message::new("busy", &body).tag("new")).unwrap());
+        placed.extend(append(&scene, &store, 2..30));
+        assert_eq!(placed[2].physical_offset.get(), SECTOR);
+        let [mut of_killed, of_running] = [(); 2].map(|()| {
+            let copy = scene.copy();
+            copy.disk.identify_files();
+            copy.overwrite(SECTOR, &[0; 512]);
+            copy
+        });
+        let error = of_killed.open().unwrap_err();
+        assert!(error.to_string().contains("damage or a gap from copying"), "{error}");
+        for_repair(&mut of_killed);
+        check(&of_killed.open().unwrap(), &placed, &(2..3), &format!("queues {has_queues}"));
+
+        // The checkpoint was copied after a later append.
+        let last = &placed[29];
+        of_running.overwrite(last.physical_offset.get(), &vec![0; last.size_bytes as usize]);
+        assert_eq!(of_running.open().unwrap().max_offset().get(), SECTOR);
+    }
+}
+
+#[test]
 fn a_queue_of_inner_batches_is_built_over_a_lost_one() {
     let mut scene = new_scene(false);
     let store = scene.open().unwrap();

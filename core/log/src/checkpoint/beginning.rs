@@ -15,8 +15,8 @@ use crate::sys::disk::Disk;
 use crate::types::status::Status;
 
 const MAGIC: &[u8; 8] = b"CAIRNBEG";
-/// Three offsets, the flags, and a checksum.
-pub(super) const BEGINNING_BYTES: usize = 32;
+/// Four offsets, the flags, and a checksum.
+pub(super) const BEGINNING_BYTES: usize = 40;
 const IS_ACCEPTED: u8 = 1;
 /// The size of RocketMQ's fields.
 const FIELDS_BYTES: usize = 40;
@@ -30,6 +30,8 @@ pub struct Beginning {
     pub first_offset: u64,
     lost_from: u64,
     lost_to: u64,
+    /// Of a file before this physical offset, it is not known whether it was removed or lost.
+    doubtful_to: u64,
     /// Whether an operator has accepted the loss.
     is_accepted: bool,
 }
@@ -39,33 +41,48 @@ impl Beginning {
     /// `first_file`, because a removal is recorded before it happens.
     pub fn read(disk: &dyn Disk, store_path: &Path, first_file: u64) -> Result<Self> {
         let unknown = Self { first_offset: first_file, ..Self::default() };
-        // An opening sets the mark after it has written the checkpoint.
-        if first_file == 0 || !LockMark::is_set(disk, store_path)? {
+        if first_file == 0 {
             return Ok(unknown);
         }
+        // An opening sets the mark after it has written the checkpoint.
+        let is_marked = LockMark::is_set(disk, store_path)?;
+        let mut doubtful_to = first_file;
         for _ in 0..READINGS {
-            let notes = super::read(disk, store_path)?.and_then(|known| known.notes);
-            let Some(notes) = notes else { continue };
+            let Some(known) = super::read(disk, store_path)? else { continue };
+            // RocketMQ or an earlier version may have had the store.
+            if !is_marked || known.notes.is_some() {
+                doubtful_to = 0;
+            }
+            let Some(notes) = known.notes else { continue };
             let Some(mut recorded) = notes.beginning else { continue };
+            if !is_marked {
+                return Ok(Self { doubtful_to: recorded.removed_from(), ..unknown });
+            }
             // A store that removes files can have done so after its checkpoint was copied.
-            if recorded.first_offset > 0 && notes.copied && AbortMarker::exists(disk, store_path)? {
+            let lacks_files = (1..first_file).contains(&recorded.first_offset);
+            if lacks_files && notes.copied && AbortMarker::exists(disk, store_path)? {
                 recorded.first_offset = first_file;
+                recorded.doubtful_to = first_file;
             }
             return Ok(recorded);
         }
-        Ok(unknown)
+        Ok(Self { doubtful_to, ..unknown })
     }
 
     /// The note for a log whose oldest file is found at this physical offset. Files may have been
     /// lost, or put back.
     #[must_use]
     pub fn found_at(self, first_file: u64) -> Self {
-        let whole = Self { first_offset: first_file, ..Self::default() };
-        if first_file > self.first_offset {
-            let lost_from = if self.has_open_loss() { self.lost_from } else { self.first_offset };
-            Self { lost_from, lost_to: first_file, ..whole }
+        let doubtful_to = self.doubtful_to.min(first_file);
+        let whole = Self { first_offset: first_file, doubtful_to, ..Self::default() };
+        if first_file > self.first_offset && !self.has_open_loss() {
+            let doubtful_to = self.removed_from();
+            Self { lost_from: self.first_offset, lost_to: first_file, doubtful_to, ..whole }
+        } else if first_file > self.first_offset {
+            Self { lost_from: self.lost_from, lost_to: first_file, ..whole }
         } else if first_file > self.lost_from {
-            Self { first_offset: first_file, lost_to: self.lost_to.min(first_file), ..self }
+            let lost_to = self.lost_to.min(first_file);
+            Self { first_offset: first_file, lost_to, doubtful_to, ..self }
         } else {
             whole
         }
@@ -74,6 +91,16 @@ impl Beginning {
     /// The physical offsets of the files that were lost last, also after that was accepted.
     pub fn lost(self) -> Range<u64> {
         self.lost_from..self.lost_to
+    }
+
+    /// Whether the missing file that began at a physical offset is not known to have been removed.
+    pub fn may_have_lost(self, start: u64) -> bool {
+        start < self.doubtful_to || self.lost().contains(&start)
+    }
+
+    /// All missing files from this physical offset on were removed.
+    fn removed_from(self) -> u64 {
+        self.doubtful_to.max(self.lost_to)
     }
 
     /// Whether files are lost, and no operator has accepted that.
@@ -99,7 +126,7 @@ impl Beginning {
     /// The checksum also covers RocketMQ's fields in the `file`. So the note is void after its
     /// appends, also in a copy that lacks `lock`.
     pub(super) fn encode(self, file: &[u8]) -> Vec<u8> {
-        let offsets = [self.first_offset, self.lost_from, self.lost_to];
+        let offsets = [self.first_offset, self.lost_from, self.lost_to, self.doubtful_to];
         let mut block = offsets.map(u64::to_be_bytes).concat();
         block.extend(u32::from(u8::from(self.is_accepted) * IS_ACCEPTED).to_be_bytes());
         let fields = file.get(..FIELDS_BYTES).unwrap_or_default();
@@ -113,7 +140,8 @@ impl Beginning {
             first_offset: offset(0)?,
             lost_from: offset(8)?,
             lost_to: offset(16)?,
-            is_accepted: *block.get(27)? & IS_ACCEPTED != 0,
+            doubtful_to: offset(24)?,
+            is_accepted: *block.get(35)? & IS_ACCEPTED != 0,
         };
         block.starts_with(&note.encode(file)).then_some(note)
     }

@@ -3,9 +3,16 @@
 //! The program that made the copy read pages that ended with free space. When it read the next
 //! page, the writer had filled all of them. So the gap begins inside a page, with a record that has
 //! no size yet, and has zeros that end with a page. After that comes the end of another record.
+//!
+//! A disk loses whole sectors. So if the record begins with a sector, the same bytes can be damage
+//! in the copy of a killed store.
 
 use std::ops::Range;
 
+use super::last_shutdown::PROPERTIES_LENGTH_BYTES;
+use super::walk::used_range;
+use crate::checkpoint::Notes;
+use crate::files::codec::SECTOR_BYTES;
 use crate::files::mapped::MappedFileQueue;
 
 /// The size of a page. Programs that copy files read whole pages.
@@ -24,6 +31,27 @@ pub(super) fn is_gap_of_copy(log: &MappedFileQueue, gap: Range<u64>) -> bool {
     let within = usize::try_from(gap.start - pin.file().start()).unwrap_or(0);
     files_end - pin.file().start() <= GROWING_FILES * log.file_size_bytes()
         && has_zeros_of_gap(pin.bytes(), within.next_multiple_of(PAGE_BYTES) - within)
+}
+
+/// Whether lost sectors explain such a gap at `start` just as well. The log was `durable` up to a
+/// physical offset after it.
+pub(super) fn may_be_lost_sectors(
+    log: &MappedFileQueue,
+    start: u64,
+    durable: u64,
+    notes: Option<Notes>,
+) -> bool {
+    // The record before can end with zeros.
+    let within_sector = start % log.file_size_bytes() % SECTOR_BYTES as u64;
+    within_sector <= PROPERTIES_LENGTH_BYTES as u64 && !lacks_durable_end(log, durable, notes)
+}
+
+/// Whether a copied log ends before its checkpoint says. Then its store was running.
+fn lacks_durable_end(log: &MappedFileQueue, durable: u64, notes: Option<Notes>) -> bool {
+    // A record without properties ends with zeros, and so does a full file.
+    let last_used = durable.saturating_sub(PROPERTIES_LENGTH_BYTES as u64 + 1);
+    !durable.is_multiple_of(log.file_size_bytes())
+        && matches!(used_range(log, last_used, notes), Ok(None))
 }
 
 /// The first page of the gap ends at the index `page_end`.

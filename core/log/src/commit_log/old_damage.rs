@@ -11,7 +11,7 @@
 
 use std::ops::Range;
 
-use super::gap_of_copy::is_gap_of_copy;
+use super::gap_of_copy::{is_gap_of_copy, may_be_lost_sectors};
 use super::last_shutdown::LastShutdown;
 use super::message_view::MessageView;
 use super::topics::TopicTable;
@@ -27,6 +27,11 @@ pub(crate) const ACCEPT_UNCOUNTED: &str = "the newest message of a queue may be 
     part, and its queue offset would be given again: `cairnlog recover --truncate` accepts that, \
     and keeps the messages after the damage";
 
+/// The advice for [`OldDamage::possible_gap`].
+pub(crate) const ACCEPT_POSSIBLE_GAP: &str = "this is a copy of a store that was open or killed, \
+    and the zeros are damage or a gap from copying: make the copy with `cairnlog backup`, or \
+    accept them with `cairnlog recover --truncate`, which keeps the messages after them";
+
 /// The old damage that recovery has passed.
 #[derive(Debug, Default)]
 pub struct OldDamage {
@@ -35,6 +40,10 @@ pub struct OldDamage {
     pub places: u64,
     /// The places whose records have lost their topic and queue offset, in the order of the log.
     pub unreadable: Vec<Range<u64>>,
+    /// Whether one of them hides messages that no other file has counted.
+    pub(crate) is_uncounted: bool,
+    /// The first place that can also be a gap from copying an open store.
+    pub(crate) possible_gap: Option<Error>,
 }
 
 /// What decides whether recovery passes a damaged place.
@@ -51,6 +60,7 @@ struct Place {
     range: Range<u64>,
     /// Its messages, if only their bodies are damaged.
     messages: Option<Vec<MessageView>>,
+    may_be_gap: bool,
 }
 
 impl Rules<'_> {
@@ -66,11 +76,14 @@ impl Rules<'_> {
         let mut passed = OldDamage::default();
         // The end and the error of the last place that hides messages.
         let mut last_unreadable = None;
-        while let Some(Place { range, messages }) = self.place_at(walked.end) {
+        while let Some(Place { range, messages, may_be_gap }) = self.place_at(walked.end) {
             let missing = || damage_in_log(self.log, range.start, "a record is missing");
             let error = walked.damage.take().unwrap_or_else(missing);
             passed.first.get_or_insert_with(|| error.clone());
             passed.places += 1;
+            if may_be_gap {
+                passed.possible_gap.get_or_insert_with(|| error.clone());
+            }
             let batch = std::mem::take(&mut walked.open_batch);
             for message in batch.iter().chain(messages.iter().flatten()) {
                 walked.count(message, topics);
@@ -88,9 +101,11 @@ impl Rules<'_> {
         let is_ahead = self.before.is_copy_of_open() && self.counted_to > walked.end;
         if let Some((end, error)) = last_unreadable
             && (end > self.counted_to || is_ahead)
-            && !self.options.accepts_old_damage
         {
-            return Err(error.advise(ACCEPT_UNCOUNTED));
+            if !self.options.accepts_old_damage {
+                return Err(error.advise(ACCEPT_UNCOUNTED));
+            }
+            passed.is_uncounted = true;
         }
         Ok((walked, passed))
     }
@@ -104,9 +119,11 @@ impl Rules<'_> {
         }
         let range = position..find_record(self.log, position + 1..durable + 1)?;
         let messages = with_damaged_bodies(self.log, range.clone());
-        let is_from_copying = self.before.is_copy_of_open()
-            && (self.log.is_pending_at(position) || is_gap_of_copy(self.log, range.clone()));
-        (!is_from_copying).then_some(Place { range, messages })
+        let is_copy = self.before.is_copy_of_open();
+        let may_be_gap = is_copy && is_gap_of_copy(self.log, range.clone());
+        let is_from_copying = is_copy && self.log.is_pending_at(position)
+            || may_be_gap && !may_be_lost_sectors(self.log, position, durable, self.before.notes);
+        (!is_from_copying).then_some(Place { range, messages, may_be_gap })
     }
 }
 

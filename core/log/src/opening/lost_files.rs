@@ -9,7 +9,7 @@ use super::FoundLog;
 use crate::checkpoint::Beginning;
 use crate::commit_log::TopicTable;
 use crate::commit_log::old_damage::ACCEPT_UNCOUNTED;
-use crate::commit_log::presence::RESTORE_OR_ACCEPT;
+use crate::commit_log::presence::{RESTORE_OR_ACCEPT, has_queues};
 use crate::commit_log::recover::RecoveryReport;
 use crate::files::mapped::MappedFileQueue;
 use crate::options::StoreOptions;
@@ -36,12 +36,14 @@ impl LostFiles {
         Ok(Self { beginning, are_new: first_file > recorded.first_offset, error })
     }
 
-    /// Fails if the files that had counted their messages are lost, too. Those that are left have
-    /// counted the log up to `counted_to`.
+    /// Fails if no other file has counted their messages. Those files have counted the log up to
+    /// `counted_to`.
     pub(super) fn check_counted(&self, found: FoundLog<'_>, counted_to: u64) -> Result<()> {
         let durable = found.before.notes.map_or(0, |notes| notes.durable_offset);
         let end = self.beginning.lost().end;
-        let is_uncounted = self.are_new && counted_to < end && end <= durable;
+        // After a kill, the queues are ahead of the checkpoint, and keep what is before the log.
+        let is_in_queues = || durable < end && has_queues(&**found.disk, found.path);
+        let is_uncounted = self.are_new && counted_to < end && !is_in_queues();
         match &self.error {
             Some(error) if is_uncounted && !found.options.accepts_old_damage => {
                 Err(error.clone().advise(ACCEPT_UNCOUNTED))

@@ -42,6 +42,7 @@ use crate::checkpoint::{
 use crate::commit_log::foreign::check_owner;
 use crate::commit_log::last_shutdown::LastShutdown;
 use crate::commit_log::next_offsets::SavedOffsets;
+use crate::commit_log::old_damage::ACCEPT_POSSIBLE_GAP;
 use crate::commit_log::presence::{
     check_is_no_part, find_files, has_store, log_directories, not_found,
 };
@@ -386,12 +387,20 @@ fn decide_of_copy<D: DerivedFiles>(
 ) -> Result<Option<(D, TopicTable, Plan)>> {
     let mut options = found.options.clone();
     options.damage_policy = DamagePolicy::Refuse;
-    options.accepts_old_damage = false;
+    options.accepts_old_damage = true;
     let (mut derived, start) = D::look(found, None)?;
     let topics = TopicTable::default();
     let known = KnownPart { start, counted_to: saved.counted_to() };
     match recover::plan(found.log, &options, found.before, known, &topics, reporter) {
         Ok(plan) => {
+            if let Some(error) = &plan.old_damage.possible_gap
+                && found.options.damage_policy == DamagePolicy::Refuse
+            {
+                return Err(error.clone().advise(ACCEPT_POSSIBLE_GAP));
+            }
+            if plan.old_damage.is_uncounted {
+                return Ok(None);
+            }
             derived.plan(found, plan.end)?;
             Ok(Some((derived, topics, plan)))
         }

@@ -174,9 +174,16 @@ impl ReadableLog {
             let range = reverse_range(files, options, end.as_deref())?;
             commit_log::open_reverse(files, &self.scans, range, crc)
         } else {
-            let from = self.start_of_scan(from_offset.unwrap_or_default())?;
-            let until = until.map_or(u64::MAX, PhysicalOffset::get);
-            commit_log::open_scan(files, from, crc)?.ending_at(until)
+            let from = from_offset.unwrap_or_default();
+            let start = self.start_of_scan(from);
+            let scan = match start.and_then(|start| commit_log::open_scan(files, start, crc)) {
+                // Its first step skips the lost files, and reports them.
+                Err(error) if skips && error.status() == Status::MissingFile => {
+                    Scan::new(files, from, crc)
+                }
+                opened => opened?,
+            };
+            scan.ending_at(until.map_or(u64::MAX, PhysicalOffset::get))
         };
         if skips {
             scan = scan.skipping_damage(&self.scans);

@@ -155,7 +155,7 @@ pub fn open_tail(
 }
 
 impl Scan {
-    fn new(queue: &Arc<MappedFileQueue>, from: PhysicalOffset, crc: CrcCheck) -> Self {
+    pub(crate) fn new(queue: &Arc<MappedFileQueue>, from: PhysicalOffset, crc: CrcCheck) -> Self {
         Self {
             queue: Arc::clone(queue),
             cursor: Cursor::new(from.get(), crc),

@@ -18,33 +18,54 @@ impl Scan {
     }
 
     /// The damaged ranges of the log that the scan has skipped so far, in the order in which it met
-    /// them. Each is in one log file. A range never changes once it is in the list.
+    /// them. Each is in one log file, or before the oldest one if files are lost there. A range
+    /// never changes once it is in the list.
     #[must_use]
     pub fn skipped(&self) -> &[Range<PhysicalOffset>] {
         &self.skipped
     }
 
     /// Moves past the damage for which the last step has failed. Returns that `error` if the scan
-    /// does not skip, or if the cause is not in the bytes of the log.
+    /// does not skip, or if the cause is neither in the bytes of the log nor a lost oldest file.
     #[cold]
     pub(super) fn skip(&mut self, error: Error) -> Result<()> {
-        let context = self.skipping.clone().filter(|_| error.status() == Status::Corruption);
-        let Some(context) = context else { return Err(error) };
+        let Some(context) = self.skipping.clone() else { return Err(error) };
+        let lost = self.lost_part(&error);
+        if lost.is_none() && error.status() != Status::Corruption {
+            return Err(error);
+        }
         // The log can also have been replaced, which has the same status.
         self.follower.as_ref().map_or(Ok(()), |follower| follower.check())?;
-        let range = match self.unpacking.as_mut().and_then(|unpacking| unpacking.skip()) {
-            Some(pack) => pack,
-            None if self.is_reverse() => self.skip_backwards(),
-            None => self.skip_forwards()?,
+        let range = if let Some(lost) = lost.clone() {
+            self.cursor.move_to(if self.is_reverse() { self.until } else { lost.end });
+            self.on_boundary = true;
+            lost
+        } else if let Some(pack) = self.unpacking.as_mut().and_then(|unpacking| unpacking.skip()) {
+            pack
+        } else if self.is_reverse() {
+            self.skip_backwards()
+        } else {
+            self.skip_forwards()?
         };
         if range.is_empty() {
-            return Err(error);
+            return if lost.is_some() { Ok(()) } else { Err(error) };
         }
         context.skipped_bytes.fetch_add(range.end - range.start, Ordering::Relaxed);
         let what = "a scan has skipped a damaged part of the log, and lacks its messages";
         tracing::warn!(from = range.start, to = range.end, %error, "{what}");
         self.skipped.push(PhysicalOffset::new(range.start)..PhysicalOffset::new(range.end));
         Ok(())
+    }
+
+    /// What the scan lacks before the oldest file, if the `error` is that files are lost there.
+    fn lost_part(&self, error: &Error) -> Option<Range<u64>> {
+        let lost_from = error.offset().filter(|_| error.status() == Status::MissingFile)?;
+        let first = self.queue.removed_up_to(lost_from)?;
+        let position = self.cursor.position;
+        let (start, end) =
+            if self.is_reverse() { (self.until, position) } else { (position, self.until) };
+        // 0 stands for the oldest message that retention has left.
+        Some(if start == 0 { lost_from } else { start }..end.min(first))
     }
 
     /// Moves to the next intact record or blank, and returns the range before it. If there is none,
