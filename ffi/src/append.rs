@@ -288,8 +288,9 @@ pub unsafe extern "C" fn cairn_store_append_async(
 ///
 /// `items` comes from `cairn_batch_items_bytes` or a RocketMQ client. `shared` has what all
 /// messages have in common: topic, queue, system flags, addresses, tag, keys and properties. Its
-/// body and flag are ignored. An item must not have another tag, other keys or another value of a
-/// property than `shared`. `out_result` can be NULL.
+/// body is ignored. Its flag must be 0, or that of an item. An item must not have another tag,
+/// other keys or another value of a property than `shared`, and no reserved property such as
+/// `TIMER_DELAY_SEC`. `out_result` can be NULL.
 ///
 /// If `shared` has `CAIRN_ANY_QUEUE` and no keys, and all items have the same first key, the batch
 /// goes to the queue of this key.

@@ -1,6 +1,6 @@
 //! Encodes a batch as a client does, one item after the other.
 
-use engine::{Input, Message, Result, encode_batch, encode_batch_item};
+use engine::{ANY_QUEUE, BatchEncoder, Input, Message, Result, encode_batch_item};
 
 use crate::boundary;
 use crate::error::cairn_error;
@@ -13,13 +13,15 @@ use crate::text::cairn_bytes;
 /// `cairn_store_append_packed`.
 pub struct cairn_batch_items {
     bytes: Vec<u8>,
+    /// The topic and the queue that its messages have named.
+    place: Option<(String, i32)>,
 }
 
 /// Makes an empty batch.
 #[unsafe(no_mangle)]
 pub extern "C" fn cairn_batch_items_new() -> *mut cairn_batch_items {
     value!(std::ptr::null_mut(), {
-        let items = cairn_batch_items { bytes: Vec::new() };
+        let items = cairn_batch_items { bytes: Vec::new(), place: None };
         Some(Box::into_raw(Box::new(items)))
     })
 }
@@ -50,9 +52,9 @@ pub unsafe extern "C" fn cairn_batch_items_add(
 /// Adds a message to a batch for this store: its body, flag, tag, keys and properties. Pass its
 /// topic, queue and `wait_mode` to the append.
 ///
-/// Gives `CAIRN_STATUS_BATCH_ILLEGAL` if the message has any other field, such as a delay or a born
-/// time, and soon after the batch has passed `max_message_size_bytes`. After a failure, `items` is
-/// as it was.
+/// Gives `CAIRN_STATUS_BATCH_ILLEGAL` if the message has another topic or queue than an earlier
+/// one, or any other field, such as a delay or a born time, and soon after the batch has passed
+/// `max_message_size_bytes`. After a failure, `items` is as it was.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_store_add_to_batch(
@@ -102,12 +104,20 @@ unsafe fn add_message(
     let before = items.bytes.len();
     let encode = |message: &Message<'_>| {
         writer.check_growth(input, before..before + message.body.len())?;
-        encode_batch(&[*message])
+        let (topic, queue_id) = match &items.place {
+            None => (message.topic, message.queue_id),
+            Some((topic, ANY_QUEUE)) => (topic.as_str(), message.queue_id),
+            Some((topic, queue_id)) => (topic.as_str(), *queue_id),
+        };
+        let mut encoder = BatchEncoder::exact(Message::new(topic, &[]).queue_id(queue_id));
+        encoder.add(message)?;
+        Ok((encoder.into_items(), (topic.to_owned(), queue_id)))
     };
     // SAFETY: the caller guarantees that the message's data is readable during the call.
-    let item = unsafe { parts.with_message(UseTopic::Yes, encode) }?;
+    let (item, place) = unsafe { parts.with_message(UseTopic::Yes, encode) }?;
     writer.check_growth(input, before..before + item.len())?;
     items.bytes.extend(item);
+    items.place = Some(place);
     Ok(())
 }
 

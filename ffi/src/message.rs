@@ -72,7 +72,8 @@ pub struct cairn_message {
     /// The number of keys.
     pub key_count: usize,
     /// More properties. With the tag and the keys, they have at most 32767 bytes. An append
-    /// refuses the names on which RocketMQ acts, such as `WAIT` and `DELAY`.
+    /// refuses the names on which RocketMQ acts, such as `WAIT` and `DELAY`. The prefix `CAIRN_`
+    /// belongs to the store. A tag and keys replace the properties `TAGS` and `KEYS`.
     pub properties: *const cairn_property,
     /// The number of these properties.
     pub property_count: usize,

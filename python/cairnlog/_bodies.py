@@ -32,7 +32,7 @@ _JSON = _Encoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"))
 
 @final
 class EncodedItems(bytes):
-    """The result of ``encode_batch`` for messages that have more fields than their items."""
+    """The result of ``encode_batch``, with the topic and the other fields of all its messages."""
 
     shared: Message
 

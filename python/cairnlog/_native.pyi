@@ -2600,6 +2600,8 @@ class Store(ReadableStore):
         """Appends as `append_many` does, and leaves the wait for the sync to the caller."""
     def _give_up_on_stalled_leader(self) -> None:
         """From now on, calls fail if the leader is stalled, as they do during `close`."""
+    def _bytes_of(self, body: object) -> bytes:
+        """Converts a body, unless it is far too large for this store."""
     def _append_to_group(self, group: CompletionGroup, token: int, message: Message) -> None:
         """Appends a message. The store passes the result to `group`, with `token`."""
     def queue(self, topic: str, queue_id: int) -> QueueAppender:

@@ -358,7 +358,7 @@ class AsyncStore(AsyncReadableStore):
         """
         message = Message(
             topic,
-            body,
+            body if type(body) is bytes else self._store._bytes_of(body),
             queue_id=queue_id,
             tag=tag,
             keys=keys,
@@ -396,7 +396,9 @@ class AsyncStore(AsyncReadableStore):
         order in which their calls begin. If the call is cancelled, the message may or may not be in
         the log.
         """
-        request = SendRequest(partial(Message, topic, body, **fields), self._begin_append)
+        request = SendRequest(
+            lambda: Message(topic, self._store._bytes_of(body), **fields), self._begin_append
+        )
         coroutine = self._send(request)
         coroutine.__qualname__ = "AsyncStore.send"  # type: ignore[attr-defined]
         self._order.announce(request, coroutine)

@@ -19,9 +19,9 @@ fn encoded_items(py: Python<'_>) -> PyResult<&Bound<'_, PyAny>> {
 
 /// Encodes `Message` objects for `Store.append_batch`, `append_packed` and `append_inner_batch`.
 ///
-/// The bytes have only body, flag, tag, keys and properties of each message. The append names the
-/// topic. It gets the other fields that all messages have, such as their queue, from the returned
-/// object. If you copy or send its bytes, pass these fields to the append.
+/// The bytes have only body, flag, tag, keys and properties of each message. The append must name
+/// their topic. It gets the other fields that all messages have, such as their queue, from the
+/// returned object. If you copy or send its bytes, pass these fields to the append.
 ///
 /// Raises InvalidMessageError if the messages differ in such a field, or have a delay.
 ///
@@ -48,15 +48,12 @@ pub(crate) fn encode_batch<'py>(
         bytes.copy_from_slice(batch.items);
         Ok(())
     })?;
-    if batch.shared == unset {
-        return Ok(bytes);
-    }
     let items = encoded_items(py)?.call1((bytes,))?;
     items.setattr(intern!(py, "shared"), first.get().with_only_shared(py, &batch.shared))?;
     Ok(items.cast_into()?)
 }
 
-/// The fields that the messages in a result of `encode_batch` have in common, if there are any.
+/// The fields that the messages in a result of `encode_batch` have in common.
 pub(crate) fn shared_of_encoded<'py>(
     items: &Bound<'py, PyAny>,
 ) -> PyResult<Option<Bound<'py, Message>>> {

@@ -5,7 +5,7 @@ use std::ops::Range;
 use cairnlog::{Input, Store};
 use pyo3::intern;
 use pyo3::prelude::*;
-use pyo3::types::{PyDict, PyList, PyMemoryView, PyString, PyTuple};
+use pyo3::types::{PyDict, PyFloat, PyInt, PyList, PyMapping, PyMemoryView, PyString, PyTuple};
 
 use crate::errors::OrRaise;
 
@@ -31,22 +31,33 @@ impl<'s> SizeLimit<'s> {
     }
 }
 
-/// Fails if the bytes of a buffer, a text, or the JSON of a dict or list would be too large.
+/// Fails if the bytes of a buffer, a text, or the JSON of a mapping or list would be too large.
 pub(crate) fn check_size(body: &Bound<'_, PyAny>, limit: SizeLimit<'_>) -> PyResult<()> {
     let py = body.py();
+    let mut count = Count { bytes: 0, limit, is_too_deep: false };
     if body.is_instance_of::<PyString>()
         || body.is_instance_of::<PyDict>()
         || body.is_instance_of::<PyList>()
     {
-        return Count { bytes: 0, limit, is_too_deep: false }.add(body, 0);
+        return count.add(body, 0);
     }
     match PyMemoryView::from(body) {
         Ok(buffer) => limit.check(py, 0..buffer.getattr(intern!(py, "nbytes"))?.extract()?),
+        Err(_) if is_mapping(body) => count.add(body, 0),
         Err(_) => Ok(()),
     }
 }
 
-/// Counts one byte for each character, and one for each element of a dict, list or tuple.
+/// Asks `collections.abc` only about rare values, because that is slow.
+fn is_mapping(value: &Bound<'_, PyAny>) -> bool {
+    let is_scalar = value.is_instance_of::<PyString>()
+        || value.is_instance_of::<PyInt>()
+        || value.is_instance_of::<PyFloat>()
+        || value.is_none();
+    !is_scalar && value.is_instance_of::<PyMapping>()
+}
+
+/// Counts one byte for each character, and one for each key, value and element.
 struct Count<'s> {
     bytes: usize,
     limit: SizeLimit<'s>,
@@ -67,12 +78,15 @@ impl Count<'_> {
         self.limit.check(value.py(), before..self.bytes)?;
         let add = |element: Bound<'_, PyAny>| self.add(&element, depth + 1);
         if let Ok(dict) = value.cast::<PyDict>() {
-            // A list of the values, because another thread could change the dict meanwhile.
-            dict.values().iter().try_for_each(add)
+            // These are lists, because another thread could change the dict meanwhile.
+            dict.keys().iter().chain(dict.values()).try_for_each(add)
         } else if let Ok(list) = value.cast::<PyList>() {
             list.iter().try_for_each(add)
         } else if let Ok(tuple) = value.cast::<PyTuple>() {
             tuple.iter().try_for_each(add)
+        } else if is_mapping(value) {
+            let mapping = value.cast::<PyMapping>()?;
+            mapping.keys()?.iter().chain(mapping.values()?).try_for_each(add)
         } else {
             Ok(())
         }

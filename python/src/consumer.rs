@@ -5,8 +5,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use cairnlog::{
-    ConsumeMode, ConsumerOptions, Error, ListenerLoop, OptionInfo, Origin, Polled, PushOptions,
-    StartFrom, Status,
+    ConsumeMode, ConsumerOptions, Error, Input, ListenerLoop, OptionInfo, Origin, Polled,
+    PushOptions, StartFrom, Status,
 };
 use pyo3::exceptions::{PyBaseException, PyTypeError};
 use pyo3::prelude::*;
@@ -16,6 +16,7 @@ use pyo3::types::{PyDict, PyMapping, PyString, PyTuple};
 use crate::argument::keyword;
 use crate::blocking::{self, Limit};
 use crate::body::Body;
+use crate::body_size::SizeLimit;
 use crate::errors::{OrRaise, causes, exception, invalid_argument, is_failure, is_stop, traceback};
 use crate::read::{self, FilterArgument};
 use crate::shutdown;
@@ -629,11 +630,13 @@ impl Delivery {
     /// `result_ttl_ms`. Storing it waits and fails like an append, but can use the space that a
     /// full disk keeps for finishing jobs. A cluster refuses it.
     #[pyo3(signature = (*, result=None))]
-    fn acknowledge(&self, py: Python<'_>, result: Option<Body<'_>>) -> PyResult<bool> {
-        let Some(result) = result.as_ref().map(Body::as_bytes) else {
-            return self.consumer.get().complete(py, &self.delivery);
-        };
-        self.consumer.get().check_member(py)?;
+    fn acknowledge(&self, py: Python<'_>, result: Option<&Bound<'_, PyAny>>) -> PyResult<bool> {
+        let consumer = self.consumer.get();
+        let Some(result) = result else { return consumer.complete(py, &self.delivery) };
+        consumer.check_member(py)?;
+        let limit = SizeLimit::new(consumer.store.get().engine(), Input::Body);
+        let result = Body::within("result", result, limit)?;
+        let result = result.as_bytes();
         blocking::run(py, || self.delivery.acknowledge_with_result(result)).or_raise(py)
     }
 

@@ -181,7 +181,7 @@ def test_many_stop_at_the_first_refusal_and_tell_what_was_stored(open_store: Ope
 
 def test_a_batch_becomes_consecutive_records(store: Store) -> None:
     items = cairnlog.encode_batch(
-        Message("ignored", body, tag="t", keys=["k"], properties={"p": "v"}, flag=5)
+        Message("orders", body, tag="t", keys=["k"], properties={"p": "v"}, flag=5)
         for body in (b"a", b"b", b"c")
     )
     placed = store.append_batch("orders", items, queue_id=2)
@@ -194,7 +194,7 @@ def test_a_batch_becomes_consecutive_records(store: Store) -> None:
 
 
 def test_an_inner_batch_becomes_one_record(store: Store) -> None:
-    items = cairnlog.encode_batch(Message("ignored", body) for body in (b"a", b"b"))
+    items = cairnlog.encode_batch(Message("orders", body) for body in (b"a", b"b"))
     placed = store.append_inner_batch("orders", items)
     (found,) = store.scan()
     assert bytes(found.body) == items
@@ -203,13 +203,13 @@ def test_an_inner_batch_becomes_one_record(store: Store) -> None:
 
 
 def test_malformed_batches_are_refused(store: Store) -> None:
-    items = cairnlog.encode_batch([Message("ignored", b"a")])
+    items = cairnlog.encode_batch([Message("orders", b"a")])
     for append in (store.append_batch, store.append_inner_batch):
         with pytest.raises(cairnlog.InvalidMessageError) as caught:
             append("orders", items[:-1])
         assert caught.value.status is Status.BATCH_ILLEGAL
     with pytest.raises(cairnlog.InvalidMessageError) as caught:
-        cairnlog.encode_batch([Message("ignored", b"a", properties={"p": ""})])
+        cairnlog.encode_batch([Message("orders", b"a", properties={"p": ""})])
     assert caught.value.status is Status.PROPERTIES_ILLEGAL
 
 
@@ -251,6 +251,15 @@ def test_a_batch_keeps_a_field_that_all_its_messages_have(
     append("orders", encode([one, one]))
     append("orders", encode([one]), **{field: value})
     assert [getattr(message, field) for message in store.scan(unpack=True)] == [value] * 3
+
+
+@pytest.mark.parametrize("call", ["append_batch", "append_inner_batch", "append_packed"])
+def test_encoded_messages_keep_their_topic(store: Store, call: str) -> None:
+    items = cairnlog.encode_batch([Message("invoices", b"a")])
+    with pytest.raises(cairnlog.InvalidMessageError, match="another topic"):
+        getattr(store, call)("orders", items)
+    assert store.max_offset == 0
+    assert getattr(store, call)("orders", bytes(items)).message_count == 1
 
 
 def test_a_batch_has_no_flag(store: Store) -> None:

@@ -8,6 +8,7 @@ import mmap
 import tracemalloc
 from collections.abc import Callable, Iterator
 from pathlib import Path
+from types import MappingProxyType
 from typing import Any
 
 import pytest
@@ -75,15 +76,41 @@ def test_many_messages_end_at_an_oversized_one(directory: Path) -> None:
         assert (caught.value.status, len(caught.value.results)) == (Status.BODY_TOO_LARGE, 1)
 
 
-def test_an_oversized_body_is_not_copied(store: Store) -> None:
+def assert_no_oversized_body_is_copied(take: Callable[[Any], object]) -> None:
     line = "x" * (1 << 20)
-    queue = store.queue("t", 0)
+    lines = {"lines": (line,) * 32}
+    mappings = lines, MappingProxyType(lines), [MappingProxyType(lines)], [{line: 1}] * 32
     with mmap.mmap(-1, 8 * LIMIT_BYTES) as mapped:
-        for body in mapped, line * 32, [line] * 32, {"lines": (line,) * 32}:
+        for body in mapped, line * 32, [line] * 32, *mappings:
             tracemalloc.start()
             try:
-                assert status_of(lambda it=body: store.append("t", it)) is Status.BODY_TOO_LARGE
-                assert status_of(lambda it=body: queue.append(it)) is Status.BODY_TOO_LARGE
+                assert status_of(lambda it=body: take(it)) is Status.BODY_TOO_LARGE
                 assert tracemalloc.get_traced_memory()[1] < LIMIT_BYTES
             finally:
                 tracemalloc.stop()
+
+
+def test_an_oversized_body_is_not_copied(store: Store) -> None:
+    assert_no_oversized_body_is_copied(lambda body: store.append("t", body))
+    assert_no_oversized_body_is_copied(store.queue("t", 0).append)
+
+
+def test_an_oversized_result_is_not_copied(store: Store) -> None:
+    store.append("t", "job")
+    with store.consumer("g", "t", start_from="first") as consumer:
+        job = next(consumer)
+        assert_no_oversized_body_is_copied(lambda body: job.acknowledge(result=body))
+        assert job.acknowledge(result="small")
+
+
+def test_asyncio_copies_no_oversized_body(directory: Path) -> None:
+    loop = asyncio.new_event_loop()
+    store = loop.run_until_complete(AsyncStore.open(directory))
+    try:
+        assert_no_oversized_body_is_copied(lambda body: store.append("t", body))
+        assert_no_oversized_body_is_copied(
+            lambda body: loop.run_until_complete(store.send("t", body))
+        )
+    finally:
+        loop.run_until_complete(store.close())
+        loop.close()

@@ -1,8 +1,8 @@
 //! Properties on which the store would act, or which it would drop.
 
 use cairnlog::{
-    AppendResult, Dialect, EncodedBatch, Message, Outbox, QueueOffset, Result, Status, Store,
-    encode_batch, encode_batch_item,
+    AppendResult, Compression, Dialect, EncodedBatch, Message, Outbox, PROPERTY_PACK, QueueOffset,
+    Result, Status, Store, encode_batch, encode_batch_item,
 };
 
 use crate::common::as_record;
@@ -12,6 +12,10 @@ in_each_role!(
     each_call_refuses_a_reserved_property_and_names_what_to_use,
     the_properties_of_a_message_from_a_broker_can_be_passed_on,
     the_copy_of_a_record_keeps_its_reserved_properties,
+    each_call_refuses_a_value_that_the_store_never_gives_its_own_property,
+    the_properties_of_a_pack_can_be_passed_on,
+    a_batch_refuses_the_reserved_properties_of_an_encoded_item,
+    a_batch_refuses_a_flag_that_none_of_its_messages_has,
 );
 
 const RESERVED: [(&str, &str, &str); 13] = [
@@ -42,7 +46,7 @@ fn each_call(store: &Store, message: &Message<'_>) -> Vec<Result<()>> {
         store.append_if(message, QueueOffset::new(0)),
         store.append_batch(&batch),
         store.append_inner_batch(&batch),
-        store.append_packed(&batch, cairnlog::Compression::Lz4),
+        store.append_packed(&batch, Compression::Lz4),
         store.every("1d", "key", message),
     ];
     let others = [
@@ -96,4 +100,69 @@ fn the_copy_of_a_record_keeps_its_reserved_properties() {
     for (name, value) in properties {
         assert_eq!(found.property(name).as_deref(), Some(value));
     }
+}
+
+fn each_call_refuses_a_value_that_the_store_never_gives_its_own_property() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open_small(directory.path());
+    for name in ["CAIRN_NOTE", "CAIRN_EXPIRES_MS", "CAIRN_UNIQUE", "CAIRN_RULE", "CAIRN_ERRORS"] {
+        let properties = [(name, "x")];
+        for outcome in each_call(&store, &Message::new("t", b"own").properties(&properties)) {
+            let error = outcome.expect_err(name);
+            assert_eq!(error.status(), Status::PropertiesIllegal, "{error}");
+            assert!(error.to_string().contains(name), "{error}");
+        }
+    }
+    assert_eq!(store.max_offset().get(), 0);
+}
+
+fn the_properties_of_a_pack_can_be_passed_on() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open_small(directory.path());
+    let is_pack = |placed: Result<AppendResult>| {
+        let found = store.read_at(placed.unwrap().physical_offset).unwrap();
+        assert_eq!(found.property("trace").as_deref(), Some("7"));
+        found.property(PROPERTY_PACK).is_some()
+    };
+    let other = Message::new("t", &[b'x'; 200]).properties(&[("trace", "7"), (PROPERTY_PACK, "1")]);
+    assert!(!is_pack(store.append_if(&other, QueueOffset::new(0))));
+    assert!(!is_pack(store.append(&other)));
+    assert!(!is_pack(store.append(&other.compression(Compression::Lz4))));
+    let items = &encode_batch(&[other]).unwrap();
+    assert!(!is_pack(store.append_batch(&EncodedBatch { shared: other, items })));
+    assert!(is_pack(store.append(&Message { body: items, ..other })));
+    let no_items = EncodedBatch { shared: other, items: other.body };
+    let refused =
+        [store.append_packed(&no_items, Compression::None), store.append(&as_record(other))];
+    assert_eq!(refused.map(|outcome| outcome.unwrap_err().status()), [Status::BatchIllegal; 2]);
+}
+
+fn a_batch_refuses_the_reserved_properties_of_an_encoded_item() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open_small(directory.path());
+    let shared = Message::new("t", b"");
+    let append = |shared, properties: &str| {
+        let mut items = Vec::new();
+        encode_batch_item(&mut items, 0, b"item", properties.as_bytes()).unwrap();
+        store.append_batch(&EncodedBatch { shared, items: &items })
+    };
+    for name in ["TIMER_DELAY_SEC", "TIMER_OUT_MS", "INNER_MULTI_QUEUE_OFFSET", "__S"] {
+        let properties = format!("{name}\x013\x02");
+        assert_eq!(append(shared, &properties).unwrap_err().status(), Status::PropertiesIllegal);
+    }
+    append(as_record(shared), "TIMER_OUT_MS\x013\x02").unwrap();
+    append(shared, "WAIT\x01false\x02DELAY\x010\x02").unwrap();
+    append(shared, "DELAY\x013\x02TIMER_OUT_MS\x013\x02REAL_TOPIC\x01t\x02REAL_QID\x010").unwrap();
+}
+
+fn a_batch_refuses_a_flag_that_none_of_its_messages_has() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open_small(directory.path());
+    let plain = Message::new("t", b"a");
+    let shared = Message { flag: 7, ..plain };
+    let append = |messages: &[Message<'_>]| {
+        store.append_batch(&EncodedBatch { shared, items: &encode_batch(messages).unwrap() })
+    };
+    assert_eq!(append(&[plain]).unwrap_err().status(), Status::BatchIllegal);
+    assert_eq!(append(&[shared, plain]).unwrap().message_count, 2);
 }

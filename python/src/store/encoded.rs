@@ -1,8 +1,6 @@
 //! Appends batches, which are encoded already or are a list of messages.
 
-use cairnlog::{
-    ANY_QUEUE, BatchEncoder, Compression, EncodedBatch, Error, Input, QueueOffset, Status, Store,
-};
+use cairnlog::{ANY_QUEUE, BatchEncoder, Compression, EncodedBatch, Input, QueueOffset, Store};
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
 use pyo3::types::{PyMapping, PyMemoryView, PyString};
@@ -13,7 +11,7 @@ use crate::batch_items::shared_of_encoded;
 use crate::blocking::acknowledged;
 use crate::body::Body;
 use crate::body_size::SizeLimit;
-use crate::errors::{OrRaise, exception};
+use crate::errors::OrRaise;
 use crate::message::{Fields, Message};
 use crate::threads::share_interpreter;
 
@@ -51,10 +49,6 @@ pub(super) fn append_items(
     };
     let lists = fields.lists();
     let named = fields.message(topic, &[], &lists);
-    if named.flag != 0 && matches!(kind, BatchKind::Plain | BatchKind::At(_)) {
-        let error = Error::new(Status::BatchIllegal, "a batch has no flag");
-        return Err(exception(py, &error.advise("give it to each message")));
-    }
     let is_pack = matches!(kind, BatchKind::Pack(_));
     if items.is_instance_of::<PyString>() || items.cast::<PyMapping>().is_ok() {
         let wanted = if is_pack { "bodies" } else { "messages" };
@@ -66,9 +60,7 @@ pub(super) fn append_items(
     if is_encoded(items) {
         if let Some(common) = shared_of_encoded(items)? {
             let lists = common.get().lists();
-            encoder
-                .share(&cairnlog::Message { topic, ..common.get().lend(&lists) })
-                .or_raise(py)?;
+            encoder.share(&common.get().lend(&lists)).or_raise(py)?;
         }
         let items = Body::within("items", items, limit)?;
         return append(EncodedBatch { items: items.as_bytes(), ..encoder.batch() });

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use cairnlog::{CompletionSink, Error, PhysicalOffset, PushOptions, QueueOffset, Status};
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
-use pyo3::types::{PyDict, PyList, PyString, PyTuple, PyType};
+use pyo3::types::{PyBytes, PyDict, PyList, PyString, PyTuple, PyType};
 
 use super::encoded::{BatchKind, append_items};
 use super::{ReadableStore, Store, StoreReader};
@@ -347,6 +347,11 @@ impl Store {
     ) -> PyResult<AppendResult> {
         let common = CommonFields { queue_id, tag, keys, properties, wait_store_ok };
         append_items(py, &self.engine, BatchKind::Inner, topic, items, &common.with(py, rare)?)
+    }
+
+    /// Converts a body, unless it is far too large for this store.
+    fn _bytes_of<'py>(&self, body: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyBytes>> {
+        Ok(Body::for_store(&self.engine, body)?.0)
     }
 
     /// Appends a message. The store passes the result to `group`, with `token`.

@@ -24,6 +24,23 @@ static void expect(cairn_store *store, cairn_append_result placed, int32_t sys_f
     cairn_batch_free(messages);
 }
 
+static void test_messages_have_one_topic_and_queue(cairn_store *store) {
+    cairn_batch_items *items = cairn_batch_items_new();
+    cairn_message message = message_of("t", TEXT);
+    message.queue_id = CAIRN_ANY_QUEUE;
+    CHECK_OK(cairn_store_add_to_pack(store, items, &message, &error));
+    message.queue_id = 1;
+    CHECK_OK(cairn_store_add_to_pack(store, items, &message, &error));
+    message.queue_id = 2;
+    CHECK_FAILS(CAIRN_STATUS_BATCH_ILLEGAL,
+                cairn_store_add_to_pack(store, items, &message, &error));
+    message = message_of("other", TEXT);
+    message.queue_id = 1;
+    CHECK_FAILS(CAIRN_STATUS_BATCH_ILLEGAL,
+                cairn_store_add_to_batch(store, items, &message, &error));
+    cairn_batch_items_free(items);
+}
+
 int main(int argc, char **argv) {
     directory = directory_argument(argc, argv);
     cairn_store *store = open_store(directory, "packs");
@@ -52,6 +69,7 @@ int main(int argc, char **argv) {
     message.reserved_2 = 1;
     INVALID(cairn_store_append(store, &message, NULL, &error));
     cairn_batch_items_free(items);
+    test_messages_have_one_topic_and_queue(store);
     close_store(store);
     return 0;
 }

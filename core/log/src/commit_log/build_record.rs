@@ -13,6 +13,7 @@ use crate::files::codec::properties::{
 use crate::files::codec::record::{
     BLANK_BYTES, LogRecord, MAX_V1_TOPIC_BYTES, NewRecord, RecordFields, sys_flag,
 };
+use crate::files::codec::reserved::check_item_unreserved;
 use crate::files::codec::{MAX_BATCH_MESSAGES, RecordView, is_name};
 use crate::options::delay_levels::{DelayLevels, has_own_delay};
 use crate::options::{Role, StoreOptions};
@@ -374,11 +375,19 @@ impl RecordBuilder {
             if self.are_new && !(item.properties.is_empty() && shared.properties.is_empty()) {
                 check_unmarked(shared, &item)?;
                 of_all.check(&item)?;
+                if !shared.is_copy_of_record() {
+                    check_item_unreserved(item.properties)?;
+                }
             }
             let properties = properties_of(shared, item.properties);
             let common = self.fields(shared, topic, queue_id, properties);
             let fields = RecordFields { body: item.body, flag: item.flag, ..common };
             records.push(self.checked(fields)?);
+        }
+        // A program can pass one of its messages as what they share.
+        if shared.flag != 0 && records.iter().all(|record| record.fields().flag != shared.flag) {
+            let error = Error::new(Status::BatchIllegal, "a batch has no flag");
+            return Err(error.advise("give it to each message"));
         }
         self.check_fits(records.iter().map(|record| u64::from(record.size_bytes())).sum())?;
         if let Some((_, all_but_last @ [_, ..])) = records.split_last_mut()

@@ -6,7 +6,8 @@ use std::borrow::Cow;
 use super::build_record::{RAISE_SIZE, properties_of};
 use crate::files::codec::compression::MAX_CONTENT_BYTES;
 use crate::files::codec::content::compressed;
-use crate::files::codec::pack::{check_pack, has_pack_mark};
+use crate::files::codec::pack::{check_pack, has_inherited_mark, has_pack_mark};
+use crate::files::codec::properties::PROPERTY_PACK;
 use crate::files::codec::record::sys_flag::{COMPRESSED, COMPRESSION_METHOD};
 use crate::runtime::error::{Error, Result};
 use crate::types::message::{Compression, Message};
@@ -17,6 +18,7 @@ use crate::types::status::Status;
 pub struct StoredBody<'m> {
     message: Message<'m>,
     body: Cow<'m, [u8]>,
+    properties: Cow<'m, [(&'m str, &'m str)]>,
 }
 
 impl<'m> StoredBody<'m> {
@@ -35,7 +37,11 @@ impl<'m> StoredBody<'m> {
         if compresses {
             check_content_size(body.len(), max_bytes)?;
         }
-        if has_pack_mark(&message) {
+        let mut properties = Cow::Borrowed(message.properties);
+        if has_inherited_mark(&message) {
+            // After the compression, the mark would count.
+            properties.to_mut().retain(|(name, _)| *name != PROPERTY_PACK);
+        } else if has_pack_mark(&message) {
             check_pack(&message, properties_of(&message, &[]).length())?;
         }
         if compresses && !body.is_empty() {
@@ -45,11 +51,11 @@ impl<'m> StoredBody<'m> {
                 message.sys_flag = message.sys_flag & !COMPRESSION_METHOD | method;
             }
         }
-        Ok(Self { message, body })
+        Ok(Self { message, body, properties })
     }
 
     pub fn message(&self) -> Message<'_> {
-        Message { body: &self.body, ..self.message }
+        Message { body: &self.body, properties: &self.properties, ..self.message }
     }
 }
 

@@ -163,9 +163,11 @@ fn what_could_not_be_read_back_is_refused() {
             log.append_inner_batch(&EncodedBatch { shared: compressed, items: &items }),
             Status::BatchIllegal,
         ),
-        // A program has copied the properties of a pack to another body.
+        // A program forwards only a part of a pack.
         (
-            log.append(&Message::new("t", b"x").properties(&[(PROPERTY_PACK, "1")])),
+            log.append(
+                &Message::new("t", &items[..items.len() - 1]).properties(&[(PROPERTY_PACK, "1")]),
+            ),
             Status::BatchIllegal,
         ),
     ];
@@ -213,7 +215,8 @@ fn a_batch_refuses_the_mark() {
     let scene = Scene::new(FlushMode::Async);
     let log = scene.open().unwrap();
     let plain = Message::new("t", b"x");
-    let marked = plain.properties(&[(PROPERTY_PACK, "1")]);
+    let pack = three_items(b"x");
+    let marked = Message::new("t", &pack).properties(&[(PROPERTY_PACK, "1")]);
     for (shared, item) in [(plain, marked), (marked, plain)] {
         let items = encode_batch(&[item]).unwrap();
         let refusal = log.append_batch(&EncodedBatch { shared, items: &items }).unwrap_err();

@@ -42,6 +42,9 @@ pub struct Message<'a> {
     /// `TIMER_DELAY_SEC`, and names the field to use. You can still pass on all properties of a
     /// message that you have read. A message with a born time and a born host is the copy of a
     /// record, and can have any property.
+    ///
+    /// The prefix `CAIRN_` belongs to the store, which may refuse or drop such a property. `tag`
+    /// and `keys`, if set, replace the properties `TAGS` and `KEYS`.
     pub properties: &'a [(&'a str, &'a str)],
     /// A number for the program. The store ignores it.
     pub flag: i32,
@@ -382,7 +385,9 @@ pub fn milliseconds(duration: Duration) -> i64 {
 #[derive(Debug, Clone, Copy)]
 pub struct EncodedBatch<'a> {
     /// The fields that all messages share: topic, queue, system flag, addresses, tag, keys and
-    /// properties. The properties are added to those of each item. Body and flag are ignored.
+    /// properties. The properties are added to those of each item. The body is ignored.
+    ///
+    /// A pack or an inner batch gets the flag. `append_batch` refuses one that no item has.
     ///
     /// `append_batch` refuses an item that has another tag, other keys, or another value of a
     /// property than these. In a pack or an inner batch, each item keeps its own.

@@ -112,7 +112,8 @@ impl Writer {
             .collect();
         let encoded = encode(items)?;
         let result = shared.lend(|message| {
-            self.store.append_batch(&EncodedBatch { shared: *message, items: &encoded })
+            let shared = cairnlog::Message { flag: 0, ..*message };
+            self.store.append_batch(&EncodedBatch { shared, items: &encoded })
         })?;
         self.acknowledge(shared, records, result, items.len() as u64)
     }

@@ -3,12 +3,15 @@
 //! A program passes on the properties of a job, for a trace id say. The new message must get
 //! neither the identity, nor the expiry, nor the attempts of that job.
 
+use super::pack::has_inherited_mark;
 use super::properties::table::properties_that_are;
-use super::properties::{PROPERTY_DUE, PROPERTY_JOB, PROPERTY_RULE, PROPERTY_UNIQUE};
+use super::properties::{
+    PROPERTY_DUE, PROPERTY_JOB, PROPERTY_PACK, PROPERTY_RULE, PROPERTY_UNIQUE,
+};
 use super::reserved::{check_unreserved, replacement};
 use crate::runtime::error::Result;
 use crate::types::message::Message;
-use crate::types::names::{HALF_TOPIC, SCHEDULE_TOPIC, TIMER_TOPIC};
+use crate::types::names::{SCHEDULE_TOPIC, TIMER_TOPIC};
 
 /// Whether [`own_properties`] may refuse a property, or leave one out.
 #[inline(always)]
@@ -22,12 +25,9 @@ pub(crate) fn has_store_properties(message: &Message<'_>) -> bool {
 /// The properties of a new message, without those that the store has given to another one. Fails
 /// for a [reserved](super::reserved) one.
 ///
-/// A message with a born time and a born host is the copy of a record from another store, and so is
-/// one to a topic in which messages wait. It can have any property, and loses only what names a
-/// place in that store.
+/// The copy of a record can have any property, and loses only what names a place in its store.
 pub fn own_properties<'m>(message: &Message<'m>) -> Result<Vec<(&'m str, &'m str)>> {
-    let is_record = message.born_timestamp_ms.is_some() && message.born_host.is_some()
-        || [TIMER_TOPIC, SCHEDULE_TOPIC, HALF_TOPIC].contains(&message.topic);
+    let is_record = message.is_copy_of_record();
     if !is_record {
         check_unreserved(message.properties)?;
     }
@@ -43,6 +43,7 @@ pub fn own_properties<'m>(message: &Message<'m>) -> Result<Vec<(&'m str, &'m str
         _ if properties_that_are!(NotAppended).contains(&name) => false,
         PROPERTY_UNIQUE => message.topic == TIMER_TOPIC,
         PROPERTY_RULE => [TIMER_TOPIC, SCHEDULE_TOPIC].contains(&message.topic),
+        PROPERTY_PACK => !has_inherited_mark(message),
         _ if is_record => true,
         _ if properties_that_are!(NotInherited).contains(&name) => false,
         _ if properties_that_are!(NotInheritedFromJob).contains(&name) => !is_of_job,

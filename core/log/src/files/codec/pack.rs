@@ -40,11 +40,15 @@ impl EncodedBatch<'_> {
     pub fn with_pack<T>(
         &self,
         compression: Compression,
-        append: impl FnOnce(&Message<'_>) -> T,
-    ) -> T {
+        append: impl FnOnce(&Message<'_>) -> Result<T>,
+    ) -> Result<T> {
         let others = self.shared.properties.iter().filter(|(name, _)| *name != PROPERTY_PACK);
         let properties: Vec<_> = others.copied().chain([(PROPERTY_PACK, MARK)]).collect();
         let pack = Message { body: self.items, properties: &properties, ..self.shared };
+        // The append would take these items for an ordinary body.
+        if has_inherited_mark(&pack) {
+            check_pack(&pack, 0)?;
+        }
         append(&pack.compression(compression))
     }
 }
@@ -52,6 +56,16 @@ impl EncodedBatch<'_> {
 #[inline]
 pub(crate) fn has_pack_mark(message: &Message<'_>) -> bool {
     message.properties.contains(&(PROPERTY_PACK, MARK))
+}
+
+/// Whether a message has the mark only because a program has passed on the properties of a pack
+/// with another body. A body that begins with an item or is compressed is meant as a pack, and so
+/// is that of a copied record.
+pub(crate) fn has_inherited_mark(message: &Message<'_>) -> bool {
+    has_pack_mark(message)
+        && !message.is_copy_of_record()
+        && message.sys_flag & sys_flag::COMPRESSED == 0
+        && !matches!(BatchItems::new(message.body).next(), Some(Ok(_)))
 }
 
 /// Refuses a message of a batch that has the mark, because nothing checks that it is a pack.

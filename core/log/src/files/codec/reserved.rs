@@ -3,14 +3,25 @@
 //! A program can still pass on all properties of a message that it has read, and copy a record.
 
 use super::properties::{
-    PROPERTY_ATTEMPTS, PROPERTY_CANCELS, PROPERTY_CLUSTER, PROPERTY_DELAY, PROPERTY_DELIVER_MS,
-    PROPERTY_DEQUEUED, PROPERTY_DUE, PROPERTY_ENQUEUED, PROPERTY_LIGHT_QUEUE_OFFSETS,
-    PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_RECORD_CRC, PROPERTY_ROLLED,
-    PROPERTY_SENDER, PROPERTY_TIMER_DELAY_MS, PROPERTY_TIMER_DELAY_SEC, PROPERTY_UNIQUE_KEY,
-    PROPERTY_WAIT, RECORD_CRC_DIGITS,
+    self, PROPERTY_ATTEMPTS, PROPERTY_CANCELS, PROPERTY_CLUSTER, PROPERTY_DELAY,
+    PROPERTY_DELIVER_MS, PROPERTY_DEQUEUED, PROPERTY_DUE, PROPERTY_ENQUEUED,
+    PROPERTY_LIGHT_QUEUE_OFFSETS, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_RECORD_CRC,
+    PROPERTY_ROLLED, PROPERTY_SENDER, PROPERTY_TIMER_DELAY_MS, PROPERTY_TIMER_DELAY_SEC,
+    PROPERTY_UNIQUE_KEY, PROPERTY_WAIT, PropertyIter, RECORD_CRC_DIGITS,
 };
 use crate::runtime::error::{Error, Result};
+use crate::types::message::Message;
+use crate::types::names::{HALF_TOPIC, SCHEDULE_TOPIC, TIMER_TOPIC};
 use crate::types::status::Status;
+
+impl Message<'_> {
+    /// Whether this is the copy of a record from another store: it has a born time and a born host,
+    /// or goes to a topic in which messages wait.
+    pub(crate) fn is_copy_of_record(&self) -> bool {
+        self.born_timestamp_ms.is_some() && self.born_host.is_some()
+            || [TIMER_TOPIC, SCHEDULE_TOPIC, HALF_TOPIC].contains(&self.topic)
+    }
+}
 
 /// What a program can use in the place of a reserved property. `None` for any other property.
 #[inline(always)]
@@ -56,16 +67,74 @@ fn can_be_passed_on(name: &str, value: &str) -> bool {
         || matches!((name, value), (PROPERTY_WAIT, "true") | (PROPERTY_DELAY, "0"))
 }
 
+/// Whether an append would drop this property as one of a read message, although the store writes
+/// no such value. Ids, keys and schedules can be any text.
+fn is_foreign_value(name: &str, value: &str) -> bool {
+    let is_number = |text: &str| text.parse::<i128>().is_ok();
+    match name {
+        properties::PROPERTY_BEGIN
+        | properties::PROPERTY_EARLIER_BOOT
+        | properties::PROPERTY_ENDS
+        | properties::PROPERTY_EXPIRES
+        | properties::PROPERTY_FIRST_OFFSET
+        | properties::PROPERTY_MOVED
+        | properties::PROPERTY_OUTBOX
+        | properties::PROPERTY_OWN_DELAY
+        | properties::PROPERTY_OWN_PRIORITY
+        | properties::PROPERTY_REPLACES
+        | properties::PROPERTY_SNOOZES
+        | properties::PROPERTY_TOPIC_PRIORITIES
+        | properties::PROPERTY_TTL_END => !is_number(value),
+        properties::PROPERTY_UNIQUE => {
+            !value.split_once('+').is_some_and(|(time, span)| is_number(time) && is_number(span))
+        }
+        properties::PROPERTY_RULE => !["debounce", "until-finished", "no-overlap"].contains(&value),
+        properties::PROPERTY_ERRORS => !value.starts_with('['),
+        // Only control records have it, and they are no messages.
+        properties::PROPERTY_CONTROL_KIND => true,
+        _ => false,
+    }
+}
+
+#[cold]
+fn reserved(name: &str, replacement: &str) -> Error {
+    let what =
+        format!("the property {name} is reserved: use {replacement}, or give it another name");
+    Error::new(Status::PropertiesIllegal, what)
+}
+
+/// Refuses the reserved properties of an item that a program has encoded. The store keeps them as
+/// they are. RocketMQ's clients send `WAIT`, and a stored message has its sender, and `DELAY` after
+/// its delay.
+pub(crate) fn check_item_unreserved(encoded: &[u8]) -> Result<()> {
+    let has = |wanted: &str| PropertyIter::new(encoded).find(wanted).is_some();
+    for (name, value) in PropertyIter::new(encoded) {
+        let (Ok(name), Ok(value)) = (str::from_utf8(name), str::from_utf8(value)) else { continue };
+        let Some(replacement) = replacement(name, value) else { continue };
+        let is_idle = match name {
+            PROPERTY_WAIT => true,
+            PROPERTY_DELAY => value == "0" || has(PROPERTY_REAL_TOPIC),
+            _ => can_be_passed_on(name, value) && are_passed_on(&has),
+        };
+        if !is_idle {
+            return Err(reserved(name, &format!("{replacement} of a single message")));
+        }
+    }
+    Ok(())
+}
+
 /// Refuses the reserved properties of a message that is no copy of a record.
 pub(super) fn check_unreserved(properties: &[(&str, &str)]) -> Result<()> {
     let has = |wanted: &str| properties.iter().any(|(name, _)| *name == wanted);
     for (name, value) in properties {
+        if is_foreign_value(name, value) {
+            let what =
+                format!("the property {name} is reserved, as is its prefix: give it another name");
+            return Err(Error::new(Status::PropertiesIllegal, what));
+        }
         let Some(replacement) = replacement(name, value) else { continue };
         if !(can_be_passed_on(name, value) && are_passed_on(&has)) {
-            let what = format!(
-                "the property {name} is reserved: use {replacement}, or give it another name"
-            );
-            return Err(Error::new(Status::PropertiesIllegal, what));
+            return Err(reserved(name, replacement));
         }
     }
     Ok(())

@@ -73,12 +73,14 @@ fn packed(input: &mut Input<'_>) {
         return;
     }
     let batch = EncodedBatch { shared: Message::new("t", b""), items: &items };
-    batch.with_pack(compression, |pack| {
-        let (mut body, sys_flag) = stored_body(pack).expect("a legal pack");
+    let stored = batch.with_pack(compression, |pack| {
+        let (mut body, sys_flag) = stored_body(pack)?;
         assert!(body.len() <= items.len());
         assert_eq!(unpack(&Message { body: &body, sys_flag, ..*pack }), Some(wanted));
         let at = input.below(body.len());
         body[at] ^= input.u8() | 1;
         unpack(&Message { body: &body, sys_flag, ..*pack });
+        Ok(())
     });
+    stored.expect("a legal pack");
 }

@@ -1,5 +1,6 @@
 package io.cairnlog;
 
+import java.util.List;
 import java.util.concurrent.CompletableFuture;
 
 /**
@@ -10,7 +11,7 @@ import java.util.concurrent.CompletableFuture;
  */
 final class Appending {
   /** A smaller input is left to the append, because its copy takes little memory. */
-  private static final int MAX_UNCHECKED_BYTES = 8 << 20;
+  static final int MAX_UNCHECKED_BYTES = 8 << 20;
 
   private Appending() {}
 
@@ -47,13 +48,43 @@ final class Appending {
   }
 
   static AppendResult append(CairnStore store, EncodedBatch batch, boolean isPack, Append append) {
-    checkSize(store, !isPack, batch.sizeBytes());
+    checkSize(store, !isPack, batch.minBytes());
     long bytes = Math.max(batch.encodedBytes(), AppendResult.BYTES);
     try (Scratch scratch = Scratch.withCapacity(bytes)) {
       batch.write(scratch.buffer());
       append.call(scratch.address(), scratch.length(), scratch.capacity());
       scratch.buffer().clear();
       return AppendResult.read(scratch.buffer());
+    }
+  }
+
+  /** Appends messages up to the first that is refused. Copies none that is far too large. */
+  static List<AppendResult> appendAll(CairnStore store, List<Message> messages) {
+    int count = 0;
+    for (Message message : messages) {
+      try {
+        checkSize(store, false, message.bodyBytes());
+      } catch (CairnException refused) {
+        throw refused.after(copyAndAppend(store, messages.subList(0, count)));
+      }
+      count++;
+    }
+    return copyAndAppend(store, messages);
+  }
+
+  private static List<AppendResult> copyAndAppend(CairnStore store, List<Message> messages) {
+    long results = (long) messages.size() * AppendResult.BYTES;
+    long request = 4;
+    for (Message message : messages) {
+      request += message.encodedBytes();
+    }
+    try (Scratch scratch = Scratch.withCapacity(Math.max(request, results))) {
+      scratch.buffer().putInt(messages.size());
+      messages.forEach(message -> message.write(scratch.buffer()));
+      on(store, Native::storeAppendAll)
+          .call(scratch.address(), scratch.length(), scratch.capacity());
+      scratch.buffer().clear().limit((int) results);
+      return AppendResult.readRemaining(scratch.buffer());
     }
   }
 

@@ -73,6 +73,11 @@ public class CairnException extends RuntimeException {
     return appended == null ? List.of() : appended;
   }
 
+  /** Returns this error for a call that has appended these messages before it. */
+  final CairnException after(List<AppendResult> earlier) {
+    return new Failure(statusCode, osCode, getMessage(), path, offset, earlier).toException();
+  }
+
   /** Makes the exception of an error. boundary.rs calls this method, and throws the exception. */
   static Throwable fromNative(
       int statusCode, int osCode, String message, String path, long offset, byte[] appended) {

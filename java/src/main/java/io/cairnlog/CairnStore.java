@@ -334,19 +334,7 @@ public final class CairnStore extends ReadableStore {
    *     of the messages that are in the log
    */
   public List<AppendResult> appendAll(List<Message> messages) {
-    long results = (long) messages.size() * AppendResult.BYTES;
-    long request = 4;
-    for (Message message : messages) {
-      request += message.encodedBytes();
-    }
-    try (Scratch scratch = Scratch.withCapacity(Math.max(request, results))) {
-      scratch.buffer().putInt(messages.size());
-      messages.forEach(message -> message.write(scratch.buffer()));
-      Appending.on(this, Native::storeAppendAll)
-          .call(scratch.address(), scratch.length(), scratch.capacity());
-      scratch.buffer().clear().limit((int) results);
-      return AppendResult.readRemaining(scratch.buffer());
-    }
+    return Appending.appendAll(this, messages);
   }
 
   /**

@@ -295,7 +295,8 @@ public final class Message {
 
     /**
      * Adds a property. An append refuses the names on which RocketMQ acts, such as {@code WAIT} and
-     * {@code DELAY}.
+     * {@code DELAY}. The prefix {@code CAIRN_} belongs to the store. A tag and keys replace the
+     * properties {@code TAGS} and {@code KEYS}.
      *
      * @param name the name, not empty, without the characters 0x01 and 0x02
      * @param value the value, not empty, without the character 0x02

@@ -281,9 +281,25 @@ class RoundTripTest extends StoreTestCase {
       refused(Status.BODY_TOO_LARGE, () -> store.append(large));
       refused(Status.BODY_TOO_LARGE, () -> store.appendPacked(batch, Compression.LZ4));
       refused(Status.BATCH_ILLEGAL, () -> store.appendBatch(batch));
+      EncodedBatch listed = EncodedBatch.of(Message.of(TOPIC, ""), many.subList(0, 100));
+      refused(Status.BATCH_ILLEGAL, () -> store.appendBatch(listed));
+      refused(Status.BODY_TOO_LARGE, () -> store.appendPacked(listed, Compression.LZ4));
+      assertEquals("EncodedBatch[sizeBytes>=1677723800]", listed.toString());
+      List<Message> all = List.of(message("a"), large, message("b"));
+      CairnException stopped = assertThrows(CairnException.class, () -> store.appendAll(all));
+      assertEquals(Status.BODY_TOO_LARGE, stopped.status());
+      assertEquals(1, stopped.appended().size());
       // The engine counts each message that it gets and refuses.
       assertEquals(0, store.metrics().refused());
     }
+  }
+
+  @Test
+  void aLargeBatchIsEncodedWhenItIsNeeded() {
+    Message large = Message.builder(TOPIC, new byte[5 << 20]).tag("t").build();
+    int one = EncodedBatch.of(Message.of(TOPIC, ""), List.of(large)).sizeBytes();
+    EncodedBatch two = EncodedBatch.of(Message.of(TOPIC, ""), List.of(large, large));
+    assertEquals(2 * one, two.sizeBytes());
   }
 
   @Test
