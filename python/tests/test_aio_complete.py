@@ -71,7 +71,7 @@ def test_the_calls_that_only_pass_on(directory: Path) -> None:
             assert store.replication_status() is not None
             batch = cairnlog.encode_batch([cairnlog.Message("orders", body) for body in "12"])
             assert (await store.append_batch("orders", batch, tag="a")).message_count == 2
-            assert (await store.append_inner_batch("inner", batch)).message_count == 2
+            assert (await store.append_inner_batch("inner", bytes(batch))).message_count == 2
             join = store.subscribe("billing", "orders", listen, max_batch=8, start_from="first")
             async with await join as consumer:
                 await both.wait()
