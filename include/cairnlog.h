@@ -979,7 +979,8 @@ typedef struct cairn_message {
     // The number of keys.
     size_t key_count;
     // More properties. With the tag and the keys, they have at most 32767 bytes. An append
-    // refuses the names on which RocketMQ acts, such as `WAIT` and `DELAY`.
+    // refuses the names on which RocketMQ acts, such as `WAIT` and `DELAY`. The prefix `CAIRN_`
+    // belongs to the store. A tag and keys replace the properties `TAGS` and `KEYS`.
     const struct cairn_property *properties;
     // The number of these properties.
     size_t property_count;
@@ -1662,8 +1663,9 @@ cairn_status cairn_store_append(struct cairn_store *store,
 //
 // `items` comes from `cairn_batch_items_bytes` or a RocketMQ client. `shared` has what all
 // messages have in common: topic, queue, system flags, addresses, tag, keys and properties. Its
-// body and flag are ignored. An item must not have another tag, other keys or another value of a
-// property than `shared`. `out_result` can be NULL.
+// body is ignored. Its flag must be 0, or that of an item. An item must not have another tag,
+// other keys or another value of a property than `shared`, and no reserved property such as
+// `TIMER_DELAY_SEC`. `out_result` can be NULL.
 //
 // If `shared` has `CAIRN_ANY_QUEUE` and no keys, and all items have the same first key, the batch
 // goes to the queue of this key.
@@ -2218,9 +2220,9 @@ cairn_status cairn_batch_items_add(struct cairn_batch_items *items,
 // Adds a message to a batch for this store: its body, flag, tag, keys and properties. Pass its
 // topic, queue and `wait_mode` to the append.
 //
-// Gives `CAIRN_STATUS_BATCH_ILLEGAL` if the message has any other field, such as a delay or a born
-// time, and soon after the batch has passed `max_message_size_bytes`. After a failure, `items` is
-// as it was.
+// Gives `CAIRN_STATUS_BATCH_ILLEGAL` if the message has another topic or queue than an earlier
+// one, or any other field, such as a delay or a born time, and soon after the batch has passed
+// `max_message_size_bytes`. After a failure, `items` is as it was.
 //
 // Also in cairnlog-lite.
 CAIRN_MUST_CHECK

@@ -163,9 +163,9 @@ def encode_batch(messages: Iterable[Message]) -> bytes:
     """Encodes `Message` objects for `Store.append_batch`, `append_packed` and
     `append_inner_batch`.
 
-    The bytes have only body, flag, tag, keys and properties of each message. The append names
-    the topic. It gets the other fields that all messages have, such as their queue, from the
-    returned object. If you copy or send its bytes, pass these fields to the append.
+    The bytes have only body, flag, tag, keys and properties of each message. The append must
+    name their topic. It gets the other fields that all messages have, such as their queue,
+    from the returned object. If you copy or send its bytes, pass these fields to the append.
 
     Raises InvalidMessageError if the messages differ in such a field, or have a delay.
 
@@ -2269,7 +2269,9 @@ class Store(ReadableStore):
           tag: text that filters can select by; default None
           keys: list of texts without spaces, for query_key; default None
           properties: dict of texts; with tag and keys at most 32767 bytes; default None.
-              Names on which RocketMQ acts, such as WAIT and DELAY, are refused
+              Names on which RocketMQ acts, such as WAIT and DELAY, are refused. The prefix
+              CAIRN_ belongs to the store. `tag` and `keys` replace the properties TAGS and
+              KEYS
           wait_store_ok: with flush_mode="sync", wait for the sync; default True
           delay: deliver after these seconds, a timedelta or text such as "30s"; default None:
               at once
