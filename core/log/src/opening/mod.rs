@@ -244,7 +244,6 @@ fn recover<D: DerivedFiles>(
     let retention = RetentionNote {
         removed_ends: before.retention.removed_ends.before(log.min_offset()),
         is_log_alone: before.retention.is_log_alone && !options.consume_queue_enable,
-        ..before.retention
     };
     log.set_removed_ends(retention.removed_ends);
     let hides_holes = log.last().is_some_and(|last| last.hides_holes_after(plan.end));
