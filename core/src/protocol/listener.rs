@@ -1,11 +1,12 @@
-//! Takes connections from the machines that may connect, each on a thread of its own.
+//! Takes connections from the peers that may connect, each on a thread of its own.
 
 use std::io;
-use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream, ToSocketAddrs};
+use std::net::{SocketAddr, TcpListener, TcpStream, ToSocketAddrs};
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::link::Link;
+use super::peers::Peers;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{ServiceThread, Signal};
 use crate::sys::sync::Mutex;
@@ -32,10 +33,10 @@ pub(crate) struct Listener {
 }
 
 impl Listener {
-    /// Calls `serve` with each connection that comes from one of the allowed addresses.
+    /// Calls `serve` with each connection that comes from one of the peers.
     pub(crate) fn start(
         address: SocketAddr,
-        allowed: Vec<IpAddr>,
+        peers: Peers,
         serve: impl Fn(Arc<Socket>, SocketAddr) + Send + Sync + 'static,
     ) -> Result<Self> {
         let bound = avoiding_stdio(|| TcpListener::bind(address));
@@ -51,10 +52,15 @@ impl Listener {
         let accept = move |signal: &Signal| {
             loop {
                 match avoiding_stdio(|| listener.get()?.accept()) {
-                    Ok((_, peer)) if !allowed.contains(&peer.ip().to_canonical()) => {
-                        tracing::warn!(%peer, "refused: replication_peers does not have it");
-                    }
                     Ok((stream, peer)) => {
+                        if let Err(why) = peers.admit(&stream, peer) {
+                            tracing::warn!(%peer, "refused: {why}");
+                            // Connections can come faster than they are refused.
+                            if signal.rest(Duration::ZERO) {
+                                return;
+                            }
+                            continue;
+                        }
                         let serve = Arc::clone(&serve);
                         let begun = begin(stream, peer, &shared, move |link| serve(link, peer));
                         if let Err(error) = begun {

@@ -4,4 +4,5 @@
 mod binary_header;
 pub(crate) mod link;
 pub(crate) mod listener;
+pub(crate) mod peers;
 pub(crate) mod remoting;

@@ -14,6 +14,7 @@ pub(crate) use super::link::Link;
 use super::link::receive_all;
 pub(crate) use super::listener::connect;
 use super::listener::{Listener, Socket};
+use super::peers::Peers;
 use crate::files::codec::read_i32;
 use crate::options::StoreOptions;
 use crate::runtime::error::{Error, Result};
@@ -286,19 +287,19 @@ pub fn broker_settings(master: &str) -> Result<[Vec<u8>; 2]> {
 pub(crate) struct Answering(Listener);
 
 impl Answering {
-    /// Listens on an address for slaves with one of these addresses. `answer` returns `None` for a
-    /// request that it does not know.
+    /// Listens on an address for slaves that are among these peers. `answer` returns `None` for
+    /// a request that it does not know.
     pub(crate) fn start(
         answer: impl Fn(Request, &Command) -> Result<Option<Command>> + Send + Sync + 'static,
         address: SocketAddr,
-        allowed: Vec<IpAddr>,
+        peers: Peers,
     ) -> Result<Self> {
         let serve = move |link: Arc<Socket>, peer| {
             if let Err(error) = serve(&*link, &answer) {
                 tracing::debug!(%error, %peer, "a connection for requests ended");
             }
         };
-        Listener::start(address, allowed, serve).map(Self)
+        Listener::start(address, peers, serve).map(Self)
     }
 
     pub(crate) fn stop(&self) {
@@ -341,7 +342,8 @@ mod tests {
     fn a_malformed_request_ends_only_its_connection() {
         let home = IpAddr::from(Ipv4Addr::LOCALHOST);
         let nothing = |_, _: &Command| Ok(Some(Command::success(b"{}".to_vec())));
-        let answering = Answering::start(nothing, (home, 0).into(), vec![home]).unwrap();
+        let peers = Peers::Named(vec![home]);
+        let answering = Answering::start(nothing, (home, 0).into(), peers).unwrap();
         let address = answering.0.address.to_string();
         let peer = Peer::connect(&address).unwrap();
         let ask = |request| peer.ask(request, &Value::Null, Vec::new());

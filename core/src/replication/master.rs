@@ -4,7 +4,7 @@
 //! mapped log files to the socket, without a copy in this process. Appends do not wait for the
 //! threads, unless they need a slave.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -16,6 +16,7 @@ use super::status::ReplicationPeer;
 use crate::files::mapped::MappedFileQueue;
 use crate::protocol::link::{Link, receive_report, send_frame};
 use crate::protocol::listener::{Listener, Socket};
+use crate::protocol::peers::Peers;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::replica_acks::ReplicaAcks;
 use crate::runtime::service::{Signal, Wake};
@@ -70,16 +71,12 @@ pub(crate) struct Master {
 }
 
 impl Master {
-    /// Listens on an address for slaves with one of these addresses.
-    pub(crate) fn start(
-        parts: MasterParts,
-        address: SocketAddr,
-        allowed: Vec<IpAddr>,
-    ) -> Result<Self> {
+    /// Listens on an address for slaves that are among these peers.
+    pub(crate) fn start(parts: MasterParts, address: SocketAddr, peers: Peers) -> Result<Self> {
         let senders = Arc::new(Senders::new(parts));
         let shared = Arc::clone(&senders);
         let serve = move |link: Arc<Socket>, peer| shared.serve(link, Some(peer));
-        Ok(Self { senders, listener: Listener::start(address, allowed, serve)? })
+        Ok(Self { senders, listener: Listener::start(address, peers, serve)? })
     }
 
     /// The address on which slaves find this master.

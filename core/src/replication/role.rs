@@ -15,6 +15,7 @@ use super::status::ReplicationStatus;
 use super::stock_slave::{self, StockSlave};
 use crate::options::Role;
 use crate::protocol::listener::panicked;
+use crate::protocol::peers::Peers;
 use crate::protocol::remoting::{Answering, Command, Request, info_address};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::{ServiceThread, Signal};
@@ -102,7 +103,13 @@ impl Replication {
     fn serve_slaves(&self) -> Result<()> {
         let options = &self.parts.writer.options;
         let ip = options.listen_address()?;
-        let allowed = options.replication_peers()?;
+        let peers = match options.replication_peers()? {
+            Some(hosts) => Peers::Named(hosts),
+            None => Peers::Readers {
+                store_path: self.parts.path.clone(),
+                log: Arc::clone(self.parts.writer.log.files()),
+            },
+        };
         let port = u16::try_from(options.ha_listen_port).ok().filter(|port| *port > 1);
         let port = port.unwrap_or(DEFAULT_PORT);
         let parts = self.parts.clone();
@@ -110,8 +117,8 @@ impl Replication {
             Some(body) => Ok(Some(Command::success(body))),
             None => stock_slave::answer_client(&parts, request, asked),
         };
-        let answering = Answering::start(answer, SocketAddr::new(ip, port - 1), allowed.clone())?;
-        let master = Master::start(self.parts.of_master(), SocketAddr::new(ip, port), allowed)?;
+        let answering = Answering::start(answer, SocketAddr::new(ip, port - 1), peers.clone())?;
+        let master = Master::start(self.parts.of_master(), SocketAddr::new(ip, port), peers)?;
         tracing::info!(address = %master.address(), "listens for slaves");
         let stock_slave = StockSlave::start(&self.parts, master.address())?;
         *self.master.lock() = Some(Serving { master, answering, stock_slave });

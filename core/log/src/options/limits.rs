@@ -11,6 +11,9 @@ use crate::files::mapped::{MAX_SEGMENT_SIZE_BYTES, MIN_SEGMENT_SIZE_BYTES};
 use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
 
+/// The default of `replication_peers`.
+pub(super) const READERS: &str = "readers";
+
 impl StoreOptions {
     /// Checks the limits of the options. Opening a store does this, too.
     ///
@@ -93,11 +96,14 @@ impl StoreOptions {
         ip_address("ha_listen_address", &self.ha_listen_address)
     }
 
-    /// The addresses that may connect to a master.
+    /// The addresses that may connect to a master. `None` if the readers of the store may.
     #[doc(hidden)]
-    pub fn replication_peers(&self) -> Result<Vec<IpAddr>> {
+    pub fn replication_peers(&self) -> Result<Option<Vec<IpAddr>>> {
+        if self.replication_peers.trim() == READERS {
+            return Ok(None);
+        }
         let peers = self.replication_peers.split(',').map(str::trim).filter(|it| !it.is_empty());
-        peers.map(|peer| ip_address("replication_peers", peer)).collect()
+        peers.map(|peer| ip_address("replication_peers", peer)).collect::<Result<_>>().map(Some)
     }
 }
 

@@ -598,8 +598,9 @@ options! {
     /// For a master: the port on which it sends its log. On the port before, it answers about
     /// topics and groups. 0 stands for 10912.
     ha_listen_port: u32 = 10912, "haListenPort", value::port, from 0 to 65_535;
-    /// For a master: the IP addresses that may connect, separated by commas.
-    replication_peers: String = "127.0.0.1".to_owned(), "", value::text;
+    /// For a master: the IP addresses that may connect, separated by commas. `readers` admits only
+    /// the users of this machine who may read the store, from 127.0.0.1.
+    replication_peers: String = limits::READERS.to_owned(), "", value::text;
     /// For a master: host and port of a slave broker that serves the store to RocketMQ's consumers,
     /// as in `127.0.0.1:10921`. The store tells it of new topics, and takes back failed messages.
     ///

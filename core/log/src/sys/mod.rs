@@ -26,7 +26,7 @@ pub use system::{
     receive_files, remove_socket, send_at_once, send_files, socket_pair, steady_ms, stop_reading,
     sync_file, usable_cores, wall_time, without_signals,
 };
-pub use system::{Event, Origin, path_from_bytes};
+pub use system::{Event, LocalUser, Origin, path_from_bytes};
 pub(crate) use system::{
     HAS_LARGE_FOLIOS, LAST_BYTE, LockRefused, MAX_RESERVED_AT_ONCE, NoFork, ProgramSignals,
     SYNC_COVERS_MAPPINGS, boot_time_s, check_file_limit, coarse_monotonic_ms, has_open, is_alive,

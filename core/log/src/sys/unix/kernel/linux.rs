@@ -3,7 +3,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read};
-use std::net::Shutdown;
+use std::net::{Shutdown, SocketAddr};
 use std::num::{NonZeroU32, NonZeroU64};
 use std::ops::Range;
 use std::os::fd::BorrowedFd;
@@ -22,7 +22,7 @@ use rustix::net::{AddressFamily, RecvFlags, SendFlags, SocketFlags, SocketType, 
 use rustix::thread::futex::{self, Flags};
 use rustix::time::{ClockId, clock_gettime};
 
-use super::{Kernel, page_cache, procfs, sysfs};
+use super::{Kernel, page_cache, procfs, sysfs, users};
 use crate::sys::open_directory;
 
 /// The least space to reserve in one call after a signal interrupted a longer one.
@@ -316,6 +316,18 @@ impl Kernel for Linux {
 
     fn peer_process(socket: &UnixStream) -> Option<u32> {
         procfs::peer_process(socket)
+    }
+
+    fn tcp_user(from: SocketAddr, to: SocketAddr) -> io::Result<u32> {
+        users::tcp_user(from, to)
+    }
+
+    fn groups_of_processes(user: u32) -> Vec<Vec<u32>> {
+        users::groups_of_processes(user)
+    }
+
+    fn access_control_list(path: &Path) -> io::Result<Vec<u8>> {
+        users::access_control_list(path)
     }
 }
 

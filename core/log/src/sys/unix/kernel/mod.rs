@@ -12,9 +12,12 @@ mod page_cache;
 mod procfs;
 #[cfg(not(any(target_os = "macos", cairnlog_portable)))]
 mod sysfs;
+#[cfg(target_os = "linux")]
+mod users;
 
 use std::fs::File;
 use std::io;
+use std::net::SocketAddr;
 use std::num::NonZeroU32;
 use std::ops::Range;
 use std::os::fd::BorrowedFd;
@@ -189,4 +192,13 @@ pub(in crate::sys) trait Kernel {
     fn stop_reading(socket: &UnixStream) -> io::Result<()>;
     /// The process at the other end. `None` if it cannot be seen from here.
     fn peer_process(socket: &UnixStream) -> Option<u32>;
+
+    // Users.
+
+    /// The user whose open socket on this machine is connected `from` one address `to` another.
+    fn tcp_user(from: SocketAddr, to: SocketAddr) -> io::Result<u32>;
+    /// The groups of each process of a user that can be seen from here.
+    fn groups_of_processes(user: u32) -> Vec<Vec<u32>>;
+    /// The POSIX ACL of a file in the encoding of Linux. Empty if it has none.
+    fn access_control_list(path: &Path) -> io::Result<Vec<u8>>;
 }

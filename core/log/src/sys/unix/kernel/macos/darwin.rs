@@ -4,6 +4,7 @@
 use std::ffi::{CStr, OsString};
 use std::fs::File;
 use std::io;
+use std::net::SocketAddr;
 use std::os::fd::AsRawFd;
 use std::os::unix::ffi::OsStringExt;
 use std::os::unix::net::UnixStream;
@@ -76,4 +77,16 @@ pub(super) fn peer_process(socket: &UnixStream) -> Option<u32> {
         libc::getsockopt(number, libc::SOL_LOCAL, libc::LOCAL_PEERPID, value, &raw mut length)
     };
     u32::try_from(id).ok().filter(|id| failed == 0 && *id > 0)
+}
+
+pub(super) fn tcp_user(_from: SocketAddr, _to: SocketAddr) -> io::Result<u32> {
+    Err(io::Error::new(io::ErrorKind::Unsupported, "cairnlog cannot find it on macOS"))
+}
+
+pub(super) fn groups_of_processes(_user: u32) -> Vec<Vec<u32>> {
+    Vec::new()
+}
+
+pub(super) fn access_control_list(_path: &Path) -> io::Result<Vec<u8>> {
+    Err(io::ErrorKind::Unsupported.into())
 }

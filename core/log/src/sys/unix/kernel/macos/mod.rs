@@ -8,7 +8,7 @@ mod darwin;
 
 use std::fs::{self, File};
 use std::io;
-use std::net::Shutdown;
+use std::net::{Shutdown, SocketAddr};
 use std::num::NonZeroU32;
 use std::os::unix::fs::symlink;
 use std::os::unix::net::UnixStream;
@@ -146,6 +146,18 @@ impl Kernel for MacOs {
 
     fn peer_process(socket: &UnixStream) -> Option<u32> {
         darwin::peer_process(socket)
+    }
+
+    fn tcp_user(from: SocketAddr, to: SocketAddr) -> io::Result<u32> {
+        darwin::tcp_user(from, to)
+    }
+
+    fn groups_of_processes(user: u32) -> Vec<Vec<u32>> {
+        darwin::groups_of_processes(user)
+    }
+
+    fn access_control_list(path: &Path) -> io::Result<Vec<u8>> {
+        darwin::access_control_list(path)
     }
 }
 

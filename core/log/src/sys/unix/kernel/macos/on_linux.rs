@@ -9,6 +9,7 @@ use rustix::net::SendFlags;
 pub(super) use super::super::procfs::{
     boot_uuid, is_stopped, network_file_system, peer_process, present_path,
 };
+pub(super) use super::super::users::{access_control_list, groups_of_processes, tcp_user};
 
 pub(super) const SEND_FLAGS: SendFlags = SendFlags::NOSIGNAL;
 
