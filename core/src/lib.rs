@@ -125,7 +125,7 @@ pub use cairnlog_log::{
 
 pub use backup::{BackupReport, backup, backup_with_progress};
 #[doc(hidden)]
-pub use cairnlog_log::{BatchEncoder, Input};
+pub use cairnlog_log::{BatchEncoder, Input, note_place};
 pub use cairnlog_log::{encode_batch, encode_batch_item};
 #[doc(hidden)]
 pub use delivery::delay::check_local_time_zone;

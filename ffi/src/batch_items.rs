@@ -1,6 +1,6 @@
 //! Encodes a batch as a client does, one item after the other.
 
-use engine::{ANY_QUEUE, BatchEncoder, Input, Message, Result, encode_batch_item};
+use engine::{ANY_QUEUE, BatchEncoder, Input, Message, Result, encode_batch_item, note_place};
 
 use crate::boundary;
 use crate::error::cairn_error;
@@ -50,7 +50,8 @@ pub unsafe extern "C" fn cairn_batch_items_add(
 }
 
 /// Adds a message to a batch for this store: its body, flag, tag, keys and properties. Pass its
-/// topic, queue and `wait_mode` to the append.
+/// topic, queue and `wait_mode` to the append, which refuses another topic, and another queue
+/// unless that of the message is 0 or `CAIRN_ANY_QUEUE`.
 ///
 /// Gives `CAIRN_STATUS_BATCH_ILLEGAL` if the message has another topic or queue than an earlier
 /// one, or any other field, such as a delay or a born time, and soon after the batch has passed
@@ -117,6 +118,7 @@ unsafe fn add_message(
     let (item, place) = unsafe { parts.with_message(UseTopic::Yes, encode) }?;
     writer.check_growth(input, before..before + item.len())?;
     items.bytes.extend(item);
+    note_place(&mut items.bytes, &place.0, place.1);
     items.place = Some(place);
     Ok(())
 }

@@ -171,8 +171,6 @@ pub use checkpoint::StoreCheckpoint;
 pub use commit_log::recover::RecoveryReport;
 pub use commit_log::{Batch, MessageView, Scan};
 pub use files::codec::batch::encode_batch_item;
-#[doc(hidden)]
-pub use files::codec::batch_encoder::BatchEncoder;
 pub use files::codec::batch_encoder::encode_batch;
 pub use files::codec::properties::{
     PROPERTY_CHECK_IMMUNITY_TIME, PROPERTY_DELAY, PROPERTY_ERROR, PROPERTY_FINISHES,
@@ -183,6 +181,8 @@ pub use files::codec::properties::{
 #[doc(hidden)]
 pub use files::codec::{CopiedRecord, content_of, properties::table::is_changed_by_delivery};
 pub use files::codec::{PropertyIter, QueueKind, RecordView};
+#[doc(hidden)]
+pub use files::codec::{batch_encoder::BatchEncoder, batch_place::note_place};
 #[doc(hidden)]
 pub use files::mapped::Place;
 pub use files::mapped::{MAX_SEGMENT_SIZE_BYTES, MIN_SEGMENT_SIZE_BYTES};

@@ -113,7 +113,7 @@ impl CompletionSink for Sink {
 /// batch of two to `inner`. One more append is refused.
 fn ask_appends(store: &Store, answers: &mut Answers) {
     let message = Message::new("t", b"body");
-    let items = encode_batch(&[message; 2]).unwrap();
+    let items = encode_batch(&[Message { topic: "", ..message }; 2]).unwrap();
     let batch = |topic| EncodedBatch { shared: Message::new(topic, b""), items: &items };
     for (call, begun) in [
         ("begin_append_and_wait", store.begin_append_and_wait(&message)),

@@ -1,5 +1,7 @@
 //! Properties on which the store would act, or which it would drop.
 
+use std::time::Duration;
+
 use cairnlog::{
     AppendResult, Compression, Dialect, EncodedBatch, Message, Outbox, PROPERTY_PACK, QueueOffset,
     Result, Status, Store, encode_batch, encode_batch_item,
@@ -13,8 +15,9 @@ in_each_role!(
     the_properties_of_a_message_from_a_broker_can_be_passed_on,
     the_copy_of_a_record_keeps_its_reserved_properties,
     each_call_refuses_a_value_that_the_store_never_gives_its_own_property,
+    each_call_refuses_a_property_of_a_job_that_no_read_message_has_alone,
     the_properties_of_a_pack_can_be_passed_on,
-    a_batch_refuses_the_reserved_properties_of_an_encoded_item,
+    each_call_refuses_the_reserved_properties_of_an_encoded_item,
     a_batch_refuses_a_flag_that_none_of_its_messages_has,
 );
 
@@ -116,6 +119,34 @@ fn each_call_refuses_a_value_that_the_store_never_gives_its_own_property() {
     assert_eq!(store.max_offset().get(), 0);
 }
 
+fn each_call_refuses_a_property_of_a_job_that_no_read_message_has_alone() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open_small(directory.path());
+    for (name, replacement) in [
+        ("CAIRN_EVERY", "every"),
+        ("CAIRN_KEY", "unique_key"),
+        ("CAIRN_DELAY_MS", "delay"),
+        ("CAIRN_PRIORITY", "priority"),
+    ] {
+        let properties = [(name, "3")];
+        for outcome in each_call(&store, &Message::new("t", b"own").properties(&properties)) {
+            let error = outcome.expect_err(name).to_string();
+            assert!(error.contains(&format!("{name} is reserved: use {replacement},")), "{error}");
+        }
+    }
+    let job = Message::new("t", b"job");
+    let later = job.delay(Duration::from_hours(1));
+    store.every("1d", "key", &job).unwrap();
+    store.append(&later.unique_key("key")).unwrap();
+    store.append(&later.debounce("other").expires(Duration::from_hours(1))).unwrap();
+    store.append(&job.delay_level(18)).unwrap();
+    for read in store.scan(store.min_offset()).unwrap().collect::<Result<Vec<_>>>().unwrap() {
+        let text = |bytes| str::from_utf8(bytes).unwrap();
+        let properties: Vec<_> = read.properties().map(|(a, b)| (text(a), text(b))).collect();
+        store.append(&Message::new("next", b"next").properties(&properties)).unwrap();
+    }
+}
+
 fn the_properties_of_a_pack_can_be_passed_on() {
     let directory = tempfile::tempdir().unwrap();
     let store = open_small(directory.path());
@@ -137,22 +168,31 @@ fn the_properties_of_a_pack_can_be_passed_on() {
     assert_eq!(refused.map(|outcome| outcome.unwrap_err().status()), [Status::BatchIllegal; 2]);
 }
 
-fn a_batch_refuses_the_reserved_properties_of_an_encoded_item() {
+fn each_call_refuses_the_reserved_properties_of_an_encoded_item() {
     let directory = tempfile::tempdir().unwrap();
     let store = open_small(directory.path());
-    let shared = Message::new("t", b"");
-    let append = |shared, properties: &str| {
-        let mut items = Vec::new();
-        encode_batch_item(&mut items, 0, b"item", properties.as_bytes()).unwrap();
-        store.append_batch(&EncodedBatch { shared, items: &items })
-    };
-    for name in ["TIMER_DELAY_SEC", "TIMER_OUT_MS", "INNER_MULTI_QUEUE_OFFSET", "__S"] {
-        let properties = format!("{name}\x013\x02");
-        assert_eq!(append(shared, &properties).unwrap_err().status(), Status::PropertiesIllegal);
+    let pack =
+        |store: &Store, batch: &EncodedBatch<'_>| store.append_packed(batch, Compression::Lz4);
+    let calls: [(_, &dyn Fn(&Store, &EncodedBatch<'_>) -> _); 3] =
+        [("batch", &Store::append_batch), ("inner", &Store::append_inner_batch), ("pack", &pack)];
+    for (topic, call) in calls {
+        let shared = Message::new(topic, b"");
+        let append = |shared, properties: &str| {
+            let mut items = Vec::new();
+            encode_batch_item(&mut items, 0, b"item", properties.as_bytes()).unwrap();
+            call(&store, &EncodedBatch { shared, items: &items })
+        };
+        for name in
+            ["TIMER_DELAY_SEC", "TIMER_OUT_MS", "INNER_MULTI_QUEUE_OFFSET", "__S", "CAIRN_NOTE"]
+        {
+            let error = append(shared, &format!("{name}\x013\x02")).unwrap_err();
+            assert_eq!(error.status(), Status::PropertiesIllegal, "{topic}: {error}");
+        }
+        append(as_record(shared), "TIMER_OUT_MS\x013\x02").unwrap();
+        append(shared, "WAIT\x01false\x02DELAY\x010\x02").unwrap();
+        let delivered = "DELAY\x013\x02TIMER_OUT_MS\x013\x02REAL_TOPIC\x01t\x02REAL_QID\x010";
+        append(shared, delivered).unwrap();
     }
-    append(as_record(shared), "TIMER_OUT_MS\x013\x02").unwrap();
-    append(shared, "WAIT\x01false\x02DELAY\x010\x02").unwrap();
-    append(shared, "DELAY\x013\x02TIMER_OUT_MS\x013\x02REAL_TOPIC\x01t\x02REAL_QID\x010").unwrap();
 }
 
 fn a_batch_refuses_a_flag_that_none_of_its_messages_has() {

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cairnlog::{
-    ANY_QUEUE, ConsumerOptions, EncodedBatch, Filter, Message, QueueOffset, StartFrom, Status,
-    Store, encode_batch,
+    ANY_QUEUE, Compression, ConsumerOptions, EncodedBatch, Filter, Message, QueueOffset, StartFrom,
+    Status, Store, encode_batch,
 };
 
 use crate::common::{LONG, patient_options};
@@ -14,6 +14,8 @@ use crate::roles::TestStore;
 in_each_role!(
     messages_without_a_queue_are_spread,
     messages_with_the_same_key_stay_together,
+    a_pack_goes_to_the_queue_of_the_key_of_its_messages,
+    encoded_messages_go_to_no_other_topic_or_queue,
     wrong_numbers_of_queues_are_refused,
     a_scan_selects_a_topic_over_all_queues,
     files_go_when_all_groups_have_had_them,
@@ -72,6 +74,65 @@ fn messages_with_the_same_key_stay_together() {
     }
     assert!(found.values().all(|queues| queues.len() == 1));
     assert_eq!(found.values().flatten().collect::<BTreeSet<_>>().len(), 8);
+}
+
+fn a_pack_goes_to_the_queue_of_the_key_of_its_messages() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path());
+    store.create_topic("orders", 4).unwrap();
+    let plain = Message { body: &[b'x'; 200], ..any("orders") };
+    let [ada, bob] = [plain.keys(&["ada"]), plain.keys(&["bob"])];
+    let [of_ada, of_bob] = [ada, bob].map(|message| store.append(&message).unwrap().queue_id);
+    assert_ne!(of_ada, of_bob);
+    for compression in [Compression::None, Compression::Zstd] {
+        let queues_of = |shared: Message<'_>, messages: [Message<'_>; 2]| {
+            let batch = EncodedBatch { shared, items: &encode_batch(&messages).unwrap() };
+            let mut ids = [(); 4].map(|()| {
+                let placed = store.append_packed(&batch, compression).unwrap();
+                let pack = store.read_at(placed.physical_offset).unwrap();
+                assert_eq!(pack.property("KEYS").as_deref(), shared.keys.first().copied());
+                placed.queue_id
+            });
+            ids.sort_unstable();
+            ids
+        };
+        assert_eq!(queues_of(plain, [ada, plain.keys(&["ada", "more"])]), [of_ada; 4]);
+        assert_eq!(queues_of(bob, [ada; 2]), [of_bob; 4]);
+        assert_eq!(queues_of(plain.queue_id(of_bob), [ada; 2]), [of_bob; 4]);
+        for mixed in [[plain; 2], [ada, plain], [ada, bob]] {
+            assert_eq!(queues_of(plain, mixed), [0, 1, 2, 3]);
+        }
+    }
+}
+
+fn encoded_messages_go_to_no_other_topic_or_queue() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = open(directory.path());
+    let pack =
+        |store: &Store, batch: &EncodedBatch<'_>| store.append_packed(batch, Compression::None);
+    let calls: [(_, &dyn Fn(&Store, &EncodedBatch<'_>) -> _); 3] =
+        [("batch", &Store::append_batch), ("inner", &Store::append_inner_batch), ("pack", &pack)];
+    for (topic, call) in calls {
+        let append = |shared, message| {
+            call(&store, &EncodedBatch { shared, items: &encode_batch(&[message; 2]).unwrap() })
+        };
+        let third = any(topic).queue_id(3);
+        for (shared, message, field) in [
+            (any(topic), any("other"), "topic"),
+            (any(topic), third, "queue_id"),
+            (third.queue_id(0), third, "queue_id"),
+        ] {
+            let error = append(shared, message).unwrap_err();
+            assert_eq!(error.status(), Status::BatchIllegal);
+            assert!(error.to_string().contains(&format!("another {field}")), "{error}");
+        }
+        let mut bodies = BTreeSet::new();
+        for message in [third, third.queue_id(0), any(topic), any("")] {
+            let placed = append(third, message).unwrap();
+            bodies.insert(store.read_at(placed.physical_offset).unwrap().body().to_vec());
+        }
+        assert_eq!(bodies.len(), 1);
+    }
 }
 
 fn wrong_numbers_of_queues_are_refused() {

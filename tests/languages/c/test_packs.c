@@ -38,6 +38,12 @@ static void test_messages_have_one_topic_and_queue(cairn_store *store) {
     message.queue_id = 1;
     CHECK_FAILS(CAIRN_STATUS_BATCH_ILLEGAL,
                 cairn_store_add_to_batch(store, items, &message, &error));
+    const cairn_bytes all = cairn_batch_items_bytes(items);
+    CHECK_FAILS(CAIRN_STATUS_BATCH_ILLEGAL,
+                cairn_store_append_batch(store, &message, all, NULL, &error));
+    message = message_of("t", TEXT);
+    CHECK_FAILS(CAIRN_STATUS_BATCH_ILLEGAL,
+                cairn_store_append_packed(store, &message, all, 0, NULL, &error));
     cairn_batch_items_free(items);
 }
 

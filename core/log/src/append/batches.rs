@@ -53,12 +53,8 @@ impl Appender {
         let (topic, queue_id) = self.queue_of_batch(batch, Placement::BY_KEY)?;
         check_plain(&batch.shared)?;
         let shared = Message { properties: &own_properties(&batch.shared)?, ..batch.shared };
-        self.write_as_inner_batch(
-            &self.builder,
-            &EncodedBatch { shared, ..*batch },
-            topic,
-            queue_id,
-        )
+        let batch = EncodedBatch { shared, items: &batch.items_as_body()? };
+        self.write_as_inner_batch(&self.builder, &batch, topic, queue_id)
     }
 
     /// Writes a batch as one record, with all its properties. The caller has checked the queue.

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
 use super::Appender;
 use crate::commit_log::check_queue_id;
-use crate::files::codec::java_hash;
+use crate::files::codec::pack::queue_key_hash;
 use crate::runtime::error::{Error, Result};
 use crate::sys::sync::RwLock;
 use crate::types::message::{ANY_QUEUE, Message};
@@ -68,7 +68,7 @@ impl Partitioner {
     pub(super) fn check_has_queue(&self, message: &Message<'_>) -> Result<()> {
         let has_several =
             || self.topics.read().get(message.topic).is_some_and(|it| it.queue_count > 1);
-        if message.queue_id == ANY_QUEUE && message.keys.is_empty() && has_several() {
+        if message.queue_id == ANY_QUEUE && has_several() && queue_key_hash(message).is_none() {
             let what =
                 "the topic has several queues: a conditional append needs a queue id or a key";
             return Err(Error::new(Status::InvalidArgument, what));
@@ -78,13 +78,11 @@ impl Partitioner {
 
     fn choose(&self, message: &Message<'_>) -> i32 {
         let topics = self.topics.read();
-        let Some(round_robin) = topics.get(message.topic) else {
+        let Some(round_robin) = topics.get(message.topic).filter(|it| it.queue_count > 1) else {
             return 0;
         };
-        let number = match message.keys.first() {
-            Some(key) => java_hash(key).unsigned_abs(),
-            None => round_robin.next.fetch_add(1, Ordering::Relaxed),
-        };
+        let next = || round_robin.next.fetch_add(1, Ordering::Relaxed);
+        let number = queue_key_hash(message).unwrap_or_else(next);
         (number % round_robin.queue_count).cast_signed()
     }
 }

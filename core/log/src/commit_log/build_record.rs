@@ -528,6 +528,7 @@ impl RecordBuilder {
         if self.are_new {
             check_batch_size(batch.items.len(), self.max_message_size_bytes)?;
         }
+        batch.check_place()?;
         check_uncompressed(&batch.shared)?;
         check_sys_flag(&batch.shared)?;
         if batch.shared.sys_flag & sys_flag::TRANSACTION_TYPE != 0 {

@@ -26,7 +26,7 @@ fn unpacked(log: &Log, options: &ScanOptions<'_>) -> Vec<MessageView> {
 
 /// Three items, of which only the second has the tag "paid".
 fn three_items(body: &[u8]) -> Vec<u8> {
-    let item = Message::new("t", body);
+    let item = Message::new("", body);
     let paid = Message { flag: 7, ..item.tag("paid").keys(&["ada"]) };
     encode_batch(&[item, paid, item.properties(&[("colour", "green")])]).unwrap()
 }
@@ -83,7 +83,8 @@ fn the_messages_of_a_pack_have_their_own_fields_and_those_of_the_pack() {
     assert_eq!((placed.message_count, placed.queue_offset.get()), (1, 1));
 
     let pack = &stored(&log)[1];
-    assert_eq!(*pack.content().unwrap(), *batch.items);
+    assert_eq!(pack.content().unwrap()[4..12], [0; 8]);
+    assert_eq!(pack.content().unwrap()[12..], batch.items[12..]);
     let messages = pack.unpack().unwrap();
     let scanned = unpacked(&log, &unpacking().from_offset(placed.physical_offset));
     assert!(messages.iter().map(MessageView::bytes).eq(scanned.iter().map(MessageView::bytes)));

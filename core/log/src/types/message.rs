@@ -382,6 +382,9 @@ pub fn milliseconds(duration: Duration) -> i64 {
 /// [`encode_batch`](crate::encode_batch) makes the items. Each has, with big-endian numbers: an i32
 /// size of the item, an i32 magic and an i32 CRC (both ignored), an i32 flag, an i32 body length
 /// and the body, an i16 properties length and the properties.
+///
+/// If `shared` has [`ANY_QUEUE`] and no keys, and all items have the same first key, the batch or
+/// pack goes to the queue of this key.
 #[derive(Debug, Clone, Copy)]
 pub struct EncodedBatch<'a> {
     /// The fields that all messages share: topic, queue, system flag, addresses, tag, keys and

@@ -6,7 +6,7 @@ use cairnlog_log::ANY_QUEUE;
 use cairnlog_log::internals::{check_queue_id, check_topic};
 
 use crate::cluster::client::{Client, Queue, Route};
-use crate::files::codec::java_hash;
+use crate::files::codec::pack::queue_key_hash;
 use crate::runtime::error::{Error, Result};
 use crate::types::message::Message;
 use crate::types::status::Status;
@@ -38,12 +38,12 @@ pub(in crate::cluster) struct Target {
 
 impl Selector {
     pub(super) fn of(message: &Message<'_>) -> Result<Self> {
-        let Message { topic, queue_id, priority, keys, .. } = *message;
+        let Message { topic, queue_id, priority, .. } = *message;
         check_topic(topic)?;
         let wanted = if queue_id != ANY_QUEUE && priority == 0 {
             check_queue_id(queue_id).map(|_| Wanted::Number(queue_id))?
         } else {
-            let key_hash = keys.first().map(|key| java_hash(key).unsigned_abs() as usize);
+            let key_hash = queue_key_hash(message).map(|hash| hash as usize);
             Wanted::Any { priority, key_hash }
         };
         Ok(Self { wanted, topic_priorities: None })

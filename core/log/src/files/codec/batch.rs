@@ -91,7 +91,7 @@ impl<'a> Iterator for BatchItems<'a> {
 }
 
 /// The first key of the items of a batch, if all have the same one.
-fn common_key(items: &[u8]) -> Option<&str> {
+pub(super) fn common_key(items: &[u8]) -> Option<&str> {
     let mut keys = BatchItems::new(items).map(|item| {
         let keys = PropertyIter::new(item.ok()?.properties).find(PROPERTY_KEYS)?;
         split_keys(keys).next()

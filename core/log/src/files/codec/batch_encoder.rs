@@ -6,6 +6,7 @@
 use std::fmt::Debug;
 
 use super::batch::{check_plain, encode_batch_item};
+use super::batch_place::note_place;
 use super::inherited::own_properties;
 use super::properties::PropertySource;
 use crate::runtime::error::{Error, Result};
@@ -122,6 +123,9 @@ fn add_batch_item(items: &mut Vec<u8>, message: &Message<'_>) -> Result<()> {
 /// Body, flag, tag, keys and properties of each message are encoded. All other fields are the same
 /// for the whole batch: pass them in [`EncodedBatch::shared`], also the topic and the queue.
 ///
+/// The append refuses another topic than that of the messages, unless theirs is empty. It also
+/// refuses another queue, unless theirs is 0 or [`ANY_QUEUE`].
+///
 /// # Errors
 ///
 /// - [`Status::BatchIllegal`]: the messages have different topics or queues, or one is too long,
@@ -140,7 +144,9 @@ pub fn encode_batch(messages: &[Message<'_>]) -> Result<Vec<u8>> {
     let place = Message::new(first.topic, &[]).queue_id(first.queue_id.max(0));
     let mut encoder = BatchEncoder::exact(place);
     messages.iter().try_for_each(|message| encoder.add(message))?;
-    Ok(encoder.into_items())
+    let mut items = encoder.into_items();
+    note_place(&mut items, place.topic, place.queue_id);
+    Ok(items)
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@
 pub mod atomic_batch;
 pub mod batch;
 pub mod batch_encoder;
+pub mod batch_place;
 pub(crate) mod compression;
 #[cfg(feature = "compression")]
 mod compressors;

@@ -6,8 +6,7 @@
 //! physical offset of the stored one, and an `Origin` in place of its prepared transaction
 //! offset.
 
-use super::RecordView;
-use super::batch::{BatchItem, BatchItems};
+use super::batch::{BatchItem, BatchItems, common_key};
 use super::compression::MAX_CONTENT_BYTES;
 use super::content::{content, content_in};
 use super::origin::Origin;
@@ -16,6 +15,7 @@ use super::properties::{
     PROPERTY_PACK, PROPERTY_SEPARATOR, PropertyIter,
 };
 use super::record::{RecordLayout, at, masked_crc, sys_flag};
+use super::{RecordView, java_hash};
 use crate::runtime::error::{Error, Result};
 use crate::types::message::{Compression, EncodedBatch, Message};
 use crate::types::status::Status;
@@ -44,7 +44,8 @@ impl EncodedBatch<'_> {
     ) -> Result<T> {
         let others = self.shared.properties.iter().filter(|(name, _)| *name != PROPERTY_PACK);
         let properties: Vec<_> = others.copied().chain([(PROPERTY_PACK, MARK)]).collect();
-        let pack = Message { body: self.items, properties: &properties, ..self.shared };
+        let items = self.items_as_body()?;
+        let pack = Message { body: &items, properties: &properties, ..self.shared };
         // The append would take these items for an ordinary body.
         if has_inherited_mark(&pack) {
             check_pack(&pack, 0)?;
@@ -56,6 +57,16 @@ impl EncodedBatch<'_> {
 #[inline]
 pub(crate) fn has_pack_mark(message: &Message<'_>) -> bool {
     message.properties.contains(&(PROPERTY_PACK, MARK))
+}
+
+/// The hash of the key that chooses the queue of a message: its first one. A pack without keys takes
+/// the first key of its messages, if all have the same one.
+pub fn queue_key_hash(message: &Message<'_>) -> Option<u32> {
+    let hash = |key: &str| java_hash(key).unsigned_abs();
+    if !message.keys.is_empty() || !has_pack_mark(message) {
+        return message.keys.first().copied().map(hash);
+    }
+    common_key(&content(message.body, message.sys_flag, None).ok()?).map(hash)
 }
 
 /// Whether a message has the mark only because a program has passed on the properties of a pack

@@ -96,6 +96,34 @@ fn is_foreign_value(name: &str, value: &str) -> bool {
     }
 }
 
+/// What a program can use in the place of a property that an append would drop, and that no read
+/// message has without those of a timer, a priority or a broker.
+fn replacement_if_alone(name: &str, all: &[(&str, &str)]) -> Option<&'static str> {
+    let replacement = match name {
+        properties::PROPERTY_EVERY => "every",
+        properties::PROPERTY_CALLER_KEY => "unique_key",
+        properties::PROPERTY_OWN_DELAY => "delay",
+        properties::PROPERTY_OWN_PRIORITY => "priority",
+        _ => return None,
+    };
+    let companions = [
+        PROPERTY_REAL_TOPIC,
+        PROPERTY_CLUSTER,
+        properties::PROPERTY_JOB,
+        properties::PROPERTY_PRIORITY,
+    ];
+    let is_companion = |name: &str| name.starts_with("TIMER_") || companions.contains(&name);
+    (!all.iter().any(|(name, _)| is_companion(name))).then_some(replacement)
+}
+
+fn check_not_foreign(name: &str, value: &str) -> Result<()> {
+    if !is_foreign_value(name, value) {
+        return Ok(());
+    }
+    let what = format!("the property {name} is reserved, as is its prefix: give it another name");
+    Err(Error::new(Status::PropertiesIllegal, what))
+}
+
 #[cold]
 fn reserved(name: &str, replacement: &str) -> Error {
     let what =
@@ -110,6 +138,7 @@ pub(crate) fn check_item_unreserved(encoded: &[u8]) -> Result<()> {
     let has = |wanted: &str| PropertyIter::new(encoded).find(wanted).is_some();
     for (name, value) in PropertyIter::new(encoded) {
         let (Ok(name), Ok(value)) = (str::from_utf8(name), str::from_utf8(value)) else { continue };
+        check_not_foreign(name, value)?;
         let Some(replacement) = replacement(name, value) else { continue };
         let is_idle = match name {
             PROPERTY_WAIT => true,
@@ -127,10 +156,9 @@ pub(crate) fn check_item_unreserved(encoded: &[u8]) -> Result<()> {
 pub(super) fn check_unreserved(properties: &[(&str, &str)]) -> Result<()> {
     let has = |wanted: &str| properties.iter().any(|(name, _)| *name == wanted);
     for (name, value) in properties {
-        if is_foreign_value(name, value) {
-            let what =
-                format!("the property {name} is reserved, as is its prefix: give it another name");
-            return Err(Error::new(Status::PropertiesIllegal, what));
+        check_not_foreign(name, value)?;
+        if let Some(replacement) = replacement_if_alone(name, properties) {
+            return Err(reserved(name, replacement));
         }
         let Some(replacement) = replacement(name, value) else { continue };
         if !(can_be_passed_on(name, value) && are_passed_on(&has)) {
