@@ -37,7 +37,7 @@ class EncodedItems(bytes):
     shared: Message
 
 
-def bytes_of(body: Any) -> bytes:
+def bytes_of(body: Any, may_repeat_names: bool) -> bytes:
     """Returns the bytes of a buffer in the order of ``tobytes``, or a mapping or list as JSON."""
     if not isinstance(body, dict | list) and (buffer := _as_buffer(body)) is not None:
         if _holds_objects(buffer):
@@ -47,9 +47,20 @@ def bytes_of(body: Any) -> bytes:
         copied: bytes = buffer.tobytes()
         return copied
     if isinstance(body, dict | list | Mapping):
-        return _JSON.encode(body).encode()
+        text = _JSON.encode(body)
+        if may_repeat_names:
+            json.loads(text, object_pairs_hook=_refuse_repeated_names)
+        return text.encode()
     kind = type(body).__name__
     raise TypeError(f"must be text, bytes, another buffer, or a dict or list, not {kind}")
+
+
+def _refuse_repeated_names(pairs: list[tuple[str, object]]) -> None:
+    names: set[str] = set()
+    for name, _ in pairs:
+        if name in names:
+            raise ValueError(f"two keys of a mapping both become {name!r} in JSON")
+        names.add(name)
 
 
 def _as_buffer(body: Any) -> Any:

@@ -34,8 +34,12 @@ impl<'py> Body<'py> {
         if let Ok(bytes) = body.cast::<PyBytes>() {
             return Ok(Self(bytes.clone()));
         }
-        check_size(body, limit)?;
-        keyword(name, body, || body.extract())
+        let may_repeat_names = check_size(body, limit)?;
+        keyword(name, body, || match body.cast::<PyString>() {
+            Ok(text) => text.encode_utf8(),
+            Err(_) => convert(body, may_repeat_names),
+        })
+        .map(Self)
     }
 
     /// The bytes. They never change.
@@ -44,27 +48,16 @@ impl<'py> Body<'py> {
     }
 }
 
-impl<'py> FromPyObject<'_, 'py> for Body<'py> {
-    type Error = PyErr;
-
-    fn extract(object: Borrowed<'_, 'py, PyAny>) -> PyResult<Self> {
-        if let Ok(bytes) = object.cast::<PyBytes>() {
-            return Ok(Self(bytes.to_owned()));
-        }
-        if let Ok(text) = object.cast::<PyString>() {
-            return Ok(Self(text.encode_utf8()?));
-        }
-        convert(&object).map(Self)
-    }
-}
-
 #[inline(never)]
-fn convert<'py>(object: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyBytes>> {
+fn convert<'py>(
+    object: &Bound<'py, PyAny>,
+    may_repeat_names: bool,
+) -> PyResult<Bound<'py, PyBytes>> {
     let py = object.py();
     let bytes = if has_only_bytes(object) {
         PyMemoryView::from(object)?.call_method0(intern!(py, "tobytes"))?
     } else {
-        BYTES_OF.import(py, "cairnlog._bodies", "bytes_of")?.call1((object,))?
+        BYTES_OF.import(py, "cairnlog._bodies", "bytes_of")?.call1((object, may_repeat_names))?
     };
     Ok(bytes.cast_into()?)
 }

@@ -15,6 +15,7 @@ use pyo3::types::{PyBytes, PyDict, PyMapping, PyString};
 use crate::append_result::host;
 use crate::argument::keyword;
 use crate::body::Body;
+use crate::body_size::SizeLimit;
 use crate::errors::{OrRaise, exception, invalid_argument};
 use crate::options::address;
 use crate::threads::share_interpreter;
@@ -409,7 +410,8 @@ impl Fields {
 
 /// One message to append, for `Store.append_many`, `Store.begin_transaction` and `encode_batch`.
 ///
-/// It takes the arguments of `Store.append`. A body that is not `bytes` is copied.
+/// It takes the arguments of `Store.append`. A body that is not `bytes` is copied, unless it is
+/// over 4 MiB and too large for each open store. That raises InvalidMessageError.
 ///
 /// >>> message = cairnlog.Message("orders", b"20 pears", queue_id=3, tag="new", keys=["42"])
 /// >>> message.topic, message.queue_id, message.body
@@ -463,7 +465,7 @@ impl Message {
     fn new(
         py: Python<'_>,
         topic: PyBackedStr,
-        body: Body<'_>,
+        body: &Bound<'_, PyAny>,
         queue_id: Option<i32>,
         tag: Option<Bound<'_, PyString>>,
         keys: Option<Keys>,
@@ -471,6 +473,7 @@ impl Message {
         wait_store_ok: bool,
         rare: Option<&Bound<'_, PyDict>>,
     ) -> PyResult<Self> {
+        let body = Body::within("body", body, SizeLimit::of_open_stores(Input::Body))?;
         let common = CommonFields { queue_id, tag, keys, properties, wait_store_ok };
         Ok(Self { topic, body: PyBackedBytes::from(body.0), fields: common.with(py, rare)? })
     }

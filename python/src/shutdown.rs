@@ -93,12 +93,15 @@ pub(crate) fn watch_forks() -> PyResult<()> {
     Ok(cairnlog::Origin::call_before_forks(before_fork)?)
 }
 
+/// The stores that the program has not dropped. Some can be closed.
+pub(crate) fn all_stores(py: Python<'_>) -> Vec<Arc<cairnlog::Store>> {
+    lock_stores(py).iter().filter_map(|known| known.store.upgrade()).collect()
+}
+
 /// Closes each idle shared store until its next call. No other thread may use one meanwhile.
 #[pyfunction]
 pub(crate) fn suspend_all(py: Python<'_>) {
-    let known = lock_stores(py);
-    let stores: Vec<_> = known.iter().filter_map(|known| known.store.upgrade()).collect();
-    drop(known);
+    let stores = all_stores(py);
     blocking::run_to_end(py, || {
         for error in stores.into_iter().filter_map(|store| store.suspend().err()) {
             tracing::error!(%error, "closing a store before a fork failed");

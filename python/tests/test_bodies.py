@@ -187,6 +187,21 @@ def test_a_number_that_json_lacks_is_refused(store: Store, number: float) -> Non
     assert stored.json() == {"degrees": float("inf")}
 
 
+@pytest.mark.parametrize(("key", "name"), [(1, "1"), (None, "null"), (True, "true"), (0.5, "0.5")])
+def test_two_keys_with_one_name_in_json_are_refused(store: Store, key: object, name: str) -> None:
+    both: dict[Any, str] = {key: "a", name: "b"}
+    deep: Any = both
+    for _ in range(50):
+        deep = [deep]
+    for body in both, {"inner": (both,)}, MappingProxyType(both), deep:
+        for take in store.append, Message, lambda topic, it: store.append_packed(topic, [it]):
+            with pytest.raises(ValueError, match=f"both become '{name}'"):
+                take("readings", body)
+    assert store.max_offset == 0
+    placed = store.append("readings", {key: "a", "other": {name: "b"}})
+    assert store.read_at(placed.physical_offset).json() == {name: "a", "other": {name: "b"}}
+
+
 def test_a_list_that_contains_itself_is_refused(store: Store) -> None:
     circle: list[Any] = []
     circle += [circle, circle]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import itertools
+import json
 import mmap
 import tracemalloc
 from collections.abc import Callable, Iterator
@@ -80,8 +81,9 @@ def assert_no_oversized_body_is_copied(take: Callable[[Any], object]) -> None:
     line = "x" * (1 << 20)
     lines = {"lines": (line,) * 32}
     mappings = lines, MappingProxyType(lines), [MappingProxyType(lines)], [{line: 1}] * 32
+    numbers = [1 / 3] * 400_000, [10**18] * 400_000, [10**400] * 20_000
     with mmap.mmap(-1, 8 * LIMIT_BYTES) as mapped:
-        for body in mapped, line * 32, [line] * 32, *mappings:
+        for body in mapped, line * 32, [line] * 32, *mappings, *numbers:
             tracemalloc.start()
             try:
                 assert status_of(lambda it=body: take(it)) is Status.BODY_TOO_LARGE
@@ -93,6 +95,27 @@ def assert_no_oversized_body_is_copied(take: Callable[[Any], object]) -> None:
 def test_an_oversized_body_is_not_copied(store: Store) -> None:
     assert_no_oversized_body_is_copied(lambda body: store.append("t", body))
     assert_no_oversized_body_is_copied(store.queue("t", 0).append)
+
+
+def test_a_message_and_encoded_items_have_the_largest_limit_of_the_open_stores(
+    directory: Path,
+) -> None:
+    large = "x" * (2 * LIMIT_BYTES)
+    with Store.open(directory):
+        assert_no_oversized_body_is_copied(lambda body: Message("t", body))
+        endless = at_most(LIMIT_BYTES // 900, READING)
+        assert status_of(lambda: cairnlog.encode_batch(endless)) is Status.BODY_TOO_LARGE
+        other = directory.with_name("larger")
+        with Store.open(other, max_message_size_bytes=3 * LIMIT_BYTES) as larger:
+            larger.append_batch("t", cairnlog.encode_batch([Message("t", large)]))
+    assert len(Message("t", large).body) == len(large)
+
+
+def test_numbers_that_just_fit_are_taken(open_store: OpenStore) -> None:
+    store = open_store(max_message_size_bytes=200_000)
+    for number in -1 / 3, 1e22, 0.5, -(10**18), 10**400, None, {1: ""}:
+        count = 199_999 // len(json.dumps([number], separators=(",", ":"))[1:])
+        store.append("t", [number] * count)
 
 
 def test_an_oversized_result_is_not_copied(store: Store) -> None:

@@ -7,7 +7,7 @@ use pyo3::types::{PyMapping, PyMemoryView, PyString};
 
 use crate::append_result::AppendResult;
 use crate::argument::keyword;
-use crate::batch_items::shared_of_encoded;
+use crate::batch_items::{add_within, shared_of_encoded};
 use crate::blocking::acknowledged;
 use crate::body::Body;
 use crate::body_size::SizeLimit;
@@ -79,19 +79,6 @@ pub(super) fn append_items(
         }
     }
     append(encoder.batch())
-}
-
-/// Adds a message, unless the batch gets too large. Does not copy a body that is too large itself.
-fn add_within(
-    py: Python<'_>,
-    encoder: &mut BatchEncoder<'_>,
-    message: &cairnlog::Message<'_>,
-    limit: SizeLimit<'_>,
-) -> PyResult<()> {
-    let before = encoder.batch().items.len();
-    limit.check(py, before..before + message.body.len())?;
-    encoder.add(message).or_raise(py)?;
-    limit.check(py, before..encoder.batch().items.len())
 }
 
 /// Whether an argument is taken as the bytes of a batch, and not as messages.

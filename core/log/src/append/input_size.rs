@@ -18,6 +18,13 @@ pub enum Input {
 }
 
 impl Input {
+    /// Whether [`Input::check_growth`] asks for the limit.
+    #[inline]
+    #[must_use]
+    pub fn is_checked(bytes: &Range<usize>) -> bool {
+        bytes.start / STEP_BYTES != bytes.end / STEP_BYTES
+    }
+
     /// Fails if the input is too large when its size has grown from the start of `bytes` to their
     /// end. `max_bytes` is seldom called.
     pub fn check_growth(
@@ -26,7 +33,7 @@ impl Input {
         max_bytes: impl FnOnce() -> Result<u32>,
     ) -> Result<()> {
         match self {
-            _ if bytes.start / STEP_BYTES == bytes.end / STEP_BYTES => Ok(()),
+            _ if !Self::is_checked(&bytes) => Ok(()),
             Self::Body => check_body_size(bytes.end, max_bytes()?).map_err(|error| {
                 error.advise(format!("{RAISE_SIZE}, which limits a body before its compression"))
             }),
