@@ -70,14 +70,15 @@ pub(crate) fn print_start(
 }
 
 /// Writes a file durably and in one step. It keeps the owner and the permissions of the file that
-/// it replaces, which may have passwords.
-pub(crate) fn write(path: &Path, bytes: &[u8]) -> Outcome {
+/// it replaces, which may have passwords. A new file gets those of the store's checkpoint.
+pub(crate) fn write(store: &Path, path: &Path, bytes: &[u8]) -> Outcome {
     let write = || {
         let new = with_suffix(path, "tmp");
         // A file of this name is the rest of an interrupted call. It could also be a link.
         let _ = fs::remove_file(&new);
-        let old = path.symlink_metadata().ok().filter(fs::Metadata::is_file);
-        let mut file = crate::sys::files::create_like(&new, old)?;
+        let file_at = |path: &Path| path.symlink_metadata().ok().filter(fs::Metadata::is_file);
+        let model = file_at(path).or_else(|| file_at(&store.join("checkpoint")));
+        let mut file = crate::sys::files::create_like(&new, model)?;
         file.write_all(bytes)?;
         file.sync_all()?;
         fs::rename(&new, path)?;
@@ -88,7 +89,12 @@ pub(crate) fn write(path: &Path, bytes: &[u8]) -> Outcome {
 
 /// Writes a file as [`write`] does. Keeps an old file with other content under a name with a
 /// number, and says so.
-pub(crate) fn write_and_keep(output: &mut Output, path: &Path, bytes: &[u8]) -> Outcome {
+pub(crate) fn write_and_keep(
+    output: &mut Output,
+    store: &Path,
+    path: &Path,
+    bytes: &[u8],
+) -> Outcome {
     if let Ok(old) = path.symlink_metadata() {
         let is_comparable = old.is_file() && old.len() == bytes.len() as u64;
         if is_comparable && fs::read(path).is_ok_and(|old| old == bytes) {
@@ -107,7 +113,7 @@ pub(crate) fn write_and_keep(output: &mut Output, path: &Path, bytes: &[u8]) -> 
             .map_err(|error| Failure::write(kept.display(), &error))?;
         output.line(format!("The earlier {} is now {}.", file_name(path), file_name(&kept)))?;
     }
-    write(path, bytes)
+    write(store, path, bytes)
 }
 
 /// The path with the first number at its end that no file has.

@@ -79,17 +79,18 @@ fn prepare(
     master: &str,
     segment_bytes: u64,
 ) -> Outcome {
-    let config = Path::new(target).join("store/config");
+    let store = Path::new(target).join("store");
+    let config = store.join("config");
     // A broker creates its files as the umask allows.
     crate::sys::files::create_closed_directory(&config)
         .map_err(|error| Failure::write(config.display(), &error))?;
     for (name, settings) in SETTINGS.into_iter().zip(cairnlog::broker_settings(master)?) {
-        broker::write_and_keep(output, &config.join(name), &settings)?;
+        broker::write_and_keep(output, &store, &config.join(name), &settings)?;
     }
     let mut write = |name: &str, settings: &[(&str, &str)]| {
         let mut file = PropertiesFile::default();
         settings.iter().for_each(|(name, value)| file.set(name, value));
-        broker::write_and_keep(output, &Path::new(target).join(name), &file.to_bytes())
+        broker::write_and_keep(output, &store, &Path::new(target).join(name), &file.to_bytes())
     };
     let StockSlave { port, names, .. } = command;
     write(

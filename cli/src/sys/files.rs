@@ -16,18 +16,20 @@ pub(crate) fn create_closed_directory(path: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o750).create(path)
 }
 
-/// Creates a file that is to replace an `old` one, with its owner and permissions.
-pub(crate) fn create_like(path: &Path, old: Option<Metadata>) -> io::Result<File> {
-    let mode = if old.is_some() { 0o600 } else { 0o666 };
+/// Creates a file with the owner and the permissions of a `model`. Without one, other users get no
+/// permissions.
+pub(crate) fn create_like(path: &Path, model: Option<Metadata>) -> io::Result<File> {
+    let mode = if model.is_some() { 0o600 } else { 0o640 };
     let file = File::options().write(true).create_new(true).mode(mode).open(path)?;
-    if let Some(old) = old {
+    if let Some(model) = model {
         // The filters of many services kill a process that calls `fchown`.
         let new = file.metadata()?;
-        if (new.uid(), new.gid()) != (old.uid(), old.gid()) {
+        if (new.uid(), new.gid()) != (model.uid(), model.gid()) {
             // Only root can give a file to another user.
-            let _ = fchown(&file, Some(old.uid()), Some(old.gid()));
+            let _ = fchown(&file, Some(model.uid()), Some(model.gid()))
+                .or_else(|_| fchown(&file, None, Some(model.gid())));
         }
-        file.set_permissions(old.permissions())?;
+        file.set_permissions(model.permissions())?;
     }
     Ok(file)
 }

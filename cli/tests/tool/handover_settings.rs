@@ -273,6 +273,17 @@ fn a_master_stays_one_and_a_slave_becomes_one() {
 }
 
 #[test]
+fn new_files_have_the_permissions_of_the_store() {
+    for mode in [0o640, 0o664] {
+        let shop = Shop::new();
+        fs::set_permissions(shop.path.join("checkpoint"), fs::Permissions::from_mode(mode))
+            .unwrap();
+        shop.hand_over(&[]);
+        assert_eq!(shop.conf().metadata().unwrap().permissions().mode() & 0o777, mode);
+    }
+}
+
+#[test]
 fn the_settings_of_the_operator_stay() {
     let shop = Shop::new();
     let own = b"# B\xfcro\nbrokerName=broker-a\nflushDiskType = SYNC_FLUSH\nbrokerIP1=10.0.0.7\n\

@@ -152,10 +152,11 @@ fn complete_groups(store: &Store) -> Outcome {
 
 fn write_files(output: &mut Output, dir: &Path, plan: &Plan, survey: &Survey) -> Outcome {
     // This text has all that the file had before.
-    broker::write(&dir.join("config/subscriptionGroup.json"), survey.settings.groups.as_bytes())?;
+    let groups = survey.settings.groups.as_bytes();
+    broker::write(dir, &dir.join("config/subscriptionGroup.json"), groups)?;
     spreading::write(dir, &survey.in_first_queue)?;
     plan.print_changes(output)?;
-    broker::write_and_keep(output, &dir.join(CONF), &plan.to_bytes())?;
+    broker::write_and_keep(output, dir, &dir.join(CONF), &plan.to_bytes())?;
     let rocksdb = dir.join(ROCKSDB);
     if rocksdb.exists() {
         let aside = broker::free_name(&rocksdb);

@@ -46,5 +46,5 @@ pub(super) fn write(dir: &Path, in_first_queue: &BTreeSet<String>) -> Outcome {
             fields.insert("writeQueueNums".to_owned(), (*count).into());
         }
     }
-    broker::write(&path, format!("{file:#}").as_bytes())
+    broker::write(dir, &path, format!("{file:#}").as_bytes())
 }
