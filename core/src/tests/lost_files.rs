@@ -273,6 +273,44 @@ fn a_lost_file_that_nothing_had_counted_before_a_kill_must_be_accepted() {
     assert_eq!(bodies(&killed.open().unwrap()).len(), COUNT - 3);
 }
 
+#[test]
+fn the_copy_of_a_killed_store_warns_of_a_file_that_may_be_lost_and_keeps_its_queue_offsets() {
+    let scene = written(false);
+    scene.disk.identify_files();
+    let store = scene.open().unwrap();
+    remove_before(&store, 1);
+    let file =
+        store.append(&Message::new("quiet", b"next")).unwrap().physical_offset.get() / SEGMENT;
+    fill(&store, COUNT, BODY_BYTES);
+    store.close().unwrap();
+    let _store = scene.open().unwrap();
+    let copy = scene.copy();
+    (1..=file).for_each(|number| lose(&copy, number));
+    let (store, warnings) = warnings_of(|| copy.open().unwrap());
+    let text = format!("lacks the log from {SEGMENT} to {}", (file + 1) * SEGMENT);
+    assert!(warnings.iter().any(|it| it.contains(&text)), "{warnings:?}");
+    assert_eq!(store.next_queue_offset("quiet", 0).get(), 2);
+    store.close().unwrap();
+    let (store, warnings) = warnings_of(|| copy.open().unwrap());
+    assert_eq!((store.next_queue_offset("quiet", 0).get(), warnings), (2, vec![]));
+}
+
+#[test]
+fn an_old_table_does_not_hide_the_queue_offsets_that_a_removal_has_saved() {
+    let scene = written(false);
+    let table = fs::read(scene.path().join("topicqueuetable")).unwrap();
+    let store = scene.open().unwrap();
+    let file =
+        store.append(&Message::new("quiet", b"next")).unwrap().physical_offset.get() / SEGMENT;
+    fill(&store, COUNT, BODY_BYTES);
+    remove_before(&store, file);
+    store.close().unwrap();
+    fs::write(scene.path().join("topicqueuetable"), table).unwrap();
+    lose(&scene, file);
+    accept(&scene);
+    assert_eq!(scene.open().unwrap().next_queue_offset("quiet", 0).get(), 2);
+}
+
 /// A backup of a scene.
 struct Backup<'a>(&'a Scene, tempfile::TempDir);
 

@@ -3,11 +3,13 @@
 //! The store opens, and reports the loss until an operator accepts it. The opening that finds it
 //! saves the ends of the queues, as a removal would have done.
 
+use std::ops::Range;
 use std::path::Path;
 
 use super::FoundLog;
 use crate::checkpoint::Beginning;
 use crate::commit_log::TopicTable;
+use crate::commit_log::last_shutdown::LastShutdown;
 use crate::commit_log::old_damage::ACCEPT_UNCOUNTED;
 use crate::commit_log::presence::{RESTORE_OR_ACCEPT, has_queues};
 use crate::commit_log::recover::RecoveryReport;
@@ -22,18 +24,34 @@ use crate::types::status::Status;
 pub(super) struct LostFiles {
     beginning: Beginning,
     /// Whether no earlier opening has found them.
-    pub(super) are_new: bool,
+    are_new: bool,
+    /// The files that the copy of an open or killed store lacks, although its checkpoint has them.
+    /// It is not known whether they were removed during the copying, or lost.
+    doubtful: Range<u64>,
     /// `None` unless there are some, and no operator has accepted that.
     error: Option<Error>,
 }
 
 impl LostFiles {
-    pub(super) fn find(log: &MappedFileQueue, store_path: &Path) -> Result<Self> {
+    pub(super) fn find(
+        log: &MappedFileQueue,
+        store_path: &Path,
+        before: LastShutdown,
+    ) -> Result<Self> {
         let first_file = log.min_offset();
         let recorded = Beginning::read(log.disk(), store_path, first_file)?;
         let beginning = recorded.found_at(first_file);
         let error = log.last().and_then(|file| beginning.error(file.path()));
-        Ok(Self { beginning, are_new: first_file > recorded.first_offset, error })
+        let are_new = first_file > recorded.first_offset;
+        let noted = before.notes.and_then(|notes| notes.beginning).map(|it| it.first_offset);
+        let is_doubtful = |start: &u64| !are_new && recorded.may_have_lost(*start);
+        let doubtful = noted.filter(is_doubtful).unwrap_or(first_file)..first_file;
+        Ok(Self { beginning, are_new, doubtful, error })
+    }
+
+    /// Whether no earlier opening has found them, also if they may have been removed.
+    pub(super) fn may_be_new(&self) -> bool {
+        self.are_new || !self.doubtful.is_empty()
     }
 
     /// Fails if no other file has counted their messages. Those files have counted the log up to
@@ -59,7 +77,7 @@ impl LostFiles {
 
     /// Call this before the checkpoint has the loss.
     pub(super) fn save_queue_ends(&self, found: FoundLog<'_>, topics: &TopicTable) -> Result<()> {
-        if !self.are_new {
+        if !self.may_be_new() {
             return Ok(());
         }
         match add_queue_ends(found.disk, found.path, topics) {
@@ -71,6 +89,13 @@ impl LostFiles {
 
     /// The note for the checkpoint. A repair accepts the loss, and any other opening warns of it.
     pub(super) fn accept_or_warn(&self, options: &StoreOptions) -> Beginning {
+        if !self.doubtful.is_empty() && !options.is_of_backup {
+            let Range { start, end } = self.doubtful;
+            tracing::warn!(
+                "this copy of an open or killed store lacks the log from {start} to {end}: unless \
+                 the store has deleted it during the copying, it is lost"
+            );
+        }
         if options.is_repair() {
             return self.beginning.accepted();
         }

@@ -213,7 +213,7 @@ fn recover<D: DerivedFiles>(
     let size = found.file_size_bytes(options);
     let files = open_files(disk, &found.files)?;
     let log = Arc::new(MappedFileQueue::new(Arc::clone(disk), size, files).of_store(path));
-    let lost = LostFiles::find(&log, path)?;
+    let lost = LostFiles::find(&log, path, found.before)?;
     let mut reporter = Reporter::new(&options.recovery_listener);
     let saved = found.fit_saved_offsets(saved, path, &log)?;
     let checkpoint = &found.checkpoint;
@@ -221,10 +221,11 @@ fn recover<D: DerivedFiles>(
     let access = Access::Write;
     let found_log = FoundLog { disk, path, options, access, log: &log, checkpoint, before };
     let (mut derived, topics, mut plan) = decide::<D>(found_log, &saved, &lost, &mut reporter)?;
-    saved.add_to(&topics, &plan, options, &lost);
+    // These come first, because they can be newer than the table, and raise only empty queues.
     if !options.consume_queue_enable {
         restore_queue_ends(disk, path, &topics);
     }
+    saved.add_to(&topics, &plan, options, &lost);
     check_last_is_writable(&found.files, plan.end)?;
     derived.load(found_log, plan.end, &topics)?;
     let buffers = Buffers::new(options, size)?;
@@ -339,7 +340,7 @@ pub fn plan<D: DerivedFiles>(path: &Path, options: &StoreOptions) -> Result<Reco
         checkpoint: &found.checkpoint,
         before: found.before,
     };
-    let lost = LostFiles::find(&queue, path)?;
+    let lost = LostFiles::find(&queue, path, found.before)?;
     let (_, _, mut plan) = decide::<D>(found_log, &saved, &lost, &mut reporter)?;
     lost.add_to(&mut plan.report);
     Ok(plan.report)

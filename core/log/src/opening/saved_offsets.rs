@@ -88,8 +88,8 @@ impl FoundOffsets {
         lost: &LostFiles,
     ) {
         let is_added = plan.report.walked_from.get() == self.position;
-        let is_needed = lost.are_new || !is_added && is_needed(plan, options);
-        let of_lost = self.before_log.as_ref().filter(|_| lost.are_new);
+        let is_needed = lost.may_be_new() || !is_added && is_needed(plan, options);
+        let of_lost = self.before_log.as_ref().filter(|_| lost.may_be_new());
         let saved = self.fitting.as_ref().map(|it| &it.saved).or(of_lost);
         if is_needed
             && self.position <= plan.end
