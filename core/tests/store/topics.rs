@@ -51,9 +51,11 @@ fn messages_without_a_queue_are_spread() {
     store.create_topic("orders", 2).unwrap();
     assert_eq!(queues(&store, "orders", 4), [0, 1, 0, 1]);
     // All ways to append spread.
-    let mut results = Vec::new();
-    store.append_many(&[any("orders"); 2], &mut results).unwrap();
-    assert_eq!(results.iter().map(|placed| placed.queue_id).collect::<Vec<_>>(), [0, 1]);
+    for message in [any("orders"), any("orders").expires(LONG)] {
+        let mut results = Vec::new();
+        store.append_many(&[message; 2], &mut results).unwrap();
+        assert_eq!(results.iter().map(|placed| placed.queue_id).collect::<Vec<_>>(), [0, 1]);
+    }
     let items = encode_batch(&[any("orders")]).unwrap();
     let batch = |_| EncodedBatch { shared: any("orders"), items: &items };
     let placed = [0, 1].map(|n| store.append_batch(&batch(n)).unwrap().queue_id);

@@ -98,16 +98,19 @@ impl Appender {
                 check_topic(topic)?;
                 checked_topic = topic;
             }
-            let queue_id = self.queue_id_of(message)?;
             self.check_copies(message)?;
             if message.body.len() > CHUNK_BYTES {
                 break;
             }
-            let queue = self.by_name(topic, queue_id);
-            let appended = if let Some(body) = self.builder.plain(message, topic) {
-                locked.write_plain(body, queue, Publish::Later)?
-            } else if self.builder.classify(message, topic)? != MessageKind::Ordinary {
+            let plain = self.builder.plain(message, topic);
+            if plain.is_none() && self.builder.classify(message, topic)? != MessageKind::Ordinary {
                 break;
+            }
+            // This advances the round robin, so it must come after the last `break`.
+            let queue_id = self.queue_id_of(message)?;
+            let queue = self.by_name(topic, queue_id);
+            let appended = if let Some(body) = plain {
+                locked.write_plain(body, queue, Publish::Later)?
             } else {
                 let mut new_record = self.builder.message(message, topic, queue_id);
                 self.builder.check(message, &mut new_record)?;
