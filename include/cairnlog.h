@@ -2218,7 +2218,8 @@ cairn_status cairn_batch_items_add(struct cairn_batch_items *items,
                                    struct cairn_error **out_error);
 
 // Adds a message to a batch for this store: its body, flag, tag, keys and properties. Pass its
-// topic, queue and `wait_mode` to the append.
+// topic, queue and `wait_mode` to the append, which refuses another topic, and another queue
+// unless that of the message is 0 or `CAIRN_ANY_QUEUE`.
 //
 // Gives `CAIRN_STATUS_BATCH_ILLEGAL` if the message has another topic or queue than an earlier
 // one, or any other field, such as a delay or a born time, and soon after the batch has passed

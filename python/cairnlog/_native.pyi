@@ -121,7 +121,8 @@ class Message:
     """One message to append, for `Store.append_many`, `Store.begin_transaction` and
     `encode_batch`.
 
-    It takes the arguments of `Store.append`. A body that is not `bytes` is copied.
+    It takes the arguments of `Store.append`. A body that is not `bytes` is copied, unless it
+    is over 4 MiB and too large for each open store. That raises InvalidMessageError.
 
     >>> message = cairnlog.Message("orders", b"20 pears", queue_id=3, tag="new", keys=["42"])
     >>> message.topic, message.queue_id, message.body
@@ -167,7 +168,8 @@ def encode_batch(messages: Iterable[Message]) -> bytes:
     name their topic. It gets the other fields that all messages have, such as their queue,
     from the returned object. If you copy or send its bytes, pass these fields to the append.
 
-    Raises InvalidMessageError if the messages differ in such a field, or have a delay.
+    Raises InvalidMessageError if the messages differ in such a field, or have a delay, or if
+    they have over 4 MiB and are too large for each open store.
 
     >>> items = cairnlog.encode_batch(cairnlog.Message("orders", body) for body in (b"a", b"b"))
     >>> len(items)
@@ -2181,7 +2183,7 @@ class Store(ReadableStore):
           ha_listen_port: For a master: the port on which it sends its log; at most 65535;
               default 10912
           replication_peers: For a master: the IP addresses that may connect, separated by
-              commas; default 127.0.0.1
+              commas; default readers
           stock_slave_address: For a master: host and port of a slave broker that serves the
               store to RocketMQ's consumers, as in `127.0.0.1:10921`; default none
           in_sync_replicas: For a `sync_master`: how many machines must have a message before

@@ -763,7 +763,8 @@ public final class StoreOptions {
     }
 
     /**
-     * For a master: the IP addresses that may connect, separated by commas. Default 127.0.0.1.
+     * For a master: the IP addresses that may connect, separated by commas. {@code readers} admits
+     * only the users of this machine who may read the store, from 127.0.0.1. Default readers.
      */
     public Builder replicationPeers(String value) {
       return set("replication_peers", value);
