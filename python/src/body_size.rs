@@ -129,8 +129,10 @@ impl Count<'_> {
         // Each entry has a colon, a comma, and a name in quotation marks.
         self.grow(py, mapping.len()?.saturating_mul(4).saturating_add(1))?;
         // These are lists, because another thread could change the mapping meanwhile.
-        let (keys, values) = (mapping.keys()?, mapping.values()?);
-        let (mut texts, mut numbers) = (0, 0);
+        let keys = mapping.keys()?;
+        let values = mapping.values()?;
+        let mut texts = 0;
+        let mut numbers = 0;
         for key in keys.iter() {
             if key.is_exact_instance_of::<PyString>() {
                 texts += 1;

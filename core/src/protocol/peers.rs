@@ -46,7 +46,8 @@ fn admit_reader(
     let newest = log.last();
     let mut paths = vec![store_path, checkpoint.as_path()];
     paths.extend(newest.as_ref().map(|file| file.path()));
-    let (id, store) = (user.id, store_path.display());
+    let id = user.id;
+    let store = store_path.display();
     match user.may_read(&paths) {
         Ok(true) => Ok(()),
         Ok(false) => Err(format!("the user with uid {id} may not read {store}")),

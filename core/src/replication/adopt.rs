@@ -20,7 +20,10 @@ pub(crate) fn adopt_options(
     let answer = match ask(&info_address(&options)?, Request::Configuration, &Value::Null) {
         Ok(answer) => String::from_utf8_lossy(&answer).into_owned(),
         Err(error) if own_file_bytes.is_none() && !options.segment_size_is_set => {
-            return Err(error.advise("a new slave must know the size of its master's log files"));
+            return Err(error.advise(
+                "a new slave must know the size of its master's log files. If the master runs, its \
+                 log says whether replication_peers has refused this slave",
+            ));
         }
         Err(error) => {
             tracing::warn!(%error, "the master does not say which options it has");

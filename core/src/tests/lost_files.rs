@@ -285,6 +285,7 @@ fn the_copy_of_a_killed_store_warns_of_a_file_that_may_be_lost_and_keeps_its_que
     store.close().unwrap();
     let _store = scene.open().unwrap();
     let copy = scene.copy();
+    copy.disk.identify_files();
     (1..=file).for_each(|number| lose(&copy, number));
     let (store, warnings) = warnings_of(|| copy.open().unwrap());
     let text = format!("lacks the log from {SEGMENT} to {}", (file + 1) * SEGMENT);

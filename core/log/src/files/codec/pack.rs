@@ -59,8 +59,8 @@ pub(crate) fn has_pack_mark(message: &Message<'_>) -> bool {
     message.properties.contains(&(PROPERTY_PACK, MARK))
 }
 
-/// The hash of the key that chooses the queue of a message: its first one. A pack without keys takes
-/// the first key of its messages, if all have the same one.
+/// The hash of the key that chooses the queue of a message: its first one. A pack without keys
+/// takes the first key of its messages, if all have the same one.
 pub fn queue_key_hash(message: &Message<'_>) -> Option<u32> {
     let hash = |key: &str| java_hash(key).unsigned_abs();
     if !message.keys.is_empty() || !has_pack_mark(message) {

@@ -73,7 +73,8 @@ impl AccessList {
         let mut groups = vec![(file.gid(), mask)];
         let (entries, _) = encoded.get(4..).unwrap_or_default().as_chunks::<8>();
         for &[tag, _, bits, _, id @ ..] in entries {
-            let (id, bits) = (u32::from_le_bytes(id), u32::from(bits) & mask);
+            let id = u32::from_le_bytes(id);
+            let bits = u32::from(bits) & mask;
             match tag {
                 USER => users.push((id, bits)),
                 OWNING_GROUP => groups[0].1 = bits,
