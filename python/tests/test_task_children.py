@@ -211,6 +211,19 @@ def test_time_limits_work_under_gevent(store, processes):
         assert process.wait(LONG) == 0
 
 
+@pytest.mark.parametrize("patch", ["", "from gevent import monkey; monkey.patch_all()"])
+def test_a_child_has_the_whole_environment_of_its_worker(store, monkeypatch, patch):
+    for name in ("db.url", "api-key", "IFS", "PWD", "OLDPWD"):
+        monkeypatch.setenv(name, "a b")
+    in_worker = "\n@tasks.task\ndef evaluate_here(code: str):\n    return eval(code)\n"
+    Path("app.py").write_text(patch + APP + MORE + in_worker)
+    code = "[os.getcwd(), sorted(map(list, os.environ.items()))]"
+    with worker():
+        assert result_of(store, "evaluate", code=code) == result_of(
+            store, "evaluate_here", code=code
+        )
+
+
 def test_a_child_runs_no_other_function_than_its_worker(store):
     define = "def define(mode): tasks.task(lambda: mode, name='a', time_limit=9)\ndefine('live')\n"
     Path("app.py").write_text(

@@ -8,6 +8,7 @@ from __future__ import annotations
 import os
 import signal
 import subprocess
+import sys
 import time
 from contextlib import suppress
 from typing import TYPE_CHECKING, TypeAlias
@@ -16,6 +17,8 @@ from .._threads import has_greenlets, unpatched
 from .environment import environment_with
 
 _PAUSE_SECONDS = 0.005
+# `posix_spawn` cannot change the directory, and a shell would drop variables such as `db.url`.
+_IN_DIRECTORY = "import os, sys; os.chdir(sys.argv[1]); os.execv(sys.argv[2], sys.argv[2:])"
 
 
 class _Spawned:
@@ -81,7 +84,7 @@ def start_member(arguments: list[str], directory: str, connection: int, group: i
             (os.POSIX_SPAWN_DUP2, connection, inherited),
             (os.POSIX_SPAWN_OPEN, 0, os.devnull, os.O_RDONLY, 0),
         ]
-        in_directory = ["/bin/sh", "-c", 'cd "$0" && exec "$@"', directory, *arguments]
+        in_directory = [sys.executable, "-P", "-S", "-c", _IN_DIRECTORY, directory, *arguments]
         return _Spawned(in_directory, environment_with(inherited), actions, group)
     return subprocess.Popen(
         arguments,
