@@ -227,26 +227,22 @@ class Conversion(TypedDict):
 
 
 @pytest.mark.parametrize(
-    ("annotation", "value", "arrives"),
+    ("annotation", "value"),
     [
-        (str, Format.PDF, "pdf"),
-        (Export, Export(Format.PDF, Format.PDF), Export(Format.PDF, "pdf")),
-        (dict[str, Level | int], {Format.PDF: 1}, {"pdf": 1}),
-        (tuple[str, Format | str], (Format.PDF, Format.PDF), ("pdf", Format.PDF)),
-        (
-            Conversion,
-            {"target": Format.PDF, "source": "pdf"},
-            {"source": "pdf", "target": Format.PDF},
-        ),
+        (str, Format.PDF),
+        (Export, Export(Format.PDF, Format.PDF)),
+        (dict[str, Level | int], {Format.PDF: 1}),
+        (tuple[str, Format | str], (Format.PDF, Format.PDF)),
+        (Conversion, {"target": Format.PDF, "source": "pdf"}),
     ],
 )
-def test_a_member_arrives_only_where_its_enum_is_annotated(tasks, annotation, value, arrives):
+def test_a_member_arrives_also_where_only_its_base_is_annotated(tasks, annotation, value):
     def show(given: annotation) -> str:
         return repr(given)
 
     job = tasks.task(show).enqueue(value)
     tasks.drain()
-    assert job.result(0) == repr(arrives)
+    assert job.result(0) == repr(value)
 
 
 def test_a_returned_coroutine_is_awaited_and_a_generator_is_a_dead_letter(tasks):

@@ -106,7 +106,7 @@ def test_a_value_arrives_equal(echo, seed):
             value = kind({"it": value})
         assert echo(kind, value) == value, kind
         converter = converter_for(kind)
-        assert converter.unknown_fields(converter.to_json(value)) == []
+        assert converter.unknown_fields(converter.write(value).json) == []
 
 
 def test_enqueue_refuses_what_json_cannot_hold(echo):
@@ -133,7 +133,8 @@ def test_an_unknown_field_is_found_at_any_depth():
     for seed in range(60):
         old, _ = sample(random.Random(seed), seed % 4, {Point: [Point(1)]})
         new, value = sample(random.Random(seed), seed % 4, {newer: [newer(1, 2)]})
-        assert converter_for(old).unknown_fields(converter_for(new).to_json(value)) == ["y"], old
+        written = converter_for(new).write(value).json
+        assert converter_for(old).unknown_fields(written) == ["y"], old
     assert converter_for(Point | newer).unknown_fields({"x": 1, "y": 2}) == []
 
 

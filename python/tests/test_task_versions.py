@@ -2,10 +2,12 @@
 
 import functools
 import sqlite3
-from dataclasses import make_dataclass
+from dataclasses import dataclass, make_dataclass
 from datetime import date
 from types import SimpleNamespace
+from typing import Annotated, TypedDict
 
+import pydantic
 import pytest
 
 import cairnlog
@@ -45,28 +47,75 @@ def test_a_job_with_an_unknown_name_waits_for_a_new_worker(tasks, store, caplog,
 
 
 @pytest.mark.parametrize("is_drain", [False, True])
-def test_without_a_new_worker_an_argument_fails_and_a_field_is_dropped(
+def test_without_a_new_worker_an_unknown_name_fails_the_attempt(
     tasks, store, monkeypatch, is_drain
 ):
     monkeypatch.setattr(_listener, "_UNKNOWN_NAME_SECONDS", NEVER if is_drain else 0.1)
     refund = tasks.task(old_refund, name="refund", max_retries=0)
-    argument, field = (refund.handle(store.append("refund", it).id) for it in NEWS.values())
+    jobs = {name: refund.handle(store.append("refund", it).id) for name, it in NEWS.items()}
     if is_drain:
         tasks.drain()
     with tasks.worker():
-        assert field.result(LONG) == 0
-        with pytest.raises(cairnlog.JobDeadError, match="knows no argument 'cents'"):
-            argument.result(LONG)
+        for name, job in jobs.items():
+            with pytest.raises(cairnlog.JobDeadError, match=f"knows no {name}"):
+                job.result(LONG)
+
+
+class RefundModel(pydantic.BaseModel, extra="ignore"):
+    order: int
+
+
+@pydantic.with_config({"extra": "ignore"})
+@dataclass
+class RefundRecord:
+    order: int
+
+
+@pydantic.with_config({"extra": "ignore"})
+class RefundDict(TypedDict):
+    order: int
+
+
+class RenamedRefund(pydantic.BaseModel):
+    order: int
+    amount: int
+
+    @pydantic.model_validator(mode="before")
+    @classmethod
+    def rename(cls, given):
+        return {"amount" if name == "cents" else name: it for name, it in given.items()}
+
+
+@pytest.mark.parametrize("later", [RefundModel, RefundRecord, RefundDict, RenamedRefund])
+def test_a_field_can_be_removed_while_jobs_wait(tasks, store, later):
+    def refund(refund: later) -> int:
+        return 1
+
+    id = tasks.task(new_refund, name="refund").enqueue(NewRefund(1, 5)).id
+    newer = cairnlog.Tasks(store)
+    job = newer.task(refund, max_retries=0).handle(id)
+    assert (newer.drain().errors, job.result(0)) == ([], 1)
+
+
+def test_a_field_that_a_serializer_adds_is_known(tasks):
+    tagged = pydantic.PlainSerializer(lambda it: {"order": it.order, "kind": "refund"})
+
+    @tasks.task(max_retries=0)
+    def refund(refund: Annotated[OldRefund, tagged]) -> int:
+        return refund.order
+
+    job = refund.enqueue(OldRefund(1))
+    assert (tasks.drain().errors, job.result(0)) == ([], 1)
 
 
 def test_short_lived_workers_do_not_leave_a_job_for_ever(tasks, store, monkeypatch):
     monkeypatch.setattr(_listener, "_UNKNOWN_NAME_SECONDS", 0.02)
     monkeypatch.setattr(_listener, "_MIN_LEFT_SECONDS", 0.01)
     monkeypatch.setattr(_listener, "time", SimpleNamespace(monotonic=lambda: 0))
-    refund = tasks.task(old_refund, name="refund")
+    refund = tasks.task(old_refund, name="refund", max_retries=0)
     job = refund.handle(store.append("refund", {"refund": {"order": 1, "cents": 5}}).id)
-    with tasks.worker():
-        assert job.result(LONG) == 0
+    with tasks.worker(), pytest.raises(cairnlog.JobDeadError, match="knows no field 'cents'"):
+        job.result(LONG)
 
 
 def with_db(function):
@@ -125,6 +174,8 @@ OF_THIS_RELEASE = [
     ("path, box: dict", "'a', box={'x': 1}", "path, **options"),
     ("path, day: date", "'a', day=date(2027, 1, 4)", "path, **options: date"),
     (DB, "7, 3", "document: int, pages: int"),
+    ("path, day: str | date", "'a', day=date(2027, 1, 4)", "path, **options: str | date"),
+    ("path, **options: str | date", "'a', day=date(2027, 1, 4)", "path, day: str | date"),
 ]
 
 

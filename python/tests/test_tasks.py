@@ -72,6 +72,8 @@ def echo_of(tasks, annotation):
         (Invoice, Invoice(sum=Decimal("0.10")), {"sum": "0.10"}),
         (tuple[date, int], (date(2027, 1, 2), 1), ["2027-01-02", 1]),
         (dict[int, str], {1: "a"}, {"1": "a"}),
+        (str | date, date(2027, 1, 2), "2027-01-02"),
+        (Event | Reminder, Reminder(7, EVENT.at), {"id": 7, "at": "2027-01-02T03:04:00Z"}),
     ],
 )
 def test_a_value_is_json_in_the_store_and_arrives_unchanged(tasks, annotation, value, stored):
@@ -95,9 +97,7 @@ def test_a_value_is_json_in_the_store_and_arrives_unchanged(tasks, annotation, v
         (Event, Event("seven", EVENT.at), "must be Event"),
         (Annotated[int, pydantic.Field(gt=0)], 0, "must be .*greater than 0"),
         (pydantic.SecretStr, pydantic.SecretStr("x"), "must stay the same in JSON"),
-        (str | date, date(2027, 1, 2), "must stay the same in JSON"),
         (Event, Reminder(7, EVENT.at), "must stay the same in JSON"),
-        (Event | Reminder, Reminder(7, EVENT.at), "must stay the same in JSON"),
         (threading.Thread, None, "must have a type that JSON can hold"),
     ],
 )

@@ -5,7 +5,7 @@ from __future__ import annotations
 from inspect import Parameter
 from typing import Any, Protocol
 
-from ._sent import Details, Form, Sent
+from ._sent import KEYWORD, Details, Form, Sent
 
 POSITIONAL = (Parameter.POSITIONAL_ONLY, Parameter.POSITIONAL_OR_KEYWORD)
 _NAMED = (Parameter.POSITIONAL_OR_KEYWORD, Parameter.KEYWORD_ONLY)
@@ -107,10 +107,13 @@ def _fit_keywords(sent: Sent, function: Function) -> None:
             continue
         if name not in values and (has_parameter or (own is None and name not in parameters)):
             values[name] = keywords.pop(name)
+            sent.move_steps(KEYWORD + name, name)
     if own and not _may_be_renamed(values.keys() | keywords.keys(), sent, function):
         unknown = [it for it in values if it not in parameters and it not in keywords]
         taken = [it for it in unknown if _is_keyword(it, values[it], sent, function.converts(own))]
         keywords = {name: values.pop(name) for name in taken} | keywords
+        for name in taken:
+            sent.move_steps(name, KEYWORD + name)
     if keywords:
         values[own or source] = keywords
     sent.values = values

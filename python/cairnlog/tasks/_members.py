@@ -1,6 +1,6 @@
-"""Keeps a member of an enum apart from its value, in a union such as `Format | str`.
+"""Reads the members of enums that a job of 0.6.0 lists.
 
-Both have the same JSON, which the union reads as the plain value. So a job lists its members.
+In a union such as `Format | str`, a member and its value have the same JSON.
 """
 
 from __future__ import annotations
@@ -26,30 +26,12 @@ _Change = Callable[[str, Any, dict[str, type[Enum]]], Any]
 
 
 class Members:
-    """Finds and restores the members in the values of one annotation."""
+    """Restores the members in the values of one annotation."""
 
     def __init__(self, schema: Schema) -> None:
         kinds = set(_kinds_in(schema))
         is_possible = "union" in kinds and not kinds.isdisjoint(("enum", "literal"))
         self._choices = Choices.of(schema) if is_possible else None
-
-    def places_in(self, value: Any) -> list[Place]:
-        if self._choices is None:
-            return []
-        seen: Counter[tuple[str, Any]] = Counter()
-        found: dict[tuple[str, str, Any], list[int]] = {}
-
-        def note(path: str, leaf: Any, enums: dict[str, type[Enum]]) -> Any:
-            if enums.get(kind := type(leaf).__qualname__) is type(leaf):
-                found.setdefault((path, kind, leaf), []).append(seen[path, leaf])
-            seen[path, leaf] += 1
-            return leaf
-
-        _changed(value, "", self._choices, note)
-        return [
-            [path, kind, member.value, *(numbers if len(numbers) < seen[path, member] else ())]
-            for (path, kind, member), numbers in found.items()
-        ]
 
     def restored(self, value: Any, places: list[Place]) -> Any:
         """A member that this version lacks stays as it has arrived."""

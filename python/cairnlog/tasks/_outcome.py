@@ -58,15 +58,18 @@ def answer(task: Definition, job: Delivery, outcome: Outcome) -> None:
     InvalidMessageError if a result that the task has promised is too large."""
     match outcome:
         case Finished(result):
-            try:
-                with_retries(partial(job.acknowledge, result=result))
-            except InvalidMessageError as refusal:
-                reason = task._signature.in_place_of_result(refusal)
-                with_retries(partial(job.acknowledge, result=reason))
+            _finish(task, job, result)
         case Snoozed(delay):
             with_retries(partial(job.snooze, delay))
         case Failed(error, is_last):
             _fail(task, job, error, None if is_last else task._retry_delay(job.reconsume_times))
+
+
+def _finish(task: Definition, job: Delivery, result: bytes | None) -> None:
+    try:
+        with_retries(partial(job.acknowledge, result=result))
+    except InvalidMessageError as refusal:
+        _finish(task, job, task._signature.in_place_of(result or b"", refusal))
 
 
 def _fail(task: Definition, job: Delivery, error: BaseException, delay: float | None) -> None:

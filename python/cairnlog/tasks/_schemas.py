@@ -25,6 +25,21 @@ _CHILDREN = (
 )
 
 
+def classes_in(schema: Any) -> Iterator[type]:
+    """The records, named tuples and enums, and the classes that a schema only checks."""
+    if isinstance(schema, dict):
+        if isinstance(schema.get("type"), str):
+            members = (type(it) for it in schema.get("expected", ()) if isinstance(it, Enum))
+            named = (schema.get("cls"), schema.get("function"), *members)
+            yield from (it for it in named if isinstance(it, type))
+            schema = [schema.get(name) for name in (*_CHILDREN, "arguments_schema")]
+        else:
+            schema = list(schema.values())
+    if isinstance(schema, list | tuple):
+        for part in schema:
+            yield from classes_in(part)
+
+
 class KnownFields:
     """Compares JSON with the fields of a schema."""
 
@@ -177,7 +192,9 @@ def extended(schema: Any) -> Any:
     if not isinstance(kind, str):
         return {name: extended(one) for name, one in schema.items()}
     key_kind = schema.get("keys_schema", {}).get("type")
-    schema = {name: extended(one) if name in _CHILDREN else one for name, one in schema.items()}
+    # A Sequence has a schema of its own for writing.
+    parts = (*_CHILDREN, "serialization")
+    schema = {name: extended(one) if name in parts else one for name, one in schema.items()}
     if kind in _FIELDS:
         schema.pop("serialization_alias", None)
         if names := [path[0] for path in _paths_of(schema) if len(path) == 1]:

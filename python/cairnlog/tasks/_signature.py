@@ -18,8 +18,10 @@ from .._native import MessageView
 from ..errors import JobDeadError
 from ..status import Status
 from ._fitting import POSITIONAL, fit, name_of_kind
-from ._sent import Details, Form, Sent
-from ._values import Converter, converter_for, dumps
+from ._packing import as_blanks, packed, text_in_blanks, unpacked, without_blanks
+from ._sent import KEYWORD, Details, Form, Sent
+from ._steps import Steps
+from ._values import Converter, Written, converter_for, dumps, restored, steps_for
 
 _RESULT = "return"
 _LAZY = (Generator, AsyncGenerator, Awaitable, Future, map, filter, zip)
@@ -137,7 +139,7 @@ class Signature:
             with suppress(TypeError):
                 rest = inspect.Signature(parameters[skipped:])
                 shifted = Call(call.given, rest.bind_partial(*arguments, **named), skipped)
-                self._values_of(shifted)
+                self._sent_for(shifted)
                 return shifted
         return call
 
@@ -162,21 +164,37 @@ class Signature:
 
     def job_of(self, call: Call) -> tuple[bytes, dict[str, str]]:
         """The body and the properties."""
-        sent = Sent(self._values_of(call))
+        sent = self._sent_for(call)
         if self.is_decorated or self._keywords:
             by_position = call.bound.signature.bind_partial(*call.given[0]).arguments
             sent.form = Form(call.skipped, list(by_position))
         sent.details = self._details_of(call, sent)
-        return dumps(sent.values), sent.properties()
+        end, properties = sent.beside_json()
+        return dumps(sent.values) + end, properties
 
-    def _values_of(self, call: Call) -> dict[str, Any]:
+    def _sent_for(self, call: Call) -> Sent:
         """Leaves out the defaults, so that those of the worker count."""
-        values = {}
-        for name, value in call.bound.arguments.items():
-            converter = self._converter(name)
+        sent = Sent({})
+        for name, given in call.bound.arguments.items():
+            converter, value = self._converter(name), list(given) if name == self._rest else given
             with self._naming(name):
-                values[name] = converter.to_json(list(value) if name == self._rest else value)
-        return values
+                written = converter.write(value)
+                sent.values[name] = written.json
+                if written.arrived is not value:
+                    sent.steps |= self._steps_of(name, value, written)
+        return sent
+
+    def _steps_of(self, name: str, value: Any, written: Written) -> dict[str, Steps]:
+        """Each keyword has its own, because another version can have a parameter for it."""
+        parts = {name: (value, written)}
+        if name == self._keywords:
+            parts = {
+                KEYWORD + key: (it, Written(None, written.checked[key], written.arrived[key]))
+                for key, it in value.items()
+            }
+        converter = self._converter(name)
+        each = {key: steps_for(*part, converter, may_lose=False) for key, part in parts.items()}
+        return {key: steps for key, steps in each.items() if steps}
 
     def _details_of(self, call: Call, sent: Sent) -> Details | None:
         """Returns None if the JSON says all."""
@@ -192,8 +210,6 @@ class Signature:
                 is_needed = True
                 if type(written) is not type(value) or written != value:
                     details.converted.append(name)
-                if places := converter.members.places_in(value):
-                    details.members[name] = places
         if self.is_decorated and sent.form and sent.form.by_position:
             self._describe_unfilled(sent.form, sent.values, details)
         return details if is_needed or details.unfilled else None
@@ -219,13 +235,18 @@ class Signature:
             raise TypeError(f"task {self._task}: the job must be JSON: {error}") from None
         if not isinstance(given, dict):
             raise TypeError(f"task {self._task}: the job must be a JSON object of arguments")
-        sent = Sent.of(given, message)
+        try:
+            sent = Sent.of(given, message)
+        except ValueError as error:
+            raise TypeError(f"task {self._task}: the job is damaged: {error}") from None
         if self._keywords or sent.form or not self.parameters.keys() >= given.keys():
             fit(sent, self)
         return sent
 
     def unknown_in(self, sent: Sent) -> list[str]:
         """Describes the arguments and fields of a job that this version of the function lacks."""
+        if sent.unknown is not None:
+            return sent.unknown
         unknown = []
         for name, value in sent.values.items():
             if name in self.parameters:
@@ -233,21 +254,15 @@ class Signature:
                 unknown += [f"field {field!r} of the argument {name}" for field in fields]
             else:
                 unknown.append(f"argument {name!r}")
+        sent.unknown = unknown
         return unknown
 
     def call_in(self, sent: Sent) -> Arguments:
+        if unknown := self.unknown_in(sent):
+            raise TypeError(f"task {self._task}: this worker knows no {unknown[0]}")
         call = inspect.BoundArguments(self._signature, OrderedDict())
-        members = sent.details.members if sent.details else {}
-        for name, value in sent.values.items():
-            if name not in self.parameters:
-                raise TypeError(f"task {self._task}: this worker knows no argument {name!r}")
-            converter = self._converter(name)
-            with self._naming(name):
-                call.arguments[name] = converter.from_json(value)
-            if name in members:
-                call.arguments[name] = converter.members.restored(
-                    call.arguments[name], members[name]
-                )
+        for name in sent.values:
+            call.arguments[name] = self._argument_in(sent, name)
         if self.is_decorated:
             with suppress(TypeError):
                 arguments, named = self._in_form(call, sent.form)
@@ -257,6 +272,17 @@ class Signature:
         if len(call.arguments) == len(self.parameters):
             return call.args, call.kwargs
         return self.bind(call.args, call.kwargs).given
+
+    def _argument_in(self, sent: Sent, name: str) -> Any:
+        converter = self._converter(name)
+        with self._naming(name):
+            value = converter.from_json(sent.values[name])
+            if sent.details and name in sent.details.members:
+                return converter.members.restored(value, sent.details.members[name])
+            if sent.steps and name == self._keywords:
+                each = {key: sent.steps.get(KEYWORD + key, []) for key in value}
+                return {key: restored(value[key], it, converter) for key, it in each.items()}
+            return restored(value, sent.steps[name], converter) if name in sent.steps else value
 
     def _in_form(self, call: inspect.BoundArguments, form: Form | None) -> Arguments:
         """The arguments as the caller has passed them, unless the parameters have moved since."""
@@ -284,13 +310,26 @@ class Signature:
         converter = self._converter(_RESULT)
         try:
             with self._naming(_RESULT):
-                return dumps(converter.to_json(value, may_drop_keys=True))
+                written = converter.write(value, may_drop_keys=True)
+                result = dumps(written.json)
         except (TypeError, ValueError, RecursionError) as error:
             if _is_unfinished(value):
                 raise
-            return self.in_place_of_result(error)
+            return self._reason_for(error)
+        # The work is done, so a result that lacks a detail is better than none.
+        with suppress(ValueError, RecursionError):
+            if steps := steps_for(value, written, converter, may_lose=True):
+                return result + as_blanks(packed(steps))
+        return result
 
-    def in_place_of_result(self, error: Exception) -> bytes:
+    def in_place_of(self, result: bytes, refusal: Exception) -> bytes:
+        """A smaller result for one that the store has refused: its JSON alone, or the reason."""
+        if result.startswith(_NOT_STORED):
+            raise refusal
+        alone = without_blanks(result)
+        return alone if alone != result else self._reason_for(refusal)
+
+    def _reason_for(self, error: Exception) -> bytes:
         """Raises the error if the function has promised its result by an annotation."""
         if _RESULT in self._function.__annotations__:
             raise error
@@ -308,4 +347,7 @@ class Signature:
                 value = None if result is None else json.loads(result)
             except ValueError as error:
                 raise TypeError(f"must be JSON: {error}") from None
-            return converter.from_json(value)
+            value = converter.from_json(value)
+            text = text_in_blanks(result or b"")
+            steps = unpacked(text) if text else None
+            return restored(value, steps, converter) if isinstance(steps, list) else value

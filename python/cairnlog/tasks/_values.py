@@ -12,12 +12,15 @@ import threading
 from collections import deque
 from contextlib import suppress
 from datetime import datetime, timezone
-from functools import cached_property
+from functools import cached_property, lru_cache
 from types import NoneType, UnionType
-from typing import Any, Literal, Protocol, Union, get_args, get_origin
+from typing import Any, Literal, NamedTuple, Protocol, Union, get_args, get_origin
 
+from ._classes import Classes
+from ._differences import Differences
 from ._members import Members
 from ._schemas import KnownFields, extended, unquoted
+from ._steps import Restorer, Steps
 
 _PLAIN = (Any, object, NoneType, bool, int, float, str, list, dict)
 _SURROGATE = re.compile(r"[\ud800-\udfff]")
@@ -27,7 +30,17 @@ _SURROGATE_PAIR = re.compile(r"[\ud800-\udbff][\udc00-\udfff]")
 _SHORT_INT_BITS = 2000
 _REFUSALS = (ValueError, TypeError, OverflowError, RecursionError)
 _ENCODER = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"))
+_CACHED_CONVERTERS = 256
 _typed_dict_lock = threading.RLock()
+
+
+class Written(NamedTuple):
+    json: Any
+    """What `dumps` can write."""
+    checked: Any
+    """What the annotation has made of the given value."""
+    arrived: Any
+    """What `from_json` makes of the JSON."""
 
 
 class Converter(Protocol):
@@ -39,9 +52,11 @@ class Converter(Protocol):
     @property
     def members(self) -> Members: ...
 
-    def to_json(self, value: Any, *, may_drop_keys: bool = False) -> Any:
-        """Returns what `dumps` can write, and what `from_json` turns into an equal value. With
-        `may_drop_keys`, that lacks the keys of a dict that the annotation does not have."""
+    @property
+    def classes(self) -> Classes: ...
+
+    def write(self, value: Any, *, may_drop_keys: bool = False) -> Written:
+        """With `may_drop_keys`, the JSON lacks the keys of a dict that the annotation lacks."""
 
     def from_json(self, value: Any) -> Any: ...
 
@@ -52,6 +67,33 @@ class Converter(Protocol):
 def converter_for(annotation: Any) -> Converter:
     """Raises TypeError if the annotation has no form in JSON, or needs the missing pydantic."""
     return _Plain(annotation) if _is_plain(annotation) else _Pydantic(annotation)
+
+
+def steps_for(value: Any, written: Written, converter: Converter, *, may_lose: bool) -> Steps:
+    """The steps for what the JSON does not show. Raises TypeError if they cannot restore all."""
+    if value is written.arrived:
+        return []
+    differences = Differences(converter.classes)
+    try:
+        steps = differences.between(written.checked, written.arrived)
+        steps += differences.before_validation(value, written.checked)
+    except Exception as error:
+        # The comparison runs methods of the value, and fails for one that contains itself.
+        if may_lose:
+            return []
+        raise TypeError(f"must be a value that can be compared: {error!r}") from error
+    if differences.lost and not may_lose:
+        part = differences.lost[0]
+        what = f"{_shown(part)} of the class {type(part).__name__}"
+        raise TypeError(f"must arrive as it is, but a job cannot carry {what}")
+    return steps
+
+
+def restored(value: Any, steps: Steps, converter: Converter) -> Any:
+    try:
+        return Restorer(converter.classes).restored(value, steps)
+    except (ValueError, LookupError) as error:
+        raise TypeError(f"must be a value that this process can make: {error}") from error
 
 
 def dumps(value: Any) -> bytes:
@@ -84,7 +126,8 @@ def _is_plain(annotation: Any) -> bool:
     return annotation in _PLAIN
 
 
-def _fits(annotation: Any, value: Any) -> bool:
+def _fits(annotation: Any, value: Any, is_exact: bool) -> bool:
+    """With `is_exact`, no part of the value may be of a subclass."""
     kind: Any
     arguments: tuple[Any, ...]
     if type(annotation) is type:
@@ -94,9 +137,12 @@ def _fits(annotation: Any, value: Any) -> bool:
         kind, arguments = get_origin(annotation) or annotation, get_args(annotation)
     if kind in (Any, object):
         # A tuple would arrive as a list, and a member of an enum as its value.
-        return type(value) in _PLAIN and type(value) is not object and _fits(type(value), value)
+        kind = type(value)
+        return kind in _PLAIN and kind is not object and _fits(kind, value, is_exact)
     if kind in (Union, UnionType):
-        return any(_fits(one, value) for one in arguments)
+        return any(_fits(one, value, is_exact) for one in arguments)
+    if is_exact and type(value) not in _PLAIN:
+        return False
     if kind is Literal:
         return value in arguments
     if isinstance(value, str) and not value.isascii() and _has_surrogate_pair(value):
@@ -111,12 +157,15 @@ def _fits(annotation: Any, value: Any) -> bool:
         return False
     item = arguments[-1] if arguments else Any
     if kind is dict:
-        return all(_is_key(key) and _fits(item, one) for key, one in value.items())
-    return kind is not list or all(_fits(item, one) for one in value)
+        return all(
+            _is_key(key, is_exact) and _fits(item, it, is_exact) for key, it in value.items()
+        )
+    return kind is not list or all(_fits(item, one, is_exact) for one in value)
 
 
-def _is_key(key: Any) -> bool:
-    return isinstance(key, str) and (key.isascii() or not _has_surrogate_pair(key))
+def _is_key(key: Any, is_exact: bool) -> bool:
+    is_text = type(key) is str if is_exact else isinstance(key, str)
+    return is_text and (key.isascii() or not _has_surrogate_pair(key))
 
 
 def _has_surrogate_pair(text: str) -> bool:
@@ -135,15 +184,25 @@ class _Plain:
     def __init__(self, annotation: Any) -> None:
         self._annotation = annotation
 
-    def to_json(self, value: Any, *, may_drop_keys: bool = False) -> Any:
-        try:
-            if _fits(self._annotation, value):
-                return value
-        except RecursionError:
-            raise TypeError("must not contain itself, or be nested so deeply") from None
+    @cached_property
+    def classes(self) -> Classes:
+        return Classes({}, _converter_of_class)
+
+    def write(self, value: Any, *, may_drop_keys: bool = False) -> Written:
+        if self._fits(value, is_exact=True):
+            return Written(value, value, value)
+        return Written(value, value, json.loads(dumps(self.from_json(value))))
+
+    def from_json(self, value: Any) -> Any:
+        if self._fits(value, is_exact=False):
+            return value
         raise TypeError(f"must be {_name(self._annotation)}: found {_shown(value)}")
 
-    from_json = to_json
+    def _fits(self, value: Any, *, is_exact: bool) -> bool:
+        try:
+            return _fits(self._annotation, value, is_exact)
+        except RecursionError:
+            raise TypeError("must not contain itself, or be nested so deeply") from None
 
     def unknown_fields(self, value: Any) -> list[str]:
         return []
@@ -184,37 +243,49 @@ class _Pydantic:
         except pydantic.PydanticUserError as error:
             raise TypeError(f"must have a type that JSON can hold, not {self._name}") from error
 
-    def to_json(self, value: Any, *, may_drop_keys: bool = False) -> Any:
+    def write(self, value: Any, *, may_drop_keys: bool = False) -> Written:
         try:
             checked = self._adapter.validate_python(value, strict=True)
         except ValueError as error:
             raise self._refusal(value, error) from None
-        dropped = [] if may_drop_keys else self.unknown_fields(value)
+        dropped = [] if may_drop_keys else self._names_without_field(value)
         if dropped and not _is_same(value, checked):
             raise TypeError(f"must be {self._name}, which has no key {dropped[0]!r}")
-        try:
-            return self._usual_json(checked)
-        except TypeError:
-            with suppress(*_REFUSALS):
-                written = self._extended_writer.to_python(
-                    checked, mode="json", by_alias=True, round_trip=True, warnings="error"
-                )
-                written = unquoted(written)
-                if _is_same(checked, self.from_json(json.loads(dumps(written)))):
-                    return written
-            raise
+        forms: list[Written] = []
+        refusals: list[TypeError] = []
+        for form in (self._usual_form, self._extended_form):
+            try:
+                forms.append(form(checked))
+                if _is_same(checked, forms[-1].arrived):
+                    return forms[-1]
+                change = f"{_shown(checked)} would become {_shown(forms[-1].arrived)}"
+                refusals.append(TypeError(f"must stay the same in JSON, but {change}"))
+            except _REFUSALS as error:
+                refusals.append(self._refusal(checked, error))
+        for written in forms:
+            if self._differs_only_in_class(written):
+                return written
+        raise refusals[0]
 
-    def _usual_json(self, value: Any) -> Any:
-        try:
-            text = self._adapter.dump_json(value, by_alias=True, round_trip=True, warnings="error")
-            arrived = self._adapter.validate_json(text)
-            written = _DECODER.decode(text.decode())
-        except _REFUSALS as error:
-            raise self._refusal(value, error) from None
-        if not _is_same(value, arrived):
-            change = f"{_shown(value)} would become {_shown(arrived)}"
-            raise TypeError(f"must stay the same in JSON, but {change}")
-        return written
+    def _usual_form(self, value: Any) -> Written:
+        text = self._adapter.dump_json(value, by_alias=True, round_trip=True, warnings="error")
+        arrived = self._adapter.validate_json(text)
+        return Written(_DECODER.decode(text.decode()), value, arrived)
+
+    def _extended_form(self, value: Any) -> Written:
+        written = self._extended_writer.to_python(
+            value, mode="json", by_alias=True, round_trip=True, warnings="error"
+        )
+        written = unquoted(written)
+        return Written(written, value, self.from_json(json.loads(dumps(written))))
+
+    def _differs_only_in_class(self, written: Written) -> bool:
+        """As in `date | str`. A value that the JSON hides, such as a secret, is not carried."""
+        differences = Differences(self.classes, may_replace=False)
+        with suppress(*_REFUSALS):
+            differences.between(written.checked, written.arrived)
+            return not differences.lost
+        return False
 
     def from_json(self, value: Any) -> Any:
         try:
@@ -229,6 +300,20 @@ class _Pydantic:
             raise self._refusal(value, error) from None
 
     def unknown_fields(self, value: Any) -> list[str]:
+        names = self._names_without_field(value)
+        if not names:
+            return names
+        with suppress(Exception):
+            # A validator can take them, as after a field was renamed.
+            self._adapter.validate_json(json.dumps(value), extra="forbid")
+            return []
+        with suppress(Exception):
+            # A serializer of this version can write them.
+            own = self._names_without_field(self.write(self.from_json(value)).json)
+            return [name for name in names if name not in own]
+        return names
+
+    def _names_without_field(self, value: Any) -> list[str]:
         try:
             return self._fields.unknown_in(value)
         except Exception:
@@ -238,6 +323,10 @@ class _Pydantic:
     @cached_property
     def members(self) -> Members:
         return Members(dict(self._adapter.core_schema))
+
+    @cached_property
+    def classes(self) -> Classes:
+        return Classes(dict(self._adapter.core_schema), _converter_of_class)
 
     @cached_property
     def _fields(self) -> KnownFields:
@@ -269,6 +358,11 @@ class _Pydantic:
         places = (": ".join([*map(str, one["loc"]), one["msg"]]) for one in problems)
         reasons = "; ".join(places) or str(error)
         return TypeError(f"must be {self._name}: found {_shown(value)} ({reasons})")
+
+
+@lru_cache(_CACHED_CONVERTERS)
+def _converter_of_class(kind: type) -> Converter:
+    return _Pydantic(kind)
 
 
 def _refuse_constant(name: str) -> None:
