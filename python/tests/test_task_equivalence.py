@@ -150,26 +150,21 @@ def shown(value):
     if isinstance(value, dict):
         content = [[shown(key), shown(item)] for key, item in value.items()]
     elif isinstance(value, set | frozenset):
-        content = sorted(map(shown, value))
+        content = sorted(repr(shown(it)) for it in value)
     elif isinstance(value, list | tuple | deque):
         content = list(map(shown, value))
     elif isinstance(value, pydantic.BaseModel):
         content = [sorted(value.model_fields_set), shown(value.model_extra)]
+    elif dataclasses.is_dataclass(value):
+        content = [shown(getattr(value, it.name)) for it in dataclasses.fields(value)]
     else:
-        content = None if dataclasses.is_dataclass(value) else repr(value)
+        content = repr(value)
+    private = getattr(value, "__pydantic_private__", None) or {}
     attributes = {
-        **getattr(value, "__dict__", {}),
-        **(getattr(value, "__pydantic_private__", 0) or {}),
+        name: shown(it) for name, it in (getattr(value, "__dict__", {}) | private).items()
     }
-    more = [getattr(value, name, None) for name in ("maxlen", "default_factory")]
-    return str(
-        [
-            type(value).__name__,
-            content,
-            more,
-            [[it, shown(attributes[it])] for it in sorted(attributes)],
-        ]
-    ).replace("\\", "")
+    settings = [getattr(value, name, None) for name in ("maxlen", "default_factory")]
+    return type(value), content, attributes, settings
 
 
 def sample(chance, depth, is_plain):
