@@ -2217,6 +2217,16 @@ class Store(ReadableStore):
         nothing. `on_recovery_progress` gets only the phase LOG.
         """
     @staticmethod
+    def _open_for_jobs(
+        path: _Path,
+        *,
+        on_recovery_progress: _Listener = None,
+        **options: Unpack[_StoreOptions],
+    ) -> Store:
+        """Like `open`, with the preset `jobs` unless the options name one. Refuses to give it to
+        a store that has messages.
+        """
+    @staticmethod
     def open_reader(
         path: _Path,
         **options: Unpack[_StoreOptions],
@@ -2927,6 +2937,8 @@ class Store(ReadableStore):
         """On a cluster, this process appends no run of a series until it calls `every` for it."""
     def _is_written_here(self) -> bool:
         """Whether calls need no answer from another process."""
+    def _syncs_tasks(self) -> bool:
+        """Whether the enqueue of a task must ask for its sync."""
     def _flushed(self) -> Wait:
         """Returns a wait for what `flush` waits for."""
     def _durable(self, offset: int) -> Wait:

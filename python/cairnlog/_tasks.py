@@ -74,7 +74,7 @@ def open_store(path: str | os.PathLike[str], options: Mapping[str, Any]) -> Stor
     name = f"{os.path.abspath(path)} {sorted(options.items())}"
     with _lock:
         if name not in _stores or _stores[name].closed:
-            _stores[name] = Store.open(path, **{"preset": "jobs", **options})
+            _stores[name] = Store._open_for_jobs(path, **options)
         return _stores[name]
 
 

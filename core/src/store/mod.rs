@@ -6,6 +6,7 @@ mod argument_check;
 mod backlog;
 mod control;
 mod delayed;
+mod for_jobs;
 mod groups;
 mod handle;
 mod handover;

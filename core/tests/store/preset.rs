@@ -367,3 +367,37 @@ fn a_slave_gets_the_preset_and_deletes_only_what_its_master_has_deleted() {
     let found = Store::options_in_effect(other.path(), &with(&[])).unwrap();
     assert_eq!(found.preset, Preset::Jobs);
 }
+
+#[test]
+fn a_framework_gives_the_preset_only_to_a_store_without_messages() {
+    let directory = tempfile::tempdir().unwrap();
+    let preset_of = |path: &Path| Store::options_in_effect(path, &with(&[])).unwrap().preset;
+    for shared in ["false", "true"] {
+        let of_log = with(&[("shared", shared), ("segment_size_bytes", "64K")]);
+        let [new, empty, used] =
+            ["new", "empty", "used"].map(|name| directory.path().join(format!("{name}-{shared}")));
+        Store::open(&empty, &of_log).unwrap().close().unwrap();
+        for path in [&new, &empty, &new, &empty] {
+            let store = Store::open_for_jobs(path, &with(&[])).unwrap();
+            append(&store, 1);
+            store.close().unwrap();
+            assert_eq!(preset_of(path), Preset::Jobs);
+        }
+
+        let check_refusal = || {
+            let error = Store::open_for_jobs(&used, &with(&[])).unwrap_err();
+            assert_eq!(error.status(), Status::InvalidArgument);
+            assert!(error.to_string().contains("deletes each message that its groups"), "{error}");
+            assert_eq!(preset_of(&used), Preset::None);
+        };
+        let log = Store::open(&used, &of_log).unwrap();
+        append(&log, 1);
+        check_refusal();
+        log.close().unwrap();
+        check_refusal();
+        Store::open_for_jobs(&used, &with(&[("preset", "none")])).unwrap().close().unwrap();
+        check_refusal();
+        Store::open_for_jobs(&used, &with(&[("preset", "jobs")])).unwrap().close().unwrap();
+        assert_eq!(preset_of(&used), Preset::Jobs);
+    }
+}

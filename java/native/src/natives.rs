@@ -156,7 +156,9 @@ const LOADER_NATIVES: &[Entry] =
 /// `make generated`.
 const NATIVES: &[Entry] = &[
     native! {
-        store_open(request: jbyte[], listener: io.cairnlog.RecoveryProgressListener) -> jlong
+        store_open(
+            request: jbyte[], listener: io.cairnlog.RecoveryProgressListener, is_for_jobs: jboolean
+        ) -> jlong
     },
     native! { store_open_reader(request: jbyte[]) -> jlong },
     native! {

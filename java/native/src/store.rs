@@ -86,12 +86,14 @@ pub(crate) fn store_open<'local>(
     _class: JClass<'local>,
     request: JByteArray<'local>,
     listener: JObject<'local>,
+    is_for_jobs: jboolean,
 ) -> Outcome<jlong> {
     let request = env.convert_byte_array(&request)?;
     let (path, mut options) = read_open_request(&request)?;
     let _listening = listen(env, &mut options, &listener)?;
     interrupts::end_waits(&mut options);
-    let store = Store::open(&path, &options)?;
+    let open = if is_for_jobs { Store::open_for_jobs } else { Store::open };
+    let store = open(&path, &options)?;
     tracing::debug!(path = %store.path().display(), "opened a store for Java");
     Ok(Handle::give(cairnlog::StoreHandle::Store(store)))
 }

@@ -99,7 +99,8 @@ class Tasks(Registry):
     """Functions that run as jobs. Each task has a topic, and one group runs all of them.
 
     store: a directory or a cluster, which is opened at its first use with the preset ``jobs``;
-        or an open store
+        or an open store. A directory that has messages and no preset is refused, unless the
+        options name ``preset``
     group: the consumer group of the workers
     consumer_options: further options of the workers, such as ``result_ttl_ms``
     options: those of :meth:`cairnlog.Store.open`

@@ -135,6 +135,8 @@ pub(crate) struct Store {
     given_up: Arc<AtomicBool>,
     /// When `close` began to wait for listeners.
     closing_since: OnceLock<Instant>,
+    /// False if the program has named `flush_mode`, or brokers decide it.
+    syncs_tasks: bool,
 }
 
 impl Drop for Store {

@@ -5,7 +5,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
-use cairnlog::{CompletionSink, Error, PhysicalOffset, PushOptions, QueueOffset, Status};
+use cairnlog::{
+    CompletionSink, Error, PhysicalOffset, PushOptions, QueueOffset, Status, StoreOptions,
+};
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyDict, PyList, PyString, PyTuple, PyType};
@@ -35,6 +37,44 @@ use crate::transaction::Transaction;
 use crate::wait::Wait;
 use crate::{diagnostics, interrupts, shutdown};
 
+impl Store {
+    fn open_with(
+        py: Python<'_>,
+        on_recovery_progress: Option<Bound<'_, PyAny>>,
+        options: Option<&Bound<'_, PyDict>>,
+        open: impl FnOnce(&StoreOptions) -> cairnlog::Result<cairnlog::Store> + Send + 'static,
+    ) -> PyResult<Py<Self>> {
+        let mut options = from_keywords(py, options)?;
+        let listening = listen(&mut options, on_recovery_progress)?;
+        diagnostics::start(py)?;
+        let names_flush_mode = options.is_named("flush_mode");
+        // After Ctrl-C, the thread that opens the store must not start to wait.
+        let given_up = Arc::new(AtomicBool::new(false));
+        let is_wanted = {
+            let given_up = Arc::clone(&given_up);
+            move || !given_up.load(Ordering::Relaxed)
+        };
+        options.wait_for_lock_while(is_wanted.clone());
+        options.wait_for_leader_while(move || is_wanted() && interrupts::goes_on());
+        let opened = blocking::run_on_thread(py, move || {
+            let _listening = listening;
+            open(&options)
+        });
+        given_up.store(opened.is_err(), Ordering::Relaxed);
+        let engine = Arc::new(opened.or_raise(py)?);
+        let shared_by = engine.was_opened_shared().then(std::process::id);
+        blocking::run_to_end(py, || shutdown::register(&engine, shared_by.is_some()));
+        let futures = Arc::new(FutureSink::default());
+        let future_sink: Arc<dyn CompletionSink> = Arc::clone(&futures) as _;
+        let readable = ReadableStore::new(Arc::clone(&engine) as _);
+        let closing_since = OnceLock::new();
+        let syncs_tasks = !names_flush_mode && !cairnlog::Store::is_cluster(engine.path());
+        let store =
+            Self { engine, futures, future_sink, shared_by, given_up, closing_since, syncs_tasks };
+        Py::new(py, PyClassInitializer::from(readable).add_subclass(store))
+    }
+}
+
 #[pymethods(crate = "crate::argument")]
 impl Store {
     #[doc = include_str!("open.txt")]
@@ -46,32 +86,24 @@ impl Store {
         on_recovery_progress: Option<Bound<'_, PyAny>>,
         options: Option<&Bound<'_, PyDict>>,
     ) -> PyResult<Py<Self>> {
-        let py = class.py();
-        let mut options = from_keywords(py, options)?;
-        let listening = listen(&mut options, on_recovery_progress)?;
-        diagnostics::start(py)?;
-        // After Ctrl-C, the thread that opens the store must not start to wait.
-        let given_up = Arc::new(AtomicBool::new(false));
-        let is_wanted = {
-            let given_up = Arc::clone(&given_up);
-            move || !given_up.load(Ordering::Relaxed)
-        };
-        options.wait_for_lock_while(is_wanted.clone());
-        options.wait_for_leader_while(move || is_wanted() && interrupts::goes_on());
-        let opened = blocking::run_on_thread(py, move || {
-            let _listening = listening;
-            cairnlog::Store::open(path, &options)
-        });
-        given_up.store(opened.is_err(), Ordering::Relaxed);
-        let engine = Arc::new(opened.or_raise(py)?);
-        let shared_by = engine.was_opened_shared().then(std::process::id);
-        blocking::run_to_end(py, || shutdown::register(&engine, shared_by.is_some()));
-        let futures = Arc::new(FutureSink::default());
-        let future_sink: Arc<dyn CompletionSink> = Arc::clone(&futures) as _;
-        let readable = ReadableStore::new(Arc::clone(&engine) as _);
-        let closing_since = OnceLock::new();
-        let store = Self { engine, futures, future_sink, shared_by, given_up, closing_since };
-        Py::new(py, PyClassInitializer::from(readable).add_subclass(store))
+        Self::open_with(class.py(), on_recovery_progress, options, |options| {
+            cairnlog::Store::open(path, options)
+        })
+    }
+
+    /// Like `open`, with the preset `jobs` unless the options name one. Refuses to give it to a
+    /// store that has messages.
+    #[staticmethod]
+    #[pyo3(signature = (path, *, on_recovery_progress=None, **options))]
+    fn _open_for_jobs(
+        py: Python<'_>,
+        path: PathBuf,
+        on_recovery_progress: Option<Bound<'_, PyAny>>,
+        options: Option<&Bound<'_, PyDict>>,
+    ) -> PyResult<Py<Self>> {
+        Self::open_with(py, on_recovery_progress, options, |options| {
+            cairnlog::Store::open_for_jobs(path, options)
+        })
     }
 
     /// Opens the store for reading only, also while another process writes to it.
@@ -448,6 +480,11 @@ impl Store {
         let limit = Limit::after(time::limit(timeout));
         let end = PhysicalOffset::new(offset);
         blocking::wait_for(py, limit, |slice| self.engine.wait_dispatched(end, slice))
+    }
+
+    /// Whether the enqueue of a task must ask for its sync.
+    fn _syncs_tasks(&self) -> bool {
+        self.syncs_tasks
     }
 
     /// Returns a wait for what `flush` waits for.

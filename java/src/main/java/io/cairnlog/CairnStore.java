@@ -86,11 +86,25 @@ public final class CairnStore extends ReadableStore {
    * @throws UnsatisfiedLinkError if the native library cannot be loaded
    */
   public static CairnStore open(Path directory, StoreOptions options) {
+    return open(directory, options, false);
+  }
+
+  /**
+   * Like {@link #open(Path, StoreOptions)}, with {@link Preset#JOBS} unless the options name a
+   * preset. Refuses to give it to a store that has messages.
+   *
+   * @hidden for the Spring Boot starter
+   */
+  public static CairnStore openForJobs(Path directory, StoreOptions options) {
+    return open(directory, options, true);
+  }
+
+  private static CairnStore open(Path directory, StoreOptions options, boolean isForJobs) {
     Objects.requireNonNull(directory, "directory");
     NativeLoader.load();
     byte[] request = options.openRequest(directory);
-    long store =
-        EngineThread.open(() -> Native.storeOpen(request, options.recoveryProgressListener()));
+    RecoveryProgressListener listener = options.recoveryProgressListener();
+    long store = EngineThread.open(() -> Native.storeOpen(request, listener, isForJobs));
     return new CairnStore(store, directory, options);
   }
 

@@ -4,11 +4,12 @@ package io.cairnlog;
 /** The native methods of the engine. */
 final class Native {
   /** A hash of these methods and the version of their formats. The library must have the same. */
-  static final int ABI_VERSION = 852894322;
+  static final int ABI_VERSION = 207110509;
 
   private Native() {}
 
-  static native long storeOpen(byte[] request, RecoveryProgressListener listener);
+  static native long storeOpen(
+      byte[] request, RecoveryProgressListener listener, boolean isForJobs);
 
   static native long storeOpenReader(byte[] request);
 

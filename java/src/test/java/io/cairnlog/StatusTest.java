@@ -113,7 +113,7 @@ class StatusTest extends StoreTestCase {
   @Test
   void aMalformedRequestIsRefusedBeforeAnythingIsTaken() {
     byte[] tooShort = {9, 0, 0, 0, 'x'};
-    refused(Status.INTERNAL, () -> Native.storeOpen(tooShort, null));
+    refused(Status.INTERNAL, () -> Native.storeOpen(tooShort, null, false));
     assertThrows(CairnException.class, () -> Native.storeFlush(0));
     assertThrows(CairnException.class, () -> Native.encodeBatchItems(null));
     assertEquals(0, Native.liveObjectCount());
