@@ -3,7 +3,6 @@ package io.cairnlog.spring;
 import io.cairnlog.CairnStore;
 import io.cairnlog.Message;
 import io.cairnlog.Outbox;
-import io.cairnlog.Preset;
 import io.cairnlog.StoreOptions;
 import io.cairnlog.spring.CairnlogProperties.OutboxSettings;
 import io.micrometer.core.instrument.MeterRegistry;
@@ -51,9 +50,9 @@ public class CairnlogAutoConfiguration {
   CairnStore cairnStore(CairnlogProperties properties, Optional<TestDirectory> temporary) {
     Path path = temporary.map(TestDirectory::path).orElseGet(() -> pathOf(properties));
     // The exit hook would stop the listeners at SIGTERM, before their phase.
-    StoreOptions.Builder options = StoreOptions.builder().preset(Preset.JOBS).exitHook(false);
+    StoreOptions.Builder options = StoreOptions.builder().exitHook(false);
     CairnlogProperties.withEngineNames(properties.options()).forEach(options::set);
-    return CairnStore.open(path, options.build());
+    return CairnStore.openForJobs(path, options.build());
   }
 
   private static Path pathOf(CairnlogProperties properties) {

@@ -6,6 +6,8 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.junit.jupiter.params.provider.Arguments.arguments;
 
 import io.cairnlog.CairnStore;
+import io.cairnlog.Message;
+import io.cairnlog.StoreOptions;
 import io.cairnlog.WorkerInfo;
 import java.io.InputStream;
 import java.net.URL;
@@ -69,6 +71,17 @@ class StartTest extends ApplicationCase {
     start(List.of(Two.class, LastStep.class), "spring.main.lazy-initialization=true");
     assertThat(bean(LastStep.class).workers).isEmpty();
     assertThat(bean(LastStep.class).groups).contains("bills", "order-mails");
+    assertThat(store().workers("bills")).hasSize(1);
+  }
+
+  @Test
+  void aLogWithMessagesGetsThePresetOnlyByName() {
+    StoreOptions small = StoreOptions.builder().set("segment_size_bytes", "16M").build();
+    try (CairnStore log = CairnStore.open(directory.resolve("jobs"), small)) {
+      log.append(Message.builder("events", "1").build());
+    }
+    assertThatThrownBy(() -> start(Two.class)).hasStackTraceContaining("deletes each message");
+    start(Two.class, "cairnlog.options.preset=jobs");
     assertThat(store().workers("bills")).hasSize(1);
   }
 
