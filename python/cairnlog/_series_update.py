@@ -12,6 +12,7 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
+from ._durable import make_durable
 from ._native import AppendResult, Store
 from ._tasks import is_cluster
 
@@ -47,7 +48,9 @@ class SeriesUpdate:
         if self._needs_marks and not had_mark and not self.exists(topic, key):
             return
         try:
-            self.has_changed |= not every().repeated
+            if not every().repeated:
+                self.has_changed = True
+                make_durable(self._store)
         except BaseException:
             if had_mark:
                 self._set_mark(topic, key)

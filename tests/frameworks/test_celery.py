@@ -90,6 +90,35 @@ def test_a_pool_runs_workflows_and_gets_a_revoke_before_its_task(app, worker, po
     assert notes() == ["total"]
 
 
+@pytest.mark.parametrize("pool", ["prefork", "gevent"])
+def test_a_worker_knows_the_revokes_from_before_its_start(app, worker, pool):
+    write = app.tasks["write"]
+    old = worker("--pool=solo")
+    wait_for_answers(app, 1)
+    app.control.revoke(["first", "second"])
+    app.control.revoke_by_stamped_headers({"order": "7"})
+    old.terminate()
+    assert old.wait(MAX_SECONDS) == 0
+    revoked = [write.apply_async(["by id"], task_id=id) for id in ("first", "second")]
+    revoked.append(write.s("by stamp").stamp(order="7").delay())
+    revoked.append(write.delay("without a worker"))
+    revoked[-1].revoke()
+    kept = write.delay("kept")
+    worker(f"--pool={pool}", "-c1", name="b")
+    value(kept)
+    until(lambda: all(result.ready() for result in revoked))
+    assert [result.state for result in revoked] == ["REVOKED"] * 4
+    assert notes() == ["kept"]
+
+
+def test_a_revoke_outlasts_the_eta_of_its_task(app):
+    app.tasks["write"].apply_async(["late"], countdown=7 * 86_400).revoke()
+    (task,), (revoke,) = (
+        store_of(app).delays(it).first for it in ("celery-celery", "celery_revokes")
+    )
+    assert revoke.deliver_at_ms > task.deliver_at_ms + 3_600_000
+
+
 @pytest.mark.parametrize("victim", ["all", "parent", "child"])
 def test_the_task_of_a_killed_worker_is_redelivered(app, worker, victim):
     first = worker("-c1")

@@ -23,7 +23,7 @@ from kombu.utils.json import dumps, loads
 from .._native import VERSION, Consumer, Delivery, Message, Store
 from .._tasks import FINISHES, declare_queue, escape, join_queue
 from ..errors import BusyError
-from . import _options, _routing, _worker
+from . import _options, _revokes, _routing, _worker
 from ._environment import is_under_gevent, store_of, unclear_character
 from ._worker import persistently
 
@@ -189,6 +189,8 @@ class Channel(virtual.Channel):
         ]
         for queue in kind.lookup(table, exchange, routing_key, None):
             self._put(queue, message)
+        if kind.type == "fanout" and exchange.endswith(".pidbox"):
+            _revokes.keep(self.store, exchange, self.message_to_python(message))
         _routing.broadcast(self.store, exchange, routing_key, dumps(message))
 
     def _put(self, queue: str, message: Payload, **_: Any) -> None:
@@ -223,6 +225,8 @@ class Channel(virtual.Channel):
             if self.queue_order_strategy == "sorted":
                 self._consumed.sort()
             (self._without_ack.add if no_ack else self._without_ack.discard)(queue)
+        # Under gevent, a worker can get tasks before it listens for commands.
+        _revokes.learn(self.store)
 
     def basic_cancel(self, consumer_tag: str) -> None:
         """The member stays in its group, so that running tasks can still be acknowledged."""
@@ -379,7 +383,7 @@ class Transport(virtual.Transport):
     """The broker of the URL ``cairnlog:///path``.
 
     A relative path is written ``cairnlog://./path``. Options of the store follow as a query, as in
-    ``?flush_mode=sync``. Write ``#``, ``;``, ``?`` and ``%`` in a path as ``urllib.parse.quote``
+    ``?flush_mode=async``. Write ``#``, ``;``, ``?`` and ``%`` in a path as ``urllib.parse.quote``
     does.
 
     These ``broker_transport_options`` are its own. A warning names each option of the broker or of
@@ -397,7 +401,9 @@ class Transport(virtual.Transport):
 
     * A task with an ETA waits in the store until a minute before its time. Until then, ``inspect
       scheduled`` does not list it, and ``purge`` removes it.
-    * A revoke that was sent before a task arrives before it.
+    * A revoke that was sent before a task arrives before it. The store keeps it for workers that
+      start later, for 3 hours or ``CELERY_WORKER_REVOKE_EXPIRES``. For a task with an ETA that is
+      revoked by its id, that time begins when the task leaves the store.
     * A task that is rejected without ``requeue`` becomes a dead letter. So does one whose worker's
       main process has died ``max_crashes`` times with it, and its result then stays as it was. A
       task that was only prefetched is not blamed.
@@ -416,8 +422,9 @@ class Transport(virtual.Transport):
       ``expires`` works.
     * A task has at most 4 MiB, unless you raise ``max_message_size_bytes``. Celery's encoding makes
       it a third larger.
-    * Under gevent, all greenlets wait during an append. With ``flush_mode=sync``, that includes the
-      sync.
+    * A task is durable when it is sent, unless the URL has ``flush_mode=async``. Under gevent,
+      other greenlets run during that sync. ``flush_mode=sync`` syncs results, too, and stops all
+      greenlets meanwhile.
 
     It uses these topics. A dot in a name becomes ``%2E``.
 
@@ -427,6 +434,7 @@ class Transport(virtual.Transport):
       ``.lock`` tells senders whether a process listens.
     * ``celery_bindings`` has the bindings of queues, as scheduled jobs that are never due. Do not
       cancel them.
+    * ``celery_revokes`` has the revokes, as scheduled jobs that expire when they are due.
 
     With the URL of a cluster, ``rocketmq://one:9876,two:9876``, these limits apply:
 

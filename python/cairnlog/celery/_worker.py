@@ -8,6 +8,7 @@ from typing import Any, TypeVar
 
 from celery import signals
 
+from .._durable import make_durable
 from .._native import Consumer, Delivery, Message, Store
 from .._tasks import FINISHES, with_retries
 from ..errors import FlushTimeoutError
@@ -35,7 +36,7 @@ def persistently(call: Callable[[], _Value]) -> _Value:
 
 
 def append(store: Store, message: Message) -> None:
-    """Appends a message persistently, and only once."""
+    """Appends a message persistently, durably, and only once."""
 
     def append_once() -> None:
         try:
@@ -44,6 +45,7 @@ def append(store: Store, message: Message) -> None:
             if not _is_worker:
                 raise
             with_retries(store.flush)
+        make_durable(store)
 
     persistently(append_once)
 

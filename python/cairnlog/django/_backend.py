@@ -18,10 +18,11 @@ from typing import TYPE_CHECKING, Any
 
 from django.core import checks
 from django.core.exceptions import ImproperlyConfigured
-from django.db import connections
+from django.db import connections, transaction
 from django.utils import timezone
 from django.utils.module_loading import import_string
 
+from .._durable import make_durable, sync_awaited
 from .._native import Message, Store
 from .._series_keeper import SeriesKeeper
 from .._series_update import SeriesUpdate
@@ -36,7 +37,7 @@ from .._tasks import (
 )
 from ..errors import Error
 from ..status import Status
-from . import _settings, _waiting
+from . import _settings, _test_runs, _waiting
 from ._brief import NoAnswerError, calls_of
 from ._interface import InvalidTask, backends, base, exceptions, normalize_json, signals
 from ._outbox import TaskOutbox, insert_rows, leads, outbox_of, unchecked_insert
@@ -91,11 +92,18 @@ class TaskBackend(backends.BaseTaskBackend):
     * ``result_ttl``: how long a result stays after its task has finished. Default: 7 days.
     * ``recurring``: recurring tasks by name. Each has ``task`` and ``schedule``, and can have
       ``args`` and ``kwargs``.
-    * ``store``: options of :meth:`cairnlog.Store.open`. Default: the preset ``jobs``.
+    * ``store``: options of :meth:`cairnlog.Store.open`. Default: the preset ``jobs``. A store that
+      has messages and no preset is refused, unless these options name ``preset``.
 
     ``manage.py check`` reports wrong options. A worker reports a wrong schedule when it starts. Any
     key beside ``BACKEND``, ``QUEUES`` and ``OPTIONS`` causes a warning, because the backend does
     not follow it.
+
+    **Tests.** While Django's tests run, a temporary store replaces each store that the settings
+    name. Of the options in ``store``, it has only ``max_message_size_bytes``. With ``database``, it
+    gets a task at the commit, without the outbox. A ``path`` that only ``override_settings`` names
+    is used as it is. In both cases a worker runs all tasks on its threads and without time limits,
+    because a child process would load the real settings.
 
     **Transactions.** With ``database``, a process relays its task right after the commit, which
     takes two more syncs. If it dies before that, a worker does so within two seconds. The admin and
@@ -176,12 +184,26 @@ class TaskBackend(backends.BaseTaskBackend):
         self._outbox: TaskOutbox | None = None
         self._declared: set[_Declaration] = set()
         self._series_update: SeriesUpdate | None = None
-        self._is_on_cluster = is_cluster(self.options["path"])
-        self.supports_get_result = not self._is_on_cluster
+        self._is_real = _test_runs.is_real(self.options["path"])
+        self._names_cluster = is_cluster(self.options["path"])
+        self.supports_get_result = not self._names_cluster
+        self._enqueued_in_test: dict[str | None, Record] = {}
+
+    @property
+    def _is_replaced(self) -> bool:
+        """Django can make a backend before its tests begin."""
+        return self._is_real and _test_runs.is_running()
+
+    @property
+    def _is_on_cluster(self) -> bool:
+        return self._names_cluster and not self._is_replaced
 
     @property
     def store(self) -> Store:
         """The store, which is opened at its first use."""
+        if self._is_replaced:
+            self._check_options()
+            return _test_runs.store_in_place_of(self.options["path"], self.options["store"])
         if self._store is None or self._store.closed:
             self._check_options()
             # A web server runs no system checks.
@@ -195,7 +217,7 @@ class TaskBackend(backends.BaseTaskBackend):
     @property
     def outbox(self) -> TaskOutbox | None:
         """The outbox of the option `database`, for example for its metrics."""
-        return self._open_outbox() if self.options["database"] else None
+        return self._open_outbox() if self.options["database"] and not self._is_replaced else None
 
     def _open_outbox(self) -> TaskOutbox:
         if self._outbox is None or self._outbox._store.closed:
@@ -210,7 +232,8 @@ class TaskBackend(backends.BaseTaskBackend):
         """Returns the topic of a queue, which is also the name of its group. Creates both."""
         topic = topic_of(queue)
         declared = _declared_on_clusters if self._is_on_cluster else self._declared
-        if (name := (os.getpid(), str(self.options["path"]), topic)) not in declared:
+        path = self.store.path if self._is_replaced else self.options["path"]
+        if (name := (os.getpid(), str(path), topic)) not in declared:
             declare_queue(self.store, topic, _PRIORITIES)
             declared.add(name)
         return topic
@@ -237,11 +260,17 @@ class TaskBackend(backends.BaseTaskBackend):
         validate_options(task)
 
     def enqueue(self, task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Any:
-        """Stores the task at once, or with the option `database` in its present transaction."""
+        """Stores the task at once, or with the option `database` in its present transaction.
+
+        Without that option, the task is durable when this returns, unless the options of the store
+        have ``flush_mode="async"``. On a cluster, the broker decides that.
+        """
         self.validate_task(task)
         record = _record_of(task, args, kwargs)
         record.id, record.enqueued_at = uuid.uuid4().hex, timezone.now().isoformat()
-        if waiter := _waiting.of_this_process:
+        if self.options["database"] and self._is_replaced:
+            self._enqueue_in_test(record, task)
+        elif waiter := _waiting.of_this_process:
             self._enqueue_in_worker(record, task, waiter)
         elif self.options["database"]:
             self._enqueue_in_transaction(record, task)
@@ -252,9 +281,14 @@ class TaskBackend(backends.BaseTaskBackend):
         signals.task_enqueued.send(type(self), task_result=result)
         return result
 
+    async def aenqueue(self, task: Any, args: Sequence[Any], kwargs: Mapping[str, Any]) -> Any:
+        """Like :meth:`enqueue`. The wait for the sync uses no thread."""
+        async with sync_awaited():
+            return await super().aenqueue(task, args, kwargs)
+
     def get_result(self, result_id: str) -> Any:
         """Returns the present result of a task."""
-        if self._is_on_cluster:
+        if self._names_cluster:
             raise NotImplementedError("On a cluster, tasks have no stored results.")
         record = self._find(str(result_id))
         if record is None:
@@ -329,7 +363,7 @@ class TaskBackend(backends.BaseTaskBackend):
             # A relay can move the row between the two looks.
             waiting = outbox._body_with_key(TOPIC_PREFIX, result_id)
             record = Record.decode(waiting) if waiting else self._results.find(result_id)
-        return record
+        return record or self._enqueued_in_test.get(result_id)
 
     def _option_of(self, task: Any, name: str) -> Any:
         value = getattr(task, name, None)
@@ -383,6 +417,13 @@ class TaskBackend(backends.BaseTaskBackend):
             inserts = [unchecked_insert(message) for message in messages]
         insert_rows(alias, inserts, self._outbox)
 
+    def _enqueue_in_test(self, record: Record, task: Any) -> None:
+        """The table of the outbox would belong to the temporary store, also after `--keepdb`."""
+        self.topic(task.queue_name)
+        self._enqueued_in_test[record.id] = record
+        append = self._append_of(self._messages(record, task))
+        transaction.on_commit(append, self.options["database"])
+
     def _enqueue_in_worker(self, record: Record, task: Any, waiter: _waiting.Waiter) -> None:
         """A task must not fail because its successor finds no room: use the reserve, or wait."""
         if not (self._is_on_cluster and self.options["database"]):
@@ -396,10 +437,15 @@ class TaskBackend(backends.BaseTaskBackend):
     def _append_of(self, messages: list[Message]) -> Callable[[], object]:
         if self._is_on_cluster:
             return ClusterAppend(self.store, *messages)
-        return lambda: self.store.append_many(messages)
+
+        def append() -> None:
+            self.store.append_many(messages)
+            make_durable(self.store)
+
+        return append
 
     def _problems(self) -> Iterator[str]:
-        for problem in _settings.problems(self.options):
+        for problem in _settings.problems(self.options, opens_store=not self._is_replaced):
             yield f"TASKS[{self.alias!r}]['OPTIONS']: {problem}"
 
 

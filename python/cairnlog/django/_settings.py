@@ -69,13 +69,13 @@ def has_deferred_transactions(database: str) -> bool:
     return connection.vendor == "sqlite" and mode not in ("IMMEDIATE", "EXCLUSIVE")
 
 
-def problems(options: Mapping[str, Any]) -> Iterator[str]:
+def problems(options: Mapping[str, Any], *, opens_store: bool) -> Iterator[str]:
     """Says what is wrong with the options. Imports the recurring tasks, and changes no file."""
     for name in sorted(options.keys() - DEFAULTS.keys()):
         yield f"{name!r} is no option. There are: {', '.join(DEFAULTS)}."
     if not isinstance(options["path"], str | os.PathLike) or not os.fspath(options["path"]):
         yield "'path' must name the directory of the store."
-    else:
+    elif opens_store:
         yield from _problems_of_the_store(options["path"], options["store"])
     if options["database"] is not None:
         if not isinstance(options["database"], str) or options["database"] not in connections:

@@ -22,6 +22,7 @@ from .._children.process import ChildDiedError, ChildStartError, OutOfTimeError
 from .._native import Consumer, Delivery
 from .._tasks import join_queue
 from ..errors import BusyError, DiskFullError
+from . import _test_runs
 from ._attempt import Attempt, Failure, Job
 from ._backend import TaskBackend
 from ._child import Child
@@ -206,7 +207,9 @@ class Worker:
         attempt = Attempt(self._backend, self._waiter, job)
         self._waiter.call(partial(delivery.set_started, False))
         begin = partial(self._waiter.call, partial(delivery.set_started, True))
-        if not self._uses_children and attempt.time_limit_seconds == math.inf:
+        wants_child = self._uses_children or attempt.time_limit_seconds != math.inf
+        # The child of a test would have the real database and the real store.
+        if not wants_child or _test_runs.is_running():
             self._end(delivery, attempt.run(begin))
             return
         if postponed:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 from typing import TYPE_CHECKING, Any, Generic, Literal, ParamSpec, TypedDict, TypeVar, Unpack
 
+from .._durable import make_durable, sync_awaited
 from .._native import Store
 from .._tasks import declared_by_relay, refuse_on_cluster
 from ..errors import InvalidArgumentError
@@ -66,6 +67,9 @@ class Enqueuer(Generic[_P, _R_co]):
     def enqueue(self, /, *arguments: _P.args, **named: _P.kwargs) -> TaskHandle[_R_co]:
         """Appends a job that calls the function with these arguments.
 
+        The job is durable when this returns, unless the store was opened with
+        ``flush_mode="async"``. On a cluster, the broker decides that.
+
         Raises TypeError if they do not fit its annotations, and the errors of an append.
         """
         body, keys, job = self._job(arguments, named)
@@ -85,7 +89,8 @@ class Enqueuer(Generic[_P, _R_co]):
     async def _append_in_loop(self, body: bytes, fields: Any) -> TaskHandle[_R_co]:
         outbox = self._options.get("outbox")
         if outbox is None:
-            return await asyncio.to_thread(self._append, body, fields)
+            async with sync_awaited():
+                return await asyncio.to_thread(self._append, body, fields)
         if isinstance(outbox, Outbox):
             raise TypeError("aenqueue needs an AsyncOutbox: use enqueue with this one")
         await asyncio.to_thread(self._store)
@@ -141,6 +146,7 @@ class Enqueuer(Generic[_P, _R_co]):
                 # An operator can have deleted the topic, and with it its priorities.
                 task._registry._source.topics.discard(task.topic)
                 placed = self._store().append(task.topic, body, **fields)
+            make_durable(store)
             return TaskHandle(task, placed.id, repeated=placed.repeated)
         if not isinstance(outbox, Outbox):
             raise TypeError("an AsyncOutbox needs aenqueue")

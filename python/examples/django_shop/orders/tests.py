@@ -1,4 +1,4 @@
-"""Each test replaces TASKS, so that none of its tasks reaches the real store."""
+"""Three ways to test tasks. None of them reaches the real store."""
 
 # Django's runner uses the assertions of unittest.
 # ruff: noqa: PT009
@@ -46,18 +46,10 @@ class InvoiceTests(TestCase):
 
 
 class WorkerTests(TransactionTestCase):
-    """Tasks go through the outbox and a temporary store. A `TestCase` would never commit."""
+    """Tasks go to a temporary store at their commit. A `TestCase` would never commit."""
 
-    @classmethod
-    def setUpClass(cls) -> None:
-        super().setUpClass()
-        # One database serves one store, so these tests share it.
-        directory = Path(cls.enterClassContext(TemporaryDirectory()))
-        # There is no time limit, because a child process would use the real database and store.
-        options = {"path": directory / "task-store", "database": "default"}
-        backend = {"BACKEND": "cairnlog.django.TaskBackend", "OPTIONS": options}
-        cls.enterClassContext(override_settings(TASKS={"default": backend}, INVOICES=directory))
-        cls.addClassCleanup(write_invoice.get_backend().store.close)
+    def setUp(self) -> None:
+        self.enterContext(self.settings(INVOICES=Path(self.enterContext(TemporaryDirectory()))))
 
     def test_a_worker_writes_the_invoice_of_an_order(self) -> None:
         self.client.post("/", {"item": "apple"})
