@@ -1,7 +1,8 @@
 """Measures one round of Celery with a broker, and prints its figures as JSON.
 
 One prefork worker with two processes and Celery's defaults runs empty tasks. It starts first, so
-with cairnlog it is the leader. Redis is on a Unix socket, and syncs its file every second.
+with cairnlog it is the leader. Redis is on a Unix socket, and syncs its file every second. Only
+`cairnlog-durable` syncs each enqueue.
 
 1. The client enqueues one task after the other, and waits for each result.
 2. It enqueues many tasks, and then reads all their results.
@@ -32,7 +33,8 @@ from celery import Celery, signals
 from jobs import LIFETIME_SECONDS, redis_server
 
 URLS = {
-    "cairnlog": "cairnlog://./store",
+    "cairnlog": "cairnlog://./store?flush_mode=async",
+    "cairnlog-durable": "cairnlog://./store",
     "redis": f"redis+socket://{{}}/{REDIS_SOCKET}",
     "memory": "memory://",
 }

@@ -13,6 +13,7 @@ GROUP = "Celery"
 REDIS = Peer("celery", "Celery 5.7.0 on Redis", "Python", server="redis-server")
 PEERS = [REDIS]
 OURS, FLOOR = f"{GROUP}: cairnlog", "Celery's transport in memory"
+DURABLE = f"{GROUP}: cairnlog with durable enqueues"
 # The name of a row, its unit, and its figure in the result of a round.
 FIGURES = [
     ("a backlog is finished", "tasks/s", "drained_per_second"),
@@ -34,6 +35,7 @@ def cases(context: Context) -> list[Case]:
         return []
     return [
         Case(OURS, functools.partial(measure, "cairnlog"), GROUP),
+        Case(DURABLE, functools.partial(measure, "cairnlog-durable"), GROUP),
         Case(FLOOR, functools.partial(measure, "memory"), GROUP),
         peers.case(REDIS, GROUP, functools.partial(measure, "redis")),
     ]
@@ -48,4 +50,7 @@ def rows(context: Context, results: Results) -> list[figures.Row]:
         row = figures.row(f"{GROUP}: {title}", unit, values, FLOOR, floors)
         peers.add(row, REDIS, results[peers.case_name(REDIS, GROUP)], figure)
         made.append(row)
+    if made:
+        rates = [result["enqueued_per_second"] for result in results[DURABLE]]
+        made.append(figures.row(f"{GROUP}: a client enqueues durable tasks", "tasks/s", rates))
     return made
