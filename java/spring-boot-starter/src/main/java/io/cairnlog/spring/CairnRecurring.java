@@ -28,8 +28,8 @@ public @interface CairnRecurring {
    * {@code -} ends the series.
    *
    * <p>Spring's expressions work: with six fields, the weekday 1 is Monday, and a day must match
-   * both day fields. An expression that {@link io.cairnlog.CairnStore#every} accepts has the times
-   * that it has there. So a step over all weekdays begins on Sunday, but in Spring on Monday.
+   * both day fields. Five fields, which Spring does not have, mean what they do in {@link
+   * io.cairnlog.CairnStore#every}.
    */
   String schedule();
 

@@ -2,6 +2,7 @@ package io.cairnlog.spring;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import io.cairnlog.AppendResult;
 import io.cairnlog.CairnException;
 import io.cairnlog.CairnStore;
 import io.cairnlog.DelayedMessages;
@@ -124,7 +125,9 @@ final class RecurringJobs {
       run.noOverlap();
     }
     try {
-      schedule(series, run.build());
+      if (!schedule(store, series.schedule, series.zone, key, run.build()).repeated()) {
+        changes.recordChange();
+      }
     } catch (CairnException failure) {
       if (hadMark) {
         changes.setMark(topic);
@@ -138,33 +141,20 @@ final class RecurringJobs {
     return store.series().stream().anyMatch(it -> it.topic().equals(topic) && it.key().equals(key));
   }
 
-  /** A schedule that the store accepts has the same times as in any other program. */
-  private void schedule(Series series, Message run) {
+  /**
+   * Stores a series with the days that Spring would choose. The text stays if it means the same in
+   * the store, because another text would replace the series, and drop a run that it has missed.
+   */
+  static AppendResult schedule(
+      CairnStore store, String schedule, ZoneId zone, String key, Message run) {
     try {
-      every(series.schedule, series.zone, run);
-      warnIfDaysDiffer(series);
+      return store.every(SpringCron.translateIfDaysDiffer(schedule), zone, key, run);
     } catch (CairnException refusal) {
       if (!isWrongCall(refusal)) {
         throw refusal;
       }
-      String translated = SpringCron.translate(series.schedule).orElseThrow(() -> refusal);
-      every(translated, series.zone, run);
+      return store.every(SpringCron.translate(schedule).orElseThrow(() -> refusal), zone, key, run);
     }
-  }
-
-  private void every(String schedule, ZoneId zone, Message run) {
-    if (!store.every(schedule, zone, key, run).repeated()) {
-      changes.recordChange();
-    }
-  }
-
-  private static void warnIfDaysDiffer(Series series) {
-    String message =
-        "the schedule \"%s\" of %s counts weekdays from Sunday, but Spring counts from Monday."
-            + " Name the days; those of Spring are \"%s\"";
-    SpringCron.translateIfDaysDiffer(series.schedule)
-        .map(translated -> message.formatted(series.schedule, series.method(), translated))
-        .ifPresent(LOG::warn);
   }
 
   private static boolean isWrongCall(CairnException failure) {

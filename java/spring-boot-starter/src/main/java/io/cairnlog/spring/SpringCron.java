@@ -14,7 +14,7 @@ import org.springframework.scheduling.support.CronExpression;
 
 /**
  * Translates Spring's cron expressions for the store, which refuses the day fields on which Spring
- * and Quartz do not agree.
+ * and Quartz do not agree, and counts steps as Vixie cron does.
  */
 final class SpringCron {
   private static final int FIELDS = 6;
@@ -24,8 +24,8 @@ final class SpringCron {
   /** The last or the n-th such weekday of a month, as in {@code 5L} and {@code 5#2}. */
   private static final Pattern ONCE_A_MONTH = Pattern.compile("(.+)(L|#\\d+)");
 
-  /** A step through the whole week begins on Monday in Spring, and on Sunday in the store. */
-  private static final Pattern STEP_THROUGH_WEEK = Pattern.compile("\\*/(?!0*1\\b)");
+  /** The week begins on Monday in Spring, and on Sunday in the store. These forms depend on it. */
+  private static final Pattern DEPENDS_ON_WEEK = Pattern.compile("(?i)/|SUN-SUN");
 
   private SpringCron() {}
 
@@ -47,12 +47,12 @@ final class SpringCron {
     return Optional.of(String.join(" ", fields));
   }
 
-  /** Returns the translation of a schedule that the store accepts with other days than Spring. */
-  static Optional<String> translateIfDaysDiffer(String schedule) {
+  /** Translates only a schedule that the store could accept with other days than Spring. */
+  static String translateIfDaysDiffer(String schedule) {
     String[] fields = schedule.strip().split("\\s+");
     boolean differs =
-        fields.length == FIELDS && STEP_THROUGH_WEEK.matcher(fields[DAY_OF_WEEK]).find();
-    return differs ? translate(schedule) : Optional.empty();
+        fields.length == FIELDS && DEPENDS_ON_WEEK.matcher(fields[DAY_OF_WEEK]).find();
+    return differs ? translate(schedule).orElse(schedule) : schedule;
   }
 
   private static boolean isEveryDay(String field) {

@@ -3,9 +3,6 @@ package io.cairnlog.spring;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import ch.qos.logback.classic.Logger;
-import ch.qos.logback.classic.spi.ILoggingEvent;
-import ch.qos.logback.core.read.ListAppender;
 import io.cairnlog.Message;
 import io.cairnlog.SeriesInfo;
 import java.time.Instant;
@@ -18,7 +15,6 @@ import java.util.concurrent.LinkedBlockingQueue;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
-import org.slf4j.LoggerFactory;
 import org.springframework.scheduling.support.CronExpression;
 
 /** Which process stores and ends a series. */
@@ -111,6 +107,7 @@ class RecurringTest extends ApplicationCase {
         "0 0 9 * * 6,7",
         "0 0 9 * * 7-2",
         "0 0 9 * * 1/2",
+        "0 0 9 * * */2",
         "0 0 9 * * 5L",
         "0 0 9 ? * 1#2,fri#1",
         "0 0 9 */2 * 3",
@@ -141,27 +138,10 @@ class RecurringTest extends ApplicationCase {
   }
 
   @ParameterizedTest
-  @ValueSource(strings = {"0 0 9 * * */2", "0 9 13 * 5"})
-  void anExpressionThatTheStoreAcceptsIsNotTranslated(String schedule) {
+  @ValueSource(strings = {"0 0 9 * * mon-fri", "0 9 13 * 5", "0 9 * * */2"})
+  void anExpressionKeepsItsTextUnlessSpringHasOtherDays(String schedule) {
     assertThat(seriesAfter(Reports.class, "schedule=" + schedule).get(0).schedule())
-        .contains(schedule);
-  }
-
-  @Test
-  void weekdaysThatDifferFromThoseOfSpringCauseAWarning() {
-    ListAppender<ILoggingEvent> log = new ListAppender<>();
-    Logger logger = (Logger) LoggerFactory.getLogger(CairnRecurring.class);
-    // Each start resets the loggers.
-    initializers.add(
-        starting -> {
-          log.start();
-          logger.addAppender(log);
-        });
-    for (String schedule : List.of("0 0 9 */2 * */1", "0 9 * * */2", "0 0 9 * * */2")) {
-      seriesAfter(Reports.class, "schedule=" + schedule);
-    }
-    logger.detachAppender(log);
-    assertThat(log.list).singleElement().asString().contains("0 0 9 * * MON,WED,FRI,SUN");
+        .containsIgnoringCase(schedule);
   }
 
   @Test
