@@ -60,6 +60,7 @@ public final class CairnStore extends ReadableStore {
 
   private final Completer completer;
   private final boolean hasExitHook;
+  private final boolean namesFlushMode;
 
   /** Limits the platform threads on which virtual ones close consumers. */
   private final Semaphore closingThreads = new Semaphore(16);
@@ -68,6 +69,7 @@ public final class CairnStore extends ReadableStore {
     super(store, directory, "store");
     this.completer = Completer.of(options.completionExecutor());
     this.hasExitHook = options.hasExitHook();
+    this.namesFlushMode = options.namesFlushMode();
   }
 
   /**
@@ -537,6 +539,14 @@ public final class CairnStore extends ReadableStore {
    */
   public CompletableFuture<Void> flushAsync() {
     return AsyncFlush.of(new Wait(callHere(Native::storeFlushAsync)), completer);
+  }
+
+  /**
+   * Returns whether the store was opened with {@link StoreOptions.Builder#flushMode}. If not, a
+   * framework decides which of its appends it flushes.
+   */
+  public boolean namesFlushMode() {
+    return namesFlushMode;
   }
 
   /** Returns the positions of the log. */

@@ -38,12 +38,15 @@ public final class Message {
   /** Everything except the body, encoded for the engine. */
   private final byte[] head;
 
+  private final boolean waitStoreOk;
+
   private Message(Builder builder) {
     topic = builder.topic;
     queueId = builder.queueId;
     body = builder.body;
     plainBody = null;
     head = builder.encodeHead();
+    waitStoreOk = builder.waitStoreOk;
   }
 
   private Message(Message like, @Nullable ByteBuffer body, byte @Nullable [] plainBody) {
@@ -52,6 +55,7 @@ public final class Message {
     this.body = body;
     this.plainBody = plainBody;
     head = like.head;
+    waitStoreOk = like.waitStoreOk;
   }
 
   private Message(Message like, int queueId) {
@@ -60,6 +64,7 @@ public final class Message {
     body = like.body;
     plainBody = like.plainBody;
     head = like.head.clone();
+    waitStoreOk = like.waitStoreOk;
     Wire.reader(head).putInt(queueId);
   }
 
@@ -171,6 +176,11 @@ public final class Message {
   /** Returns a read-only view of the body. */
   public ByteBuffer body() {
     return bodyBuffer().asReadOnlyBuffer();
+  }
+
+  /** Returns whether an append waits for its sync, as {@link Builder#waitStoreOk} has set. */
+  public boolean waitStoreOk() {
+    return waitStoreOk;
   }
 
   private ByteBuffer bodyBuffer() {

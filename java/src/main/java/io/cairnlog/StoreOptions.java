@@ -42,6 +42,10 @@ public final class StoreOptions {
     return hasExitHook;
   }
 
+  boolean namesFlushMode() {
+    return values.containsKey("flush_mode") || values.containsKey("flushDiskType");
+  }
+
   /** The listener for the progress of opening, or null. */
   RecoveryProgressListener recoveryProgressListener() {
     return recoveryProgressListener;

@@ -2,12 +2,15 @@ package io.cairnlog.spring;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
-import io.cairnlog.CairnStore;
 import io.cairnlog.Message;
 import io.micrometer.observation.Observation;
 import io.micrometer.observation.ObservationRegistry;
 import io.micrometer.observation.transport.SenderContext;
 import java.io.IOException;
+import java.nio.ByteBuffer;
+import java.nio.CharBuffer;
+import java.nio.charset.CharacterCodingException;
+import java.util.Arrays;
 import java.util.Objects;
 import java.util.function.Consumer;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
@@ -15,9 +18,13 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 /**
  * Appends jobs. Any thread can use it.
  *
- * <p>Inside a transaction, a job is appended only if the transaction commits. With {@code
- * cairnlog.outbox.enabled}, the job is a row of that transaction. Otherwise it is appended after
- * the commit. If the store refuses it then, the commit throws a {@link JobsNotAppendedException}.
+ * <p>A job is durable when its append or its commit returns, unless you name the option {@code
+ * flush-mode} or call {@link Message.Builder#waitStoreOk}. An event loop of Reactor only starts the
+ * sync. On a cluster, an append waits only for the answer of the broker.
+ *
+ * <p>Inside a transaction, a job is appended only if the transaction commits. Where the outbox can
+ * be used, the job is a row of that transaction. Otherwise it is appended after the commit. If the
+ * store refuses it then, the commit throws a {@link JobsNotAppendedException}.
  *
  * <p>In both modes, a rollback drops the job, also a rollback to a savepoint. {@code REQUIRES_NEW}
  * commits only its own jobs. An illegal job fails at once, inside the transaction. A read-only
@@ -30,28 +37,29 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
  * of their transactions to the starter.
  *
  * <p>With the outbox, each process runs a relay, which borrows a connection of the pool for each
- * pass. With a routing {@code DataSource}, the relay reads only the default database, and an append
- * fails in a transaction of another one. The tables are created after your migrations.
+ * pass. With a routing {@code DataSource}, the relay reads only the default database. With {@code
+ * cairnlog.outbox.enabled=true}, an append fails in a transaction of another one. The tables are
+ * created after your migrations.
  *
  * <p>With {@code cairnlog.propagate-mdc}, a job stores up to 8 KiB of the MDC, and runs with it. On
  * a full disk, a job can still append its successors.
  */
 public class CairnTemplate {
-  private final CairnStore store;
+  private final DurableAppends appends;
   private final PayloadMapper mapper;
   private final ObservationRegistry observations;
   private final boolean propagatesMdc;
 
   /** Null without an outbox. */
-  private final TransactionalOutbox outbox;
+  private final JobOutbox outbox;
 
   CairnTemplate(
-      CairnStore store,
+      DurableAppends appends,
       PayloadMapper mapper,
       ObservationRegistry observations,
       boolean propagatesMdc,
-      TransactionalOutbox outbox) {
-    this.store = store;
+      JobOutbox outbox) {
+    this.appends = appends;
     this.mapper = mapper;
     this.observations = observations;
     this.propagatesMdc = propagatesMdc;
@@ -75,7 +83,11 @@ public class CairnTemplate {
    * @param options sets them, as in {@code job -> job.delay(anHour).uniqueKey("invoice-42")}
    */
   public void append(String topic, Object payload, Consumer<Message.Builder> options) {
-    Message.Builder job = Message.builder(topic, bodyOf(payload));
+    Message.Builder job;
+    try (TimeZones zones = TimeZones.open()) {
+      job = Message.builder(topic, bodyOf(payload));
+      zones.writeTo(job);
+    }
     if (propagatesMdc) {
       MdcProperties.write(job);
     }
@@ -97,11 +109,17 @@ public class CairnTemplate {
       return bytes.clone();
     }
     try {
-      return payload instanceof String text ? text.getBytes(UTF_8) : mapper.write(payload);
+      return payload instanceof String text ? bytesOf(text) : mapper.write(payload);
     } catch (IOException | RuntimeException failure) {
       String type = payload.getClass().getName();
       throw new IllegalArgumentException("cannot write a payload of the type " + type, failure);
     }
+  }
+
+  /** Unlike {@link String#getBytes}, this refuses half of a surrogate pair. */
+  private static byte[] bytesOf(String text) throws CharacterCodingException {
+    ByteBuffer encoded = UTF_8.newEncoder().encode(CharBuffer.wrap(text));
+    return Arrays.copyOf(encoded.array(), encoded.limit());
   }
 
   private static SenderContext<Message.Builder> contextOf(Message.Builder job) {
@@ -119,11 +137,11 @@ public class CairnTemplate {
   private void send(Message job) {
     if (!TransactionSynchronizationManager.isSynchronizationActive()
         || !TransactionSynchronizationManager.isActualTransactionActive()) {
-      store.append(job);
+      appends.append(job);
     } else if (RecordedTransaction.isInAfterCommit()) {
-      JobsAfterCommit.ofTransaction(store).appendNow(job);
+      JobsAfterCommit.ofTransaction(appends).appendNow(job);
     } else if (outbox == null || TransactionSynchronizationManager.isCurrentTransactionReadOnly()) {
-      JobsAfterCommit.ofTransaction(store).add(job);
+      JobsAfterCommit.ofTransaction(appends).add(job);
     } else {
       outbox.append(job);
     }

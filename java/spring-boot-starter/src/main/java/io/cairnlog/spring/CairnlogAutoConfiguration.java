@@ -24,9 +24,14 @@ import org.springframework.boot.sql.init.dependency.DependsOnDatabaseInitializat
 import org.springframework.context.ApplicationListener;
 import org.springframework.context.ConfigurableApplicationContext;
 import org.springframework.context.annotation.Bean;
+import org.springframework.context.annotation.Condition;
+import org.springframework.context.annotation.ConditionContext;
+import org.springframework.context.annotation.Conditional;
 import org.springframework.context.annotation.Configuration;
 import org.springframework.context.annotation.Lazy;
 import org.springframework.context.event.ContextRefreshedEvent;
+import org.springframework.core.env.Environment;
+import org.springframework.core.type.AnnotatedTypeMetadata;
 import org.springframework.util.Assert;
 import org.springframework.util.StringUtils;
 
@@ -71,21 +76,33 @@ public class CairnlogAutoConfiguration {
   }
 
   @Bean
+  DurableAppends cairnDurableAppends(CairnStore store) {
+    return new DurableAppends(store);
+  }
+
+  @Bean
   @Lazy(false)
   CairnTemplate cairnTemplate(
       CairnStore store,
+      DurableAppends appends,
       CairnlogProperties properties,
+      Environment environment,
       PayloadMapper mapper,
       ObjectProvider<ObservationRegistry> observations,
-      ObjectProvider<TransactionalOutbox> outboxes) {
-    TransactionalOutbox outbox = outboxes.getIfAvailable();
+      ObjectProvider<JobOutbox> outboxes) {
+    JobOutbox outbox = outboxes.getIfAvailable();
+    boolean isRequired = properties.outbox().enabled() && namesOutbox(environment);
     Assert.state(
-        outbox != null || !properties.outbox().enabled() || properties.test().enabled(),
+        outbox != null || !isRequired || properties.test().enabled(),
         "the outbox needs spring-jdbc, and the value true in cairnlog.outbox.enabled");
     properties.priorities().forEach(store::createPriorityTopic);
     properties.priorities().forEach((topic, count) -> checkPriority(store, topic, count));
     return new CairnTemplate(
-        store, mapper, orNone(observations), properties.propagateMdc(), outbox);
+        appends, mapper, orNone(observations), properties.propagateMdc(), outbox);
+  }
+
+  private static boolean namesOutbox(Environment environment) {
+    return StringUtils.hasText(environment.getProperty("cairnlog.outbox.enabled"));
   }
 
   /**
@@ -122,7 +139,7 @@ public class CairnlogAutoConfiguration {
       CairnStore store,
       CairnlogProperties properties,
       ListenerLifecycle lifecycle,
-      ObjectProvider<TransactionalOutbox> outbox) {
+      ObjectProvider<JobOutbox> outbox) {
     return new StoreProbe(store, lifecycle, outbox.getIfAvailable(), properties.healthTimeout());
   }
 
@@ -141,12 +158,43 @@ public class CairnlogAutoConfiguration {
     @Bean
     @DependsOnDatabaseInitialization
     TransactionalOutbox cairnOutbox(
-        CairnStore store,
+        DurableAppends appends,
         DataSource database,
         CairnlogProperties properties,
         Optional<TestOutboxTable> table) {
       OutboxSettings settings = table.map(TestOutboxTable::settings).orElse(properties.outbox());
-      return settings.enabled() ? new TransactionalOutbox(store, database, settings) : null;
+      return settings.enabled() ? TransactionalOutbox.open(appends, database, settings) : null;
+    }
+  }
+
+  /** A temporary store must not claim the application's table, and need not survive a crash. */
+  static class ByDefault implements Condition {
+    @Override
+    public boolean matches(ConditionContext context, AnnotatedTypeMetadata metadata) {
+      Environment environment = context.getEnvironment();
+      return !namesOutbox(environment)
+          && !Boolean.parseBoolean(environment.getProperty("cairnlog.test.enabled"));
+    }
+  }
+
+  @Configuration(proxyBeanMethods = false)
+  @ConditionalOnClass(name = "org.springframework.jdbc.datasource.ConnectionHolder")
+  @Conditional(ByDefault.class)
+  static class WithDefaultOutbox {
+    @Bean
+    @Lazy
+    @DependsOnDatabaseInitialization
+    DefaultOutbox.Database cairnOutboxDatabase(ObjectProvider<DataSource> sources) {
+      return new DefaultOutbox.Database(sources.getIfUnique());
+    }
+
+    @Bean
+    DefaultOutbox cairnDefaultOutbox(
+        DurableAppends appends,
+        ObjectProvider<DefaultOutbox.Database> database,
+        CairnlogProperties properties,
+        TransactionRecorder recorder) {
+      return new DefaultOutbox(appends, database::getObject, properties.outbox(), recorder);
     }
   }
 
@@ -179,16 +227,13 @@ public class CairnlogAutoConfiguration {
     /** A MeterBinder could run before the listeners are known. */
     @Bean
     ApplicationListener<ContextRefreshedEvent> cairnGauges(
-        ObjectProvider<MeterRegistry> registries,
-        StoreProbe probe,
-        ListenerLifecycle lifecycle,
-        CairnlogProperties properties) {
+        ObjectProvider<MeterRegistry> registries, StoreProbe probe, ListenerLifecycle lifecycle) {
       return refreshed ->
           registries.ifUnique(
               registry -> {
                 Gauges gauges = new Gauges(registry, probe);
                 lifecycle.definitions().forEach(one -> gauges.addListener(one, lifecycle));
-                if (properties.outbox().enabled()) {
+                if (probe.hasOutbox()) {
                   gauges.addOutbox();
                 }
               });

@@ -89,12 +89,13 @@ public record CairnlogProperties(
    * The settings of the outbox.
    *
    * @param enabled Whether a job commits together with its transaction, as a row. Otherwise it is
-   *     appended after the commit, and a crash in between loses it.
+   *     appended after the commit, and a crash in between loses it. By default, the outbox is used
+   *     wherever it can be. If you set it to true, a start or a commit fails where it cannot.
    * @param table Name of the table.
    * @param createTables Whether to create the tables at the start, if they are missing.
    */
   public record OutboxSettings(
-      @DefaultValue("false") boolean enabled,
+      @DefaultValue("true") boolean enabled,
       @DefaultValue("cairnlog_outbox") String table,
       @DefaultValue("true") boolean createTables) {}
 

@@ -23,12 +23,11 @@ final class Jackson3Subtypes extends ValueSerializerModifier {
 
   private Jackson3Subtypes() {}
 
-  /** Returns a copy of the mapper that writes these types. */
-  static JsonMapper addTo(JsonMapper json) {
-    JsonMapper.Builder copy = json.rebuild();
+  /** Lets the mapper write these types. */
+  static JsonMapper.Builder addTo(JsonMapper.Builder copy) {
     // The modules of the application put their modifiers before this one.
     copy.serializerFactory(copy.serializerFactory().withSerializerModifier(new Jackson3Subtypes()));
-    return copy.build();
+    return copy;
   }
 
   @Override

@@ -1,22 +1,42 @@
 package io.cairnlog.spring;
 
-import com.fasterxml.jackson.databind.ObjectMapper;
-import java.io.IOException;
-import java.lang.reflect.Type;
-import java.util.function.Supplier;
 import org.springframework.beans.factory.BeanFactory;
+import org.springframework.core.env.Environment;
 import org.springframework.util.ClassUtils;
-import org.springframework.util.function.SingletonSupplier;
-import tools.jackson.databind.json.JsonMapper;
 
 /** Finds the application's JSON mapper. Each Jackson has its own class, as it can be missing. */
 final class JacksonMappers {
+  /**
+   * Where payloads depart from the defaults of Spring Boot. What the application names stays.
+   *
+   * @param refusesUnknownFields whether a field that the class lacks fails the attempt
+   * @param keepsOffsets whether a time keeps its offset and its zone, and does not become UTC
+   */
+  record Rules(boolean refusesUnknownFields, boolean keepsOffsets) {
+    static Rules of(Environment environment) {
+      String unknown = ".deserialization.fail-on-unknown-properties";
+      String adjust = ".adjust-dates-to-context-time-zone";
+      return new Rules(
+          valueOf(environment, unknown, true),
+          !valueOf(environment, ".deserialization" + adjust, false)
+              && !valueOf(environment, ".datatype.datetime" + adjust, false));
+    }
+
+    /** On Boot 4, Jackson 2 has its own prefix. */
+    private static boolean valueOf(Environment environment, String name, boolean fallback) {
+      boolean ofTwo = environment.getProperty("spring.jackson2" + name, Boolean.class, fallback);
+      return environment.getProperty("spring.jackson" + name, Boolean.class, ofTwo);
+    }
+  }
+
   private JacksonMappers() {}
 
   static PayloadMapper of(BeanFactory beans) {
-    PayloadMapper mapper = has("tools.jackson.databind.json.JsonMapper") ? Three.of(beans) : null;
+    Rules rules = Rules.of(beans.getBean(Environment.class));
+    PayloadMapper mapper =
+        has("tools.jackson.databind.json.JsonMapper") ? Jackson3Mapper.of(beans, rules) : null;
     if (mapper == null && has("com.fasterxml.jackson.databind.ObjectMapper")) {
-      mapper = Two.of(beans);
+      mapper = Jackson2Mapper.of(beans, rules);
     }
     if (mapper == null) {
       throw new IllegalStateException(
@@ -27,42 +47,5 @@ final class JacksonMappers {
 
   private static boolean has(String className) {
     return ClassUtils.isPresent(className, JacksonMappers.class.getClassLoader());
-  }
-
-  private record Two(ObjectMapper json, Supplier<ObjectMapper> writer) implements PayloadMapper {
-    static PayloadMapper of(BeanFactory beans) {
-      ObjectMapper json = beans.getBeanProvider(ObjectMapper.class).getIfAvailable();
-      // The copy is made late, because other beans can still configure the mapper.
-      return json == null
-          ? null
-          : new Two(json, SingletonSupplier.of(() -> Jackson2Subtypes.addTo(json)));
-    }
-
-    @Override
-    public byte[] write(Object payload) throws IOException {
-      return writer.get().writeValueAsBytes(payload);
-    }
-
-    @Override
-    public Object read(byte[] body, Type type) throws IOException {
-      return json.readValue(body, json.constructType(type));
-    }
-  }
-
-  private record Three(JsonMapper json, JsonMapper writer) implements PayloadMapper {
-    static PayloadMapper of(BeanFactory beans) {
-      JsonMapper json = beans.getBeanProvider(JsonMapper.class).getIfAvailable();
-      return json == null ? null : new Three(json, Jackson3Subtypes.addTo(json));
-    }
-
-    @Override
-    public byte[] write(Object payload) {
-      return writer.writeValueAsBytes(payload);
-    }
-
-    @Override
-    public Object read(byte[] body, Type type) {
-      return json.readValue(body, json.constructType(type));
-    }
   }
 }

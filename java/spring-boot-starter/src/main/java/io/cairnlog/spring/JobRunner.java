@@ -136,6 +136,8 @@ final class JobRunner implements MessageListener {
     Object[] arguments;
     try {
       arguments = listener.method().arguments(job, mapper);
+    } catch (UnknownFieldException ofAnotherVersion) {
+      return fail(job, observation, ofAnotherVersion, false);
     } catch (IOException | RuntimeException unreadable) {
       return fail(job, observation, unreadable, true);
     }

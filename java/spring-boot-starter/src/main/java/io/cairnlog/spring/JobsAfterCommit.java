@@ -1,13 +1,13 @@
 package io.cairnlog.spring;
 
 import io.cairnlog.CairnException;
-import io.cairnlog.CairnStore;
 import io.cairnlog.Message;
 import io.cairnlog.Outbox;
 import java.util.ArrayList;
 import java.util.IdentityHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import org.apache.commons.logging.Log;
 import org.apache.commons.logging.LogFactory;
 import org.springframework.transaction.IllegalTransactionStateException;
@@ -17,8 +17,16 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 /** Keeps the jobs of one transaction in memory, and appends them after its commit. */
 final class JobsAfterCommit implements TransactionSynchronization {
   private static final Log LOG = LogFactory.getLog(JobsAfterCommit.class);
+  private static final String NOT_DURABLE =
+      "the jobs of a transaction are appended, but may not be durable yet";
 
-  private final CairnStore store;
+  /** Stores jobs in their transaction. */
+  interface Taker {
+    /** Returns false if it has stored none of them. */
+    boolean take(List<Message> jobs);
+  }
+
+  private final DurableAppends appends;
   private final List<Message> jobs = new ArrayList<>();
 
   /** The number of jobs at each savepoint. A savepoint from before the first job is missing. */
@@ -32,31 +40,57 @@ final class JobsAfterCommit implements TransactionSynchronization {
 
   private String refusal;
 
-  private JobsAfterCommit(CairnStore store) {
-    this.store = store;
+  private JobsAfterCommit(DurableAppends appends) {
+    this.appends = appends;
     this.hadEnded =
         RecordedTransaction.innermost().filter(RecordedTransaction::hasEnded).isPresent();
   }
 
   /** Spring suspends synchronizations with their transaction, so each has its own jobs. */
-  static JobsAfterCommit ofTransaction(CairnStore store) {
+  static JobsAfterCommit ofTransaction(DurableAppends appends) {
     for (TransactionSynchronization one : TransactionSynchronizationManager.getSynchronizations()) {
-      if (one instanceof JobsAfterCommit found && found.store == store) {
+      if (one instanceof JobsAfterCommit found && found.appends == appends) {
         return found;
       }
     }
-    JobsAfterCommit created = new JobsAfterCommit(store);
+    JobsAfterCommit created = new JobsAfterCommit(appends);
     TransactionSynchronizationManager.registerSynchronization(created);
     return created;
   }
 
   /** Refuses an illegal job now, while the transaction can still roll back. */
   void add(Message job) {
-    Outbox.check(store, job);
+    Outbox.check(appends.store(), job);
     if (RecordedTransaction.current().filter(RecordedTransaction::hasEnded).isPresent()) {
       lateJobs.add(job);
     } else {
       jobs.add(job);
+    }
+  }
+
+  /**
+   * Like {@link #add}, but offers the job to a taker. That happens as late as possible, so that the
+   * transaction holds no lock of the taker while the application works.
+   */
+  void addUnlessTaken(Message job, Taker taker) {
+    Optional<RecordedTransaction> open =
+        RecordedTransaction.current().filter(RecordedTransaction::takesLastStep);
+    if (open.isPresent()) {
+      add(job);
+      open.get().addLastStep(this, () -> offer(taker));
+      return;
+    }
+    Outbox.check(appends.store(), job);
+    if (!taker.take(List.of(job))) {
+      add(job);
+    }
+  }
+
+  private void offer(Taker taker) {
+    List<Message> offered = List.copyOf(jobs);
+    if (!offered.isEmpty() && taker.take(offered)) {
+      // The taker can have flushed entities, whose listeners have added further jobs.
+      jobs.subList(0, offered.size()).clear();
     }
   }
 
@@ -102,14 +136,24 @@ final class JobsAfterCommit implements TransactionSynchronization {
       return;
     }
     try {
-      store.appendAll(due);
+      appends.store().appendAll(due);
     } catch (CairnException failure) {
       int appended = failure.appended().size();
-      if (appended == due.size()) {
-        LOG.warn("the jobs of a transaction are appended, but may not be durable yet", failure);
-      } else {
+      if (appended < due.size()) {
+        sync(due.subList(0, appended));
         throw new JobsNotAppendedException(due.subList(appended, due.size()), failure);
       }
+      LOG.warn(NOT_DURABLE, failure);
+    }
+    sync(due);
+  }
+
+  /** An exception would make the application repeat a transaction that has committed. */
+  private void sync(List<Message> appended) {
+    try {
+      appends.sync(appended);
+    } catch (CairnException failure) {
+      LOG.warn(NOT_DURABLE, failure);
     }
   }
 

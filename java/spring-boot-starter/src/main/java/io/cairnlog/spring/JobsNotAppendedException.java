@@ -6,7 +6,7 @@ import java.util.List;
 /**
  * A transaction has committed, but the appends of some of its jobs have failed. Do not repeat the
  * transaction. The cause says why the first append failed, and whether it may be stored all the
- * same. With {@code cairnlog.outbox.enabled}, such jobs wait in the database instead.
+ * same. With the outbox, such jobs wait in the database instead.
  */
 public final class JobsNotAppendedException extends RuntimeException {
   private static final long serialVersionUID = 1;

@@ -1,6 +1,8 @@
 package io.cairnlog.spring;
 
+import jakarta.persistence.EntityManager;
 import jakarta.persistence.EntityTransaction;
+import jakarta.persistence.FlushModeType;
 import java.util.ArrayList;
 import java.util.List;
 import org.springframework.orm.jpa.EntityManagerHolder;
@@ -17,10 +19,12 @@ final class JpaTransaction {
       ClassUtils.isPresent("jakarta.persistence.EntityTransaction", CLASSES)
           && ClassUtils.isPresent("org.springframework.orm.jpa.EntityManagerHolder", CLASSES);
 
+  private final EntityManager entities;
   private final EntityTransaction transaction;
 
-  private JpaTransaction(EntityTransaction transaction) {
-    this.transaction = transaction;
+  private JpaTransaction(EntityManager entities) {
+    this.entities = entities;
+    this.transaction = entities.getTransaction();
   }
 
   /** Returns one for each entity manager of this thread, also if it is not open. */
@@ -29,7 +33,7 @@ final class JpaTransaction {
     for (Object resource : TransactionSynchronizationManager.getResourceMap().values()) {
       if (HAS_JPA && resource instanceof EntityManagerHolder holder) {
         try {
-          all.add(new JpaTransaction(holder.getEntityManager().getTransaction()));
+          all.add(new JpaTransaction(holder.getEntityManager()));
         } catch (IllegalStateException usesJta) {
           // Such an entity manager has no transaction of its own.
         }
@@ -42,6 +46,11 @@ final class JpaTransaction {
   static boolean haveAllEnded() {
     List<JpaTransaction> all = ofThread();
     return !all.isEmpty() && all.stream().noneMatch(JpaTransaction::isOpen);
+  }
+
+  /** Hibernate reports the mode {@code COMMIT} also if only the application may flush. */
+  boolean flushesItself() {
+    return entities.getFlushMode() == FlushModeType.AUTO;
   }
 
   boolean isOpen() {

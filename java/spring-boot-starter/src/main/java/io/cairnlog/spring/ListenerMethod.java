@@ -3,6 +3,7 @@ package io.cairnlog.spring;
 import static java.nio.charset.StandardCharsets.UTF_8;
 
 import io.cairnlog.Delivery;
+import io.cairnlog.MessageView;
 import java.io.IOException;
 import java.lang.annotation.Annotation;
 import java.lang.reflect.InvocationTargetException;
@@ -144,20 +145,25 @@ final class ListenerMethod {
   }
 
   Object[] arguments(Delivery job, PayloadMapper mapper) throws IOException {
-    Object payload = payloadType == null ? null : payload(job.message().content(), mapper);
+    Object payload = payloadType == null ? null : payload(job.message(), mapper);
     return Arrays.stream(method.getParameterTypes())
         .map(type -> type == Delivery.class ? job : payload)
         .toArray();
   }
 
-  private Object payload(byte[] body, PayloadMapper mapper) throws IOException {
+  private Object payload(MessageView job, PayloadMapper mapper) throws IOException {
+    byte[] body = job.content();
     if (payloadType == byte[].class) {
       return body;
     }
     if (payloadType == String.class) {
       return UTF_8.newDecoder().decode(ByteBuffer.wrap(body)).toString();
     }
-    Object payload = mapper.read(body, payloadType);
+    Object payload;
+    try (TimeZones zones = TimeZones.open()) {
+      zones.readFrom(job);
+      payload = mapper.read(body, payloadType);
+    }
     if (payload == null) {
       throw new IOException("the payload is null");
     }

@@ -1,7 +1,9 @@
 package io.cairnlog.spring;
 
 import java.util.ArrayList;
+import java.util.LinkedHashMap;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import org.springframework.core.PriorityOrdered;
 import org.springframework.transaction.TransactionExecution;
@@ -29,6 +31,14 @@ final class RecordedTransaction implements TransactionSynchronization, PriorityO
   /** Those that were open when it had begun. */
   private final List<JpaTransaction> jpa;
 
+  /** What runs between the last callback of the application and the commit, by its owner. */
+  private final Map<Object, Runnable> lastSteps = new LinkedHashMap<>();
+
+  private boolean isCommitting;
+
+  /** False in a listener of Hibernate, which runs inside a flush. */
+  private boolean mayFlush;
+
   private boolean isRollingBack;
   private boolean isEndReported;
 
@@ -54,6 +64,18 @@ final class RecordedTransaction implements TransactionSynchronization, PriorityO
   /** In its listeners, Hibernate reports a transaction that was marked for rollback as open. */
   static void noteRollback(TransactionExecution execution) {
     all().stream().filter(one -> one.status == execution).forEach(one -> one.isRollingBack = true);
+  }
+
+  static void runLastSteps(TransactionExecution execution) {
+    for (RecordedTransaction one : List.copyOf(all())) {
+      // JPA calls this also for a transaction that can only roll back.
+      if (one.status == execution && !execution.isRollbackOnly()) {
+        one.isCommitting = true;
+        one.mayFlush = true;
+        one.lastSteps.values().forEach(Runnable::run);
+        one.mayFlush = false;
+      }
+    }
   }
 
   static void forget(TransactionExecution execution) {
@@ -89,6 +111,27 @@ final class RecordedTransaction implements TransactionSynchronization, PriorityO
 
   boolean hasEnded() {
     return isEndReported || isRollingBack || !jpa.stream().allMatch(JpaTransaction::isOpen);
+  }
+
+  /** JTA has given its connections back before such a step. */
+  boolean takesLastStep() {
+    return !isCommitting && !hasEnded() && !isJta();
+  }
+
+  void addLastStep(Object owner, Runnable step) {
+    lastSteps.put(owner, step);
+  }
+
+  /** In a last step, writes the entities that the commit would write. */
+  void flushEntities() {
+    if (mayFlush && !jpa.isEmpty() && jpa.stream().allMatch(JpaTransaction::flushesItself)) {
+      mayFlush = false;
+      status.flush();
+    }
+  }
+
+  TransactionExecution execution() {
+    return status;
   }
 
   boolean isJta() {

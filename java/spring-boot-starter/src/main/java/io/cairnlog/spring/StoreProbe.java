@@ -32,12 +32,11 @@ final class StoreProbe {
 
   private final CairnStore store;
   private final ListenerLifecycle listeners;
-  private final TransactionalOutbox outbox;
+  private final JobOutbox outbox;
   private final Duration timeout;
   private Attempt last;
 
-  StoreProbe(
-      CairnStore store, ListenerLifecycle listeners, TransactionalOutbox outbox, Duration timeout) {
+  StoreProbe(CairnStore store, ListenerLifecycle listeners, JobOutbox outbox, Duration timeout) {
     this.store = store;
     this.listeners = listeners;
     this.outbox = outbox;
@@ -51,7 +50,7 @@ final class StoreProbe {
       long left = attempt.startNanos + timeout.toNanos() - System.nanoTime();
       return attempt.task.get(left, TimeUnit.NANOSECONDS);
     } catch (TimeoutException late) {
-      String who = outbox == null ? "the store" : "the store or the database of its outbox";
+      String who = hasOutbox() ? "the store or the database of its outbox" : "the store";
       return failed(who + " has not answered for " + timeout.toMillis() + " ms");
     } catch (ExecutionException failure) {
       return failed(failure.getCause().toString());
@@ -59,6 +58,10 @@ final class StoreProbe {
       Thread.currentThread().interrupt();
       return failed(interrupted.toString());
     }
+  }
+
+  boolean hasOutbox() {
+    return outbox != null && outbox.isExpected();
   }
 
   private static Reading failed(String error) {
@@ -83,7 +86,7 @@ final class StoreProbe {
     for (ListenerDefinition listener : listeners.definitions()) {
       backlogs.put(listener.id(), store.groups().backlog(listener.group(), listener.topic()));
     }
-    OutboxMetrics rows = outbox == null ? null : outbox.metrics();
+    OutboxMetrics rows = outbox == null ? null : outbox.metrics().orElse(null);
     return new Reading(error.map(CairnException::toString).orElse(null), backlogs, rows);
   }
 }

@@ -1,7 +1,6 @@
 package io.cairnlog.spring;
 
 import io.cairnlog.CairnException;
-import io.cairnlog.CairnStore;
 import io.cairnlog.Message;
 import io.cairnlog.Outbox;
 import io.cairnlog.OutboxMetrics;
@@ -24,8 +23,8 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 import org.springframework.util.Assert;
 
 /** Inserts jobs with the connection of Spring's current transaction, and runs the relay. */
-final class TransactionalOutbox implements AutoCloseable {
-  private final CairnStore store;
+final class TransactionalOutbox implements JobOutbox, AutoCloseable {
+  private final DurableAppends appends;
   private final DataSource database;
   private final String table;
   private final Outbox outbox;
@@ -41,35 +40,63 @@ final class TransactionalOutbox implements AutoCloseable {
       };
 
   /** The URL of the database that the relay reads, if the data source routes. Otherwise null. */
-  private final String relayedUrl;
+  private String relayedUrl;
 
-  TransactionalOutbox(CairnStore store, DataSource given, OutboxSettings settings) {
-    this.store = store;
+  /** This does not connect yet. */
+  TransactionalOutbox(DurableAppends appends, DataSource given, String table) {
+    this.appends = appends;
     // Transaction managers bind their connections to the target.
     this.database =
         given instanceof TransactionAwareDataSourceProxy proxy
             ? proxy.getTargetDataSource()
             : given;
     this.connections = new TransactionConnections(database);
-    this.table = settings.table();
-    this.outbox = Outbox.of(store, database, table);
+    this.table = table;
+    this.outbox = Outbox.of(appends.store(), database, table);
+  }
+
+  /** Opens the outbox of an application that has asked for it, and starts its relay. */
+  static TransactionalOutbox open(
+      DurableAppends appends, DataSource given, OutboxSettings settings) {
+    TransactionalOutbox opened = new TransactionalOutbox(appends, given, settings.table());
     try {
-      if (database.isWrapperFor(SingleConnectionDataSource.class)) {
+      if (opened.database.isWrapperFor(SingleConnectionDataSource.class)) {
         throw new SQLException(
             "its relay would commit your transactions, because the data source has only one"
                 + " connection: give the outbox a pool, such as HikariCP");
       }
       if (settings.createTables()) {
-        outbox.createTables();
+        opened.createTables();
       }
-      checkTable();
-      this.relayedUrl = database.isWrapperFor(AbstractRoutingDataSource.class) ? url() : null;
-      outbox.start();
+      opened.checkTable();
+      if (opened.database.isWrapperFor(AbstractRoutingDataSource.class)) {
+        opened.relayedUrl = opened.url();
+      }
+      opened.startRelay();
+      return opened;
     } catch (SQLException | CairnException failure) {
-      outbox.close();
+      opened.close();
       throw new IllegalStateException(
-          "the outbox in the table " + table + " cannot be used: " + failure.getMessage(), failure);
+          "the outbox in the table " + opened.table + " cannot be used: " + failure.getMessage(),
+          failure);
     }
+  }
+
+  DataSource database() {
+    return database;
+  }
+
+  void createTables() throws SQLException {
+    outbox.createTables();
+  }
+
+  void startRelay() {
+    outbox.start();
+  }
+
+  /** Returns empty if the transaction has ended, or does not include the database. */
+  Optional<ConnectionHolder> currentConnection() throws SQLException {
+    return connections.current();
   }
 
   private String url() throws SQLException {
@@ -79,7 +106,7 @@ final class TransactionalOutbox implements AutoCloseable {
   }
 
   /** Fails if the table is missing, or belongs to another store. */
-  private void checkTable() throws SQLException {
+  void checkTable() throws SQLException {
     try {
       outbox.relay();
     } catch (CairnException failure) {
@@ -90,13 +117,14 @@ final class TransactionalOutbox implements AutoCloseable {
     }
   }
 
-  void append(Message job) {
+  @Override
+  public void append(Message job) {
     try {
       Optional<ConnectionHolder> holder = connections.current();
       if (holder.isPresent()) {
         insert(holder.get(), job);
       } else {
-        JobsAfterCommit jobs = JobsAfterCommit.ofTransaction(store);
+        JobsAfterCommit jobs = JobsAfterCommit.ofTransaction(appends);
         jobs.add(job);
         jobs.refuseCommit(
             "a job of the topic " + job.topic() + " cannot go into the outbox, because the manager"
@@ -107,7 +135,7 @@ final class TransactionalOutbox implements AutoCloseable {
     }
   }
 
-  private void insert(ConnectionHolder holder, Message job) throws SQLException {
+  void insert(ConnectionHolder holder, Message job) throws SQLException {
     Connection connection = holder.getConnection();
     Assert.state(
         relayedUrl == null || relayedUrl.equals(connection.getMetaData().getURL()),
@@ -153,14 +181,20 @@ final class TransactionalOutbox implements AutoCloseable {
     }
   }
 
-  private static RuntimeException translated(SQLException failure) {
+  static RuntimeException translated(SQLException failure) {
     String task = "appending a job to the outbox";
     RuntimeException known = new SQLExceptionSubclassTranslator().translate(task, null, failure);
     return known != null ? known : new UncategorizedSQLException(task, null, failure);
   }
 
-  OutboxMetrics metrics() throws SQLException {
-    return outbox.metrics();
+  @Override
+  public boolean isExpected() {
+    return true;
+  }
+
+  @Override
+  public Optional<OutboxMetrics> metrics() throws SQLException {
+    return Optional.of(outbox.metrics());
   }
 
   @Override
@@ -210,7 +244,7 @@ final class TransactionalOutbox implements AutoCloseable {
           connection.prepareStatement("DELETE FROM " + table + " WHERE id = '" + id + "'")) {
         // With auto-commit, the relay can already have read the row.
         if (!connection.getAutoCommit() && delete.executeUpdate() == 1) {
-          store.append(job);
+          appends.append(job);
         }
       } catch (SQLException failure) {
         throw translated(failure);

@@ -21,7 +21,7 @@ class BareApplicationTest extends ApplicationCase {
   private static final Pattern OPTIONAL =
       Pattern.compile(
           "actuator|health|jdbc|jpa|orm|sql|data|hibernate|Hikari|brave|tracing|boot-micrometer"
-              + "|micrometer-core");
+              + "|micrometer-core|reactor");
 
   @EnableAutoConfiguration
   static class Worker {

@@ -6,6 +6,7 @@ import jakarta.persistence.EntityManagerFactory;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.function.Consumer;
+import java.util.function.Predicate;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
 import org.springframework.beans.factory.annotation.Value;
@@ -25,6 +26,7 @@ import org.springframework.transaction.support.TransactionTemplate;
 /** Starts applications with a database and a transaction manager. */
 abstract class DatabaseCase extends ApplicationCase {
   static final String OUTBOX = "cairnlog.outbox.enabled=true";
+  static final String NO_OUTBOX = "cairnlog.outbox.enabled=false";
 
   static class Database {
     @Bean
@@ -63,6 +65,11 @@ abstract class DatabaseCase extends ApplicationCase {
     }
   }
 
+  /** Returns the property for true, for false, or for null, which leaves it to the default. */
+  static String outbox(Boolean isEnabled) {
+    return isEnabled == null ? "outbox=default" : "cairnlog.outbox.enabled=" + isEnabled;
+  }
+
   void startWith(List<Class<?>> beans, String... properties) {
     List<Class<?>> all = new ArrayList<>(beans);
     all.add(Database.class);
@@ -87,9 +94,18 @@ abstract class DatabaseCase extends ApplicationCase {
   }
 
   List<String> stored() {
+    return texts(message -> true);
+  }
+
+  /** Returns the stored jobs that have been rows. */
+  List<String> throughOutbox() {
+    return texts(message -> message.property("CAIRN_OUTBOX_ID").isPresent());
+  }
+
+  private List<String> texts(Predicate<MessageView> isWanted) {
     List<String> texts = new ArrayList<>();
     for (MessageView message : store().scan()) {
-      if (message.topic().equals("mails")) {
+      if (message.topic().equals("mails") && isWanted.test(message)) {
         texts.add(message.text());
       }
     }
@@ -97,7 +113,7 @@ abstract class DatabaseCase extends ApplicationCase {
   }
 
   List<String> relayed() {
-    if (bean(CairnlogProperties.class).outbox().enabled()) {
+    if (bean(StoreProbe.class).hasOutbox()) {
       await(() -> rows() == 0);
     }
     return stored();

@@ -2,6 +2,7 @@ package io.cairnlog.spring;
 
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.springframework.transaction.TransactionDefinition.PROPAGATION_REQUIRED;
+import static org.springframework.transaction.TransactionDefinition.PROPAGATION_REQUIRES_NEW;
 
 import jakarta.persistence.Entity;
 import jakarta.persistence.EntityManager;
@@ -11,6 +12,7 @@ import jakarta.persistence.PostPersist;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
+import java.util.function.Consumer;
 import javax.sql.DataSource;
 import org.hibernate.engine.spi.SessionFactoryImplementor;
 import org.hibernate.event.service.spi.EventListenerRegistry;
@@ -18,6 +20,7 @@ import org.hibernate.event.spi.EventType;
 import org.hibernate.event.spi.PostCommitInsertEventListener;
 import org.hibernate.event.spi.PostInsertEvent;
 import org.hibernate.persister.entity.EntityPersister;
+import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.springframework.context.annotation.Bean;
@@ -70,9 +73,8 @@ class HibernateTest extends DatabaseCase {
     }
   }
 
-  private EntityManager startShop(boolean outbox, boolean autoCommit) {
-    startWith(
-        List.of(Purchases.class), "cairnlog.outbox.enabled=" + outbox, "auto-commit=" + autoCommit);
+  private EntityManager startShop(Boolean outbox, boolean autoCommit) {
+    startWith(List.of(Purchases.class), outbox(outbox), "auto-commit=" + autoCommit);
     EntityManagerFactory factory = bean(EntityManagerFactory.class);
     EventListenerRegistry listeners =
         factory.unwrap(SessionFactoryImplementor.class).getEventEngine().getListenerRegistry();
@@ -81,15 +83,21 @@ class HibernateTest extends DatabaseCase {
   }
 
   @ParameterizedTest(name = "outbox {0}, auto-commit {1}, manager is a bean {2}")
-  @CsvSource({"false, false, true", "true, true, true", "true, false, true", "true, false, false"})
-  void jobsFromBothSidesOfTheCommitAreAppended(boolean outbox, boolean autoCommit, boolean isBean) {
+  @CsvSource({
+    "false, false, true",
+    "true, true, true",
+    "true, false, true",
+    "true, false, false",
+    ", true, true"
+  })
+  void jobsFromBothSidesOfTheCommitAreAppended(Boolean outbox, boolean autoCommit, boolean isBean) {
     EntityManager entities = startShop(outbox, autoCommit);
     Purchase purchase = new Purchase();
     purchase.onFlush =
         () -> {
           append("flush");
           assertThat(stored()).isEmpty();
-          if (outbox) {
+          if (!Boolean.FALSE.equals(outbox)) {
             assertThat(rows()).isEqualTo(1);
           }
         };
@@ -102,8 +110,8 @@ class HibernateTest extends DatabaseCase {
   }
 
   @ParameterizedTest(name = "outbox {0}, marked by a participant {1}")
-  @CsvSource({"false, false", "false, true", "true, false", "true, true"})
-  void aRollbackDropsOnlyTheJobsBeforeIt(boolean outbox, boolean isMarked) {
+  @CsvSource({"false, false", "false, true", "true, false", "true, true", ", false", ", true"})
+  void aRollbackDropsOnlyTheJobsBeforeIt(Boolean outbox, boolean isMarked) {
     EntityManager entities = startShop(outbox, false);
     Purchase purchase = new Purchase();
     purchase.onFlush = () -> append("flush");
@@ -119,5 +127,20 @@ class HibernateTest extends DatabaseCase {
           status.setRollbackOnly();
         });
     assertThat(relayed()).containsExactly("after rollback");
+  }
+
+  @Test
+  void byDefaultAnEntityThatIsNotFlushedYetCommitsWithItsJob() {
+    EntityManager entities = startShop(null, true);
+    Purchase purchase = new Purchase();
+    purchase.onFlush = () -> {};
+    Consumer<TransactionStatus> order =
+        inner -> {
+          entities.persist(purchase);
+          append("body");
+        };
+    in(PROPAGATION_REQUIRED, outer -> in(PROPAGATION_REQUIRES_NEW, order));
+    assertThat(relayed()).containsExactlyInAnyOrder("body", "after commit");
+    assertThat(throughOutbox()).containsExactly("body");
   }
 }

@@ -18,7 +18,7 @@ import org.springframework.transaction.event.TransactionalEventListener;
 
 /** The table of all places from which a transaction can append, with each propagation. */
 class PropagationTest extends DatabaseCase {
-  record Setup(boolean outbox, boolean jpa, boolean autoCommit) {}
+  record Setup(Boolean outbox, boolean jpa, boolean autoCommit) {}
 
   enum Ending {
     COMMIT,
@@ -77,7 +77,7 @@ class PropagationTest extends DatabaseCase {
 
   static Stream<Setup> setups() {
     Stream.Builder<Setup> all = Stream.builder();
-    for (boolean outbox : List.of(false, true)) {
+    for (Boolean outbox : new Boolean[] {false, true, null}) {
       for (boolean jpa : List.of(false, true)) {
         all.add(new Setup(outbox, jpa, true));
         all.add(new Setup(outbox, jpa, false));
@@ -89,7 +89,7 @@ class PropagationTest extends DatabaseCase {
   private void startWith(Setup setup) {
     startWith(
         List.of(setup.jpa ? Jpa.class : Jdbc.class, Events.class),
-        "cairnlog.outbox.enabled=" + setup.outbox,
+        outbox(setup.outbox),
         "auto-commit=" + setup.autoCommit);
   }
 

@@ -100,7 +100,7 @@ class TestSupportTest extends DatabaseCase {
 
   @Test
   void aContextLeavesNeitherFilesNorTables() {
-    startWith(BEANS);
+    startWith(BEANS, NO_OUTBOX);
     JdbcTemplate database = new JdbcTemplate(bean(DataSource.class));
     String tables = "SELECT name FROM sqlite_master WHERE name LIKE 'cairnlog%'";
     startWith(BEANS, TEST, OUTBOX, "auto-commit=false", "cairnlog.outbox.create-tables=false");

@@ -18,6 +18,7 @@ import javax.sql.DataSource;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
+import org.junit.jupiter.params.provider.NullSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Primary;
@@ -86,13 +87,12 @@ class TransactionTest extends DatabaseCase {
     "true, false, false",
     "false, true, true",
     "true, true, true",
-    "true, true, false"
+    "true, true, false",
+    ", false, true",
+    ", true, false"
   })
-  void onlyCommittedJobsAreAppended(boolean outbox, boolean jpa, boolean autoCommit) {
-    startWith(
-        List.of(jpa ? Jpa.class : Jdbc.class),
-        "cairnlog.outbox.enabled=" + outbox,
-        "auto-commit=" + autoCommit);
+  void onlyCommittedJobsAreAppended(Boolean outbox, boolean jpa, boolean autoCommit) {
+    startWith(List.of(jpa ? Jpa.class : Jdbc.class), outbox(outbox), "auto-commit=" + autoCommit);
     in(
         PROPAGATION_REQUIRED,
         outer -> {
@@ -100,7 +100,7 @@ class TransactionTest extends DatabaseCase {
           in(PROPAGATION_REQUIRED, joined -> append("second"));
           jobs().append("later", "7", job -> job.delay(Duration.ofDays(1)).uniqueKey("key"));
           assertThat(stored()).isEmpty();
-          if (outbox) {
+          if (Boolean.TRUE.equals(outbox)) {
             assertThat(rows()).isEqualTo(3);
           }
           assertThatThrownBy(() -> jobs().append("a.b", "7")).isInstanceOf(CairnException.class);
@@ -132,9 +132,10 @@ class TransactionTest extends DatabaseCase {
   }
 
   @ParameterizedTest
+  @NullSource
   @ValueSource(booleans = {false, true})
-  void aRollbackToASavepointDropsTheJobsAfterIt(boolean outbox) {
-    startWith(List.of(Jdbc.class), "cairnlog.outbox.enabled=" + outbox);
+  void aRollbackToASavepointDropsTheJobsAfterIt(Boolean outbox) {
+    startWith(List.of(Jdbc.class), outbox(outbox));
     Consumer<TransactionStatus> failing =
         nested -> {
           in(PROPAGATION_NESTED, deeper -> append("dropped"));
@@ -153,7 +154,7 @@ class TransactionTest extends DatabaseCase {
 
   @Test
   void anInnerTransactionDoesNotCommitTheJobsOfTheOuterOne() {
-    startWith(List.of(Jdbc.class));
+    startWith(List.of(Jdbc.class), NO_OUTBOX);
     in(
         PROPAGATION_REQUIRED,
         outer -> {
@@ -166,7 +167,7 @@ class TransactionTest extends DatabaseCase {
 
   @Test
   void aCommitReportsTheJobsThatTheStoreRefuses() {
-    startWith(List.of(Jdbc.class));
+    startWith(List.of(Jdbc.class), NO_OUTBOX);
     Consumer<TransactionStatus> work =
         status -> {
           append("lost");
