@@ -292,6 +292,11 @@ impl Consumer {
         Self::join_for_listener(self.store.bind(py), self.engine.group(), options, *push)
     }
 
+    /// After a poll without messages: whether there are none. In a failover, that is not known.
+    fn _is_drained(&self) -> bool {
+        self.engine.is_drained()
+    }
+
     /// Whether a forked child can use the store.
     fn _is_store_shared(&self) -> bool {
         self.store.get().engine().was_opened_shared()

@@ -67,6 +67,8 @@ pub(crate) struct ClientConsumer {
     /// Moves when it has finished a message, so that it may get another one.
     finished: Arc<Watermark>,
     interrupts: Interrupts,
+    /// Whether a leader has told the last poll that there is no message.
+    is_drained: AtomicBool,
     /// Extends the timeouts of its messages. Only with `auto_extend`.
     heartbeat: OnceLock<ServiceThread>,
     /// Whether it gets no more messages. It can still acknowledge those that it has.
@@ -97,6 +99,7 @@ impl ClientConsumer {
             mark: Mutex::new(context.mark(id)),
             finished: Arc::default(),
             interrupts: Interrupts::default(),
+            is_drained: AtomicBool::new(false),
             heartbeat: OnceLock::new(),
             closed: AtomicBool::new(false),
             is_stopping: AtomicBool::new(false),
@@ -219,6 +222,7 @@ impl Member for ClientConsumer {
         let interrupts = self.interrupts.watch();
         while !self.is_at_end() {
             interrupts.check()?;
+            self.is_drained.store(false, Ordering::Relaxed);
             let wait = limit.left().min(LONGEST_WAIT);
             let receive = |ask: Asking<'_>, member| self.receive(ask, member, max_messages, wait);
             match self.call(limit.asking_to_wait(wait), receive) {
@@ -231,6 +235,10 @@ impl Member for ClientConsumer {
             }
         }
         Ok(Vec::new())
+    }
+
+    fn is_drained(&self) -> bool {
+        self.is_drained.load(Ordering::Relaxed) || self.is_at_end()
     }
 
     fn poll_async(&self, max_messages: usize) -> Result<Polled> {

@@ -83,10 +83,13 @@ pub(crate) struct Polling {
 pub(crate) struct Found {
     pub(crate) receipts: Vec<Receipt>,
     pub(crate) offer: Option<Offer>,
+    /// Whether the group has no message for the consumer. In a failover, a poll can end before
+    /// that is known.
+    pub(crate) is_drained: bool,
 }
 
 structs! {
-    Found { receipts, offer }
+    Found { receipts, offer, is_drained }
     Joining { session, process, group, options, is_listener, claims, queues }
     Polling { done, appended, max_messages, wait_ms, prefetch }
 }
@@ -292,7 +295,9 @@ impl ClientMembers {
             found =
                 member.poll(max_messages, deadline.saturating_duration_since(Instant::now()))?;
         }
-        Ok(Some(Found { receipts: found.iter().map(Delivery::receipt).collect(), offer }))
+        let is_drained = found.is_empty() && !member.is_at_end();
+        let receipts = found.iter().map(Delivery::receipt).collect();
+        Ok(Some(Found { receipts, offer, is_drained }))
     }
 
     /// Returns whether the consumer still had the first message.

@@ -44,6 +44,10 @@ macro_rules! methods {
         pub(crate) trait Member: std::fmt::Debug + Send + Sync {
             $(fn $name(&self, $($argument: $type),*) -> $result;)*
             fn poll(&self, max_messages: usize, timeout: Duration) -> Result<Vec<Delivery>>;
+            /// Like [`Consumer::is_drained`].
+            fn is_drained(&self) -> bool {
+                true
+            }
             fn acknowledge(&self, delivery: &Delivery) -> bool;
             fn retry_later(&self, delivery: &Delivery) -> Result<bool>;
             fn retry_all_later(&self, deliveries: &[Delivery]) -> Result<()>;
@@ -99,6 +103,14 @@ impl Consumer {
     /// Whether this is a copy in a child made by `fork`.
     pub(super) fn is_in_child(&self) -> bool {
         self.check_store().is_err_and(|error| error.status() == Status::Forked)
+    }
+
+    /// After a poll without messages: whether the group has none for this consumer. In a failover,
+    /// the time of a poll can run out before a leader can tell that.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_drained(&self) -> bool {
+        self.member.is_drained()
     }
 
     /// Returns messages of one of the consumer's queues, at most `max_messages`. Waits if there are

@@ -1,5 +1,6 @@
 //! How a consumer gets messages: from an offer, or with a poll of the leader.
 
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use super::ClientConsumer;
@@ -47,7 +48,8 @@ impl ClientConsumer {
             let received_at = found.is_some().then(|| self.election().now());
             self.prefetch.lock().end_asking(found.and_then(|it| it.offer.take()), received_at);
         }
-        let Some(Found { receipts, .. }) = found? else { return Ok(None) };
+        let Some(Found { receipts, is_drained, .. }) = found? else { return Ok(None) };
+        self.is_drained.store(is_drained, Ordering::Relaxed);
         self.unconfirmed().confirm(self.id, &done);
         self.hold(ask, member, receipts, None, since).map(Some)
     }
