@@ -31,6 +31,13 @@ store()
 print("leads", flush=True)
 sys.stdin.read()
 """
+CONSUMER = """
+import sys
+from django_project import store
+with store().consumer("others", "others"):
+    print("consumes", flush=True)
+    sys.stdin.read()
+"""
 WEB = """
 import django, sys
 django.setup()
@@ -150,3 +157,14 @@ def test_after_a_slow_failure_no_request_asks_a_cluster(monkeypatch: pytest.Monk
         calls.call(time_out)
     with pytest.raises(_brief.NoAnswerError):
         calls.call(time_out)
+
+
+def test_a_burst_outlasts_a_failover_that_waits_for_a_stopped_consumer(project, leader):
+    consumer = project.start("-c", CONSUMER, **PIPES)
+    assert consumer.stdout.readline() == "consumes\n"
+    result = tasks.add.enqueue(1, 2)
+    with stopped(consumer):
+        leader.kill()
+        leader.wait(MAX_SECONDS)
+        project.run_ready_tasks()
+    assert refreshed(result).return_value == 3

@@ -57,11 +57,10 @@ pub(crate) enum Command {
     /// leave out count as finished. At a damaged message the command stops with an error, each
     /// time.
     ///
-    /// If the output is a pipe, a message is acknowledged when the next program has read it.
-    /// Messages that are unread when that program ends are redelivered next time. Programs read
-    /// ahead: after "| head -n 1", up to 256 messages can be acknowledged. To take one message, use
-    /// --max 1. In a store with the preset jobs, the command takes the next job only when the last
-    /// one is read.
+    /// If the output is a pipe, a message is acknowledged when the next program has read it, and
+    /// only then is the next one printed. So "| head -n 1" takes one message. A file is faster. If
+    /// the program that has started the command does not begin to read within 10 seconds, it is
+    /// taken to read after the end, and its pipe counts as a file until it begins.
     ///
     /// Other programs can use the store at the same time if they open it with `shared`. Delayed
     /// messages that are due are delivered meanwhile.

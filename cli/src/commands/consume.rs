@@ -5,14 +5,13 @@
 //! reader must also have read the message. However the command ends, all other messages are
 //! redelivered.
 //!
-//! In a store with the preset `jobs`, the command takes the next job only when the last one is
-//! read. Otherwise jobs would wait in the pipe while other workers idle.
+//! A pipe gets the next message only when the last one is read. Its reader takes all that is there,
+//! also if it wants only one line.
 
-use std::collections::VecDeque;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use cairnlog::{Consumer, ConsumerOptions, Delivery, Preset, Store, StoreOptions};
+use cairnlog::{Consumer, ConsumerOptions, Delivery, Store, StoreOptions};
 
 use super::first_message::wait_for_queues;
 use crate::arguments::Consume;
@@ -23,12 +22,12 @@ use crate::sys::interrupt;
 use crate::sys::pipe::{self, Pipe};
 use crate::{names, open};
 
-/// The most messages that are polled, printed and acknowledged together.
+/// The most messages that are polled, printed and acknowledged together, except in a pipe.
 const BATCH_MESSAGES: usize = 256;
 /// How often a waiting command checks for Ctrl-C.
 const LOOK: Duration = Duration::from_millis(50);
 /// The pause between two checks of a pipe that has unread bytes. It doubles up to its limit.
-const FIRST_PIPE_LOOK: Duration = Duration::from_micros(50);
+const FIRST_PIPE_LOOK: Duration = Duration::from_micros(10);
 const PIPE_LOOK: Duration = Duration::from_millis(5);
 /// How long a message can stay unread before this command redelivers it.
 const MAX_UNREAD_MS: u64 = 365 * 24 * 3_600_000;
@@ -37,22 +36,15 @@ pub(crate) fn run(command: &Consume, options: &StoreOptions) -> Outcome {
     let mut defaults = ConsumerOptions::default();
     defaults.consume_timeout_ms = MAX_UNREAD_MS;
     let consumer_options = command.member.options(defaults)?;
-    let reads_ahead =
-        Store::options_in_effect(&command.member.dir, options)?.preset != Preset::Jobs;
     let mut store = CommandStore::open(&command.member.dir, options, open::existing)?;
-    let consumed = consume(command, &mut store, consumer_options, reads_ahead);
+    let consumed = consume(command, &mut store, consumer_options);
     // This also makes the last acknowledgements durable.
     let closed = store.close();
     consumed?;
     Ok(closed?)
 }
 
-fn consume(
-    command: &Consume,
-    store: &mut CommandStore,
-    mut options: ConsumerOptions,
-    reads_ahead: bool,
-) -> Outcome {
+fn consume(command: &Consume, store: &mut CommandStore, mut options: ConsumerOptions) -> Outcome {
     let patience =
         if command.follow { Duration::MAX } else { Duration::from_millis(command.timeout) };
     let check = || {
@@ -79,7 +71,7 @@ fn consume(
         }
     }
     let mut printed = Printed::new();
-    let ended = print_all(command, &consumer, &mut printed, reads_ahead);
+    let ended = print_all(command, &consumer, &mut printed);
     // Acknowledge what was read before the reader ended, or before Ctrl-C.
     let acknowledged = printed.acknowledge(&consumer);
     consumer.close();
@@ -87,42 +79,33 @@ fn consume(
 }
 
 /// Prints until the reader has the requested number of messages, or no message arrives in time.
-fn print_all(
-    command: &Consume,
-    consumer: &Consumer,
-    printed: &mut Printed,
-    reads_ahead: bool,
-) -> Outcome {
+fn print_all(command: &Consume, consumer: &Consumer, printed: &mut Printed) -> Outcome {
     let mut left = command.max.unwrap_or(u64::MAX);
     let patience = Duration::from_millis(command.timeout);
     let mut last_message = Instant::now();
+    let per_batch = if printed.pipe.is_some() { 1 } else { BATCH_MESSAGES };
     loop {
         interrupt::check()?;
         printed.acknowledge(consumer)?;
-        if printed.is_unread() && (left == 0 || !reads_ahead) {
+        if printed.is_unread() {
             printed.wait_for_reader();
             continue;
         }
         if left == 0 {
             return Ok(());
         }
-        let max = usize::try_from(left).map_or(BATCH_MESSAGES, |left| left.min(BATCH_MESSAGES));
+        let max = usize::try_from(left).map_or(per_batch, |left| left.min(per_batch));
         let mut batch = consumer.poll(max, Duration::ZERO)?;
-        if batch.is_empty() && printed.is_unread() {
-            // The group gives out only a limited number of messages that are not acknowledged. More
-            // follow when the reader has read some.
-            printed.wait_for_reader();
-            continue;
-        }
         if batch.is_empty() {
             // There is time to make the group's offsets durable.
             consumer.commit()?;
             let waited = last_message.elapsed();
-            if !command.follow && waited >= patience {
+            let is_due = !command.follow && waited >= patience;
+            if is_due && consumer.is_drained() {
                 return Ok(());
             }
             pipe::check_reader()?;
-            let slice = if command.follow { LOOK } else { LOOK.min(patience - waited) };
+            let slice = if command.follow || is_due { LOOK } else { LOOK.min(patience - waited) };
             batch = consumer.poll(max, slice)?;
         }
         if !batch.is_empty() {
@@ -137,8 +120,8 @@ fn print_all(
 struct Printed {
     output: Output,
     pipe: Option<Pipe>,
-    /// Messages that are not acknowledged yet. The number counts all printed bytes up to their end.
-    unread: VecDeque<(u64, Vec<Delivery>)>,
+    /// The last batch, until it is acknowledged.
+    unread: Vec<Delivery>,
     /// The time until the next check of the pipe.
     pause: Duration,
 }
@@ -147,7 +130,7 @@ impl Printed {
     fn new() -> Self {
         let output = Output::new();
         let pipe = Pipe::of_stdout();
-        Self { output, pipe, unread: VecDeque::new(), pause: FIRST_PIPE_LOOK }
+        Self { output, pipe, unread: Vec::new(), pause: FIRST_PIPE_LOOK }
     }
 
     fn print(&mut self, command: &Consume, batch: Vec<Delivery>) -> Outcome {
@@ -155,7 +138,7 @@ impl Printed {
             self.output.message(&command.shape, &delivery.message().record())?;
         }
         self.output.flush()?;
-        self.unread.push_back((self.output.written_bytes(), batch));
+        self.unread = batch;
         self.pause = FIRST_PIPE_LOOK;
         Ok(())
     }
@@ -180,9 +163,9 @@ impl Printed {
             Some(pipe) => pipe.read_of(written).map_err(pipe::cannot_look)?,
             None => pipe::Read { bytes: written, has_reader: true },
         };
-        while let Some((_, batch)) = self.unread.pop_front_if(|(end, _)| *end <= read.bytes) {
-            for delivery in &batch {
-                consumer.acknowledge(delivery);
+        if read.bytes >= written {
+            for delivery in self.unread.drain(..) {
+                consumer.acknowledge(&delivery);
             }
         }
         if self.is_unread() && !read.has_reader {

@@ -181,8 +181,16 @@ fn what_nobody_read_is_not_consumed() {
     drop(output);
     let ended = child.wait_with_output().unwrap();
     assert_eq!((ended.status.code(), stderr(&ended)), (Some(0), String::new()));
-    // The messages that were printed together with the first one are not consumed either.
-    assert_eq!(stdout_of(&run(&arguments)), lines.concat());
+    assert_rest(&stdout_of(&run(&arguments)), &lines, 1);
+}
+
+/// Checks that the next run has printed all but the lines that were read. macOS does not tell that
+/// the last of them was read.
+#[track_caller]
+fn assert_rest(printed: &str, lines: &[String], read: usize) {
+    let may_repeat = cfg!(any(target_os = "macos", cairnlog_portable));
+    let has_repeated = may_repeat && printed == lines[read - 1..].concat();
+    assert!(printed == lines[read..].concat() || has_repeated, "{printed}");
 }
 
 /// Starts `consume` with its output in a pipe.
@@ -192,45 +200,56 @@ fn piped(arguments: &[&str]) -> (std::process::Child, BufReader<ChildStdout>) {
     (child, output)
 }
 
-/// The pipe can hold all messages, so the command can print them all at once.
+/// Like `head`, the reader takes all that is in the pipe.
 #[test]
-fn what_is_left_in_the_pipe_is_not_consumed() {
+fn a_reader_of_some_lines_consumes_only_these() {
     let (_directory, store) = new_store();
-    let lines: Vec<_> = (0..300).map(|number| format!("{number} {}\n", "x".repeat(100))).collect();
+    let lines: Vec<_> = (0..300).map(|number| format!("{number}\n")).collect();
+    append_lines(&store, "orders", &lines.concat());
+    for (group, read) in [("one", 1), ("many", 280)] {
+        let arguments = ["consume", &store, "-g", group, "-t", "orders"];
+        let mut child = spawn_piped(&arguments);
+        let mut output = BufReader::new(child.stdout.take().unwrap());
+        for line in &lines[..read] {
+            assert_eq!(next(&mut output), *line);
+        }
+        drop(output);
+        let ended = child.wait_with_output().unwrap();
+        assert_eq!((ended.status.code(), stderr(&ended)), (Some(0), String::new()));
+        assert_rest(&stdout_of(&run(&arguments)), &lines, read);
+    }
+}
+
+/// Only a parent that has never read can be one that reads after the end.
+#[test]
+#[ignore = "slow: the reader pauses for longer than the command waits for a first read"]
+fn a_parent_that_pauses_consumes_only_what_it_has_read() {
+    let (_directory, store) = new_store();
+    let lines = ["one\n", "two\n", "three\n"].map(str::to_owned);
     append_lines(&store, "orders", &lines.concat());
     let arguments = ["consume", &store, "-g", "g", "-t", "orders"];
-    let (child, mut output) = piped(&arguments);
+    let (mut child, mut output) = piped(&arguments);
     assert_eq!(next(&mut output), lines[0]);
+    thread::sleep(Duration::from_secs(12));
     drop(output);
-    let ended = child.wait_with_output().unwrap();
-    assert_eq!((ended.status.code(), stderr(&ended)), (Some(0), String::new()));
-    // 256 messages are printed and acknowledged together.
-    let (child, mut output) = piped(&arguments);
-    for line in &lines[..280] {
-        assert_eq!(next(&mut output), *line);
-    }
-    // macOS tells how much was read only while the reader lives.
-    wait_until("the first batch is acknowledged", || lags(&store, "g") == [44]);
-    drop(output);
-    assert_eq!(child.wait_with_output().unwrap().status.code(), Some(0));
-    assert_eq!(stdout_of(&run(&arguments)), lines[256..].concat());
+    child.wait().unwrap();
+    assert_rest(&stdout_of(&run(&arguments)), &lines, 1);
 }
 
 #[test]
 fn more_messages_come_while_the_reader_is_slow() {
     let (_directory, store) = new_store();
-    // This is more than a consumer can have unacknowledged at a time.
-    let lines: Vec<_> = (0..3000).map(|number| format!("{number}\n")).collect();
+    let lines: Vec<_> = (0..300).map(|number| format!("{number}\n")).collect();
     append_lines(&store, "orders", &lines.concat());
-    let arguments = ["consume", &store, "-g", "g", "-t", "orders", "--max", "2500"];
+    let arguments = ["consume", &store, "-g", "g", "-t", "orders", "--max", "250"];
     let (child, mut output) = piped(&arguments);
     thread::sleep(Duration::from_millis(500));
-    for line in &lines[..2500] {
+    for line in &lines[..250] {
         assert_eq!(next(&mut output), *line);
     }
     assert_eq!(next(&mut output), "");
     assert_eq!(child.wait_with_output().unwrap().status.code(), Some(0));
-    assert_eq!(lags(&store, "g"), [500]);
+    assert_eq!(lags(&store, "g"), [50]);
 }
 
 #[test]

@@ -133,6 +133,28 @@ fn verify_names_damaged_settings() {
     assert_eq!(stdout_of(&run(&["cat", &store, "-t", "orders"])), "first\n");
 }
 
+/// A new leader gives out no message for 5 seconds, while it waits for a stopped consumer.
+#[test]
+fn a_failover_ends_no_command_that_has_messages() {
+    let (_directory, store) = new_store();
+    append_lines(&store, "orders", "first\n");
+    let leader = follow(&store);
+    let mut stopped =
+        spawn_piped(&["consume", &store, "-g", "stopped", "-t", "orders", "--follow"]);
+    BufReader::new(stopped.stdout.as_mut().unwrap()).read_line(&mut String::new()).unwrap();
+    let signal = |signal| kill_process(Pid::from_child(&stopped), signal).unwrap();
+    signal(Signal::STOP);
+    end(leader);
+    let member = |group| ["-g", group, "-t", "orders", "--from", "first"];
+    let consume = spawn_piped(&[&["consume", &store], &member("a")[..]].concat());
+    let work = [&["work", &store], &member("b")[..], &["--idle", "0", "--", "cat"]].concat();
+    let worked = spawn_piped(&work);
+    let printed = [consume, worked].map(|it| it.wait_with_output().unwrap());
+    signal(Signal::CONT);
+    end(stopped);
+    assert_eq!(printed.map(|it| stdout_of(&it)), ["first\n", "first"]);
+}
+
 #[test]
 fn ctrl_c_ends_a_command_beside_a_stopped_leader() {
     let (_directory, store) = new_store();

@@ -37,6 +37,8 @@ _MAX_RETRIES = 2**31 - 2
 """The worker counts the retries, because each task can have its own number."""
 _MAX_UNACKNOWLEDGED = 1_000_000
 """A thread runs one task at a time, but can have postponed many."""
+_FAILOVER_LOOK_MS = 20
+"""In a failover, a poll can end before it is known whether a task is ready."""
 _SIGNAL_CHECK_SECONDS = 0.5
 """Python handles a signal that arrives just before a wait only after that wait."""
 
@@ -188,7 +190,9 @@ class Worker:
                     is_idle = False
                     self._run_or_postpone(delivery, child, postponed)
                     child.close_if_used_up()
-            if is_idle and self._burst:
+            if is_idle and self._burst and not all(one._is_drained() for one in consumers):
+                ready.poll(_FAILOVER_LOOK_MS)
+            elif is_idle and self._burst:
                 if not ((outbox := self._backend.outbox) and outbox._try_to_relay()):
                     return
             elif is_idle:

@@ -70,7 +70,8 @@ def test_messages_that_stay_in_a_pipe_are_not_acknowledged(path):
         assert child.stdout.readline() == b"one\n"
         child.stdout.close()
         assert child.wait(PATIENCE) == 0
-    assert tool(*words).stdout == b"one\ntwo\nthree\n"
+    # macOS does not tell what the reader has read just before its end.
+    assert tool(*words).stdout.removeprefix(b"one\n") == b"two\nthree\n"
     assert tool(*words).stdout == b""
 
 

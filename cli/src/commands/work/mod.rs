@@ -2,6 +2,7 @@
 
 mod error_output;
 mod forwarder;
+mod idle;
 mod result_output;
 
 use std::ffi::OsString;
@@ -13,14 +14,13 @@ use std::thread;
 use std::time::{Duration, Instant};
 use std::{env, fs};
 
-use cairnlog::{
-    ConsumeStatus, ConsumerOptions, Delivery, PushConsumer, PushOptions, Store, StoreOptions,
-};
+use cairnlog::{ConsumeStatus, ConsumerOptions, Delivery, PushOptions, Store, StoreOptions};
 use jiff::SignedDuration;
 use parking_lot::Mutex;
 
 use self::error_output::ErrorOutput;
 use self::forwarder::Forwarder;
+use self::idle::Idle;
 use self::result_output::ResultOutput;
 use super::first_message::wait_for_queues;
 use crate::arguments::Work;
@@ -38,9 +38,6 @@ const FIRST_LOOK: Duration = Duration::from_micros(50);
 const CANCEL_LOOK: Duration = Duration::from_millis(500);
 /// How long a command has between SIGTERM and SIGKILL.
 const KILL_AFTER: Duration = Duration::from_secs(5);
-/// `--idle` waits at least so long while the group has ready or running jobs. They can be on their
-/// way to a thread of this worker, or be for other workers.
-const PATIENCE: Duration = Duration::from_secs(3);
 /// With `--snooze`, a command asks for that with this exit status. It is `EX_TEMPFAIL`.
 const SNOOZE_STATUS: i32 = 75;
 
@@ -132,7 +129,9 @@ fn listen(
     let push = PushOptions { threads: command.parallel.into(), max_batch: 1 };
     let consumer = store.push_consumer(&member.group, options, push, Arc::new(listener))?;
     *worker.last_job.lock() = Instant::now();
-    while !worker.is_stopping() && !is_idle(command, store, &consumer, worker) {
+    let mut idle = command.idle.map(Idle::new);
+    let is_over = |idle: &mut Idle| idle.is_over(store, &member.topics, &consumer, worker);
+    while !worker.is_stopping() && !idle.as_mut().is_some_and(is_over) {
         if consumer.state().stopped {
             return Err(Failure::Failed("the store gives the worker no more jobs".to_owned()));
         }
@@ -154,25 +153,6 @@ fn listen(
         return Err(damage.into());
     }
     worker.failure.get().map_or(Ok(()), |why| Err(Failure::Failed(why.clone())))
-}
-
-/// Whether the time of `--idle` has passed.
-fn is_idle(command: &Work, store: &Store, consumer: &PushConsumer, worker: &Worker) -> bool {
-    let has_waited = |idle: Duration| {
-        let mut last_job = worker.last_job.lock();
-        if consumer.state().busy_threads > 0 {
-            *last_job = Instant::now();
-        }
-        // The minimum keeps a busy worker from being idle.
-        last_job.elapsed() >= idle.max(LOOK * 5)
-    };
-    let is_quiet = |topic: &String| match store.backlog(&worker.group, topic) {
-        Ok(jobs) if jobs.ready > 0 && !jobs.paused => !worker.is_limited && has_waited(PATIENCE),
-        Ok(jobs) if jobs.running > 0 => has_waited(PATIENCE),
-        _ => true,
-    };
-    let are_quiet = || command.member.topics.iter().all(is_quiet);
-    command.idle.is_some_and(|idle| has_waited(idle) && are_quiet() && has_waited(idle))
 }
 
 /// What the threads of the listener share.

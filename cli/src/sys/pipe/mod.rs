@@ -13,8 +13,8 @@ use rustix::fs::{FileType, fstat};
 
 use crate::failure::{Failure, Outcome};
 
-/// How long a parent process may read nothing. After that, its pipe counts as read: some programs
-/// wait for the end of a command that they started, and read its output only then.
+/// How long a parent process may take for its first read. After that, its pipe counts as read until
+/// it begins: some programs wait for the end of a command, and read its output only then.
 const PATIENCE: Duration = Duration::from_secs(10);
 
 const IS_MACOS: bool = cfg!(any(target_os = "macos", cairnlog_portable));
@@ -22,8 +22,10 @@ const IS_MACOS: bool = cfg!(any(target_os = "macos", cairnlog_portable));
 /// The pipe that standard output goes to.
 #[derive(Debug)]
 pub(crate) struct Pipe {
-    /// How many bytes are known to be read, and since when.
-    read: (u64, Instant),
+    /// How many bytes are known to be read.
+    read_bytes: u64,
+    /// When the first bytes were found unread.
+    unread_since: Option<Instant>,
 }
 
 /// How far a pipe was read.
@@ -38,19 +40,18 @@ impl Pipe {
     /// The pipe, or `None` if standard output is something else.
     pub(crate) fn of_stdout() -> Option<Self> {
         let kind = FileType::from_raw_mode(fstat(io::stdout()).ok()?.st_mode);
-        (kind == FileType::Fifo).then(|| Self { read: (0, Instant::now()) })
+        (kind == FileType::Fifo).then_some(Self { read_bytes: 0, unread_since: None })
     }
 
     /// How many of the `written` bytes the reader has read.
     pub(crate) fn read_of(&mut self, written: u64) -> io::Result<Read> {
         let (unread, has_reader) = unread_bytes()?;
-        let bytes = unread.map_or(self.read.0, |unread| written.saturating_sub(unread));
-        if bytes != self.read.0 || bytes == written {
-            self.read = (bytes, Instant::now());
-        } else if has_reader && self.read.1.elapsed() > PATIENCE && parent::is_reader() {
-            return Ok(Read { bytes: written, has_reader });
-        }
-        Ok(Read { bytes, has_reader })
+        self.read_bytes = unread.map_or(self.read_bytes, |unread| written.saturating_sub(unread));
+        let reads_after_end = self.read_bytes == 0
+            && has_reader
+            && self.unread_since.get_or_insert_with(Instant::now).elapsed() > PATIENCE
+            && parent::is_reader();
+        Ok(Read { bytes: if reads_after_end { written } else { self.read_bytes }, has_reader })
     }
 }
 
