@@ -10,7 +10,7 @@ use crate::delivery::group::backlog::dead_letters::{DeadLetters, Which};
 use crate::delivery::group::backlog::{JobSource, MAX_COUNTS};
 use crate::delivery::group::moves::MovedJobs;
 use crate::delivery::group::{
-    Consumer, ConsumerOptions, GroupProgress, LocalConsumer, Origin, StartFrom,
+    ConsumeMode, Consumer, ConsumerOptions, GroupProgress, LocalConsumer, Origin, StartFrom,
 };
 use crate::job_types::jobs::GroupBacklog;
 use crate::jobs::ANY_JOB;
@@ -47,6 +47,9 @@ impl Engine {
             options.clone(),
             origin,
         )?;
+        if options.mode == ConsumeMode::Broadcasting && !self.writer.log.is_copy() {
+            groups.remember_broadcasts(options.subscriptions.keys());
+        }
         self.take_leftovers(group, &options)?;
         Ok(member)
     }

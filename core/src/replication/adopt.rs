@@ -101,7 +101,7 @@ fn adopt_retention(
         let is_own = options.is_named(name)
             || has_limit && limits.contains(&name)
             || !takes_preset && name == "retention_enable";
-        find(name).filter(|_| !is_own).map_or(Ok(()), |value| options.set(name, &value))?;
+        find(name).filter(|_| !is_own).map_or(Ok(()), |value| options.set_setting(name, &value))?;
     }
     if let Some(preset) = find("preset")
         && options.chosen_preset().is_none()

@@ -1,14 +1,17 @@
 //! Which messages in the queues are still needed under the rule `jobs`, and for whom.
 //!
-//! This follows from the offsets of groups and the units of queues. It reads no record.
+//! This follows from the offsets of groups and the units of queues. Only its record tells whether a
+//! message has expired.
 
 use std::ops::Range;
 use std::sync::Arc;
 
-use cairnlog_log::internals::Removal;
+use cairnlog_log::internals::{Removal, find_at};
 
 use super::RetentionRules;
+use super::expiry::{Expiry, WithoutGroup};
 use crate::delivery::group::Groups;
+use crate::delivery::group::backlog::is_of_program;
 use crate::indexes::consume_queue::{ConsumeQueue, ConsumeQueues, Unit};
 use crate::runtime::error::Result;
 use crate::state::OffsetSet;
@@ -50,13 +53,19 @@ pub(super) struct Claim {
     running: Option<u64>,
     /// The end of the queue when the claim was made.
     pub(super) end: u64,
-    /// For how long they are kept. `None` if time does not matter.
-    pub(super) keep_ms: Option<i64>,
+    pub(super) expiry: Expiry,
 }
 
 impl Claim {
     pub(super) fn count(&self) -> u64 {
         self.ranges.iter().map(|range| range.end - range.start).sum()
+    }
+
+    /// Reads the message of a unit only if it can expire.
+    pub(super) fn has_expired(&self, writer: &Writer, unit: &Unit) -> bool {
+        self.expiry.can_come()
+            && find_at(writer.log.files(), unit.physical_offset)
+                .is_some_and(|message| self.expiry.cause(writer, &message).is_some())
     }
 
     /// The units of the messages that begin before a physical offset.
@@ -143,13 +152,27 @@ impl Queued<'_> {
         } else {
             needed = self.groups.offsets.waiting_for_group(topic, queue_id, all.clone());
         }
-        let keep_ms = match claimant {
-            Claimant::Group(_) => None,
-            _ if topic.starts_with(DEAD_LETTER_TOPIC_PREFIX) => self.rules.dead_letters_ms,
-            _ => self.rules.unconsumed_ms,
-        };
+        let expiry = self.expiry(queue, &claimant);
         let ranges = needed.difference(&unneeded.into_iter().collect()).runs().collect();
-        Ok(Claim { queue: Arc::clone(queue), claimant, ranges, running, end: all.end, keep_ms })
+        Ok(Claim { queue: Arc::clone(queue), claimant, ranges, running, end: all.end, expiry })
+    }
+
+    fn expiry(&self, queue: &ConsumeQueue, claimant: &Claimant) -> Expiry {
+        let topic = queue.topic();
+        let offsets = &self.groups.offsets;
+        match claimant {
+            Claimant::Group(_) => Expiry::Never,
+            _ if topic.starts_with(DEAD_LETTER_TOPIC_PREFIX) => {
+                self.rules.dead_letters_ms.map_or(Expiry::Never, Expiry::OfDeadLetters)
+            }
+            _ => Expiry::WithoutGroup(WithoutGroup {
+                unconsumed_ms: self.rules.unconsumed_ms,
+                results_ms: self.rules.results_ms,
+                has_jobs: is_of_program(topic)
+                    && !self.groups.settings().has_only_broadcasts(topic, offsets),
+                taken: offsets.taken_leftovers(topic, queue.queue_id()),
+            }),
+        }
     }
 
     /// Blocks the removal if a message of a claim before a physical offset cannot move.

@@ -17,6 +17,7 @@ use super::missed::warn_of_missed;
 use super::moving::Move;
 use super::need::NeedEstimate;
 use super::room::{self, HeldFiles};
+use super::unconsumed::Unconsumed;
 use crate::delivery::read::Follower;
 use crate::files::mapped::MappedFile;
 use crate::files::space::{Pressure, SpaceAccount};
@@ -40,6 +41,7 @@ struct CleanerState {
     held: HeldFiles,
     estimate: MoveEstimate,
     need: NeedEstimate,
+    unconsumed: Unconsumed,
     /// In a slave: the log of its master, until the slave has copied all of that.
     master_log: Option<Range<u64>>,
     /// In a slave: the physical offset before which its master is known to have removed its files.
@@ -342,11 +344,23 @@ impl Cleaner {
         if let Err(error) = self.update_need() {
             tracing::debug!(%error, "the room that retention needs is not known yet");
         }
+        self.warn_of_unconsumed();
+    }
+
+    /// Only in a job queue, because a log needs no group.
+    fn warn_of_unconsumed(&self) {
+        if let (Some(_), Some(queued)) = (self.space_for_moves(), self.parts.queued())
+            && !self.parts.rules.only_for_room
+            && let Err(error) = self.state.lock().unconsumed.warn(queued)
+        {
+            tracing::debug!(%error, "the jobs without a group cannot be counted");
+        }
     }
 
     /// One round of the cleaner's thread. It measures the disk and removes the files that are due,
     /// up to the limit in the rules. `pause` waits between two files, and returns whether to stop.
     pub(crate) fn round(&self, pause: impl Fn() -> bool) -> Result<RemovedFiles> {
+        self.warn_of_unconsumed();
         self.pass(Pass::Round, &pause)
     }
 

@@ -10,13 +10,12 @@
 
 use std::ops::Range;
 
-use cairnlog_log::internals::{Removal, find_at};
+use cairnlog_log::internals::Removal;
 
 use super::CleanerParts;
 use super::claims::{Claim, Queued, check_all_movable, claims};
 use super::copy_forward::live_bytes;
 use super::live_jobs::add_live;
-use super::moving::has_expired;
 use crate::files::mapped::MappedFile;
 use crate::files::space::Room;
 use crate::runtime::error::Result;
@@ -140,13 +139,9 @@ pub(super) fn state_of(queued: Queued<'_>) -> Result<(u64, u64)> {
 
 /// Whether a message before a physical offset is still needed.
 fn has_live(queued: Queued<'_>, end: u64) -> Result<bool> {
-    let log = queued.writer.log.files();
-    let clock_steps = &queued.writer.clock_steps;
     for claim in claims(&queued.claims_before(end)?) {
         for unit in claim.units(end) {
-            let offset = unit?.physical_offset;
-            let message = claim.keep_ms.and_then(|_| find_at(log, offset));
-            if !message.is_some_and(|message| has_expired(clock_steps, claim, &message)) {
+            if !claim.has_expired(queued.writer, &unit?) {
                 return Ok(true);
             }
         }

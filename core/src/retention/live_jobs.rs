@@ -7,10 +7,13 @@ use crate::delivery::delay::{GROWTH_BYTES, LiveBytes};
 use crate::delivery::group::Retry;
 use crate::files::codec::QueueKind;
 use crate::files::codec::properties::PROPERTY_MOVED;
+use crate::indexes::consume_queue::Unit;
 use crate::runtime::error::Result;
 
 /// The growth is measured on the last message of a claim in a file, after at least so many others.
 const MESSAGES_PER_SAMPLE: u64 = 64;
+/// Of so many messages, three are read to find out whether any has expired.
+const MESSAGES_PER_STRETCH: usize = 1024;
 /// The size of a key in the index.
 const KEY_BYTES: u64 = 20;
 
@@ -21,14 +24,11 @@ struct InFile {
     count: u64,
     /// The physical offset of the last one.
     last: u64,
-    is_old: bool,
 }
 
-/// Adds the messages of a claim, and reads only samples. So a message counts until its whole file
-/// has expired.
+/// Adds the messages of a claim, and reads only samples. So it can count some that have expired.
 pub(super) fn add_live(queued: Queued<'_>, claim: &Claim, live: &mut LiveBytes) -> Result<()> {
     let log = queued.writer.log.files();
-    let clock_steps = &queued.writer.clock_steps;
     let mut growth = 0;
     let mut not_sampled = MESSAGES_PER_SAMPLE;
     let mut add_growth = |file: &InFile, live: &mut LiveBytes| {
@@ -40,19 +40,16 @@ pub(super) fn add_live(queued: Queued<'_>, claim: &Claim, live: &mut LiveBytes) 
         live.add_growth(file.last, file.count * growth);
     };
     let mut file = InFile::default();
-    for unit in claim.units(live.end()) {
-        let unit = unit?;
-        if unit.physical_offset >= file.end {
-            add_growth(&file, live);
-            let end = (unit.physical_offset + 1).next_multiple_of(log.file_size_bytes());
-            let is_old = claim.keep_ms.is_some_and(|keep_ms| {
-                find_at(log, end).is_some_and(|next| {
-                    clock_steps.age_ms(end, next.store_timestamp_ms()) >= keep_ms
-                })
-            });
-            file = InFile { end, is_old, ..InFile::default() };
-        }
-        if !file.is_old {
+    let mut units = claim.units(live.end()).peekable();
+    while units.peek().is_some() {
+        let mut stretch = units.by_ref().take(MESSAGES_PER_STRETCH).collect::<Result<_>>()?;
+        drop_expired(queued, claim, &mut stretch);
+        for unit in stretch {
+            if unit.physical_offset >= file.end {
+                add_growth(&file, live);
+                let end = (unit.physical_offset + 1).next_multiple_of(log.file_size_bytes());
+                file = InFile { end, ..InFile::default() };
+            }
             live.add_queued(unit.physical_offset, unit.size_bytes);
             file.count += 1;
             file.last = unit.physical_offset;
@@ -60,6 +57,15 @@ pub(super) fn add_live(queued: Queued<'_>, claim: &Claim, live: &mut LiveBytes) 
     }
     add_growth(&file, live);
     Ok(())
+}
+
+/// Reads each message only if the first, the middle or the last one has expired.
+fn drop_expired(queued: Queued<'_>, claim: &Claim, units: &mut Vec<Unit>) {
+    let has_expired = |unit: &Unit| claim.has_expired(queued.writer, unit);
+    let samples = [units.first(), units.get(units.len() / 2), units.last()];
+    if samples.into_iter().flatten().any(has_expired) {
+        units.retain(|unit| !has_expired(unit));
+    }
 }
 
 /// By how much the move of a message fills the disk, after its file has gone. `None` if that is not

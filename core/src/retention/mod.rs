@@ -4,9 +4,9 @@
 //! deletes a log file.
 //!
 //! With `retention_rule = jobs`, age and size do not count. `claims.rs` finds the messages that
-//! groups still need, `finished.rs` decides whether the oldest file goes, and `moving.rs` moves
-//! these messages out of it. If only `when_full` has chosen that rule, this happens only while the
-//! limit or the disk needs room.
+//! groups still need, and `expiry.rs` says for how long. `finished.rs` decides whether the oldest
+//! file goes, and `moving.rs` moves these messages out of it. If only `when_full` has chosen that
+//! rule, this happens only while the limit or the disk needs room.
 //!
 //! Only whole files are removed, always the oldest first, and never the newest. A file is removed
 //! only when it is durable and its messages are in durable consume queues. So the files on the disk
@@ -21,6 +21,7 @@ mod claims;
 mod clean_commit_log;
 mod cleaner;
 mod copy_forward;
+mod expiry;
 mod finished;
 mod limit;
 mod live_jobs;
@@ -29,6 +30,7 @@ mod moving;
 mod need;
 mod plan;
 mod room;
+mod unconsumed;
 
 pub(crate) use clean_commit_log::start_clean_commit_log;
 pub(crate) use cleaner::Cleaner;
@@ -87,6 +89,7 @@ pub(crate) struct RetentionRules {
     only_for_room: bool,
     // An age is `None` if it does not apply.
     unconsumed_ms: Option<i64>,
+    results_ms: Option<i64>,
     dead_letters_ms: Option<i64>,
     reserved_ms: Option<i64>,
     /// One bit for each hour of the day.
@@ -107,6 +110,7 @@ impl RetentionRules {
             keeps_jobs: options.retention_rule == RetentionRule::Jobs,
             only_for_room: options.deletes_only_for_room(),
             unconsumed_ms: options.max_unconsumed_hours().map(ms),
+            results_ms: options.max_result_hours().map(ms),
             dead_letters_ms: options.max_dead_letter_hours().map(ms),
             reserved_ms: options.max_age_hours().map(ms),
             delete_hours: delete_hours(&options.delete_when)?,

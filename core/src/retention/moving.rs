@@ -7,15 +7,16 @@ use cairnlog_log::MessageView;
 use cairnlog_log::internals::{Caller, Removal};
 
 use super::claims::{Claim, Claimant, ClaimedQueue, Queued, check_all_movable, is_running};
+use super::expiry::Cause;
 use crate::collections::{OrderedMap, Sort};
 use crate::delivery::group::MessageState;
 use crate::delivery::group::moves::{Bookmark, append_to_own_queue, read_to_move};
-use crate::delivery::group::rules::record::{first_stored_ms, queue_offsets};
-use crate::files::clock::{ClockSteps, HeldClock};
+use crate::delivery::group::rules::record::queue_offsets;
+use crate::files::clock::HeldClock;
 use crate::files::mapped::MappedFile;
 use crate::indexes::consume_queue::Unit;
 use crate::runtime::error::Result;
-use crate::types::names::{DEAD_LETTER_TOPIC_PREFIX, is_retry_topic};
+use crate::types::names::is_retry_topic;
 use crate::types::offset::{AppendResult, PhysicalOffset};
 use crate::types::status::Status;
 
@@ -26,12 +27,6 @@ const BYTES_PER_BATCH: u64 = 1 << 20;
 /// The most bytes in later files that move only to keep the order of a queue. They free nothing, so
 /// they must not take the room that retention needs.
 const REST_BYTES: u64 = 16 << 20;
-
-/// Whether a message of a claim was kept for long enough.
-pub(super) fn has_expired(clock_steps: &ClockSteps, claim: &Claim, message: &MessageView) -> bool {
-    let age_ms = || clock_steps.age_ms(message.physical_offset().get(), first_stored_ms(message));
-    claim.keep_ms.is_some_and(|keep_ms| age_ms() >= keep_ms)
-}
 
 /// A message of a claim. The record is absent if it needs no copy.
 type Item = (Unit, Option<MessageView>);
@@ -44,8 +39,8 @@ pub(super) struct Move<'a> {
     /// Whether the [`Bookmark`] names this move.
     has_bookmark: bool,
     queues: Vec<ClaimedQueue>,
-    /// The number of messages that have expired, by topic.
-    expired: OrderedMap<String, u64>,
+    /// The number of messages that have expired, by topic and cause.
+    expired: OrderedMap<(String, Cause), u64>,
 }
 
 impl<'a> Move<'a> {
@@ -162,15 +157,16 @@ impl<'a> Move<'a> {
         while units.peek().is_some() {
             let mut items = Vec::new();
             let mut bytes = 0;
-            let mut expired = 0;
+            let mut expired = OrderedMap::<Cause, u64>::new();
             while (is_one_batch || items.len() < MESSAGES_PER_BATCH && bytes < BYTES_PER_BATCH)
                 && let Some(unit) = units.next().transpose()?
             {
                 let writer = self.queued.writer;
-                let clock_steps = &self.queued.writer.clock_steps;
                 let mut message = read_to_move(writer, PhysicalOffset::new(unit.physical_offset))?;
-                if message.take_if(|message| has_expired(clock_steps, claim, message)).is_some() {
-                    expired += u64::from(unit.messages);
+                if let Some(cause) = message.as_ref().and_then(|it| claim.expiry.cause(writer, it))
+                {
+                    message = None;
+                    *expired.entry(cause).or_default() += u64::from(unit.messages);
                 }
                 bytes += u64::from(unit.size_bytes);
                 items.push((unit, message));
@@ -196,8 +192,8 @@ impl<'a> Move<'a> {
                 }
                 stays => return stays,
             }
-            if expired > 0 {
-                *self.expired.entry(claim.queue.topic().to_owned()).or_default() += expired;
+            for (cause, count) in expired {
+                *self.expired.entry((topic.to_owned(), cause)).or_default() += count;
             }
         }
         Ok(Removal::Allowed)
@@ -343,13 +339,10 @@ impl<'a> Move<'a> {
 impl Drop for Move<'_> {
     /// Logs the messages that have expired. They are gone also if the file stays.
     fn drop(&mut self) {
-        for (topic, count) in &self.expired {
-            let what = if topic.starts_with(DEAD_LETTER_TOPIC_PREFIX) {
-                "dead letters were removed after keep_dead_letters_hours"
-            } else {
-                "messages without a group were removed after keep_unconsumed_hours"
-            };
-            tracing::warn!(topic, count, "{what}");
+        for ((topic, cause), count) in &self.expired {
+            if let Some(what) = cause.warning() {
+                tracing::warn!(topic, count, "{what}");
+            }
         }
     }
 }

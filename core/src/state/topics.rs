@@ -8,8 +8,8 @@ use serde_json::{Map, Value};
 
 use self::retry_queues::RETRY_QUEUE;
 pub(crate) use self::retry_queues::RetryQueue;
-use super::{Content, NOTES, State, file_functions, json};
-use crate::collections::{OrderedMap, Sort, b_tree_of, json_object};
+use super::{ConsumerOffsets, Content, NOTES, State, file_functions, json};
+use crate::collections::{OrderedMap, OrderedSet, Sort, b_tree_of, json_object};
 use crate::files::codec::QueueKind;
 use crate::runtime::error::{Error, Result};
 use crate::types::names::{
@@ -21,6 +21,8 @@ use crate::types::status::Status;
 const TOPIC_CONFIG_TABLE: &str = "topicConfigTable";
 /// In cairnlog's own field: the ends of the queues of deleted topics.
 const DELETED: &str = "deleted";
+/// In cairnlog's own field: the topics that have had a broadcasting consumer.
+const BROADCAST: &str = "broadcast";
 const QUEUE_TYPE: &str = "queue.type";
 const BATCH_QUEUE: &str = "BatchCQ";
 /// The number of queues that RocketMQ assumes if the field is missing.
@@ -172,11 +174,13 @@ pub(super) struct TopicConfigTable {
     configs: HashMap<String, TopicConfig>,
     /// For each deleted topic, the queue offset at which each of its queues ended.
     deleted: HashMap<String, OrderedMap<i32, u64>>,
+    /// The topics that have had a broadcasting consumer.
+    broadcast: OrderedSet<String>,
 }
 
 impl TopicConfigTable {
     fn with(configs: impl IntoIterator<Item = (String, TopicConfig)>) -> Self {
-        Self { configs: configs.into_iter().collect(), deleted: HashMap::new() }
+        Self { configs: configs.into_iter().collect(), ..Self::default() }
     }
 }
 
@@ -186,6 +190,8 @@ impl Content for TopicConfigTable {
     fn decode(fields: &mut Map<String, Value>) -> std::result::Result<Self, String> {
         let notes = fields.remove(NOTES).unwrap_or_default();
         let deleted = notes.get(DELETED).cloned().and_then(|it| serde_json::from_value(it).ok());
+        let broadcast = notes.get(BROADCAST).cloned().unwrap_or_default();
+        let broadcast = serde_json::from_value(broadcast).unwrap_or_default();
         json::take_object(fields, TOPIC_CONFIG_TABLE)?
             .into_iter()
             .map(|(topic, fields)| {
@@ -194,12 +200,19 @@ impl Content for TopicConfigTable {
                 Ok((topic, config))
             })
             .collect::<std::result::Result<_, String>>()
-            .map(|configs| Self { configs, deleted: deleted.unwrap_or_default() })
+            .map(|configs| Self { configs, deleted: deleted.unwrap_or_default(), broadcast })
     }
 
     fn encode(&self, fields: &mut Map<String, Value>) {
+        let mut notes = Map::new();
         if !self.deleted.is_empty() {
-            fields.insert(NOTES.to_owned(), serde_json::json!({ DELETED: self.deleted }));
+            notes.insert(DELETED.to_owned(), serde_json::json!(self.deleted));
+        }
+        if !self.broadcast.is_empty() {
+            notes.insert(BROADCAST.to_owned(), serde_json::json!(self.broadcast));
+        }
+        if !notes.is_empty() {
+            fields.insert(NOTES.to_owned(), notes.into());
         }
         let table = self.configs.iter().map(|(topic, config)| (topic, config.encode()));
         fields.insert(TOPIC_CONFIG_TABLE.to_owned(), json_object(table));
@@ -207,6 +220,7 @@ impl Content for TopicConfigTable {
 
     /// Takes in topics that the program has created. The file may have newer settings of them.
     fn add(&mut self, addition: Self) {
+        self.broadcast.extend(addition.broadcast);
         for (topic, created) in addition.configs {
             let Some(known) = self.configs.get_mut(&topic) else {
                 self.configs.insert(topic, created);
@@ -288,8 +302,24 @@ impl Topics {
         }
         self.0.save_addition(|table| {
             let config = table.configs.get(topic).cloned();
-            TopicConfigTable::with(config.map(|config| (topic.to_owned(), config)))
+            let mut part = TopicConfigTable::with(config.map(|config| (topic.to_owned(), config)));
+            part.broadcast.extend(table.broadcast.contains(topic).then(|| topic.to_owned()));
+            part
         })
+    }
+
+    /// Records that a topic has a broadcasting consumer. Returns whether it is the first one.
+    pub(crate) fn add_broadcast(&self, topic: &str) -> bool {
+        self.0.change(|table| table.broadcast.insert(topic.to_owned()))
+    }
+
+    /// Whether the messages of a topic without a group are no jobs: it has had a broadcasting
+    /// consumer, and no group has left jobs in it.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn has_only_broadcasts(&self, topic: &str, offsets: &ConsumerOffsets) -> bool {
+        self.0.read(|table| table.broadcast.contains(topic))
+            && !offsets.has_waiting_leftovers(topic)
     }
 
     /// Removes the settings of a topic, and records where its queues end.
@@ -297,7 +327,8 @@ impl Topics {
         self.0.change(|table| {
             let has_queues = !ends.is_empty();
             table.deleted.extend(has_queues.then(|| (topic.to_owned(), ends)));
-            table.configs.remove(topic).is_some() || has_queues
+            let was_broadcast = table.broadcast.remove(topic);
+            table.configs.remove(topic).is_some() || has_queues || was_broadcast
         });
     }
 

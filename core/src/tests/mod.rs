@@ -37,6 +37,7 @@ mod job_retention;
 mod job_rollback;
 mod job_succession;
 mod job_table;
+mod job_without_group;
 mod key_limits;
 mod lag;
 mod letter_case;

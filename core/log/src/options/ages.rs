@@ -30,10 +30,16 @@ impl StoreOptions {
         named(self.file_reserved_time_hours).or(has_only_retention.then_some(FILE_HOURS))
     }
 
-    /// The age at which messages without a group expire under the rule `jobs`.
+    /// The age at which jobs without a group expire under the rule `jobs`.
     #[doc(hidden)]
     pub fn max_unconsumed_hours(&self) -> Option<u64> {
-        self.max_waiting_hours(self.keep_unconsumed_hours)
+        named(self.keep_unconsumed_hours)
+    }
+
+    /// The age at which broadcasts, and results without a TTL, expire under the rule `jobs`.
+    #[doc(hidden)]
+    pub fn max_result_hours(&self) -> Option<u64> {
+        self.max_unconsumed_hours().or(self.max_waiting_hours(self.keep_results_hours))
     }
 
     /// The age at which dead letters expire under the rule `jobs`.
@@ -65,7 +71,7 @@ impl StoreOptions {
     pub fn shown_defaults() -> Self {
         Self {
             file_reserved_time_hours: FILE_HOURS,
-            keep_unconsumed_hours: WAITING_HOURS,
+            keep_unconsumed_hours: Self::MAX_HOURS,
             keep_dead_letters_hours: WAITING_HOURS,
             ..Self::default()
         }
@@ -117,6 +123,8 @@ mod tests {
         let refusing = with("when_full=refuse").with(|it| it.keep_dead_letters_hours = 720);
         assert_eq!(refusing.max_dead_letter_hours(), Some(720));
         assert_eq!(refusing.max_unconsumed_hours(), None);
-        assert_eq!(with("preset=jobs when_full=refuse").max_unconsumed_hours(), Some(720));
+        assert_eq!(refusing.max_result_hours(), None);
+        let preset = with("preset=jobs when_full=refuse");
+        assert_eq!((preset.max_unconsumed_hours(), preset.max_result_hours()), (None, Some(720)));
     }
 }

@@ -143,6 +143,10 @@ macro_rules! options {
             /// record follows, whatever `damage_policy` is.
             #[doc(hidden)]
             pub accepts_old_damage: bool,
+            /// The `keep_unconsumed_hours` that a release up to 0.6.0 has stored. A framework may
+            /// have set it, so it applies only to results and broadcasts.
+            #[doc(hidden)]
+            pub keep_results_hours: u64,
             /// A store without queues saves its queue offsets after so many bytes. Tests lower it.
             #[doc(hidden)]
             pub save_offsets_every_bytes: u64,
@@ -169,6 +173,7 @@ macro_rules! options {
                     keeps_log_alone: false,
                     is_of_backup: false,
                     accepts_old_damage: false,
+                    keep_results_hours: Self::UNNAMED_HOURS,
                     save_offsets_every_bytes: 16 << 20,
                     segment_size_is_set: false,
                     any_segment_size: false,
@@ -481,10 +486,11 @@ options! {
     /// job's log file. `docs/reference/retention.md` has the rules for these moves, and for the
     /// disk space that they need.
     retention_rule: RetentionRule = RetentionRule::Age, "", value::choice;
-    /// With the rule `jobs`: how long the store keeps the messages that wait for a group.
+    /// With the rule `jobs`: how long the store keeps the messages that wait for a group, by
+    /// default without a limit for jobs.
     ///
-    /// If only `when_full` has chosen that rule, they stay unless you name this option. Otherwise
-    /// they stay for 720 hours by default.
+    /// A job also goes when its TTL has passed. `docs/reference/retention.md` says how long results
+    /// and broadcasts stay unless you name this option.
     keep_unconsumed_hours: u64 = StoreOptions::UNNAMED_HOURS,
         "", value::hours, from 0 to 8_760_000;
     /// With the rule `jobs`: how long the store keeps a dead letter that is not retried or deleted.

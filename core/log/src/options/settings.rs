@@ -11,6 +11,9 @@ use crate::runtime::progress::Callback;
 use crate::types::offset::host::UNNAMED_HOST;
 
 pub(super) const RETENTION_RULE: &str = "retention_rule";
+pub(super) const KEEP_UNCONSUMED: &str = "keep_unconsumed_hours";
+/// The setting of [`StoreOptions::keep_results_hours`], which is no option.
+pub(super) const KEEP_RESULTS: &str = "keep_results_hours";
 
 /// Names of options, and their values as text.
 pub type Settings = OrderedMap<String, String>;
@@ -68,7 +71,7 @@ settings! {
     message_index_enable max_hash_slot_num max_index_num
     message_delay_level dedup_window_ms
     transaction_timeout_ms transaction_check_max transaction_check_interval_ms
-    retention_rule keep_unconsumed_hours keep_dead_letters_hours
+    retention_rule keep_unconsumed_hours keep_results_hours keep_dead_letters_hours
     retention_enable file_reserved_time_hours delete_when max_total_bytes when_full
     delete_file_batch_max delete_commit_log_files_interval_ms clean_resource_interval_ms
     clean_file_forcibly_enable disk_max_used_space_ratio disk_space_clean_forcibly_ratio
@@ -92,6 +95,7 @@ impl StoreOptions {
         let mut named = self.settings();
         named.retain(|name, value| self.named.has(name) || defaults.get(name) != Some(value));
         named.retain(|name, value| !value.parse().is_ok_and(|hours| is_unnamed_age(name, hours)));
+        named.remove(KEEP_RESULTS);
         if self.deletes_only_for_room() {
             named.remove(RETENTION_RULE);
         }
@@ -106,9 +110,10 @@ impl StoreOptions {
 
     /// The settings that a slave takes from its master with the preset, unless it names them.
     #[doc(hidden)]
-    pub const ADOPTED: [&str; 7] = [
+    pub const ADOPTED: [&str; 8] = [
         "retention_enable",
-        "keep_unconsumed_hours",
+        KEEP_UNCONSUMED,
+        KEEP_RESULTS,
         "keep_dead_letters_hours",
         "file_reserved_time_hours",
         "max_total_bytes",
@@ -148,11 +153,23 @@ impl StoreOptions {
     pub fn with_settings(&self, settings: &Settings) -> Result<Self> {
         let mut options = self.clone();
         for (name, value) in settings.iter().filter(|(name, _)| NAMES.contains(&name.as_str())) {
-            options.set(name, value)?;
+            options.set_setting(name, value)?;
         }
         options.apply_preset();
         options.validate()?;
         Ok(options)
+    }
+
+    /// Like [`Self::set`], for one of [`Self::settings`].
+    #[doc(hidden)]
+    pub fn set_setting(&mut self, name: &str, value: &str) -> Result<()> {
+        if name != KEEP_RESULTS {
+            return self.set(name, value);
+        }
+        let mut stored = Self::default();
+        stored.set(KEEP_UNCONSUMED, value)?;
+        self.keep_results_hours = stored.keep_unconsumed_hours;
+        Ok(())
     }
 
     /// For a command that does one thing to a store. It changes no setting of a shared store. While

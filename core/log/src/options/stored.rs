@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::settings::RETENTION_RULE;
+use super::settings::{KEEP_RESULTS, KEEP_UNCONSUMED, RETENTION_RULE};
 use super::{Preset, Settings, StoreOptions};
 use crate::files::text;
 use crate::runtime::error::{Error, OrFail, Result};
@@ -17,6 +17,9 @@ pub const PRESET: &str = "preset";
 /// Says that a program has named the rule `jobs` beside `when_full=refuse`. Releases up to 0.6.0
 /// have stored that rule there by themselves.
 const RULE_IS_NAMED: &str = "retention_rule_is_named";
+/// Repeats the `keep_unconsumed_hours` that a program has named. The frameworks of releases up to
+/// 0.6.0 have stored that age for their results.
+const NAMED_UNCONSUMED: &str = "named_keep_unconsumed_hours";
 
 const MAX_FILE_BYTES: usize = 1 << 20;
 
@@ -51,6 +54,11 @@ pub fn parse(text: &[u8], store: &Path) -> Result<Settings> {
     if settings.remove(RULE_IS_NAMED).is_none() && refuses_with_rule_jobs(&settings) {
         settings.remove(RETENTION_RULE);
     }
+    if settings.remove(NAMED_UNCONSUMED).as_ref() != settings.get(KEEP_UNCONSUMED)
+        && let Some(hours) = settings.remove(KEEP_UNCONSUMED)
+    {
+        settings.insert(KEEP_RESULTS.to_owned(), hours);
+    }
     let options = StoreOptions::default().with_settings(&settings).map_err(|why| damaged(&why))?;
     // Callers compare this text, which a person may have typed in another case.
     if let Some(preset) = settings.get_mut(PRESET) {
@@ -64,6 +72,12 @@ pub fn to_text(settings: &Settings) -> String {
     let mut settings = settings.clone();
     if refuses_with_rule_jobs(&settings) {
         settings.insert(RULE_IS_NAMED.to_owned(), true.to_string());
+    }
+    let of_results = settings.remove(KEEP_RESULTS);
+    if let Some(hours) = settings.get(KEEP_UNCONSUMED).cloned() {
+        settings.insert(NAMED_UNCONSUMED.to_owned(), hours);
+    } else {
+        settings.extend(of_results.map(|hours| (KEEP_UNCONSUMED.to_owned(), hours)));
     }
     format!("{:#}\n", serde_json::json!(settings))
 }
@@ -96,6 +110,23 @@ mod tests {
     fn a_typed_preset_gets_the_spelling_that_the_store_writes() {
         let settings = parse(br#"{"preset": " JOBS "}"#, Path::new("store")).unwrap();
         assert_eq!(settings.get(PRESET).unwrap(), "jobs");
+    }
+
+    #[test]
+    fn an_age_applies_to_jobs_without_a_group_only_if_a_program_has_named_it() {
+        let read = |text: &str| parse(text.as_bytes(), Path::new("store")).unwrap();
+        let ages = |settings: &Settings| {
+            let options = StoreOptions::default().with_only_settings(settings).unwrap();
+            (options.max_unconsumed_hours(), options.max_result_hours())
+        };
+        let mut settings = read(r#"{"preset": "jobs", "keep_unconsumed_hours": "24"}"#);
+        assert_eq!(ages(&settings), (None, Some(24)));
+        assert_eq!(read(&to_text(&settings)), settings);
+        settings.insert(KEEP_UNCONSUMED.to_owned(), "24".to_owned());
+        let named = to_text(&settings);
+        assert_eq!(ages(&read(&named)), (Some(24), Some(24)));
+        // Version 0.6.0 changes the age, and keeps the name that it does not know.
+        assert_eq!(ages(&read(&named.replacen("24", "168", 1))), (None, Some(168)));
     }
 
     #[test]

@@ -409,6 +409,14 @@ impl ConsumerOffsets {
         })
     }
 
+    /// The messages of a queue that groups have taken before they left.
+    pub(crate) fn taken_leftovers(&self, topic: &str, queue_id: i32) -> OffsetSet {
+        self.0.read(|table| {
+            let queues = table.leftovers.of(topic).iter().filter_map(|it| it.queues.get(&queue_id));
+            queues.flat_map(|it| it.taken.runs()).collect()
+        })
+    }
+
     /// Gives the copy of a message the place of its original in all leftovers.
     pub(crate) fn move_leftover(
         &self,

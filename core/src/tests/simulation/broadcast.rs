@@ -33,6 +33,7 @@ impl Run {
     /// It also gets each ready job that is still in its topic, moved or not.
     pub(super) fn broadcast(&mut self) -> Checked {
         self.store().dispatch_all()?;
+        self.has_broadcast = true;
         let mut subscriber = self.subscriber.take().map_or_else(|| self.subscribe(), Ok)?;
         let Subscriber { consumer, seen } = &mut subscriber;
         while let Some(delivery) = consumer.poll(1, Duration::ZERO)?.pop() {

@@ -2,11 +2,11 @@
 
 use super::failure::{Checked, ensure};
 use super::model::{Attempt, Model, State};
-use super::plan::{Rule, Span};
+use super::plan::{Rule, Setup, Span};
 use super::run::Run;
 use crate::tests::scene::SEGMENT;
 use crate::tests::warnings_of;
-use crate::{PhysicalOffset, RemovedFiles, Store};
+use crate::{PhysicalOffset, RemovedFiles, Store, StoreOptions};
 
 /// The most bytes that the store keeps for an attempt, besides its body.
 pub(super) const RECORD_BYTES: u64 = 700;
@@ -44,6 +44,14 @@ pub(super) fn max_bytes(model: &Model, is_kept: impl Fn(&Attempt) -> bool) -> u6
     2 * (jobs + others + model.result_bytes()) + 2 * SEGMENT
 }
 
+impl Setup {
+    /// The age at which a broadcast goes. No job without a group goes earlier.
+    pub(super) fn broadcast_hours(self) -> u64 {
+        let is_named = self.keep_unconsumed_hours != StoreOptions::UNNAMED_HOURS;
+        if is_named { self.keep_unconsumed_hours } else { 720 }
+    }
+}
+
 impl Model {
     /// After a running job has moved, the ready ones that moved before it can be redeliveries.
     pub(super) fn doubt_first_deliveries(&mut self) {
@@ -68,7 +76,8 @@ impl Run {
             _ if !setup.keeps_jobs() => false,
             State::Dead => is_older(setup.keep_dead_letters_hours),
             State::Ready if !model.has_group(model.jobs[attempt.job].topic) => {
-                is_older(setup.keep_unconsumed_hours)
+                (setup.keep_unconsumed_hours != StoreOptions::UNNAMED_HOURS || self.has_broadcast)
+                    && is_older(setup.broadcast_hours())
             }
             State::Ready => !model.counts(attempt) && !model.is_in_topic(attempt.job),
             _ => false,

@@ -36,6 +36,8 @@ pub(super) struct Run {
     pub(super) workers: [Option<Consumer>; WORKERS],
     pub(super) excused_kills: usize,
     pub(super) subscriber: Option<Subscriber>,
+    /// Whether the topics have ever had a subscriber.
+    pub(super) has_broadcast: bool,
     pub(super) pauses: Vec<Pause>,
     /// The paused groups, each with a topic or for all.
     pub(super) paused: BTreeSet<(usize, Option<usize>)>,
@@ -127,6 +129,7 @@ impl Run {
             workers: Default::default(),
             excused_kills: 0,
             subscriber: None,
+            has_broadcast: false,
             pauses: Vec::new(),
             paused: BTreeSet::new(),
             slave: None,

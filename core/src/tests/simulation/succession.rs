@@ -75,7 +75,7 @@ impl Run {
         let mut options = options_for(topic_name)?;
         let mut skipping = ConsumerOptions::of_topic(topic_name);
         skipping.set("start_from", "last")?;
-        let kept_for = Span::Hours(self.setup.keep_unconsumed_hours.cast_signed());
+        let kept_for = Span::Hours(self.setup.broadcast_hours().cast_signed());
         let moves = moves && self.model.time.age_ms < kept_for.ms();
         let mut found = Vec::new();
         match leaving {

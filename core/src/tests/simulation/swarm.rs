@@ -9,6 +9,7 @@ use super::plan::{
     When,
 };
 use super::run::NO_AGE_HOURS;
+use crate::StoreOptions;
 use crate::tests::scene::Random;
 
 const SPANS: [Span; 14] = [
@@ -181,7 +182,7 @@ impl Generator {
             max_files: self.pick(&[0, 0, 2, 4]),
             dedup_window: self.pick(&[Secs(10), Hours(1), Hours(1), Days(30)]),
             reserved_hours: self.pick(&[1, 72, 72, NO_AGE_HOURS]),
-            keep_unconsumed_hours: self.pick(&[5, 720, 720]),
+            keep_unconsumed_hours: self.pick(&[5, 720, StoreOptions::UNNAMED_HOURS]),
             keep_dead_letters_hours: self.pick(&[5, 720, 720]),
             competing: self.percent(85),
             max_per_poll: self.pick(&[0, 0, 1, 1, 2]),

@@ -225,6 +225,16 @@ impl Groups {
         Ok(())
     }
 
+    /// Saves that these topics have a broadcasting consumer, which leaves no offsets.
+    pub(crate) fn remember_broadcasts<'t>(&self, topics: impl Iterator<Item = &'t String>) {
+        for topic in topics.filter(|topic| self.topics.add_broadcast(topic)) {
+            if let Err(error) = self.topics.save(topic) {
+                tracing::debug!(%error, topic, "a broadcasting consumer is not recorded yet");
+            }
+            self.changed();
+        }
+    }
+
     /// Whether the messages of a topic have priorities.
     pub(crate) fn has_priorities(&self, topic: &str) -> bool {
         self.priorities(topic).is_some()

@@ -150,7 +150,7 @@ pub(crate) fn time_to_live(
 }
 
 /// When the TTL of a message ends, in milliseconds since 1970.
-fn expires_ms(record: &RecordView<'_>) -> Option<i64> {
+pub(crate) fn expires_ms(record: &RecordView<'_>) -> Option<i64> {
     // Few other properties have this letter of the name. Splitting the properties of each message
     // makes a consumer 7 per cent slower.
     memchr::memchr(b'X', record.properties_raw())?;
