@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+import math
 import os
 import re
 import threading
@@ -138,7 +139,7 @@ def escape(name: str) -> str:
 def declare_queue(store: Store, topic: str, priorities: int) -> None:
     """Creates the topic of a task queue, and its group, which has the same name.
 
-    Without a group, retention would treat the tasks like results, and delete them after a time.
+    So the tool and the page can steer its tasks before a worker has started.
     """
     store.create_topic(topic, priorities=priorities)
     if not is_cluster(store.path) and topic not in store.groups():
@@ -155,6 +156,15 @@ def declared_by_relay(properties: Mapping[str, str], priorities: int) -> dict[st
 def join_queue(store: Store, topic: str, **options: Any) -> Consumer:
     """Returns a consumer of a task queue, without a visibility timeout."""
     return store.consumer(topic, topic, consume_timeout_ms=0, **options)
+
+
+def time_to_keep(ttl_seconds: float) -> timedelta:
+    """How long the store keeps the changes of a table. A TTL of 0 means no limit.
+
+    It is whole hours, so that the states of unfinished work outlast a short TTL of results.
+    """
+    seconds = min(ttl_seconds or math.inf, NEVER.total_seconds())
+    return timedelta(hours=math.ceil(seconds / 3600))
 
 
 def change_of(
@@ -185,8 +195,9 @@ class Results:
     of the log before its append. The highest version of a key is its value.
     """
 
-    def __init__(self, store: Store, topic: str) -> None:
+    def __init__(self, store: Store, topic: str, ttl_seconds: float = 0) -> None:
         self.store, self.topic = store, topic
+        self._expires = time_to_keep(ttl_seconds)
 
     def change(
         self,
@@ -200,6 +211,7 @@ class Results:
 
         Unless the change is for a job that is new, it is a part of finishing one.
         """
+        fields["expires"] = self._expires
         return change_of(
             self.topic, self.store.max_offset, key, value, *more, is_new=is_new, **fields
         )

@@ -299,6 +299,19 @@ def test_a_chord_outlasts_the_results_and_their_log_files(app):
         assert connection.default_channel.basic_get("celery").payload[0] == [[0, 1, 2]]
 
 
+@pytest.mark.parametrize(("seconds", "hours"), [(5400, 2), (None, 876_000)])
+def test_results_and_events_have_a_ttl_and_the_store_gets_no_limit(app, seconds, hours):
+    app.conf.result_expires = seconds
+    app.backend.store_result("task", 42, "SUCCESS")
+    store = store_of(app)
+    subscription = Subscription(store, "events")
+    broadcast(store, "events", "", "heartbeat")
+    subscription.close()
+    kept_ms = [int(it.property("CAIRN_EXPIRES_MS")) - it.store_timestamp_ms for it in store.scan()]
+    assert [round(ms / 3_600_000) for ms in kept_ms] == [hours, 24]
+    assert "keep_unconsumed" not in (store.path / "config/settings.json").read_text()
+
+
 def test_parts_that_return_at_once_and_twice_send_one_body(app):
     returns = begin_chord(app, "group", 31)
     with ThreadPoolExecutor(8) as threads:

@@ -363,6 +363,16 @@ def test_retention_keeps_tasks_without_a_worker_and_deletes_old_results(project)
     assert notes() == ["kept"]
 
 
+def test_each_state_has_its_own_ttl_and_the_store_gets_no_limit(project):
+    project.configure(result_ttl=5400)
+    tasks.add.enqueue(1, 1)
+    project.run_ready_tasks()
+    states = [one for one in store().scan() if one.topic == "django_results"]
+    kept_ms = {int(one.property("CAIRN_EXPIRES_MS")) - one.store_timestamp_ms for one in states}
+    assert len(states) > 1 and {round(ms / 3_600_000) for ms in kept_ms} == {2}
+    assert "keep_unconsumed" not in (store().path / "config/settings.json").read_text()
+
+
 def test_a_result_expires_after_its_task_has_finished(project):
     project.configure(result_ttl=0.001)
     result = tasks.add.enqueue(1, 1)

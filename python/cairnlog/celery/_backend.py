@@ -31,7 +31,6 @@ Meta: TypeAlias = dict[str, Any]
 
 _log = logging.getLogger("cairnlog.celery")
 _TOPIC = "celery_results"
-_MAX_HOURS = 8_760_000
 _MAX_WAIT_SECONDS = 0.5
 _MIN_CHORD_IDLE_SECONDS = 30 * 86_400
 _chord_part: ContextVar[str] = ContextVar("chord_part")
@@ -46,8 +45,8 @@ class Backend(KeyValueStoreBackend):
     ``result_chord_ordered``. A warning names any other.
 
     Results are in the topic ``celery_results``, and do not count as jobs. The store deletes those
-    that are older than ``result_expires``, also without beat. Give all applications of a store the
-    same value. A result has at most 4 MiB, unless you raise ``max_message_size_bytes``.
+    that are older than ``result_expires``, also without beat. Each result keeps the value that
+    applied when it was stored. It has at most 4 MiB, unless you raise ``max_message_size_bytes``.
 
     Chords keep the values of their parts until they end, also with ``ignore_result`` and beyond
     ``result_expires``. A redelivered part counts once. A chord without progress is deleted after 30
@@ -244,8 +243,7 @@ class Backend(KeyValueStoreBackend):
     @property
     def _results(self) -> Results:
         if self._opened is None or self._opened.store.closed:
-            hours = min(math.ceil(self._ttl_seconds / 3600) or _MAX_HOURS, _MAX_HOURS)
-            self._opened = Results(store_of(self.url or "", keep_unconsumed_hours=hours), _TOPIC)
+            self._opened = Results(store_of(self.url or ""), _TOPIC, self._ttl_seconds)
         return self._opened
 
 

@@ -5,14 +5,13 @@ from __future__ import annotations
 import os
 import re
 import sys
-from typing import Any
 from urllib.parse import parse_qsl, quote, unquote, urlsplit
 
 from .._native import Store
 from .._tasks import open_store
 
 
-def store_of(url: str, **defaults: Any) -> Store:
+def store_of(url: str) -> Store:
     """Opens the store of `cairnlog://PATH?OPTION=VALUE`."""
     parts = urlsplit(url)
     # A missing slash would give each working directory a store of its own.
@@ -25,7 +24,7 @@ def store_of(url: str, **defaults: Any) -> Store:
     spelled = parts.netloc + parts.path
     if _has_literal_escape(spelled) and not os.path.exists(unquote(spelled)):
         raise unclear_character(url, "%")
-    return open_store(unquote(spelled), {**defaults, **dict(parse_qsl(parts.query))})
+    return open_store(unquote(spelled), dict(parse_qsl(parts.query)))
 
 
 def unclear_character(url: str, character: str) -> ValueError:

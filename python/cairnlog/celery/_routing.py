@@ -8,6 +8,7 @@ import json
 import logging
 import os
 from collections import deque
+from datetime import timedelta
 from pathlib import Path
 
 from .._native import Delivery, Message, Store
@@ -19,6 +20,7 @@ _log = logging.getLogger("cairnlog.celery")
 _BINDINGS = "celery_bindings"
 _MAX_BINDINGS = 1_000_000
 _ROUTING_KEY = "ROUTING_KEY"
+_EVENT_TTL = timedelta(days=1)
 
 
 def bindings_of(store: Store, exchange: str) -> list[tuple[str, str]]:
@@ -47,17 +49,23 @@ def _key_of(*binding: str) -> str:
     return hashlib.sha256(json.dumps(binding).encode()).hexdigest()
 
 
-def broadcast(store: Store, exchange: str, routing_key: str, body: str) -> None:
+def broadcast(
+    store: Store, exchange: str, routing_key: str, body: str, is_task: bool = False
+) -> None:
     """Appends a message for the subscriptions of an exchange, unless there is none.
 
     So the heartbeats of a worker do not grow the store while no program monitors them. Commands
-    use the reserve of the disk, because an operator needs them when it is full.
+    use the reserve of the disk, because an operator needs them when it is full. Both expire,
+    unlike a task, which can wait for a busy worker.
     """
     if has_subscriptions(store, exchange):
         topic = _topic_of(exchange)
         properties = FINISHES | ({_ROUTING_KEY: routing_key} if routing_key else {})
+        expires = None if is_task else _EVENT_TTL
         try:
-            store.append(topic, body, queue_id=0, properties=properties, wait_store_ok=False)
+            store.append(
+                topic, body, queue_id=0, properties=properties, expires=expires, wait_store_ok=False
+            )
         except Error as error:
             # The worker would take it for a lost connection, and give back its running tasks.
             if not _worker.is_worker():

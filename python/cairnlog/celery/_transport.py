@@ -191,7 +191,8 @@ class Channel(virtual.Channel):
             self._put(queue, message)
         if kind.type == "fanout" and exchange.endswith(".pidbox"):
             _revokes.keep(self.store, exchange, self.message_to_python(message))
-        _routing.broadcast(self.store, exchange, routing_key, dumps(message))
+        is_task = "correlation_id" in message["properties"]
+        _routing.broadcast(self.store, exchange, routing_key, dumps(message), is_task)
 
     def _put(self, queue: str, message: Payload, **_: Any) -> None:
         headers = message["headers"]
@@ -414,8 +415,8 @@ class Transport(virtual.Transport):
       results and for the tasks that they send. If that is used up, they wait for space, and
       acknowledge nothing before.
     * Events and commands are stored only while a process listens for them, so an idle worker does
-      not grow the store. They use disk space for ``result_expires``, or for 30 days in a store
-      without results. A process that is stopped while retention moves a command can miss it.
+      not grow the store. They use disk space for a day, and broadcast tasks for 30 days. A process
+      that is stopped while retention moves a command can miss it.
     * Direct queues are never deleted by themselves, also with ``auto_delete``. So the backend
       ``rpc://`` leaves a topic for each client.
     * Queues have no TTL and no length limit, and there are no headers exchanges. Celery's

@@ -6,7 +6,6 @@ a worker never depends on a result that may have expired.
 
 from __future__ import annotations
 
-import math
 import os
 import uuid
 import warnings
@@ -209,9 +208,7 @@ class TaskBackend(backends.BaseTaskBackend):
             # A web server runs no system checks.
             for text in self._ignored:
                 warnings.warn(text, stacklevel=1)
-            hours = math.ceil(_settings.result_ttl(self.options) / timedelta(hours=1))
-            options = {"keep_unconsumed_hours": hours, **self.options["store"]}
-            self._store = open_store(self.options["path"], options)
+            self._store = open_store(self.options["path"], self.options["store"])
         return self._store
 
     @property
@@ -384,7 +381,7 @@ class TaskBackend(backends.BaseTaskBackend):
             # A task with a key would wait for its master, although another one is up.
             return [job(properties=properties)]
         return [
-            first_state(record, is_new=not in_worker),
+            first_state(record, _settings.result_ttl(self.options), is_new=not in_worker),
             job(
                 keys=[str(record.id)],
                 properties=FINISHES if in_worker else None,

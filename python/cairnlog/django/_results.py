@@ -16,7 +16,7 @@ from datetime import timedelta
 from django.utils import timezone
 
 from .._native import JobInfo, Message, Store
-from .._tasks import Results, change_of, escape
+from .._tasks import Results, change_of, escape, time_to_keep
 from ..errors import InvalidMessageError
 from ..job_state import JobState
 from ._record import Record, TaskCancelledError, WorkerDiedError
@@ -41,17 +41,18 @@ def wait_dispatched(store: Store) -> None:
             raise error
 
 
-def first_state(record: Record, is_new: bool) -> Message:
+def first_state(record: Record, ttl: timedelta, is_new: bool) -> Message:
     """Returns the message that precedes a job. It has the lowest version, because a relay or a
     repeated append can store it after other states."""
     state = record.without_arguments().encode()
-    return change_of(_RESULTS, 0, _state_key(record.id), state, is_new=is_new)
+    expires = time_to_keep(ttl.total_seconds())
+    return change_of(_RESULTS, 0, _state_key(record.id), state, is_new=is_new, expires=expires)
 
 
 class TaskResults:
     def __init__(self, store: Store, ttl: timedelta) -> None:
         self._store, self._ttl = store, ttl
-        self._table = Results(store, _RESULTS)
+        self._table = Results(store, _RESULTS, ttl.total_seconds())
 
     def save(self, record: Record) -> None:
         """Raises InvalidMessageError if the return value and the arguments are too large."""
