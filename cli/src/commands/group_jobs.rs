@@ -2,11 +2,12 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::path::Path;
 use std::time::Duration;
 
 use cairnlog::{
     Backlog, ConsumerOffsets, GroupBacklog, MessageView, PROPERTY_ERROR, Store, StoreOptions,
-    StoreReader,
+    StoreReader, Topics,
 };
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -164,6 +165,21 @@ pub(crate) struct BacklogRow {
     pub(crate) oldest_ready_age: Duration,
     #[serde(skip)]
     pub(crate) retrying: u64,
+}
+
+/// The topics of the rows without a group whose messages are broadcasts, and no jobs.
+pub(crate) fn broadcasts(dir: &Path, rows: &[BacklogRow]) -> Result<BTreeSet<String>, Failure> {
+    let topics: Vec<_> = rows.iter().filter(|it| it.group.is_none()).map(|it| &it.topic).collect();
+    if topics.is_empty() {
+        return Ok(BTreeSet::new());
+    }
+    let settings = Topics::read(dir)?;
+    let offsets = ConsumerOffsets::read(dir)?;
+    Ok(topics
+        .into_iter()
+        .filter(|it| settings.has_only_broadcasts(it, &offsets))
+        .cloned()
+        .collect())
 }
 
 impl From<GroupBacklog> for BacklogRow {

@@ -60,13 +60,15 @@ def test_jobs_that_no_worker_takes_are_a_problem(page, tmp_path):
         store.consumer("filtered", "mails", filter="old").close()
         store.consumer("partly_paused", ["calls", "texts"]).close()
         store.pause("partly_paused", "texts")
-        for topic in ("mails", "calls", "texts", "faxes"):
+        store.consumer("listeners", "news", mode="broadcasting").close()
+        for topic in ("news", "mails", "calls", "texts", "faxes"):
             store.append(topic, "job", tag="old")
         with store.consumer("filtered", "mails", filter="new"):
             page.goto(address)
             expect(problem(page, "no worker with its filter old for mails")).to_be_visible()
             expect(problem(page, "partly_paused has no worker for calls")).to_be_visible()
             expect(problem(page, "Topic faxes has jobs that wait for a group")).to_be_visible()
+            expect(problem(page, "Topic news has jobs")).to_have_count(0)
 
 
 def test_a_long_job_is_no_problem_but_a_closed_store_with_jobs_is_one(page, tmp_path):

@@ -92,7 +92,9 @@ pub(super) fn find(
     let groups = seen.groups.iter().flat_map(|groups| groups.values());
     let mut of_jobs: Vec<_> = groups.flat_map(|group| of_group(group, condition, seen)).collect();
     if is_job_queue {
-        of_jobs.extend(seen.backlogs.iter().flat_map(|rows| rows.iter()).filter_map(without_group));
+        let rows = seen.backlogs.iter().flat_map(|rows| rows.iter());
+        let rows = rows.filter(|row| !seen.broadcasts.contains(&row.topic));
+        of_jobs.extend(rows.filter_map(without_group));
     }
     // A group that does not work comes before jobs that fail.
     of_jobs.sort_by_key(|problem| problem.state.is_some());

@@ -1,6 +1,6 @@
 //! The store that the page shows, and the fields of a request.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs;
 use std::ops::Range;
 use std::path::PathBuf;
@@ -49,6 +49,8 @@ pub(super) struct Seen {
     pub(super) backlogs: Option<Arc<[BacklogRow]>>,
     /// They are read with the counts.
     pub(super) filters: Arc<Filters>,
+    /// The topics without a group whose messages are broadcasts. They are read with the counts.
+    pub(super) broadcasts: BTreeSet<String>,
     /// In a closed store, when the first scheduled job is due.
     pub(super) first_due_ms: Option<i64>,
     pub(super) survey: Option<Survey>,
@@ -122,6 +124,8 @@ impl Site {
         let backlogs = group_jobs::backlogs(&self.queues()?.reader, None, None)?;
         let filters = Filters::read(&self.queues()?.reader)?;
         self.seen().filters = Arc::new(filters);
+        let broadcasts = group_jobs::broadcasts(&self.dir, &backlogs)?;
+        self.seen().broadcasts = broadcasts;
         self.seen().backlogs = Some(backlogs.into());
         Ok(())
     }
