@@ -650,6 +650,10 @@ class Consumer:
         """Joins the group as another listener with the same options, also in a forked child.
         With `topics`, it takes only these, and changes no other group.
         """
+    def _is_drained(self) -> bool:
+        """After a poll without messages: whether there are none. In a failover, that is not
+        known.
+        """
     def _is_store_shared(self) -> bool:
         """Whether a forked child can use the store."""
     def _is_broadcasting(self) -> bool:
@@ -2144,7 +2148,8 @@ class Store(ReadableStore):
           retention_rule: `age` deletes log files by their age and by the size of the log; age
               or jobs; default age
           keep_unconsumed_hours: With the rule `jobs`: how long the store keeps the messages
-              that wait for a group; at most 8760000 hours; default 720 hours
+              that wait for a group, by default without a limit for jobs; at most 8760000
+              hours; default 8760000 hours
           keep_dead_letters_hours: With the rule `jobs`: how long the store keeps a dead
               letter that is not retried or deleted; at most 8760000 hours; default 720 hours
           file_reserved_time_hours: The age at which a log file expires, by default only with

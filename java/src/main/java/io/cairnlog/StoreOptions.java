@@ -607,8 +607,9 @@ public final class StoreOptions {
     }
 
     /**
-     * With the rule {@code jobs}: how long the store keeps the messages that wait for a group. A
-     * shared store keeps it. At most 8760000 hours; default 720 hours.
+     * With the rule {@code jobs}: how long the store keeps the messages that wait for a group, by
+     * default without a limit for jobs. A shared store keeps it. At most 8760000 hours; default
+     * 8760000 hours.
      */
     public Builder keepUnconsumedHours(int value) {
       return set("keep_unconsumed_hours", value);
