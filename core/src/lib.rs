@@ -165,6 +165,8 @@ pub use job_types::jobs::JobOutcome;
 pub use job_types::jobs::{
     Backlog, GroupBacklog, JobError, JobSet, JobState, SeriesInfo, WorkerInfo,
 };
+#[doc(hidden)]
+pub use job_types::jobs::{JobChange, JobQuery};
 pub use job_types::metrics::OutboxMetrics;
 pub use log_reader::{Entries, LogEntry, LogFile, LogReader};
 #[doc(hidden)]

@@ -27,7 +27,7 @@ use crate::delivery::delay::{DelayQuery, DelayedMessages, Recurrence};
 use crate::delivery::group::{Consumer, ConsumerOptions, GroupProgress, JobInfo, JobPage};
 use crate::delivery::read::WaitFuture;
 use crate::delivery::transaction::{Transaction, TransactionChecker};
-use crate::job_types::jobs::{GroupBacklog, JobQuery, JobState, SeriesInfo, WorkerInfo};
+use crate::job_types::jobs::{GroupBacklog, JobChange, JobQuery, JobState, SeriesInfo, WorkerInfo};
 use crate::options::{Preset, Role};
 use crate::readable::ReadableStore;
 use crate::replication::{BrokerSettings, ReplicationStatus};
@@ -186,6 +186,9 @@ pub(crate) trait Steering {
     /// With `before`, only the jobs that were there when the log ended at this physical offset.
     fn retry_jobs(&self, jobs: JobQuery<'_>, before: Option<u64>) -> Result<u64>;
     fn delete_jobs(&self, jobs: JobQuery<'_>, before: Option<u64>) -> Result<u64>;
+    fn cancel_jobs(&self, jobs: JobQuery<'_>, before: Option<u64>) -> Result<u64>;
+    /// What one of these three would return. It fails for the same arguments, and changes nothing.
+    fn count_changes(&self, jobs: JobQuery<'_>, change: JobChange, before: u64) -> Result<u64>;
     fn forget_filter(&self, group: &str, topic: &str, filter: &str) -> Result<bool>;
     fn unsubscribe(&self, group: &str, topic: &str) -> Result<bool>;
 }

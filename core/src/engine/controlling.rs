@@ -269,7 +269,7 @@ fn is_running(states: &[RecordState]) -> bool {
 
 /// The control record that cancels a job. `None` if the job is finished or of another topic, or if
 /// an earlier control record has asked for the same.
-fn revocation_of(
+pub(super) fn revocation_of(
     table: &Table,
     topic: &str,
     states: &[RecordState],

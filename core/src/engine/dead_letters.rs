@@ -34,7 +34,7 @@ impl Engine {
         let count = match change {
             Change::Retry => letters
                 .retry(groups, &self.writer, which, |jobs| self.leave_letters(group, jobs))?,
-            Change::Delete => letters.delete(groups, which)?,
+            Change::Delete | Change::Cancel => letters.delete(groups, which)?,
         };
         self.save_change()?;
         // Its offset among the dead letters must not bring the group back.

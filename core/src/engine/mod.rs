@@ -22,6 +22,7 @@ mod steering;
 mod succession;
 mod transacting;
 mod waiting;
+mod without_group;
 
 use std::fmt;
 use std::path::Path;

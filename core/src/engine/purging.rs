@@ -86,7 +86,7 @@ impl Engine {
     }
 
     /// The control record that revokes what a topic has now. The caller has the job table.
-    fn begin_purge(&self, topic: &str) -> Result<Revocation> {
+    pub(super) fn begin_purge(&self, topic: &str) -> Result<Revocation> {
         let writer = &self.writer;
         let mut revocation = Revocation::new(topic);
         writer.jobs()?.begin_revocation();

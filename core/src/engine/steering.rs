@@ -9,6 +9,7 @@ use crate::delivery::delay::{deliver_now, skip_run};
 use crate::delivery::group::backlog::Selection;
 use crate::delivery::group::backlog::dead_letters::Which;
 use crate::delivery::group::rules::record::was_there;
+pub(crate) use crate::job_types::jobs::JobChange as Change;
 use crate::job_types::jobs::{JobQuery, JobSet, JobState};
 use crate::jobs::{ANY_JOB, Identity, Job, JobProperties, Revocation, Table, check_id};
 use crate::runtime::error::{Error, Result};
@@ -21,13 +22,6 @@ const CHANGED_PER_BATCH: usize = if cfg!(test) { 3 } else { 256 };
 const SEEN_PER_BATCH: usize = 16 * CHANGED_PER_BATCH;
 /// One control record deletes many retries. So many of them take the room of one cancellation.
 const RETRIES_PER_CHANGE: usize = 32;
-
-/// What a call does with the jobs of a [`JobSet`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Change {
-    Retry,
-    Delete,
-}
 
 /// Rows of the job table, each with its record.
 type Rows = Vec<(Job, MessageView)>;
@@ -77,6 +71,14 @@ impl Steering for Engine {
         self.change_selected(jobs, Change::Delete, false, before.unwrap_or(u64::MAX))
     }
 
+    fn cancel_jobs(&self, jobs: JobQuery<'_>, before: Option<u64>) -> Result<u64> {
+        self.change_selected(jobs, Change::Cancel, false, before.unwrap_or(u64::MAX))
+    }
+
+    fn count_changes(&self, jobs: JobQuery<'_>, change: Change, before: u64) -> Result<u64> {
+        self.change_selected(jobs, change, true, before)
+    }
+
     fn unsubscribe(&self, group: &str, topic: &str) -> Result<bool> {
         self.leave_topic(group, topic)
     }
@@ -106,7 +108,7 @@ impl Engine {
     }
 
     /// Makes what a call has appended durable, and lets the next poll find it.
-    fn publish_changes(&self, log_end_before: u64) -> Result<()> {
+    pub(super) fn publish_changes(&self, log_end_before: u64) -> Result<()> {
         if self.writer.log.files().published() > log_end_before {
             self.flush()?;
         }
@@ -201,6 +203,11 @@ impl Engine {
         let writer = &self.writer;
         self.check_steering()?;
         self.check_change(selection, change)?;
+        let change = if change == Change::Cancel { Change::Delete } else { change };
+        if set == JobSet::Ready && !selection.has_group() {
+            selection.before = began.min(self.commit_appends());
+            return self.delete_without_group(selection, only_counts);
+        }
         let mut for_room = 0;
         if (set, change) == (JobSet::Ready, Change::Delete) && self.lacks_room_to_dispatch() {
             selection.before = began;
@@ -233,7 +240,7 @@ impl Engine {
             (JobSet::Dead, _) => self.change_letters(group, letters, change, selection.before),
             (JobSet::Ready, _) => Ok(0),
             _ if only_counts => self.change_rows(selection, |_, _, _| Ok(())),
-            (_, Change::Delete) => self.delete_rows(selection),
+            (_, Change::Delete | Change::Cancel) => self.delete_rows(selection),
             (_, Change::Retry) => self.change_rows(selection, |table, rows, now_ms| {
                 rows.iter().try_for_each(|(row, message)| {
                     deliver_now(writer, table, *row, &message.record(), now_ms, None)
@@ -326,10 +333,10 @@ impl Engine {
                 format!("{} jobs do not wait", set.name()),
                 "name the state scheduled, retrying or dead",
             ),
-            (JobSet::Running, Change::Delete, _) => {
+            (JobSet::Running, ..) => {
                 ("running jobs cannot be deleted".to_owned(), "cancel each one by its id")
             }
-            (JobSet::Ready, Change::Delete, _) if !self.consumes(group, topic)? => (
+            (JobSet::Ready, ..) if selection.has_group() && !self.consumes(group, topic)? => (
                 format!("group {group} has had no consumer for topic {topic}"),
                 "cancel the jobs, or purge the topic",
             ),
@@ -357,7 +364,7 @@ impl Engine {
                     changes += rows.len();
                     copied_bytes += rows.iter().map(|it| u64::from(it.0.size_bytes)).sum::<u64>();
                 }
-                Change::Delete => {
+                Change::Delete | Change::Cancel => {
                     changes += rows.len() - retries + retries.div_ceil(RETRIES_PER_CHANGE);
                 }
             }

@@ -157,15 +157,21 @@ impl JobSet {
 
 /// The jobs that a caller lists, retries or deletes. Its names are not checked yet.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct JobQuery<'a> {
-    pub(crate) group: &'a str,
-    pub(crate) topic: &'a str,
-    pub(crate) set: JobSet,
+pub struct JobQuery<'a> {
+    /// The group that has them, or [`Self::NO_GROUP`].
+    pub group: &'a str,
+    /// The topic to which they were first appended.
+    pub topic: &'a str,
+    /// Their state.
+    pub set: JobSet,
     /// Only the jobs that have this among their keys.
-    pub(crate) key: Option<&'a str>,
+    pub key: Option<&'a str>,
 }
 
 impl<'a> JobQuery<'a> {
+    /// Selects the jobs that wait for the next group of their topic. No group can have this name.
+    pub const NO_GROUP: &'static str = "(no group)";
+
     pub(crate) fn new(group: &'a str, topic: &'a str, set: JobSet) -> Self {
         Self { group, topic, set, key: None }
     }
@@ -173,6 +179,17 @@ impl<'a> JobQuery<'a> {
     pub(crate) fn with_key(self, key: &'a str) -> Self {
         Self { key: Some(key), ..self }
     }
+}
+
+/// What a call does with the jobs of a [`JobSet`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum JobChange {
+    /// Makes them ready.
+    Retry,
+    /// Deletes them for one group.
+    Delete,
+    /// Like [`Self::Delete`], but also takes scheduled jobs away from other groups.
+    Cancel,
 }
 
 /// Why one attempt of a job has failed.

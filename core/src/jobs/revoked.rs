@@ -76,6 +76,13 @@ impl Revocation {
         self.spared.extend((!offsets.is_empty()).then_some(item));
     }
 
+    /// Adds the jobs of another cancellation, which frees no key and has no running attempts.
+    pub(crate) fn include(&mut self, other: Self) {
+        self.ids.extend(other.ids);
+        self.queued.extend(other.queued);
+        self.spared.extend(other.spared);
+    }
+
     /// The body of the control record. The spared messages take at most half of a log file of this
     /// size.
     pub(crate) fn encode(&self, file_bytes: u64) -> Vec<u8> {

@@ -7,6 +7,7 @@ use crate::collections::{OrderedMap, OrderedSet};
 use crate::delivery::group::backlog::{JobSource, SavedPositions, Selection};
 use crate::delivery::group::{JobInfo, JobPage, has_failed_jobs_of};
 use crate::job_types::jobs::{JobQuery, JobSet, JobState, SeriesInfo, WorkerInfo};
+use crate::jobs::Rule;
 use crate::runtime::error::Result;
 use crate::state::consumer_offsets::check_group;
 
@@ -102,6 +103,34 @@ impl StoreReader {
     /// Those of [`StoreReader::backlog`].
     pub fn series(&self, topic: Option<&str>) -> Result<Vec<SeriesInfo>> {
         self.with_jobs(false, |source| source.series(topic))
+    }
+
+    /// The series that can have no extra run now, because their last one is unfinished and their
+    /// runs must not overlap.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`StoreReader::backlog`].
+    #[doc(hidden)]
+    pub fn busy_series(&self, topic: Option<&str>) -> Result<Vec<SeriesInfo>> {
+        let mut all = self.series(topic)?;
+        all.retain(|series| !series.overlap);
+        if all.is_empty() {
+            return Ok(all);
+        }
+        self.with_jobs(true, |source| {
+            let positions = Arc::new(self.positions()?);
+            source.jobs.set_groups(&positions);
+            source.with_table(|table| {
+                let mut busy = Vec::new();
+                for series in &all {
+                    let key = series.key.as_bytes();
+                    let run = source.jobs.holder(table, &series.topic, Rule::NoOverlap, key)?;
+                    busy.extend(run.map(|_| series.clone()));
+                }
+                Ok(busy)
+            })
+        })
     }
 
     /// Lists the processes that consume for a group, each once; see

@@ -1,7 +1,7 @@
 //! Pauses groups, runs jobs before their time, and retries or deletes the jobs of one topic.
 
 use super::Store;
-use crate::job_types::jobs::{JobQuery, JobSet};
+use crate::job_types::jobs::{JobChange, JobQuery, JobSet};
 use crate::runtime::error::Result;
 #[cfg(doc)]
 use crate::types::status::Status;
@@ -156,31 +156,33 @@ impl Store {
         self.backend().delete_jobs(JobQuery::new(group, topic, set).with_key(key), None)
     }
 
-    /// Like [`Store::retry_jobs_with_key`], with an optional key. It changes only the jobs that
-    /// were there when the log ended at `before`, as for a question that has named them.
+    /// Like [`Store::retry_jobs_with_key`] and [`Store::delete_jobs_with_key`]. It changes only the
+    /// jobs that were there when the log ended at `before`, as for a question that has named them.
+    ///
+    /// Ready jobs without a group are cancelled, so that no later group gets them.
     #[doc(hidden)]
-    pub fn retry_jobs_before(
+    pub fn change_jobs(
         &self,
-        group: &str,
-        topic: &str,
-        set: JobSet,
-        key: Option<&str>,
+        jobs: JobQuery<'_>,
+        change: JobChange,
         before: Option<u64>,
     ) -> Result<u64> {
-        self.backend().retry_jobs(JobQuery { group, topic, set, key }, before)
+        match change {
+            JobChange::Retry => self.backend().retry_jobs(jobs, before),
+            JobChange::Delete => self.backend().delete_jobs(jobs, before),
+            JobChange::Cancel => self.backend().cancel_jobs(jobs, before),
+        }
     }
 
-    /// Like [`Store::retry_jobs_before`], for a deletion.
+    /// What [`Store::change_jobs`] would return now. It changes nothing.
     #[doc(hidden)]
-    pub fn delete_jobs_before(
+    pub fn count_changes(
         &self,
-        group: &str,
-        topic: &str,
-        set: JobSet,
-        key: Option<&str>,
+        jobs: JobQuery<'_>,
+        change: JobChange,
         before: Option<u64>,
     ) -> Result<u64> {
-        self.backend().delete_jobs(JobQuery { group, topic, set, key }, before)
+        self.backend().count_changes(jobs, change, before.unwrap_or(u64::MAX))
     }
 
     /// Lets a group forget a filter that it has had for a topic, as the consumer option

@@ -38,6 +38,7 @@ mod job_rollback;
 mod job_succession;
 mod job_table;
 mod job_without_group;
+mod jobs_without_group;
 mod key_limits;
 mod lag;
 mod letter_case;

@@ -8,7 +8,7 @@ use cairnlog_log::RemovedFiles;
 use super::Cluster;
 use crate::backend::{Controlling, Listing, Maintaining, ResultLookup, Results, Steering};
 use crate::delivery::group::{JobInfo, JobPage};
-use crate::job_types::jobs::{JobQuery, JobState, SeriesInfo, WorkerInfo};
+use crate::job_types::jobs::{JobChange, JobQuery, JobState, SeriesInfo, WorkerInfo};
 use crate::options::{Preset, Role};
 use crate::replication::{BrokerSettings, ReplicationStatus};
 use crate::runtime::error::{Result, unsupported};
@@ -99,6 +99,14 @@ impl Steering for Cluster {
 
     fn delete_jobs(&self, _: JobQuery<'_>, _: Option<u64>) -> Result<u64> {
         self.refuse("delete_jobs")
+    }
+
+    fn cancel_jobs(&self, _: JobQuery<'_>, _: Option<u64>) -> Result<u64> {
+        self.refuse("cancel_jobs")
+    }
+
+    fn count_changes(&self, _: JobQuery<'_>, _: JobChange, _: u64) -> Result<u64> {
+        self.refuse("count_changes")
     }
 
     fn forget_filter(&self, _: &str, _: &str, _: &str) -> Result<bool> {

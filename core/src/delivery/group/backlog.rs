@@ -47,7 +47,6 @@ use crate::indexes::consume_queue::ConsumeQueues;
 use crate::job_types::jobs::{Backlog, GroupBacklog};
 use crate::jobs::{Job, Jobs};
 use crate::runtime::error::Result;
-use crate::state::OffsetSet;
 use crate::state::Topics;
 use crate::state::consumer_offsets::check_group;
 use crate::types::names::{
@@ -144,9 +143,7 @@ impl JobSource<'_> {
                 |topic: &String| !consumed.contains(&topic) || offsets.has_waiting_leftovers(topic);
             for topic in all.into_iter().filter(|topic| awaits_group(topic) && has_jobs(topic)) {
                 let position = |(queue_id, range): (i32, Range<u64>)| {
-                    let waiting = offsets.waiting_for_group(topic, queue_id, range.clone());
-                    let done = OffsetSet::from(range).difference(&waiting);
-                    (queue_id, Consumed::without_consumers(&done))
+                    (queue_id, Consumed::for_next_group(offsets, topic, queue_id, range))
                 };
                 let queues = contents.ranges(topic).map(position).collect();
                 let mut row =

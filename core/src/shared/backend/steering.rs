@@ -47,9 +47,6 @@ impl Shared {
         let ask = self.ask_about_groups()?;
         let began = end.map_or_else(|| self.log_end(), Ok)?;
         let call = || ask.change_jobs(jobs, change, began);
-        if end.is_some() {
-            return until_answered(call);
-        }
         let before = ask.count_changes(jobs, change, began)?;
         if let Outcome::Answered(count) = call()? {
             return Ok(count);
@@ -89,6 +86,14 @@ impl Steering for Shared {
 
     fn delete_jobs(&self, jobs: JobQuery<'_>, before: Option<u64>) -> Result<u64> {
         self.change_jobs(jobs, Change::Delete, before)
+    }
+
+    fn cancel_jobs(&self, jobs: JobQuery<'_>, before: Option<u64>) -> Result<u64> {
+        self.change_jobs(jobs, Change::Cancel, before)
+    }
+
+    fn count_changes(&self, jobs: JobQuery<'_>, change: Change, before: u64) -> Result<u64> {
+        self.ask_about_groups()?.count_changes(jobs, change, before)
     }
 
     fn forget_filter(&self, group: &str, topic: &str, filter: &str) -> Result<bool> {

@@ -49,7 +49,7 @@ structs! {
 }
 
 choices! {
-    Change { Retry, Delete }
+    Change { Retry, Delete, Cancel }
     JobSet { Ready, Running, Scheduled, Retrying, Dead }
     JobState { Unknown, Scheduled, Ready, Running, Finished, Dead, Cancelled }
     TransactionAnswer { Commit, Rollback, Unknown }

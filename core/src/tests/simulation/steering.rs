@@ -5,7 +5,7 @@ use super::model::{Attempt, Between, Done, Source, State};
 use super::plan::{GROUPS, KEYS, SUBSCRIPTIONS, Set, TOPICS, groups_of};
 use super::run::Run;
 use super::time::{Keeps, Window};
-use crate::{Backlog, JobInfo, JobState, Status, Store};
+use crate::{Backlog, Filter, GroupBacklog, JobChange, JobInfo, JobQuery, JobState, Status, Store};
 
 /// Whether a call has refused its arguments. Any other error is a failure.
 fn is_refused<T>(result: &crate::Result<T>) -> bool {
@@ -138,6 +138,20 @@ impl Run {
         })
     }
 
+    /// `None` if the change would be refused.
+    fn count_changes(
+        &self,
+        group: usize,
+        topic: usize,
+        set: Set,
+        key: Option<usize>,
+        change: JobChange,
+    ) -> Option<u64> {
+        let key = key.map(|key| KEYS[key]);
+        let jobs = JobQuery { group: GROUPS[group], topic: TOPICS[topic], set, key };
+        self.caller().count_changes(jobs, change, None).ok()
+    }
+
     pub(super) fn call_retry_jobs(
         &self,
         group: usize,
@@ -163,7 +177,13 @@ impl Run {
         if set == Set::Dead {
             return self.retry_dead_letters(group, Some(topic), key);
         }
+        let named = self.count_changes(group, topic, set, key, JobChange::Retry);
         let outcome = self.call_retry_jobs(group, topic, set, key);
+        ensure!(
+            named == outcome.as_ref().ok().copied(),
+            "a dry run differs",
+            "{named:?} {outcome:?}"
+        );
         if matches!(set, Set::Ready | Set::Running) {
             ensure!(is_refused(&outcome), "jobs that do not wait are retried", "{outcome:?}");
             return Ok(());
@@ -195,12 +215,18 @@ impl Run {
             return Ok(());
         }
         self.store().dispatch_all()?;
+        let named = self.count_changes(group, topic, set, key, JobChange::Delete);
         let outcome = match key {
             Some(key) => {
                 self.caller().delete_jobs_with_key(GROUPS[group], TOPICS[topic], set, KEYS[key])
             }
             None => self.caller().delete_jobs(GROUPS[group], TOPICS[topic], set),
         };
+        ensure!(
+            named == outcome.as_ref().ok().copied(),
+            "a dry run differs",
+            "{named:?} {outcome:?}"
+        );
         let has_begun = |group| self.model.begun.contains(&(group, topic));
         let must_refuse = match set {
             Set::Running => true,
@@ -286,6 +312,41 @@ impl Run {
         let progress = copy.group_progress(GROUPS[group])?;
         let is_listed = progress.iter().any(|queue| queue.topic == TOPICS[topic]);
         ensure!(!is_listed, "unsubscribe leaves a position", "{progress:?}");
-        Ok(())
+        delete_without_group(&copy, TOPICS[topic])
     }
+}
+
+/// The jobs that wait for a group are counted, listed and deleted alike. No group loses a job, and
+/// a later one gets none that no other group has.
+fn delete_without_group(store: &Store, topic: &str) -> Checked {
+    let ids = |group: &str| -> crate::Result<Vec<String>> {
+        store.jobs(group, topic, Set::Ready).map(|job| job.map(|job| job.id)).collect()
+    };
+    let counts = || -> Checked<(Vec<_>, Vec<_>)> {
+        let rows = store.backlogs()?.into_iter().filter(|row| row.topic == topic);
+        Ok(rows.partition(|row| row.group.is_some()))
+    };
+    let (of_groups, waiting) = counts()?;
+    let expected: u64 = waiting.iter().map(|row| row.counts.ready).sum();
+    let listed = ids(JobQuery::NO_GROUP)?;
+    let jobs = JobQuery::new(JobQuery::NO_GROUP, topic, Set::Ready);
+    let named = store.count_changes(jobs, JobChange::Delete, None)?;
+    let deleted = store.change_jobs(jobs, JobChange::Delete, None)?;
+    let found = [listed.len() as u64, named, deleted];
+    ensure!(found == [expected; 3], "jobs without a group count wrong", "{found:?} {waiting:?}");
+    let (after, left) = counts()?;
+    ensure!(left.iter().all(|it| it.counts.ready == 0), "jobs without a group stay", "{left:?}");
+    // The jobs that its filters will skip count as ready in a group.
+    let offsets = &store.engine().all_groups()?.offsets;
+    let loses = |was: &GroupBacklog| {
+        let filters = offsets.known_filters(was.group.as_deref().unwrap_or_default(), topic);
+        (filters.is_empty() || filters.iter().any(Filter::is_all)) && !after.contains(was)
+    };
+    ensure!(!of_groups.iter().any(loses), "a group loses jobs", "{of_groups:?} {after:?}");
+    if of_groups.iter().all(|row| row.counts.unfinished() == 0) {
+        let later = ids("later")?;
+        let is_right = listed.iter().all(|id| !later.contains(id));
+        ensure!(is_right, "a later group gets a deleted job", "{listed:?} {later:?}");
+    }
+    Ok(())
 }

@@ -162,7 +162,7 @@ impl JobSource<'_> {
                 Box::new(contents.physical_offsets(&part.topic, part.queue_id, later));
             queues.push((Some(part), offsets.peekable()));
         }
-        if selection.set == JobSet::Ready {
+        if selection.set == JobSet::Ready && selection.has_group() {
             let adopted = self.moved_for_new_group(positions, selection.group, selection.topic)?;
             let copies: OrderedSet<_> = adopted.iter().map(|job| job.copy.get()).collect();
             let offsets: Offsets<'_> =

@@ -32,6 +32,17 @@ impl Consumed {
         Self { done: done.runs().collect(), running: Vec::new(), failed: Vec::new() }
     }
 
+    /// Only those messages of a queue are unfinished that wait for the next group.
+    pub(super) fn for_next_group(
+        offsets: &ConsumerOffsets,
+        topic: &str,
+        queue_id: i32,
+        range: Range<u64>,
+    ) -> Self {
+        let waiting = offsets.waiting_for_group(topic, queue_id, range.clone());
+        Self::without_consumers(&OffsetSet::from(range).difference(&waiting))
+    }
+
     pub(super) fn is_running(&self, offset: u64) -> bool {
         let after = self.running.partition_point(|run| run.end <= offset);
         self.running.get(after).is_some_and(|run| run.start <= offset)

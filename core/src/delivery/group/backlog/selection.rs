@@ -7,7 +7,7 @@ use std::str::FromStr;
 use cairnlog_log::MessageView;
 use cairnlog_log::internals::{check_topic, find_at};
 
-use super::{Contents, JobSource, Positions, without};
+use super::{Consumed, Contents, JobSource, Positions, without};
 use crate::delivery::group::registry::groups::Groups;
 use crate::delivery::group::rules::record::{
     first_topic, has_failed_jobs_of, queue_offsets, snoozes_of, topics_with_jobs, was_there,
@@ -82,7 +82,16 @@ impl<'a> Selection<'a> {
             return Err(Error::new(Status::InvalidArgument, "no job can have this key")
                 .expected("one key, without spaces", format!("{key:?}")));
         }
-        Ok(Self { key, ..Self::new(group, topic, set)? })
+        let selection = Self { key, ..Self::unchecked(group, topic, set) };
+        if selection.has_group() {
+            check_group(group)?;
+        }
+        check_topic(topic).map(|()| selection)
+    }
+
+    /// False for the jobs that wait for the next group of their topic.
+    pub(crate) fn has_group(&self) -> bool {
+        self.group != JobQuery::NO_GROUP
     }
 
     /// Whether a job has the selected key. Each job has it if no key is selected.
@@ -123,7 +132,11 @@ impl<'a> Selection<'a> {
                 if !self.can_be_in(&topic, ordered_topic.as_deref()) {
                     continue;
                 }
-                let consumed = positions.consumed(self.group, &topic, queue_id);
+                let consumed = if self.has_group() {
+                    positions.consumed(self.group, &topic, queue_id)
+                } else {
+                    Consumed::for_next_group(positions.offsets(), &topic, queue_id, range.clone())
+                };
                 let running = consumed.running;
                 let failed = consumed.failed;
                 let has_retries = is_mixed && ordered_topic.is_none();
@@ -251,6 +264,17 @@ impl<'a> Selection<'a> {
         };
         let end = queue.first_from(self.before)?;
         Ok(without(part.ranges.clone(), std::slice::from_ref(&(end..u64::MAX))))
+    }
+
+    /// Whether the queues of the topic have got a message since the change began.
+    pub(crate) fn has_later_jobs(&self, source: JobSource<'_>) -> Result<bool> {
+        let contents = Contents::read(source, Some(vec![self.topic.to_owned()]))?;
+        for (queue_id, range) in contents.ranges(self.topic) {
+            if contents.first_from(self.topic, queue_id, range.clone(), self.before)? < range.end {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Counts the selected jobs that wait in queues, and marks them as done if `skips` is set. With
