@@ -267,7 +267,7 @@ pub(crate) struct Cat {
     /// Start at this store time, for example 2026-12-18 or "1h ago"
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = parse_time)]
     pub(crate) from_time: Option<i64>,
-    /// Leave out messages with a later store time; a date includes the whole day
+    /// Leave out messages with a later store time; 14:39 includes that minute, and a date that day
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = parse_end_time,
           conflicts_with = "follow")]
     pub(crate) to_time: Option<i64>,
@@ -360,7 +360,7 @@ pub(crate) struct Query {
     #[arg(long, value_name = "TIME", default_value_t = 0, hide_default_value = true,
           allow_hyphen_values = true, value_parser = parse_time)]
     pub(crate) begin: i64,
-    /// Latest store time; a date includes the whole day
+    /// Latest store time; 14:39 includes that minute, and a date that day
     #[arg(long, value_name = "TIME", default_value_t = i64::MAX, hide_default_value = true,
           allow_hyphen_values = true, value_parser = parse_end_time)]
     pub(crate) end: i64,

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::thread;
 use std::time::Duration;
 
-use cairnlog::{ConsumerOffsets, LogReader, Status, Store, StoreOptions, StoreReader};
+use cairnlog::{ConsumerOffsets, LogReader, Preset, Status, Store, StoreOptions, StoreReader};
 
 use crate::failure::Failure;
 use crate::log_alone;
@@ -113,6 +113,10 @@ pub(crate) fn keep_log_alone(store: &Path, options: &mut StoreOptions) -> cairnl
 /// is damaged.
 fn inheriting(store: &Path, options: &StoreOptions) -> StoreOptions {
     Store::options_in_effect(store, options).unwrap_or_else(|_| options.clone())
+}
+
+pub(crate) fn is_job_queue(store: &Path, options: &StoreOptions) -> bool {
+    inheriting(store, options).preset == Preset::Jobs
 }
 
 /// Opens a store for reading by queue. Other processes may write to it.

@@ -74,7 +74,7 @@ impl Output {
         self.columns.map_or(Ok(()), |columns| self.line(columns))
     }
 
-    /// Writes a row. A line of text has only those fields of the row that have a column.
+    /// Writes a row. As text, it is one line, with only those fields that have a column.
     pub(crate) fn row(&mut self, row: &impl Serialize) -> Outcome {
         let Some(columns) = self.columns else {
             return self.json(row);
@@ -83,7 +83,7 @@ impl Output {
         let is_terminal = self.is_terminal;
         let fields = columns.split(' ').map(|name| match row.get(name) {
             Some(Value::String(text)) if is_terminal => printable::name(text),
-            Some(Value::String(text)) => text.clone(),
+            Some(Value::String(text)) => printable::one_line(text),
             Some(Value::Null) | None => "-".to_owned(),
             Some(value) => value.to_string(),
         });

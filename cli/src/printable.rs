@@ -36,7 +36,14 @@ pub(crate) fn lines(bytes: &[u8]) -> String {
     shown
 }
 
-/// The same for JSON, which writes control codes above 0x7e as they are.
+/// Text for a row that a program reads. Each character at which that may end a line is a space.
+pub(crate) fn one_line(text: &str) -> String {
+    let ends_line =
+        |it| matches!(it, '\n'..='\r' | '\x1c'..='\x1e' | '\u{85}' | '\u{2028}' | '\u{2029}');
+    text.replace(ends_line, " ")
+}
+
+/// Like [`name`] for JSON, which writes control codes above 0x7e as they are.
 pub(crate) fn json(text: &str) -> String {
     let mut shown = String::with_capacity(text.len());
     for character in text.chars() {

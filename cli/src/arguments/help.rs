@@ -25,8 +25,8 @@ is the time of its append.
 
 Output: In scripts, use --json. Errors, warnings and summaries on standard error begin with \
 \"cairnlog:\". A terminal gets control codes as text, such as \\u{1b}, and a pipe or a file gets \
-every byte as it is. A command fails if a standard stream that it needs is closed (>&-); use \
-/dev/null instead.
+every byte as it is. Only in a table, a line break becomes a space. A command fails if a standard \
+stream that it needs is closed (>&-); use /dev/null instead.
 
 A store without queues, such as one of cairnlog-lite, gets them only from a command that has work \
 for them, which then says so. If --conf names consume_queue_enable, that decides.

@@ -21,6 +21,8 @@ pub(crate) struct Jobs {
     #[arg(short, long)]
     pub(crate) topic: Option<String>,
     /// List the jobs that are ready, running, scheduled, retrying or dead
+    ///
+    /// Without --group, these are the ready or scheduled jobs that wait for a group.
     #[arg(short, long, group = "which", value_parser = parse_state)]
     pub(crate) state: Option<JobSet>,
     /// List, retry or delete only the jobs of --state that have this key
@@ -62,13 +64,16 @@ pub(crate) struct Jobs {
     #[arg(long, group = "change", visible_alias = "run-now")]
     pub(crate) retry: bool,
     /// Delete the jobs of --state, or the dead letter of --id
+    ///
+    /// Without --group, this deletes the jobs of --topic that wait for a group. No later group gets
+    /// them, and their unique keys are free.
     #[arg(long, group = "change")]
     pub(crate) delete: bool,
-    /// Cancel the job of --id in all groups, also if it is running
+    /// Cancel the job of --id in all groups, also if it is running, or those of --state scheduled
     ///
-    /// If the job is the next run of a series, the series ends. At a terminal, the command asks
-    /// first.
-    #[arg(long, group = "change", requires = "id", conflicts_with = "state")]
+    /// If the job of --id is the next run of a series, the series ends. At a terminal, the command
+    /// asks first. With --state, series stay, and a retry ends only for its group.
+    #[arg(long, group = "change", requires = "which")]
     pub(crate) cancel: bool,
     /// Skip the run of --id, and let its series continue
     #[arg(long, group = "change", requires = "id", conflicts_with = "state")]

@@ -72,13 +72,13 @@ fn in_units_of(unit_ms: u64, text: &str) -> Option<u64> {
     })
 }
 
-/// Parses a time. If it is a day or a second, returns its first millisecond.
+/// Parses a time, and returns the first millisecond of its last unit, such as a day or a minute.
 pub(crate) fn parse_time(text: &str) -> Result<i64, String> {
     milliseconds_of(text).map(|(first, _)| first)
 }
 
-/// Parses a time. If it is a day or a second, returns its last millisecond. The largest number
-/// means no end.
+/// Parses a time, and returns the last millisecond of its last unit. The largest number means no
+/// end.
 pub(crate) fn parse_end_time(text: &str) -> Result<i64, String> {
     if text.parse() == Ok(i64::MAX) {
         return Ok(i64::MAX);
@@ -93,7 +93,7 @@ fn milliseconds_of(text: &str) -> Result<(i64, i64), String> {
     let text = text.strip_prefix('@').unwrap_or(text);
     let found = match text.parse() {
         Ok(number) => number_of(number),
-        Err(_) => date_of(text).or_else(|| moment_of(text).map(|time| (time, time))),
+        Err(_) => date_of(text).or_else(|| span_of(text)),
     };
     found.ok_or_else(|| {
         "expected a time, for example 2026-12-18, \"2026-12-18 12:00\", \"1h ago\", or the seconds \
@@ -118,7 +118,7 @@ fn number_of(number: u64) -> Option<(i64, i64)> {
         10 if number > Timestamp::now().as_second() && as_date_and_time().is_some() => None,
         10 => Some((number * 1000, number * 1000 + 999)),
         13 => Some((number, number)),
-        14 => as_date_and_time().map(|time| (time, time)),
+        14 => as_date_and_time().map(|time| (time, time + 999)),
         _ => None,
     }
 }
@@ -153,24 +153,46 @@ fn local(time: DateTime) -> Option<i64> {
 }
 
 pub(super) fn moment_of(text: &str) -> Option<i64> {
+    span_of(text).map(|(first, _)| first)
+}
+
+/// The first and the last millisecond of a time that is no day.
+fn span_of(text: &str) -> Option<(i64, i64)> {
     let written = text.replace('/', "-");
-    let moment = if text == "now" {
-        Timestamp::now()
+    let (first, unit_ms) = if text == "now" {
+        (Timestamp::now().as_millisecond(), 1)
     } else if let Ok(moment) = written.parse::<Timestamp>() {
-        moment
+        (moment.as_millisecond(), last_unit_ms(text))
     } else if let Ok(time) = written.parse::<DateTime>() {
-        return local(time);
+        (local(time)?, last_unit_ms(text))
     } else if let Ok(time) = written.parse::<Time>() {
-        return local(ZonedDateTime::now().date().to_datetime(time));
+        (local(ZonedDateTime::now().date().to_datetime(time))?, last_unit_ms(text))
     } else if text.find('.') == Some(10) {
         // Seconds with a fraction, as Python's time.time() prints them.
-        return text.parse::<f64>().ok().map(|seconds| (seconds * 1000.0) as i64);
+        ((text.parse::<f64>().ok()? * 1000.0) as i64, fraction_unit_ms(text.len() - 11))
     } else {
         // Users ask for messages that are already stored, so "1h" means "1h ago".
         let distance = parse_duration(text.strip_suffix(" ago").unwrap_or(text)).ok()?;
-        Timestamp::now().checked_sub(distance).ok()?
+        (Timestamp::now().checked_sub(distance).ok()?.as_millisecond(), 1)
     };
-    Some(moment.as_millisecond())
+    Some((first, first.saturating_add(unit_ms - 1)))
+}
+
+/// The length of the last unit of a time of day, which can have a date and a zone.
+fn last_unit_ms(text: &str) -> i64 {
+    let text = text.split_once('[').map_or(text, |(time, _)| time);
+    let time = text.split_once(['T', 't', ' ']).map_or(text, |(_, time)| time);
+    let without_zone = time.bytes().take_while(|byte| !b"+-Zz".contains(byte));
+    match without_zone.filter(u8::is_ascii_digit).count() {
+        0..4 => 3_600_000,
+        4..6 => 60_000,
+        digits => fraction_unit_ms(digits - 6),
+    }
+}
+
+/// The same for a second with so many digits after its point.
+fn fraction_unit_ms(digits: usize) -> i64 {
+    [1000, 100, 10].get(digits).copied().unwrap_or(1)
 }
 
 /// Where a new group starts to consume.
@@ -230,7 +252,7 @@ mod tests {
     fn dates_are_local_unless_they_name_their_zone() {
         let zoned = times("2026-12-18T12:00:00+02:00");
         assert_eq!(zoned.0, "2026-12-18T10:00:00Z");
-        assert_eq!(times("2026-12-18 10:00Z"), zoned);
+        assert_eq!(times("2026-12-18 10:00:00Z"), zoned);
         let at =
             |hour, minute| local(jiff::civil::date(2026, 12, 18).at(hour, minute, 0, 0)).unwrap();
         for text in [
@@ -249,6 +271,27 @@ mod tests {
         for text in ["2026-12-18", "2026/12/18", "20261218"] {
             assert_eq!(parse_time(text), Ok(at(0, 0)), "{text}");
             assert_eq!(parse_end_time(text), Ok(at(0, 0) + 86_400_000 - 1), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_time_includes_all_of_its_last_unit() {
+        for (text, unit_ms) in [
+            ("2026-12-18T14", 3_600_000),
+            ("14:39", 60_000),
+            ("14:39:00", 1000),
+            ("14:39:00.5", 100),
+            ("14:39:00.000", 1),
+            ("2026-12-18 14:39", 60_000),
+            ("20261218T1439", 60_000),
+            ("2026-12-18T14:39+02:00", 60_000),
+            ("2026-12-18T14:39:07Z", 1000),
+            ("20261218143900", 1000),
+            ("1797937282.25", 10),
+            ("1h ago", 1),
+        ] {
+            let (first, last) = milliseconds_of(text).unwrap();
+            assert_eq!(last + 1 - first, unit_ms, "{text}");
         }
     }
 

@@ -111,14 +111,7 @@ pub(super) fn write_dead_letters(
             topic,
             store_timestamp: record.store_timestamp_ms(),
             attempts: record.reconsume_times(),
-            error: record.property(PROPERTY_ERROR).map(|error| {
-                if command.json {
-                    error.into_owned()
-                } else {
-                    // A row is one line.
-                    error.replace(['\n', '\r'], " ")
-                }
-            }),
+            error: record.property(PROPERTY_ERROR).map(Into::into),
             body: &String::from_utf8_lossy(&record.content()?),
         })?;
     }

@@ -307,7 +307,7 @@ fn record_line(record: &RecordView<'_>) -> String {
         "{} {} {} {} {} {} {} {}",
         record.physical_offset(),
         record.size_bytes(),
-        record.topic(),
+        record.topic().escape_debug(),
         record.queue_id(),
         record.queue_offset(),
         record.store_timestamp_ms(),

@@ -15,6 +15,13 @@ pub(super) fn local(ms: i64) -> Option<String> {
     Some(time.strftime("%Y-%m-%dT%H:%M:%S%:z").to_string())
 }
 
+/// The local time for a sentence, as the page shows it.
+pub(super) fn readable_time(ms: i64) -> String {
+    let local = |time: Timestamp| time.to_zoned_datetime(TimeZone::system());
+    let text = |time| local(time).strftime("%Y-%m-%d %H:%M:%S").to_string();
+    Timestamp::from_millisecond(ms).map_or_else(|_| ms.to_string(), text)
+}
+
 pub(super) fn counts(backlog: &BacklogRow) -> Value {
     let mut row = json!(backlog);
     row["oldest_ready_seconds"] = json!(backlog.oldest_ready_age.as_secs());

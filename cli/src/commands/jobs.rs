@@ -2,10 +2,13 @@
 
 use std::path::Path;
 
-use cairnlog::{GroupBacklog, JobInfo, JobSet, Store, StoreHandle, StoreOptions, StoreReader};
+use cairnlog::{
+    GroupBacklog, JobChange, JobInfo, JobSet, Store, StoreHandle, StoreOptions, StoreReader,
+};
 use serde_json::{Value, json};
 
 use super::filters::{self, Filters};
+use super::job_question::Question;
 use super::job_selection::JobSelection;
 use super::steering::{self, Change};
 use super::{job_report, job_row};
@@ -64,12 +67,30 @@ fn topics_of(
     Ok(topics)
 }
 
+/// The topics with jobs that wait for a group, or one of them. Fails if that one has a group or no
+/// jobs.
+fn topics_without_group(all: &[GroupBacklog], topic: Option<&str>) -> Result<Vec<String>, Failure> {
+    let is_meant = |row: &&GroupBacklog| topic.is_none_or(|topic| row.topic == topic);
+    let waiting = all.iter().filter(is_meant).filter(|row| row.group.is_none());
+    let topics: Vec<_> = waiting.map(|row| row.topic.clone()).collect();
+    match (all.iter().find(is_meant), topic) {
+        _ if !topics.is_empty() => Ok(topics),
+        (None, Some(topic)) => Err(Failure::Failed(format!("topic {topic} has no jobs"))),
+        (None, None) => Ok(topics),
+        (Some(_), _) => Err(Failure::Usage("wrong usage: these jobs need --group".to_owned())),
+    }
+}
+
 pub(crate) fn run(command: &Jobs, options: &StoreOptions) -> Outcome {
-    if let Some(change) = change_of(command)? {
+    if let Some(change) = change_of(command, options)? {
         return make(command, options, change);
     }
-    let group = || needed(&command.group, "--state and --id need --group");
-    let group = (command.id.is_some() || command.state.is_some()).then(group).transpose()?;
+    let group = || needed(&command.group, "--id and this --state need --group");
+    let group = if command.id.is_some() || command.state.is_some_and(needs_group) {
+        Some(group()?)
+    } else {
+        command.state.and(command.group.as_deref())
+    };
     let asks_leader = group.is_some() || command.workers;
     let store = source(&command.dir, options, asks_leader)?;
     let mut output = Output::new();
@@ -82,9 +103,7 @@ pub(crate) fn run(command: &Jobs, options: &StoreOptions) -> Outcome {
         (Some(group), Some(id), _) => {
             print_job(command, options, &store, &filters()?, &mut output, group, id)
         }
-        (Some(group), _, Some(set)) => {
-            print_jobs(command, &store, &filters()?, &mut output, group, set)
-        }
+        (group, _, Some(set)) => print_jobs(command, &store, &filters()?, &mut output, group, set),
         _ if command.filters => print_filters(command, &store, &mut output),
         _ if command.series => print_series(command, &store, &mut output),
         _ if command.workers => print_workers(command, &store, &mut output),
@@ -97,7 +116,12 @@ fn needed<'a>(value: &'a Option<String>, rule: &str) -> Result<&'a str, Failure>
     value.as_deref().ok_or_else(|| Failure::Usage(format!("wrong usage: {rule}")))
 }
 
-fn change_of(command: &Jobs) -> Result<Option<Change<'_>>, Failure> {
+/// Whether only a group can have such jobs.
+fn needs_group(set: JobSet) -> bool {
+    !matches!(set, JobSet::Ready | JobSet::Scheduled)
+}
+
+fn change_of<'a>(command: &'a Jobs, options: &StoreOptions) -> Result<Option<Change<'a>>, Failure> {
     let rule = "--retry and --delete need --group with --id, or with --topic and --state";
     let group = || needed(&command.group, rule);
     let topic = || needed(&command.topic, rule);
@@ -112,18 +136,30 @@ fn change_of(command: &Jobs) -> Result<Option<Change<'_>>, Failure> {
         (_, Some(id), _) if command.retry => Change::RetryOne(group()?, id),
         (_, Some(id), _) => Change::DeleteDeadLetter(group()?, id),
         (.., Some(set)) => {
-            let key = command.key.as_deref();
-            let jobs = JobSelection { group: group()?, topic: topic()?, set, key, before: None };
-            if command.retry { Change::Retry(jobs) } else { Change::Delete(jobs) }
+            let how = match (command.retry, command.cancel) {
+                (true, _) => JobChange::Retry,
+                (_, false) => JobChange::Delete,
+                _ if set == JobSet::Scheduled => JobChange::Cancel,
+                _ => {
+                    let rule = "wrong usage: --cancel needs --id, or --state scheduled";
+                    return Err(Failure::Usage(rule.to_owned()));
+                }
+            };
+            let group = if needs_group(set) { Some(group()?) } else { command.group.as_deref() };
+            let jobs = JobSelection::new(group, topic()?, set, command.key.as_deref());
+            Change::All(how, jobs.named_for(&command.dir, options))
         }
         _ => return Err(Failure::Usage(format!("wrong usage: {rule}"))),
     }))
 }
 
 fn make(command: &Jobs, options: &StoreOptions, mut change: Change<'_>) -> Outcome {
-    if let Change::Retry(jobs) | Change::Delete(jobs) = change {
+    if let Change::All(_, jobs) = change {
         let all = source(&command.dir, options, false)?.backlogs()?;
-        topics_of(&all, jobs.group, Some(jobs.topic))?;
+        match jobs.group {
+            Some(group) => topics_of(&all, group, Some(jobs.topic)),
+            None => topics_without_group(&all, Some(jobs.topic)),
+        }?;
     }
     if let Change::Cancel(id) = change
         && !Store::is_cluster(&command.dir)
@@ -133,12 +169,15 @@ fn make(command: &Jobs, options: &StoreOptions, mut change: Change<'_>) -> Outco
         report("the job is the next run of a series, so this ends the series; --skip would not");
         return make(command, options, Change::EndSeries(&run.topic, &key, id));
     }
-    let mut named = Named::default();
-    if matches!(change, Change::ForgetFilter(..) | Change::Delete(..) | Change::EndSeries(..)) {
+    let mut named = Question::default();
+    if let Change::ForgetFilter(..)
+    | Change::All(JobChange::Delete | JobChange::Cancel, _)
+    | Change::EndSeries(..) = change
+    {
         named = confirm(&command.dir, options, change, command.yes)?;
     }
     let done = with_store(&command.dir, options, |store| {
-        if let Change::Delete(jobs) = &mut change {
+        if let Change::All(_, jobs) = &mut change {
             jobs.before = named.log_end;
             jobs.check_none_is_ready(store, &named.running_ids)?;
         }
@@ -151,32 +190,20 @@ fn look_up(dir: &Path, options: &StoreOptions, id: &str) -> Result<Option<JobInf
     Ok(source(dir, options, true)?.job(steering::ANY_GROUP, id)?)
 }
 
-/// What limits a deletion to the jobs that its question has named.
-#[derive(Default)]
-pub(super) struct Named {
-    log_end: Option<u64>,
-    running_ids: Vec<String>,
-}
-
 /// Asks at a terminal before jobs are lost.
 pub(super) fn confirm(
     dir: &Path,
     options: &StoreOptions,
     change: Change<'_>,
     is_sure: bool,
-) -> Result<Named, Failure> {
-    if is_sure || !question::can_ask() {
-        return Ok(Named::default());
+) -> Result<Question, Failure> {
+    // A cluster refuses these changes.
+    if is_sure || !question::can_ask() || Store::is_cluster(dir) {
+        return Ok(Question::default());
     }
-    let reader = (!Store::is_cluster(dir)).then(|| open::queues(dir, options)).transpose()?;
-    let log_end = reader.as_ref().map(|reader| reader.max_offset().get());
-    let running_ids = match (change, &reader) {
-        (Change::Delete(jobs), Some(reader)) => jobs.running_ids(reader)?,
-        _ => Vec::new(),
-    };
-    let effect = reader.map_or_else(|| Ok(change.effect()), |it| change.effect_with_count(&it))?;
-    if question::ask(&format!("{effect} Continue?"))? {
-        return Ok(Named { log_end, running_ids });
+    let asked = Question::about(change, dir, options)?;
+    if question::ask(&format!("{} Continue?", asked.text))? {
+        return Ok(asked);
     }
     Err(Failure::Failed("nothing was deleted".to_owned()))
 }
@@ -245,21 +272,23 @@ fn print_jobs(
     store: &StoreHandle,
     filters: &Filters,
     output: &mut Output,
-    group: &str,
+    group: Option<&str>,
     set: JobSet,
 ) -> Outcome {
-    let topics = match &command.topic {
+    let topics = match (group, &command.topic) {
+        (None, topic) => topics_without_group(&store.backlogs()?, topic.as_deref())?,
         // A group without a consumer has the jobs that it would get.
-        Some(topic) if store.job_page(group, topic, set, None, 1)?.jobs.len() == 1 => {
+        (Some(group), Some(topic))
+            if store.job_page(group, topic, set, None, 1)?.jobs.len() == 1 =>
+        {
             vec![topic.clone()]
         }
-        topic => topics_of(&store.backlogs()?, group, topic.as_deref())?,
+        (Some(group), topic) => topics_of(&store.backlogs()?, group, topic.as_deref())?,
     };
     output.begin_table(command.json, "id topic state attempts due process error")?;
     let mut left = command.max.unwrap_or(u64::MAX);
     for topic in topics {
-        let jobs =
-            JobSelection { group, topic: &topic, set, key: command.key.as_deref(), before: None };
+        let jobs = JobSelection::new(group, &topic, set, command.key.as_deref());
         let mut cursor = None;
         while left > 0 {
             interrupt::check()?;
@@ -267,7 +296,8 @@ fn print_jobs(
             let page = jobs.page(store, cursor.as_deref(), limit)?;
             for job in &page.jobs {
                 let row = if command.json { job_row::job_with_body(job) } else { marked(job) };
-                write_row(command, output, filters.add_to_job(row, group, job))?;
+                let row = filters.add_to_job(row, group.unwrap_or_default(), job);
+                write_row(command, output, row)?;
             }
             left -= page.jobs.len() as u64;
             cursor = page.cursor;
@@ -279,21 +309,23 @@ fn print_jobs(
     Ok(())
 }
 
-/// The next run of a series has no error, so its last column names the series.
+/// The next run of a series has no error, so its last column names the series. That column also
+/// tells that a running job is cancelled.
 fn marked(job: &JobInfo) -> Value {
     let mut row = job_row::job(job);
     if let Some(series) = job_row::series_key(job) {
         row["error"] = json!(format!("- (next run of the series {series})"));
+    } else if job.cancelled {
+        row["error"] = json!(format!("{} (cancelled)", job.error.as_deref().unwrap_or("-")));
     }
     row
 }
 
-/// As text, a row is one line, and a list is one column.
+/// As text, a list is one column.
 fn write_row(command: &Jobs, output: &mut Output, mut row: Value) -> Outcome {
     let fields = if command.json { None } else { row.as_object_mut() };
     for value in fields.into_iter().flat_map(|fields| fields.values_mut()) {
         *value = match value.take() {
-            Value::String(text) => json!(text.replace(['\n', '\r'], " ")),
             Value::Array(all) if all.is_empty() => Value::Null,
             Value::Array(all) => {
                 json!(all.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(","))

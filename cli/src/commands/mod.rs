@@ -17,6 +17,7 @@ pub(crate) mod groups;
 pub(crate) mod handover;
 pub(crate) mod help;
 pub(crate) mod inspect;
+mod job_question;
 mod job_report;
 mod job_row;
 mod job_selection;

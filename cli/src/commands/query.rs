@@ -17,7 +17,8 @@ pub(crate) fn run(command: &Query, options: &StoreOptions) -> Outcome {
     let Some(log) = open::log(&command.dir, options)?.filter(|log| !log.files().is_empty()) else {
         return tell_none(command, options);
     };
-    let (mut found, damaged) = found(command, options, &log)?;
+    let (mut found, damage) = found(command, options, &log)?;
+    damage.iter().for_each(|text| report(text));
     let is_cut = found.len() > command.max as usize;
     if is_cut {
         found.remove(0);
@@ -34,7 +35,7 @@ pub(crate) fn run(command: &Query, options: &StoreOptions) -> Outcome {
         };
         report(&format!("{shown}; for more, use --max"));
     }
-    if damaged {
+    if !damage.is_empty() {
         return Err(Failure::Damage);
     }
     // This reports the damage if the end of the log is missing.
@@ -42,15 +43,19 @@ pub(crate) fn run(command: &Query, options: &StoreOptions) -> Outcome {
     if found.is_empty() { tell_none(command, options) } else { Ok(()) }
 }
 
-/// The messages in the order of the log, and whether the search has met damage.
+/// The messages in the order of the log, and the damage that the search has met.
 pub(crate) fn found(
     command: &Query,
     options: &StoreOptions,
     log: &LogReader,
-) -> Result<(Vec<MessageView>, bool), Failure> {
+) -> Result<(Vec<MessageView>, Vec<String>), Failure> {
     match find(command, options) {
-        Ok(found) => Ok((found, false)),
-        Err(error) if open::is_damage(error.status()) => Ok((search(command, log)?, true)),
+        Ok(found) => Ok((found, Vec::new())),
+        Err(error) if open::is_damage(error.status()) => {
+            let (found, in_log) = search(command, log)?;
+            // Otherwise only the index is damaged.
+            Ok((found, if in_log.is_empty() { vec![error.to_string()] } else { in_log }))
+        }
         Err(error) => Err(error.into()),
     }
 }
@@ -94,8 +99,9 @@ fn max_messages(command: &Query) -> usize {
     (command.max as usize).saturating_add(1)
 }
 
-/// Searches the whole log for the newest matching messages. Reports damage.
-fn search(command: &Query, log: &LogReader) -> Result<Vec<MessageView>, Failure> {
+/// Searches the whole log for the newest matching messages, and for damage.
+fn search(command: &Query, log: &LogReader) -> Result<(Vec<MessageView>, Vec<String>), Failure> {
+    let mut damage = Vec::new();
     let mut found = VecDeque::new();
     let lost = log.check_beginning().err().map(Err);
     for entry in lost.into_iter().chain(log.entries(log.min_offset())) {
@@ -108,10 +114,10 @@ fn search(command: &Query, log: &LogReader) -> Result<Vec<MessageView>, Failure>
                 }
             }
             Ok(_) => {}
-            Err(error) => report(&error.to_string()),
+            Err(error) => damage.push(error.to_string()),
         }
     }
-    Ok(found.into())
+    Ok((found.into(), damage))
 }
 
 fn is_wanted_id(command: &Query, record: &RecordView<'_>) -> bool {

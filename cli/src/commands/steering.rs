@@ -1,16 +1,15 @@
 //! The changes of jobs and groups that the commands and the page make, with what they tell the
 //! user.
 
-use cairnlog::{Backlog, ConsumerOffsets, JobSet, JobState, Store, StoreReader};
+use cairnlog::{ConsumerOffsets, JobChange, JobSet, JobState, Store};
 use serde_json::json;
 
+use super::job_report;
 use super::job_selection::JobSelection;
-use super::{filters, job_report};
 use crate::command_store::CommandStore;
 use crate::failure::{Failure, Outcome};
 use crate::log_search::LogSearch;
 use crate::output::Output;
-use crate::plural::counted;
 
 /// The first field is the group, if the change has one. Then follows a topic or an id.
 #[derive(Debug, Clone, Copy)]
@@ -20,8 +19,7 @@ pub(super) enum Change<'a> {
     Unsubscribe(&'a str, &'a str),
     /// The last field is the text of the filter.
     ForgetFilter(&'a str, &'a str, &'a str),
-    Retry(JobSelection<'a>),
-    Delete(JobSelection<'a>),
+    All(JobChange, JobSelection<'a>),
     /// A dead letter, a waiting retry or a scheduled job.
     RetryOne(&'a str, &'a str),
     DeleteDeadLetter(&'a str, &'a str),
@@ -35,11 +33,6 @@ pub(super) enum Change<'a> {
 
 fn jobs_of(topic: Option<&str>) -> String {
     topic.map_or("jobs".to_owned(), |topic| format!("jobs of topic {topic}"))
-}
-
-/// The sentence with which a question names its number of jobs.
-pub(super) fn concerns(count: u64) -> String {
-    format!("This concerns {} now.", counted(count, "job"))
 }
 
 /// A name with which to look up a scheduled job. Each group has it, also one that does not exist.
@@ -68,6 +61,27 @@ fn resume(
     Ok(format!("{done}; pauses that have ended: {}", ended.join(", ")))
 }
 
+fn effect_on_all(change: JobChange, jobs: JobSelection<'_>) -> String {
+    match (change, jobs.group) {
+        (JobChange::Retry, None) => format!("All {jobs} will be ready now."),
+        (JobChange::Retry, Some(group)) if jobs.set == JobSet::Scheduled => format!(
+            "Group {group} will get all {jobs} now. Other groups will get those that have not run \
+             yet."
+        ),
+        (JobChange::Retry, Some(group)) => format!("Group {group} will get all {jobs} now."),
+        (_, None) => {
+            format!("No later group will get the {jobs} that wait for one. This cannot be undone.")
+        }
+        (JobChange::Delete, Some(group)) => {
+            format!("Group {group} will lose all {jobs}. This cannot be undone.")
+        }
+        (JobChange::Cancel, Some(group)) => format!(
+            "Group {group} will lose all {jobs}. Other groups will lose those that have not run \
+             yet. This cannot be undone."
+        ),
+    }
+}
+
 impl Change<'_> {
     /// What the change will do, in whole sentences.
     pub(super) fn effect(self) -> String {
@@ -90,15 +104,7 @@ impl Change<'_> {
                 "Group {group} will forget topic {topic}, and lose all its jobs and dead letters. \
                  In a job queue, jobs that no other group has got wait for the next one."
             ),
-            Self::Retry(jobs) if jobs.set == JobSet::Scheduled => format!(
-                "Group {} will get all {jobs} now. Other groups will get those that have not run \
-                 yet.",
-                jobs.group
-            ),
-            Self::Retry(jobs) => format!("Group {} will get all {jobs} now.", jobs.group),
-            Self::Delete(jobs) => {
-                format!("Group {} will lose all {jobs}. This cannot be undone.", jobs.group)
-            }
+            Self::All(change, jobs) => effect_on_all(change, jobs),
             Self::RetryOne(group, id) => format!("Group {group} will get job {id} now."),
             Self::DeleteDeadLetter(group, id) => {
                 format!("Group {group} will never retry job {id}.")
@@ -116,42 +122,6 @@ impl Change<'_> {
         }
     }
 
-    /// The effect, and the number of jobs that it concerns now.
-    pub(super) fn effect_with_count(self, reader: &StoreReader) -> Result<String, Failure> {
-        let sum = |group, topic, count: fn(Backlog) -> u64| {
-            let rows = reader.backlogs_of(Some(group), topic);
-            rows.map(|rows| rows.iter().map(|row| count(row.counts)).sum())
-        };
-        let count = match self {
-            Self::Pause(group, topic) | Self::Resume(group, topic) => {
-                sum(group, topic, |it| it.ready + it.scheduled)?
-            }
-            Self::Unsubscribe(group, topic) => {
-                sum(group, Some(topic), |it| it.unfinished() + it.dead)?
-            }
-            Self::ForgetFilter(group, topic, filter) => {
-                let rows = filters::rows(reader, Some(group), Some(topic))?;
-                let own = rows.iter().filter(|row| row["filter"] == filter.trim());
-                own.filter_map(|row| row["exclusive"].as_u64()).sum()
-            }
-            Self::Retry(jobs) | Self::Delete(jobs) => jobs.count(reader)?,
-            // The messages of an inner batch share an id.
-            Self::RetryOne(group, id) | Self::DeleteDeadLetter(group, id) => {
-                reader.dead_letters(group)?.iter().filter(|it| it.0 == id).count().max(1) as u64
-            }
-            Self::Cancel(id) => {
-                let job = reader.job(ANY_GROUP, id)?;
-                job.map_or(1, |job| job.message.record().message_count().into())
-            }
-            Self::SkipRun(_) | Self::RunSeries(..) | Self::EndSeries(..) => 1,
-        };
-        let later = match self {
-            Self::Unsubscribe(..) | Self::ForgetFilter(..) => " It also concerns all later ones.",
-            _ => "",
-        };
-        Ok(format!("{} {}{later}", self.effect(), concerns(count)))
-    }
-
     pub(super) fn apply(self, store: &mut CommandStore) -> Result<Applied, Failure> {
         let has_queues = store.has_queues_if(|log| self.finds_work(log))?;
         // The message of a failure names it.
@@ -167,10 +137,6 @@ impl Change<'_> {
             } else {
                 Err(Failure::Failed(missing))
             }
-        };
-        let many = |change: &dyn Fn() -> cairnlog::Result<u64>, jobs: JobSelection<'_>, done| {
-            let count = if has_queues { change()? } else { 0 };
-            Ok(Applied { count, text: format!("{jobs} that were {done}: {count}") })
         };
         match self {
             Self::Pause(group, topic) => {
@@ -195,8 +161,15 @@ impl Change<'_> {
                 format!("group {group} no longer has topic {topic}"),
                 format!("group {group} has no topic {topic}"),
             ),
-            Self::Retry(jobs) => many(&|| jobs.retry(store), jobs, "made ready"),
-            Self::Delete(jobs) => many(&|| jobs.delete(store), jobs, "deleted"),
+            Self::All(change, jobs) => {
+                let count = if has_queues { jobs.change(store, change)? } else { 0 };
+                let done = match change {
+                    JobChange::Retry => "made ready",
+                    JobChange::Delete => "deleted",
+                    JobChange::Cancel => "cancelled",
+                };
+                Ok(Applied { count, text: format!("{jobs} that were {done}: {count}") })
+            }
             Self::RetryOne(group, id) => {
                 let retry =
                     if state == JobState::Dead { Store::retry_dead_letter } else { Store::run_now };
@@ -256,9 +229,10 @@ impl Change<'_> {
                 check(group, Some(topic))?;
                 log.has_group(group)? || log.has_dead_letters(group)?
             }
-            Self::Retry(jobs) | Self::Delete(jobs) => {
-                let has_jobs = jobs.count(&log.reader()?)? > 0;
-                has_jobs && (jobs.set == JobSet::Scheduled || log.has_group(jobs.group)?)
+            Self::All(_, jobs) => {
+                let group = jobs.group.filter(|_| jobs.set != JobSet::Scheduled);
+                jobs.count_in_log(&log.reader()?)? > 0
+                    && group.map_or(Ok(true), |group| log.has_group(group))?
             }
             Self::RetryOne(group, id) => {
                 let state = job_report::state_in_log(log, group, id)?;

@@ -62,6 +62,7 @@ fn a_running_job_shows_its_process_and_is_cancelled() {
     assert!(jobs(&path, &["--state", "running"]).ends_with(&format!(" {process} -\n")));
     assert_eq!(jobs(&path, &["--id", &id, "--cancel"]), "the job is cancelled\n");
     assert!(job.is_cancelled());
+    assert!(jobs(&path, &["--state", "running"]).ends_with(" - (cancelled)\n"));
 }
 
 #[test]
@@ -91,6 +92,52 @@ fn an_operator_pauses_retries_deletes_and_resumes() {
 }
 
 #[test]
+fn the_jobs_of_a_topic_without_a_group_are_listed_and_deleted() {
+    for (settings, things) in [(&["--preset", "jobs"][..], "jobs"), (&[], "messages")] {
+        let (_directory, path) = new_store();
+        for flags in [&["--keys", "ada"][..], &["--keys", "bob"], &["--delay", "1h"]] {
+            let append = [&["append", &path, "-t", "faxes"], settings, flags].concat();
+            stdout_of(&run_with_input(&append, b"one\ntwo\n"));
+        }
+        let of_topic =
+            |flags: &[&str]| stdout_of(&run(&[&["jobs", &path, "-t", "faxes"], flags].concat()));
+        assert_eq!(of_topic(&["-s", "ready"]).matches(" faxes ready ").count(), 4);
+        for flags in [
+            &["--delete", "-s", "ready", "--key", "ada"][..],
+            &["--delete", "-s", "scheduled"],
+            &["--delete", "-s", "ready"],
+        ] {
+            let done = of_topic(flags);
+            assert!(done.starts_with(&format!("{} {things} of topic faxes", flags[2])), "{done}");
+            assert!(done.ends_with("deleted: 2\n"), "{done}");
+        }
+        let later = run(&["consume", &path, "-g", "g", "-t", "faxes", "--from", "first"]);
+        assert_eq!(stdout_of(&later), "");
+    }
+}
+
+#[test]
+fn the_scheduled_jobs_of_two_groups_are_cancelled() {
+    let (_directory, path) = new_store();
+    let (store, _) = failing(&path);
+    store.consumer("h", ConsumerOptions::of_topic("mails")).unwrap().close();
+    store.append(&Message::new("mails", b"later").delay(PATIENCE * 60)).unwrap();
+    let done = jobs(&path, &["-t", "mails", "-s", "scheduled", "--cancel"]);
+    assert_eq!(done, "scheduled jobs of topic mails that were cancelled: 2\n");
+    assert_eq!(store.backlog("h", "mails").unwrap().scheduled, 0);
+}
+
+#[test]
+fn a_text_with_line_breaks_stays_in_its_row() {
+    let (_directory, path) = new_store();
+    let (store, _) = failing(&path);
+    let body = "one\ntwo\r\u{2028}three".as_bytes();
+    store.append(&Message::new("texts", body).keys(&["a\nb"]).delay(PATIENCE * 60)).unwrap();
+    let table = stdout_of(&run(&["delays", &path, "--list", "-t", "texts"]));
+    assert!(table.ends_with(" a b - one two  three\n") && table.lines().count() == 2, "{table}");
+}
+
+#[test]
 fn a_misspelt_name_changes_nothing() {
     let (_directory, path) = new_store();
     let (_store, [_, retry, ready]) = failing(&path);
@@ -102,6 +149,9 @@ fn a_misspelt_name_changes_nothing() {
         (&["jobs", "-g", "g", "-s", "dead", "--delete"], 2, "--topic and --state"),
         (&["jobs", "-g", "g", "-s", "failed"], 2, "retrying or dead"),
         (&["jobs", "-s", "dead"], 2, "need --group"),
+        (&["jobs", "-t", "mails", "-s", "ready", "--delete"], 2, "need --group"),
+        (&["jobs", "-t", "mail", "-s", "ready", "--delete"], 1, "topic mail has no jobs"),
+        (&["jobs", "-g", "g", "-t", "mails", "-s", "ready", "--cancel"], 2, "--state scheduled"),
         (&["jobs", "-g", "g", "--id", &ready, "--retry"], 1, "it is ready"),
         (&["jobs", "-g", "g", "--id", &retry, "--delete"], 1, "has no dead letter"),
     ] {

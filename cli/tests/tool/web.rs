@@ -213,7 +213,8 @@ fn the_page_its_history_and_the_commands_agree_on_each_outcome() {
 #[test]
 fn each_question_names_its_number_of_jobs() {
     let (_directory, path) = new_store();
-    let (store, _consumer) = job_queue(&path);
+    let (store, consumer) = job_queue(&path);
+    consumer.close();
     let [id, ..] = ["ada", "ada", "bob"].map(|key| {
         let keys = [key];
         let job = Message::new("mails", b"job").keys(&keys);
@@ -235,6 +236,49 @@ fn each_question_names_its_number_of_jobs() {
     ] {
         let answer = web.ask("POST", "act", &format!("group=g&topic=mails&act={act}"));
         assert!(answer.to_string().contains(&format!("concerns {count} now")), "{act}: {answer}");
+    }
+}
+
+#[test]
+fn retries_that_are_ready_already_count_neither_in_a_question_nor_in_its_answer() {
+    let (_directory, path) = new_store();
+    let (store, consumer) = job_queue(&path);
+    let ids = [(); 4].map(|()| {
+        store.append(&Message::new("mails", b"job").keys(&["ada"])).unwrap();
+        let job = next(&consumer);
+        assert!(consumer.retry_later(&job).unwrap());
+        job.id()
+    });
+    assert!(ids[..3].iter().all(|id| store.run_now("g", id).unwrap()));
+    let web = Web::start(&path);
+    let all = "act=retry_jobs&group=g&topic=mails&state=retrying";
+    for fields in [all, &format!("{all}&key=ada")] {
+        assert_eq!(web.ask("POST", "act", fields)["count"], 1);
+    }
+    let selected =
+        web.ask("POST", "act", &format!("act=retry_selected&group=g&ids={}", ids.join(",")));
+    assert_eq!(selected["ids"], ids[3]);
+    assert!(web.act(all)["done"].as_str().unwrap().ends_with("made ready: 1."));
+}
+
+#[test]
+fn what_the_store_would_refuse_gets_no_question() {
+    let (_directory, path) = new_store();
+    let (store, _consumer) = job_queue(&path);
+    store.consumer("h", ConsumerOptions::of_topic("mails")).unwrap().close();
+    let id = store.append(&Message::new("mails", b"job")).unwrap().offset_message_id();
+    store.pause("g", None).unwrap();
+    let web = Web::start(&path);
+    for (act, why) in [
+        ("delete_jobs&state=scheduled", "also for group h"),
+        ("resume", "resume the group"),
+        ("unsubscribe", "close them first"),
+        ("retry_one", "has changed"),
+        ("delete_one", "has changed"),
+        ("skip_run", "has changed"),
+    ] {
+        let answer = web.ask("POST", "act", &format!("group=g&topic=mails&id={id}&act={act}"));
+        assert!(answer["failure"].as_str().is_some_and(|it| it.contains(why)), "{act}: {answer}");
     }
 }
 

@@ -5,7 +5,8 @@
 use std::collections::BTreeSet;
 
 use cairnlog::{
-    ConsumerOffsets, JobSet, JobState, PROPERTY_REAL_TOPIC, Preset, QueueOffset, Store,
+    ConsumerOffsets, JobChange, JobSet, JobState, PROPERTY_REAL_TOPIC, Preset, QueueOffset, Store,
+    StoreOptions, StoreReader,
 };
 use serde_json::json;
 
@@ -13,12 +14,15 @@ use super::life;
 use super::site::{Answer, Asked, Site, text_of};
 use crate::arguments::{ResetTo, parse_reset};
 use crate::command_store::{CommandStore, with_store};
+use crate::commands::job_question::{self, Question, concerns};
 use crate::commands::job_selection::JobSelection;
-use crate::commands::steering::{ANY_GROUP, Change, concerns};
+use crate::commands::steering::{ANY_GROUP, Change};
 use crate::commands::{groups, job_row};
 use crate::failure::Failure;
 use crate::log_search::LogSearch;
 use crate::open;
+use crate::plural::counted;
+use crate::rocketmq::RETRY_TOPIC_PREFIX;
 
 pub(super) fn act(site: &Site, asked: &Asked) -> Answer {
     // A program that does not share its store could not open it meanwhile.
@@ -37,12 +41,16 @@ pub(super) fn act(site: &Site, asked: &Asked) -> Answer {
     if asked.text("sure").is_none() {
         return act(site, asked, None);
     }
-    let mut options = site.options.clone();
-    options.shared = true;
-    let done = with_store(&site.dir, &options, |store| act(site, asked, Some(store)));
+    let done = with_store(&site.dir, &sharing(site), |store| act(site, asked, Some(store)));
     // The page shows the change at once. If the counts cannot be read, it shows that as a problem.
     let _ = site.count_jobs();
     done
+}
+
+fn sharing(site: &Site) -> StoreOptions {
+    let mut options = site.options.clone();
+    options.shared = true;
+    options
 }
 
 fn steer(site: &Site, asked: &Asked, store: Option<&mut CommandStore>) -> Answer {
@@ -52,7 +60,9 @@ fn steer(site: &Site, asked: &Asked, store: Option<&mut CommandStore>) -> Answer
         // An empty key must not select all jobs.
         let key = asked.has("key").then(|| field("key")).transpose()?;
         let before = asked.number("before")?;
-        Ok(JobSelection { group: field("group")?, topic: field("topic")?, set, key, before })
+        let group = asked.has("group").then(|| field("group")).transpose()?;
+        let jobs = JobSelection { before, ..JobSelection::new(group, field("topic")?, set, key) };
+        Ok(jobs.named_for(&site.dir, &site.options))
     };
     let series;
     let change = match field("act")? {
@@ -60,8 +70,9 @@ fn steer(site: &Site, asked: &Asked, store: Option<&mut CommandStore>) -> Answer
         "resume" => Change::Resume(field("group")?, asked.text("topic")),
         "unsubscribe" => Change::Unsubscribe(field("group")?, field("topic")?),
         "forget_filter" => Change::ForgetFilter(field("group")?, field("topic")?, field("filter")?),
-        "retry_jobs" => Change::Retry(jobs()?),
-        "delete_jobs" => Change::Delete(jobs()?),
+        "retry_jobs" => Change::All(JobChange::Retry, jobs()?),
+        "delete_jobs" => Change::All(JobChange::Delete, jobs()?),
+        "cancel_jobs" => Change::All(JobChange::Cancel, jobs()?),
         "retry_one" => Change::RetryOne(field("group")?, field("id")?),
         "delete_one" => Change::DeleteDeadLetter(field("group")?, field("id")?),
         "cancel_job" => {
@@ -78,29 +89,66 @@ fn steer(site: &Site, asked: &Asked, store: Option<&mut CommandStore>) -> Answer
         "run_series" => Change::RunSeries(field("topic")?, field("key")?),
         other => return Err(Failure::failed(other, "there is no such act")),
     };
-    let Some(store) = store else {
-        let others = match change {
-            Change::RetryOne(group, id) | Change::DeleteDeadLetter(group, id) => {
-                warning_of_batches(site, group, &[id])?
-            }
-            _ => String::new(),
-        };
-        let reader = &site.queues()?.reader;
-        let before = log_end(site)?;
-        let running = match change {
-            Change::Delete(jobs) => jobs.running_ids(reader)?.join(","),
-            _ => String::new(),
-        };
-        let will = change.effect_with_count(reader)? + &others;
-        return Ok(json!({ "will": will, "before": before, "running": running }));
+    let Some(store) = store else { return question(site, asked, change) };
+    let number = match change {
+        Change::All(_, jobs) => {
+            let running = asked.text("running").unwrap_or_default();
+            jobs.check_none_is_ready(store, running.split_terminator(','))?;
+            None
+        }
+        _ => Some(job_question::count(change, &site.queues()?.reader, &site.dir, &site.options)?),
     };
-    if let Change::Delete(jobs) = change {
-        let running = asked.text("running").unwrap_or_default();
-        jobs.check_none_is_ready(store, running.split_terminator(','))?;
+    let applied = change.apply(store)?;
+    let (first, rest) = applied.text.split_at(applied.text.ceil_char_boundary(1));
+    let remark = match number {
+        Some(1) if asked.has("id") => String::new(),
+        Some(count) => format!(" This has concerned {}.", counted(count, "job")),
+        None if asked.number("count")?.is_some_and(|named: u64| applied.count < named) => {
+            " The others have changed since the question.".to_owned()
+        }
+        None => String::new(),
+    };
+    Ok(json!({ "done": format!("{}{rest}.{remark}", first.to_uppercase()) }))
+}
+
+fn question(site: &Site, asked: &Asked, change: Change<'_>) -> Answer {
+    if !finds_its_job(&site.queues()?.reader, asked, change)? {
+        return Err(Failure::Failed("The job has changed, so look at it again.".to_owned()));
     }
-    let done = change.apply(store)?.text;
-    let (first, rest) = done.split_at(done.ceil_char_boundary(1));
-    Ok(json!({ "done": format!("{}{rest}.", first.to_uppercase()) }))
+    let others = match change {
+        Change::RetryOne(group, id) | Change::DeleteDeadLetter(group, id) => {
+            warning_of_batches(site, group, &[id])?
+        }
+        _ => String::new(),
+    };
+    let Question { text, count, log_end, running_ids } =
+        Question::about(change, &site.dir, &sharing(site))?;
+    Ok(json!({
+        "will": text + &others,
+        "count": count,
+        "before": log_end.map(|end| end.to_string()),
+        "running": running_ids.join(","),
+    }))
+}
+
+/// Whether a change of one job finds it in a state in which it can be changed.
+fn finds_its_job(reader: &StoreReader, asked: &Asked, change: Change<'_>) -> Result<bool, Failure> {
+    use JobState::{Dead, Ready, Running, Scheduled};
+    let job = |id| reader.job(asked.text("group").unwrap_or(ANY_GROUP), id);
+    Ok(match change {
+        Change::RetryOne(_, id) => job(id)?.is_some_and(|it| matches!(it.state, Scheduled | Dead)),
+        Change::DeleteDeadLetter(group, id) => {
+            job(id)?.is_some_and(|it| it.state == Dead)
+                || reader.dead_letters(group)?.iter().any(|letter| letter.0 == id)
+        }
+        Change::Cancel(id) => job(id)?.is_some_and(|it| {
+            matches!(it.state, Ready | Running | Scheduled)
+                && !it.cancelled
+                && it.schedule.is_none()
+        }),
+        Change::SkipRun(id) => job(id)?.is_some_and(|it| it.schedule.is_some()),
+        _ => true,
+    })
 }
 
 /// The field `before` of a question. The reader of the site can lack a log file that is new.
@@ -109,32 +157,48 @@ fn log_end(site: &Site) -> Result<String, Failure> {
 }
 
 /// Changes the jobs in the field `ids`, one by one. A job that cannot be changed stops no other.
-fn change_selected(site: &Site, asked: &Asked, store: Option<&mut CommandStore>) -> Answer {
-    let group = asked.needed("group")?;
+/// The question leaves such jobs out.
+fn change_selected<'a>(site: &Site, asked: &'a Asked, store: Option<&mut CommandStore>) -> Answer {
+    let group = asked.text("group").unwrap_or(ANY_GROUP);
     let ids: Vec<_> = asked.needed("ids")?.split(',').collect();
+    let is_job = asked.has("group") || open::is_job_queue(&site.dir, &site.options);
+    let (things, capitalized) = if is_job { ("jobs", "Jobs") } else { ("messages", "Messages") };
     let act = asked.needed("act")?;
     let (will, done) = match act {
         "retry_selected" => (format!("Group {group} will get these jobs now"), "made ready"),
         "delete_selected" => (format!("Group {group} will never retry these jobs"), "deleted"),
-        _ => ("No group will get these jobs any more".to_owned(), "cancelled"),
+        _ => (format!("No group will get these {things} any more"), "cancelled"),
     };
+    let change_of = |id: &'a str| match act {
+        "retry_selected" => Change::RetryOne(group, id),
+        "delete_selected" => Change::DeleteDeadLetter(group, id),
+        _ => Change::Cancel(id),
+    };
+    let reader = &site.queues()?.reader;
     let Some(store) = store else {
-        let others = warning_of_batches(site, group, &ids)?;
-        return Ok(json!({ "will": format!("{will}. Selected jobs: {}.{others}", ids.len()) }));
+        let mut meant = Vec::new();
+        for id in &ids {
+            meant.extend(finds_its_job(reader, asked, change_of(id))?.then_some(*id));
+        }
+        if meant.is_empty() {
+            return Err(Failure::Failed(format!("None of these {things} can be {done}.")));
+        }
+        let left_out = if meant.len() < ids.len() { " The others stay as they are." } else { "" };
+        let batches = warning_of_batches(site, group, &meant)?;
+        let will = format!("{will}. Selected {things}: {}.{left_out}{batches}", meant.len());
+        return Ok(json!({ "will": will, "ids": meant.join(",") }));
     };
-    let mut change = |id| match act {
-        "retry_selected" => Change::RetryOne(group, id).apply(store),
-        "delete_selected" => Change::DeleteDeadLetter(group, id).apply(store),
-        _ if site.queues()?.reader.job(group, id)?.is_some_and(|job| job.schedule.is_some()) => {
+    let mut change = |id| match change_of(id) {
+        Change::Cancel(id) if reader.job(group, id)?.is_some_and(|it| it.schedule.is_some()) => {
             Err(Failure::failed(id, "cancelling this job would end its series"))
         }
-        _ => Change::Cancel(id).apply(store),
+        change => change.apply(store),
     };
     let failures: Vec<_> = ids.iter().filter_map(|id| change(id).err()).map(text_of).collect();
-    let done = format!("Jobs that were {done}: {}.", ids.len() - failures.len());
+    let done = format!("{capitalized} that were {done}: {}.", ids.len() - failures.len());
     let Some(first) = failures.first() else { return Ok(json!({ "done": done })) };
     Err(Failure::Failed(format!(
-        "{done} Jobs that were not: {}. The first: {first}",
+        "{done} {capitalized} that were not: {}. The first: {first}",
         failures.len()
     )))
 }
@@ -171,8 +235,9 @@ fn retry(site: &Site, asked: &Asked, store: Option<&mut CommandStore>) -> Answer
             let topics = letters.iter().map(|(_, topic, _)| topic);
             let mut count = 0;
             for topic in &BTreeSet::from_iter(topics) {
-                let jobs = JobSelection { group, topic, set: JobSet::Dead, key: None, before };
-                count += Change::Retry(jobs).apply(store)?.count;
+                let all = JobSelection::new(Some(group), topic, JobSet::Dead, None);
+                let jobs = JobSelection { before, ..all };
+                count += Change::All(JobChange::Retry, jobs).apply(store)?.count;
             }
             count
         }
@@ -183,22 +248,26 @@ fn retry(site: &Site, asked: &Asked, store: Option<&mut CommandStore>) -> Answer
 fn cancel(site: &Site, asked: &Asked, store: Option<&mut CommandStore>) -> Answer {
     let message = life::asked_for(site, asked)?;
     let topic = message.property(PROPERTY_REAL_TOPIC).unwrap_or_default();
+    let id = message.offset_message_id();
+    let is_gone = || Failure::failed(&topic, "the message is no longer scheduled");
     let Some(store) = store else {
         let keys = message.record().keys().join(" ");
         let keys = if keys.is_empty() { keys } else { format!(" with the keys {keys}") };
-        let series = message.property("CAIRN_EVERY").map(|_| " The recurring job will end.");
-        let will =
-            format!("This message{keys} will never be delivered to {topic}. {}", concerns(1));
-        return Ok(json!({ "will": will + series.unwrap_or_default() }));
+        let owner = topic.strip_prefix(RETRY_TOPIC_PREFIX);
+        let job = site.queues()?.reader.job(owner.unwrap_or(ANY_GROUP), &id)?;
+        let due = job.as_ref().and_then(job_question::due).ok_or_else(is_gone)?;
+        let series = message.property("CAIRN_EVERY").map_or("", |_| " The series will end.");
+        let count = concerns(1, "job");
+        let will = format!("This message{keys} will never be delivered to {topic}.");
+        return Ok(json!({ "will": format!("{will} {due}{series} {count}") }));
     };
-    let id = message.offset_message_id();
     let has_queues = store.has_queues_if(|log| {
         Ok(log.reader()?.job(ANY_GROUP, &id)?.is_some_and(|job| job.state == JobState::Scheduled))
     })?;
     if has_queues && store.cancel(&topic, &id)? > 0 {
         return Ok(json!({ "done": "The message is cancelled." }));
     }
-    Err(Failure::failed(topic, "the message is no longer scheduled"))
+    Err(is_gone())
 }
 
 /// The second request names the queue offsets that the first one has found. Otherwise `last` would
@@ -248,9 +317,13 @@ fn reset(site: &Site, asked: &Asked, store: Option<&mut CommandStore>) -> Answer
         again += next.saturating_sub(target);
         targets.push((queue_id, target));
     }
+    let time = match to {
+        ResetTo::TimeMs(time_ms) => format!(", at {}", job_row::readable_time(time_ms)),
+        _ => String::new(),
+    };
     let will = format!(
-        "Group {group} will get a new position in {topic}. Messages that it skips: {skipped}. \
-         Messages that are redelivered: {again}."
+        "Group {group} will get a new position in {topic}{time}. Messages that it skips: \
+         {skipped}. Messages that are redelivered: {again}."
     );
     Ok(json!({ "will": will, "targets": json!(targets).to_string() }))
 }

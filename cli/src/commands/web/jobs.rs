@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use cairnlog::{Condition, JobInfo, JobPage, JobsInMinute};
+use cairnlog::{Condition, ConsumerOffsets, JobInfo, JobPage, JobQuery, JobsInMinute};
 use jiff::Timestamp;
 use serde_json::{Value, json};
 
@@ -10,7 +10,7 @@ use super::site::{Answer, Asked, MAX_ROWS, Site};
 use super::views::{PREVIEW_BYTES, has};
 use super::{content, life};
 use crate::commands::group_jobs::{BacklogRow, Counts};
-use crate::commands::{filters, job_report, job_row};
+use crate::commands::{filters, job_question, job_report, job_row};
 use crate::failure::Failure;
 
 /// The most pages that one request reads. Jobs of other topics or keys can leave them empty, and
@@ -57,7 +57,8 @@ fn minutes(site: &Site) -> Result<Option<Vec<Value>>, Failure> {
 }
 
 pub(super) fn jobs(site: &Site, asked: &Asked) -> Answer {
-    let group = asked.needed("group")?;
+    let named = asked.text("group");
+    let group = named.unwrap_or(JobQuery::NO_GROUP);
     let topic = asked.needed("topic")?;
     let set = asked.needed("state")?.parse()?;
     let queues = site.queues()?;
@@ -81,9 +82,26 @@ pub(super) fn jobs(site: &Site, asked: &Asked) -> Answer {
         searched += PASSED_IN_PAGE;
     }
     let all = site.seen().backlogs.clone().unwrap_or_default();
-    let own = all.iter().find(|row| row.group.as_deref() == Some(group) && row.topic == topic);
+    let own = all.iter().find(|row| row.group.as_deref() == named && row.topic == topic);
     let counts = own.map(|row| site.counts_row(row));
-    Ok(json!({ "rows": rows, "cursor": cursor, "searched": searched, "counts": counts }))
+    let offsets = ConsumerOffsets::read(&site.dir)?;
+    let is_other = |other: &String| other != group && offsets.consumes(other, topic);
+    let has_worker = named.map(|group| job_question::has_worker(&queues.reader, group, topic));
+    Ok(json!({
+        "rows": rows,
+        "cursor": cursor,
+        "searched": searched,
+        "counts": counts,
+        "has_topic": offsets.consumes(group, topic),
+        "has_other_groups": offsets.groups().iter().any(is_other),
+        "has_worker": has_worker.transpose()?,
+        "busy_series": busy_series(site, Some(topic))?,
+    }))
+}
+
+/// The ids of the next runs of those series that can have no extra run now.
+fn busy_series(site: &Site, topic: Option<&str>) -> Result<Vec<String>, Failure> {
+    Ok(site.queues()?.reader.busy_series(topic)?.into_iter().map(|series| series.id).collect())
 }
 
 fn row(job: &JobInfo) -> Value {
@@ -91,6 +109,7 @@ fn row(job: &JobInfo) -> Value {
     let mut row = job_row::job(job);
     let record = job.message.record();
     (row["errors"], row["error"]) = (Value::Null, job.error.as_deref().map_or(Value::Null, short));
+    row["physical_offset"] = json!(record.physical_offset().get());
     row["keys"] = short(&record.keys().join(" "));
     row["first_keys"] = content::first_keys(&record);
     row["body"] = json!(content::preview(&record, PREVIEW_BYTES));
@@ -107,6 +126,9 @@ pub(super) fn job(site: &Site, asked: &Asked) -> Answer {
     answer["job"] = job_report::row(&report, id, job_row::job);
     answer["job"]["task"] = json!(message.and_then(|message| content::task(&message.record())));
     answer["explanation"] = json!(report.outcome.map(job_report::explained));
+    if let Some(run) = report.job.as_ref().filter(|job| job.schedule.is_some()) {
+        answer["busy_series"] = json!(busy_series(site, Some(&run.topic))?);
+    }
     if let Some(result) = report.result {
         answer["result"] = content::beginning(result);
     }
@@ -117,7 +139,7 @@ pub(super) fn series(site: &Site, asked: &Asked) -> Answer {
     let mut all = site.queues()?.reader.series(None)?;
     all.retain(|series| has(&series.topic, asked) || has(&series.key, asked));
     let rows: Vec<_> = all.iter().take(MAX_ROWS).map(job_row::series).collect();
-    Ok(json!({ "count": all.len(), "rows": rows }))
+    Ok(json!({ "count": all.len(), "rows": rows, "busy_series": busy_series(site, None)? }))
 }
 
 pub(super) fn filters(site: &Site, asked: &Asked) -> Answer {

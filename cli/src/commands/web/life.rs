@@ -63,7 +63,11 @@ impl Event {
             (Some(JobOutcome::DeadLetterDeleted), _) => ("Dead letter, deleted", None),
             (Some(JobOutcome::MaybeSkipped), _) => ("Acknowledged or skipped", None),
             (None, JobState::Scheduled) => ("Next attempt", job.map(|job| job.due_ms)),
-            (None, JobState::Running) => ("Running", job.and_then(|job| job.running_since_ms)),
+            (None, JobState::Running) => {
+                let is_cancelled = job.is_some_and(|job| job.cancelled);
+                let what = if is_cancelled { "Running, cancelled" } else { "Running" };
+                (what, job.and_then(|job| job.running_since_ms))
+            }
             (None, _) => ("Ready", None),
         };
         Self { what: what.to_owned(), time, ..Self::default() }

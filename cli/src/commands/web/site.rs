@@ -3,12 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs;
 use std::ops::Range;
+use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use cairnlog::{Condition, LogEntry, LogReader, MessageView, Store, StoreOptions, is_of_program};
+use cairnlog::{
+    Condition, ConsumerOffsets, LogEntry, LogReader, MessageView, Store, StoreOptions,
+    is_of_program,
+};
 use parking_lot::{Mutex, MutexGuard};
 use serde::Serialize;
 use serde_json::Value;
@@ -16,7 +20,7 @@ use serde_json::Value;
 use crate::commands::filters::Filters;
 use crate::commands::group_jobs::{self, BacklogRow, Counts};
 use crate::commands::group_row::GroupRow;
-use crate::commands::job_row;
+use crate::commands::{job_question, job_row};
 use crate::failure::{Failure, Outcome};
 use crate::open;
 use crate::queues::Queues;
@@ -30,9 +34,17 @@ pub(super) const MAX_ROWS: usize = 50;
 pub(super) struct Site {
     pub(super) dir: PathBuf,
     pub(super) options: StoreOptions,
-    /// With the time at which the store was closed. `None` while it is open.
-    queues: Mutex<Option<(Option<SystemTime>, Arc<Queues>)>>,
+    queues: Mutex<Option<(Edition, Arc<Queues>)>>,
     seen: Mutex<Seen>,
+}
+
+/// While this stays the same, a reader shows the store as it is.
+#[derive(PartialEq)]
+struct Edition {
+    /// The inode and the birth of its directory `config`. Another store can take its place.
+    identity: Option<(u64, Option<SystemTime>)>,
+    /// `None` while the store is open.
+    closed: Option<SystemTime>,
 }
 
 /// What the threads that watch the store have found.
@@ -51,6 +63,8 @@ pub(super) struct Seen {
     pub(super) filters: Arc<Filters>,
     /// The topics without a group whose messages are broadcasts. They are read with the counts.
     pub(super) broadcasts: BTreeSet<String>,
+    /// So are the groups that are paused with all their topics.
+    paused_groups: BTreeSet<String>,
     /// In a closed store, when the first scheduled job is due.
     pub(super) first_due_ms: Option<i64>,
     pub(super) survey: Option<Survey>,
@@ -119,14 +133,23 @@ impl Site {
         seen.groups.clone().ok_or_else(|| Failure::Failed(why.to_owned()))
     }
 
-    /// Counts the jobs of all groups and topics anew.
+    /// Counts the jobs of all groups and topics anew. If that fails, the old counts go.
     pub(super) fn count_jobs(&self) -> Outcome {
+        self.read_counts().inspect_err(|_| self.seen().backlogs = None)
+    }
+
+    fn read_counts(&self) -> Outcome {
         let backlogs = group_jobs::backlogs(&self.queues()?.reader, None, None)?;
         let filters = Filters::read(&self.queues()?.reader)?;
-        self.seen().filters = Arc::new(filters);
         let broadcasts = group_jobs::broadcasts(&self.dir, &backlogs)?;
-        self.seen().broadcasts = broadcasts;
-        self.seen().backlogs = Some(backlogs.into());
+        let offsets = ConsumerOffsets::read(&self.dir)?;
+        let paused = offsets.paused_groups().into_iter();
+        let paused = paused.filter(|group| job_question::is_paused_as_a_whole(&offsets, group));
+        let mut seen = self.seen();
+        seen.broadcasts = broadcasts;
+        seen.paused_groups = paused.collect();
+        seen.filters = Arc::new(filters);
+        seen.backlogs = Some(backlogs.into());
         Ok(())
     }
 
@@ -134,7 +157,10 @@ impl Site {
     pub(super) fn counts_row(&self, backlog: &BacklogRow) -> Value {
         let mut row = job_row::counts(backlog);
         row["retrying"] = backlog.retrying.into();
-        self.seen().filters.add_to_counts(&mut row);
+        let seen = self.seen();
+        let is_paused = backlog.group.as_ref().is_some_and(|it| seen.paused_groups.contains(it));
+        row["group_is_paused"] = is_paused.into();
+        seen.filters.add_to_counts(&mut row);
         row
     }
 
@@ -142,22 +168,24 @@ impl Site {
         Ok(Condition::read(&self.dir, &self.options)?)
     }
 
-    /// The queues. They are opened again when a program has opened or closed the store, or when
-    /// they can no longer be read.
+    /// The queues. They are opened again when a program has opened or closed the store, when
+    /// another store has taken its place, or when they can no longer be read.
     pub(super) fn queues(&self) -> Result<Arc<Queues>, Failure> {
         let written = fs::metadata(self.dir.join("checkpoint")).and_then(|file| file.modified());
         let written = written.unwrap_or(SystemTime::UNIX_EPOCH);
         let closed = (!self.condition()?.is_open).then_some(written);
+        let config = fs::metadata(self.dir.join("config")).ok();
+        let edition = Edition { identity: config.map(|it| (it.ino(), it.created().ok())), closed };
         let mut kept = self.queues.lock();
         kept.take_if(|(then, queues)| {
-            *then != closed || queues.reader.scan(queues.reader.max_offset()).is_err()
+            *then != edition || queues.reader.scan(queues.reader.max_offset()).is_err()
         });
         if let Some((_, queues)) = &*kept {
             return Ok(Arc::clone(queues));
         }
         let open = if closed.is_some() { Queues::open } else { Queues::dispatched };
         let queues = Arc::new(open(&self.dir, &self.options)?);
-        *kept = Some((closed, Arc::clone(&queues)));
+        *kept = Some((edition, Arc::clone(&queues)));
         Ok(queues)
     }
 

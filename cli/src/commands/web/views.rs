@@ -3,9 +3,7 @@
 use std::cmp::Reverse;
 use std::time::Instant;
 
-use cairnlog::{
-    DelayQuery, Filter, MessageView, PROPERTY_ERROR, Preset, Store, Topics, is_of_program,
-};
+use cairnlog::{DelayQuery, Filter, MessageView, PROPERTY_ERROR, Store, Topics, is_of_program};
 use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde_json::{Value, json};
@@ -37,8 +35,7 @@ pub(super) fn now(site: &Site, asked: &Asked) -> Answer {
     };
     let time = Timestamp::now();
     let zone = TimeZone::system();
-    let in_effect = Store::options_in_effect(&site.dir, &site.options);
-    let is_job_queue = in_effect.is_ok_and(|options| options.preset == Preset::Jobs);
+    let is_job_queue = open::is_job_queue(&site.dir, &site.options);
     let seen = site.seen();
     let (problems, problem_count) = problems::find(&condition, &site.options, is_job_queue, &seen);
     let offset = time.to_zoned_datetime(zone.clone()).strftime("%:z").to_string();
@@ -48,6 +45,7 @@ pub(super) fn now(site: &Site, asked: &Asked) -> Answer {
     Ok(json!({
         "store": site.dir.to_string_lossy(),
         "state": state,
+        "is_job_queue": is_job_queue,
         "time": time.as_millisecond(),
         "zone": zone.iana_name().unwrap_or(&offset),
         "problems": problems,
@@ -138,7 +136,7 @@ pub(super) fn messages(site: &Site, asked: &Asked) -> Answer {
     search.before = asked.number("before")?.unwrap_or(u64::MAX);
     search.limit = asked.limit()?;
     let from = asked.parsed("from", parse_time)?;
-    let to = asked.parsed("to", parse_to)?;
+    let to = asked.parsed("to", parse_end_time)?;
     search.times = (from.unwrap_or(0), to.unwrap_or(i64::MAX));
     let own = |name| asked.text(name).map(str::to_owned);
     let topic = own("topic");
@@ -147,7 +145,7 @@ pub(super) fn messages(site: &Site, asked: &Asked) -> Answer {
     if key.is_none() && id.is_none() {
         search.run(site, topic.as_deref())?;
     } else if topic.is_none() && id.is_none() {
-        return Err(Failure::failed("topic", "a search for a key needs it"));
+        return Err(Failure::Failed("A search for a key needs a topic.".to_owned()));
     } else if let Some(log) = open::log(&site.dir, &site.options)? {
         let dir = site.dir.clone();
         let (begin, end) = search.times;
@@ -155,7 +153,8 @@ pub(super) fn messages(site: &Site, asked: &Asked) -> Answer {
         let shape = MessageShape { json: true, format: None };
         let mut query = Query { dir, topic, key, id, begin, end, max, shape };
         loop {
-            let (found, _) = query::found(&query, &site.options, &log)?;
+            let (found, damage) = query::found(&query, &site.options, &log)?;
+            search.damage = damage.into_iter().take(MAX_ROWS).collect();
             let has_older = found.len() > query.max as usize;
             search.deadline = Instant::now() + PATIENCE;
             if !found.into_iter().rev().all(|message| search.look_at(message, true)) || !has_older {
@@ -168,11 +167,6 @@ pub(super) fn messages(site: &Site, asked: &Asked) -> Answer {
     let before = search.is_cut.then_some(search.before);
     let Search { searched, damage, .. } = search;
     Ok(json!({ "rows": rows, "before": before, "searched": searched, "damage": damage }))
-}
-
-/// The page shows whole seconds. So a time of day includes the messages that are shown with it.
-fn parse_to(text: &str) -> Result<i64, String> {
-    parse_end_time(text).map(|ms| if text.contains(':') && ms % 1000 == 0 { ms + 999 } else { ms })
 }
 
 /// The delayed messages that are due first.

@@ -37,7 +37,9 @@ pub(super) fn start(site: &Arc<Site>) -> Outcome {
     repeat(site, "the speed", 1, move |site| second(site, &mut before))?;
     let mut read = Instant::now();
     let mut ranges = Ranges::default();
-    repeat(site, "the groups", 1, move |site| all_groups(site, &mut read, &mut ranges))?;
+    repeat(site, "the groups", 1, move |site| {
+        all_groups(site, &mut read, &mut ranges).inspect_err(|_| site.seen().groups = None)
+    })?;
     repeat(site, "the retries", 1, |site| {
         let log = open::log(&site.dir, &site.options)?;
         let retries = log.as_ref().map(LogReader::waiting_retries).transpose()?;
@@ -49,7 +51,7 @@ pub(super) fn start(site: &Arc<Site>) -> Outcome {
         Ok(())
     })?;
     repeat(site, "the counts of jobs", 1, Site::count_jobs)?;
-    repeat(site, "the log", 5, survey)
+    repeat(site, "the log", 5, |site| survey(site).inspect_err(|_| site.seen().survey = None))
 }
 
 fn repeat(

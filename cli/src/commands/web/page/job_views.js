@@ -8,6 +8,7 @@ import {
   badge,
   button,
   buttons,
+  buttonUnless,
   card,
   chosen,
   code,
@@ -25,7 +26,7 @@ import {
   topicLink,
 } from "./parts.js";
 import { searchProgress } from "./search.js";
-import { ask, changes } from "./server.js";
+import { ask, changes, now } from "./server.js";
 
 /** @typedef {import("./server.js").Json} Json */
 /** @typedef {import("./server.js").Fields} Fields */
@@ -44,36 +45,56 @@ const OUTCOMES = {
   maybe_skipped: ["unknown", "Finished or skipped"],
 };
 
+/** In a plain log, only a group makes a job of a message. @param {string} [group] */
+export const noun = (group) => (group || now.is_job_queue ? "job" : "message");
+
 /** @param {Json} row */
-export const pauseButton = ({ group, topic, paused }) =>
-  group && button(paused ? "Resume" : "Pause", { act: paused ? "resume" : "pause", group, topic });
+export function pauseButton({ group, topic, paused, group_is_paused: isWhole }) {
+  if (isWhole) return button("Resume the group", { act: "resume", group });
+  const act = paused ? "resume" : "pause";
+  return group && button(capitalized(act), { act, group, topic });
+}
 
 /** @param {Json} row */
 export const filtersLink = ({ group, topic, absent_filters: texts }) =>
   texts && link(texts.join(", "), "filters", { group, topic });
 
-/** @param {string} group @param {Json} job */
-function jobButtons(group, { id, state, series }) {
+/** @param {Json} answer @param {Fields} series With the id of its next run. */
+function extraRunButton({ busy_series: busy }, { topic, key, id }) {
+  const reason = busy.includes(id) && "Its last run is unfinished, and its runs must not overlap.";
+  return buttonUnless(reason, "Run now", { act: "run_series", topic, key });
+}
+
+/** @param {string} group @param {Json} job @param {Json} [answer] A run of a series needs it. */
+function jobButtons(group, { id, topic, state, series, cancelled }, answer) {
   const retry = { act: "retry_one", group, id };
+  const cancel = { act: "cancel_job", group, id };
   if (state === "dead") {
     return [button("Retry", retry), button("Delete", { act: "delete_one", group, id }, "danger")];
   }
+  if (series) {
+    return [
+      extraRunButton(answer, { topic, key: series, id }),
+      button("Skip this run", { act: "skip_run", id }),
+      button("End the series", cancel, "danger"),
+    ];
+  }
   return [
-    state === "scheduled" && button("Run now", retry),
-    series && button("Skip this run", { act: "skip_run", id }),
-    button(series ? "End the series" : "Cancel", { act: "cancel_job", id }, "danger"),
+    group && state === "scheduled" && button("Run now", retry),
+    button("Cancel", cancel, "danger", !cancelled),
   ];
 }
 
 /** The buttons in the view of one job, which stay when its state changes.
- * @param {string} group @param {Json} job */
-function allJobButtons(group, job) {
-  const { id, state, series } = job;
-  if (series) return jobButtons(group, job);
+ * @param {string} group @param {Json} answer */
+function allJobButtons(group, answer) {
+  const { id, state, series, cancelled } = answer.job;
+  if (series) return jobButtons(group, answer.job, answer);
+  const canCancel = UNFINISHED.includes(state) && !cancelled;
   const retry = { act: "retry_one", group, id };
   return [
     button("Run now", retry, "", state === "scheduled"),
-    button("Cancel", { act: "cancel_job", id }, "danger", UNFINISHED.includes(state)),
+    button("Cancel", { act: "cancel_job", group, id }, "danger", canCancel),
     button("Retry", retry, "", state === "dead"),
     button("Delete", { act: "delete_one", group, id }, "danger", state === "dead"),
   ];
@@ -85,10 +106,11 @@ function keyLinks(keys, list) {
   return links.length > 0 && make("span", { class: "keys" }, ...links);
 }
 
-/** @param {string} group @param {Json} job */
-function jobLink(group, { id, task, body }) {
-  const name = task && make("strong", {}, task);
-  return make("a", { href: address("job", { group, id }), class: "job" }, name, code(body || " "));
+/** Without a group, a job has no attempts, so this leads to its message.
+ * @param {string} group @param {Json} job */
+function jobLink(group, { id, task, body, physical_offset: offset }) {
+  const href = group ? address("job", { group, id }) : address("message", { offset });
+  return make("a", { href, class: "job" }, task && make("strong", {}, task), code(body || " "));
 }
 
 /** @param {string} group @param {Json} answer */
@@ -106,8 +128,8 @@ export function deadLetterTable(group, answer) {
   return [table(answer.rows, columns, { key: (row) => row.id }), rest(answer, "the newest")];
 }
 
-/** @param {Json} counts @param {Fields} fields */
-function stateTabs(counts, { cursor: _, ...fields }) {
+/** @param {Json} answer @param {Fields} fields */
+function stateTabs({ counts, has_other_groups: hasGroups }, { cursor: _, ...fields }) {
   /** @param {string} state */
   const tab = (state) =>
     make(
@@ -121,28 +143,43 @@ function stateTabs(counts, { cursor: _, ...fields }) {
       // The counts are those of all keys.
       counts && !fields.key && make("small", {}, number(counts[state])),
     );
-  return make("nav", { class: "tabs", "aria-label": "States" }, ...STATES.map(tab));
+  const states = fields.group ? STATES : hasGroups ? ["ready"] : ["ready", "scheduled"];
+  return make("nav", { class: "tabs", "aria-label": "States" }, ...states.map(tab));
+}
+
+/** The button that removes all jobs of a list, if the store can do that.
+ * @param {Json} answer @param {Fields} list @param {string} all */
+function removeAllButton({ rows, has_topic: hasTopic, has_other_groups: isShared }, list, all) {
+  const { group, state } = list;
+  if (state === "running" || (state === "ready" && group && !hasTopic)) return null;
+  // A job that has not run yet is scheduled for all groups of its topic.
+  const verb = state === "scheduled" && isShared ? "cancel" : "delete";
+  const act = { act: `${verb}_jobs`, ...list };
+  return button(`${capitalized(verb)} ${all}`, act, "danger", rows.length > 0);
 }
 
 /** Buttons for the selected jobs, and for all jobs of a list.
- * @param {Fields} list @param {number} selected @param {boolean} hasJobs */
-function listButtons(list, selected, hasJobs) {
+ * @param {Json} answer @param {Fields} list */
+function listButtons(answer, list) {
   const { group, state, key } = list;
+  /** @type {Json[]} */
+  const selected = answer.rows.filter((/** @type {Json} */ row) => chosen.jobs.has(row.id));
+  const count = new Set(selected.map((row) => row.id)).size;
+  const canRetry = selected.some((row) => row.state !== "ready");
   const isDead = state === "dead";
-  const waits = isDead || state === "scheduled" || state === "retrying";
+  const waits = group && (isDead || state === "scheduled" || state === "retrying");
   const retry = (/** @type {string} */ which) => (isDead ? `Retry ${which}` : `Run ${which} now`);
   const remove = { act: isDead ? "delete_selected" : "cancel_selected", group };
   const all = key ? "all with this key" : "all";
   return [
     buttons(
-      waits && button(retry("selected"), { act: "retry_selected", group }, "", selected > 0),
-      button(isDead ? "Delete selected" : "Cancel selected", remove, "danger", selected > 0),
-      make("span", { class: "quiet selected" }, `${selected} selected`),
+      waits && button(retry("selected"), { act: "retry_selected", group }, "", canRetry),
+      button(isDead ? "Delete selected" : "Cancel selected", remove, "danger", count > 0),
+      make("span", { class: "quiet selected" }, `${count} selected`),
     ),
     buttons(
-      waits && button(retry(all), { act: "retry_jobs", ...list }, "", hasJobs),
-      state !== "running" &&
-        button(`Delete ${all}`, { act: "delete_jobs", ...list }, "danger", hasJobs),
+      waits && button(retry(all), { act: "retry_jobs", ...list }, "", answer.rows.length > 0),
+      removeAllButton(answer, list, all),
     ),
   ];
 }
@@ -166,20 +203,28 @@ function checkbox(ids, label) {
   return ids.length > 0 && make("input", attributes);
 }
 
+/** Cancelling the next run of a series would end the series. @param {Json} job */
+const canBeSelected = ({ series, cancelled }) => !series && !cancelled;
+
 /** @param {Json} answer @param {Fields} list @returns {Columns} */
-function jobColumns({ rows, counts }, list) {
+function jobColumns(answer, list) {
+  const { rows, counts } = answer;
   const { group, state } = list;
+  /** @param {Json} row */
+  const select = (row) =>
+    canBeSelected(row) && checkbox([row.id], `Select ${noun(group)} ${row.id}`);
   const has = (/** @type {string} */ name) => rows.some((/** @type {Json} */ row) => row[name]);
   return {
-    ...(changes && { Select: (row) => !row.series && checkbox([row.id], `Select job ${row.id}`) }),
-    Job: (row) => jobLink(group, row),
+    ...(changes && { Select: select }),
+    [capitalized(noun(group))]: (row) => jobLink(group, row),
+    ...(has("cancelled") && { State: (row) => row.cancelled && badge("cancelled") }),
     ...(has("keys") && { Keys: (row) => keyLinks(row.first_keys, list) }),
     ...(has("series") && { "Run of series": (row) => row.series }),
     ...(has("attempts") && { Attempts: (row) => row.attempts }),
     ...(has("error") && { "Last error": (row) => errorText(row.error) }),
     ...(counts?.absent_filters && { "Waits for the filter": (row) => row.waits_for_filter }),
     ...timeColumn(rows, state),
-    ...(changes && { Change: (row) => buttons(...jobButtons(group, row)) }),
+    ...(changes && { Change: (row) => buttons(...jobButtons(group, row, answer)) }),
   };
 }
 
@@ -199,16 +244,18 @@ export const jobs = {
     const { group, topic, state } = fields;
     const key = fields.key?.trim();
     const list = { group, topic, state, ...(key && { key }) };
-    // Cancelling the next run of a series would end the series.
-    const ids = rows.flatMap((/** @type {Json} */ row) => (row.series ? [] : [row.id]));
-    const selected = [...chosen.jobs].filter((id) => ids.includes(id)).length;
+    const ids = rows.filter(canBeSelected).map((/** @type {Json} */ row) => row.id);
+    const things = `${noun(group)}s`;
     const withKey = key ? ` with the key ${key}` : "";
-    const empty = `No ${state} jobs${withKey}${isPartial ? " in the part that was searched" : ""}.`;
-    const heads = { Select: checkbox(ids, "Select all jobs of this page") };
+    const where = isPartial ? " in the part that was searched" : "";
+    const empty = `No ${state} ${things}${withKey}${where}.`;
+    const heads = { Select: checkbox(ids, `Select all ${things} of this page`) };
+    const unsubscribe = { act: "unsubscribe", group, topic };
+    const isInUse = answer.has_worker && "Stop the workers of this topic first.";
     const header = pageHeader(this.title(fields), {
       above: [link("Overview", "queues", {})],
       below: [
-        "Group ",
+        group ? "Group " : "No group",
         groupLink(fields),
         " \u00b7 ",
         link("Messages", "messages", { topic }),
@@ -216,7 +263,7 @@ export const jobs = {
       ],
       tools: [
         counts && pauseButton(counts),
-        button("Take the topic away", { act: "unsubscribe", group, topic }, "danger"),
+        answer.has_topic && buttonUnless(isInUse, "Take the topic away", unsubscribe, "danger"),
       ],
     });
     const toolbar = make(
@@ -230,11 +277,11 @@ export const jobs = {
     ];
     return [
       header,
-      stateTabs(counts, fields),
+      stateTabs(answer, fields),
       card("", [
         toolbar,
-        changes && make("header", {}, ...listButtons(list, selected, rows.length > 0)),
-        searchProgress(answer, "jobs", counts?.[state]),
+        changes && make("header", {}, ...listButtons(answer, list)),
+        searchProgress(answer, things, counts?.[state]),
         counts?.absent_filters && problem("Filters without a worker: ", filtersLink(counts)),
         table(rows, jobColumns(answer, list), { key: (row) => row.id, empty, heads }),
         pages.some(Boolean) && note(buttons(...pages)),
@@ -321,7 +368,7 @@ export const job = {
         " Job ",
         code(id),
       ],
-      tools: allJobButtons(group, answer.job),
+      tools: allJobButtons(group, answer),
     });
     const timeName = state === "scheduled" ? "Due" : state === "dead" ? "Dead since" : "Ready at";
     const offset = `${answer.message.physical_offset}`;
@@ -359,7 +406,7 @@ export const series = {
     /** @param {Json} row */
     const change = ({ topic, key, id }) =>
       buttons(
-        button("Run now", { act: "run_series", topic, key }),
+        extraRunButton(answer, { topic, key, id }),
         button("Skip next run", { act: "skip_run", id }),
         button("Cancel", { act: "end_series", topic, key, id }, "danger"),
       );

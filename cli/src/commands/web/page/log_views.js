@@ -65,12 +65,16 @@ function messageSearch(fields) {
     topic: "Topic",
     from: "From time",
     to: "To time",
-    key: "Key",
+    key: "Key (needs a topic)",
     id: "Id",
     tag: "Tags",
     sql: "SQL filter",
   };
-  return searchForm(labels, fields);
+  const form = searchForm(labels, fields);
+  if (fields.key && isOfAllTopics(fields)) {
+    form.querySelector("[name=topic]")?.setAttribute("aria-invalid", "true");
+  }
+  return form;
 }
 
 /** A search for a topic or an id also finds the store's own messages. @param {Fields} fields */
@@ -84,7 +88,8 @@ export const messages = {
   load: (fields) => ask("messages", isOfAllTopics(fields) ? hidingOwn(fields) : fields),
   draw(answer, fields) {
     const { rows, damage, before, isPartial } = answer;
-    const empty = `No message was found${isPartial ? " in the part that was searched" : ""}.`;
+    const none = damage.length > 0 ? "No undamaged message matches" : "No message was found";
+    const empty = `${none}${isPartial ? " in the part that was searched" : ""}.`;
     /** @type {Columns} */
     const columns = {
       Stored: (row) => messageLink(row.store_timestamp, row.physical_offset),

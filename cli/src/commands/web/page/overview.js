@@ -11,7 +11,7 @@ import {
   readable,
   relativeTime,
 } from "./format.js";
-import { deadLetterTable, filtersLink, pauseButton, STATES } from "./job_views.js";
+import { deadLetterTable, filtersLink, noun, pauseButton, STATES } from "./job_views.js";
 import { delayedTable } from "./log_views.js";
 import {
   actForm,
@@ -54,7 +54,7 @@ function verdict() {
   /** @param {Json} found */
   const item = ({ what, advice, group, topic, state }) => {
     const where = topic
-      ? link("Show the jobs", "jobs", { group, topic, state })
+      ? link("Show the jobs", "jobs", { group, topic, state: state ?? "ready" })
       : group && link("Show the group", "group", { group });
     const text = make("div", {}, make("strong", {}, readable(what)), " ", quiet(advice));
     return make("div", { class: `problem ${state ?? ""}` }, text, where);
@@ -111,7 +111,7 @@ const countOf = (state) => (row) => {
   if (count == null) return null;
   if (count === 0) return make("span", { class: "count none" }, "0");
   const kind = `count ${state}`;
-  return group && topic
+  return topic
     ? link(number(count), "jobs", { group, topic, state }, kind)
     : make("span", { class: kind }, number(count));
 };
@@ -126,9 +126,11 @@ function backlogTable(answer, columns = {}, empty = undefined) {
   const name = (row) => {
     const { group, topic } = row;
     const state = STATES.findLast((one) => row[one] > 0) ?? "ready";
-    const toJobs = group && link(readable(topic), "jobs", { group, topic, state });
-    return make("span", { class: "name" }, toJobs || topicLink(row), row.paused && badge("paused"));
+    const toJobs = link(readable(topic), "jobs", { group, topic, state });
+    return make("span", { class: "name" }, toJobs, row.paused && badge("paused"));
   };
+  /** The view of a group has its own button to resume all of it. @param {Json} row */
+  const pause = (row) => ("Group" in columns || !row.group_is_paused) && pauseButton(row);
   const hasFilters = answer.rows.some((/** @type {Json} */ row) => row.absent_filters);
   /** @type {Columns} */
   const all = {
@@ -137,7 +139,7 @@ function backlogTable(answer, columns = {}, empty = undefined) {
     ...countColumns(STATES),
     "Oldest ready": (row) => row.ready > 0 && duration(row.oldest_ready_seconds),
     ...(hasFilters && { "Filters without a worker": filtersLink }),
-    ...(changes && { Change: pauseButton }),
+    ...(changes && { Change: pause }),
   };
   const key = (/** @type {Json} */ row) => `${row.group} ${row.topic}`;
   return [
@@ -157,15 +159,16 @@ export const queues = {
     if (answer.failure) return [...top, problem(answer.failure)];
     const empty = fields.name
       ? "No topic or group has this name."
-      : "No jobs yet. A topic appears here when it gets a job or a worker.";
+      : `No ${noun()}s yet. A topic appears here when it gets a ${noun()} or a worker.`;
     /** @param {Json} row */
     const group = (row) => groupLink(row) ?? quiet("no group");
     const search = searchForm({ name: "Topic or group" }, fields);
+    const rows = backlogTable(answer, { Group: group }, empty);
     return [
       ...top,
       tiles(answer.totals),
       minuteCard(answer.minutes),
-      card("Jobs by topic", backlogTable(answer, { Group: group }, empty), search),
+      card(`${capitalized(noun())}s by topic`, rows, search),
     ];
   },
 };

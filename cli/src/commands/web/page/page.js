@@ -31,6 +31,8 @@ const VIEWS = {
   now: store,
 };
 
+const dialog = /** @type {HTMLDialogElement} */ (find("dialog"));
+
 /** Draws the last answer of the present view again. */
 let redraw = () => {};
 /** The timer of a refresh that waits for the mouse to leave a control. */
@@ -69,12 +71,13 @@ function selectedIds() {
   return [...new Set(boxes.map((box) => box.getAttribute("data-ids") ?? ""))];
 }
 
-function drawStore() {
-  const colour = now.state === "closed" ? "scheduled" : "finished";
+/** @param {boolean} isKnown Whether the last request about the store had an answer. */
+function drawStore(isKnown) {
+  const colour = !isKnown ? "dead" : now.state === "closed" ? "scheduled" : "finished";
   const lines = [
     make("strong", {}, now.store),
-    make("span", { class: `dot ${colour}` }, now.state),
-    make("span", {}, `times in ${now.zone}`),
+    make("span", { class: `dot ${colour}` }, isKnown ? now.state : "cannot be read"),
+    now.zone && make("span", {}, `times in ${now.zone}`),
     make("span", {}, changes ? "changes are allowed" : "read-only"),
   ];
   update(find("#store"), make("div", {}, ...lines));
@@ -96,8 +99,11 @@ async function follow() {
   do {
     let restMs = REFRESH_MS;
     try {
-      await refreshNow();
-      drawStore();
+      await refreshNow().catch((failure) => {
+        drawStore(false);
+        throw failure;
+      });
+      drawStore(true);
       for await (const answer of answersOf(view, fields)) {
         if (own !== following) return;
         // A refresh keeps the whole list until it has the next one.
@@ -130,6 +136,7 @@ function open() {
   find("main").ariaBusy = "true";
   redraw = () => {};
   asking += 1;
+  dialog.close();
   clearTimeout(held);
   find("#held").hidden = true;
   forgetPointer();
@@ -144,7 +151,6 @@ function tell(text, colour) {
 
 /** Asks what an act will do, and does it if the user confirms. @param {Fields} fields */
 async function act(fields) {
-  const dialog = /** @type {HTMLDialogElement} */ (find("dialog"));
   const tellFailure = (/** @type {Error} */ failure) => tell(failure.message, "dead");
   find("#notice").replaceChildren();
   asking += 1;

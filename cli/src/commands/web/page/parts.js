@@ -3,7 +3,7 @@
 
 import { make } from "./dom.js";
 import { capitalized, number, readable, time } from "./format.js";
-import { changes } from "./server.js";
+import { changes, encoded } from "./server.js";
 
 /** @typedef {import("./server.js").Json} Json */
 /** @typedef {import("./server.js").Fields} Fields */
@@ -33,7 +33,7 @@ export const chosen = {
 };
 
 /** @param {string} view @param {Fields} fields */
-export const address = (view, fields) => `#${view}?${new URLSearchParams(fields)}`;
+export const address = (view, fields) => `#${view}?${encoded(fields)}`;
 
 /** @param {Child} text @param {string} view @param {Fields} fields @param {string} [kind] */
 export const link = (text, view, fields, kind) =>
@@ -110,6 +110,11 @@ export function button(text, act, kind = "", isEnabled = true) {
   const attributes = { class: kind, "data-act": JSON.stringify(act), disabled: !isEnabled && "" };
   return changes && make("button", { type: "button", ...attributes }, text);
 }
+
+/** A button that is disabled for as long as there is a reason against it.
+ * @param {string | false} reason @param {string} text @param {Fields} act */
+export const buttonUnless = (reason, text, act, kind = "") =>
+  changes && make("span", { title: reason }, button(text, act, kind, !reason));
 
 /** @param {Child[]} children */
 export const buttons = (...children) => make("div", { class: "buttons" }, ...children);

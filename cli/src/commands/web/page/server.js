@@ -10,9 +10,14 @@ export const changes = new URLSearchParams(location.search).get("changes");
 /** The last answer about the store as a whole, with all seconds so far. @type {Json} */
 export let now = { seconds: [] };
 
+/** Leaves out a field without a value, such as the group of jobs that have none.
+ * @param {Fields} fields */
+export const encoded = (fields) =>
+  new URLSearchParams(Object.entries(fields).filter(([, value]) => value != null));
+
 /** @param {string} name @param {Fields} fields @returns {Promise<Json>} */
 export async function ask(name, fields = {}) {
-  const body = new URLSearchParams(fields);
+  const body = encoded(fields);
   const request =
     name === "act"
       ? fetch(name, { method: "POST", body, headers: { "cairnlog-changes": changes ?? "" } })
