@@ -111,6 +111,7 @@ fn without_group(row: &BacklogRow) -> Option<Problem> {
     (row.group.is_none() && has_waited(row)).then(|| Problem {
         what: format!("Topic {} has jobs that wait for a group: {}.", row.topic, row.counts.ready),
         advice: "Start a worker for this topic.",
+        topic: Some(row.topic.clone()),
         ..Problem::default()
     })
 }
