@@ -5,10 +5,16 @@ use std::io;
 pub(crate) use std::os::unix::fs::FileExt;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, fchown};
 use std::path::Path;
+use std::time::SystemTime;
 
 /// Standard input as a file.
 pub(crate) fn stdin() -> io::Result<File> {
     Ok(rustix::io::dup(io::stdin())?.into())
+}
+
+/// The inode and the birth of a file, which tell it from a later one with its name.
+pub(crate) fn identity(path: &Path) -> Option<(u64, Option<SystemTime>)> {
+    path.metadata().ok().map(|file| (file.ino(), file.created().ok()))
 }
 
 /// Creates a directory and its missing parents, without permissions for other users.

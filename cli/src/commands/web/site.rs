@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs;
 use std::ops::Range;
-use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::sync::Arc;
@@ -24,6 +23,7 @@ use crate::commands::{job_question, job_row};
 use crate::failure::{Failure, Outcome};
 use crate::open;
 use crate::queues::Queues;
+use crate::sys::files;
 use crate::task_names::TypedNames;
 
 pub(super) type Answer = Result<Value, Failure>;
@@ -41,7 +41,7 @@ pub(super) struct Site {
 /// While this stays the same, a reader shows the store as it is.
 #[derive(PartialEq)]
 struct Edition {
-    /// The inode and the birth of its directory `config`. Another store can take its place.
+    /// That of its directory `config`. Another store can take its place.
     identity: Option<(u64, Option<SystemTime>)>,
     /// `None` while the store is open.
     closed: Option<SystemTime>,
@@ -174,8 +174,7 @@ impl Site {
         let written = fs::metadata(self.dir.join("checkpoint")).and_then(|file| file.modified());
         let written = written.unwrap_or(SystemTime::UNIX_EPOCH);
         let closed = (!self.condition()?.is_open).then_some(written);
-        let config = fs::metadata(self.dir.join("config")).ok();
-        let edition = Edition { identity: config.map(|it| (it.ino(), it.created().ok())), closed };
+        let edition = Edition { identity: files::identity(&self.dir.join("config")), closed };
         let mut kept = self.queues.lock();
         kept.take_if(|(then, queues)| {
             *then != edition || queues.reader.scan(queues.reader.max_offset()).is_err()
