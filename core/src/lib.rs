@@ -138,7 +138,7 @@ pub use delivery::group::{
     PushOptions, Rate, StartFrom,
 };
 #[doc(hidden)]
-pub use delivery::group::{ListenerLoop, OverdueCall, errors_of};
+pub use delivery::group::{LONG_JOB, ListenerLoop, OverdueCall, errors_of};
 pub use delivery::read::{
     AsyncTail, LostQueueWait, QueueBatch, ReadRequest, Tail, TimeBoundary, WaitFuture,
 };

@@ -228,8 +228,8 @@ pub unsafe extern "C" fn cairn_consumer_options_set_max_per_second(
 }
 
 /// Sets the visibility timeout: how long a message can stay unacknowledged, in milliseconds. Then
-/// the group redelivers it. For a push consumer, this counts as a failed attempt. 0 means no limit;
-/// default 900000 (15 minutes).
+/// the group redelivers it. For a push consumer, this counts as a failed attempt. 0 means no limit.
+/// By default it is 15 minutes, and spares the messages of a running listener and of the last poll.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_consumer_options_set_consume_timeout_ms(
@@ -243,7 +243,7 @@ pub unsafe extern "C" fn cairn_consumer_options_set_consume_timeout_ms(
 }
 
 /// Sets how many retries a failed message gets before it goes to the dead-letter topic `%DLQ%`
-/// followed by the group's name. At least 0; default 16. -1 means 16, and with
+/// followed by the group's name. The default -1 means 16, and with
 /// `CAIRN_CONSUME_ORDER_ORDERLY` no limit.
 #[unsafe(no_mangle)]
 #[must_use]

@@ -19,7 +19,7 @@ pub struct Backlog {
     pub oldest_ready_age: Duration,
     /// Whether the group gets no jobs of the topic; see [`Store::pause`](crate::Store::pause).
     pub paused: bool,
-    /// The ready and scheduled jobs that are in [`JobSet::Retrying`]. Only a reader has this count.
+    /// The jobs that are in [`JobSet::Retrying`]. Only a reader has this count.
     #[doc(hidden)]
     pub retrying: u64,
 }
@@ -131,7 +131,8 @@ pub enum JobSet {
     Running,
     /// Those that wait for their time or for a retry.
     Scheduled,
-    /// Those that have failed, and are scheduled or ready for another attempt.
+    /// Those that have failed, and are scheduled or ready for another attempt. In an orderly
+    /// group, also those that run again.
     Retrying,
     /// The dead letters.
     Dead,

@@ -62,7 +62,8 @@ impl QueueServices {
         }
         let groups = Arc::new(groups);
         let interval = Duration::from_millis(recovered.options.flush_consumer_offset_interval_ms);
-        let config = ConfigService::start(groups, interval, &recovered.starter)?;
+        let clock = Arc::clone(&recovered.environment.clock);
+        let config = ConfigService::start(groups, interval, clock, &recovered.starter)?;
         Ok(Self { dispatching, config, unknown_retries })
     }
 

@@ -72,6 +72,20 @@ impl StoreReader {
         })
     }
 
+    /// The messages that block the queues of orderly groups, each as its group, topic and id.
+    #[doc(hidden)]
+    pub fn blocking_jobs(&self) -> Result<Vec<(String, String, String)>> {
+        self.with_jobs(true, |source| {
+            let positions = self.positions()?;
+            let mut all = Vec::new();
+            for group in positions.offsets.groups() {
+                let found = source.blocking(&positions, &group)?.into_iter();
+                all.extend(found.map(|(topic, id)| (group.clone(), topic, id)));
+            }
+            Ok(all)
+        })
+    }
+
     pub(super) fn job_in(
         &self,
         source: JobSource<'_>,

@@ -461,6 +461,19 @@ impl ConsumerOffsets {
         longest_ms.map(Duration::from_millis)
     }
 
+    /// For how long the oldest message of a queue has run that has no time limit. This counts only
+    /// while the store is open.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn longest_run(&self, group: &str, topic: &str, queue_id: i32) -> Option<Duration> {
+        let queue = (key_of(group, topic), queue_id);
+        let longest_ms = self.0.read(|table| {
+            let unlimited = table.leases.get(&queue)?.values().filter(|it| !it.has_timeout());
+            unlimited.map(|lease| lease.age_ms()).max()
+        });
+        longest_ms.map(Duration::from_millis)
+    }
+
     /// The number of messages from the offset of a group on that are running or done.
     #[doc(hidden)]
     #[must_use]

@@ -13,13 +13,13 @@ use crate::{
     RetentionRule, StartFrom, Store,
 };
 
-fn scene() -> Scene {
+pub(super) fn scene() -> Scene {
     let mut scene = Scene::new(FlushMode::Async);
     scene.options.flush_consumer_offset_interval_ms = 3_600_000;
     scene
 }
 
-fn fill(store: &Store, topic: &str, bodies: &[&str]) {
+pub(super) fn fill(store: &Store, topic: &str, bodies: &[&str]) {
     for body in bodies {
         store.append(&Message::new(topic, body.as_bytes()).tag(body)).unwrap();
     }
@@ -37,28 +37,28 @@ fn join(store: &Store, topic: &str, named: &[(&str, &str)]) -> Consumer {
     store.consumer(topic, options).unwrap()
 }
 
-fn ready(consumer: &Consumer) -> Vec<Delivery> {
+pub(super) fn ready(consumer: &Consumer) -> Vec<Delivery> {
     let polls = std::iter::repeat_with(|| consumer.poll(100, Duration::ZERO).unwrap());
     polls.take_while(|found| !found.is_empty()).flatten().collect()
 }
 
-fn bodies(jobs: &[Delivery]) -> Vec<String> {
+pub(super) fn bodies(jobs: &[Delivery]) -> Vec<String> {
     jobs.iter().map(|job| job.message().text().unwrap().into_owned()).collect()
 }
 
-fn pass(scene: &Scene, time_ms: u64) {
+pub(super) fn pass(scene: &Scene, time_ms: u64) {
     scene.clock.advance_wall_and_steady(time_ms.cast_signed());
     scene.clock.advance_monotonic(time_ms);
 }
 
-fn reasons(store: &Store, group: &str) -> Vec<String> {
+pub(super) fn reasons(store: &Store, group: &str) -> Vec<String> {
     wait_for_queues(store);
     let letters = store.read(&ReadRequest::new(&format!("%DLQ%{group}"), 0, 0)).unwrap();
     letters.messages().iter().map(|it| it.property(PROPERTY_ERROR).unwrap().into()).collect()
 }
 
 /// Opens the store, calls `work` with it, and kills the process.
-fn killed_after<T>(scene: Scene, work: impl FnOnce(&Store) -> T) -> Scene {
+pub(super) fn killed_after<T>(scene: Scene, work: impl FnOnce(&Store) -> T) -> Scene {
     let store = scene.open().unwrap();
     let _unfinished = work(&store);
     scene.copy()

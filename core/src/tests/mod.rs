@@ -41,6 +41,7 @@ mod job_without_group;
 mod jobs_without_group;
 mod key_limits;
 mod lag;
+mod leases;
 mod letter_case;
 mod limits;
 mod long_jobs;

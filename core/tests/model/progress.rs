@@ -118,6 +118,7 @@ impl GroupModel {
         options.start_from = StartFrom::First;
         options.max_in_hand = MAX_IN_HAND;
         options.max_reconsume_times = self.failed_attempts;
+        options.max_crashes = 0;
         options.suspend_queue_ms = 0;
         options.consume_timeout_ms = if self.times_out { 1 } else { 0 };
         options

@@ -13,7 +13,8 @@ with cairnlog.Store.open("orders", shared=True) as store:
         print(f"sent: {order}", flush=True)
         store.append("orders", order)
         print(f"answered: {order}", flush=True)
-    with store.consumer("billing", "orders", start_from="first", timeout=0.1) as consumer:
+    consumer = store.consumer("billing", "orders", start_from="first", max_crashes=0, timeout=0.1)
+    with consumer:
         for delivery in consumer:
             with delivery:
                 print(f"charged: {delivery.message.text()}", flush=True)

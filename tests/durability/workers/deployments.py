@@ -182,7 +182,7 @@ class Together(Deployment):
     other_groups = (Deployment.group,)
 
     async def add(self, language: str) -> None:
-        listen = f"listen 5 {self.group} {self.topic} start_from=first"
+        listen = f"listen 5 {self.group} {self.topic} start_from=first max_crashes=0"
         await self.start(language, "open shared=true", listen, "wait")
 
     def worker(self, language: str) -> Worker:

@@ -74,7 +74,7 @@ class Failover(Scenario):
     def opening(self, language: str, flush_mode: str, setting: str = "") -> list[str]:
         commands = [f"open {SHARED} flush_mode={flush_mode} {setting}".strip()]
         if language != "rust":
-            commands += ["subscribe start_from=first retry_delays=50ms", "work 0"]
+            commands += ["subscribe start_from=first retry_delays=50ms max_crashes=0", "work 0"]
         return commands
 
     def open(self, worker: Worker, setting: str = "") -> None:

@@ -35,8 +35,8 @@ all others. They report each step as a line `WHAT NAME ATTEMPT`:
 * The listener prints `begins` and `returns`.
 
 `cairnlog-test-writer worker`, in Rust, knows `open`, `append`, `cancel`, `join` and `close`,
-without the fields in brackets. Its `open` includes `subscribe start_from=first retry_delays=50ms`
-and `work 0`.
+without the fields in brackets. Its `open` includes `work 0` and
+`subscribe start_from=first retry_delays=50ms max_crashes=0`.
 
 SPDX-License-Identifier: Apache-2.0
 """

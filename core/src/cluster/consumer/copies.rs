@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use cairnlog_log::MessageView;
 
 use super::Session;
-use super::leases::{Ending, Handle, Job, State};
+use super::leases::{Blame, Ending, Handle, Job, State};
 use super::sources::LOOK_EVERY;
 use crate::backend::WarningLimit;
 use crate::cluster::client::{
@@ -34,6 +34,9 @@ use crate::types::status::Status;
 /// would take the job again at once.
 const SHARED_QUEUE_DELAY: Duration = Duration::from_secs(2);
 
+/// In a copy: how often its job was the oldest one of a consumer that closed.
+pub(super) const PROPERTY_CLOSES: &str = "CAIRN_CLOSES";
+
 /// Appends the copies of one group.
 #[derive(Debug)]
 pub(in crate::cluster) struct Copies {
@@ -54,6 +57,7 @@ struct OnBroker<'c> {
     /// Whether the copy goes to a shared queue only because a claim has failed.
     lacks_queue: Cell<bool>,
     crashes: i32,
+    closes: usize,
     /// Where the original is, if the answer to an earlier append of this copy may be lost.
     repeats: Option<(&'c Queues, PhysicalOffset)>,
 }
@@ -100,6 +104,7 @@ impl Copies {
             is_for_others: false,
             lacks_queue: Cell::new(false),
             crashes: 0,
+            closes: 0,
             repeats: None,
         }
     }
@@ -192,8 +197,10 @@ impl CopyLog for OnBroker<'_> {
         // With a key of its own, an earlier append of the copy could not be found.
         let given = |wanted| copy.properties.iter().find(|(name, _)| *name == wanted);
         let key = given(PROPERTY_UNIQUE_KEY).or(given(PROPERTY_ORIGIN_MESSAGE_ID)).map(|it| it.1);
+        let closes = self.closes.to_string();
         let mut properties = copy.properties.to_vec();
-        properties.retain(|(name, _)| *name != PROPERTY_UNIQUE_KEY);
+        properties.retain(|(name, _)| ![PROPERTY_UNIQUE_KEY, PROPERTY_CLOSES].contains(name));
+        properties.extend((self.closes > 0).then_some((PROPERTY_CLOSES, &*closes)));
         properties.extend(key.map(|key| (PROPERTY_UNIQUE_KEY, key)));
         let must_wait = self.is_for_others && self.lacks_queue.get();
         let copy = &Message {
@@ -257,7 +264,7 @@ impl Session {
     pub(super) fn end_for_program(&self, id: u64, ending: Ending) -> Result<bool> {
         if !self.defers_endings.load(Ordering::Relaxed) {
             return match ending {
-                Ending::GivenBack { .. } => Ok(self.end_or_forget(id, ending)),
+                Ending::GivenBack(_) => Ok(self.end_or_forget(id, ending)),
                 _ => self.end_attempt(id, State::Held, ending),
             };
         }
@@ -321,14 +328,14 @@ impl Session {
     ) -> Result<State> {
         let repeats = is_repeated.then(|| (&*self.offsets.queues, job.message.physical_offset()));
         let is_for_others = !self.is_for_this_member(&job.topic);
-        let log = |crashes| OnBroker {
-            is_for_others,
-            crashes,
-            repeats,
-            ..self.copies.on(&handle.broker, &job.topic)
-        };
+        let log =
+            || OnBroker { is_for_others, repeats, ..self.copies.on(&handle.broker, &job.topic) };
         let retry = self.copies.retry();
-        let give_back = |crashes| retry.give_back(&log(crashes), &job.message);
+        let give_back = |blame| {
+            let crashes = job.crashes.saturating_add((blame == Blame::Crash).into());
+            let closes = job.closes.saturating_add((blame == Blame::Close).into());
+            retry.give_back(&OnBroker { crashes, closes, ..log() }, &job.message)
+        };
         let copied = match ending {
             Ending::Failed(failure, reason) => match self.backoff.outcome(*failure, job.attempts) {
                 Outcome::Retry(pause) if handle.is_orderly() => {
@@ -336,23 +343,21 @@ impl Session {
                 }
                 outcome => {
                     let errors = [reason.clone().into_error(job.attempts, now_ms())];
-                    retry.send_back(&log(0), &job.message, outcome, &errors)
+                    retry.send_back(&log(), &job.message, outcome, &errors)
                 }
             },
             Ending::Snoozed(delay) if handle.is_orderly() => {
                 return Ok(State::Snoozed(Instant::now() + *delay));
             }
             Ending::Snoozed(delay) => {
-                retry.send_back(&log(0), &job.message, Outcome::Snooze(*delay), &[])
+                retry.send_back(&log(), &job.message, Outcome::Snooze(*delay), &[])
             }
-            Ending::GivenBack { .. } if handle.is_orderly() => {
+            Ending::GivenBack(_) if handle.is_orderly() => {
                 return Ok(State::Hidden(Duration::ZERO));
             }
-            Ending::GivenBack { is_crash } => {
-                give_back(job.crashes.saturating_add((*is_crash).into()))
-            }
-            Ending::Misplaced if is_undelivered(job) => retry.adopt(&log(0), &job.message, 0),
-            Ending::Misplaced => give_back(job.crashes),
+            Ending::GivenBack(blame) => give_back(*blame),
+            Ending::Misplaced if is_undelivered(job) => retry.adopt(&log(), &job.message, 0),
+            Ending::Misplaced => give_back(Blame::Nothing),
         };
         copied.map(|()| State::Acknowledged)
     }

@@ -11,12 +11,12 @@ use base64::prelude::BASE64_STANDARD;
 use serde_json::{Value, json};
 
 use super::Session;
-use super::leases::{Ending, Handle, Lease, State};
+use super::leases::{Blame, Ending, Handle, Job, Lease, State};
 use super::side_by_side::MAX_AT_ONCE;
 use super::sources::LOOK_EVERY;
 use crate::cluster::client::{Answer, Call, Client, RETRY_AFTER, Slot};
 use crate::collections::{OrderedMap, Sort};
-use crate::delivery::group::{Failure, Reason, TIMED_OUT};
+use crate::delivery::group::{Failure, Reason, TIMED_OUT, first_id, warn_of_long_job};
 use crate::protocol::remoting::Request;
 use crate::runtime::service::{Signal, Wake};
 
@@ -30,11 +30,11 @@ impl Session {
     /// How long the broker hides a message at a time. If the process is stopped, its messages
     /// should not stay hidden much longer than their visibility timeout.
     pub(super) fn lease(&self) -> Duration {
-        let lease_ms = self.client.options.cluster_lease_ms;
-        Duration::from_millis(match self.options.consume_timeout_ms {
-            0 => lease_ms,
-            timeout_ms => lease_ms.min(timeout_ms.max(LEAST_LEASE_MS)),
-        })
+        let lease = Duration::from_millis(self.client.options.cluster_lease_ms);
+        match self.options.timeout() {
+            Duration::ZERO => lease,
+            timeout => lease.min(timeout.max(Duration::from_millis(LEAST_LEASE_MS))),
+        }
     }
 
     pub(super) fn keep(&self, signal: &Signal) {
@@ -175,6 +175,7 @@ impl Session {
             return;
         }
         leases.remove_lapsed(now);
+        let long = leases.take_long(now);
         let mut renewed = Vec::new();
         let mut overdue = Vec::new();
         for (id, lease) in
@@ -187,6 +188,10 @@ impl Session {
             }
         }
         drop(leases);
+        for Job { message, topic, .. } in &long {
+            let id = first_id(&message.topic(), message);
+            warn_of_long_job(&self.copies.group, topic, &id, Some(std::process::id()), 1);
+        }
         let begin = |(id, handle): &(u64, Handle)| -> (u64, Arc<Slot<Answer>>) {
             (*id, Client::begin(&handle.broker, &self.hide(handle, length)))
         };
@@ -257,7 +262,7 @@ impl Session {
         let ending = if self.is_listener {
             Ending::Failed(Failure::Retry, Reason::new(TIMED_OUT, ""))
         } else {
-            Ending::GivenBack { is_crash: true }
+            Ending::GivenBack(Blame::Crash)
         };
         self.end_or_forget(id, ending);
     }

@@ -9,7 +9,7 @@ use cairnlog_log::MessageView;
 
 use crate::cluster::client::Peer;
 use crate::collections::{OrderedMap, OrderedSet};
-use crate::delivery::group::{Failure, Reason, Window};
+use crate::delivery::group::{Failure, LONG_JOB, Reason, Window};
 use crate::runtime::error::Error;
 
 /// The revive queue in the handle of a message from an orderly queue.
@@ -46,6 +46,8 @@ pub(super) struct Job {
     pub(super) attempts: i32,
     /// How often a lease of it has ended without an answer.
     pub(super) crashes: i32,
+    /// How often it was the oldest job of a consumer that closed.
+    pub(super) closes: usize,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -64,14 +66,20 @@ pub(super) enum State {
     Snoozed(Instant),
 }
 
+/// What counts for a job that is given back.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Blame {
+    Nothing,
+    Close,
+    Crash,
+}
+
 /// The end of an attempt that does not finish its job.
 #[derive(Debug, Clone)]
 pub(super) enum Ending {
     Failed(Failure, Reason),
     Snoozed(Duration),
-    GivenBack {
-        is_crash: bool,
-    },
+    GivenBack(Blame),
     /// The program has not got the job, because it is not in the retry queue for its topic.
     Misplaced,
 }
@@ -85,6 +93,10 @@ pub(super) struct Lease {
     pub(super) ends: Instant,
     /// The end of its visibility timeout.
     pub(super) due: Option<Instant>,
+    /// What `due` becomes when the job is no longer being worked on.
+    pub(super) due_unless_kept: Option<Instant>,
+    /// When the program got it. `None` after a warning has said that it runs for long.
+    pub(super) since: Option<Instant>,
     /// An ending that the consumer's thread is to carry out, and when.
     pub(super) owed: Option<(Ending, Instant)>,
     /// Such a lease is not renewed, so that its job is redelivered in any case.
@@ -101,6 +113,8 @@ impl Lease {
 #[derive(Debug, Default)]
 pub(super) struct Leases {
     pub(super) all: HashMap<u64, Lease>,
+    /// Whether jobs have no visibility timeout while they are being worked on.
+    pub(super) keeps: bool,
     /// The leases whose end is not sent yet, in the order in which they ended.
     pub(super) ended: OrderedMap<u64, u64>,
     ends: u64,
@@ -132,9 +146,10 @@ impl Leases {
     }
 
     /// Returns the id of the lease, which no other consumer uses.
-    pub(super) fn add(&mut self, lease: Lease, renew_at: Instant) -> u64 {
+    pub(super) fn add(&mut self, mut lease: Lease, renew_at: Instant) -> u64 {
         static IDS: AtomicU64 = AtomicU64::new(0);
         let id = IDS.fetch_add(1, Ordering::Relaxed);
+        lease.due_unless_kept = lease.due.take_if(|_| self.keeps);
         self.look_at(lease.due.map_or(renew_at, |due| due.min(renew_at)));
         self.all.insert(id, lease);
         id
@@ -166,7 +181,26 @@ impl Leases {
         self.all.get_mut(&id).filter(|it| it.state == state && it.ends > Instant::now())
     }
 
+    /// Gives the kept leases their visibility timeout. Returns whether there were any.
+    pub(super) fn end_keeping(&mut self) -> bool {
+        let held = self.all.values_mut().filter(|lease| lease.state == State::Held);
+        let dues = held.filter_map(|it| Some(*it.due.insert(it.due_unless_kept.take()?)));
+        dues.min().inspect(|due| self.look_at(*due)).is_some()
+    }
+
+    /// The jobs without a time limit that have run for long, each only once.
+    pub(super) fn take_long(&mut self, now: Instant) -> Vec<Job> {
+        let held = self.all.values_mut().filter(|it| it.state == State::Held && it.due.is_none());
+        let long =
+            |it: &mut Lease| it.since.take_if(|at| *at + LONG_JOB <= now).map(|_| it.job.clone());
+        held.filter_map(long).collect()
+    }
+
     pub(super) fn extend(&mut self, id: u64, time: Duration) -> bool {
+        if self.get_held(id).is_some() {
+            self.keeps = false;
+            self.end_keeping();
+        }
         let Some(lease) = self.get_held(id) else { return false };
         lease.due = lease.due.and(Instant::now().checked_add(time));
         lease.due.into_iter().for_each(|due| self.look_at(due));

@@ -32,7 +32,7 @@ use std::time::{Duration, Instant};
 
 use adoption::Adoption;
 pub(super) use copies::Copies;
-use leases::{Ending, Lease, Leases, State};
+use leases::{Blame, Ending, Lease, Leases, State};
 use scheduler::Scheduler;
 use sources::Discovery;
 
@@ -136,6 +136,7 @@ impl ClusterConsumer {
             warnings: WarningLimit::default(),
             expired: Arc::clone(expired),
         });
+        session.leases.lock().keeps = session.options.keeps_leases();
         // Each poll looks again for the sources on a broker that is down.
         session.find_sources().or_else(|it| if is_unanswered(&it) { Ok(()) } else { Err(it) })?;
         let own = Arc::clone(&session);
@@ -165,9 +166,16 @@ impl ClusterConsumer {
         let deadline = Instant::now() + session.client.timeout;
         session.wait_until(deadline, || !session.scheduler.lock().is_popping());
         let held = session.leases.lock().ids_in(&[State::Held]);
+        // No job can run alone here. A program works on the oldest one first.
+        let oldest = held.first().copied().filter(|_| session.options.crash_limit().is_some());
         for id in held {
+            let blame = match is_crash {
+                true => Blame::Crash,
+                false if Some(id) == oldest => Blame::Close,
+                false => Blame::Nothing,
+            };
             let owed = session.leases.lock().get_held(id).and_then(|lease| lease.owed.take());
-            session.end_or_forget(id, owed.map_or(Ending::GivenBack { is_crash }, |it| it.0));
+            session.end_or_forget(id, owed.map_or(Ending::GivenBack(blame), |it| it.0));
         }
         session.leases.lock().hide_snoozed(Instant::now());
         session.keeper.wakeup();
@@ -205,6 +213,13 @@ impl Drop for ClusterConsumer {
 impl Session {
     fn is_orderly(&self) -> bool {
         self.options.order == ConsumeOrder::Orderly
+    }
+
+    /// Gives the jobs of the last poll their visibility timeout.
+    fn poll_again(&self) {
+        if !self.is_listener && self.leases.lock().end_keeping() {
+            self.keeper.wakeup();
+        }
     }
 
     /// Lets the next poll ask each broker.
@@ -277,6 +292,7 @@ impl Member for ClusterConsumer {
     fn poll(&self, max_messages: usize, timeout: Duration) -> Result<Vec<Delivery>> {
         let session = &self.session;
         session.client.check()?;
+        session.poll_again();
         let deadline = Instant::now().checked_add(timeout);
         let watch = session.interrupts.watch();
         loop {
@@ -296,6 +312,7 @@ impl Member for ClusterConsumer {
     fn poll_async(&self, max_messages: usize) -> Result<Polled> {
         let session = &self.session;
         session.client.check()?;
+        session.poll_again();
         let seen = session.changed.get();
         session.interrupts.watch().check()?;
         if self.is_at_end() {
@@ -333,7 +350,7 @@ impl Member for ClusterConsumer {
     }
 
     fn abandon(&self) {
-        if self.session.options.max_crashes > 0 {
+        if self.session.options.crash_limit().is_some() {
             // The program ends with an error of its own.
             let _ = self.leave(true);
         }
@@ -392,6 +409,10 @@ impl Member for ClusterConsumer {
         session.release(delivery)
     }
 
+    fn keeps_leases(&self) -> bool {
+        self.session.leases.lock().keeps
+    }
+
     fn defer_endings(&self) {
         self.session.defers_endings.store(true, Ordering::Relaxed);
     }
@@ -435,7 +456,7 @@ impl DeliveryOwner for Session {
     }
 
     fn release(&self, delivery: &Delivery) -> bool {
-        let ending = Ending::GivenBack { is_crash: false };
+        let ending = Ending::GivenBack(Blame::Nothing);
         self.is_usable() && self.end_for_program(delivery.delivery_id(), ending).unwrap_or(false)
     }
 

@@ -7,12 +7,16 @@ use std::time::{Duration, Instant};
 use cairnlog_log::MessageView;
 
 use super::Session;
+use super::copies::PROPERTY_CLOSES;
 use super::leases::{Ending, Handle, Job, Lease, Leases, State};
 use super::scheduler::Popped;
 use super::sources::{Content, LOOK_EVERY, Source};
 use crate::cluster::client::{Answer, Call, Records, code, is_unanswered, now_ms};
 use crate::delivery::group::rules::record::is_retry;
-use crate::delivery::group::{Delivery, Failure, Outcome, Rate, Reason, Receipt, Receiver};
+use crate::delivery::group::{
+    Delivery, EXCUSED_PER_CRASH, Failure, Outcome, Rate, Reason, Receipt, Receiver,
+    warn_of_blocking_job,
+};
 use crate::files::codec::RecordView;
 use crate::files::codec::pop::{pop_origin, pop_retry_topics};
 use crate::files::codec::properties::{
@@ -106,7 +110,7 @@ impl Session {
         let lease = leases.take_snoozed(now)?;
         let message = lease.job.message.clone();
         let due = self.limits().timeout.and_then(|it| now.checked_add(it));
-        let id = leases.add(Lease { state: State::Held, due, ..lease }, now);
+        let id = leases.add(Lease { state: State::Held, due, since: Some(now), ..lease }, now);
         self.rate().into_iter().for_each(|rate| leases.window.add(rate, 1, now));
         drop(leases);
         self.keeper.wakeup();
@@ -314,8 +318,10 @@ impl Session {
         let is_copy = source.content != Content::Messages;
         let subscribed =
             if is_copy { self.copies.topic_of(&message).into() } else { Arc::clone(&source.topic) };
-        let job =
-            Job { message: message.clone(), topic: Arc::clone(&subscribed), attempts, crashes };
+        let closes = message.property(PROPERTY_CLOSES).filter(|_| is_copy);
+        let closes = closes.and_then(|it| it.parse().ok()).unwrap_or(0);
+        let topic = Arc::clone(&subscribed);
+        let job = Job { message: message.clone(), topic, attempts, crashes, closes };
         let ends = begin + self.lease();
         let due = timeout.and_then(|it| begin.checked_add(it));
         let lease = Lease {
@@ -324,6 +330,8 @@ impl Session {
             state: State::Held,
             ends,
             due,
+            due_unless_kept: None,
+            since: Some(begin),
             owed: None,
             has_failed_to_end: false,
         };
@@ -348,13 +356,30 @@ impl Session {
             _ if crashes >= max_crashes => {
                 give_up(&format!("max_crashes was reached after {crashes} crashes and timeouts"))
             }
+            _ if self
+                .options
+                .crash_limit()
+                .is_some_and(|max| closes / EXCUSED_PER_CRASH >= max) =>
+            {
+                give_up(&format!("the worker was closed {closes} times while it ran the job"))
+            }
             // A broker counts the crashes in an orderly queue as attempts.
             _ if is_orderly && self.is_far_beyond_limit(attempts, max_crashes) => {
                 give_up("max_crashes was reached")
             }
             _ => {
                 let was_delivered = is_revived || attempts > 0 || crashes > 0;
-                return Some(delivery_of(id, message, was_delivered, receiver));
+                let delivery = delivery_of(id, message, was_delivered, receiver);
+                if is_orderly && attempts > 0 {
+                    let group = &self.copies.group;
+                    warn_of_blocking_job(
+                        group,
+                        &subscribed,
+                        &delivery.id(),
+                        attempts.unsigned_abs(),
+                    );
+                }
+                return Some(delivery);
             }
         };
         match ending {
@@ -367,8 +392,8 @@ impl Session {
     fn limits(&self) -> ConsumerLimits {
         let options = &self.options;
         let is_exempt = options.auto_extend || self.is_listener && self.is_orderly();
-        let timeout = Duration::from_millis(options.consume_timeout_ms);
-        let max_crashes = i32::try_from(options.max_crashes).ok().filter(|max| *max > 0);
+        let timeout = options.timeout();
+        let max_crashes = options.crash_limit().and_then(|max| i32::try_from(max).ok());
         ConsumerLimits {
             timeout: (!is_exempt && !timeout.is_zero()).then_some(timeout),
             max_crashes: max_crashes.unwrap_or(i32::MAX),

@@ -18,7 +18,7 @@ impl Session {
                 _ => false,
             },
             Ending::Snoozed(delay) => !delay.is_zero(),
-            Ending::GivenBack { .. } | Ending::Misplaced => false,
+            Ending::GivenBack(_) | Ending::Misplaced => false,
         }
     }
 

@@ -193,6 +193,16 @@ fn the_acknowledgement_has_the_handle_of_the_last_renewal() {
 }
 
 #[test]
+fn a_job_at_which_its_worker_has_closed_counts_that_in_its_copy() {
+    let broker = broker_with(handle(1), record());
+    let store = open(&broker.address, 60_000);
+    let consumer = join(&store);
+    let _running = next(&consumer);
+    consumer.close();
+    assert_eq!(broker.sent_property("CAIRN_CLOSES").pop(), Some(Some("1".into())));
+}
+
+#[test]
 fn a_poll_outlasts_lost_answers() {
     let broker = Broker::start();
     let record = record();

@@ -11,6 +11,7 @@
 //! The queues of a topic and those with its moved jobs are counted by their offsets. Only retries
 //! and dead letters are read, because only their records tell their topic.
 
+mod blocking;
 mod contents;
 pub(crate) mod dead_letters;
 mod filters;
@@ -273,6 +274,8 @@ impl JobSource<'_> {
     ) -> Result<()> {
         let length = |ranges: &[Range<u64>]| ranges.iter().map(|it| it.end - it.start).sum::<u64>();
         counts.running += length(&consumed.running);
+        let retried = consumed.failed.iter().filter(|offset| consumed.is_running(**offset));
+        counts.retrying += retried.count() as u64;
         let ready = without(without([range], &consumed.done), &consumed.running);
         if ready.is_empty() {
             return Ok(());

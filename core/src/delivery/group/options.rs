@@ -22,8 +22,10 @@ use crate::types::status::Status;
 pub(super) const MAX_PAUSE_MS: u64 = 100 * 365 * 24 * 3600 * 1000;
 /// The limit of `prefetch`. The state of so many messages fits into one word.
 pub(crate) const MAX_PREFETCH: usize = 32;
-/// The `max_crashes` of the preset `jobs`.
-const CRASHES_OF_JOBS: usize = 5;
+/// The `max_crashes` of a concurrent consumer that names none.
+const USUAL_CRASHES: usize = 5;
+/// The `consume_timeout_ms` of a consumer that names none.
+const USUAL_TIMEOUT_MS: u64 = 900_000;
 
 /// Where a group begins with the queues of a topic. This is decided once, when its first consumer
 /// joins. The group begins with the first message of each queue that is created later.
@@ -211,7 +213,7 @@ consumer_options! {
     ///
     /// If the queues are divided, a stalled consumer loses its queues to the others with the same
     /// filter, and gets its share back at its next poll or `seek`. It is stalled if it has done
-    /// nothing for its visibility timeout, and all its unacknowledged messages have timed out. The
+    /// nothing for its visibility timeout, and has had each unacknowledged message for so long. The
     /// store then logs a warning with the id of its process.
     ///
     /// A consumer is not stalled while it polls, waits in a poll, or acknowledges, retries, gives
@@ -292,7 +294,13 @@ consumer_options! {
     group_rate: Option<Rate> = None, Rate::parse, "at least 1 in 1 ms to 100 years" if is_rate;
     /// The visibility timeout: after it, an unacknowledged message is redelivered, and an inactive
     /// consumer loses its queues. For a listener this is a failed attempt; `orderly` listeners are
-    /// exempt. 0 means no limit.
+    /// exempt. 0 means no limit. Unless you name it, a job that is being worked on keeps its lease.
+    ///
+    /// A job is being worked on while the call of its listener runs, or until its consumer polls
+    /// again. After 15 minutes, a warning names it. The jobs of earlier polls time out 15 minutes
+    /// after their delivery. So do all jobs of a consumer that names `auto_extend=false` or
+    /// `interrupt_on_timeout`, that has called `extend`, or whose process is stopped for so long.
+    /// An empty text names no timeout.
     ///
     /// The redelivery happens at the next poll of a consumer that has the queue. `competing` says
     /// when a consumer counts as stalled.
@@ -300,12 +308,15 @@ consumer_options! {
     /// If a call of a listener outlasts the timeout, a warning names its job, and the call keeps
     /// its thread. An idle thread gets the retry. But a job never gets a third thread of this
     /// listener, nor the last one that does not hang. Its attempt then waits, and can time out.
-    consume_timeout_ms: u64 = 900_000, value::ms;
+    consume_timeout_ms: u64 = ConsumerOptions::UNNAMED_TIMEOUT_MS, timeout_ms;
     /// Extends the visibility timeout of the consumer's messages for as long as its process runs.
+    ///
+    /// If you name `false`, a job also times out while it is being worked on. In Rust, name it with
+    /// `set`, or assign `consume_timeout_ms`.
     auto_extend: bool = false, value::switch;
     /// After how many crashes or timeouts a message becomes a dead letter. Both the death of the
-    /// process that has it and the end of its visibility timeout count. 0 means no limit. The
-    /// preset `jobs` chooses 5.
+    /// process that has it and the end of its visibility timeout count. 0 means no limit. An
+    /// `orderly` or broadcasting consumer has a limit only if you name one.
     ///
     /// Neither is a failed attempt, so `reconsume_times` stays. Only the timeout of a listener is a
     /// failed attempt instead. The message becomes a dead letter when a consumer would get it the
@@ -317,12 +328,13 @@ consumer_options! {
     ///
     /// It is no crash if the program closes its consumer or store, or gives the message back, or if
     /// another process dies, even the leader. Nor is it one if Python ends after Ctrl-C, `sys.exit`
-    /// or its last line, or Java after `System.exit` or `SIGTERM`. So catch the errors of a job: if
-    /// one makes the program close its consumer, nothing counts, and the job is redelivered after
-    /// each start.
+    /// or its last line, or Java after `System.exit` or `SIGTERM`.
     ///
     /// A kill after `stop` or `close` of a listener is no crash either, except on a cluster. Such
-    /// kills have their own limit, which is 5 times as large.
+    /// kills have their own limit, which is 5 times as large. It also counts each time that a
+    /// consumer closes while it has the message, because an error of the job can be the cause.
+    /// After 10 such ends, the message runs alone. On a cluster, only the consumer's oldest message
+    /// counts. To close without a count, give the messages back first.
     ///
     /// After a count of two, the message runs alone in its process, so that other messages are not
     /// blamed for its crashes. With a limit of 2, this begins after one. Only consumers of this
@@ -331,7 +343,8 @@ consumer_options! {
     ///
     /// If you poll messages ahead of their work, call `set_started`, so that no crash counts for
     /// them before their work begins.
-    max_crashes: usize = 0, value::count, "0, or 2 to 10000" if |&max| max != 1 && max <= 10_000;
+    max_crashes: usize = ConsumerOptions::UNNAMED_CRASHES, value::count, "0, or 2 to 10000"
+        if |&max| matches!(max, 0 | 2..=10_000 | ConsumerOptions::UNNAMED_CRASHES);
     /// How many retries a message gets before it goes to the dead-letter topic, `%DLQ%` followed by
     /// the group's name. -1 means 16, and with `orderly` no limit.
     ///
@@ -342,7 +355,7 @@ consumer_options! {
     ///
     /// Another group can consume the dead-letter topic. It also gets dead letters that were retried
     /// or deleted since, and so does a scan.
-    max_reconsume_times: i32 = 16, value::signed, "-1 or more" if |&times| times >= -1;
+    max_reconsume_times: i32 = -1, value::signed, "-1 or more" if |&times| times >= -1;
     /// The backoff: one delay for each retry, at most 100 years. The last one also counts for all
     /// later retries. An `orderly` queue pauses that long. Without any, RocketMQ's delays apply (10
     /// seconds to 2 hours), or `suspend_queue_ms`.
@@ -364,6 +377,13 @@ consumer_options! {
 }
 
 impl ConsumerOptions {
+    /// The value of `consume_timeout_ms` until you name one.
+    // A program may mean "never" by `u64::MAX`.
+    pub const UNNAMED_TIMEOUT_MS: u64 = u64::MAX - 1;
+    /// The value of `max_crashes` until you name one. The limit is then 5, except for an orderly or
+    /// broadcasting consumer.
+    pub const UNNAMED_CRASHES: usize = usize::MAX - 1;
+
     /// Creates options for all messages of one topic.
     #[must_use]
     pub fn of_topic(topic: &str) -> Self {
@@ -440,10 +460,42 @@ impl ConsumerOptions {
         if self.prefetch == 0 && is_free("prefetch") {
             self.prefetch = MAX_PREFETCH;
         }
-        if self.max_crashes == 0 && is_free("max_crashes") {
-            self.max_crashes = CRASHES_OF_JOBS;
-        }
         self
+    }
+
+    /// The visibility timeout. Zero means no limit.
+    pub(crate) fn timeout(&self) -> Duration {
+        Duration::from_millis(match self.consume_timeout_ms {
+            Self::UNNAMED_TIMEOUT_MS => USUAL_TIMEOUT_MS,
+            named_ms => named_ms,
+        })
+    }
+
+    /// Whether a job has no visibility timeout while it is being worked on.
+    pub(crate) fn keeps_leases(&self) -> bool {
+        self.consume_timeout_ms == Self::UNNAMED_TIMEOUT_MS
+            && !self.auto_extend
+            && !self.named.contains("auto_extend")
+            && self.mode == ConsumeMode::Clustering
+    }
+
+    /// Lets jobs time out also while they are being worked on, unless `auto_extend` is set.
+    #[doc(hidden)]
+    pub fn name_timeout(&mut self) {
+        if self.consume_timeout_ms == Self::UNNAMED_TIMEOUT_MS {
+            self.consume_timeout_ms = USUAL_TIMEOUT_MS;
+        }
+    }
+
+    /// The limit of crashes. `None` if they are not counted. An orderly group counts them also
+    /// without a limit, so that it can name the message that blocks it.
+    pub(crate) fn crash_limit(&self) -> Option<usize> {
+        match (self.max_crashes, self.mode, self.order) {
+            (0, ..) | (Self::UNNAMED_CRASHES, ConsumeMode::Broadcasting, _) => None,
+            (Self::UNNAMED_CRASHES, _, ConsumeOrder::Orderly) => Some(usize::MAX),
+            (Self::UNNAMED_CRASHES, ..) => Some(USUAL_CRASHES),
+            (named, ..) => Some(named),
+        }
     }
 
     /// The visibility timeout of a listener. An orderly one has none, because a redelivery would
@@ -451,7 +503,7 @@ impl ConsumerOptions {
     pub(crate) fn timeout_of_listener(&self) -> Option<Duration> {
         let is_plain =
             (self.mode, self.order) == (ConsumeMode::Clustering, ConsumeOrder::Concurrent);
-        Some(Duration::from_millis(self.consume_timeout_ms)).filter(|it| is_plain && !it.is_zero())
+        Some(self.timeout()).filter(|it| is_plain && !it.is_zero())
     }
 
     /// How many messages a poll returns at most that asks for so many.
@@ -514,6 +566,10 @@ fn limits_by_topic(text: &str) -> Option<Vec<(String, usize)>> {
     text.split(',').filter(|item| !item.trim().is_empty()).map(limit).collect()
 }
 
+fn timeout_ms(text: &str) -> Parsed<u64> {
+    if text.is_empty() { Ok(ConsumerOptions::UNNAMED_TIMEOUT_MS) } else { value::ms(text) }
+}
+
 fn jitter(text: &str) -> Parsed<usize> {
     value::count(text.strip_suffix('%').unwrap_or(text).trim_end())
 }
@@ -535,7 +591,11 @@ fn describe(
     let is_mode = limits.is_empty() && kind.starts_with(char::is_uppercase);
     let refused = ConsumerOptions::default().assign(name, "").and_then(Parsed::err);
     let limits = if is_mode { refused.unwrap_or_default() } else { limits.to_owned() };
-    let default = value::show(name, &format_args!("{default}"));
+    let default = match name {
+        "consume_timeout_ms" => value::show(name, &USUAL_TIMEOUT_MS),
+        "max_crashes" => value::show(name, &USUAL_CRASHES),
+        _ => value::show(name, &format_args!("{default}")),
+    };
     OptionInfo { name, rocketmq: "", kind, text, default, limits }
 }
 
@@ -723,6 +783,8 @@ mod tests {
         for option in ConsumerOptions::table() {
             options.set(option.name, &option.default).unwrap();
         }
-        assert_eq!(options.texts(), ConsumerOptions::default().texts());
+        let mut usual = ConsumerOptions { max_crashes: 5, ..ConsumerOptions::default() };
+        usual.name_timeout();
+        assert_eq!(options.texts(), usual.texts());
     }
 }

@@ -71,6 +71,8 @@ pub(crate) struct ClientConsumer {
     is_drained: AtomicBool,
     /// Extends the timeouts of its messages. Only with `auto_extend`.
     heartbeat: OnceLock<ServiceThread>,
+    /// Whether its jobs have no visibility timeout while they are being worked on.
+    keeps_leases: AtomicBool,
     /// Whether it gets no more messages. It can still acknowledge those that it has.
     closed: AtomicBool,
     /// Whether the program has stopped it. Each leader must learn that.
@@ -90,6 +92,7 @@ impl ClientConsumer {
             context: Arc::clone(context),
             id,
             receiver: Receiver::new(group.into(), consumer.clone()),
+            keeps_leases: AtomicBool::new(options.keeps_leases()),
             options,
             is_listener,
             messages: Mutex::default(),
@@ -258,7 +261,7 @@ impl Member for ClientConsumer {
         }
         waits.push(view.wait_dispatched_async(dispatched + 1)?);
         // Without a poll, the leader would take this consumer for stalled.
-        let timeout = Duration::from_millis(self.options.consume_timeout_ms);
+        let timeout = self.options.timeout();
         let pause = if timeout.is_zero() { ASK_AGAIN } else { ASK_AGAIN.min(timeout / 2) };
         Ok(Polled::Nothing(ConsumerWait::new(waits, Some(Instant::now() + pause))))
     }
@@ -348,7 +351,7 @@ impl Member for ClientConsumer {
     }
 
     fn abandon(&self) {
-        if self.options.max_crashes > 0 && self.is_usable() && !self.has_left() {
+        if self.options.crash_limit().is_some() && self.is_usable() && !self.has_left() {
             self.closed.store(true, Ordering::Release);
             // Beside a stalled leader, the crash does not count.
             let _ = self.confirm_acknowledgements(Limit::now());
@@ -367,6 +370,10 @@ impl Member for ClientConsumer {
 
     fn check_store(&self) -> Result<()> {
         self.election().session.check_open()
+    }
+
+    fn keeps_leases(&self) -> bool {
+        self.keeps_leases.load(Ordering::Relaxed)
     }
 
     fn note_stop(&self) {

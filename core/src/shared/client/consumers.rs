@@ -10,13 +10,24 @@ use super::context::ConsumerContext;
 use super::log_view::LogView;
 use crate::delivery::group::{ConsumerOptions, Member};
 use crate::runtime::error::Result;
+use crate::runtime::service::{OnDemandThread, ServiceThread, Signal};
 use crate::shared::transport::Limit;
 use crate::sys::sync::Mutex;
+
+/// How often the consumers that keep leases show that their process runs.
+const SHOW_LIFE_EVERY: Duration = Duration::from_secs(60);
+
+type All = Mutex<Vec<Weak<ClientConsumer>>>;
+
+fn living(all: &All) -> Vec<Arc<ClientConsumer>> {
+    all.lock().iter().filter_map(Weak::upgrade).collect()
+}
 
 #[derive(Debug)]
 pub(crate) struct ClientConsumers {
     context: Arc<ConsumerContext>,
-    all: Mutex<Vec<Weak<ClientConsumer>>>,
+    all: Arc<All>,
+    signs_of_life: OnDemandThread,
     has_had_any: AtomicBool,
 }
 
@@ -24,7 +35,8 @@ impl ClientConsumers {
     pub(crate) fn new(view: &Arc<LogView>, attachment: &Arc<Attachment>) -> Self {
         Self {
             context: Arc::new(ConsumerContext::new(view, attachment)),
-            all: Mutex::default(),
+            all: Arc::default(),
+            signs_of_life: OnDemandThread::default(),
             has_had_any: AtomicBool::new(false),
         }
     }
@@ -36,6 +48,9 @@ impl ClientConsumers {
         options: ConsumerOptions,
         is_listener: bool,
     ) -> Result<Arc<ClientConsumer>> {
+        if options.keeps_leases() {
+            self.signs_of_life.start(|signal| self.start_signs_of_life(signal))?;
+        }
         let consumer = ClientConsumer::new(&self.context, group, options, is_listener);
         let mut all = self.all.lock();
         all.retain(|known| known.strong_count() > 0);
@@ -44,6 +59,17 @@ impl ClientConsumers {
         consumer.join()?;
         self.has_had_any.store(true, Ordering::Relaxed);
         Ok(consumer)
+    }
+
+    fn start_signs_of_life(&self, signal: Arc<Signal>) -> Result<ServiceThread> {
+        let all = Arc::clone(&self.all);
+        let body = move |signal: &Signal| {
+            while !signal.rest(SHOW_LIFE_EVERY) {
+                living(&all).iter().for_each(|consumer| consumer.show_life());
+            }
+        };
+        let on_panic = |message: String| tracing::error!(message, "a consumer's thread panicked");
+        ServiceThread::start("cairn-alive", signal, body, on_panic)
     }
 
     pub(crate) fn has_had_any(&self) -> bool {
@@ -55,7 +81,7 @@ impl ClientConsumers {
     }
 
     fn all(&self) -> Vec<Arc<ClientConsumer>> {
-        self.all.lock().iter().filter_map(Weak::upgrade).collect()
+        living(&self.all)
     }
 
     /// Lets all consumers join the present leader. Returns false if that must be retried.
@@ -98,6 +124,7 @@ impl ClientConsumers {
     /// Lets all consumers leave their groups.
     pub(crate) fn close(&self) {
         self.context.is_ending.store(true, Ordering::SeqCst);
+        self.signs_of_life.stop_and_join();
         self.all().iter().for_each(|consumer| consumer.leave());
         for consumer in self.context.unconfirmed.closed() {
             if self.context.confirm_closed(consumer).is_err() {

@@ -31,6 +31,8 @@ pub(super) struct Held {
     pub(super) received: Instant,
     /// When it times out, if the program has extended its time.
     pub(super) until: Option<Instant>,
+    /// Whether it is of a listener, or of the last poll of another consumer.
+    pub(super) is_worked_on: bool,
     /// False while the program says that work on it has not started.
     pub(super) is_started: bool,
     /// Whether its orderly queue may have gone back to an earlier message.

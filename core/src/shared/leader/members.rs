@@ -210,7 +210,7 @@ impl ClientMembers {
     pub(super) fn close(&self) {
         self.offers.close();
         let gone = std::mem::take(&mut *self.members.lock());
-        gone.values().for_each(|one| one.member.close());
+        gone.values().for_each(|one| one.member.leave_for_rejoining());
     }
 
     fn find(&self, member: MemberEpoch) -> Option<Arc<ClientMember>> {
@@ -246,7 +246,7 @@ impl ClientMembers {
             return Ok(None);
         }
         // It may not have heard of an earlier attempt.
-        self.leave(member)?;
+        self.remove(member).inspect(|earlier| earlier.leave_for_rejoining());
         // The new member can bring an order or limits for the whole group.
         let _pause = self.offers.pause();
         let origin = Origin { process, session: Some(session), is_listener };
@@ -256,6 +256,8 @@ impl ClientMembers {
         let is_late = members.get(&id).is_some_and(|known| known.epoch > epoch);
         let is_ending = self.is_ending.load(Ordering::Acquire);
         if is_late || is_ending || !self.attached.lock().contains(&session) {
+            drop(members);
+            member.leave_for_rejoining();
             return Ok(None);
         }
         let prefetcher = OnceLock::new();
@@ -410,8 +412,12 @@ impl ClientMembers {
         Ok(self.find_settled(member).map(|member| member.set_started_at(&receipt, is_started)))
     }
 
+    /// This is also the sign of life of a consumer that keeps its leases.
     pub(crate) fn assigned(&self, member: MemberEpoch) -> Result<Option<Vec<(String, i32)>>> {
-        Ok(self.find(member).map(|known| known.member.assigned()))
+        Ok(self
+            .find(member)
+            .inspect(|known| known.member.note_alive())
+            .map(|known| known.member.assigned()))
     }
 
     pub(crate) fn seek(
@@ -452,19 +458,21 @@ impl ClientMembers {
         Ok(self.find_settled(member).map(|member| member.abandon()))
     }
 
-    /// Removes the member of this epoch, or of an earlier one.
     pub(crate) fn leave(&self, member: MemberEpoch) -> Result<()> {
+        self.remove(member).inspect(|member| member.close());
+        Ok(())
+    }
+
+    /// Removes the member of this epoch, or of an earlier one, and ends its polls.
+    fn remove(&self, member: MemberEpoch) -> Option<Arc<LocalConsumer>> {
         let MemberEpoch { id, epoch } = member;
         let mut members = self.members.lock();
         let is_older = members.get(&id).is_some_and(|known| known.epoch <= epoch);
-        let gone = is_older.then(|| members.remove(&id)).flatten();
+        let gone = is_older.then(|| members.remove(&id))??;
         drop(members);
-        if let Some(one) = gone {
-            one.member.stop_polls();
-            self.settle(&one);
-            one.member.close();
-        }
-        Ok(())
+        gone.member.stop_polls();
+        self.settle(&gone);
+        Some(Arc::clone(&gone.member))
     }
 }
 

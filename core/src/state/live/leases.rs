@@ -17,7 +17,7 @@ const MIN_SLOTS: usize = 8;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct LeaseTimes {
     since_ms: u64,
-    /// 0 without a visibility timeout.
+    /// 0 if the job may run for as long as its process does.
     due_ms: u64,
 }
 
@@ -27,9 +27,13 @@ impl LeaseTimes {
         SystemClock.steady_ms().saturating_sub(self.since_ms)
     }
 
+    pub(crate) fn has_timeout(self) -> bool {
+        self.due_ms > 0
+    }
+
     /// The milliseconds since its visibility timeout has ended, if it has.
     pub(crate) fn overdue_ms(self) -> Option<u64> {
-        SystemClock.steady_ms().checked_sub(self.due_ms).filter(|_| self.due_ms > 0)
+        SystemClock.steady_ms().checked_sub(self.due_ms).filter(|_| self.has_timeout())
     }
 }
 

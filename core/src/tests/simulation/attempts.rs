@@ -75,10 +75,17 @@ impl Run {
                 self.release_later(&held);
             }
             Answer::Extend(time) => {
+                self.keeps[held.worker] = false;
+                self.end_keeping(held.worker);
                 let until_ms = self.setup.deadline_ms(held.worker, elapsed_ms, time);
                 self.model.attempts[index].state = State::Running { worker: held.worker, until_ms };
                 let fails_at_ms = self.setup.failure_ms(held.worker, elapsed_ms, time);
-                self.held.push(Held { is_extended: true, fails_at_ms, ..held });
+                self.held.push(Held {
+                    is_extended: true,
+                    kept_since_ms: None,
+                    fails_at_ms,
+                    ..held
+                });
                 return Ok(());
             }
             Answer::SetStarted(is_started) => {

@@ -215,6 +215,8 @@ pub(super) struct Attempt {
     pub(super) alerted: Done,
     pub(super) deliveries: Between,
     pub(super) crashes: Between,
+    /// How often its worker was closed, or killed after a stop.
+    pub(super) closes: usize,
     /// False while its worker says that it has not started.
     pub(super) is_started: bool,
     /// Whether its group has not begun, and would get it from the retry topic of the other.
@@ -269,6 +271,16 @@ impl Attempt {
     /// Takes the job from its worker.
     pub(super) fn release(&mut self) {
         self.state = if self.is_revoked { State::Cancelled } else { State::Ready };
+    }
+
+    /// Takes the job from a worker that is closed. Five such ends can count as one crash.
+    pub(super) fn close(&mut self) {
+        self.closes += usize::from(self.is_started);
+        if self.closes.is_multiple_of(5) {
+            self.crash(false);
+        } else {
+            self.release();
+        }
     }
 
     /// Takes the job from its worker, which has died or let it time out if this `is_sure`.
@@ -358,6 +370,7 @@ impl Model {
             alerted: Done::No,
             deliveries: Between::default(),
             crashes: Between::default(),
+            closes: 0,
             is_started: true,
             is_adoptable: false,
             is_revoked: false,

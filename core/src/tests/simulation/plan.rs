@@ -143,6 +143,8 @@ with_defaults! {
         has_callers: bool = false,
         /// Whether the second worker of each group has `auto_extend`.
         auto_extend: bool = false,
+        /// Whether the workers name no timeout, if theirs is the usual one.
+        keeps_leases: bool = false,
         /// Whether records stay undispatched until an operation needs the queues.
         dispatches_late: bool = false,
         /// Whether [`Op::Compare`] follows each operation.

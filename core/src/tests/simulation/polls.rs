@@ -28,7 +28,9 @@ impl Setup {
         let mut options = subscribed(group_of(worker), &filter);
         // In virtual time, each job would be quick enough for it.
         options.set("prefetch", "0")?;
-        options.consume_timeout_ms = self.timeout.ms().unsigned_abs();
+        if !self.keeps_leases() {
+            options.consume_timeout_ms = self.timeout.ms().unsigned_abs();
+        }
         options.max_reconsume_times = self.retries;
         options.retry_delays = self
             .backoff
@@ -53,7 +55,8 @@ impl Setup {
         };
         let names = ["competing", "max_per_poll", "max_crashes"];
         for ((name, text), preset) in names.into_iter().zip(texts(self)).zip(texts(SETUP)) {
-            if self.profile != Profile::Preset || text != preset || self.is_listener(worker) {
+            let has_others = self.is_listener(worker) || self.is_orderly(group_of(worker));
+            if self.profile != Profile::Preset || text != preset || has_others {
                 options.set(name, &text)?;
             }
         }
@@ -75,6 +78,10 @@ impl Setup {
 
     fn wants(self, worker: usize, job: &Job) -> bool {
         self.tag_of(worker).is_none_or(|tag| tag == job.tag)
+    }
+
+    fn keeps_leases(self) -> bool {
+        self.keeps_leases && self.timeout.ms() == SETUP.timeout.ms()
     }
 
     fn extends(self, worker: usize) -> bool {
@@ -124,6 +131,7 @@ impl Run {
                     .try_for_each(|other| join(setup, other).map(drop))?;
             }
             self.workers[worker] = Some(join(self.setup, worker)?);
+            self.keeps[worker] = self.setup.keeps_leases();
             self.model.begun.extend(SUBSCRIPTIONS[group].map(|topic| (group, topic)));
             self.model.committed.retain(|(other, ..)| *other != group);
             self.end_step();
@@ -140,8 +148,20 @@ impl Run {
             match attempt.state {
                 State::Running { worker: other, .. } if other != worker => {}
                 _ if attempt.is_overdue(elapsed_ms) => attempt.crash(false),
-                State::Running { .. } => attempt.release(),
+                State::Running { .. } => attempt.close(),
                 _ => {}
+            }
+        }
+    }
+
+    /// Gives the kept leases of a worker their timeout.
+    pub(super) fn end_keeping(&mut self, worker: usize) {
+        let setup = self.setup;
+        for held in self.held.iter_mut().filter(|it| it.worker == worker && !it.is_late) {
+            let Some(since_ms) = held.kept_since_ms.take() else { continue };
+            if let State::Running { until_ms, .. } = &mut self.model.attempts[held.attempt].state {
+                *until_ms = setup.deadline_ms(worker, since_ms, setup.timeout);
+                held.fails_at_ms = setup.failure_ms(worker, since_ms, setup.timeout);
             }
         }
     }
@@ -155,6 +175,9 @@ impl Run {
     pub(super) fn poll(&mut self, worker: usize, max: usize) -> Checked<usize> {
         self.join(worker)?;
         self.store().dispatch_all()?;
+        if !self.setup.is_listener(worker) {
+            self.end_keeping(worker);
+        }
         if self.may_wait_for_suspect() {
             self.drains_until_ms = self.model.time.elapsed_ms + DRAIN.ms();
         }
@@ -276,8 +299,7 @@ impl Run {
         self.check_key_limit(worker, &attempt)?;
         self.check_order(worker, &attempt, &delivery, is_first)?;
         let elapsed_ms = model.time.elapsed_ms;
-        let until_ms = self.setup.deadline_ms(worker, elapsed_ms, self.setup.timeout);
-        attempt.state = State::Running { worker, until_ms };
+        attempt.state = State::Running { worker, until_ms: i64::MAX };
         attempt.is_started = true;
         attempt.deliveries.add(true);
         // If it was skipped when it was cancelled, it has not been revoked.
@@ -298,8 +320,12 @@ impl Run {
             delivery,
             is_late: false,
             is_extended: false,
-            fails_at_ms: self.setup.failure_ms(worker, elapsed_ms, self.setup.timeout),
+            kept_since_ms: Some(elapsed_ms),
+            fails_at_ms: i64::MAX,
         });
+        if !self.keeps[worker] {
+            self.end_keeping(worker);
+        }
         Ok(())
     }
 

@@ -19,7 +19,7 @@ impl Model {
     pub(super) fn end_process(&mut self, how: How) {
         for attempt in self.attempts.iter_mut().filter(|attempt| attempt.is_running()) {
             match how {
-                How::Close if !attempt.is_overdue(self.time.elapsed_ms) => attempt.release(),
+                How::Close if !attempt.is_overdue(self.time.elapsed_ms) => attempt.close(),
                 How::Close | How::KillInClose(_) => attempt.crash(false),
                 _ => attempt.crash(true),
             }

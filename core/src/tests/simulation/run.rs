@@ -27,6 +27,8 @@ pub(super) struct Held {
     /// Whether the attempt was delivered again since.
     pub(super) is_late: bool,
     pub(super) is_extended: bool,
+    /// While its lease is kept, the [`Time::elapsed_ms`](super::time::Time) of its delivery.
+    pub(super) kept_since_ms: Option<i64>,
     /// For a listener, the [`Time::elapsed_ms`](super::time::Time) at which the attempt fails.
     pub(super) fails_at_ms: i64,
 }
@@ -34,6 +36,8 @@ pub(super) struct Held {
 pub(super) struct Run {
     pub(super) held: Vec<Held>,
     pub(super) workers: [Option<Consumer>; WORKERS],
+    /// Whether each worker keeps the leases of the jobs that it works on.
+    pub(super) keeps: [bool; WORKERS],
     pub(super) excused_kills: usize,
     pub(super) subscriber: Option<Subscriber>,
     /// Whether the topics have ever had a subscriber.
@@ -127,6 +131,7 @@ impl Run {
         let mut run = Self {
             held: Vec::new(),
             workers: Default::default(),
+            keeps: [false; WORKERS],
             excused_kills: 0,
             subscriber: None,
             has_broadcast: false,

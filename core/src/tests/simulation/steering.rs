@@ -214,6 +214,11 @@ impl Run {
             // The model does not know which jobs are ready, or have failed.
             return Ok(());
         }
+        // The model has no state for a job that runs after its deletion.
+        let is_retried = |it: &Attempt| it.is_running() && it.failed_attempts.max > 0;
+        if set == Set::Retrying && self.model.attempts.iter().any(is_retried) {
+            return Ok(());
+        }
         self.store().dispatch_all()?;
         let named = self.count_changes(group, topic, set, key, JobChange::Delete);
         let outcome = match key {

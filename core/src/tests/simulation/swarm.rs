@@ -207,6 +207,8 @@ impl Generator {
             has_orderly: self.has(Variant::Orderly) && self.has(Variant::RarelyOrderly),
             has_listeners: self.has(Variant::Listener),
             kills_leaders: self.has(Variant::KilledLeader),
+            // A failover in a poll would leave it open which leases are kept.
+            keeps_leases: !is_shared && self.percent(70),
         }
     }
 

@@ -40,6 +40,7 @@ void join_group(void) {
     cairn_consumer_options *options = cairn_consumer_options_new();
     MUST(cairn_consumer_options_subscribe(options, TOPIC, NULL, &error));
     MUST(cairn_consumer_options_set_start_from(options, CAIRN_START_FROM_FIRST, 0));
+    MUST(cairn_consumer_options_set(options, CAIRN_STR("max_crashes"), CAIRN_STR("0"), &error));
     MUST(cairn_consumer_open(store, GROUP, options, &consumer, &error));
     cairn_consumer_options_free(options);
 }

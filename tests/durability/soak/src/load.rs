@@ -244,6 +244,7 @@ impl Scene<'_> {
     fn consume(&self) -> Outcome<()> {
         let mut options = ConsumerOptions::of_topic(TOPICS[0]);
         options.start_from = StartFrom::First;
+        options.max_crashes = 0;
         let members =
             [self.store.consumer("soak", options.clone())?, self.store.consumer("soak", options)?];
         while !self.is_over() {

@@ -26,6 +26,7 @@ pub(crate) fn run(directory: &Path) -> Outcome<()> {
         let store = Store::open(directory, &options)?;
         let mut jobs = ConsumerOptions::of_topic(TOPIC);
         jobs.start_from = StartFrom::First;
+        jobs.max_crashes = 0;
         jobs.set("retry_delays", "50ms")?;
         let consumer = store.consumer("workers", jobs)?;
         let is_closing = AtomicBool::new(false);

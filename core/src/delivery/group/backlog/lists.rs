@@ -192,7 +192,10 @@ impl JobSource<'_> {
             });
             let locate = |message: MessageView| -> Result<_> {
                 let is_revoked = self.jobs.is_revoked(&message.record())?;
-                let job = self.locate(positions, selection.group, &message, state, is_revoked);
+                let is_retried = selection.set == JobSet::Retrying
+                    && part.is_some_and(|part| part.is_running(&message));
+                let own = if is_retried { JobState::Running } else { state };
+                let job = self.locate(positions, selection.group, &message, own, is_revoked);
                 let job = Located { topic: selection.topic.to_owned(), ..job };
                 // A job that is revoked while it runs still finishes.
                 Ok((!is_revoked || state == JobState::Running).then(|| (job, message.size_bytes())))

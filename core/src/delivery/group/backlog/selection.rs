@@ -62,6 +62,13 @@ pub(super) struct Part {
     has_moved_letters: bool,
     /// The messages that have failed in an orderly queue.
     failed: Vec<u64>,
+    running: Vec<Range<u64>>,
+}
+
+impl Part {
+    pub(super) fn is_running(&self, message: &MessageView) -> bool {
+        self.running.iter().any(|run| run.contains(&message.queue_offset().get()))
+    }
 }
 
 impl<'a> Selection<'a> {
@@ -140,19 +147,22 @@ impl<'a> Selection<'a> {
                 let running = consumed.running;
                 let failed = consumed.failed;
                 let has_retries = is_mixed && ordered_topic.is_none();
-                let waiting = if self.set == JobSet::Retrying && !has_retries {
+                // The message that blocks an orderly queue can run most of the time.
+                let is_blocking = self.set == JobSet::Retrying && !has_retries;
+                let left_out = if is_blocking { &[] } else { &running[..] };
+                let waiting = if is_blocking {
                     failed.iter().map(|at| *at..at + 1).collect()
                 } else {
                     vec![range]
                 };
                 let mut ranges = without(waiting, &consumed.done);
                 match (self.set, is_mixed) {
-                    (JobSet::Running, _) => ranges = running,
+                    (JobSet::Running, _) => ranges.clone_from(&running),
                     (JobSet::Dead, _) => {}
-                    (_, true) => ranges = without(ranges, &running),
+                    (_, true) => ranges = without(ranges, left_out),
                     (_, false) => {
                         let revoked = source.jobs.revoked_in(&topic, queue_id)?;
-                        ranges = without(without(ranges, &running), &revoked);
+                        ranges = without(without(ranges, left_out), &revoked);
                     }
                 }
                 let has_moved_letters =
@@ -164,6 +174,7 @@ impl<'a> Selection<'a> {
                     ranges,
                     is_mixed,
                     failed,
+                    running,
                 });
             }
         }
@@ -308,6 +319,9 @@ impl<'a> Selection<'a> {
             }
             groups.with_queue(self.group, &part.topic, part.queue_id, |queue| {
                 count += selected.runs().map(|run| queue.delete(run)).sum::<u64>();
+                if self.set == JobSet::Retrying {
+                    count += selected.runs().map(|run| queue.delete_retried(&run)).sum::<u64>();
+                }
                 if self.set == JobSet::Ready && !reads_jobs {
                     // The offset of the group must also pass what is deleted or revoked.
                     queue.finish(0..selected.end());

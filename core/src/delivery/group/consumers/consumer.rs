@@ -58,6 +58,8 @@ macro_rules! methods {
             }
             /// Ends all polls, also later ones. Delivered messages can still be acknowledged.
             fn stop_polls(&self);
+            /// Like [`Consumer::keeps_leases`].
+            fn keeps_leases(&self) -> bool;
             /// Like [`Consumer::note_stop`].
             fn note_stop(&self) {}
             /// Records an explicit stop, and ends all polls.
@@ -93,6 +95,11 @@ impl Consumer {
     #[doc(hidden)]
     pub fn note_stop(&self) {
         self.member.note_stop();
+    }
+
+    /// Whether its jobs have no visibility timeout while they are being worked on.
+    pub(super) fn keeps_leases(&self) -> bool {
+        self.member.keeps_leases()
     }
 
     /// Records an explicit stop, and ends all polls.
@@ -263,11 +270,11 @@ methods! {
     seek(topic: &str, queue_id: i32, offset: QueueOffset) -> bool;
 
     /// Leaves the group and ends all polls. Its unacknowledged messages are redelivered to other
-    /// consumers.
+    /// consumers. That has a [limit](crate::ConsumerOptions::max_crashes).
     close() -> ();
 
     /// Like [`Consumer::close`], for a program that ends because of an error. This is a crash of
-    /// the unacknowledged messages. Does nothing without `max_crashes`.
+    /// the unacknowledged messages. Does nothing if `max_crashes` is 0.
     #[doc(hidden)]
     abandon() -> ();
 

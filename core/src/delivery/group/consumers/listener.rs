@@ -257,13 +257,16 @@ impl ListenerLoop {
         thread: usize,
         mut deliveries: Vec<Delivery>,
     ) -> Option<Arc<[Delivery]>> {
+        // Only a redelivery can meet a call of its job.
+        let timeout =
+            deliveries.iter().any(Delivery::is_redelivery).then(|| self.limit()).flatten();
         let mut state = self.state.lock();
         let mut parked = Vec::new();
         deliveries.retain(|one| {
-            let Some(call) = state.call_before(one, self.timeout) else { return true };
+            let Some(call) = state.call_before(one, timeout) else { return true };
             // The group has taken back what has timed out.
             call.parked.retain(|(_, since)| {
-                self.timeout.is_none_or(|it| since.elapsed() < it.saturating_mul(2))
+                timeout.is_none_or(|it| since.elapsed() < it.saturating_mul(2))
             });
             call.parked.push((one.clone(), Instant::now()));
             parked.push(one.clone());
@@ -353,8 +356,11 @@ impl ListenerLoop {
             // A call that begins during the wait is due after it.
             let now = Instant::now();
             let mut pause = timeout.min(Duration::from_secs(3600));
+            // An extension ends the keeping of leases, and wakes this thread.
+            let has_limit = MutexGuard::unlocked(&mut state, || self.limit().is_some());
             for (number, thread) in state.threads.iter_mut().enumerate() {
-                let Some(call) = thread.call.as_mut().filter(|it| !it.is_reported) else {
+                let Some(call) = thread.call.as_mut().filter(|it| has_limit && !it.is_reported)
+                else {
                     continue;
                 };
                 let Some((due, job)) = call.due(timeout) else { continue };
@@ -385,7 +391,12 @@ impl ListenerLoop {
         self.state.lock().threads.get(thread).is_some_and(|it| it.finished_calls == call)
     }
 
-    /// Whether calls have a visibility timeout.
+    /// The visibility timeout that calls have at present.
+    fn limit(&self) -> Option<Duration> {
+        self.timeout.filter(|_| !self.consumer.keeps_leases())
+    }
+
+    /// Whether calls can get a visibility timeout.
     #[must_use]
     pub fn has_timeout(&self) -> bool {
         self.timeout.is_some()

@@ -16,7 +16,9 @@ use crate::runtime::service::{ServiceThread, Signal, catch_panic};
 /// It can use the store and the consumer, and it can close the [`PushConsumer`] that calls it. A
 /// panic counts as [`ConsumeStatus::RetryLater`].
 ///
-/// A call that outlasts its visibility timeout is a failed attempt, and a warning names its job.
+/// A call can take as long as it needs, unless the consumer has a
+/// [visibility timeout](crate::ConsumerOptions::consume_timeout_ms) of your choice.
+/// A call that outlasts it is a failed attempt, and a warning names its job.
 /// The call continues, and an idle thread gets the retry. So the retry can overlap the call that
 /// hangs: guard the data that both use. A job never gets a third thread, nor the last one that
 /// does not hang. Its attempt then waits, and can time out, too.

@@ -14,6 +14,7 @@ use crate::delivery::group::rules::errors::Reason;
 use crate::delivery::group::rules::history::TIMED_OUT;
 use crate::delivery::group::rules::order::ConsumeOrder;
 use crate::delivery::group::rules::state::Address;
+use crate::delivery::group::warnings::warn_of_blocking_job;
 use crate::filter::Filter;
 use crate::job_types::jobs::JobError;
 use crate::jobs::Identity;
@@ -64,6 +65,10 @@ impl Membership {
         let mut errors = Vec::new();
         let mut pause = None;
         for delivery in &held {
+            if group.state.lock().is_deleted(delivery.address()) {
+                self.finish(delivery, Some(AttemptEnd::Failed));
+                continue;
+            }
             // A revoked job leaves its queue, and no dead letter is appended for it.
             let is_revoked = self.writer.jobs()?.is_revoked(&delivery.message.record())?;
             let outcome = if is_revoked { Outcome::DeadLetter } else { outcome_of(delivery) };
@@ -72,6 +77,11 @@ impl Membership {
                 Outcome::Retry(_) => {
                     let offset = group.state.lock().present_offset(delivery.address());
                     errors.push((offset, self.error_of(delivery)));
+                    if failed.is_empty() {
+                        let attempts = delivery.reconsume_times().unsigned_abs() + 1;
+                        let topic = delivery.topic();
+                        warn_of_blocking_job(&group.name, &topic, &delivery.id(), attempts);
+                    }
                     failed.push((offset, delivery.failed_attempts));
                 }
                 Outcome::Snooze(_) => {
@@ -87,11 +97,13 @@ impl Membership {
         // The messages after the first failed one must wait, too.
         let until = pause.map(|pause| self.now() + pause);
         let mut state = group.state.lock();
-        state.change_at(first.address(), |position, (_, offset, _)| {
+        let is_delayed = state.change_at(first.address(), |position, (_, offset, _)| {
             position.fail(id, offset, &failed);
             position.remember_errors(errors);
+            position.delayed().next().is_some()
         });
-        if let Some(until) = until {
+        // An operator can have deleted the message meanwhile.
+        if let Some(until) = until.filter(|_| is_delayed == Some(true)) {
             state.pause_at(first.address(), until);
         }
         self.unlock(state);
@@ -238,6 +250,9 @@ impl DeliveryOwner for Membership {
         }
         let due = self.now().checked_add(time);
         let mut state = self.lock_as_active();
+        if state.holds(self.id, message.address()) {
+            state.stop_keeping(self.id);
+        }
         let was_held = state.change_at(message.address(), |position, (_, offset, epoch)| {
             position.extend(self.id, offset, epoch, due)
         });

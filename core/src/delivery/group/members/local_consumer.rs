@@ -83,13 +83,13 @@ impl LocalConsumer {
             options.subscriptions.extend(retries.into_iter().map(|topic| (topic, Filter::all())));
         }
         // In a shared store, a consumer with `auto_extend` must show that its process runs.
-        let has_timeout = options.consume_timeout_ms > 0
+        let timeout = options.timeout();
+        let has_timeout = !timeout.is_zero()
             && (!options.auto_extend || session.is_some())
             && (!is_listener || options.timeout_of_listener().is_some());
-        let timeout = Duration::from_millis(options.consume_timeout_ms);
         let backoff = Backoff::new(&options, &writer.options)?;
-        let crash_limit = (options.max_crashes > 0)
-            .then(|| CrashLimit { max: options.max_crashes, process: groups.process(session) });
+        let crash_limit =
+            options.crash_limit().map(|max| CrashLimit { max, process: groups.process(session) });
         let untracked_before = groups.offsets.untracked_before(group);
         let joining = Joining {
             topics: options.subscriptions.clone().into_iter().collect(),
@@ -105,6 +105,8 @@ impl LocalConsumer {
             consume_timeout: has_timeout.then_some(timeout),
             stall_timeout: (!timeout.is_zero()).then_some(timeout),
             auto_extend: options.auto_extend,
+            keeps_leases: has_timeout && options.keeps_leases(),
+            is_remote: session.is_some(),
             is_listener,
             process,
         };
@@ -140,6 +142,7 @@ impl LocalConsumer {
         if has_thread {
             consumer.timeouts = Some(consumer.start_timeouts(timeout)?);
         }
+        groups.joined.wakeup();
         consumer.find_queues();
         consumer.member.wake_others();
         Ok(consumer)
@@ -228,9 +231,20 @@ impl LocalConsumer {
         self.close();
     }
 
-    /// Does nothing without `max_crashes`.
+    /// Leaves the group, because the consumer joins again. That counts nothing for its messages.
+    pub(crate) fn leave_for_rejoining(&self) {
+        self.leave_after(Cause::Release);
+        self.close();
+    }
+
+    /// Records that the process of the consumer runs.
+    pub(crate) fn note_alive(&self) {
+        self.member.group.state.lock().note_alive(self.member.id);
+    }
+
+    /// Does nothing unless the member counts crashes.
     fn leave_after(&self, cause: Cause) {
-        if self.member.options.max_crashes > 0 && self.check_store().is_ok() {
+        if self.member.options.crash_limit().is_some() && self.check_store().is_ok() {
             // Otherwise a waiting poll could take the messages again.
             self.stop_polls();
             let no_retry = self.member.group.retries.write();
@@ -282,6 +296,8 @@ impl LocalConsumer {
 
     fn start_timeouts(&self, timeout: Duration) -> Result<ServiceThread> {
         let member = Arc::clone(&self.member);
+        // No event tells this thread that a stopped process has lost its kept leases.
+        let timeout = if member.options.keeps_leases() { timeout / 15 } else { timeout };
         let body = move |signal: &Signal| {
             let mut pause = timeout;
             while signal.wait(Some(pause)) != Wake::Stopped {
@@ -571,6 +587,10 @@ impl Member for LocalConsumer {
 
     fn abandon(&self) {
         self.leave_after(Cause::Error);
+    }
+
+    fn keeps_leases(&self) -> bool {
+        self.member.group.state.lock().keeps_leases(self.member.id)
     }
 
     fn note_stop(&self) {

@@ -19,6 +19,7 @@ use crate::delivery::group::rules::position::{MemberId, PriorAttempts, Read};
 use crate::delivery::group::rules::rate::instant_and_wall_ms;
 use crate::delivery::group::rules::record::{first_topic, is_retry, time_to_live};
 use crate::delivery::group::rules::state::{Address, Fetch, GroupState, Next, QueueKey, Step};
+use crate::delivery::group::warnings::warn_of_blocking_job;
 use crate::delivery::read::{QueueBatch, ReadRequest, Reading};
 use crate::filter::Filter;
 use crate::jobs::Identity;
@@ -104,8 +105,9 @@ impl Membership {
     pub(in crate::delivery::group) fn begin_poll(&self) -> Polling<'_> {
         let mut state = self.group.state.lock();
         let was_stalled = state.begin_poll(self.id);
+        let had_kept = state.poll_again(self.id);
         self.unlock(state);
-        if was_stalled {
+        if was_stalled || had_kept {
             self.wake_others();
         }
         Polling(self)
@@ -305,9 +307,10 @@ impl Membership {
     /// Ends a message that must not run, and returns false then. `crashes` is `None` for its first
     /// delivery.
     fn screen(&self, one: &Delivery, crashes: Option<Crashes>) -> bool {
-        let max = self.options.max_crashes;
-        if let Some(crashes) = crashes.filter(|it| it.reach(max)) {
-            self.dead_letter_after_crashes(one, crashes);
+        if let Some(crashes) = crashes
+            && let Some(max) = self.options.crash_limit().filter(|max| crashes.reach(*max))
+        {
+            self.dead_letter_after_crashes(one, &crashes.reason(max));
         } else if crashes.is_none() && self.is_expired(one) {
             self.writer.log.counters().expired.fetch_add(1, Ordering::Relaxed);
             self.group.state.lock().count_expired(one.address());
@@ -315,6 +318,11 @@ impl Membership {
         } else if self.is_refused(one) {
             self.finish(one, None);
         } else {
+            let ends = crashes.map_or(0, Crashes::ends);
+            // One end can be that of an ordinary restart.
+            if ends >= 2 && self.options.order == ConsumeOrder::Orderly {
+                warn_of_blocking_job(&self.group.name, &one.topic(), &one.id(), ends);
+            }
             return true;
         }
         false
@@ -322,11 +330,10 @@ impl Membership {
 
     /// Makes a message that has reached `max_crashes` a dead letter.
     #[cold]
-    fn dead_letter_after_crashes(&self, one: &Delivery, crashes: Crashes) {
+    fn dead_letter_after_crashes(&self, one: &Delivery, reason: &str) {
         let group = &*self.group.name;
         let id = one.id();
-        let reason = crashes.reason(self.options.max_crashes);
-        one.note_error(&reason);
+        one.note_error(reason);
         match self.send_back(one, Outcome::DeadLetter) {
             Ok(_) => tracing::warn!(group, id, "a job becomes a dead letter: {reason}"),
             Err(error) => {

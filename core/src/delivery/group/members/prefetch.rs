@@ -54,7 +54,10 @@ impl LocalConsumer {
         let mut wakes = !unused.is_empty();
         let mut finished = 0;
         let due = state.due_of(id, now);
+        let mut may_keep_one = true;
         for (index, Receipt { offset, .. }) in started.iter().enumerate() {
+            // The consumer has polled for each one.
+            wakes |= std::mem::take(&mut may_keep_one) && state.poll_again(id);
             if used.acknowledged >> index & 1 == 1 {
                 let (is_done, frees) =
                     state.finish(id, queue_index, |position| position.finish(id, *offset, epoch));
@@ -64,6 +67,7 @@ impl LocalConsumer {
                 state.change(queue_index, |position| position.start(id, *offset, epoch, now, due));
                 // Other members must wake when it times out.
                 wakes = true;
+                may_keep_one = true;
             }
         }
         if !unused.is_empty() {

@@ -208,6 +208,13 @@ impl QueueAccess<'_> {
         count
     }
 
+    /// Like [`Position::delete_retried`].
+    pub(in crate::delivery::group) fn delete_retried(&mut self, offsets: &Range<u64>) -> u64 {
+        let mut count = 0;
+        self.change(|position| count = position.delete_retried(offsets));
+        count
+    }
+
     /// Appends a copy of a ready message, and marks the message as done. A kill leaves one of them.
     pub(crate) fn replace<T>(
         &mut self,

@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use cairnlog_log::internals::{Flusher, TopicTable};
 
+use super::long_jobs::LOOK_EVERY;
 use super::pauses::Pauses;
 use crate::collections::OrderedMap;
 use crate::delivery::group::options::{ConsumeMode, ConsumerOptions, StartFrom};
@@ -17,6 +18,7 @@ use crate::delivery::group::rules::position::{MemberId, Position};
 use crate::delivery::group::rules::rate::instant_and_wall_ms;
 use crate::delivery::group::rules::state::{ChangedPosition, GroupState, Joining, QueueKey};
 use crate::delivery::read::{Reading, TimeBoundary};
+use crate::files::clock::Clock;
 use crate::files::codec::pop::pop_retry_topics;
 use crate::files::mapped::MappedFileQueue;
 use crate::filter::Filter;
@@ -106,6 +108,8 @@ pub(crate) struct Groups {
     /// The processes whose consumers count crashes, by their session.
     processes: Mutex<HashMap<Option<u64>, Weak<Process>>>,
     signal: Arc<Signal>,
+    /// Woken when a member joins.
+    pub(in crate::delivery::group) joined: Arc<Signal>,
     is_ending: AtomicBool,
     /// Whether a consumer has joined since the store was opened.
     pub(crate) has_had_member: AtomicBool,
@@ -143,6 +147,7 @@ impl Groups {
             active,
             processes,
             signal,
+            joined: Arc::default(),
             is_ending,
             has_had_member: AtomicBool::new(false),
             pauses: Pauses::default(),
@@ -800,6 +805,7 @@ impl Group {
 pub(crate) struct ConfigService {
     groups: Arc<Groups>,
     service: PeriodicService,
+    long_jobs: PeriodicService,
 }
 
 impl ConfigService {
@@ -807,6 +813,7 @@ impl ConfigService {
     pub(crate) fn start(
         groups: Arc<Groups>,
         interval: Duration,
+        clock: Arc<dyn Clock>,
         starter: &Starter,
     ) -> Result<Self> {
         let shared = Arc::clone(&groups);
@@ -814,7 +821,18 @@ impl ConfigService {
         let failure = "offsets and topics cannot be written";
         let period = Period { name: "cairn-config", signal, interval, failure };
         let work = move |_: &Signal| shared.persist().map(|()| false);
-        Ok(Self { groups, service: PeriodicService::start(period, starter, work)? })
+        let service = PeriodicService::start(period, starter, work)?;
+
+        let shared = Arc::clone(&groups);
+        let signal = Arc::clone(&groups.joined);
+        let failure = "long jobs cannot be watched";
+        let period = Period { name: "cairn-long-jobs", signal, interval: LOOK_EVERY, failure };
+        let mut looked = clock.now();
+        let work = move |_: &Signal| {
+            let before = std::mem::replace(&mut looked, clock.now());
+            Ok(shared.look_at_long_jobs(&(before..looked)))
+        };
+        Ok(Self { groups, service, long_jobs: PeriodicService::start(period, starter, work)? })
     }
 
     pub(crate) fn groups(&self) -> &Arc<Groups> {
@@ -822,12 +840,13 @@ impl ConfigService {
     }
 
     pub(crate) fn stop(&self) {
+        self.long_jobs.stop_and_join();
         self.service.stop_and_join();
     }
 
     /// Ends the service and writes what changed.
     pub(crate) fn shutdown(&self) -> Result<()> {
-        self.service.stop_and_join();
+        self.stop();
         let active: Vec<_> = self.groups.active.lock().values().cloned().collect();
         for group in active {
             let _no_retry = group.retries.write();

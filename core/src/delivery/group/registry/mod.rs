@@ -4,10 +4,12 @@
 //! operator use a group through `access.rs` (one queue), `steering.rs` (the whole group),
 //! `filters.rs` and `progress.rs`. `pauses.rs` notices that the process did not run for a while.
 //! `popped.rs` gives the groups the jobs that the POP consumers of a broker have left.
+//! `long_jobs.rs` watches the jobs that have no time limit.
 
 pub(super) mod access;
 pub(super) mod filters;
 pub(super) mod groups;
+mod long_jobs;
 pub(super) mod pauses;
 pub(super) mod popped;
 pub(super) mod progress;

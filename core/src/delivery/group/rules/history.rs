@@ -5,7 +5,8 @@
 //! message that was running is an *orphan*: the crash counts when the message is delivered again,
 //! and not if its consumer claims it.
 //!
-//! A kill after an explicit stop of the consumer is *excused*. It is counted apart from crashes.
+//! A kill after an explicit stop of the consumer is *excused*, and so is closing a consumer that
+//! has the message. These ends are counted apart from crashes.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -23,13 +24,14 @@ use crate::state::consumer_offsets::DeliveryState;
 const IS_RUNNING: i32 = 1;
 const IS_TIMEOUT: i32 = 2;
 const COUNT_SHIFT: u32 = 2;
+/// Without `IS_RUNNING`, it says that the last excused end was a close.
 const IS_STOPPING: i32 = 1 << 18;
 const EXCUSED_SHIFT: u32 = 19;
-/// An item has no room for more excused kills. Further ones count as crashes.
+/// An item has no room for more excused ends. Further ones count as crashes.
 const MAX_EXCUSED: u16 = (i32::MAX >> EXCUSED_SHIFT) as u16;
 
-/// The limit of excused kills, as a multiple of `max_crashes`.
-const EXCUSED_PER_CRASH: usize = 5;
+/// The limit of excused ends, as a multiple of `max_crashes`.
+pub(crate) const EXCUSED_PER_CRASH: usize = 5;
 
 /// The error of a message that has timed out.
 pub(crate) const TIMED_OUT: &str = "the job outlasted its visibility timeout";
@@ -57,11 +59,18 @@ pub(in crate::delivery::group) fn saved_count(word: i32) -> u16 {
     u16::try_from((word % IS_STOPPING) >> COUNT_SHIFT).unwrap_or(0)
 }
 
+/// How often the worker of the message in such an item has crashed or was closed.
+pub(in crate::delivery::group) fn saved_ends(word: i32) -> u32 {
+    Mark::of_saved(word).crashes.ends()
+}
+
 /// Why a message is delivered again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(in crate::delivery::group) enum Cause {
-    /// Its consumer gave it back, failed in order, closed, or does not count crashes.
+    /// Its consumer gave it back, failed in order, changes its leader, or does not count crashes.
     Release,
+    /// The program has closed its consumer, perhaps because of an error of the job.
+    Close,
     Timeout,
     /// Its program ends because of an error.
     Error,
@@ -75,7 +84,9 @@ pub(in crate::delivery::group) struct Crashes {
     pub(in crate::delivery::group) count: u16,
     /// Whether the last one was a timeout.
     pub(super) is_timeout: bool,
-    excused_kills: u16,
+    excused: u16,
+    /// Whether the last excused end was a close without a stop.
+    was_closed: bool,
 }
 
 impl Crashes {
@@ -83,17 +94,37 @@ impl Crashes {
         Self { count: self.count.saturating_add(1), is_timeout, ..self }
     }
 
+    fn plus_excused(self, was_closed: bool) -> Self {
+        if self.excused < MAX_EXCUSED {
+            Self { excused: self.excused + 1, was_closed, ..self }
+        } else {
+            self.plus_one(false)
+        }
+    }
+
+    /// The crashes, timeouts and excused ends together.
+    pub(in crate::delivery::group) fn ends(self) -> u32 {
+        u32::from(self.count) + u32::from(self.excused)
+    }
+
+    /// How many crashes speak for an error of this job or of one beside it. Kills after a stop do
+    /// not.
+    pub(super) fn suspicion(self) -> usize {
+        let closes = if self.was_closed { usize::from(self.excused) } else { 0 };
+        usize::from(self.count).max(closes / EXCUSED_PER_CRASH)
+    }
+
     /// Whether the message must become a dead letter.
     pub(in crate::delivery::group) fn reach(self, max_crashes: usize) -> bool {
-        let excused = usize::from(self.excused_kills) / EXCUSED_PER_CRASH;
-        max_crashes > 0 && excused.max(self.count.into()) >= max_crashes
+        let excused = usize::from(self.excused) / EXCUSED_PER_CRASH;
+        excused.max(self.count.into()) >= max_crashes
     }
 
     /// The error of the dead letter.
     pub(in crate::delivery::group) fn reason(self, max_crashes: usize) -> String {
         if usize::from(self.count) < max_crashes {
-            let kills = self.excused_kills;
-            return format!("the worker was stopped and killed {kills} times while it ran the job");
+            let end = if self.was_closed { "closed" } else { "stopped and killed" };
+            return format!("the worker was {end} {} times while it ran the job", self.excused);
         }
         let last = if self.is_timeout { TIMED_OUT } else { "the worker died while it ran the job" };
         format!("{last}; max_crashes was reached after {} crashes and timeouts", self.count)
@@ -113,13 +144,25 @@ impl Mark {
         Self { crashes, ..Self::default() }
     }
 
+    fn of_saved(word: i32) -> Self {
+        let is_orphan = word & IS_RUNNING != 0;
+        let is_stopping = word & IS_STOPPING != 0;
+        let crashes = Crashes {
+            count: saved_count(word),
+            is_timeout: word & IS_TIMEOUT != 0,
+            excused: u16::try_from(word >> EXCUSED_SHIFT).unwrap_or(0),
+            was_closed: is_stopping && !is_orphan,
+        };
+        Self { crashes, is_orphan, is_stopping: is_stopping && is_orphan }
+    }
+
     /// The crashes, if the message is delivered again.
     fn settled(self) -> Crashes {
         let Self { crashes, is_orphan, is_stopping } = self;
         if !is_orphan {
             crashes
-        } else if is_stopping && crashes.excused_kills < MAX_EXCUSED {
-            Crashes { excused_kills: crashes.excused_kills + 1, ..crashes }
+        } else if is_stopping {
+            crashes.plus_excused(false)
         } else {
             crashes.plus_one(false)
         }
@@ -143,15 +186,7 @@ impl History {
         delivery_state: &DeliveryState,
         saved: impl Iterator<Item = (u64, i32)>,
     ) -> Self {
-        let mark = |(offset, word): (u64, i32)| {
-            let crashes = Crashes {
-                count: saved_count(word),
-                is_timeout: word & IS_TIMEOUT != 0,
-                excused_kills: u16::try_from(word >> EXCUSED_SHIFT).unwrap_or(0),
-            };
-            let is_stopping = word & IS_STOPPING != 0;
-            (offset, Mark { crashes, is_orphan: word & IS_RUNNING != 0, is_stopping })
-        };
+        let mark = |(offset, word)| (offset, Mark::of_saved(word));
         Self {
             marks: b_tree_of(saved.map(mark)),
             taken: delivery_state.taken.difference(&delivery_state.done),
@@ -163,11 +198,12 @@ impl History {
     /// Each of these comes with whether its consumer is stopping.
     pub(super) fn to_save(&self, running: impl Iterator<Item = (u64, bool)>) -> Vec<(u64, i32)> {
         let word = |Mark { crashes, is_orphan, is_stopping }| {
+            let is_stopping = if is_orphan { is_stopping } else { crashes.was_closed };
             i32::from(crashes.count) << COUNT_SHIFT
                 | (i32::from(crashes.is_timeout) * IS_TIMEOUT)
                 | (i32::from(is_orphan) * IS_RUNNING)
                 | (i32::from(is_stopping) * IS_STOPPING)
-                | i32::from(crashes.excused_kills) << EXCUSED_SHIFT
+                | i32::from(crashes.excused) << EXCUSED_SHIFT
         };
         let marks = self.marks.iter().map(|(offset, mark)| (*offset, word(*mark)));
         let mut saved: Vec<_> = marks.filter(|(_, word)| *word != 0).collect();
@@ -175,7 +211,7 @@ impl History {
         for (offset, is_stopping) in running {
             let bits = IS_RUNNING | (i32::from(is_stopping) * IS_STOPPING);
             match saved[..known].binary_search_by_key(&offset, |(offset, _)| *offset) {
-                Ok(index) => saved[index].1 |= bits,
+                Ok(index) => saved[index].1 = (saved[index].1 & !IS_STOPPING) | bits,
                 Err(_) => saved.push((offset, bits)),
             }
         }
@@ -238,6 +274,7 @@ impl History {
         self.taken.insert(offsets);
         match cause {
             Cause::Release => {}
+            Cause::Close => mark.crashes = mark.crashes.plus_excused(!is_stopping),
             Cause::Timeout => mark.crashes = mark.crashes.plus_one(true),
             Cause::Error => mark.is_orphan = true,
             Cause::Death => *mark = Mark { is_orphan: true, is_stopping, ..*mark },

@@ -2,7 +2,7 @@
 //!
 //! A crash counts for all messages of the process, in any group. So after a few crashes a message
 //! is a *suspect*: a process gets it only when it has no other message, and gets no other one
-//! meanwhile. Only consumers with `max_crashes` take part.
+//! meanwhile. Only consumers that count crashes take part.
 
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -63,7 +63,7 @@ pub(in crate::delivery::group) struct CrashLimit {
 impl CrashLimit {
     /// A message that has reached the limit is no suspect, because it does not run.
     pub(in crate::delivery::group) fn is_suspect(&self, crashes: Crashes) -> bool {
-        usize::from(crashes.count) >= SUSPECT_AFTER.min(self.max - 1) && !crashes.reach(self.max)
+        crashes.suspicion() >= SUSPECT_AFTER.min(self.max - 1) && !crashes.reach(self.max)
     }
 }
 
@@ -78,6 +78,11 @@ impl Admission {
     pub(in crate::delivery::group) fn extend(&self, to: Option<Instant>) {
         let mut due = self.due.lock();
         *due = due.zip(to).map(|(due, to)| due.max(to));
+    }
+
+    /// Gives messages without a time limit one.
+    pub(in crate::delivery::group) fn limit(&self, to: Instant) {
+        self.due.lock().get_or_insert(to);
     }
 }
 

@@ -187,6 +187,8 @@ impl World {
             consume_timeout: (!is_listener || order == ConsumeOrder::Concurrent).then_some(TIMEOUT),
             stall_timeout: Some(TIMEOUT),
             auto_extend: false,
+            keeps_leases: false,
+            is_remote: false,
             is_listener,
             process: 1,
         };

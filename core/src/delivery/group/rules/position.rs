@@ -12,6 +12,7 @@
 
 mod attempts;
 mod blocked;
+mod kept;
 mod passed;
 mod pending_retries;
 mod prefetched;
@@ -92,6 +93,8 @@ struct Unacknowledged {
     is_retry_pending: bool,
     /// Whether the message, or a later one, was delivered before.
     is_old: bool,
+    /// Whether it counts as done, although its attempt continues.
+    is_deleted: bool,
     /// Where the [`LivePosition`] has this delivery.
     slot: Option<Slot>,
 }
@@ -114,6 +117,10 @@ pub(in crate::delivery::group) struct DeliveryLease {
     pub(in crate::delivery::group) thread: ThreadId,
     pub(in crate::delivery::group) since: Instant,
     pub(in crate::delivery::group) due: Option<Instant>,
+    /// Whether it lacks `due` only while the message is being worked on.
+    pub(super) is_kept: bool,
+    /// Whether `auto_extend` moves `due` ahead.
+    pub(super) is_renewed: bool,
     /// Whether a listener has the message. An overdue message of a listener goes to the retry
     /// topic.
     pub(in crate::delivery::group) is_listener: bool,
@@ -133,6 +140,11 @@ pub(in crate::delivery::group) struct DeliveryLease {
 }
 
 impl DeliveryLease {
+    /// Until when the job may run. `None` if it may run for as long as its process does.
+    fn limit(&self) -> Option<Instant> {
+        self.due.filter(|_| !self.is_renewed)
+    }
+
     fn counts_crashes(&self) -> bool {
         self.admission.is_some() && !self.is_prefetched && self.is_started
     }
@@ -266,9 +278,10 @@ impl Position {
     /// nothing is ending it. A copy of an inner batch would be several messages.
     pub(in crate::delivery::group) fn can_move(&self, offset: u64, before: Instant) -> bool {
         self.unacknowledged.get(offset).is_some_and(
-            |Unacknowledged { end, lease, is_retry_pending, is_old, .. }| {
+            |Unacknowledged { end, lease, is_retry_pending, is_old, is_deleted, .. }| {
                 let has_lasted = *is_old || lease.since <= before;
-                *end == offset + 1 && !is_retry_pending && !lease.is_prefetched && has_lasted
+                let is_ending = *is_retry_pending || *is_deleted;
+                *end == offset + 1 && !is_ending && !lease.is_prefetched && has_lasted
             },
         )
     }
@@ -349,7 +362,9 @@ impl Position {
 
     fn done_set(&self) -> OffsetSet {
         let read = OffsetSet::from(self.committed()..self.next);
-        read.difference(&self.running().collect()).difference(self.waiting.all())
+        let open = self.unacknowledged.iter().filter(|(_, message)| !message.is_deleted);
+        let open = open.map(|(start, message)| start..message.end).collect();
+        read.difference(&open).difference(self.waiting.all())
     }
 
     /// Stores the offset of the group where it survives the process.
@@ -393,7 +408,7 @@ impl Position {
     pub(in crate::delivery::group) fn committed(&self) -> u64 {
         // The program can store an offset that is after unacknowledged messages.
         let mut unacknowledged = self.unacknowledged.iter();
-        let unacknowledged = unacknowledged.find(|(_, message)| message.end > self.stored);
+        let unacknowledged = unacknowledged.find(|(_, it)| it.end > self.stored && !it.is_deleted);
         let unacknowledged = unacknowledged.map(|(offset, _)| offset);
         let waiting = self.waiting.all().first();
         debug_assert!(self.stored <= self.next, "messages are done that no member has read");
@@ -573,11 +588,12 @@ impl Position {
         if let Some(due) = lease.due {
             self.overdue_from = Some(self.overdue_from.map_or(due, |first| first.min(due)));
         }
-        let running = (!lease.is_prefetched).then_some((lease.since, lease.due));
+        let running = (!lease.is_prefetched).then_some((lease.since, lease.limit()));
         let message = Unacknowledged {
             end: offsets.end,
             epoch: self.epoch,
             is_retry_pending: false,
+            is_deleted: false,
             is_old: offsets.start < self.history.delivered,
             slot: self.live.as_mut().and_then(|live| live.hold(offsets, running)),
             lease,
@@ -640,7 +656,7 @@ impl Position {
         if let Some(message) = message.filter(|message| message.lease.due.is_some()) {
             message.lease.due = due;
             if let Some((live, slot)) = self.live.as_mut().zip(message.slot) {
-                live.store_lease(slot, message.lease.since, due);
+                live.store_lease(slot, message.lease.since, message.lease.limit());
             }
             message.lease.admission.iter().for_each(|admission| admission.extend(due));
             self.overdue_from = [self.overdue_from, due].into_iter().flatten().min();
@@ -671,8 +687,10 @@ impl Position {
         };
         let mut has_failed = false;
         for (offset, before) in failed {
-            if let Some(message) =
-                self.unacknowledged.get(*offset).filter(|one| is_behind(*offset, one))
+            if let Some(message) = self
+                .unacknowledged
+                .get(*offset)
+                .filter(|it| is_behind(*offset, it) && !it.is_deleted)
             {
                 let count = self.attempts.entry(last_of(message.end)).or_default();
                 *count = count.saturating_add(i32::from(*count <= *before));
@@ -702,7 +720,7 @@ impl Position {
         self.epochs_since_seek = self.epochs_since_seek.saturating_add(1);
         for offset in offsets {
             let Some(message) = self.unacknowledged.remove(offset) else { continue };
-            if message.end <= self.stored {
+            if message.end <= self.stored || message.is_deleted {
                 self.free_slot(message.slot);
                 continue;
             }
@@ -756,10 +774,11 @@ impl Position {
         due.filter(|due| *due > now).min()
     }
 
-    /// When each unacknowledged message of a member is overdue. `None` without a time limit.
+    /// When each unacknowledged message of a member is overdue. `None` without a time limit. Kept
+    /// leases are left out, so that one long job does not hold up the queues of its member.
     pub(super) fn dues_of(&self, member: MemberId) -> impl Iterator<Item = Option<Instant>> {
         let leases = self.unacknowledged.values().map(|message| &message.lease);
-        leases.filter(move |lease| lease.member == member).map(|lease| lease.due)
+        leases.filter(move |lease| lease.member == member && !lease.is_kept).map(|lease| lease.due)
     }
 
     /// Whether a listener has unacknowledged messages, on other threads than these.

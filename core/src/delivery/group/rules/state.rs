@@ -16,6 +16,7 @@
 mod fetch;
 mod filters;
 mod group_limits;
+mod kept;
 mod key_limits;
 mod moves;
 mod stall;
@@ -80,6 +81,10 @@ pub(in crate::delivery::group) struct Joining {
     /// The member can stall if it is not active for so long. `None` for never.
     pub(in crate::delivery::group) stall_timeout: Option<Duration>,
     pub(in crate::delivery::group) auto_extend: bool,
+    /// Whether `consume_timeout` spares the messages that are being worked on.
+    pub(in crate::delivery::group) keeps_leases: bool,
+    /// Whether its process can be stopped while this one runs.
+    pub(in crate::delivery::group) is_remote: bool,
     pub(in crate::delivery::group) is_listener: bool,
     /// The id of its process.
     pub(in crate::delivery::group) process: u32,
@@ -99,6 +104,8 @@ struct Member {
     has_warned: bool,
     refusal: Option<Refusal>,
     is_stopping: bool,
+    /// For how long its process has given no sign of life.
+    silence: Duration,
 }
 
 /// Queues with the same priority, which are read by round robin.
@@ -126,6 +133,8 @@ impl Member {
             thread: std::thread::current().id(),
             since: now,
             due: self.due(now),
+            is_kept: self.wants.keeps_leases,
+            is_renewed: self.wants.auto_extend,
             is_listener: self.wants.is_listener,
             in_flight: self.limits.as_ref().map(|limits| Arc::clone(&limits.in_flight)),
             admission,
@@ -138,7 +147,7 @@ impl Member {
 
     /// When a message that the member gets now times out.
     fn due(&self, now: Instant) -> Option<Instant> {
-        self.wants.consume_timeout.and_then(|limit| now.checked_add(limit))
+        now.checked_add(self.wants.consume_timeout.filter(|_| !self.wants.keeps_leases)?)
     }
 
     /// Whether it can take no more unacknowledged messages, from whatever queue.
@@ -279,6 +288,7 @@ impl GroupState {
             has_warned,
             refusal,
             is_stopping: false,
+            silence: Duration::ZERO,
         };
         self.members.insert(id, member);
         self.reviews.is_due = true;
@@ -289,7 +299,7 @@ impl GroupState {
     /// Removes a member. Other members get its unacknowledged messages.
     pub(in crate::delivery::group) fn leave(&mut self, member: MemberId, now: Instant) {
         let Some(left) = self.members.remove(&member) else { return };
-        self.take_back(member, Cause::Release);
+        self.take_back(member, Cause::Close);
         if !self.members.values().any(|member| member.interests == left.interests) {
             let until = now + REPLACEMENT_GRACE;
             let interests = left.interests;
@@ -321,7 +331,7 @@ impl GroupState {
     /// Takes all unacknowledged messages back, so that the end of the process is no crash of them.
     pub(in crate::delivery::group) fn release_all(&mut self) {
         for member in self.members.keys().copied().collect::<Vec<_>>() {
-            self.take_back(member, Cause::Release);
+            self.take_back(member, Cause::Close);
         }
     }
 

@@ -1,7 +1,5 @@
 //! How a consumer acknowledges or releases a message.
 
-use std::time::Duration;
-
 use super::ClientConsumer;
 use crate::delivery::group::{Delivery, Receipt};
 use crate::runtime::error::Result;
@@ -26,7 +24,7 @@ impl ClientConsumer {
         else {
             return false;
         };
-        let limit = Duration::from_millis(self.options.consume_timeout_ms);
+        let limit = self.options.timeout();
         // A prefetched message cannot time out while its offer is open.
         let mut is_sent = ticket.is_some_and(|ticket| self.prefetch.lock().acknowledge(ticket));
         if !is_sent && (limit.is_zero() || self.election().now() - *since <= limit / 2) {

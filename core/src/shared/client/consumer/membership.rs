@@ -155,6 +155,9 @@ impl ClientConsumer {
             options.continues.clear();
             options.replaces.clear();
         }
+        if !self.keeps_leases() {
+            options.name_timeout();
+        }
         let now = self.election().now();
         // Another consumer can have such a message by now, and must win the claim.
         let held = messages.held.values().filter(|held| !self.has_timed_out(held, now));

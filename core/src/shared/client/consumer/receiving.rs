@@ -25,6 +25,9 @@ impl ClientConsumer {
         if self.is_at_end() {
             return Ok(Some(Vec::new()));
         }
+        if !self.is_listener && self.keeps_leases() {
+            self.messages.lock().held.values_mut().for_each(|held| held.is_worked_on = false);
+        }
         let since = self.election().now();
         let mut prefetch = None;
         if self.options.prefetch > 0 && self.election().service().is_none() {
@@ -113,6 +116,7 @@ impl ClientConsumer {
                 since,
                 received,
                 until: None,
+                is_worked_on: true,
                 is_started: true,
                 is_in_doubt: false,
                 ticket,

@@ -2,10 +2,11 @@
 //! they have started, and why they fail.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use super::ClientConsumer;
-use crate::delivery::group::{ConsumeMode, ConsumeOrder, Receipt};
+use crate::delivery::group::{ConsumeMode, ConsumeOrder, Member, Receipt};
 use crate::runtime::error::Result;
 use crate::runtime::service::{ServiceThread, Signal};
 use crate::shared::client::held::{Held, MessageKey};
@@ -27,14 +28,23 @@ impl ClientConsumer {
         let options = &self.options;
         let has_timeout = options.consume_timeout_ms > 0
             && !options.auto_extend
+            && !(held.is_worked_on && self.keeps_leases())
             && options.mode == ConsumeMode::Clustering
             && !(self.is_listener && options.order == ConsumeOrder::Orderly);
-        let due = || held.received.checked_add(Duration::from_millis(options.consume_timeout_ms));
+        let due = || held.received.checked_add(options.timeout());
         has_timeout && held.until.or_else(due).is_some_and(|due| due <= now)
     }
 
+    /// Tells the leader that this process runs, if the consumer keeps a lease.
+    pub(in crate::shared::client) fn show_life(&self) {
+        if self.keeps_leases() && self.messages.lock().held.values().any(|it| it.is_worked_on) {
+            // A stalled leader counts no silence.
+            let _ = self.try_call(Limit::now(), |ask, member| ask.assigned(member));
+        }
+    }
+
     pub(super) fn start_heartbeat(self: &Arc<Self>) -> Result<ServiceThread> {
-        let timeout = Duration::from_millis(self.options.consume_timeout_ms);
+        let timeout = self.options.timeout();
         let consumer = Arc::downgrade(self);
         let body = move |signal: &Signal| {
             while !signal.rest((timeout / BEATS).min(LONGEST_BEAT)) {
@@ -68,6 +78,7 @@ impl ClientConsumer {
             let asked_at = self.election().now();
             let extended = ask.extend(member, receipt, milliseconds(time))?;
             if let (Some(true), Some(held)) = (extended, self.messages.lock().find(key, number)) {
+                self.keeps_leases.store(false, Ordering::Relaxed);
                 held.until = Some(asked_at + time.min(LONGEST_EXTENSION));
             }
             Ok(extended)

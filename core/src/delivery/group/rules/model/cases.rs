@@ -14,6 +14,8 @@ fn holder() -> DeliveryLease {
         in_flight: None,
         admission: None,
         place: None,
+        is_kept: false,
+        is_renewed: false,
         is_prefetched: false,
         is_started: true,
         is_stopping: false,

@@ -26,13 +26,14 @@ impl Position {
         let Some(Unacknowledged { lease, slot, .. }) = message else {
             return;
         };
-        if let Some((live, slot)) = self.live.as_mut().zip(*slot) {
-            live.start(slot, now, due);
-        }
         lease.is_prefetched = false;
         lease.place = lease.place.as_deref().map(KeyPlace::when_started);
         lease.since = now;
         lease.due = due;
+        lease.is_kept &= due.is_none();
+        if let Some((live, slot)) = self.live.as_mut().zip(*slot) {
+            live.start(slot, now, lease.limit());
+        }
         lease.admission.iter().for_each(|admission| admission.extend(due));
         self.overdue_from = [self.overdue_from, due].into_iter().flatten().min();
         if lease.counts_crashes() {

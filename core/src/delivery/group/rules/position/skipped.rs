@@ -76,6 +76,31 @@ impl Position {
         self.skip(offsets)
     }
 
+    /// Deletes the messages in a range that have failed in an orderly queue, and run again. Their
+    /// attempts continue. Returns their number.
+    pub(in crate::delivery::group) fn delete_retried(&mut self, offsets: &Range<u64>) -> u64 {
+        let is_meant =
+            |it: &Range<u64>| offsets.contains(&(it.end - 1)) && self.attempts_of(it) > 0;
+        let mut count = 0;
+        for run in self.running().filter(is_meant).collect::<Vec<_>>() {
+            let message = self.unacknowledged.get_mut(run.start);
+            let Some(message) = message.filter(|it| !it.is_retry_pending) else { continue };
+            message.is_deleted = true;
+            count += run.end - run.start;
+            self.deleted.add(run.clone());
+            if let Some(live) = &mut self.live {
+                live.store_counts(Counts::Deleted, &self.deleted.0);
+            }
+            self.save_done(run);
+        }
+        count
+    }
+
+    /// Whether a running message was deleted.
+    pub(in crate::delivery::group) fn is_deleted(&self, offset: u64) -> bool {
+        self.unacknowledged.get(offset).is_some_and(|message| message.is_deleted)
+    }
+
     pub(in crate::delivery::group) fn skipped(&self, offset: u64) -> Skipped {
         let has_expired = match self.state(offset) {
             MessageState::Ready => Some(self.can_expire(&(offset..offset + 1))),

@@ -2,7 +2,7 @@
 
 use std::time::Instant;
 
-use super::{GroupState, Queue, QueueKey};
+use super::{Address, GroupState, Queue, QueueKey};
 use crate::delivery::group::rules::position::{MemberId, Position};
 use crate::state::consumer_offsets::Paused;
 use crate::types::names::is_retry_topic;
@@ -35,6 +35,12 @@ impl GroupState {
             });
             (member.wants.process, topics.cloned().collect(), held.collect())
         })
+    }
+
+    /// Whether an operator has deleted a running message.
+    pub(in crate::delivery::group) fn is_deleted(&self, address: Address) -> bool {
+        let (queue_index, offset, _) = self.resolve(address);
+        self.position(queue_index).is_some_and(|position| position.is_deleted(offset))
     }
 
     pub(in crate::delivery::group) fn is_held_up(&self, queue_index: usize) -> bool {
