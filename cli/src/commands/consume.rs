@@ -35,6 +35,8 @@ const MAX_UNREAD_MS: u64 = 365 * 24 * 3_600_000;
 pub(crate) fn run(command: &Consume, options: &StoreOptions) -> Outcome {
     let mut defaults = ConsumerOptions::default();
     defaults.consume_timeout_ms = MAX_UNREAD_MS;
+    // A message that no reader has taken cannot be the cause of the command's end.
+    defaults.max_crashes = 0;
     let consumer_options = command.member.options(defaults)?;
     let mut store = CommandStore::open(&command.member.dir, options, open::existing)?;
     let consumed = consume(command, &mut store, consumer_options);
