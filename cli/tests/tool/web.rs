@@ -405,3 +405,35 @@ fn only_an_act_with_work_gives_queues_to_a_log() {
     interrupt(&server);
     assert!(server.wait().unwrap().success());
 }
+
+#[test]
+fn the_page_names_the_job_that_blocks_an_orderly_group_and_deletes_it_while_it_runs() {
+    let (_directory, path) = new_store();
+    let (store, _other_group) = job_queue(&path);
+    let mut options = ConsumerOptions::of_topic("mails");
+    options.set("order", "orderly").unwrap();
+    options.suspend_queue_ms = 0;
+    let consumer = store.consumer("ordered", options).unwrap();
+    let id = store.append(&Message::new("mails", b"blocks")).unwrap().offset_message_id();
+    store.append(&Message::new("mails", b"next")).unwrap();
+    assert!(consumer.retry_later(&next(&consumer)).unwrap());
+    let running = next(&consumer);
+    consumer.commit().unwrap();
+
+    let web = Web::start(&path);
+    let is_named = || {
+        let problems = web.get("now")["problems"].as_array().cloned().unwrap_or_default();
+        problems.iter().any(|problem| problem["group"] == "ordered" && problem["id"] == id)
+    };
+    wait_until("the page names the job", is_named);
+    let deletion = "act=delete_jobs&group=ordered&topic=mails&state=retrying";
+    for answer in
+        [web.ask("POST", "act", deletion)["will"].take(), web.act(deletion)["done"].take()]
+    {
+        assert!(answer.as_str().is_some_and(|text| text.contains('1')), "{answer}");
+    }
+    wait_until("the problem is gone", || !is_named());
+    assert!(consumer.retry_later(&running).unwrap());
+    assert_eq!(next(&consumer).message().body(), b"next");
+    assert_eq!(store.backlog("g", "mails").unwrap().ready, 2);
+}

@@ -3,7 +3,7 @@
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
-use cairnlog::{Condition, JobSet, StoreOptions, is_of_program};
+use cairnlog::{Condition, JobSet, LONG_JOB, StoreOptions, is_of_program};
 use jiff::{SignedDuration, Timestamp};
 use serde::Serialize;
 
@@ -31,6 +31,8 @@ pub(super) struct Problem {
     /// With the group, these two name the list of the jobs that have the problem.
     topic: Option<String>,
     state: Option<&'static str>,
+    /// With the group, this names the one job that has the problem.
+    id: Option<String>,
 }
 
 /// Returns the worst problems, and the number of all.
@@ -136,6 +138,12 @@ fn of_group(group: &Group, condition: &Condition, seen: &Seen) -> Vec<Problem> {
         let advice = "It gets no jobs of a paused topic until you resume it.";
         found.push(problem((format!("Group {name} is paused."), advice)));
     }
+    for (_, topic, id) in seen.blocking.iter().filter(|(blocked, ..)| blocked == name) {
+        let what = format!("Group {name} is orderly, and job {id} blocks its queue in {topic}.");
+        let advice = "It fails, or ends its worker. Fix the cause, or delete or cancel the job.";
+        found.push(Problem { id: Some(id.clone()), ..problem((what, advice)) });
+    }
+    found.extend(long_job(group).filter(|_| condition.is_open).map(problem));
     found.extend(stall(group, &topics, condition, seen).map(problem));
     found.extend(overdue(group).filter(|_| condition.is_open).map(problem));
     for row in topics {
@@ -224,6 +232,15 @@ fn overdue(group: &Group) -> Option<(String, &'static str)> {
     let what =
         format!("Group {name} has a job in {topic} that is {time} past its visibility timeout.");
     Some((what, "Its worker may hang, and no other one takes the job. Look at its log."))
+}
+
+/// Finds a job that has run for long, and that no timeout will end.
+fn long_job(group: &Group) -> Option<(String, &'static str)> {
+    let queue = group.queues.iter().max_by_key(|queue| queue.longest_run)?;
+    let time = duration(queue.longest_run.filter(|time| *time >= LONG_JOB)?.as_millis() as i64);
+    let name = &group.group;
+    let what = format!("Group {name} has a job in {} that has run for {time}.", queue.row.topic);
+    Some((what, "If it hangs, restart its worker, and name `consume_timeout_ms`."))
 }
 
 fn duration(ms: i64) -> String {

@@ -65,6 +65,8 @@ pub(super) struct Seen {
     pub(super) broadcasts: BTreeSet<String>,
     /// So are the groups that are paused with all their topics.
     paused_groups: BTreeSet<String>,
+    /// The messages that block orderly groups: group, topic and id. They are read with the counts.
+    pub(super) blocking: Vec<(String, String, String)>,
     /// In a closed store, when the first scheduled job is due.
     pub(super) first_due_ms: Option<i64>,
     pub(super) survey: Option<Survey>,
@@ -103,6 +105,9 @@ pub(super) struct GroupQueue {
     /// By how much a running message has outlasted its visibility timeout.
     #[serde(skip)]
     pub(super) overdue: Option<Duration>,
+    /// For how long its oldest job without a time limit has run.
+    #[serde(skip)]
+    pub(super) longest_run: Option<Duration>,
 }
 
 /// What fills the log.
@@ -142,11 +147,13 @@ impl Site {
         let backlogs = group_jobs::backlogs(&self.queues()?.reader, None, None)?;
         let filters = Filters::read(&self.queues()?.reader)?;
         let broadcasts = group_jobs::broadcasts(&self.dir, &backlogs)?;
+        let blocking = self.queues()?.reader.blocking_jobs()?;
         let offsets = ConsumerOffsets::read(&self.dir)?;
         let paused = offsets.paused_groups().into_iter();
         let paused = paused.filter(|group| job_question::is_paused_as_a_whole(&offsets, group));
         let mut seen = self.seen();
         seen.broadcasts = broadcasts;
+        seen.blocking = blocking;
         seen.paused_groups = paused.collect();
         seen.filters = Arc::new(filters);
         seen.backlogs = Some(backlogs.into());

@@ -143,6 +143,7 @@ fn all_groups(site: &Site, read: &mut Instant, ranges: &mut Ranges) -> Outcome {
                     earlier.filter(|was| was.taken == taken).and_then(|was| was.still_since);
                 let still_since = (row.next_offset > Some(taken)).then(|| was_still.unwrap_or(now));
                 let overdue = offsets.overdue(&name, &row.topic, row.queue_id);
+                let longest_run = offsets.longest_run(&name, &row.topic, row.queue_id);
                 let (oldest, damage) = match still {
                     Some(was) if ranges.is_kept(&row.topic) => (was.oldest, None),
                     _ => oldest(&queues, &row),
@@ -155,6 +156,7 @@ fn all_groups(site: &Site, read: &mut Instant, ranges: &mut Ranges) -> Outcome {
                     taken,
                     still_since,
                     overdue,
+                    longest_run,
                 });
             }
         }

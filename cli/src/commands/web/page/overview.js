@@ -52,12 +52,13 @@ function verdict() {
   }
   if (count === 0) return sentence("finished", "Everything is all right.", "No problem was found.");
   /** @param {Json} found */
-  const item = ({ what, advice, group, topic, state }) => {
+  const item = ({ what, advice, group, topic, state, id }) => {
+    const job = id && link("Show the job", "job", { group, id });
     const where = topic
       ? link("Show the jobs", "jobs", { group, topic, state: state ?? "ready" })
       : group && link("Show the group", "group", { group });
     const text = make("div", {}, make("strong", {}, readable(what)), " ", quiet(advice));
-    return make("div", { class: `problem ${state ?? ""}` }, text, where);
+    return make("div", { class: `problem ${state ?? ""}` }, text, job || where);
   };
   const more = rest({ count, rows: now.problems }, "the worst");
   return card(count === 1 ? "1 problem" : `${count} problems`, [...now.problems.map(item), more]);
@@ -70,7 +71,7 @@ function tiles(totals) {
     ready: totals.ready > 0 ? `oldest ${duration(totals.oldest_ready_seconds)}` : "for a worker",
     running: "in a worker",
     scheduled: "for a later time",
-    retrying: "of the ready and scheduled",
+    retrying: "of the unfinished",
     dead: "without attempts left",
   };
   /** @param {string} state */
