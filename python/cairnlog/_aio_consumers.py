@@ -26,8 +26,8 @@ _Polled = tuple[list[Delivery], Wait | None, float | None]
 
 class AsyncPushConsumer:
     """A member of a consumer group that calls an ``async def`` function of yours, from
-    :meth:`AsyncStore.subscribe`. Use it in an ``async with`` statement, or keep it and call
-    :meth:`close`. Like a task, it ends with the event loop in which you have subscribed.
+    :meth:`AsyncStore.subscribe`. It runs until it or its store is closed, whether or not you keep
+    it. Like a task, it also ends with the event loop in which you have subscribed.
 
     >>> async def charge(delivery: cairnlog.Delivery) -> None:
     ...     print(delivery.message.text())

@@ -7,7 +7,6 @@ import os
 import sys
 import threading
 import time
-import weakref
 from collections.abc import Callable
 from concurrent.futures import CancelledError, Future
 from contextvars import ContextVar
@@ -27,6 +26,7 @@ from .errors import Error
 
 if TYPE_CHECKING:
     from ._arguments import Seconds
+    from ._native import Store
 
 __all__ = ["PushConsumer"]
 
@@ -47,9 +47,9 @@ _Listener = Callable[[Any], object]
 class PushConsumer:
     """A member of a consumer group that calls a function of yours, from :meth:`Store.subscribe`.
 
-    Use it in a ``with`` statement, or keep it and call :meth:`close`. If you drop it, it ends and
-    logs a warning. Closing the store and the exit of Python wait up to 10 seconds for running
-    calls. The messages of longer calls are redelivered.
+    It runs until it or its store is closed, whether or not you keep it. A store closes when you
+    keep neither it nor this object. Closing the store and the exit of Python wait up to 10 seconds
+    for running calls. The messages of longer calls are redelivered.
 
     The function can be an ``async def`` function. Up to ``threads`` calls run at once, in an event
     loop that is not the one of your program. To work in your loop, return the future of
@@ -72,6 +72,7 @@ class PushConsumer:
 
     def __init__(
         self,
+        store: Store,
         consumer: Consumer,
         listener: _Listener,
         threads: int,
@@ -80,9 +81,8 @@ class PushConsumer:
     ) -> None:
         """Starts the threads. Use :meth:`Store.subscribe` instead."""
         self._pool = _Pool(consumer, listener, max_batch, interrupt_on_timeout)
-        # The threads refer only to the pool. So a consumer that the program drops is collected, and
-        # its threads end.
-        weakref.finalize(self, self._pool.drop).atexit = False
+        # The threads refer only to the pool, so they do not keep the store open.
+        self._store = store
         if moves_to_workers(consumer, listener):
             self._pool.start_in_workers(threads)
         else:
@@ -169,7 +169,6 @@ class _Pool:
         self._running = 0
         # The process that has the threads, once they are started.
         self._process: int | None = None
-        self._dropped = False
         self._waits_for_fork = False
         self._is_abandoned = False
         self._event_loop: EventLoop | None = None
@@ -211,7 +210,7 @@ class _Pool:
                 self.consumer, self.calls, self._has_no_topics = consumer, calls, False
             if calls.has_timeout():
                 new_thread(partial(self._watch, calls), "cairnlog-overdue").start()
-            if self.stopping.is_set() or self._dropped or not self._running:
+            if self.stopping.is_set() or not self._running:
                 calls.stop(is_explicit=False)
                 consumer.close()
         old.stop(is_explicit=False)
@@ -233,7 +232,7 @@ class _Pool:
 
     def _start_in_worker(self, threads: int) -> None:
         self._waits_for_fork = False
-        if self._dropped:
+        if self.consumer._was_store_dropped():
             self._warn_of_drop()
         elif not self.stopping.is_set():
             self.consumer = self.consumer._join_again()
@@ -281,16 +280,6 @@ class _Pool:
             # If the store was closed, it has waited for these calls, too.
             self._end = time.monotonic() + _EXIT_SECONDS - self.consumer._closing_seconds()
         return self._end
-
-    def drop(self) -> None:
-        """Ends the polls of a consumer that the program dropped.
-
-        The garbage collector calls this, perhaps while a lock is held. So it does not log: the last
-        thread of the pool does that when it ends.
-        """
-        if not self.is_inherited():
-            self._dropped = not self.is_closed()
-            self.calls.stop(is_explicit=False)
 
     def finish(self, is_limited: bool) -> bool:
         """Waits for running calls after `stop`. With a limit, leaves the group when it is over.
@@ -351,7 +340,7 @@ class _Pool:
                 deliveries = calls.next(thread)
                 if deliveries is not None or self._is_present(calls):
                     return deliveries
-            elif self.stopping.is_set() or self._dropped:
+            elif self.stopping.is_set():
                 return None
             else:
                 unpatched(time, "sleep")(_PAUSE_SECONDS)
@@ -377,13 +366,12 @@ class _Pool:
             self._watcher.join()
         if self._event_loop is not None:
             self._event_loop.stop()
-        if self._dropped:
+        if self.consumer._was_store_dropped() and not self.stopping.is_set():
             self._warn_of_drop()
 
     def _warn_of_drop(self) -> None:
         logger.warning(
-            "the subscription of group %s ended because the program did not keep the object"
-            " that Store.subscribe returned",
+            "the subscription of group %s ended because the program did not keep its store",
             self._group,
         )
 

@@ -20,7 +20,7 @@ use crate::body_size::SizeLimit;
 use crate::errors::{OrRaise, causes, exception, invalid_argument, is_failure, is_stop, traceback};
 use crate::read::{self, FilterArgument};
 use crate::shutdown;
-use crate::store::Store;
+use crate::store::{Store, StoreLink};
 use crate::time::{self, Delay, Moment, Timeout};
 use crate::view::MessageView;
 use crate::wait::Wait;
@@ -30,14 +30,16 @@ use crate::wait::Wait;
 ///
 /// A delivered message is unacknowledged until you call `acknowledge` or `retry_later` for it. The
 /// consumer never acknowledges a message by itself. An unacknowledged message is redelivered if the
-/// consumer closes, or if its visibility timeout (`consume_timeout_ms`) expires.
+/// consumer closes, or if its visibility timeout (`consume_timeout_ms`) expires. By default, that
+/// happens only after the next poll.
 ///
 /// Iterating yields one message at a time and waits for the next one. It stops if no message
 /// arrives within the `timeout` of `Store.consumer`, or after `interrupt`.
 ///
 /// For `max_crashes`, it counts as a crash of the unacknowledged messages if an error ends the
 /// `with` block of the consumer or its store, or the program. So does SIGTERM without a handler.
-/// Ctrl-C, `sys.exit`, `close` and the last line of the program do not count.
+/// Ctrl-C, `sys.exit`, `close` and the last line of the program have a limit that is 5 times as
+/// large.
 ///
 /// >>> with cairnlog.Store.open(directory) as store:
 /// ...     placed = store.append("orders", b"20 pears")
@@ -56,7 +58,9 @@ pub(crate) struct Consumer {
     interrupts: Interrupts,
     /// The process that joined the group.
     origin: Origin,
-    store: Py<Store>,
+    store: StoreLink,
+    /// Keeps the store open. The threads of a listener must not do that.
+    owner: Option<Py<Store>>,
 }
 
 /// The loop of a listener, and the options with which it has joined its group.
@@ -124,29 +128,26 @@ impl Consumer {
         let engine = store.get().engine();
         let joined = Arc::new(blocking::run(py, || engine.consumer(group, options)).or_raise(py)?);
         shutdown::register_consumer(py, engine, &joined);
-        Ok(Self::new(store, joined, timeout))
+        let mut consumer = Self::new(store.get().link(), joined, timeout);
+        consumer.owner = Some(store.clone().unbind());
+        Ok(consumer)
     }
 
     pub(crate) fn join_for_listener(
-        store: &Bound<'_, Store>,
+        py: Python<'_>,
+        store: StoreLink,
         group: &str,
         options: ConsumerOptions,
         push: PushOptions,
     ) -> PyResult<Self> {
-        let py = store.py();
-        let engine = store.get().engine();
-        let calls = blocking::run(py, || engine.listener_loop(group, options.clone(), push))
+        let calls = blocking::run(py, || store.engine.listener_loop(group, options.clone(), push))
             .or_raise(py)?;
         let mut consumer = Self::new(store, Arc::clone(calls.consumer()), None);
         consumer.listener = Some(Listener { calls: Arc::new(calls), options, push });
         Ok(consumer)
     }
 
-    fn new(
-        store: &Bound<'_, Store>,
-        engine: Arc<cairnlog::Consumer>,
-        timeout: Option<Duration>,
-    ) -> Self {
+    fn new(store: StoreLink, engine: Arc<cairnlog::Consumer>, timeout: Option<Duration>) -> Self {
         Self {
             engine,
             timeout,
@@ -154,7 +155,8 @@ impl Consumer {
             has_left: AtomicBool::new(false),
             interrupts: Interrupts::default(),
             origin: Origin::here(),
-            store: store.clone().unbind(),
+            store,
+            owner: None,
         }
     }
 
@@ -289,7 +291,7 @@ impl Consumer {
             options.replaces.clear();
             options.continues.clear();
         }
-        Self::join_for_listener(self.store.bind(py), self.engine.group(), options, *push)
+        Self::join_for_listener(py, self.store.clone(), self.engine.group(), options, *push)
     }
 
     /// After a poll without messages: whether there are none. In a failover, that is not known.
@@ -299,7 +301,7 @@ impl Consumer {
 
     /// Whether a forked child can use the store.
     fn _is_store_shared(&self) -> bool {
-        self.store.get().engine().was_opened_shared()
+        self.store.engine.was_opened_shared()
     }
 
     /// Whether this is a listener that gets all messages of its group.
@@ -412,7 +414,7 @@ impl Consumer {
             Some(_) => self.has_left.load(Ordering::Acquire),
             None => self.engine.is_closed(),
         };
-        has_left || self.store.get().engine().is_closed()
+        has_left || self.store.engine.is_closed()
     }
 
     /// Leaves the group. Its unacknowledged messages are redelivered to other members, and waiting
@@ -466,7 +468,12 @@ impl Consumer {
 
     /// How long ago the store began to close, in seconds; 0 if it has not.
     fn _closing_seconds(&self) -> f64 {
-        self.store.get().closing_seconds()
+        self.store.closing_seconds()
+    }
+
+    /// Whether the store was closed because the program has dropped it.
+    fn _was_store_dropped(&self) -> bool {
+        self.store.was_dropped()
     }
 
     fn __iter__(slf: Py<Self>) -> Py<Self> {
@@ -639,7 +646,7 @@ impl Delivery {
         let consumer = self.consumer.get();
         let Some(result) = result else { return consumer.complete(py, &self.delivery) };
         consumer.check_member(py)?;
-        let limit = SizeLimit::new(consumer.store.get().engine(), Input::Body);
+        let limit = SizeLimit::new(&consumer.store.engine, Input::Body);
         let result = Body::within("result", result, limit)?;
         let result = result.as_bytes();
         blocking::run(py, || self.delivery.acknowledge_with_result(result)).or_raise(py)

@@ -262,19 +262,43 @@ def test_a_damaged_message_stops_its_queue_alone(
     caplog.clear()
 
 
-@pytest.mark.parametrize("close", [True, False])
-def test_a_dropped_consumer_ends_and_says_so(
-    store: Store, caplog: pytest.LogCaptureFixture, close: bool
+def test_a_listener_that_is_not_kept_runs_until_its_store_is_closed(
+    store: Store, caplog: pytest.LogCaptureFixture
 ) -> None:
-    push = store.subscribe("billing", "orders", lambda delivery: None)
-    consumer = push.consumer
-    if close:
-        push.close()
+    done: list[int] = []
+    store.subscribe("billing", "orders", lambda delivery: done.append(number(delivery)))
+    gc.collect()
+    store.append("orders", b"7")
+    wait_until(lambda: done == [7])
+    store.close()
+    wait_until(lambda: consume_threads() == [])
+    assert "did not keep" not in caplog.text
+
+
+def test_a_listener_of_asyncio_that_is_not_kept_gets_its_messages(store: Store) -> None:
+    async def main() -> int:
+        done: asyncio.Queue[int] = asyncio.Queue()
+        await AsyncStore(store).subscribe("g", "orders", lambda one: done.put(number(one)))
+        gc.collect()
+        store.append("orders", b"7")
+        try:
+            return await asyncio.wait_for(done.get(), LONG)
+        finally:
+            await asyncio.to_thread(store.close)
+
+    assert asyncio.run(main()) == 7
+
+
+def test_only_a_listener_that_is_kept_keeps_its_store_open(
+    directory: Path, caplog: pytest.LogCaptureFixture
+) -> None:
+    push = Store.open(directory).subscribe("billing", "orders", print)
+    gc.collect()
+    assert not push.closed
     del push
     gc.collect()
-    wait_until(lambda: consumer.closed)
-    wait_until(lambda: consume_threads() == [])
-    assert ("did not keep" in caplog.text) is not close
+    Store.open(directory).close()
+    wait_until(lambda: "did not keep its store" in caplog.text)
 
 
 def test_wrong_use(store: Store) -> None:

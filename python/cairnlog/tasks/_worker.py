@@ -80,8 +80,7 @@ class Worker(PushConsumer):
 
     def __init__(self, consumer: PushConsumer, loops: Loops) -> None:
         """Use :meth:`Tasks.worker` instead."""
-        # The threads end when this is dropped.
-        self._subscription = consumer
+        self._store = consumer._store
         self._pool = consumer._pool
         self._loops = loops
         loops.attach(self._pool)

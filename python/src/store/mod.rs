@@ -11,7 +11,7 @@ mod writable;
 
 use std::ops::Deref;
 use std::path::Path;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
@@ -133,14 +133,41 @@ pub(crate) struct Store {
     shared_by: Option<u32>,
     /// Whether calls no longer wait for a stalled leader.
     given_up: Arc<AtomicBool>,
-    /// When `close` began to wait for listeners.
-    closing_since: OnceLock<Instant>,
+    ending: Arc<Ending>,
     /// False if the program has named `flush_mode`, or brokers decide it.
     syncs_tasks: bool,
 }
 
+/// How a store ends.
+#[derive(Default)]
+struct Ending {
+    /// When `close` began to wait for listeners.
+    closing_since: OnceLock<Instant>,
+    /// Whether the program has dropped the store while it was open.
+    was_dropped: AtomicBool,
+}
+
+/// What a consumer needs of its store. It does not keep the store open.
+#[derive(Clone)]
+pub(crate) struct StoreLink {
+    pub(crate) engine: Arc<cairnlog::Store>,
+    ending: Arc<Ending>,
+}
+
+impl StoreLink {
+    /// How long ago `close` began to wait for listeners. 0 if it has not.
+    pub(crate) fn closing_seconds(&self) -> f64 {
+        self.ending.closing_since.get().map_or(0.0, |since| since.elapsed().as_secs_f64())
+    }
+
+    pub(crate) fn was_dropped(&self) -> bool {
+        self.ending.was_dropped.load(Ordering::Acquire)
+    }
+}
+
 impl Drop for Store {
     fn drop(&mut self) {
+        self.ending.was_dropped.store(!self.engine.is_closed(), Ordering::Release);
         shutdown::close_dropped(Arc::clone(&self.engine));
     }
 }
@@ -150,9 +177,8 @@ impl Store {
         &self.engine
     }
 
-    /// How long ago `close` began to wait for listeners. 0 if it has not.
-    pub(crate) fn closing_seconds(&self) -> f64 {
-        self.closing_since.get().map_or(0.0, |since| since.elapsed().as_secs_f64())
+    pub(crate) fn link(&self) -> StoreLink {
+        StoreLink { engine: Arc::clone(&self.engine), ending: Arc::clone(&self.ending) }
     }
 
     /// Appends a message and returns a future for its result. `append` gets the sink and the token.

@@ -1,8 +1,8 @@
 //! The methods of a store that is open for appending.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use cairnlog::{
@@ -67,10 +67,10 @@ impl Store {
         let futures = Arc::new(FutureSink::default());
         let future_sink: Arc<dyn CompletionSink> = Arc::clone(&futures) as _;
         let readable = ReadableStore::new(Arc::clone(&engine) as _);
-        let closing_since = OnceLock::new();
+        let ending = Arc::default();
         let syncs_tasks = !names_flush_mode && !cairnlog::Store::is_cluster(engine.path());
         let store =
-            Self { engine, futures, future_sink, shared_by, given_up, closing_since, syncs_tasks };
+            Self { engine, futures, future_sink, shared_by, given_up, ending, syncs_tasks };
         Py::new(py, PyClassInitializer::from(readable).add_subclass(store))
     }
 }
@@ -527,9 +527,10 @@ impl Store {
     ///   interrupt_on_timeout: cancel a coroutine that outlasts its visibility timeout, and raise
     ///       TimeoutError in a function as soon as it runs Python code; default False
     ///
-    /// The other arguments are those of `Store.consumer`. If a call takes longer than the
-    /// visibility timeout (`consume_timeout_ms`), its messages count as failed. With
-    /// `order="orderly"` it can take as long as it needs.
+    /// The other arguments are those of `Store.consumer`. A call can take as long as it needs,
+    /// unless you name `consume_timeout_ms`, `auto_extend=False` or `interrupt_on_timeout`, or call
+    /// `extend`. Then the messages of a call that outlasts its visibility timeout count as failed,
+    /// except with `order="orderly"`.
     ///
     /// Such a late call keeps its thread, unless `interrupt_on_timeout` ends it, and a warning
     /// names its job. An idle thread gets the retry, which can overlap the late call. But a job
@@ -544,7 +545,7 @@ impl Store {
     /// give the messages back if the listener, its store or the program is stopping. At other times
     /// they are failed attempts, too.
     ///
-    /// Keep the returned object. The subscription ends when you close or drop it.
+    /// The listener runs until it or its store is closed. You need not keep the returned object.
     #[pyo3(signature = (group, topics, listener, *, threads=4, max_batch=None, filter=None,
                         interrupt_on_timeout=false, **options))]
     #[expect(clippy::too_many_arguments, reason = "most are keyword arguments in Python")]
@@ -571,11 +572,14 @@ impl Store {
             );
             return Err(invalid_argument(py, what));
         }
-        let options = consumer::options(topics, filter, options)?;
+        let mut options = consumer::options(topics, filter, options)?;
+        if interrupt_on_timeout {
+            options.name_timeout();
+        }
         let push = PushOptions { threads, max_batch: max_batch.unwrap_or(1) };
-        let consumer = Consumer::join_for_listener(slf, group, options, push)?;
+        let consumer = Consumer::join_for_listener(py, slf.get().link(), group, options, push)?;
         let push = py.import("cairnlog.push")?.getattr("PushConsumer")?;
-        push.call1((consumer, listener, threads, max_batch, interrupt_on_timeout))
+        push.call1((slf, consumer, listener, threads, max_batch, interrupt_on_timeout))
     }
 
     /// Stores a message that consumers see only after you commit the transaction. If the message
@@ -704,7 +708,7 @@ impl Store {
             // The result is ignored, because closing flushes again and reports its own error.
             drop(blocking::wait(py, |slice| pending.wait_for(slice))?);
         }
-        store.closing_since.get_or_init(Instant::now);
+        store.ending.closing_since.get_or_init(Instant::now);
         blocking::run_to_end(py, || store.engine.close()).or_raise(py)
     }
 
