@@ -20,6 +20,7 @@ if TYPE_CHECKING:
 PRIORITIES = 10
 _RETRY_DELAYS = ("10s", "30s", "1m", "5m", "30m", "1h")
 _MAX_RETRIES = 16
+UNLIMITED_RETRIES = 2**31 - 1
 _MAX_DELAY_SECONDS = 100 * 365 * 86400
 _NOT_IN_A_KEY = re.compile(r"[\x00-\x20]")
 

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from .._native import Delivery, seconds
 from .._tasks import with_retries
 from ..errors import InvalidMessageError
-from ._definition import Definition
+from ._definition import UNLIMITED_RETRIES, Definition
 from ._hooks import logger
 
 if TYPE_CHECKING:
@@ -85,6 +85,8 @@ def _fail(task: Definition, job: Delivery, error: BaseException, delay: float | 
         level, step = logging.ERROR, "it is a dead letter now"
     else:
         step = f"the next attempt is in {timedelta(seconds=delay)}"
-    attempt = f"attempt {job.reconsume_times + 1} of {task._max_retries + 1}"
+    attempt = f"attempt {job.reconsume_times + 1}"
+    if task._max_retries < UNLIMITED_RETRIES:
+        attempt += f" of {task._max_retries + 1}"
     text = "job %s of task %s has failed in %s; %s"
     logger.log(level, text, job.id, task.name, attempt, step, exc_info=error)

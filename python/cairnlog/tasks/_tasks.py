@@ -17,7 +17,7 @@ from .._tasks import refuse_on_cluster
 from ..testing import Drained, drain
 from . import _loading
 from ._attempt import loop_on_this_thread
-from ._definition import Definition, TaskOptions, invalid
+from ._definition import UNLIMITED_RETRIES, Definition, TaskOptions, invalid
 from ._enqueuer import Enqueuer
 from ._handle import TaskHandle
 from ._hooks import Attempt, Hook, NewJob
@@ -136,7 +136,8 @@ class Tasks(Registry):
         name: the name in its jobs; default: that of the function
         retry_delays: the delay of each retry. The last one counts for all later retries;
             default: 10s, 30s, 1m, 5m, 30m, 1h
-        max_retries: after so many retries, a job is a dead letter; default 16
+        max_retries: after so many retries, a job is a dead letter; default 16, and in an orderly
+            group no limit
         key: a function that gets the arguments of a job, and returns its key or None
         key_max_in_flight: how many jobs of this task with one key run at once, in all processes
             together; default 0: no limit
@@ -145,6 +146,8 @@ class Tasks(Registry):
         """
         if function is None:
             return partial(self.task, **options)
+        if str(self._consumer_options.get("order")).strip().lower() == "orderly":
+            options.setdefault("max_retries", UNLIMITED_RETRIES)
         task: Task[..., Any, Any] = Task(self, function, options)
         self._check_limit(task)
         self._add(task)
