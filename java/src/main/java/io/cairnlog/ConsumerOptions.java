@@ -58,6 +58,14 @@ public final class ConsumerOptions {
     return builder.build();
   }
 
+  /** Returns these options with the usual visibility timeout, unless they have that option. */
+  ConsumerOptions withTimeout() {
+    Builder builder = new Builder(group).set("consume_timeout_ms", "15m");
+    builder.subscriptions.putAll(subscriptions);
+    builder.values.putAll(values);
+    return builder.build();
+  }
+
   byte[] toBytes() {
     return encoded;
   }

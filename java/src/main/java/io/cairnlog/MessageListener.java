@@ -5,6 +5,10 @@ import java.util.List;
 /**
  * Processes the messages of a {@link PushConsumer}, on several threads at the same time.
  *
+ * <p>A call can take as long as it needs, unless you name {@link
+ * ConsumerOptions.Builder#consumeTimeout}, {@code autoExtend(false)} or {@link
+ * PushOptions#interruptOnTimeout}, or call {@link Delivery#extend}.
+ *
  * <p>A call that outlasts its visibility timeout is a failed attempt, and a warning names its job.
  * The call keeps its thread, unless {@link PushOptions#interruptOnTimeout} ends it, and an idle
  * thread gets the retry. So <b>the retry can overlap the call that hangs:</b> guard the data that

@@ -30,7 +30,7 @@ public final class PushConsumer implements AutoCloseable {
 
   private PushConsumer(
       CairnStore store, ConsumerOptions group, PushOptions options, MessageListener listener) {
-    byte[] request = group.toBytes();
+    byte[] request = (options.interrupts() ? group.withTimeout() : group).toBytes();
     int count = options.threads();
     this.store = store;
     this.loop =

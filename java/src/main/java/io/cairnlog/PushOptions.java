@@ -73,6 +73,7 @@ public final class PushOptions {
   /**
    * Sets whether a call is interrupted that outlasts its visibility timeout. Otherwise it keeps its
    * thread until it returns. In both cases its attempt has failed, and a warning names the job.
+   * With true, the timeout is 15 minutes unless you name another.
    *
    * @param interrupts default false
    */

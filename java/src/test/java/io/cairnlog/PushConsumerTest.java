@@ -299,6 +299,23 @@ class PushConsumerTest extends StoreTestCase {
   }
 
   @Test
+  void aListenerThatIsNotKeptGetsItsMessages() {
+    CountDownLatch called = new CountDownLatch(1);
+    try (CairnStore store = openSmall()) {
+      push(
+          store,
+          "g",
+          deliveries -> {
+            called.countDown();
+            return ConsumeStatus.SUCCESS;
+          });
+      System.gc();
+      GroupTest.fill(store, 1, 0, 1);
+      eventually("no call", () -> called.getCount() == 0);
+    }
+  }
+
+  @Test
   void aCloseWithALimitLeavesAHangingCallBehind() {
     CountDownLatch release = new CountDownLatch(1);
     MessageListener listener =

@@ -50,7 +50,7 @@ public @interface CairnListener {
   /** The number of threads. From 1 to 1024; default {@code cairnlog.listener.threads}. */
   String threads() default "";
 
-  /** How many retries a job gets before it is a dead letter. Default 16. */
+  /** How many retries a job gets before it is a dead letter. Default 16, unless orderly. */
   String retries() default "";
 
   /**
@@ -59,7 +59,10 @@ public @interface CairnListener {
    */
   String[] retryDelays() default {};
 
-  /** After this time, an attempt has failed, and its thread is interrupted. Default {@code 15m}. */
+  /**
+   * After this time, an attempt has failed, and its thread is interrupted. By default, it can take
+   * as long as it needs.
+   */
   String timeout() default "";
 
   /** The exceptions that make a job a dead letter at once. Subclasses and causes count. */

@@ -105,6 +105,8 @@ record ListenerDefinition(
 
   private ConsumerOptions.Builder optionsBuilder() {
     ConsumerOptions.Builder options = ConsumerOptions.builder(group).subscribe(topic);
+    // The starter asks for interrupts, which must not give a timeout to a listener without one.
+    options.set("consume_timeout_ms", "");
     optionValues.forEach(options::set);
     return options;
   }
