@@ -346,6 +346,8 @@ fn the_rate_of_a_group_survives_a_kill_and_a_clock_that_is_set_back() {
 fn outlast_files(scene: &Scene, store: &Store) {
     let mut options = ConsumerOptions::of_topic("busy");
     options.start_from = StartFrom::First;
+    // Otherwise it would wait for a suspect.
+    options.max_crashes = 0;
     let busy = store.consumer("busy", options).unwrap();
     for _ in 0..2 {
         let end = store.max_offset();

@@ -88,6 +88,8 @@ fn skipped_jobs_do_not_count_and_a_failed_orderly_job_is_ready() {
     let retrying = || reader(&scene).jobs("g", "t", JobSet::Retrying).count();
     assert_eq!(retrying(), 1);
     pass_an_hour(&scene);
-    assert_eq!(take(&store, &worker).len(), 2);
+    let again = take(&store, &worker);
+    assert_eq!((again.len(), retrying()), (2, 1));
+    assert!(worker.acknowledge(&again[0]));
     assert_eq!(retrying(), 0);
 }

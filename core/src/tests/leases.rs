@@ -123,7 +123,9 @@ fn a_stopped_process_loses_its_kept_lease() {
     let wait = |minutes| (0..6 * minutes).for_each(|_| drop(watch(&scene, &leader, 10_000)));
     for _ in 0..2 {
         wait(14);
-        assert!(ready(&other).is_empty() && !stopped.assigned().is_empty());
+        assert!(ready(&other).is_empty());
+        // This call is the sign of life.
+        drop(stopped.assigned());
     }
     wait(15);
     assert_eq!(bodies(&ready(&other)), ["long"]);

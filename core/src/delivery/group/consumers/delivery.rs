@@ -198,7 +198,7 @@ impl Delivery {
     /// Extends the visibility timeout of the message to this time from now. This replaces the time
     /// that is left of [`consume_timeout_ms`](crate::ConsumerOptions::consume_timeout_ms). Call it
     /// again as often as you like. From the first call on, all jobs of the consumer can time out
-    /// while they are being worked on. If the consumer has no visibility timeout, it still has none.
+    /// while they are being worked on. If it has no visibility timeout, it still has none.
     ///
     /// Returns false if the consumer no longer holds the message, or if the store was closed.
     #[must_use = "the message may no longer be running"]
