@@ -15,6 +15,7 @@
 //! | Part | Duty |
 //! |---|---|
 //! | `rules/` | which member gets which message, and what a record says of its job, without I/O |
+//! | `warnings.rs` | the warnings of long jobs, and of those that block an orderly queue |
 //! | `options.rs` | the options of a consumer |
 //! | `retries/` | appends the copies of jobs to retry and dead-letter topics |
 //! | `registry/` | all groups of a store, and their saved offsets |

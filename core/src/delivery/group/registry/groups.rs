@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 
 use cairnlog_log::internals::{Flusher, TopicTable};
 
-use super::long_jobs::LOOK_EVERY;
 use super::pauses::Pauses;
 use crate::collections::OrderedMap;
 use crate::delivery::group::options::{ConsumeMode, ConsumerOptions, StartFrom};
@@ -37,6 +36,9 @@ use crate::types::names::{
 use crate::types::offset::QueueOffset;
 use crate::types::status::Status;
 use crate::writer::{Registry, Writer};
+
+/// The time between two looks at long jobs.
+pub(super) const LOOK_EVERY: Duration = Duration::from_secs(10);
 
 /// One group, shared by its members.
 #[derive(Debug)]

@@ -2,14 +2,11 @@
 //! processes.
 
 use std::ops::Range;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
-use super::groups::Groups;
+use super::groups::{Groups, LOOK_EVERY};
 use crate::delivery::group::rules::record::{first_id, first_topic};
 use crate::delivery::group::warnings::{LONG_JOB, warn_of_long_job};
-
-/// The time between two looks.
-pub(super) const LOOK_EVERY: Duration = Duration::from_secs(10);
 
 impl Groups {
     /// `during` is the time since the last look. Returns whether any group has members.
