@@ -19,16 +19,14 @@ impl Store {
     ///
     /// ```
     /// use std::time::Duration;
-    /// use cairnlog::{ConsumerOptions, Message, StartFrom, Store, StoreOptions};
+    /// use cairnlog::{ConsumerOptions, Message, Store, StoreOptions};
     ///
     /// # let directory = tempfile::tempdir()?;
     /// # let mut options = StoreOptions::default();
     /// # options.segment_size_bytes = 1 << 20;
     /// let store = Store::open(directory.path(), &options)?;
     /// store.append(&Message::new("orders", b"20 pears"))?;
-    /// let mut options = ConsumerOptions::of_topic("orders");
-    /// options.start_from = StartFrom::First;
-    /// let consumer = store.consumer("billing", options)?;
+    /// let consumer = store.consumer("billing", ConsumerOptions::of_topic("orders"))?;
     /// for delivery in consumer.poll(32, Duration::from_secs(1))? {
     ///     assert_eq!(delivery.message().body(), b"20 pears");
     ///     consumer.acknowledge(&delivery);
@@ -43,6 +41,8 @@ impl Store {
     /// - [`Status::TopicEmpty`], [`Status::TopicTooLong`], [`Status::TopicIllegal`]: there can be
     ///   no such topic.
     /// - [`Status::Io`], [`Status::TooManyOpenFiles`]: a queue file cannot be read.
+    /// - Those of [`Store::persist_offsets`], if a new filter gets messages that the group has
+    ///   skipped.
     pub fn consumer(&self, group: &str, options: ConsumerOptions) -> Result<Consumer> {
         self.join(group, options, false)
     }
@@ -71,8 +71,6 @@ impl Store {
 
     fn join(&self, group: &str, options: ConsumerOptions, is_listener: bool) -> Result<Consumer> {
         let options = match self.backend().preset() {
-            // Retention would delete the messages that a new group skips.
-            Preset::None if self.backend().refuses_until_finished() => options.with_job_start(),
             Preset::None => options,
             Preset::Jobs => options.with_job_defaults(is_listener),
         };

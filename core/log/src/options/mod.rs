@@ -255,7 +255,7 @@ options! {
     /// is 1 MiB. A queue file has room for 30,000 messages or batches, and an index file has 25,000
     /// slots and 100,000 entries.
     ///
-    /// Consumers get other defaults for `start_from`, `competing`, `max_per_poll`, `prefetch` and
+    /// Consumers get other defaults for `competing`, `max_per_poll`, `prefetch` and
     /// `max_crashes`, unless their mode is `broadcasting`.
     ///
     /// A store with the preset keeps its settings, also when it is not shared. If an existing store
@@ -532,7 +532,7 @@ options! {
     ///
     /// With `refuse`, `retention_enable` is `true` unless you name it, `retention_rule` is `jobs`,
     /// and `clean_resource_interval_ms` is 1 second by default. So no size or age deletes an
-    /// unfinished job. A new group begins with the unfinished jobs, as with the preset.
+    /// unfinished job.
     ///
     /// Unless you name the preset or `retention_rule=jobs`, finished messages stay until their room
     /// is needed. That is two log files before the limit, but at least an eighth and at most a

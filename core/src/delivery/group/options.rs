@@ -31,7 +31,11 @@ const USUAL_TIMEOUT_MS: u64 = 900_000;
 /// joins. The group begins with the first message of each queue that is created later.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum StartFrom {
-    /// With the first message in the queue.
+    /// With the first message in the queue, and the log says how many the group gets. A group that
+    /// takes the place of another one gets none that this has finished. A broadcasting consumer
+    /// begins as with [`Self::Last`].
+    Auto,
+    /// With the first message in the queue, whoever has finished it.
     First,
     /// With the first message after the consumer joined. A new group skips all messages that are
     /// already there, and the log says how many.
@@ -58,8 +62,7 @@ pub enum ConsumeMode {
 macro_rules! consumer_options {
     ($($(#[doc = $doc:literal])+ $field:ident: $type:ty = $default:expr, $parse:expr
        $(, $limits:literal if $is_within:expr)?;)+) => {
-        /// The options of a consumer. The defaults are RocketMQ's. Joining a group checks the
-        /// limits.
+        /// The options of a consumer. Joining a group checks the limits.
         ///
         /// In a store with [`Preset::Jobs`](crate::Preset::Jobs), a field that has its default gets
         /// that of the preset, unless [`ConsumerOptions::set`] has named it.
@@ -85,10 +88,6 @@ macro_rules! consumer_options {
                     ".")]
                 pub $field: $type,
             )+
-            /// Whether [`StartFrom::First`] is only a default. The group then does not get the jobs
-            /// that were finished by the group whose place it takes.
-            #[doc(hidden)]
-            pub skips_finished: bool,
             /// The options that were set by name.
             pub(crate) named: OrderedSet<&'static str>,
         }
@@ -96,7 +95,7 @@ macro_rules! consumer_options {
         impl Default for ConsumerOptions {
             fn default() -> Self {
                 let (subscriptions, named) = Default::default();
-                Self { subscriptions, $($field: $default,)+ skips_finished: false, named }
+                Self { subscriptions, $($field: $default,)+ named }
             }
         }
 
@@ -164,13 +163,13 @@ consumer_options! {
     /// failover. `seek`, `commit_offset` and `delete_group` reset the count. The backoff before a
     /// retry lasts through a failover while its consumer lives.
     order: ConsumeOrder = ConsumeOrder::Concurrent, value::choice;
-    /// Where the group begins with a topic that it never consumed. `last` skips all messages that
-    /// are already there. Later queues of the topic begin with their first message. The preset
-    /// `jobs` chooses `first`.
+    /// Where the group begins with a topic that it never consumed. `auto` is the first message, and
+    /// for a broadcasting consumer the end. `last` skips all messages that are already there. Later
+    /// queues of the topic begin with their first message.
     ///
-    /// With the preset, a group that names no `start_from` continues where the last group has left
-    /// the topic: it gets no finished jobs. Name `first` to replay all that the log still has.
-    start_from: StartFrom = StartFrom::Last, start_from;
+    /// With `auto`, a group in a job queue continues where the last group has left the topic: it
+    /// gets no finished jobs. Name `first` to replay all that the log still has.
+    start_from: StartFrom = StartFrom::Auto, start_from;
     /// The name of the group whose place this one takes. For each topic that is new to this group,
     /// the other one leaves the topic, and this one begins with its unfinished jobs.
     ///
@@ -224,11 +223,12 @@ consumer_options! {
     /// `orderly` listener during a call, its `consume_timeout_ms` is 0, or it is the only one in
     /// its group with its filter.
     competing: bool = false, value::switch;
-    /// In a job queue, jobs wait for each filter that their group has had. The group forgets the
-    /// one with this text, as the log names it, for the consumer's topics.
+    /// Messages wait for each filter that their group has had. The group forgets the one with this
+    /// text, as the log names it, for the consumer's topics.
     ///
-    /// The group then skips the jobs that no other filter wants. Their retries go to any worker of
-    /// the topic.
+    /// The group then skips the messages that no other filter wants. No later filter gets those
+    /// that the forgotten one matches, unless they are appended later. Their retries go to any
+    /// worker of the topic.
     ///
     /// While the group has a filter that no consumer has, the store logs a warning. Other jobs pass
     /// the waiting ones, however many these are.
@@ -403,7 +403,7 @@ impl ConsumerOptions {
     /// - Counts and times have the units of [`StoreOptions::set`](crate::StoreOptions::set), as in
     ///   `4K` and `30s`.
     /// - `mode` and `order` take the names of [`ConsumeMode`] and [`ConsumeOrder`].
-    /// - `start_from` is `first`, `last`, or a time in milliseconds since the Unix epoch.
+    /// - `start_from` is `auto`, `first`, `last`, or a time in milliseconds since the Unix epoch.
     /// - `retry_delays` is a list of times with units, separated by commas: `30s,5m,1h`. The unit
     ///   `ns` works there, too. An empty text is an empty list.
     /// - `group_rate` is a count and a time: `10/m`, `100/h`, `5/30s`.
@@ -432,18 +432,15 @@ impl ConsumerOptions {
         limits_by_topic(&self.topic_key_max_in_flight).unwrap_or_default()
     }
 
-    /// Whether `start_from` is not the default of a store without the preset.
-    pub(crate) fn names_start(&self) -> bool {
-        self.start_from != StartFrom::Last || self.named.contains("start_from")
-    }
-
-    /// Lets a new group begin with the unfinished jobs, unless the program has chosen its start.
-    pub(crate) fn with_job_start(mut self) -> Self {
-        if self.mode != ConsumeMode::Broadcasting && !self.names_start() {
-            self.start_from = StartFrom::First;
-            self.skips_finished = true;
+    /// `start_from`, with the place that [`StartFrom::Auto`] stands for.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn start(&self) -> StartFrom {
+        match (self.start_from, self.mode) {
+            (StartFrom::Auto, ConsumeMode::Clustering) => StartFrom::First,
+            (StartFrom::Auto, ConsumeMode::Broadcasting) => StartFrom::Last,
+            (named, _) => named,
         }
-        self
     }
 
     /// Gives the options that the program has not chosen the defaults of the preset `jobs`.
@@ -451,7 +448,6 @@ impl ConsumerOptions {
         if self.mode == ConsumeMode::Broadcasting {
             return self;
         }
-        self = self.with_job_start();
         let is_free = |name| !self.named.contains(name);
         self.competing |= is_free("competing");
         if self.max_per_poll == 0 && !is_listener && is_free("max_per_poll") {
@@ -606,12 +602,12 @@ choices! {
 
 fn start_from(text: &str) -> Parsed<StartFrom> {
     match text.to_ascii_lowercase().as_str() {
+        "auto" => Ok(StartFrom::Auto),
         "first" => Ok(StartFrom::First),
         "last" => Ok(StartFrom::Last),
-        time => time
-            .parse()
-            .map(StartFrom::Timestamp)
-            .map_err(|_| "first, last or a time in milliseconds since the Unix epoch".to_owned()),
+        time => time.parse().map(StartFrom::Timestamp).map_err(|_| {
+            "auto, first, last or a time in milliseconds since the Unix epoch".to_owned()
+        }),
     }
 }
 
@@ -639,6 +635,7 @@ impl Value for String {
 impl Value for StartFrom {
     fn text(&self) -> String {
         match self {
+            Self::Auto => "auto".to_owned(),
             Self::First => "first".to_owned(),
             Self::Last => "last".to_owned(),
             Self::Timestamp(time_ms) => time_ms.to_string(),

@@ -146,11 +146,8 @@ impl Wire<'_> for ConsumerOptions {
         // The leader sets them by name, so one that the program has not chosen must be left out.
         let mut texts = self.texts();
         let defaults = Self::default().texts();
-        texts.retain(|text| {
-            !defaults.contains(text) || text.0 == "start_from" && self.names_start()
-        });
+        texts.retain(|text| !defaults.contains(text));
         frame.put(&texts.iter().map(|(name, text)| (*name, &**text)).collect::<Vec<_>>());
-        frame.put(&self.skips_finished);
     }
 
     fn take(fields: &mut Fields<'_>) -> Result<Self> {
@@ -161,7 +158,6 @@ impl Wire<'_> for ConsumerOptions {
         for (name, text) in fields.take::<Vec<(&str, &str)>>()? {
             options.set(name, text)?;
         }
-        options.skips_finished = fields.take()?;
         Ok(options)
     }
 }
