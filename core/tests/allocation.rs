@@ -8,7 +8,7 @@ mod counting;
 use std::cell::Cell;
 use std::time::Duration;
 
-use cairnlog::{FlushMode, Message, Store};
+use cairnlog::{ConsumerOptions, FlushMode, Message, Store};
 
 use counting::Counting;
 
@@ -138,4 +138,23 @@ fn a_scan_allocates_nothing() {
         assert_eq!(bytes, 1_000_000);
     });
     assert_eq!(count, 0);
+}
+
+/// Each look at another group allocates its name.
+#[test]
+fn a_new_group_costs_the_same_however_many_there_are() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut options = patient_options();
+    options.set("preset", "jobs").unwrap();
+    options.set("shared", "false").unwrap();
+    let store = Store::open(directory.path(), &options).unwrap();
+    store.append(&Message::new("orders", b"20 pears")).unwrap();
+    let create = |number: usize| {
+        let options = ConsumerOptions::of_topic("orders");
+        allocations(|| drop(store.consumer(&format!("tenant-{number}"), options).unwrap()))
+    };
+    let costs: Vec<_> = (0..400).map(create).collect();
+    // The first 100 groups write the whole file with the offsets.
+    let [early, late] = [&costs[110..130], &costs[380..]].map(|it| *it.iter().min().unwrap());
+    assert!(late < early + 20, "{early} allocations, and later {late}");
 }

@@ -40,7 +40,7 @@ pub enum cairn_consume_order {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(i32)]
 pub enum cairn_start_from {
-    /// With the first message that is appended after the consumer has joined. The default.
+    /// With the first message that is appended after the consumer has joined.
     Last = 0,
     /// With the first message of the queue.
     First = 1,
@@ -154,9 +154,9 @@ pub unsafe extern "C" fn cairn_consumer_options_set_order(
     })
 }
 
-/// Sets where the group begins with a topic that it never consumed. A `cairn_start_from`; default
-/// `CAIRN_START_FROM_LAST`, which skips all messages that are already there. With
-/// `CAIRN_PRESET_JOBS` the default is `CAIRN_START_FROM_FIRST`.
+/// Sets where the group begins with a topic that it never consumed. A `cairn_start_from`. By
+/// default, it begins with the first message, or in a job queue where the last group has left the
+/// topic. A broadcasting consumer begins at the end.
 ///
 /// `timestamp_ms` is a time in milliseconds since the Unix epoch, and counts only for
 /// `CAIRN_START_FROM_TIMESTAMP`.

@@ -806,7 +806,7 @@ fn text_of(option: &OptionInfo, value: &Bound<'_, PyAny>) -> PyResult<String> {
         "u64" if option.name.ends_with("_ms") => time::duration_ms(value)?.to_string(),
         "u64" | "usize" => value.extract::<u64>()?.to_string(),
         "Option<Rate>" | "String" => value.extract::<Option<String>>()?.unwrap_or_default(),
-        "StartFrom" => one_of(option.name, "last or first", value)?,
+        "StartFrom" => one_of(option.name, "auto, last or first", value)?,
         _ => one_of(option.name, &option.limits, value)?,
     })
 }

@@ -23,7 +23,7 @@ pub(crate) struct Member {
     /// Where a new group starts, for example at @2026-12-18 [default: first]
     ///
     /// Without this flag, a new group of a job queue continues where the last one has left the
-    /// topic. It gets no finished jobs.
+    /// topic. It gets no finished jobs. A broadcasting consumer begins at the end.
     #[arg(long, value_name = "first|last|@TIME", value_parser = parse_from)]
     from: Option<StartFrom>,
     #[command(flatten)]
@@ -39,15 +39,9 @@ impl Member {
     /// Adds what the user has given to the defaults of a command.
     pub(crate) fn options(&self, mut options: ConsumerOptions) -> Result<ConsumerOptions, Failure> {
         let filter = self.filter.filter()?;
-        options.start_from = self.from.unwrap_or(StartFrom::First);
-        options.skips_finished =
-            self.from.is_none() && self.named.iter().all(|(name, _)| name != "start_from");
+        options.start_from = self.from.unwrap_or(options.start_from);
         for topic in &self.topics {
             options = options.subscribe(topic, filter.clone());
-        }
-        if self.from == Some(StartFrom::Last) {
-            // This is the default of the library, which a preset replaces unless it is named.
-            options.set("start_from", "last")?;
         }
         let named = self.named.iter().try_for_each(|(name, value)| options.set(name, value));
         let checked = named.and_then(|()| options.check_limits());
@@ -155,7 +149,7 @@ pub(crate) struct Groups {
     /// Forget the group with its positions, retries and moved jobs
     #[arg(long, group = "action", requires = "group", conflicts_with_all = PLACE)]
     pub(crate) delete: bool,
-    /// Take the topic away from the group, with its jobs, retries and dead letters
+    /// Take the topic away from the group, with its jobs and retries; dead letters stay
     #[arg(
         long,
         group = "action",

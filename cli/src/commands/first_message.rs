@@ -33,7 +33,7 @@ pub(super) fn wait_for_queues(
     let is_used = |topic: &String| !Store::queue_ends_at_removal(&member.dir, topic).is_empty();
     if !member.topics.iter().any(is_used) && !has_message(store, member, PhysicalOffset::new(0))? {
         member.topics.iter().for_each(|topic| report(&names::no_topic(&member.dir, topic)));
-        if options.start_from == StartFrom::Last && !store.has_got_queues()? {
+        if options.start() == StartFrom::Last && !store.has_got_queues()? {
             // Otherwise its next run would skip the messages that come until then.
             store.begin_group_without_queues(&member.group, &member.topics)?;
         }
@@ -52,8 +52,8 @@ pub(super) fn wait_for_queues(
             thread::sleep(LOOK.min(left));
         }
         // The topics were empty when the command began, so all their messages are new.
-        if options.start_from == StartFrom::Last {
-            options.set("start_from", "first")?;
+        if options.start() == StartFrom::Last {
+            options.start_from = StartFrom::First;
         }
     }
     check_work()?;

@@ -105,9 +105,7 @@ pub(super) fn count(
         Change::Pause(group, topic) | Change::Resume(group, topic) => {
             sum(group, topic, |it| it.ready + it.scheduled)?
         }
-        Change::Unsubscribe(group, topic) => {
-            sum(group, Some(topic), |it| it.unfinished() + it.dead)?
-        }
+        Change::Unsubscribe(group, topic) => sum(group, Some(topic), |it| it.unfinished())?,
         Change::ForgetFilter(group, topic, filter) => {
             let rows = filters::rows(reader, Some(group), Some(topic))?;
             let own = rows.iter().filter(|row| row["filter"] == filter.trim());

@@ -101,8 +101,8 @@ impl Change<'_> {
                  {topic} that none of its other filters wants. This cannot be undone."
             ),
             Self::Unsubscribe(group, topic) => format!(
-                "Group {group} will forget topic {topic}, and lose all its jobs and dead letters. \
-                 In a job queue, jobs that no other group has got wait for the next one."
+                "Group {group} will forget topic {topic}, and lose its jobs. Its dead letters \
+                 stay. In a job queue, jobs that no other group has got wait for the next one."
             ),
             Self::All(change, jobs) => effect_on_all(change, jobs),
             Self::RetryOne(group, id) => format!("Group {group} will get job {id} now."),
@@ -153,11 +153,7 @@ impl Change<'_> {
                 format!("group {group} has no filter \"{filter}\" for topic {topic}"),
             ),
             Self::Unsubscribe(group, topic) => one(
-                &|| {
-                    // A group that was deleted or replaced can still have dead letters there.
-                    let has_letters = store.backlog(group, topic).is_ok_and(|it| it.dead > 0);
-                    Ok(store.unsubscribe(group, topic)? || has_letters)
-                },
+                &|| store.unsubscribe(group, topic),
                 format!("group {group} no longer has topic {topic}"),
                 format!("group {group} has no topic {topic}"),
             ),
@@ -221,13 +217,9 @@ impl Change<'_> {
                 check(group, topic)?;
                 !ConsumerOffsets::read(log.dir)?.paused_topics(group).is_empty()
             }
-            Self::ForgetFilter(group, topic, _) => {
+            Self::Unsubscribe(group, topic) | Self::ForgetFilter(group, topic, _) => {
                 check(group, Some(topic))?;
                 log.has_group(group)?
-            }
-            Self::Unsubscribe(group, topic) => {
-                check(group, Some(topic))?;
-                log.has_group(group)? || log.has_dead_letters(group)?
             }
             Self::All(_, jobs) => {
                 let group = jobs.group.filter(|_| jobs.set != JobSet::Scheduled);

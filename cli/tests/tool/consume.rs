@@ -132,10 +132,11 @@ fn a_new_group_begins_where_it_is_told() {
 }
 
 #[test]
-fn filters_choose_and_pass_over_the_rest() {
+fn filters_choose_and_leave_the_rest_to_a_new_filter() {
     let (_directory, store) = shop();
     assert_eq!(consumed(&store, "g", &["--tag", "new"]), ["m0", "m2", "m4", "m6", "m8", "m10"]);
-    assert!(consumed(&store, "g", &[]).is_empty());
+    assert!(consumed(&store, "g", &["--tag", "new"]).is_empty());
+    assert_eq!(consumed(&store, "g", &[]), ["m1", "m3", "m5", "m7", "m9", "m11"]);
     assert_eq!(consumed(&store, "h", &["--sql", "price > 9"]), ["m10", "m11"]);
     let arguments = ["consume", &store, "-g", "g", "-t", "orders", "--sql", "price >"];
     assert_fails(&run(&arguments), 2, &["malformed"]);

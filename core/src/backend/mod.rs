@@ -230,8 +230,6 @@ pub(crate) trait Relaying {
 /// Retention and replication.
 pub(crate) trait Maintaining {
     fn preset(&self) -> Preset;
-    /// Whether the store has queues and `when_full=refuse`.
-    fn refuses_until_finished(&self) -> bool;
     fn remove_expired(&self) -> Result<RemovedFiles>;
     fn remove_consumed(&self) -> Result<RemovedFiles>;
     fn remove_before(&self, offset: PhysicalOffset) -> Result<RemovedFiles>;

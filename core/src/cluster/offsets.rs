@@ -12,7 +12,7 @@ use super::client::{Answer, Call, Client, Queue, code, now_ms};
 use super::queues::{Queues, SERIES_TOPIC};
 use super::retry_queues::RetryQueues;
 use crate::collections::{OrderedMap, OrderedSet};
-use crate::delivery::group::{GroupProgress, StartFrom, has_failed_jobs_of};
+use crate::delivery::group::{GroupProgress, StartFrom, has_failed_jobs_of, log_start};
 use crate::delivery::read::{QueueBatch, ReadRequest, RemoteQueues, TimeBoundary};
 use crate::files::codec::pop::pop_origin;
 use crate::job_types::jobs::{Backlog, GroupBacklog};
@@ -115,7 +115,9 @@ impl Offsets {
         }
         let queues = if from == StartFrom::First { up } else { [up, down].concat() };
         let starts = match from {
-            StartFrom::First => self.bounds(Request::MinOffset, topic, &queues)?,
+            StartFrom::Auto | StartFrom::First => {
+                self.bounds(Request::MinOffset, topic, &queues)?
+            }
             StartFrom::Last => self.bounds(Request::MaxOffset, topic, &queues)?,
             StartFrom::Timestamp(ms) => {
                 let start = |it: &&Queue| self.queues.at_time(topic, it, ms, TimeBoundary::Lower);
@@ -127,8 +129,15 @@ impl Offsets {
         if has_begun(&queues)? {
             return Ok(());
         }
-        let commits = queues.iter().zip(starts).map(|(queue, at)| commit(group, topic, queue, at));
-        self.set_all(group, &commits.collect::<Vec<_>>())
+        let commits = queues.iter().zip(&starts).map(|(it, at)| commit(group, topic, it, *at));
+        self.set_all(group, &commits.collect::<Vec<_>>())?;
+        if from != StartFrom::Last
+            && let Ok(ends) = self.bounds(Request::MaxOffset, topic, &queues)
+        {
+            let count = |(start, end): (&u64, &u64)| end.saturating_sub(*start);
+            log_start(group, topic, starts.iter().zip(&ends).map(count).sum());
+        }
+        Ok(())
     }
 
     /// The topics of each group.

@@ -37,7 +37,13 @@ impl Engine {
         if let StartFrom::Timestamp(time_ms) = options.start_from {
             reading.clock.check_not_seconds(time_ms, "the time from which a group starts")?;
         }
-        let _paused = self.prepare_join(group, &options)?;
+        let mut new_topics: Vec<_> = options.subscriptions.keys().collect();
+        new_topics.retain(|topic| {
+            options.mode == ConsumeMode::Clustering && !groups.offsets.consumes(group, topic)
+        });
+        let paused = self.prepare_join(group, &options)?;
+        let _paused = (paused.is_none() && groups.may_have_skipped(group, &options))
+            .then(|| self.cleaner.pause());
         let member = LocalConsumer::join(
             writer,
             reading,
@@ -51,6 +57,7 @@ impl Engine {
             groups.remember_broadcasts(options.subscriptions.keys());
         }
         self.take_leftovers(group, &options)?;
+        new_topics.iter().try_for_each(|topic| self.log_start(group, topic))?;
         Ok(member)
     }
 

@@ -138,7 +138,8 @@ impl Engine {
     fn export_moved(&self, topic: &str) -> Result<Option<u64>> {
         let groups = &**self.all_groups()?;
         // No group has the empty name.
-        let jobs = self.job_source()?.moved_for_others(&groups, "", topic, None)?;
+        let all = groups.consumers_of(topic);
+        let jobs = self.job_source()?.moved_for_others(&groups, "", &all, topic, None)?;
         let mut next = None;
         for part in jobs.chunks(MovedJobsRecord::MAX_RECORDS).rev() {
             let control =

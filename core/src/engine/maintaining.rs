@@ -19,10 +19,6 @@ impl Maintaining for Engine {
         self.writer.options.preset
     }
 
-    fn refuses_until_finished(&self) -> bool {
-        self.writer.options.refuses_until_finished()
-    }
-
     fn remove_expired(&self) -> Result<RemovedFiles> {
         self.writer.log.check_usable()?;
         self.writer.options.check_has_rule()?;
@@ -34,9 +30,15 @@ impl Maintaining for Engine {
         self.prepare_removal()?;
         // Later messages may be missing in the queues, so their files stay.
         let mut first_needed = self.dispatching()?.dispatcher.dispatched().get();
+        // The newest file stays in any case.
+        let newest = self.writer.log.files().last().map_or(0, |file| file.start());
         for (topic, queue_id, next) in self.first_needed()? {
-            let next = self.first_message_from(&topic, queue_id, next)?;
-            first_needed = next.map_or(first_needed, |next| first_needed.min(next.get()));
+            if let Some(first) = self.first_message_from(&topic, queue_id, next)? {
+                first_needed = first_needed.min(first.get());
+                if first.get() < newest {
+                    self.warn_of_filters(&topic, queue_id, next)?;
+                }
+            }
         }
         self.cleaner.remove_before(first_needed)
     }
@@ -72,6 +74,21 @@ impl Engine {
             // On a full disk, the queues may have no room. The files before that can go.
             if let Err(error) = queues.dispatching.dispatcher.dispatch_to(end) {
                 tracing::warn!(%error, "log files stay whose messages are not in their queues");
+            }
+        }
+        Ok(())
+    }
+
+    /// Names the filters without a consumer that keep a group at this offset of a queue.
+    fn warn_of_filters(&self, topic: &str, queue_id: i32, next: QueueOffset) -> Result<()> {
+        let groups = self.all_groups()?;
+        for group in groups.consumers_of(topic) {
+            if groups.offset(&group, topic, queue_id).unwrap_or_default() <= next
+                && let Some(filter) = groups.absent_filter(&group, (topic, queue_id), next.get())
+            {
+                let what = "log files stay for a filter that no consumer of the group has; start \
+                            such a consumer, or drop the filter with forget_filter";
+                tracing::warn!(group, topic, filter = filter.to_string(), "{what}");
             }
         }
         Ok(())

@@ -53,7 +53,7 @@ impl Steering for Engine {
         self.check_steering()?;
         let _paused = self.cleaner.pause_moves();
         self.dispatch_appended()?;
-        if !groups.forget_filter(group, topic, filter)? {
+        if !groups.forget_filter(&self.writer, group, topic, filter)? {
             return Ok(false);
         }
         self.dispatching()?.dispatcher.interrupt();

@@ -87,6 +87,9 @@ impl DerivedFiles for EngineFiles {
         if let Some((offsets, _)) = &self.state.groups
             && before.may_have_lost_writes()
         {
+            if let Some(notes) = before.notes.filter(|notes| !notes.copied) {
+                offsets.take_sealed(notes.boot_id, log_end)?;
+            }
             offsets.mark_untracked(log_end);
             offsets.persist()?;
         }

@@ -7,7 +7,7 @@ use crate::job_types::jobs::JobSet;
 use crate::runtime::error::Result;
 
 impl StoreReader {
-    /// The filters that the groups of a job queue have had, sorted by group and topic.
+    /// The filters that the groups have had, sorted by group and topic.
     ///
     /// # Errors
     ///

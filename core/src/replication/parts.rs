@@ -132,8 +132,9 @@ impl ReplicationParts {
                 done += delivery_state.done.len();
                 has_attempts |= delivery_state.attempts.iter().any(|(_, count)| *count > 0);
             }
+            let has_several_filters = |topic: &String| offsets.filters(&group, topic).len() > 1;
             HiddenProgress {
-                has_mixed_filters: offsets.is_mixed(&group),
+                has_mixed_filters: offsets.begun(&group).iter().any(has_several_filters),
                 group,
                 done,
                 has_attempts,

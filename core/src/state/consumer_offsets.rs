@@ -1,7 +1,9 @@
 //! `config/consumerOffset.json`: how far each group has consumed each queue.
 
+mod begun;
 mod delivery_state;
 mod leftovers;
+mod passed;
 mod paused;
 mod skips;
 mod starts;
@@ -14,17 +16,22 @@ use std::time::Duration;
 
 use serde_json::{Map, Value};
 
+use self::begun::Begun;
 pub(crate) use self::delivery_state::DeliveryState;
 use self::delivery_state::DeliveryStateTable;
 use self::leftovers::LeftoverTable;
 pub(crate) use self::leftovers::{Departure, LeftTopic, Leftovers, Return};
+use self::passed::PassedTable;
+pub(crate) use self::passed::{JobQueue, JobQueues, Passed};
 pub(crate) use self::paused::Paused;
 pub(crate) use self::skips::Skip;
 use self::skips::Skips;
 pub(crate) use self::starts::Start;
 use self::starts::Starts;
 use self::subscriptions::Subscriptions;
-use super::live::{LeaseTimes, LivePosition, LivePositions, PendingRetry, RecoveredPosition};
+use super::live::{
+    LeaseTimes, LivePosition, LivePositions, LogEnd, PendingRetry, RecoveredPosition,
+};
 use super::{Content, LOG_END, NOTES, State, file_functions, json};
 use crate::collections::{OrderedMap, OrderedSet, Sort, json_object};
 use crate::files::codec::is_name;
@@ -37,8 +44,6 @@ use crate::types::status::Status;
 
 const OFFSET_TABLE: &str = "offsetTable";
 const GROUP_TOPIC_MAP: &str = "groupTopicMap";
-/// In cairnlog's own field: the topics that each group has begun to consume.
-const BEGUN: &str = "begun";
 /// In cairnlog's own field: see [`ConsumerOffsets::has_continued`].
 const CONTINUED: &str = "continued";
 /// In cairnlog's own field: see [`ConsumerOffsets::untracked_before`].
@@ -47,8 +52,6 @@ const UNTRACKED: &str = "untrackedBefore";
 const REPLAY_FROM: &str = "replayFrom";
 /// In cairnlog's own field: see [`ConsumerOffsets::retries_from`].
 const RETRIES_FROM: &str = "retriesFrom";
-/// In cairnlog's own field: the groups whose consumers had different filters for a topic.
-const MIXED: &str = "mixed";
 /// In cairnlog's own field: the paused topics of each group.
 const PAUSED: &str = "paused";
 /// The file in which a broker with `enableLmq` keeps the offsets.
@@ -94,11 +97,9 @@ pub(super) struct OffsetTable {
     replay_from: Option<u64>,
     /// See [`ConsumerOffsets::retries_from`].
     retries_from: Option<u64>,
-    /// The topics that each group has begun to consume.
-    begun: OrderedMap<String, OrderedSet<String>>,
-    /// The groups whose consumers had different filters for a topic.
-    mixed: OrderedSet<String>,
+    begun: Begun,
     subscriptions: Subscriptions,
+    passed: PassedTable,
     starts: Starts,
     skips: Skips,
     /// See [`ConsumerOffsets::has_continued`]. The keys are `topic@group`.
@@ -133,9 +134,25 @@ impl OffsetTable {
         self.offsets.entry(key).or_default().insert(queue_id, offset) != Some(offset) || has_changed
     }
 
+    /// All messages of a queue that are done.
+    fn done(&self, key: &str, queue_id: i32) -> OffsetSet {
+        let next = self.offsets.get(key).and_then(|queues| queues.get(&queue_id));
+        let mut done = self.delivery_state.get(key, queue_id).done;
+        done.insert(0..next.map_or(0, |next| (*next).max(0).cast_unsigned()));
+        done
+    }
+
+    /// Replaces them, and keeps what the group knows about the others.
+    fn set_done(&mut self, key: &str, queue_id: i32, done: OffsetSet) {
+        let next = done.runs().next().filter(|run| run.start == 0).map_or(0, |run| run.end);
+        let mut delivery_state = DeliveryState { done, ..self.delivery_state.get(key, queue_id) };
+        delivery_state.keep_within(next..u64::MAX);
+        self.set(key.to_owned(), queue_id, QueueOffset::new(next).to_i64(), delivery_state);
+    }
+
     /// Forgets that a group has consumed a topic. Returns whether it had.
     fn remove_topic(&mut self, group: &str, topic: &str) -> bool {
-        self.begun.get_mut(group).is_some_and(|topics| topics.remove(topic))
+        self.begun.remove(group, topic)
             | self.remove(|known, owner| (known, owner) == (topic, group))
     }
 
@@ -147,6 +164,7 @@ impl OffsetTable {
         self.offsets.retain(|key, _| is_kept(key));
         self.delivery_state.retain(is_kept);
         self.subscriptions.retain(is_kept);
+        self.passed.retain(is_kept);
         self.starts.retain(|key, _| is_kept(key));
         self.skips.retain(|key, _| is_kept(key));
         self.continued.retain(|key, _| is_kept(key));
@@ -187,7 +205,7 @@ impl Content for OffsetTable {
         let notes = fields.remove(NOTES).unwrap_or_default();
         let log_end = notes.get(LOG_END).and_then(Value::as_u64);
         let note = |name| notes.get(name).cloned().unwrap_or_default();
-        let begun = serde_json::from_value(note(BEGUN)).unwrap_or_default();
+        let begun = Begun::decode(&notes);
         Ok(Self {
             offsets,
             has_light_table,
@@ -195,12 +213,12 @@ impl Content for OffsetTable {
             replay_from: notes.get(REPLAY_FROM).and_then(Value::as_u64),
             retries_from: notes.get(RETRIES_FROM).and_then(Value::as_u64),
             subscriptions: Subscriptions::decode(&notes, &begun),
+            passed: PassedTable::decode(&notes),
             starts: starts::decode(&notes),
             skips: skips::decode(&notes),
             continued: serde_json::from_value(note(CONTINUED)).unwrap_or_default(),
             leftovers: LeftoverTable::decode(&notes),
             begun,
-            mixed: serde_json::from_value(note(MIXED)).unwrap_or_default(),
             paused: serde_json::from_value(note(PAUSED)).unwrap_or_default(),
             untracked: serde_json::from_value(note(UNTRACKED)).unwrap_or_default(),
             delivery_state: DeliveryStateTable::decode(&notes),
@@ -238,13 +256,9 @@ impl Content for OffsetTable {
         notes.extend(self.log_end.map(|log_end| (LOG_END.to_owned(), log_end.into())));
         notes.extend(self.replay_from.map(|from| (REPLAY_FROM.to_owned(), from.into())));
         notes.extend(self.retries_from.map(|from| (RETRIES_FROM.to_owned(), from.into())));
-        if !self.begun.is_empty() {
-            notes.insert(BEGUN.to_owned(), serde_json::json!(self.begun));
-        }
-        if !self.mixed.is_empty() {
-            notes.insert(MIXED.to_owned(), serde_json::json!(self.mixed));
-        }
+        self.begun.encode(&mut notes);
         self.subscriptions.encode(&mut notes);
+        self.passed.encode(&mut notes);
         starts::encode(&self.starts, &mut notes);
         skips::encode(&self.skips, &mut notes);
         if !self.continued.is_empty() {
@@ -288,21 +302,28 @@ impl Content for OffsetTable {
         self.set(key, queue_id, offset.to_i64(), delivery_state);
     }
 
+    fn merge_acknowledged(&mut self, recovered: RecoveredPosition) {
+        let RecoveredPosition { key, queue_id, offset, mut done, .. } = recovered;
+        if split_key(&key).is_some_and(|(topic, group)| self.begun.has(group, topic)) {
+            done.insert(0..offset);
+            self.set_done(&key, queue_id, self.done(&key, queue_id).union(&done));
+        }
+    }
+
     /// Takes in where groups began.
     fn add(&mut self, mut addition: Self) {
         self.subscriptions.add(addition.subscriptions);
-        for (group, topics) in addition.begun {
-            for topic in topics {
-                let key = key_of(&group, &topic);
-                if self.begun.entry(group.clone()).or_default().insert(topic) {
-                    self.starts.extend(addition.starts.remove(&key).map(|it| (key.clone(), it)));
-                    self.skips.extend(addition.skips.remove(&key).map(|it| (key.clone(), it)));
-                    let queues = addition.offsets.remove(&key).unwrap_or_default();
-                    self.offsets.entry(key).or_default().extend(queues);
-                } else if addition.skips.get(&key) != self.skips.get(&key) {
-                    // A consumer has joined with another filter.
-                    self.drop_skips(&key, addition.skips.remove(&key).unwrap_or_default());
-                }
+        self.passed.add(addition.passed);
+        for (group, topic) in addition.begun.all() {
+            let key = key_of(group, topic);
+            if self.begun.insert(group, topic) {
+                self.starts.extend(addition.starts.remove(&key).map(|it| (key.clone(), it)));
+                self.skips.extend(addition.skips.remove(&key).map(|it| (key.clone(), it)));
+                let queues = addition.offsets.remove(&key).unwrap_or_default();
+                self.offsets.entry(key).or_default().extend(queues);
+            } else if addition.skips.get(&key) != self.skips.get(&key) {
+                // A consumer has joined with another filter.
+                self.drop_skips(&key, addition.skips.remove(&key).unwrap_or_default());
             }
         }
     }
@@ -374,7 +395,7 @@ impl ConsumerOffsets {
         let other = fields.and_then(|mut fields| OffsetTable::decode(&mut fields).ok());
         let OffsetTable { offsets, begun, .. } = other.unwrap_or_default();
         let committed = offsets.keys().filter_map(|key| split_key(key));
-        let begun = begun.iter().flat_map(|(group, all)| all.iter().map(|it| (&**it, &**group)));
+        let begun = begun.all().map(|(group, topic)| (topic, group));
         let unknown = committed.chain(begun).filter(|(topic, group)| !self.has(group, topic));
         unknown.for_each(|(topic, group)| self.begin(group, topic));
     }
@@ -393,7 +414,7 @@ impl ConsumerOffsets {
     pub fn groups(&self) -> Vec<String> {
         self.0.read(|table| {
             let committed = table.offsets.keys().filter_map(|key| Some(split_key(key)?.1));
-            let begun = table.begun.keys().map(String::as_str);
+            let begun = table.begun.groups();
             let groups: OrderedSet<_> = committed.chain(begun).collect();
             groups.into_iter().map(str::to_owned).collect()
         })
@@ -502,7 +523,7 @@ impl ConsumerOffsets {
         let mut lowered = 0;
         let mut example = None;
         self.0.change(|table| {
-            let mut has_changed = table.leftovers.fit(&end);
+            let mut has_changed = table.leftovers.fit(&end) | table.passed.fit(&end);
             for (key, queues) in &mut table.offsets {
                 let Some((topic, _)) = split_key(key) else { continue };
                 for (queue_id, offset) in queues {
@@ -532,6 +553,12 @@ impl ConsumerOffsets {
         self.0.take_left(boot_id).map(drop)
     }
 
+    /// Like [`Self::take_left`], if the pages of that process are no longer in memory. It ran with
+    /// this boot id, and the log has this end.
+    pub(crate) fn take_sealed(&self, boot_id: u64, log_end: u64) -> Result<()> {
+        self.0.take_sealed(boot_id, log_end)
+    }
+
     /// The retries and dead letters that this process was appending: group, topic and queue id.
     pub(crate) fn interrupted_retries(&self) -> Vec<(String, String, i32, PendingRetry)> {
         let named = |(key, queue_id, one): &(String, i32, PendingRetry)| {
@@ -541,31 +568,19 @@ impl ConsumerOffsets {
     }
 
     /// From now on, what groups acknowledge between two writes survives the end of the process.
-    pub(crate) fn start_live(&self, boot_id: Option<u64>) -> Option<LiveOffsets> {
-        self.0.stored.lock().start_live(boot_id?).map(LiveOffsets)
+    pub(crate) fn start_live(&self, boot_id: Option<u64>, log_end: LogEnd) -> Option<LiveOffsets> {
+        self.0.stored.lock().start_live(boot_id?, log_end).map(LiveOffsets)
     }
 
     /// The topics that a group has begun to consume. If one of them gets a new queue, the group
     /// consumes that queue from its start.
     pub(crate) fn begun(&self, group: &str) -> Vec<String> {
-        self.0.read(|table| table.begun.get(group).into_iter().flatten().cloned().collect())
+        self.0.read(|table| table.begun.topics(group).cloned().collect())
     }
 
     /// Whether a group has begun to consume a topic.
     pub(crate) fn has_begun(&self, group: &str, topic: &str) -> bool {
-        self.0.read(|table| table.begun.get(group).is_some_and(|topics| topics.contains(topic)))
-    }
-
-    /// Whether consumers of a group had different filters for a topic.
-    pub(crate) fn is_mixed(&self, group: &str) -> bool {
-        self.0.read(|table| table.mixed.contains(group))
-    }
-
-    /// Saves that consumers of a group have different filters for a topic.
-    pub(crate) fn mark_mixed(&self, group: &str) {
-        if !self.is_mixed(group) {
-            self.0.change(|table| table.mixed.insert(group.to_owned()));
-        }
+        self.0.read(|table| table.begun.has(group, topic))
     }
 
     /// A group may have delivered each message before this physical offset, although
@@ -577,16 +592,14 @@ impl ConsumerOffsets {
     /// Records that the last deliveries of all groups are unknown, in a log with this end.
     pub(crate) fn mark_untracked(&self, log_end: u64) {
         self.0.change(|table| {
-            let all = table.begun.keys().map(|group| (group.clone(), log_end)).collect();
+            let all = table.begun.groups().map(|group| (group.to_owned(), log_end)).collect();
             std::mem::replace(&mut table.untracked, all) != table.untracked
         });
     }
 
     /// Records that a group has begun to consume a topic.
     pub(crate) fn begin(&self, group: &str, topic: &str) {
-        self.0.change(|table| {
-            table.begun.entry(group.to_owned()).or_default().insert(topic.to_owned())
-        });
+        self.0.change(|table| table.begun.insert(group, topic));
     }
 
     /// Whether the file is so large that it is not written for a single group.
@@ -602,8 +615,12 @@ impl ConsumerOffsets {
         topics: impl Iterator<Item = &'t String>,
     ) -> Result<()> {
         self.0.save_addition(|table| {
-            let begun: OrderedSet<String> = topics.cloned().collect();
-            let keys = begun.iter().map(|topic| key_of(group, topic));
+            let topics: Vec<_> = topics.collect();
+            let keys = topics.iter().map(|topic| key_of(group, topic));
+            let mut begun = Begun::default();
+            for topic in &topics {
+                begun.insert(group, topic);
+            }
             let offsets = keys
                 .clone()
                 .filter_map(|key| Some((key.clone(), table.offsets.get(&key)?.clone())));
@@ -615,8 +632,9 @@ impl ConsumerOffsets {
                 offsets: offsets.collect(),
                 skips: skips.collect(),
                 starts: starts.collect(),
+                passed: table.passed.part(keys.clone()),
                 subscriptions: table.subscriptions.part(keys),
-                begun: OrderedMap::from([(group.to_owned(), begun)]),
+                begun,
                 ..OffsetTable::default()
             }
         })
@@ -662,14 +680,22 @@ impl ConsumerOffsets {
 
     /// The groups that have begun with a topic, or have an offset in it. Sorted.
     pub(crate) fn consumers_of(&self, topic: &str) -> Vec<String> {
+        self.some_consumers_of(topic, usize::MAX)
+    }
+
+    /// The first `max` of them. The cost does not depend on the number of others.
+    pub(crate) fn some_consumers_of(&self, topic: &str, max: usize) -> Vec<String> {
         let first = key_of("", topic);
         self.0.read(|table| {
             let keys = table.offsets.iter_from(&first).map(|(key, _)| key);
-            let committed = keys.map_while(|key| key.strip_prefix(&first));
-            let begun = table.begun.iter().filter(|(_, topics)| topics.contains(topic));
-            let groups: OrderedSet<_> = committed.chain(begun.map(|(group, _)| &**group)).collect();
-            groups.into_iter().map(str::to_owned).collect()
+            let committed = keys.map_while(|key| key.strip_prefix(&first)).take(max);
+            let groups: OrderedSet<_> = committed.chain(table.begun.of(topic).take(max)).collect();
+            groups.into_iter().take(max).map(str::to_owned).collect()
         })
+    }
+
+    pub(crate) fn has_consumers(&self, topic: &str) -> bool {
+        !self.some_consumers_of(topic, 1).is_empty()
     }
 
     /// Whether a group has begun with a topic, or has an offset in it.
@@ -725,9 +751,8 @@ impl ConsumerOffsets {
     pub(crate) fn remove_group(&self, group: &str) -> bool {
         self.resume(group, None);
         self.0.change(|table| {
-            table.mixed.remove(group);
             table.untracked.remove(group);
-            table.begun.remove(group).is_some() | table.remove(|_, owner| owner == group)
+            table.begun.remove_group(group) | table.remove(|_, owner| owner == group)
         })
     }
 

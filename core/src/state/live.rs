@@ -1,8 +1,9 @@
 //! How far groups have come since `consumerOffset.json` was written.
 //!
 //! Each acknowledgement stores its position in a mapped file beside that one (`.live`). This takes
-//! no system call, and survives the end of the process. After a reboot the file does not count,
-//! because its pages and those of the log may have got to the disk in any order.
+//! no system call, and survives the end of the process. After a reboot or a new mount, its pages
+//! and those of the log may have got to the disk in any order. Then only the acknowledgements count
+//! that `seal.rs` can prove.
 //!
 //! The file belongs to one content of `consumerOffset.json`, which it names by length and CRC. If
 //! another program has changed that file since, its positions count, and these do not.
@@ -12,7 +13,7 @@
 //! kinds:
 //!
 //! - A *position* has the key `topic@group`, the queue id, and the offset where the group resumes.
-//!   It ends with the processes that consume the queue, for people who look at the store.
+//!   Then come the processes that consume the queue, for people who look at the store, and a seal.
 //! - A *done block* belongs to a position. It has the messages after that offset that are done.
 //! - An *extra block* also belongs to a position. It has messages that are done and too far from
 //!   the offset for the done block, or what the group knows about its deliveries.
@@ -22,6 +23,7 @@ mod attendance;
 mod deliveries;
 mod extra;
 mod leases;
+mod seal;
 
 use std::collections::HashMap;
 use std::io;
@@ -35,10 +37,12 @@ pub(crate) use self::deliveries::Slot;
 use self::extra::Extras;
 pub(crate) use self::extra::{Counts, PendingRetry};
 pub(crate) use self::leases::LeaseTimes;
+pub(crate) use self::seal::LogEnd;
+use self::seal::SEAL_WORDS;
 use crate::collections::OrderedSet;
 use crate::files::config::file::beside;
 use crate::state::OffsetSet;
-use crate::sys::disk::{Access, Disk, IfExists};
+use crate::sys::disk::{Access, Disk, DiskFile, IfExists};
 use crate::sys::sync::Mutex;
 use crate::sys::words::Words;
 
@@ -84,6 +88,7 @@ const MAX_END: usize = MAX_BYTES / 8 / 2;
 #[derive(Debug)]
 pub(crate) struct LivePositions {
     table: Mutex<Table>,
+    log_end: LogEnd,
 }
 
 #[derive(Debug)]
@@ -103,6 +108,8 @@ struct Table {
     attendance: HashMap<u64, usize>,
     /// Whether there is no room for more. Also after the store was closed.
     is_full: bool,
+    /// Whether a message that was done has become ready since the last sync.
+    has_gone_back: bool,
 }
 
 /// Where one group resumes in one queue.
@@ -131,17 +138,6 @@ impl Block {
     fn set(&self, at: usize, value: u64) {
         self.words.store(self.block_index + at, value);
     }
-
-    /// Sets the bits of messages in the ring of so many words that begins at `start`. They must be
-    /// in one word.
-    #[inline]
-    fn mark(&self, start: usize, words: u64, messages: &Range<u64>) {
-        let (at, lap) = ring_place(messages.start / BITS, words);
-        let word = self.get(start + at);
-        let others = if word >> BITS == lap { word } else { lap << BITS };
-        let bits = (1 << (messages.end - messages.start)) - 1;
-        self.set(start + at, others | bits << (messages.start % BITS));
-    }
 }
 
 /// The position of a group in a queue, as an earlier process left it in the live file.
@@ -160,6 +156,8 @@ pub(super) struct RecoveredPosition {
     /// `None` if the process has not stored them all. Versions up to 0.2.0 store none.
     pub(super) deliveries: Option<Deliveries>,
     pub(super) processes: Vec<u32>,
+    /// `offset` and `done` hold in any log that reaches this physical offset.
+    pub(super) sealed_at: u64,
 }
 
 impl RecoveredPosition {
@@ -194,6 +192,7 @@ impl LivePositions {
         path: &Path,
         mark: u64,
         boot_id: u64,
+        log_end: LogEnd,
     ) -> io::Result<Arc<Self>> {
         let disk = Arc::clone(disk);
         let path = beside(path, SUFFIX);
@@ -208,6 +207,7 @@ impl LivePositions {
             extras: HashMap::new(),
             attendance: HashMap::new(),
             is_full: false,
+            has_gone_back: false,
         };
         MARKS_AT.iter().for_each(|at| table.set_head(*at, mark));
         table.set_head(BOOT_AT, boot_id);
@@ -216,7 +216,30 @@ impl LivePositions {
             // The store has groups. They must be able to continue if the disk gets full.
             table.reserve(0);
         }
-        Ok(Arc::new(Self { table: Mutex::new(table) }))
+        Ok(Arc::new(Self { table: Mutex::new(table), log_end }))
+    }
+
+    /// Call this before the state file is written. The disk must not keep an acknowledgement that
+    /// the new content takes back.
+    pub(super) fn sync_if_gone_back(&self) -> io::Result<()> {
+        let mut table = self.table.lock();
+        if !std::mem::take(&mut table.has_gone_back) {
+            return Ok(());
+        }
+        let file = table.disk.open(&table.path, Access::WriteShared).if_exists();
+        drop(table);
+        let sync = |file: Box<dyn DiskFile>| file.sync_data().or_else(|error| self.give_up(&error));
+        file.and_then(|file| file.map_or(Ok(()), sync))
+            .inspect_err(|_| self.table.lock().has_gone_back = true)
+    }
+
+    /// Removes the file after a failed sync, because no later one would prove anything.
+    fn give_up(&self, error: &io::Error) -> io::Result<()> {
+        let mut table = self.table.lock();
+        let what = "if the process is killed, groups get messages again";
+        tracing::warn!(%error, path = %table.path.display(), "{what}");
+        table.is_full = true;
+        table.disk.remove(&table.path)
     }
 
     /// Call this before the state file gets a new content.
@@ -248,6 +271,7 @@ impl LivePositions {
     pub(super) fn forget(&self, is_gone: impl Fn(&str) -> bool) {
         let mut table = self.table.lock();
         let Some(words) = table.words.clone() else { return };
+        let before = table.block_indexes.len();
         table.block_indexes.retain(|key, queues| {
             let is_gone = is_gone(key);
             if is_gone {
@@ -255,6 +279,7 @@ impl LivePositions {
             }
             !is_gone
         });
+        table.has_gone_back |= table.block_indexes.len() < before;
     }
 
     /// Removes the file. Call this when the state file has everything. A closed store that the
@@ -277,7 +302,7 @@ impl Table {
     }
 
     fn add(&mut self, key: &str, queue_id: i32) -> Option<usize> {
-        let block = self.reserve(KEY_AT + key.len().div_ceil(8) + PROCESS_WORDS)?;
+        let block = self.reserve(KEY_AT + key.len().div_ceil(8) + PROCESS_WORDS + SEAL_WORDS)?;
         block.set(QUEUE_AT, u64::from(queue_id.cast_unsigned()) << 32 | key.len() as u64);
         for (at, part) in key.as_bytes().chunks(8).enumerate() {
             let mut word = [0; 8];
@@ -318,7 +343,7 @@ impl Table {
         let file = if from > 0 {
             self.disk.open(&self.path, Access::WriteShared)?
         } else {
-            // The file counts only until the next boot, so its directory needs no sync.
+            // A power failure may lose the file, so its directory needs no sync.
             self.path.parent().map_or(Ok(()), |config| self.disk.create_directory(config))?;
             self.disk.remove(&self.path).if_exists()?;
             self.disk.create(&self.path, 0)?
@@ -338,13 +363,13 @@ impl LivePosition {
     #[inline]
     pub(crate) fn store(&self, offset: u64) {
         if self.position.get(OFFSET_AT) != offset + 1 {
-            self.position.set(OFFSET_AT, offset + 1);
+            self.set_sealed(&self.position, OFFSET_AT, offset + 1);
         }
     }
 
     /// Stores the first of the processes that consume the queue.
     pub(crate) fn store_processes(&self, processes: &OrderedSet<u32>) {
-        let end = (self.position.get(0) & !IS_POSITION) as usize;
+        let end = self.seal_at();
         let words = processes.iter().map(|id| u64::from(*id)).chain(std::iter::repeat(0));
         let block_indexes = end.saturating_sub(PROCESS_WORDS)..end;
         block_indexes.zip(words).for_each(|(at, word)| self.position.set(at, word));
@@ -353,12 +378,39 @@ impl LivePosition {
     /// Stores the offset that the program has set. It may be before messages that are done.
     /// Forgets these, and all earlier deliveries.
     pub(crate) fn set(&mut self, offset: u64) {
-        if let Some(done) = &self.done {
-            (1..DONE_WORDS).for_each(|at| done.set(at, 0));
-        }
+        self.clear_done();
         self.extras.clear();
         self.position.set(WAS_SET_AT, 1);
         self.store(offset);
+        self.positions.table.lock().has_gone_back = true;
+    }
+
+    /// Stores a lower offset. The state file must have it, and all later messages that are done.
+    pub(crate) fn reopen(&mut self, offset: u64) {
+        self.position.set(WAS_SET_AT, 0);
+        self.clear_done();
+        self.store(offset);
+        self.positions.table.lock().has_gone_back = true;
+    }
+
+    fn clear_done(&self) {
+        let near = self.done.iter().map(|ring| (ring, 1));
+        for (ring, start) in near.chain(self.extras.rings.iter().map(|ring| (ring, CONTENT_AT))) {
+            // Most words are zero. Storing them would make the system write their pages.
+            let used = (start..ring.get(0) as usize).filter(|at| ring.get(*at) != 0);
+            used.for_each(|at| self.set_sealed(ring, at, 0));
+        }
+    }
+
+    /// Sets the bits of messages in the ring of so many words that begins at `start` of a block.
+    /// They must be in one word.
+    #[inline]
+    fn mark(&self, block: &Block, start: usize, words: u64, messages: &Range<u64>) {
+        let (at, lap) = ring_place(messages.start / BITS, words);
+        let word = block.get(start + at);
+        let others = if word >> BITS == lap { word } else { lap << BITS };
+        let bits = (1 << (messages.end - messages.start)) - 1;
+        self.set_sealed(block, start + at, others | bits << (messages.start % BITS));
     }
 
     /// Stores that messages are done, although the group resumes at `offset`, which is before them.
@@ -373,7 +425,7 @@ impl LivePosition {
             if start / BITS >= offset / BITS + RING_WORDS {
                 self.store_far(offset, &messages);
             } else if let Some(block) = &self.done {
-                block.mark(1, RING_WORDS, &messages);
+                self.mark(block, 1, RING_WORDS, &messages);
             }
             start = messages.end;
         }
@@ -410,7 +462,7 @@ fn done_in(word: impl Fn(usize) -> u64, start: usize, words: u64, offset: u64) -
 }
 
 /// Reads the positions that another process has stored for a content of the state file at `path`.
-/// Empty if the machine was booted. `None` if they belong to another content.
+/// Empty if it had another boot id. `None` if they belong to another content.
 pub(super) fn recover_positions(
     disk: &dyn Disk,
     path: &Path,
@@ -470,11 +522,17 @@ fn position_at(
         usize::try_from(word(block_index + DONE_AT)).ok().filter(|at| (1..MAX_BYTES).contains(at));
     let far = extras.iter().filter_map(|block_index| extra::ring_at(word, *block_index));
     let rings = near.map(|block_index| (block_index + 1, RING_WORDS)).into_iter().chain(far);
-    let done = rings.fold(OffsetSet::default(), |all, (start, words)| {
-        all.union(&done_in(word, start, words, offset))
+    let rings: Vec<_> = rings.collect();
+    let done = rings.iter().fold(OffsetSet::default(), |all, (start, words)| {
+        all.union(&done_in(word, *start, *words, offset))
     });
     let queue_id = ((queue >> 32) as u32).cast_signed();
     let after_key = KEY_AT + length.div_ceil(8)..(word(block_index) & !IS_POSITION) as usize;
+    let seal_at = after_key.clone().nth(PROCESS_WORDS).map(|at| block_index + at);
+    let in_rings = rings.iter().flat_map(|(start, words)| *start..start + *words as usize);
+    let sealed = in_rings.chain([block_index + OFFSET_AT]);
+    // Versions up to 0.6.0 write no seal.
+    let sealed_at = seal_at.map_or(u64::MAX, |at| seal::log_end_in(word, at, sealed));
     let processes = after_key.take(PROCESS_WORDS).map(|at| word(block_index + at) as u32);
     let processes = processes.filter(|id| *id > 0).collect();
     let counts = Counts::ALL.map(|kind| {
@@ -496,6 +554,7 @@ fn position_at(
         unrecorded_before: unrecorded.max().unwrap_or(0),
         deliveries,
         processes,
+        sealed_at,
     })
 }
 
@@ -510,7 +569,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("offsets.json");
         let disk: Arc<dyn Disk> = Arc::new(OsDisk);
-        let live = LivePositions::start(&disk, &path, 7, 1).unwrap();
+        let live = LivePositions::start(&disk, &path, 7, 1, LogEnd::new(|| 9)).unwrap();
         for number in 0..3000 {
             let name = "x".repeat(number % 200);
             live.position(&format!("{name}{number}@g"), -1).unwrap().store(number as u64);
@@ -527,6 +586,7 @@ mod tests {
         let last = (5 * ring - 1) / 1000 * 1000;
         let found = recovered().into_iter().find(|recovered| recovered.key == "t@g").unwrap();
         assert_eq!((found.queue_id, found.offset, found.was_set), (3, last, false));
+        assert_eq!(found.sealed_at, 9);
         let near = |next: u64| next + ring - 40..next + 2 * ring;
         let done = (0..=last).step_by(1000).flat_map(|next| (next + 1..next + 3).chain(near(next)));
         let done: OrderedSet<u64> = done.filter(|message| *message > last).collect();
@@ -554,6 +614,7 @@ mod tests {
             unrecorded_before: 0,
             deliveries: None,
             processes: vec![7, 70_000],
+            sealed_at: 9,
         };
         assert_eq!(recovered(), [set]);
         for (mark, boot_id) in [(8, 1), (7, 2)] {
@@ -577,7 +638,7 @@ mod tests {
         let path = directory.path().join("config/offsets.json");
         let disk: Arc<dyn Disk> = Arc::new(OsDisk);
         let has_file = |mark| {
-            let live = LivePositions::start(&disk, &path, mark, 1).unwrap();
+            let live = LivePositions::start(&disk, &path, mark, 1, LogEnd::new(|| 9)).unwrap();
             (beside(&path, SUFFIX).exists(), live)
         };
         assert!(has_file(7).0);

@@ -37,7 +37,7 @@ use crate::types::status::Status;
 pub use consumer_offsets::ConsumerOffsets;
 pub use delay_offsets::DelayOffsets;
 pub(crate) use json::parse as parse_json;
-pub(crate) use live::{Counts, LivePosition, PendingRetry, Slot};
+pub(crate) use live::{Counts, LivePosition, LogEnd, PendingRetry, Slot};
 use live::{LivePositions, RecoveredPosition};
 pub(crate) use offset_set::OffsetSet;
 pub(crate) use timer_check::{Delivered, TimerCheck, TimerExport};
@@ -76,6 +76,9 @@ trait Content: Clone + Default {
 
     /// Takes in what groups have acknowledged since the file was written.
     fn merge_recovered(&mut self, _recovered: RecoveredPosition) {}
+
+    /// Takes in only the messages that are done, from a position that can be older than the file.
+    fn merge_acknowledged(&mut self, _recovered: RecoveredPosition) {}
 }
 
 /// The functions that all three files have.
@@ -158,6 +161,8 @@ struct Stored {
 impl Stored {
     fn write(&mut self, fields: Map<String, Value>) -> Result<()> {
         let Self { file, live, .. } = self;
+        let synced = live.as_ref().map_or(Ok(()), |live| live.sync_if_gone_back());
+        synced.or_fail("cannot sync the live positions of", &file.path)?;
         file.write(fields, |mark| live.iter().for_each(|live| live.begin_write(mark)))?;
         live.iter().for_each(|live| live.end_write(file.mark));
         Ok(())
@@ -178,8 +183,9 @@ impl Stored {
     }
 
     /// From now on, keeps what groups acknowledge after each write. `None` if that is impossible.
-    fn start_live(&mut self, boot_id: u64) -> Option<Arc<LivePositions>> {
-        self.live = LivePositions::start(&self.file.disk, &self.file.path, self.file.mark, boot_id)
+    fn start_live(&mut self, boot_id: u64, log_end: LogEnd) -> Option<Arc<LivePositions>> {
+        let StateFile { disk, path, mark, .. } = &self.file;
+        self.live = LivePositions::start(disk, path, *mark, boot_id, log_end)
             .inspect_err(|error| {
                 let what = "if the process is killed, groups get messages again";
                 tracing::warn!(%error, path = %self.file.path.display(), "{what}");
@@ -239,6 +245,18 @@ impl<T: Content> State<T> {
             has_any
         });
         Ok(true)
+    }
+
+    /// Takes in the acknowledgements that hold in a log with this end, whatever the disk has lost.
+    fn take_sealed(&self, boot_id: u64, log_end: u64) -> Result<()> {
+        let mut recovered = self.stored.lock().recovered(boot_id)?.unwrap_or_default();
+        recovered.retain(|position| position.sealed_at <= log_end);
+        self.change(|content| {
+            let has_any = !recovered.is_empty();
+            recovered.into_iter().for_each(|recovered| content.merge_acknowledged(recovered));
+            has_any
+        });
+        Ok(())
     }
 
     fn read<R>(&self, look: impl FnOnce(&T) -> R) -> R {

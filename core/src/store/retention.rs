@@ -50,7 +50,8 @@ impl Store {
     /// a message of a topic that no group consumes, or of a queue in which a group of the topic has
     /// no offset. The same files stay as with [`Store::remove_expired`].
     ///
-    /// Unacknowledged messages do not count as consumed.
+    /// Unacknowledged messages do not count as consumed. Neither do those that wait for a filter
+    /// without a consumer, and a warning names that filter.
     ///
     /// # Errors
     ///

@@ -201,8 +201,8 @@ impl Store {
     }
 
     /// Takes a topic away from a group. The group forgets its positions, filters and pause there,
-    /// and loses its retries and dead letters of the topic. For a later consumer of the group, the
-    /// topic is new. Returns whether the group had the topic.
+    /// and loses its retries of the topic. Its dead letters stay. For a later consumer of the
+    /// group, the topic is new. Returns whether the group had the topic.
     ///
     /// In a job queue, its unfinished jobs wait for the next group, unless another group of the
     /// topic has got them. Jobs that waited for a retry are then ready, with all their attempts.

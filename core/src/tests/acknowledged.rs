@@ -102,20 +102,57 @@ fn it_survives_far_from_the_first_unacknowledged_message() {
     assert_eq!(rest(&scene.copy().open().unwrap()), [0]);
 }
 
+#[test]
+fn it_survives_a_kill_and_an_ordinary_unmount_or_reboot() {
+    for reboots in [false, true] {
+        let scene = Scene::new(FlushMode::Async);
+        scene.disk.mount_again();
+        let store = scene.open().unwrap();
+        fill(&store, 6);
+        let consumer = join(&store);
+        work(&consumer, 6, &[0, 1, 4]);
+        let mut killed = scene.copy();
+        killed.boot_id += u64::from(reboots);
+        (0..2).for_each(|_| killed.disk.mount_again());
+        assert_eq!(rest(&killed.open().unwrap()), [2, 3, 5]);
+    }
+}
+
 /// The pages of the file can be on the disk although those of the log are not.
 #[test]
-fn a_power_cut_repeats_what_was_not_synced() {
+fn a_power_cut_repeats_a_job_whose_retry_it_has_lost() {
+    let mut scene = Scene::new(FlushMode::Async);
+    scene.options.flush_consumer_offset_interval_ms = 3_600_000;
+    let store = scene.open().unwrap();
+    fill(&store, 3);
+    let consumer = join(&store);
+    work(&consumer, 1, &[0]);
+    consumer.commit().unwrap();
+    let mut cut = scene.copy();
+    assert!(consumer.retry_later(&consumer.poll(1, PATIENCE).unwrap()[0]).unwrap());
+    let live = OFFSETS.to_owned() + ".live";
+    fs::copy(scene.path().join(&live), cut.path().join(&live)).unwrap();
+    cut.boot_id = 2;
+    assert_eq!(rest(&cut.open().unwrap()), [1, 2]);
+}
+
+/// The pages of the file can also be older than the saved offsets.
+#[test]
+fn a_power_cut_keeps_what_was_committed() {
     let scene = Scene::new(FlushMode::Async);
     let store = scene.open().unwrap();
-    fill(&store, 5);
+    fill(&store, 4);
     let consumer = join(&store);
-    work(&consumer, 5, &[0, 1]);
+    work(&consumer, 1, &[0]);
+    let live = OFFSETS.to_owned() + ".live";
+    let old = fs::read(scene.path().join(&live)).unwrap();
+    work(&consumer, 2, &[1, 2]);
     consumer.commit().unwrap();
-    fill(&store, 1);
-    work(&consumer, 1, &[5]);
     let mut cut = scene.copy();
+    let head = &fs::read(cut.path().join(&live)).unwrap()[..64];
+    fs::write(cut.path().join(&live), [head, &old[64..]].concat()).unwrap();
     cut.boot_id = 2;
-    assert_eq!(rest(&cut.open().unwrap()), [2, 3, 4, 5]);
+    assert_eq!(rest(&cut.open().unwrap()), [3]);
 }
 
 #[test]

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use super::PATIENCE;
 use super::clocks::on_warning;
+use super::job_succession::from_last;
 use super::scene::Scene;
 use crate::{
     ConsumeStatus, Consumer, ConsumerOptions, Delivery, Filter, FlushMode, Message, PushOptions,
@@ -26,7 +27,7 @@ fn a_log_callback_can_ask_for_groups() {
     let (warned, is_warned) = mpsc::channel();
     let ask = move || warned.send(asked.groups().unwrap()).unwrap();
     on_warning(ask, || {
-        store.consumer("g", ConsumerOptions::of_topic("t")).unwrap();
+        store.consumer("g", from_last()).unwrap();
     });
     assert_eq!(is_warned.try_iter().collect::<Vec<_>>(), [["g"]]);
 }

@@ -1,11 +1,13 @@
-//! In a job queue, the jobs of a filter wait for its worker.
+//! The jobs of a filter wait for its worker. `filter_model.rs` has the rules for a new filter.
 
 use std::time::Duration;
 
+use super::fault_disk::{Call, Hits};
 use super::job_counts::{counts, pass_an_hour, reader};
 use super::job_moves::{finish, move_all};
 use super::job_retention::{scene, sorted, take};
-use super::retention::HOUR_MS;
+use super::retention::{HOUR_MS, THIRD};
+use super::scene::Scene;
 use super::warnings_of;
 use crate::{Consumer, ConsumerOptions, Filter, Message, RetentionRule, StartFrom, Status, Store};
 
@@ -54,23 +56,95 @@ fn the_jobs_of_an_absent_filter_wait() {
     }
 }
 
+fn log_scene() -> Scene {
+    let mut scene = scene();
+    scene.options.retention_rule = RetentionRule::Age;
+    scene
+}
+
 #[test]
-fn a_log_and_a_new_group_skip_the_messages_of_an_earlier_filter() {
-    for is_log in [false, true] {
-        let mut scene = scene();
-        if is_log {
-            scene.options.retention_rule = RetentionRule::Age;
-        }
-        let store = scene.open().unwrap();
-        drop(join(&store, "sms"));
-        if !is_log {
-            store.delete_group("g").unwrap();
-        }
-        append(&store, "sms");
-        let mail = append(&store, "mail");
-        assert_eq!(finish(&store, &join(&store, "mail")), [mail]);
-        assert_eq!(store.backlog("g", "t").unwrap().unfinished(), 0);
+fn a_new_group_skips_the_messages_of_an_earlier_filter() {
+    let scene = scene();
+    let store = scene.open().unwrap();
+    drop(join(&store, "sms"));
+    store.delete_group("g").unwrap();
+    append(&store, "sms");
+    let mail = append(&store, "mail");
+    assert_eq!(finish(&store, &join(&store, "mail")), [mail]);
+    assert_eq!(store.backlog("g", "t").unwrap().unfinished(), 0);
+}
+
+#[test]
+fn in_a_log_an_absent_filter_keeps_its_messages_and_their_files() {
+    let scene = log_scene();
+    let store = scene.open().unwrap();
+    let mailer = join(&store, "mail");
+    drop(join(&store, "sms"));
+    let sms = append(&store, "sms");
+    for _ in 0..8 {
+        store.append(&Message::new("t", &[0; THIRD]).tag("mail")).unwrap();
     }
+    scene.clock.advance_monotonic(HOUR_MS.cast_unsigned());
+    assert_eq!(finish(&store, &mailer).len(), 8);
+    let (removed, warnings) = warnings_of(|| store.remove_consumed().unwrap());
+    assert_eq!(removed.files, 0);
+    assert!(matches!(&warnings[..], [only] if only.contains("filter=\"sms\"")), "{warnings:?}");
+    assert_eq!(finish(&store, &join(&store, "sms")), [sms]);
+    assert!(store.remove_consumed().unwrap().files > 0);
+}
+
+#[test]
+fn a_filter_that_joins_later_gets_its_job_once_also_after_a_kill() {
+    for moves in [false, true] {
+        let scene = scene();
+        let store = scene.open().unwrap();
+        let mailer = join(&store, "mail");
+        let texts = [append(&store, "sms"), append(&store, "sms")];
+        let mail = append(&store, "mail");
+        if moves {
+            move_all(&store);
+        }
+        assert_eq!(finish(&store, &mailer), [mail]);
+        assert_eq!(store.backlog("g", "t").unwrap().unfinished(), 0);
+        let texter = join(&store, "sms");
+        let job = texter.poll(1, Duration::ZERO).unwrap().remove(0);
+        assert!(job.id() == texts[0] && !job.is_redelivery() && texter.acknowledge(&job));
+        assert_eq!(counts(&scene, &store), [1, 0]);
+        let killed = scene.copy();
+        let store = killed.open().unwrap();
+        assert_eq!(finish(&store, &join(&store, "*")), texts[1..], "{moves}");
+    }
+}
+
+#[test]
+fn a_new_filter_does_not_join_until_its_messages_can_be_saved() {
+    let scene = log_scene();
+    let store = scene.open().unwrap();
+    let sms = append(&store, "sms");
+    append(&store, "mail");
+    assert_eq!(finish(&store, &join(&store, "mail")).len(), 1);
+    let options = ConsumerOptions::default().subscribe("t", Filter::tags("sms").unwrap());
+    scene.disk.fail(Call::Create, "consumerOffset", Hits::From(1), libc::ENOSPC);
+    assert_eq!(store.consumer("g", options).unwrap_err().status(), Status::DiskFull);
+    scene.disk.clear_faults();
+    assert_eq!(finish(&store, &join(&store, "sms")), [sms]);
+}
+
+/// Nothing tells what such a version has handled.
+#[test]
+fn a_new_filter_gets_nothing_that_an_earlier_version_has_skipped() {
+    let scene = log_scene();
+    let store = scene.open().unwrap();
+    append(&store, "sms");
+    assert!(finish(&store, &join(&store, "mail")).is_empty());
+    store.close().unwrap();
+    let path = scene.path().join("config/consumerOffset.json");
+    let text = std::fs::read_to_string(&path).unwrap();
+    std::fs::write(&path, text.replace("\"passed\"", "\"unknown\"")).unwrap();
+    let store = scene.open().unwrap();
+    let later = append(&store, "sms");
+    assert!(finish(&store, &join(&store, "mail")).is_empty());
+    assert_eq!(finish(&store, &join(&store, "sms")), [later]);
 }
 
 #[test]

@@ -6,6 +6,7 @@ use cairnlog_log::internals::RECORDS_READ;
 
 use super::fault_disk::{Call, Hits};
 use super::job_retention::{append, files, finish_files, join, scene, take, work};
+use super::job_succession::from_last;
 use super::retention::{HOUR_MS, THIRD, settle};
 use super::scene::SEGMENT;
 use crate::{
@@ -250,7 +251,7 @@ fn a_new_group_gets_the_jobs_that_have_moved_for_others() {
     let jobs = take(&store, &consumer);
     assert!(jobs.iter().all(|job| !job.is_redelivery() && job.topic() == "t"));
     assert_eq!(Vec::from_iter(jobs.iter().map(crate::Delivery::id)), ids);
-    let late = store.consumer("late", ConsumerOptions::of_topic("t")).unwrap();
+    let late = store.consumer("late", from_last()).unwrap();
     assert!(take(&store, &late).is_empty());
 }
 

@@ -5,7 +5,8 @@ use std::time::Duration;
 use super::job_moves::{finish, move_all};
 use super::job_retention::{append, join, scene, sorted, take, work};
 use super::job_succession::{
-    append_tagged, continuing, counts, defaults, live_a_while, replacing, run, sorted_ids, with_tag,
+    append_tagged, continuing, counts, defaults, from_last, live_a_while, replacing, run,
+    sorted_ids, with_tag,
 };
 use super::retention::settle;
 use super::scene::{OpenShared, Scene};
@@ -195,14 +196,20 @@ fn a_deletion_by_key_lets_the_jobs_of_other_keys_count_as_finished() {
 
 #[test]
 fn a_wider_filter_gets_only_the_jobs_that_the_earlier_one_has_skipped() {
-    let scene = scene();
-    let store = scene.open().unwrap();
-    drop(join(&store, "old", "t"));
-    let [red, blue] = ["red", "blue"].map(|tag| append_tagged(&store, tag));
-    assert_eq!(run(&store, "new", with_tag(defaults(), "red")), red);
-    assert!(run(&store, "new", defaults()).is_empty());
-    store.close().unwrap();
-    assert_eq!(run(&scene.open().unwrap(), "new", replacing("old")), blue);
+    for resets in [false, true] {
+        let scene = scene();
+        let store = scene.open().unwrap();
+        drop(join(&store, "old", "t"));
+        let [red, blue] = ["red", "blue"].map(|tag| append_tagged(&store, tag));
+        assert_eq!(run(&store, "new", with_tag(defaults(), "red")), red);
+        if resets {
+            store.commit_offset("new", "t", 0, QueueOffset::new(2)).unwrap();
+        }
+        let widened = run(&store, "new", defaults());
+        store.close().unwrap();
+        let merged = run(&scene.open().unwrap(), "new", replacing("old"));
+        assert_eq!([widened, merged], if resets { [vec![], blue] } else { [blue, vec![]] });
+    }
 }
 
 #[test]
@@ -246,7 +253,7 @@ fn without_the_preset_no_job_ends_that_the_replaced_group_has_skipped() {
         let scene = Scene::new(FlushMode::Async);
         let store = scene.open().unwrap();
         drop(join(&store, "new", "t"));
-        let old = if how == "filter" { with_tag(plain(""), "red") } else { plain("") };
+        let old = if how == "filter" { with_tag(plain(""), "red") } else { from_last() };
         if how != "start" {
             drop(store.consumer("old", old.clone()).unwrap());
         }
@@ -271,7 +278,7 @@ fn without_the_preset_a_retried_dead_letter_brings_no_group_back() {
     store.delete_group("old").unwrap();
     assert_eq!([(); 2].map(|()| store.retry_dead_letters("old").unwrap()), [1, 0]);
     assert!(store.groups().unwrap().is_empty());
-    assert_eq!(run(&store, "old", plain("")), ids);
+    assert_eq!(run(&store, "old", from_last()), ids);
 }
 
 #[test]
@@ -441,7 +448,7 @@ fn a_group_that_was_there_before_gets_what_a_deleted_group_has_left_if_it_names_
         let old = join(&store, "old", "t");
         assert!(take(&store, &old)[..2].iter().all(|job| job.give_up().unwrap()));
         drop(old);
-        assert!(run(&store, "new", plain("")).is_empty());
+        assert!(run(&store, "new", from_last()).is_empty());
         store.delete_group("old").unwrap();
         assert!(store.retry_dead_letter("old", &ids[1]).unwrap());
         if moves {

@@ -9,12 +9,16 @@ use super::retention::settle;
 use super::warnings_of;
 use crate::{
     ConsumeOrder, Consumer, ConsumerOptions, Filter, JobSet, JobState, Message, QueueOffset,
-    StartFrom, Status, Store,
+    RetentionRule, StartFrom, Status, Store,
 };
 
 /// The options that the preset gives to a consumer of the topic `t`.
 pub(super) fn defaults() -> ConsumerOptions {
     ConsumerOptions::of_topic("t").with_job_defaults(false)
+}
+
+pub(super) fn from_last() -> ConsumerOptions {
+    ConsumerOptions { start_from: StartFrom::Last, ..ConsumerOptions::of_topic("t") }
 }
 
 pub(super) fn sorted_ids(store: &Store, consumer: &Consumer) -> Vec<String> {
@@ -33,6 +37,23 @@ pub(super) fn live_a_while(store: &Store) -> Vec<String> {
 }
 
 #[test]
+fn dead_letters_stay_when_their_group_leaves_a_topic() {
+    for rule in [RetentionRule::Jobs, RetentionRule::Age] {
+        let mut scene = scene();
+        scene.options.retention_rule = rule;
+        let store = scene.open().unwrap();
+        let dead = append(&store, "t", 1, 10);
+        assert!(take(&store, &join(&store, "old", "t"))[0].give_up().unwrap());
+        let of_other_topic = join(&store, "old", "other");
+        assert!(store.unsubscribe("old", "t").unwrap());
+        assert_eq!(store.backlog("old", "t").unwrap().dead, 1);
+        assert_eq!(store.retry_dead_letters("old").unwrap(), 1);
+        assert!(finish(&store, &of_other_topic).is_empty());
+        assert_eq!(finish(&store, &store.consumer("new", defaults()).unwrap()), dead);
+    }
+}
+
+#[test]
 fn the_next_group_gets_only_the_unfinished_jobs() {
     for bits in 0..16 {
         let [deletes, has_skipping, moves_before, moves_after] =
@@ -40,8 +61,7 @@ fn the_next_group_gets_only_the_unfinished_jobs() {
         let scene = scene();
         let store = scene.open().unwrap();
         let unfinished = live_a_while(&store);
-        let skipping =
-            has_skipping.then(|| store.consumer("last", ConsumerOptions::of_topic("t")).unwrap());
+        let skipping = has_skipping.then(|| store.consumer("last", from_last()).unwrap());
         if moves_before {
             move_all(&store);
         }
@@ -196,6 +216,7 @@ fn left_jobs_wait_for_a_group_that_wants_them() {
     run(&store, "old", defaults());
     let red = append_tagged(&store, "red");
     run(&store, "widened", with_tag(defaults(), "blue"));
+    store.commit_offset("widened", "t", 0, QueueOffset::new(1)).unwrap();
     run(&store, "widened", defaults());
     store.delete_group("old").unwrap();
     assert!(run(&store, "renamed", replacing("widened")).is_empty());

@@ -16,6 +16,7 @@ mod durable_end;
 mod failed_sync;
 mod fast_path;
 mod faults;
+mod filter_model;
 mod finishing;
 mod following;
 mod foreign_files;

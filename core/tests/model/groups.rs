@@ -83,13 +83,17 @@ impl Pair {
             return;
         }
         let subscription = self.groups[number].subscription(which);
-        let begins = self.groups[number].begin(subscription);
+        let others = self.groups[number].filters_to_announce();
+        let begins = self.groups[number].begin(subscription) || !others.is_empty();
         if begins {
             // A new group syncs the log and writes its start offsets at once.
             self.deliver_first();
         }
         let end = self.store.max_offset();
         let group = &mut self.groups[number];
+        for other in others {
+            drop(self.store.consumer(group.name, group.options(other)).unwrap());
+        }
         group.wait_for(subscription, &self.model.records);
         let consumer = self.store.consumer(group.name, group.options(subscription)).unwrap();
         group.members.push(Member {
@@ -372,6 +376,10 @@ impl Pair {
         let error = self.store.commit_offset(name, topic, queue_id, beyond).unwrap_err();
         assert_eq!(error.status(), Status::OffsetOutOfRange);
         let offset = QueueOffset::new(at as u64 % (end + 1));
+        let saves = number.is_some_and(|number| self.groups[number].has_filters());
+        if saves {
+            self.deliver_first();
+        }
         self.store.commit_offset(name, topic, queue_id, offset).unwrap();
         let found = self.store.consumer_offset(name, topic, queue_id).unwrap().unwrap();
         // A group with members also passes the messages there that are done.
@@ -382,12 +390,19 @@ impl Pair {
             queues.entry((topic.to_owned(), queue_id)).or_default().store(offset.get());
             self.check_offsets(number);
         }
+        if saves {
+            self.persist();
+        }
     }
 
     /// Lets a member continue at another queue offset.
     pub(crate) fn seek(&mut self, number: usize, which: usize, queue: Queue, at: usize) {
+        let Some(which) = which.checked_rem(self.groups[number].members.len()) else { return };
+        let saves = self.groups[number].has_filters();
+        if saves {
+            self.deliver_first();
+        }
         let group = &mut self.groups[number];
-        let Some(which) = which.checked_rem(group.members.len()) else { return };
         let consumer = &group.members[which].consumer;
         let name = queue.full_name();
         let seek = |offset| consumer.seek(&name.0, name.1, QueueOffset::new(offset));
@@ -403,6 +418,9 @@ impl Pair {
             *progress = Progress::at(offset, progress.epoch + 1);
         }
         self.check_offsets(number);
+        if saves {
+            self.persist();
+        }
     }
 
     pub(crate) fn persist(&mut self) {

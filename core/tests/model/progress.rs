@@ -141,6 +141,22 @@ impl GroupModel {
         self.begun.contains(topic)
     }
 
+    /// A new offset of such a group can make the store write the offsets.
+    pub(crate) fn has_filters(&self) -> bool {
+        self.subscriptions.iter().any(|it| !it.wanted.filter().is_all())
+    }
+
+    /// The subscriptions that join for a moment when a group with several begins, so that it never
+    /// gets a new filter. The engine has its own model of that.
+    pub(crate) fn filters_to_announce(&mut self) -> Range<usize> {
+        let count = self.subscriptions.len();
+        let all = 0..if self.begun.is_empty() && count > 1 { count } else { 0 };
+        for subscription in all.clone() {
+            self.begin(subscription);
+        }
+        all
+    }
+
     /// Adds the topics of a member that joins. Returns whether one of them is new to the group.
     pub(crate) fn begin(&mut self, subscription: usize) -> bool {
         let topics = self.subscriptions[subscription].topics;

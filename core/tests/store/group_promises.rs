@@ -188,14 +188,19 @@ fn a_retry_goes_to_a_member_that_has_its_first_topic() {
     }
 }
 
+fn last(topic: &str) -> ConsumerOptions {
+    let mut options = ConsumerOptions::of_topic(topic);
+    options.start_from = StartFrom::Last;
+    options
+}
+
 /// The store writes the offsets of a few groups at once, but not those of many.
 fn the_start_of_each_of_many_groups_survives_a_kill() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
     append(&store, 0, &["a"]);
     for number in 0..250 {
-        let options = ConsumerOptions::of_topic("t");
-        store.consumer(&format!("group-{number}"), options).unwrap();
+        store.consumer(&format!("group-{number}"), last("t")).unwrap();
     }
     let killed = copy_of(directory.path());
     let store = open(killed.path());
@@ -210,17 +215,17 @@ fn a_group_begins_once_with_a_topic() {
     let path = directory.path().join("store");
     let store = open(&path);
     append(&store, 0, &["old"]);
-    let consumer = store.consumer("g", ConsumerOptions::of_topic("t")).unwrap();
+    let consumer = store.consumer("g", last("t")).unwrap();
     append(&store, 0, &["a"]);
     assert_eq!(consumer.poll(10, LONG).unwrap().len(), 1);
     // The process is killed with the message unacknowledged, before the store writes any offset.
     copy_directory(&path, &directory.path().join("killed"));
     let store = open(&directory.path().join("killed"));
-    let consumer = store.consumer("g", ConsumerOptions::of_topic("t")).unwrap();
+    let consumer = store.consumer("g", last("t")).unwrap();
     assert_eq!(drain(&consumer), ["a"]);
     drop(consumer);
     append(&store, 1, &["while nobody was there"]);
-    let consumer = store.consumer("g", ConsumerOptions::of_topic("t")).unwrap();
+    let consumer = store.consumer("g", last("t")).unwrap();
     assert_eq!(drain(&consumer), ["while nobody was there"]);
 }
 

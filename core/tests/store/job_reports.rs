@@ -154,12 +154,24 @@ fn a_job_that_a_filter_has_skipped_is_no_success() {
     let expected = [Some(JobOutcome::MaybeSkipped), Some(JobOutcome::Acknowledged)];
     assert_eq!([&skipped, &wanted].map(|id| outcome(path, "g", id)), expected);
 
-    // Now the group has a filter that wants the job.
-    assert!(ready(&join(&store, &[])).is_empty());
+    // A new filter does not get a job that a reset has passed.
+    store.commit_offset("g", "t", 0, QueueOffset::new(1)).unwrap();
+    let consumer = join(&store, &[]);
+    assert!(consumer.acknowledge(&next(&consumer)));
+    assert!(ready(&consumer).is_empty());
     store.persist_offsets().unwrap();
     assert_eq!([&skipped, &wanted].map(|id| outcome(path, "g", id)), expected);
     store.delete_jobs("g", "t", JobSet::Ready).unwrap();
     assert_eq!(outcome(path, "g", &skipped), Some(JobOutcome::MaybeSkipped));
+
+    // It gets any other one.
+    let filtered = ConsumerOptions::default().subscribe("t", Filter::tags("b").unwrap());
+    let consumer = store.consumer("h", filtered).unwrap();
+    assert!(consumer.acknowledge(&next(&consumer)));
+    let consumer = store.consumer("h", ConsumerOptions::of_topic("t")).unwrap();
+    assert!(consumer.acknowledge(&next(&consumer)));
+    drop(consumer);
+    assert_eq!(outcome(path, "h", &skipped), Some(JobOutcome::Acknowledged));
 }
 
 fn a_job_before_the_start_or_a_new_offset_is_no_success() {

@@ -57,11 +57,12 @@ fn work(store: &Store, count: usize) {
     }
 }
 
-/// Whether a new group gets the messages that are there, as it does only with the preset.
-fn begins_with_first(store: &Store, group: &str) -> bool {
+/// Whether a poll of a new group returns only one of the messages, as it does only with the preset.
+fn polls_one(store: &Store, group: &str) -> bool {
+    append(store, 2);
     assert!(store.wait_dispatched(store.max_offset(), LONG).unwrap());
     let consumer = store.consumer(group, ConsumerOptions::of_topic("t")).unwrap();
-    !consumer.poll(1, Duration::ZERO).unwrap().is_empty()
+    consumer.poll(2, LONG).unwrap().len() == 1
 }
 
 /// The disk space of a directory, in bytes.
@@ -209,9 +210,9 @@ fn the_store_remembers_its_preset_and_its_settings() {
         let found = Store::options_in_effect(&path, &StoreOptions::default()).unwrap();
         assert_eq!((found.preset, found.retention_rule), (Preset::Jobs, RetentionRule::Jobs));
         assert_eq!((found.retention_enable, found.keep_unconsumed_hours), (true, 5));
-        assert!(begins_with_first(&TestStore::open(&path, &with(&[])).unwrap(), "a"));
+        assert!(polls_one(&TestStore::open(&path, &with(&[])).unwrap(), "a"));
         let [_first, second] = [(); 2].map(|()| Store::open(&path, &with(&[])).unwrap());
-        assert!(!second.is_written_here() && begins_with_first(&second, "b"));
+        assert!(!second.is_written_here() && polls_one(&second, "b"));
     }
 }
 
@@ -220,8 +221,8 @@ fn an_existing_store_gets_the_preset_and_loses_it() {
     let open = |named: &[_]| TestStore::open(directory.path(), &with(named)).unwrap();
     append(&open(&[("segment_size_bytes", "64K")]), 1);
     for (preset, has_it) in [("jobs", true), ("none", false)] {
-        assert_eq!(begins_with_first(&open(&[("preset", preset)]), preset), has_it);
-        assert_eq!(begins_with_first(&open(&[]), &format!("after_{preset}")), has_it);
+        assert_eq!(polls_one(&open(&[("preset", preset)]), preset), has_it);
+        assert_eq!(polls_one(&open(&[]), &format!("after_{preset}")), has_it);
     }
     let found = Store::options_in_effect(directory.path(), &with(&[])).unwrap();
     assert_eq!((found.retention_enable, found.retention_rule), (false, RetentionRule::Age));
@@ -237,7 +238,7 @@ fn processes_that_have_the_store_open_get_a_new_preset() {
     let old = open(&[("shared", "true"), ("segment_size_bytes", "64K")]);
     append(&old, 1);
     let _new = open(&[("preset", "jobs")]);
-    assert!(begins_with_first(&old, "g"));
+    assert!(polls_one(&old, "g"));
 }
 
 #[test]

@@ -152,7 +152,7 @@ fn the_arguments_of_consumers_in_python() {
         let kind = match option.kind {
             "u64" if option.name.ends_with("_ms") => "int | str | timedelta",
             "i32" | "u64" | "usize" => "int",
-            "StartFrom" => "Literal[\"last\", \"first\"] | Moment",
+            "StartFrom" => "Literal[\"auto\", \"last\", \"first\"] | Moment",
             "Option<Rate>" => "str | None",
             "Vec<Duration>" => "Sequence[str | Seconds]",
             _ => &python_type(&option),

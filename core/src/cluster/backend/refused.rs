@@ -123,10 +123,6 @@ impl Maintaining for Cluster {
         self.client().options.preset
     }
 
-    fn refuses_until_finished(&self) -> bool {
-        false
-    }
-
     fn remove_expired(&self) -> Result<RemovedFiles> {
         self.refuse("remove_expired")
     }

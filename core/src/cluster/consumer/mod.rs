@@ -108,9 +108,9 @@ impl ClusterConsumer {
         check_options(&options)?;
         let copies = Copies::new(producer, group);
         for topic in options.subscriptions.keys() {
-            Adoption { offsets, copies: &copies, topic, start_from: options.start_from }.run()?;
+            Adoption { offsets, copies: &copies, topic, start_from: options.start() }.run()?;
             // The second try avoids a broker that the first one has found to be down.
-            let begin = || offsets.begin(group, topic, options.start_from);
+            let begin = || offsets.begin(group, topic, options.start());
             begin().or_else(|error| if is_unanswered(&error) { begin() } else { Err(error) })?;
         }
         let backoff = Backoff::new(&options, &client.options)?;

@@ -53,6 +53,7 @@ pub(crate) use moves::copies::RetryInDoubt;
 pub(crate) use options::MAX_PREFETCH;
 pub use options::{ConsumeMode, ConsumerOptions, StartFrom};
 pub use registry::groups::GroupProgress;
+pub(crate) use registry::groups::log_start;
 pub(crate) use registry::groups::{ConfigService, Groups};
 pub(crate) use registry::popped::{Popped, PoppedSource};
 pub(crate) use retries::backoff::{Backoff, Failure, Outcome};

@@ -75,7 +75,8 @@ impl Engine {
         self.append_missing(self.moved_jobs(group, topic)?, copies)?;
 
         let filters = groups.offsets.filters(other, topic);
-        Ok(Departure { group: other.to_owned(), filters, queues, ..Departure::default() })
+        let passed = groups.offsets.passed(other, topic);
+        Ok(Departure { group: other.to_owned(), filters, passed, queues, ..Departure::default() })
     }
 
     /// Like [`Self::continue_group`], for a replaced group that returns. It has its earlier filters
@@ -95,6 +96,7 @@ impl Engine {
             |job: &MessageView| earlier.iter().chain([filter]).any(|it| it.matches(job));
         let mut left = self.continue_group(group, successor, topic, &is_wanted)?;
         left.filters = own.filters;
+        left.passed = None;
         let filters = groups.offsets.known_filters(successor, topic);
         if filters.is_empty() || filters.iter().any(Filter::is_all) {
             return Ok(left);

@@ -2,14 +2,17 @@
 
 use super::leaving::Successor;
 use crate::delivery::group::backlog::Positions;
-use crate::delivery::group::{ConsumeMode, ConsumeOrder, ConsumerOptions, StartFrom};
+use crate::delivery::group::{ConsumeMode, ConsumeOrder, ConsumerOptions, StartFrom, log_start};
 use crate::engine::Engine;
 use crate::filter::Filter;
 use crate::runtime::error::Result;
 use crate::state::OffsetSet;
-use crate::state::consumer_offsets::Departure;
+use crate::state::consumer_offsets::{Departure, JobQueue};
 use crate::types::names::{RETRY_TOPIC_PREFIX, group_of_failed};
 use crate::types::offset::QueueOffset;
+
+/// A new group is compared with at most this many others, so that each one costs the same.
+const MAX_COMPARED: usize = 8;
 
 impl Engine {
     /// Call this before a member joins its group. No job moves until the result is dropped.
@@ -44,11 +47,11 @@ impl Engine {
         }
         // The first group of a topic takes over nothing, so it need not wait for retention.
         let is_untouched = |topic: &String| {
-            offsets.consumers_of(topic).is_empty()
+            !offsets.has_consumers(topic)
                 && !offsets.has_departures(topic)
                 && group_of_failed(topic).is_none()
         };
-        if options.start_from == StartFrom::First
+        if options.start() == StartFrom::First
             && !topics().any(becomes_orderly)
             && topics().all(is_untouched)
             && !self.has_retry_queues(group)
@@ -85,13 +88,13 @@ impl Engine {
         let offsets = &groups.offsets;
         let mut replaced = offsets.departure(&options.replaces, topic);
         let is_continuing = offsets.consumes(&options.continues, topic);
-        let has_default_start = options.skips_finished || !options.names_start();
+        let has_default_start = options.start_from == StartFrom::Auto;
         let skips_finished = has_default_start || replaced.is_some() || is_continuing;
         let has_new_jobs = replaced.as_ref().is_some_and(Departure::has_waiting);
         let successor = if has_new_jobs { None } else { offsets.successor(group, topic) };
         // The option is left over from the time before this group was replaced itself.
         let is_left_over = !has_new_jobs && offsets.has_left_after(group, &options.replaces, topic);
-        if successor.is_some() || is_left_over && options.skips_finished {
+        if successor.is_some() || is_left_over && has_default_start {
             replaced = None;
         }
         if let Some(successor) = &successor {
@@ -112,12 +115,12 @@ impl Engine {
             _ => None,
         };
         let named = replaced.as_ref().or(continued.as_ref());
-        let start_from = if named.is_some() { StartFrom::First } else { options.start_from };
-        let by_default = || options.skips_finished.then(|| offsets.predecessor(group, topic))?;
+        let start_from = if named.is_some() { StartFrom::First } else { options.start() };
+        let by_default = || has_default_start.then(|| offsets.predecessor(group, topic))?;
         let predecessor = named.cloned().or_else(by_default);
-        let has_others = group_of_failed(topic).is_none() && !groups.consumers_of(topic).is_empty();
+        let has_others = group_of_failed(topic).is_none() && offsets.has_consumers(topic);
         let since_ms = match start_from {
-            StartFrom::First => Some(i64::MIN),
+            StartFrom::Auto | StartFrom::First => Some(i64::MIN),
             StartFrom::Timestamp(time_ms) => Some(time_ms),
             StartFrom::Last => None,
         };
@@ -145,12 +148,15 @@ impl Engine {
         for filter in named.iter().flat_map(|it| &it.filters) {
             offsets.add_filter(group, topic, filter.clone());
         }
+        if let Some(passed) = named.and_then(|it| it.passed.clone()) {
+            offsets.inherit_passed(group, topic, passed);
+        }
         if let Some(predecessor) = predecessor {
             self.set_first_positions(group, topic, predecessor)?;
             offsets.begin(group, topic);
             return self.save_change();
         }
-        if options.skips_finished && has_others {
+        if has_default_start && has_others {
             self.warn_of_finished(group, topic)?;
         }
         if start_from == StartFrom::First {
@@ -225,11 +231,23 @@ impl Engine {
         if has_changed { self.save_change() } else { Ok(()) }
     }
 
+    /// Logs how many messages a group gets that has just begun with a topic.
+    pub(in crate::engine) fn log_start(&self, group: &str, topic: &str) -> Result<()> {
+        let groups = &**self.all_groups()?;
+        let count = |queue: &JobQueue| {
+            let done = groups.consumed(group, &queue.topic, queue.queue_id).done;
+            OffsetSet::from(queue.offsets.clone()).difference(&done.into_iter().collect()).len()
+        };
+        let queues = groups.job_queues(&self.writer, group, topic).queues;
+        log_start(group, topic, queues.iter().map(count).sum());
+        Ok(())
+    }
+
     /// Logs that an additional group gets jobs that another one has finished.
     fn warn_of_finished(&self, group: &str, topic: &str) -> Result<()> {
         let groups = &**self.all_groups()?;
         let ranges = groups.ranges_of(&self.writer, topic);
-        for other in groups.consumers_of(topic) {
+        for other in groups.offsets.some_consumers_of(topic, MAX_COMPARED) {
             let mut jobs = 0;
             for (queue_id, range) in &ranges {
                 let mut done = OffsetSet::from_iter(groups.consumed(&other, topic, *queue_id).done);

@@ -12,16 +12,16 @@ use cairnlog_log::MessageView;
 use cairnlog_log::internals::check_topic;
 
 use super::peer::{Peer, is_single};
-use crate::backend::Steering;
 use crate::collections::OrderedMap;
 use crate::delivery::delay::deliver_now;
 use crate::delivery::group::MessageState;
+use crate::delivery::group::backlog::dead_letters::Which;
 use crate::delivery::group::backlog::{Positions, Selection};
 use crate::delivery::group::moves::{MovedJobs, read_to_move, return_to_topic};
 use crate::delivery::group::rules::record::{is_copy_of_delivered, queue_offsets};
 use crate::engine::Engine;
 use crate::engine::steering::Change;
-use crate::job_types::jobs::{JobQuery, JobSet};
+use crate::job_types::jobs::JobSet;
 use crate::jobs::Table;
 use crate::options::RetentionRule;
 use crate::runtime::error::Result;
@@ -46,14 +46,12 @@ impl Engine {
         self.writer.options.retention_rule == RetentionRule::Jobs
     }
 
-    /// Like [`Steering::unsubscribe`].
+    /// Like [`Store::unsubscribe`](crate::Store::unsubscribe).
     pub(in crate::engine) fn leave_topic(&self, group: &str, topic: &str) -> Result<bool> {
         check_group(group).and(check_topic(topic))?;
-        let paused = self.cleaner.pause();
+        let _paused = self.cleaner.pause();
         let was_known = self.consumes(group, topic)?;
-        self.leave_topics(group, &[topic.to_owned()], Successor::Unknown)?;
-        drop(paused);
-        self.delete_jobs(JobQuery::new(group, topic, JobSet::Dead), None).map(|_| was_known)
+        self.leave_topics(group, &[topic.to_owned()], Successor::Unknown).map(|()| was_known)
     }
 
     /// Takes topics away from a group. Its dead letters stay. The caller keeps retention from
@@ -82,8 +80,15 @@ impl Engine {
         for topic in topics {
             let has_jobs =
                 group_of_failed(topic).is_none() && groups.offsets.consumes(group, topic);
-            let departure = (passes_on && has_jobs).then(|| self.pass_on(group, topic, successor));
-            left.push((topic.clone(), departure.transpose()?));
+            let departure = if passes_on && has_jobs {
+                Some(self.pass_on(group, topic, successor)?)
+            } else if has_jobs && self.dead_letters(group)?.count(groups, Which::Of(topic))? > 0 {
+                // The workers of its other topics must not get the retry of such a letter.
+                Some(Departure { group: group.to_owned(), ..Departure::default() })
+            } else {
+                None
+            };
+            left.push((topic.clone(), departure));
         }
         let paused = groups.offsets.paused(group);
         groups.leave_topics(group, &left)?;
@@ -175,6 +180,7 @@ impl Engine {
         Ok(Departure {
             group: group.to_owned(),
             filters,
+            passed: groups.offsets.passed(group, topic),
             successor,
             queues,
             ..Departure::default()

@@ -55,7 +55,7 @@ impl Engine {
             return self.merge_leftovers(group, other, topic);
         }
         groups.check_unsubscribed(other, &topics)?;
-        // Only a job queue records the filters of its groups.
+        // Versions up to 0.6.0 record the filters of groups only in a job queue.
         let is_known = |name| self.keeps_jobs() || offsets.skips(name, topic).is_some();
         if !is_known(group) || !is_known(other) {
             return Err(unknown());

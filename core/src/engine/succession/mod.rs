@@ -19,8 +19,8 @@
 //! 1. This needs the default start, or another group of the topic in `replaces` or `continues`. It
 //!    does not hold if the group in `replaces` has left jobs that wait. The successor stays, so
 //!    both get each job. The group also gets the jobs that the successor's filters have skipped.
-//! 2. This needs `ConsumerOptions::skips_finished`. A predecessor is a group that has left the
-//!    topic, and `ConsumerOffsets::predecessor` chooses it.
+//! 2. This needs the default start. A predecessor is a group that has left the topic, and
+//!    `ConsumerOffsets::predecessor` chooses it.
 //! 3. The return of a replaced group is a rollback only if its successor has finished no job that
 //!    came since. Otherwise both groups stay.
 //!

@@ -56,10 +56,6 @@ impl Maintaining for Shared {
         self.with_present_options(|options| options.preset)
     }
 
-    fn refuses_until_finished(&self) -> bool {
-        self.with_present_options(StoreOptions::refuses_until_finished)
-    }
-
     fn remove_expired(&self) -> Result<RemovedFiles> {
         self.remove(|ask| ask.remove_expired())
     }

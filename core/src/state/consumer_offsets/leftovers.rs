@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use serde_json::{Map, Value, json};
 
-use super::{ConsumerOffsets, DeliveryState, OffsetTable};
+use super::{ConsumerOffsets, DeliveryState, OffsetTable, Passed};
 use crate::collections::{OrderedMap, OrderedSet, json_object};
 use crate::runtime::error::Result;
 use crate::state::OffsetSet;
@@ -68,6 +68,8 @@ pub(crate) struct Departure {
     pub(crate) group: String,
     /// The filters that it has had, as text.
     pub(crate) filters: OrderedSet<String>,
+    /// What a group needs that inherits these filters.
+    pub(crate) passed: Option<Passed>,
     /// The group that has first replaced it.
     pub(crate) successor: Option<String>,
     /// The group that has taken over the topic after it, without replacing it by name.
@@ -99,6 +101,7 @@ impl Departure {
         Some(Self {
             group: fields.get("group")?.as_str()?.to_owned(),
             filters: serde_json::from_value(fields.get("filters")?.clone()).ok()?,
+            passed: fields.get("passed").and_then(Passed::decode),
             successor: fields.get("successor").and_then(Value::as_str).map(str::to_owned),
             heir: fields.get("heir").and_then(Value::as_str).map(str::to_owned),
             further_successors: fields.get("furtherSuccessors").and_then(names).unwrap_or_default(),
@@ -115,6 +118,7 @@ impl Departure {
         json!({
             "group": self.group,
             "filters": self.filters,
+            "passed": self.passed.as_ref().map(Passed::encode),
             "successor": self.successor,
             "heir": self.heir,
             "furtherSuccessors": self.further_successors,
@@ -124,7 +128,8 @@ impl Departure {
     }
 }
 
-/// A topic that a group leaves. Only a job queue, or a replacement, records the departure.
+/// A topic that a group leaves. Only a job queue, a replacement or a dead letter records the
+/// departure.
 pub(crate) type LeftTopic = (String, Option<Departure>);
 
 /// The departures of each topic, the oldest first.
@@ -361,7 +366,7 @@ impl ConsumerOffsets {
         if group_of_failed(topic).is_some() {
             return self.departure(group, topic);
         }
-        let has_groups = !self.consumers_of(topic).is_empty();
+        let has_groups = self.has_consumers(topic);
         self.0.read(|table| {
             let all = table.leftovers.of(topic);
             let mut own = None;
@@ -397,7 +402,7 @@ impl ConsumerOffsets {
         queue_id: i32,
         within: Range<u64>,
     ) -> OffsetSet {
-        let has_groups = !self.consumers_of(topic).is_empty();
+        let has_groups = self.has_consumers(topic);
         self.0.read(|table| {
             let waiting = table.leftovers.waiting(topic, queue_id, &within);
             if has_groups {

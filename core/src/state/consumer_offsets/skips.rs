@@ -83,14 +83,15 @@ impl ConsumerOffsets {
         });
     }
 
-    /// Records that a group skips jobs. Their offsets end with the log.
+    /// Records that a group skips jobs.
     pub(crate) fn remember_skip(&self, group: &str, topic: &str, skip: Skip) {
         let key = key_of(group, topic);
         let log_end = skip.offsets.end;
         self.0.change(|table| {
             let unknown = Start { log_end, skipped_before: 0, unrecorded_before: log_end };
             let start = table.starts.get(&key).copied().unwrap_or(unknown);
-            table.starts.insert(key.clone(), Start { skipped_before: log_end, ..start });
+            let skipped_before = start.skipped_before.max(log_end);
+            table.starts.insert(key.clone(), Start { skipped_before, ..start });
             match table.skips.get_mut(&key) {
                 Some(list) if list.len() < MAX_SKIPS => list.push(skip),
                 _ => drop(table.drop_skips(&key, vec![skip])),
@@ -101,13 +102,7 @@ impl ConsumerOffsets {
 
     /// Records that a group may have skipped any job of a topic, in a log with this end.
     pub(crate) fn mark_skipped(&self, group: &str, topic: &str, log_end: u64) {
-        self.forget_skips(group, topic);
+        self.0.change(|table| table.drop_skips(&key_of(group, topic), Vec::new()));
         self.remember_skip(group, topic, Skip { offsets: 0..log_end, ..Skip::default() });
-    }
-
-    /// Call this if a group skips jobs that its list cannot name. Returns whether it had a list.
-    pub(crate) fn forget_skips(&self, group: &str, topic: &str) -> bool {
-        let key = key_of(group, topic);
-        self.0.change(|table| table.drop_skips(&key, Vec::new()))
     }
 }

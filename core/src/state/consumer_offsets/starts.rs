@@ -21,11 +21,6 @@ pub(crate) struct Start {
     pub(crate) unrecorded_before: u64,
 }
 
-impl Start {
-    /// A physical offset after all jobs, which a broker can still read as a number.
-    pub(crate) const AFTER_ALL: u64 = i64::MAX.cast_unsigned();
-}
-
 /// The keys are `topic@group`.
 pub(super) type Starts = OrderedMap<String, Start>;
 

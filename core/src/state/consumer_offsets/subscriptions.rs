@@ -4,7 +4,7 @@ use std::collections::HashMap;
 
 use serde_json::{Map, Value, json};
 
-use super::{ConsumerOffsets, LiveOffsets, key_of, split_key};
+use super::{Begun, ConsumerOffsets, LiveOffsets, key_of, split_key};
 use crate::collections::{OrderedMap, OrderedSet};
 use crate::files::config::file::mark_of;
 use crate::filter::Filter;
@@ -27,15 +27,15 @@ fn groups_in(keys: &OrderedSet<String>) -> OrderedSet<String> {
 }
 
 impl Subscriptions {
-    /// `begun` has the topics of each group. Version 0.1.0 names only groups as orderly, and the
-    /// versions up to 0.6.0 name them beside their keys.
-    pub(super) fn decode(notes: &Value, begun: &OrderedMap<String, OrderedSet<String>>) -> Self {
+    /// Version 0.1.0 names only groups as orderly, and the versions up to 0.6.0 name them beside
+    /// their keys.
+    pub(super) fn decode(notes: &Value, begun: &Begun) -> Self {
         let note = |name| notes.get(name).cloned().unwrap_or_default();
         let names: OrderedSet<String> = serde_json::from_value(note(ORDERLY)).unwrap_or_default();
         let (mut orderly, groups): (OrderedSet<_>, OrderedSet<_>) =
             names.into_iter().partition(|name| split_key(name).is_some());
         for group in groups.difference(&groups_in(&orderly)) {
-            orderly.extend(begun.get(group).into_iter().flatten().map(|it| key_of(group, it)));
+            orderly.extend(begun.topics(group).map(|it| key_of(group, it)));
         }
         Self { orderly, filters: serde_json::from_value(note(FILTERS)).unwrap_or_default() }
     }
@@ -54,8 +54,12 @@ impl Subscriptions {
         self.filters.retain(|key, _| is_kept(key));
     }
 
-    fn remove_filter(&mut self, key: &str, filter: &str) -> bool {
-        self.filters.get_mut(key).is_some_and(|all| all.remove(filter))
+    /// Returns how many filters are left.
+    pub(super) fn remove_filter(&mut self, key: &str, filter: &str) -> usize {
+        self.filters.get_mut(key).map_or(0, |all| {
+            all.remove(filter);
+            all.len()
+        })
     }
 
     /// What is known about some keys.
@@ -79,7 +83,7 @@ impl Subscriptions {
 }
 
 impl ConsumerOffsets {
-    /// The filters that a group has had for a topic of a job queue.
+    /// The filters that a group has had for a topic.
     pub(crate) fn known_filters(&self, group: &str, topic: &str) -> Vec<Filter> {
         let identities = self.filters(group, topic);
         identities.iter().filter_map(|identity| Filter::with_identity(identity).ok()).collect()
@@ -102,7 +106,7 @@ impl ConsumerOffsets {
         })
     }
 
-    /// The filters that a group has had for a topic.
+    /// Like [`Self::known_filters`], as their identities.
     pub(crate) fn filters(&self, group: &str, topic: &str) -> OrderedSet<String> {
         let key = key_of(group, topic);
         self.0.read(|table| table.subscriptions.filters.get(&key).cloned().unwrap_or_default())
@@ -117,24 +121,6 @@ impl ConsumerOffsets {
     pub(crate) fn add_filter(&self, group: &str, topic: &str, filter: String) -> bool {
         let key = key_of(group, topic);
         self.0.change(|table| table.subscriptions.filters.entry(key).or_default().insert(filter))
-    }
-
-    /// Returns whether the group had the filter.
-    pub(crate) fn remove_filter(&self, group: &str, topic: &str, filter: &str) -> bool {
-        let key = key_of(group, topic);
-        self.0.change(|table| table.subscriptions.remove_filter(&key, filter))
-    }
-
-    /// Removes a filter only if the file can be written. Calls `before` just before that.
-    pub(crate) fn remove_filter_durably(
-        &self,
-        group: &str,
-        topic: &str,
-        filter: &str,
-        before: impl FnOnce() -> Result<()>,
-    ) -> Result<()> {
-        let key = key_of(group, topic);
-        self.0.change_durably(&|table| table.subscriptions.remove_filter(&key, filter), before)
     }
 }
 

@@ -76,7 +76,7 @@ const UNRECORDED: u64 = 12;
 /// The extra blocks of a position.
 #[derive(Debug, Default)]
 pub(super) struct Extras {
-    rings: Vec<Block>,
+    pub(super) rings: Vec<Block>,
     counts: [Option<Block>; Counts::ALL.len()],
     delivered: Option<Block>,
     unrecorded: Option<Block>,
@@ -110,11 +110,6 @@ impl Extras {
         self.slots.clear();
         self.counts.iter().flatten().for_each(|block| block.set(IN_USE_AT, 0));
         self.delivered.iter().for_each(|block| block.set(CONTENT_AT, 0));
-        for ring in &self.rings {
-            // Most words are zero. Storing them would make the system write their pages.
-            let used = (CONTENT_AT..ring.get(0) as usize).filter(|at| ring.get(*at) != 0);
-            used.for_each(|at| ring.set(at, 0));
-        }
     }
 }
 
@@ -126,12 +121,13 @@ impl LivePosition {
         let reaches = |words: &u64| messages.start / BITS < offset / BITS + words;
         let Some(words) = LARGE_RING_WORDS.into_iter().find(reaches) else { return };
         let length = CONTENT_AT + words as usize;
-        if let Some(ring) = self.extras.rings.iter().find(|ring| ring.get(0) == length as u64) {
-            ring.mark(CONTENT_AT, words, messages);
-        } else if let Some(ring) =
-            self.add_extra(LARGE_RING, length, |ring| ring.mark(CONTENT_AT, words, messages))
-        {
-            self.extras.rings.push(ring);
+        let has_length = |ring: &Block| ring.get(0) == length as u64;
+        if !self.extras.rings.iter().any(has_length) {
+            let ring = self.add_extra(LARGE_RING, length, |_| ());
+            self.extras.rings.extend(ring);
+        }
+        if let Some(ring) = self.extras.rings.iter().find(|ring| has_length(ring)) {
+            self.mark(ring, CONTENT_AT, words, messages);
         }
     }
 
@@ -251,7 +247,7 @@ mod tests {
     use std::sync::Arc;
 
     use super::super::{
-        DONE_WORDS, HEAD_WORDS, IS_POSITION, LivePositions, RecoveredPosition, SUFFIX,
+        DONE_WORDS, HEAD_WORDS, IS_POSITION, LivePositions, LogEnd, RecoveredPosition, SUFFIX,
     };
     use super::super::{beside, recover_positions};
     use super::*;
@@ -259,7 +255,7 @@ mod tests {
 
     fn start(path: &Path) -> Arc<LivePositions> {
         let disk: Arc<dyn Disk> = Arc::new(OsDisk);
-        LivePositions::start(&disk, path, 7, 1).unwrap()
+        LivePositions::start(&disk, path, 7, 1, LogEnd::new(|| 9)).unwrap()
     }
 
     fn recovered(path: &Path) -> Vec<RecoveredPosition> {

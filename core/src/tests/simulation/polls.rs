@@ -10,7 +10,7 @@ use super::model::{Attempt, Done, Job, Start, State};
 use super::plan::{GROUPS, Profile, SETUP, SUBSCRIPTIONS, Setup, TAGS, WORKERS, group_of};
 use super::plan::{Span, TOPICS};
 use super::run::{Held, Run};
-use crate::{ConsumeOrder, ConsumerOptions, Delivery, Filter, StartFrom};
+use crate::{ConsumeOrder, ConsumerOptions, Delivery, Filter};
 
 /// For so long after a suspect had to wait, its process may get no other job.
 const DRAIN: Span = Span::Secs(1);
@@ -59,9 +59,6 @@ impl Setup {
             if self.profile != Profile::Preset || text != preset || has_others {
                 options.set(name, &text)?;
             }
-        }
-        if self.profile != Profile::Preset {
-            options.start_from = StartFrom::First;
         }
         Ok(options)
     }

@@ -297,7 +297,7 @@ impl Run {
         Ok(())
     }
 
-    /// The group keeps no job of the topic, and nothing else changes.
+    /// The group keeps only its dead letters of the topic, and nothing else changes.
     pub(super) fn unsubscribe(&self, group: usize, nth: usize) -> Checked {
         let topic = SUBSCRIPTIONS[group][nth];
         let copy = self.machine.open_copy()?;
@@ -306,14 +306,16 @@ impl Run {
             others.map(|(group, topic)| Ok(copy.backlog(GROUPS[*group], TOPICS[*topic])?)).collect()
         };
         let before = others()?;
+        let dead = listed(&copy, group, topic, Set::Dead)?.len();
         let had_it = copy.unsubscribe(GROUPS[group], TOPICS[topic])?;
         let is_right = had_it == self.model.begun.contains(&(group, topic));
         ensure!(is_right, "unsubscribe answers wrong", "{had_it}");
         let after = others()?;
         ensure!(before == after, "unsubscribe changes other jobs", "{before:?} {after:?}");
-        let left =
-            [listed(&copy, group, topic, Set::Retrying)?, listed(&copy, group, topic, Set::Dead)?];
-        ensure!(left.iter().all(Vec::is_empty), "unsubscribe leaves jobs", "{left:?}");
+        let left = listed(&copy, group, topic, Set::Retrying)?;
+        ensure!(left.is_empty(), "unsubscribe leaves jobs", "{left:?}");
+        let left = listed(&copy, group, topic, Set::Dead)?;
+        ensure!(left.len() == dead, "unsubscribe changes dead letters", "{left:?}");
         let progress = copy.group_progress(GROUPS[group])?;
         let is_listed = progress.iter().any(|queue| queue.topic == TOPICS[topic]);
         ensure!(!is_listed, "unsubscribe leaves a position", "{progress:?}");

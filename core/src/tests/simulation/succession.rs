@@ -9,7 +9,7 @@ use super::model::Source;
 use super::plan::{FILLER_TOPIC, GROUPS, Leaving, SUBSCRIPTIONS, Set, Span, TOPICS};
 use super::run::Run;
 use crate::tests::scene::SEGMENT;
-use crate::{ConsumeOrder, ConsumerOptions, Message, StartFrom, Store};
+use crate::{ConsumeOrder, ConsumerOptions, Message, Store};
 
 const NEXT: &str = "next";
 
@@ -17,8 +17,6 @@ const NEXT: &str = "next";
 fn options_for(topic: &str) -> Checked<ConsumerOptions> {
     let mut options = ConsumerOptions::of_topic(topic);
     options.order = ConsumeOrder::Orderly;
-    options.start_from = StartFrom::First;
-    options.skips_finished = true;
     options.set("max_crashes", "0")?;
     Ok(options)
 }

@@ -10,7 +10,7 @@ use crate::runtime::error::Result;
 use crate::state::OffsetSet;
 use crate::types::names::is_retry_topic;
 
-/// A filter that a group has had for a topic of a job queue.
+/// A filter that a group has had for a topic.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub struct GroupFilter {

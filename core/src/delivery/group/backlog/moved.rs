@@ -101,17 +101,17 @@ impl JobSource<'_> {
         Ok(std::iter::once(purged).chain(later).collect())
     }
 
-    /// The jobs of a topic that have moved for other groups and not for this one, each once, the
+    /// The jobs of a topic that have moved for the `others` and not for a group, each once, the
     /// oldest first. Leaves out those that its predecessor has finished.
     pub(crate) fn moved_for_others(
         &self,
         positions: &impl Positions,
         group: &str,
+        others: &[String],
         topic: &str,
         predecessor: Option<&Departure>,
     ) -> Result<Vec<MovedJob>> {
-        let mut groups = positions.offsets().consumers_of(topic);
-        groups.retain(|other| other != group);
+        let groups: Vec<_> = others.iter().filter(|other| *other != group).collect();
         if groups.is_empty() {
             return Ok(Vec::new());
         }
@@ -155,7 +155,9 @@ impl JobSource<'_> {
         if offsets.consumes(group, topic) {
             return Ok(Vec::new());
         }
-        self.moved_for_others(positions, group, topic, offsets.predecessor(group, topic).as_ref())
+        let others = offsets.consumers_of(topic);
+        let predecessor = offsets.predecessor(group, topic);
+        self.moved_for_others(positions, group, &others, topic, predecessor.as_ref())
     }
 
     /// If the jobs in a queue of a retry topic keep their places in the order of another topic,

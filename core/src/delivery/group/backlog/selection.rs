@@ -317,6 +317,14 @@ impl<'a> Selection<'a> {
                 count += selected.len();
                 continue;
             }
+            if !part.is_mixed || source.ordered_topic(&part.topic, part.queue_id).is_some() {
+                groups.pass_deleted(
+                    self.group,
+                    self.topic,
+                    (&part.topic, part.queue_id),
+                    &selected,
+                );
+            }
             groups.with_queue(self.group, &part.topic, part.queue_id, |queue| {
                 count += selected.runs().map(|run| queue.delete(run)).sum::<u64>();
                 if self.set == JobSet::Retrying {

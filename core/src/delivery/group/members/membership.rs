@@ -466,7 +466,9 @@ impl Membership {
         }
         first == topic
             || state.is_for(self.id, &first, message)
-            || !state.has_begun(&first) && !self.groups.offsets.has_begun(&self.group.name, &first)
+            || !state.has_begun(&first)
+                && !self.groups.offsets.has_begun(&self.group.name, &first)
+                && !self.groups.offsets.has_left(&self.group.name, &first)
     }
 
     /// Records the messages that retention removed before the group got them.
@@ -478,7 +480,7 @@ impl Membership {
         if self.options.mode == ConsumeMode::Broadcasting {
             self.missed.lock().entry(fetch.queue_index).or_default().add(offsets.clone());
             // A consumer that wants all messages begins at 0.
-            if offsets.start == 0 && self.options.start_from != StartFrom::Last {
+            if offsets.start == 0 && self.options.start() != StartFrom::Last {
                 return;
             }
         }

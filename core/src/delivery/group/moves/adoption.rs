@@ -6,7 +6,7 @@ use std::ops::Range;
 use cairnlog_log::MessageView;
 use cairnlog_log::internals::{find_at, read_at};
 
-use crate::collections::Sort;
+use crate::collections::{OrderedSet, Sort};
 use crate::delivery::dispatch::Dispatcher;
 use crate::delivery::group::backlog::moved::MovedJob;
 use crate::delivery::group::backlog::{JobSource, Selection};
@@ -58,6 +58,24 @@ pub(crate) struct MovedJobs<'a> {
     pub(crate) dispatcher: &'a Dispatcher,
     pub(crate) group: &'a str,
     pub(crate) topic: &'a str,
+}
+
+impl Groups {
+    /// The groups that can have moved jobs which a topic lacks. Visits no group without retries.
+    pub(crate) fn with_moved_jobs(&self, topic: &str) -> Vec<String> {
+        if self.queues.of_topic(topic).iter().all(|queue| queue.range().start == 0)
+            && self.log.min_offset() == 0
+        {
+            return Vec::new();
+        }
+        let topics = self.queues.topics();
+        let groups: OrderedSet<_> = topics.iter().filter_map(|it| group_of_retries(it)).collect();
+        groups
+            .into_iter()
+            .filter(|it| self.offsets.consumes(it, topic))
+            .map(str::to_owned)
+            .collect()
+    }
 }
 
 impl MovedJobs<'_> {
@@ -114,7 +132,9 @@ impl MovedJobs<'_> {
         predecessor: Option<&Departure>,
     ) -> Result<()> {
         let Self { writer, groups, group, topic, .. } = *self;
-        let mut jobs = self.source()?.moved_for_others(&groups, group, topic, predecessor)?;
+        let others = groups.with_moved_jobs(topic);
+        let mut jobs =
+            self.source()?.moved_for_others(&groups, group, &others, topic, predecessor)?;
         let is_of_queue = |job: &MovedJob| {
             let copy = || find_at(writer.log.files(), job.copy.get());
             of_queue.is_none_or(|id| copy().is_some_and(|copy| self.queue_id_of(&copy) == id))
@@ -222,6 +242,7 @@ impl MovedJobs<'_> {
     pub(crate) fn go_to(&self, queue_id: i32, offset: QueueOffset) -> Result<()> {
         let Self { writer, groups, group, topic, .. } = *self;
         let first = groups.queues.find(topic, queue_id).map_or(0, |queue| queue.range().start);
+        groups.pass_before(writer, group, topic, queue_id, offset.get());
         let start = groups.offsets.start(group, topic);
         let keeps_jobs = writer.options.retention_rule == RetentionRule::Jobs;
         if group_of_retries(topic) == Some(group) {

@@ -20,15 +20,13 @@ use crate::delivery::read::{Reading, TimeBoundary};
 use crate::files::clock::Clock;
 use crate::files::codec::pop::pop_retry_topics;
 use crate::files::mapped::MappedFileQueue;
-use crate::filter::Filter;
 use crate::indexes::consume_queue::{ConsumeQueue, ConsumeQueues};
-use crate::options::RetentionRule;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::periodic::{Period, PeriodicService, Starter};
 use crate::runtime::service::Signal;
 use crate::runtime::watermark::Watermark;
-use crate::state::consumer_offsets::{LiveOffsets, Skip, Start};
-use crate::state::{ConsumerOffsets, Topics};
+use crate::state::consumer_offsets::LiveOffsets;
+use crate::state::{ConsumerOffsets, LogEnd, Topics};
 use crate::sys::sync::{Condvar, Mutex, RwLock};
 use crate::types::names::{
     LIGHT_QUEUE_PREFIX, RETRY_TOPIC_PREFIX, group_of_failed, is_retry_topic, retry_topics,
@@ -79,6 +77,22 @@ impl GroupProgress {
         let from = self.committed.max(self.min_offset);
         self.max_offset.get().saturating_sub(from.get())
     }
+}
+
+/// Logs that a group has begun with a topic in which so many messages wait for it.
+pub(crate) fn log_start(group: &str, topic: &str, messages: u64) {
+    if messages > 0 {
+        tracing::info!(group, topic, messages, "a new group gets the messages that are there");
+    }
+}
+
+/// What a member that joins has changed in the file with the offsets.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Change {
+    None,
+    /// This can be saved without writing the whole file.
+    Addition,
+    Other,
 }
 
 /// The groups that have members, by name.
@@ -162,7 +176,8 @@ impl Groups {
     /// From now on, what groups acknowledge survives the end of the process. Call this when their
     /// offsets are in the file.
     pub(crate) fn start_live(&mut self, boot_id: Option<u64>) {
-        self.live = self.offsets.start_live(boot_id);
+        let log = Arc::clone(&self.log);
+        self.live = self.offsets.start_live(boot_id, LogEnd::new(move || log.published()));
     }
 
     /// Lowers offsets that are after the end of their queue. A power failure can remove messages
@@ -321,31 +336,36 @@ impl Groups {
                 changed: Arc::default(),
             })
         };
-        let mut active = self.active.lock();
+        let (mut active, searches) = self.search_skipped(name, options, writer)?;
         // With broadcasting, each member is a group of its own.
         let known = if keeps_offsets { active.get(name).cloned() } else { None };
         let group = known.unwrap_or_else(made);
         let mut state = group.state.lock();
         let begun = self.begin(&group, &mut state, options, writer, reading)?;
-        if keeps_offsets && state.is_empty() && self.offsets.is_mixed(name) {
-            state.expect_others(wants.topics.keys(), reading.clock.now());
-        }
+        let reopened = self.reopen_skipped(&group, &mut state, searches)?;
         if !state.has_rate() && wants.group_rate.is_some() {
             let (now, wall_ms) = instant_and_wall_ms(&*reading.clock);
             state.resume_window(now, wall_ms);
         }
         let member = state.join(wants, reading.clock.now());
         self.choose_key_limits(name, &mut state);
-        let has_changed =
-            keeps_offsets && self.remember_subscriptions(name, &mut state, options, writer);
+        let mut change = if begun.is_empty() { Change::None } else { Change::Addition };
+        if keeps_offsets {
+            change = change.max(self.remember_subscriptions(&group, &mut state, options, writer));
+        }
+        let change = if reopened > 0 { Change::Other } else { change };
         let without_queue = state.topics_without_queue(member);
         drop(state);
         active.insert(group.key(), Arc::clone(&group));
-        if !begun.is_empty() || has_changed {
+        if change != Change::None {
             // Keep the lock, so that no other member gets messages before this is saved.
-            self.save_begun(name, options.subscriptions.keys(), &active);
+            self.save_begun(name, options.subscriptions.keys(), change, &active);
         }
         drop(active);
+        if reopened > 0 {
+            let what = "a new filter gets the messages that its group has skipped";
+            tracing::info!(group = name, messages = reopened, "{what}");
+        }
         if let [topic, ..] = &without_queue[..] {
             let what = "a consumer gets no messages, because the others of its group have all \
                         queues of the topic; create_topic gives it more";
@@ -370,50 +390,27 @@ impl Groups {
     }
 
     /// Records what retention and later members must know of a member that has joined: whether its
-    /// topics are consumed in order, and in a job queue its filters. Returns whether that is new.
+    /// topics are consumed in order, and its filters.
     fn remember_subscriptions(
         &self,
-        group: &str,
+        group: &Group,
         state: &mut GroupState,
         options: &ConsumerOptions,
         writer: &Writer,
-    ) -> bool {
-        let mut has_changed = false;
+    ) -> Change {
+        self.take_offsets(group, state);
+        let mut change = Change::None;
         for (topic, filter) in &options.subscriptions {
-            has_changed |= self.offsets.set_orderly(group, topic, state.is_orderly(topic));
-            if writer.options.retention_rule != RetentionRule::Jobs {
-                if !filter.is_all() {
-                    has_changed |= self.offsets.forget_skips(group, topic);
-                    has_changed |= self.offsets.raise_unrecorded(group, topic, Start::AFTER_ALL);
-                }
-            } else if !is_retry_topic(topic) {
-                let earlier = self.offsets.filters(group, topic);
-                let is_named = |known: &String| {
-                    let text = Filter::with_identity(known).map(|it| it.to_string());
-                    text.is_ok_and(|text| text.trim() == options.forget_filter.trim())
-                        && !options.forget_filter.is_empty()
-                        && *known != filter.identity()
-                };
-                for known in self.offsets.filters(group, topic).into_iter().filter(is_named) {
-                    has_changed |= self.offsets.remove_filter(group, topic, &known);
-                    state.forget_filters(topic);
-                }
-                if self.offsets.add_filter(group, topic, filter.identity()) {
-                    has_changed = true;
-                    if !earlier.is_empty() && !earlier.contains(&Filter::all().identity()) {
-                        let offsets = 0..writer.log.files().published();
-                        let skip = Skip { offsets, except: earlier, key: None };
-                        self.offsets.remember_skip(group, topic, skip);
-                    }
-                }
-                let known = self.offsets.filters(group, topic).into_iter();
-                let others = known.filter(|text| *text != filter.identity());
-                let others = others.filter_map(|text| Filter::with_identity(&text).ok());
-                state.keep_for(topic, others.chain([filter.clone()]).collect());
-                self.save_attendance(group, topic, state);
+            if self.offsets.set_orderly(&group.name, topic, state.is_orderly(topic)) {
+                change = change.max(Change::Addition);
+            }
+            if !is_retry_topic(topic) {
+                let queues = self.job_queues(writer, &group.name, topic);
+                let forgotten = &options.forget_filter;
+                change = change.max(self.remember_filter(state, &queues, filter, forgotten));
             }
         }
-        has_changed
+        change
     }
 
     /// Saves where a group begins. Syncs the log up to there first. Otherwise a power failure could
@@ -422,9 +419,10 @@ impl Groups {
         &self,
         group: &str,
         topics: impl Iterator<Item = &'t String>,
+        change: Change,
         active: &Active,
     ) {
-        let saved = if self.offsets.is_large() {
+        let saved = if change == Change::Addition && self.offsets.is_large() {
             // Writing all offsets would take longer with each new group.
             self.flusher.sync().and_then(|()| self.offsets.save_begun(group, topics))
         } else {
@@ -452,10 +450,9 @@ impl Groups {
             if state.has_begun(topic) {
                 continue;
             }
-            let (starts, skipped) =
-                self.starts(group, topic, options.start_from, writer, reading)?;
+            let (starts, skipped) = self.starts(group, topic, options.start(), writer, reading)?;
             if group.keeps_offsets {
-                self.remember_start(&group.name, topic, options.start_from);
+                self.remember_start(&group.name, topic, options.start());
             }
             for (queue_id, next) in starts {
                 self.resume(group, state, (topic.clone(), queue_id), next);
@@ -506,7 +503,7 @@ impl Groups {
                 (Some(kept), _) => kept.get(),
                 // The queue was created after the group had begun with this topic.
                 (None, _) if has_begun => 0,
-                (None, StartFrom::First) => first,
+                (None, StartFrom::Auto | StartFrom::First) => first,
                 (None, StartFrom::Last) => {
                     skipped += end.saturating_sub(first);
                     end
@@ -603,11 +600,8 @@ impl Groups {
         found
     }
 
-    fn take_offsets(&self, group: &Group, state: &mut GroupState) {
+    pub(super) fn take_offsets(&self, group: &Group, state: &mut GroupState) {
         if group.keeps_offsets {
-            if state.is_mixed() {
-                self.offsets.mark_mixed(&group.name);
-            }
             for ChangedPosition { key, next, delivery_state } in state.take_changed() {
                 self.offsets.keep(
                     &group.name,
@@ -625,7 +619,7 @@ impl Groups {
         self.collect_from(&self.active.lock());
     }
 
-    fn collect_from(&self, active: &Active) {
+    pub(super) fn collect_from(&self, active: &Active) {
         let mut retries_from = self.log.published();
         for group in active.values() {
             let mut state = group.state.lock();
@@ -684,7 +678,7 @@ impl Groups {
         self.offsets.get(group, topic, queue_id)
     }
 
-    /// Raises [`Start::unrecorded_before`] for a new offset in a queue. Readers see that at once,
+    /// Raises `Start::unrecorded_before` for a new offset in a queue. Readers see that at once,
     /// and it survives the process.
     pub(crate) fn raise_unrecorded(&self, group: &str, topic: &str, queue_id: i32, before: u64) {
         let _active = self.active.lock();

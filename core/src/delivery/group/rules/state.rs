@@ -57,9 +57,6 @@ const REPLACEMENT_GRACE: Duration = Duration::from_secs(60);
 /// probably forgotten to acknowledge them.
 const MISSING_ACK_WARNING_AFTER: Duration = Duration::from_secs(5);
 
-/// The interest of members that may join soon. No member has this number.
-const OTHERS: InterestId = InterestId::MAX;
-
 /// A queue: its topic and number.
 pub(in crate::delivery::group) type QueueKey = (String, i32);
 
@@ -226,8 +223,6 @@ pub(in crate::delivery::group) struct GroupState {
     ranked: HashSet<String>,
     /// Whether a member consumes in order.
     is_orderly: bool,
-    /// Whether members have had different filters for a topic.
-    is_mixed: bool,
     has_changed: bool,
     /// Whether the service that saves offsets must be woken.
     must_wake_saver: bool,
@@ -359,23 +354,6 @@ impl GroupState {
         self.queues.get(queue_index).map(|queue| &queue.position)
     }
 
-    /// Keeps messages for members that join soon. If the members of a group have different filters,
-    /// the first one to join must not skip messages that the others want.
-    pub(in crate::delivery::group) fn expect_others<'t>(
-        &mut self,
-        topics: impl Iterator<Item = &'t String>,
-        now: Instant,
-    ) {
-        let topics: OrderedMap<_, _> = topics.map(|topic| (topic.clone(), Filter::all())).collect();
-        let interests = topics.keys().map(|topic| (topic.clone(), OTHERS)).collect();
-        self.former.push(FormerMember { interests, topics, until: now + REPLACEMENT_GRACE });
-    }
-
-    /// Whether members have had different filters for a topic.
-    pub(in crate::delivery::group) fn is_mixed(&self) -> bool {
-        self.is_mixed
-    }
-
     pub(in crate::delivery::group) fn is_empty(&self) -> bool {
         self.members.is_empty()
     }
@@ -456,7 +434,6 @@ impl GroupState {
             interests.extend(self.former.iter().filter_map(|former| former.interests.get(topic)));
             interests.sort_unstable();
             interests.dedup();
-            self.is_mixed |= readers.len() > 1;
             // Messages of a retry topic keep their priorities.
             let is_ranked =
                 self.ranked.contains(topic) || is_retry_topic(topic) && !self.ranked.is_empty();

@@ -54,6 +54,22 @@ impl Position {
         self.blocked.clear();
     }
 
+    /// Lets all members read all waiting messages again.
+    pub(in crate::delivery::group) fn read_again(&mut self) {
+        self.forget_kept();
+        self.waiting.forget_reads();
+    }
+
+    /// Lets messages wait again that were skipped. The file of the offsets must have the result.
+    pub(in crate::delivery::group) fn reopen(&mut self, skipped: &OffsetSet) {
+        skipped.runs().for_each(|run| self.waiting.add(run));
+        self.stored = skipped.first().map_or(self.stored, |first| first.min(self.stored));
+        let next = self.committed();
+        if let Some(live) = &mut self.live {
+            live.reopen(next);
+        }
+    }
+
     /// Records when the TTL of a kept message ends. If it has ended, skips the message and returns
     /// true.
     pub(in crate::delivery::group) fn expire_kept(

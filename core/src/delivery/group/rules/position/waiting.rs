@@ -107,6 +107,10 @@ impl Waiting {
         self.unread.values_mut().for_each(|unread| *unread = unread.union(&kept));
     }
 
+    pub(super) fn forget_reads(&mut self) {
+        self.unread.clear();
+    }
+
     pub(super) fn postpone(&mut self, offsets: Range<u64>) {
         self.unread.values_mut().for_each(|unread| unread.remove(offsets.clone()));
         self.all.runs_in(offsets).for_each(|run| self.postponed.insert(run));

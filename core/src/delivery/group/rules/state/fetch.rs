@@ -255,7 +255,14 @@ impl GroupState {
             lease.is_prefetched = true;
             lease.due = None;
         }
-        let taken = queue.position.take(read, &lease, fetch.interest, &queue.interests);
+        let is_new = |known: &Filter| !fetch.kept_for.iter().any(|kept| kept.is_same(known));
+        let mut known = self.filters.get(&queue.key.0).into_iter().flatten();
+        let taken = if !fetch.filter.is_all() && known.any(is_new) {
+            // The read has left out the messages of a filter that the group has got meanwhile.
+            vec![None; read.found.len()]
+        } else {
+            queue.position.take(read, &lease, fetch.interest, &queue.interests)
+        };
         let is_known = |kept: &Filter| {
             let mut known = self.filters.get(&queue.key.0).into_iter().flatten();
             known.any(|filter| filter.is_same(kept))

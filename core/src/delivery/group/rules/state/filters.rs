@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use cairnlog_log::MessageView;
 
-use super::{Address, GroupState, OTHERS};
+use super::{Address, GroupState};
 use crate::delivery::group::rules::position::MemberId;
 use crate::filter::Filter;
 
@@ -15,6 +15,13 @@ impl GroupState {
         if filters.len() > 1 {
             self.filters.insert(topic.to_owned(), filters);
         }
+    }
+
+    /// Call this when the group has a new filter. A member that has passed a waiting message must
+    /// read it again, and keep it for that filter.
+    pub(in crate::delivery::group) fn read_again(&mut self) {
+        self.queues.iter_mut().for_each(|queue| queue.position.read_again());
+        self.generation += 1;
     }
 
     /// Lets the members decide again about the messages that were kept for the filters of a topic.
@@ -31,13 +38,10 @@ impl GroupState {
         filters.any(|filter| filter.identity() == identity)
     }
 
-    /// Keeps no messages of a topic for members with a filter that left a moment ago. Neither for
-    /// unknown members, because the filters of [`Self::keep_for`] stand for them.
+    /// Keeps no messages of a topic for members with a filter that left a moment ago.
     pub(in crate::delivery::group) fn forget_former(&mut self, topic: &str, identity: &str) {
         for former in &mut self.former {
-            if former.interests.get(topic) == Some(&OTHERS)
-                || former.topics.get(topic).is_some_and(|it| it.identity() == identity)
-            {
+            if former.topics.get(topic).is_some_and(|it| it.identity() == identity) {
                 former.topics.remove(topic);
                 former.interests.remove(topic);
             }
