@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import gc
+import logging
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -104,15 +105,20 @@ def test_offsets_of_programs_that_read_themselves(store: Store, directory: Path)
         store.commit_offset("own", "orders", 2, 6)
     with pytest.raises(cairnlog.GroupError):
         store.commit_offset("no group", "orders", 0, 1)
-    assert take(store.consumer("own", "orders"), 2) == [11, 14]
+    assert take(store.consumer("own", "orders", start_from="last"), 2) == [11, 14]
 
 
-def test_where_a_group_begins(store: Store, caplog: pytest.LogCaptureFixture) -> None:
+def test_where_a_group_begins(open_store: OpenStore, caplog: pytest.LogCaptureFixture) -> None:
+    caplog.set_level(logging.INFO, logger="cairnlog")
+    store = open_store()
     fill(store, 1, range(3))
     time.sleep(0.02)
     middle = store.append("orders", b"3").store_timestamp_ms
     settle(store)
-    last = store.consumer("last", "orders")
+    assert take(store.consumer("default", "orders"), 4) == [0, 1, 2, 3]
+    wait_until(lambda: "messages=4" in caplog.text)
+    assert store.consumer("all", "orders", mode="broadcasting").poll(timeout=0) == []
+    last = store.consumer("last", "orders", start_from="last")
     assert last.poll(timeout=0) == []
     assert take(store.consumer("timed", "orders", start_from=middle), 1) == [3]
     assert last.seek("orders", 0, 2)

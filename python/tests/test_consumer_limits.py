@@ -43,7 +43,7 @@ def test_a_failed_message_waits_as_long_as_the_program_says(
         ({"max_in_flight": -1}, ValueError, "max_in_flight"),
         ({"max_per_second": 0.5}, TypeError, "max_per_second"),
         ({"mode": "all"}, ValueError, 'mode must be "clustering" or "broadcasting": found "all"'),
-        ({"start_from": "7"}, ValueError, 'start_from must be "last" or "first": found "7"'),
+        ({"start_from": "7"}, ValueError, 'must be "auto" or "last" or "first": found "7"'),
         ({"max_reconsume_times": 1 << 31}, OverflowError, "max_reconsume_times is too large"),
         ({"subscriptions": "a"}, TypeError, 'there is no keyword argument "subscriptions"'),
     ],

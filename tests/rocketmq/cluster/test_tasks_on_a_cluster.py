@@ -136,16 +136,16 @@ def test_the_row_of_a_task_does_not_wait_with_a_plain_one(cluster, store, tmp_pa
         wait_for(lambda: outbox.metrics().waiting == 0)
 
 
-def test_without_the_preset_a_new_group_repeats_no_job(cluster):
+def test_without_the_preset_a_new_group_gets_the_earlier_jobs(cluster):
     ran = []
     with cluster.open() as without_preset:
-        for group in ("old", "renamed"):
+        for group, count in ("old", 1), ("added", 3):
             tasks = cairnlog.Tasks(without_preset, group=group)
             task = tasks.task(lambda name: ran.append([name]), name="once")
             with tasks.worker(1):
                 task.enqueue(group)
-                wait_for(lambda group=group: [group] in ran)
-    assert ran == [["old"], ["renamed"]]
+                wait_for(lambda count=count: len(ran) >= count)
+    assert sorted(ran) == [["added"], ["old"], ["old"]]
 
 
 def test_a_task_with_a_time_limit_fails_and_is_retried_in_a_child(cluster, store, tmp_path):

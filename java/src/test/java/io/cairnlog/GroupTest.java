@@ -172,7 +172,7 @@ class GroupTest extends StoreTestCase {
       Instant start = Instant.ofEpochMilli(System.currentTimeMillis() + 3);
       eventually("the clock is stuck", () -> Instant.now().isAfter(start.plusMillis(1)));
       ConsumerOptions.Builder last =
-          ConsumerOptions.builder("last").subscribe(TOPIC, Filter.tags("t1"));
+          ConsumerOptions.builder("last").subscribe(TOPIC, Filter.tags("t1")).startFromLast();
       try (Consumer consumer = store.groups().consumer(last.build())) {
         fill(store, 1, 5, 9);
         assertEquals(List.of(5, 7), take(consumer, 2));

@@ -60,8 +60,7 @@ public final class WorkInGroup {
   }
 
   private static void work(CairnStore store) {
-    ConsumerOptions options =
-        ConsumerOptions.builder("billing").subscribe("orders").startFromFirst().build();
+    ConsumerOptions options = ConsumerOptions.builder("billing").subscribe("orders").build();
     try (Consumer consumer = store.groups().consumer(options)) {
       while (running()) { // or until shutdownNow: then poll throws
         for (Delivery delivery : consumer.poll(1, Duration.ofSeconds(1))) {
