@@ -697,7 +697,7 @@ enum cairn_start_from
   : int32_t
 #endif // defined(__cplusplus) || __STDC_VERSION__ >= 202311L
  {
-    // With the first message that is appended after the consumer has joined. The default.
+    // With the first message that is appended after the consumer has joined.
     CAIRN_START_FROM_LAST = 0,
     // With the first message of the queue.
     CAIRN_START_FROM_FIRST = 1,
@@ -2827,9 +2827,9 @@ CAIRN_MUST_CHECK
 cairn_status cairn_consumer_options_set_order(struct cairn_consumer_options *options,
                                               int32_t order);
 
-// Sets where the group begins with a topic that it never consumed. A `cairn_start_from`; default
-// `CAIRN_START_FROM_LAST`, which skips all messages that are already there. With
-// `CAIRN_PRESET_JOBS` the default is `CAIRN_START_FROM_FIRST`.
+// Sets where the group begins with a topic that it never consumed. A `cairn_start_from`. By
+// default, it begins with the first message, or in a job queue where the last group has left the
+// topic. A broadcasting consumer begins at the end.
 //
 // `timestamp_ms` is a time in milliseconds since the Unix epoch, and counts only for
 // `CAIRN_START_FROM_TIMESTAMP`.
@@ -3679,8 +3679,8 @@ cairn_status cairn_store_delete_group(struct cairn_store *store,
                                       struct cairn_error **out_error);
 
 // Takes a topic away from a group. The group forgets its positions, filters and pause there, and
-// loses its retries and dead letters of the topic. For a later consumer of the group, the topic is
-// new.
+// loses its retries of the topic. Its dead letters stay. For a later consumer of the group, the
+// topic is new.
 //
 // In a job queue, its unfinished jobs wait for the next group, unless another group of the topic
 // has got them.

@@ -1354,7 +1354,7 @@ public:
                 true};
     }
 
-    // Joins a group. A new group gets only new messages, or all in a store with the preset `jobs`.
+    // Joins a group. A new group begins with the first message.
     Consumer consumer(std::string_view group, std::string_view topic, Options options = {}) {
         return consumer(group, {topic}, options);
     }
@@ -1800,8 +1800,8 @@ public:
     }
 
     // Takes a topic away from a group. The group forgets its positions, filters and pause there,
-    // and loses its retries and dead letters of the topic. For a later consumer of the group, the
-    // topic is new.
+    // and loses its retries of the topic. Its dead letters stay. For a later consumer of the group,
+    // the topic is new.
     //
     // In a job queue, its unfinished jobs wait for the next group, unless another group of the
     // topic has got them.

@@ -822,8 +822,8 @@ pub unsafe extern "C" fn cairn_store_delete_group(
 }
 
 /// Takes a topic away from a group. The group forgets its positions, filters and pause there, and
-/// loses its retries and dead letters of the topic. For a later consumer of the group, the topic is
-/// new.
+/// loses its retries of the topic. Its dead letters stay. For a later consumer of the group, the
+/// topic is new.
 ///
 /// In a job queue, its unfinished jobs wait for the next group, unless another group of the topic
 /// has got them.

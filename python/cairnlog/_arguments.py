@@ -62,7 +62,7 @@ class ConsumerOptions(TypedDict, total=False):
     # The rest is written by `make generated`.
     mode: Literal["clustering", "broadcasting"]
     order: Literal["concurrent", "orderly"]
-    start_from: Literal["last", "first"] | Moment
+    start_from: Literal["auto", "last", "first"] | Moment
     replaces: str
     continues: str
     competing: bool

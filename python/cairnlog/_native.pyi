@@ -2858,8 +2858,8 @@ class Store(ReadableStore):
         """
     def unsubscribe(self, group: str, topic: str) -> bool:
         """Takes a topic away from a group. The group forgets its positions, filters and pause
-        there, and loses its retries and dead letters of the topic. For a later consumer of
-        the group, the topic is new.
+        there, and loses its retries of the topic. Its dead letters stay. For a later consumer
+        of the group, the topic is new.
 
         In a job queue, its unfinished jobs wait for the next group, unless another group of
         the topic has got them.
@@ -2979,10 +2979,11 @@ class Store(ReadableStore):
           order: Whether the consumer gets several messages of one queue at the same time.
               With `orderly` it gets more only when the previous ones are acknowledged;
               concurrent or orderly; default concurrent
-          start_from: Where the group begins with a topic that it never consumed. `last` skips
-              all messages that are already there. Later queues of the topic begin with their
-              first message. The preset `jobs` chooses `first`; first, last or a time in
-              milliseconds since the Unix epoch; default last
+          start_from: Where the group begins with a topic that it never consumed. `auto` is
+              the first message, and for a broadcasting consumer the end. `last` skips all
+              messages that are already there. Later queues of the topic begin with their
+              first message; auto, first, last or a time in milliseconds since the Unix epoch;
+              default auto
           replaces: The name of the group whose place this one takes. For each topic that is
               new to this group, the other one leaves the topic, and this one begins with its
               unfinished jobs; default none
@@ -2992,9 +2993,9 @@ class Store(ReadableStore):
           competing: Lets the consumer read all queues of its topics, so that it never idles
               while a message is ready. Otherwise the consumers of a group divide the queues.
               The preset `jobs` turns it on; default False
-          forget_filter: In a job queue, jobs wait for each filter that their group has had.
-              The group forgets the one with this text, as the log names it, for the
-              consumer's topics; default none
+          forget_filter: Messages wait for each filter that their group has had. The group
+              forgets the one with this text, as the log names it, for the consumer's topics;
+              default none
           max_per_poll: How many messages one poll returns at most, whatever the program asks
               for. 0 means no limit. The preset `jobs` chooses 1, except for listeners;
               default 0
@@ -3044,13 +3045,11 @@ class Store(ReadableStore):
           result_ttl_ms: For how long the store keeps the results that this consumer stores; 1
               ms to 100 years; default 86400000 ms
 
-        The first consumer of a topic decides where its group begins. Without the preset, pass
-        `start_from="first"`. Otherwise a new group skips the messages that are already there.
+        The first consumer of a topic decides where its group begins.
 
         If the consumers of a group have different topics and filters, each gets messages that
-        it wants. A message that none of them wants counts as done for the group. Messages
-        that only a closed consumer wanted wait a minute for its successor, and with the
-        preset until there is one.
+        it wants. Messages wait for each filter that the group has had. It skips the others,
+        until a new filter wants them.
 
         With "broadcasting", each member begins at `start_from`.
 

@@ -251,8 +251,8 @@ public final class ConsumerGroups {
 
   /**
    * Takes a topic away from a group. The group forgets its positions, filters and pause there, and
-   * loses its retries and dead letters of the topic. For a later consumer of the group, the topic
-   * is new.
+   * loses its retries of the topic. Its dead letters stay. For a later consumer of the group, the
+   * topic is new.
    *
    * <p>In a job queue, its unfinished jobs wait for the next group, unless another group of the
    * topic has got them.

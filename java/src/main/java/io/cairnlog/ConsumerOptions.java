@@ -135,7 +135,10 @@ public final class ConsumerOptions {
       return set(name, Objects.requireNonNull(value, name).toString());
     }
 
-    /** Begins with the first message of a queue, if the group has no offset for it yet. */
+    /**
+     * Begins with the first message of a queue, if the group has no offset for it yet. Unlike the
+     * default, this includes the jobs that were finished by a group that has left the topic.
+     */
     public Builder startFromFirst() {
       return set("start_from", "first");
     }
@@ -143,7 +146,7 @@ public final class ConsumerOptions {
     /**
      * Begins with the first message that is appended after the consumer has joined, if the group
      * has no offset for a queue yet. It skips all messages that are already there. This is the
-     * default, except with {@link Preset#JOBS}.
+     * default of a broadcasting consumer.
      */
     public Builder startFromLast() {
       return set("start_from", "last");
@@ -274,8 +277,8 @@ public final class ConsumerOptions {
     }
 
     /**
-     * In a job queue, jobs wait for each filter that their group has had. The group forgets the one
-     * with this text, as the log names it, for the consumer's topics. Default none.
+     * Messages wait for each filter that their group has had. The group forgets the one with this
+     * text, as the log names it, for the consumer's topics. Default none.
      */
     public Builder forgetFilter(String value) {
       return set("forget_filter", value);
