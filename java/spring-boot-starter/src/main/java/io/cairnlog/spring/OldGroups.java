@@ -62,7 +62,7 @@ final class OldGroups {
     String command = "cairnlog groups " + store.directory() + " --group " + owner.group();
     return inUse.isEmpty()
         ? "If no other instance needs that group, delete it: " + command + " --delete"
-        : "If no other instance needs its jobs and dead letters in this topic, delete them: "
+        : "If no other instance needs its jobs in this topic, take the topic away from it: "
             + (command + " --unsubscribe --topic " + owner.topic());
   }
 
