@@ -570,8 +570,11 @@ impl Table {
 
     /// Each moved job has an entry. These must not take the room of the next move.
     pub(super) fn has_room_to_flush(&self) -> bool {
-        let bytes = self.set.max_flush_bytes();
-        self.space.as_ref().is_none_or(|space| space.fits_beside_rotation(bytes))
+        self.can_grow_by(self.set.max_flush_bytes())
+    }
+
+    fn can_grow_by(&self, bytes: u64) -> bool {
+        self.space.as_ref().is_none_or(|space| space.fits_beside_moves(bytes))
     }
 
     /// Whether the table can have so much garbage that the log would miss its space.
@@ -590,7 +593,12 @@ impl Table {
     /// disk space.
     pub(super) fn flush_to_save(&mut self, log_min: u64) -> Result<bool> {
         let garbage = |entry| is_garbage(entry, log_min);
-        let flushed = if self.needs_compaction(log_min) {
+        // A compaction writes the memtable first, which stays if the rest finds no space.
+        let compacts = self.needs_compaction(log_min) && {
+            self.set.shrink_memtable(&garbage);
+            self.can_grow_by(self.set.memtable_bytes())
+        };
+        let flushed = if compacts {
             self.set.compact(&garbage).map(|()| {
                 let changes = self.set.changes_in_runs();
                 self.compacted = Compacted { position: self.summary.position, changes };

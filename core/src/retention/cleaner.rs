@@ -380,7 +380,7 @@ impl Cleaner {
         // The new file is in the log only when its first append is done.
         writer.log.wait_for_append();
         if writer.log.files().first_two().is_none() || self.follows_master() {
-            return Ok(RemovedFiles::default());
+            return self.update_need().map(|()| RemovedFiles::default());
         }
         if writer.log.is_log_full() {
             self.catch_up()?;
@@ -584,7 +584,10 @@ impl Cleaner {
         let now_ms = self.parts.writer.clock.monotonic_ms();
         let held_bytes = state.held.bytes(now_ms);
         let coming_bytes = state.held.coming_bytes(now_ms);
-        let find = |room| state.need.find(&self.parts, queued, room);
+        let find = |room| {
+            self.parts.queues.iter().for_each(|queues| _ = queues.dispatcher.refresh());
+            state.need.find(&self.parts, queued, room)
+        };
         space.update_need(held_bytes, coming_bytes, find)?;
         if std::mem::take(&mut state.is_dense) && coming_bytes == 0 {
             space.grant_step();

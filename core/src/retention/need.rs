@@ -37,7 +37,13 @@ impl NeedEstimate {
         let state @ (log_end, unfinished) = state_of(queued)?;
         let rough = oldest.size_bytes() + unfinished * GROWTH_BYTES;
         if unfinished > FEW_JOBS && room_bytes > SAFE_TIMES * rough {
-            return Ok(Need { bytes: rough, spans_files: true, ..Need::default() });
+            return Ok(Need {
+                bytes: rough,
+                all_bytes: rough,
+                jobs: unfinished,
+                spans_files: true,
+                ..Need::default()
+            });
         }
         let seen = (oldest.start(), state);
         let files = (log_end - oldest.start()).div_ceil(oldest.size_bytes());

@@ -7,6 +7,7 @@ use crate::commit_log::{Publish, RecordBuilder};
 use crate::files::codec::batch::{check_plain, key_of_batch};
 use crate::files::codec::inherited::own_properties;
 use crate::files::codec::properties::InnerBatch;
+use crate::files::codec::record::LogRecord;
 use crate::runtime::error::{Error, Result};
 use crate::types::message::{EncodedBatch, Message};
 use crate::types::offset::AppendResult;
@@ -26,6 +27,8 @@ impl Appender {
             self.builder.batch(&EncodedBatch { shared, ..*batch }, topic, queue_id)?;
         let count = u32::try_from(new_records.len())
             .map_err(|_| Error::new(Status::BatchIllegal, "the batch has too many items"))?;
+        let bytes = new_records.iter().map(|record| u64::from(record.size_bytes())).sum();
+        self.check_disk_for(&batch.shared, count.into(), bytes)?;
         match placement.queue_offset {
             None => self.write_records(&new_records, topic, queue_id, count),
             Some(offset) => self.write_records_if(&new_records, (topic, queue_id), count, offset),

@@ -16,10 +16,21 @@ impl Appender {
     /// message of the program.
     #[inline(always)]
     pub(super) fn check_disk(&self, message: &Message<'_>) -> Result<()> {
-        if self.max_log_bytes == 0 && !self.space.may_refuse(message.body.len() as u64) {
+        self.check_disk_for(message, 1, message.body.len() as u64)
+    }
+
+    /// Like [`Self::check_disk`], for `count` such messages with so many bytes together.
+    #[inline(always)]
+    pub(super) fn check_disk_for(
+        &self,
+        message: &Message<'_>,
+        count: u64,
+        bytes: u64,
+    ) -> Result<()> {
+        if self.max_log_bytes == 0 && !self.space.may_refuse(bytes) {
             return Ok(());
         }
-        self.check_limits(message)
+        self.check_limits(message, count, bytes)
     }
 
     /// Whether the log has reached the limit at which it refuses appends.
@@ -30,12 +41,11 @@ impl Appender {
     }
 
     #[cold]
-    fn check_limits(&self, message: &Message<'_>) -> Result<()> {
-        let bytes = message.body.len() as u64;
+    fn check_limits(&self, message: &Message<'_>, count: u64, bytes: u64) -> Result<()> {
         if message.properties.iter().any(|(name, _)| *name == PROPERTY_FINISHES) {
             return self.space.check_outcome(bytes);
         }
-        self.space.check_new(bytes)?;
+        self.space.check_new(count, bytes)?;
         if self.wait_for_room() {
             return Ok(());
         }

@@ -18,6 +18,8 @@ pub(crate) struct Live {
     queued: u64,
     /// By how much their copies take more space.
     queued_growth: u64,
+    /// The number of messages in queues.
+    queued_records: u64,
     /// The number of delayed messages.
     records: u64,
     /// In one file, the size of the largest record, as far as it is known.
@@ -98,6 +100,7 @@ impl LiveBytes {
     pub(crate) fn add_queued(&mut self, offset: u64, bytes: u32) {
         self.add(offset, |live| {
             live.queued += u64::from(bytes);
+            live.queued_records += 1;
             live.largest = live.largest.max(bytes.into());
         });
     }
@@ -120,6 +123,7 @@ impl LiveBytes {
             sum.transactions += file.transactions;
             sum.queued += file.queued;
             sum.queued_growth += file.queued_growth;
+            sum.queued_records += file.queued_records;
             sum.records += file.records;
             Some(*sum)
         })
@@ -188,8 +192,7 @@ impl LiveBytes {
     /// kept, and so does not count as free.
     pub(crate) fn rotation_gains_before(&self, room_bytes: u64, log_end: u64) -> Option<u64> {
         let gains = |(sum, gone): &(Live, u64)| {
-            let needed = sum.copied_bytes() - sum.queued_growth + sum.padding;
-            self.gained_bytes(needed, *gone, log_end) > 0
+            self.gained_bytes(sum.bytes() + sum.padding, *gone, log_end) > 0
         };
         self.sums_that_fit(room_bytes).find(gains).map(|(_, gone)| self.end_of(gone))
     }
@@ -217,13 +220,14 @@ impl LiveBytes {
             }
         }
         let all = self.total();
-        let rotation = (all.queued_growth >= self.file_bytes / 8).then(|| {
-            let needed = all.copied_bytes() - all.queued_growth - all.keys + all.padding;
+        let rotation = (all.copied_bytes() - all.keys >= self.file_bytes / 8).then(|| {
+            let needed = all.bytes() - all.keys + all.padding;
             let gone = self.files.len() as u64 - 1;
             let gained_bytes = self.gained_bytes(needed, gone, log_end);
             Rotation { bytes: rotation_bytes, gained_bytes }
         });
-        Need { rotation, ..freeing.unwrap_or(need) }
+        let jobs = all.queued_records + all.records;
+        Need { all_bytes: rotation_bytes, jobs, rotation, ..freeing.unwrap_or(need) }
     }
 }
 

@@ -132,7 +132,12 @@ impl SortedSet {
 
     /// The disk space that a flush and a merge of all runs can take.
     pub(crate) fn max_flush_bytes(&self) -> u64 {
-        (self.changes_in_runs() + 2 * self.now.memtable.len() as u64) * run::CHANGE_BYTES as u64
+        self.changes_in_runs() * run::CHANGE_BYTES as u64 + 2 * self.memtable_bytes()
+    }
+
+    /// The disk space that the memtable takes as a run.
+    pub(crate) fn memtable_bytes(&self) -> u64 {
+        (self.now.memtable.len() * run::CHANGE_BYTES) as u64
     }
 
     /// Drops the entries of the memtable that are `garbage`.

@@ -16,12 +16,6 @@ use crate::{
     Status, Store, StoreOptions, StoreReader, encode_batch,
 };
 
-/// The disk has room to move so many jobs, also when it refuses new ones.
-const MAX_UNFINISHED: usize = 1000;
-/// The body of a small job. Its copy has more than twice the size of its record.
-const SMALL_BYTES: usize = 8;
-/// The disk space for each small job of a backlog: its copy with its units, and a little more.
-const SPACE_PER_SMALL_JOB: u64 = 480;
 /// The store is stuck if so many hours in a row finish no job and take no new one.
 const MAX_IDLE_HOURS: u32 = 12;
 /// With less free space, the disk counts as completely full.
@@ -45,6 +39,28 @@ impl Stored {
     /// Under the same rule, two loads have the same log until one of them has no room.
     pub(super) fn agrees_with(&self, other: &Self) -> bool {
         self.rule != other.rule || self.offsets.iter().zip(&other.offsets).all(|(a, b)| a == b)
+    }
+}
+
+/// Jobs that are appended until the store refuses one. Their results are larger than the disk.
+#[derive(Debug, Clone, Copy)]
+struct Backlog {
+    file_bytes: u64,
+    /// The copy of a job with 8 bytes has more than twice the size of its record.
+    body_bytes: usize,
+}
+
+impl Backlog {
+    const FILE_BYTES: [u64; 3] = [128 << 10, 512 << 10, 1 << 20];
+    const BODY_BYTES: [usize; 3] = [8, 300, 4000];
+
+    /// One seed in 20 has a backlog. Its rule is `Jobs`.
+    fn of_seed(seed: u64) -> Option<Self> {
+        let number = seed as usize / 20;
+        (seed % 20 == 6).then_some(Self {
+            file_bytes: Self::FILE_BYTES[number % 3],
+            body_bytes: Self::BODY_BYTES[number / 3 % 3],
+        })
     }
 }
 
@@ -72,8 +88,8 @@ pub(super) struct Load<'d> {
     result_bytes: usize,
     /// So many of ten jobs are retried or snoozed once.
     waiting_in_ten: usize,
-    /// The largest backlog, if all jobs are small.
-    max_small_jobs: Option<usize>,
+    /// The size of each body, if the load begins with a backlog.
+    backlog_bytes: Option<usize>,
     reader: Option<StoreReader>,
     /// A message that the program holds, and its body.
     held: Option<(MessageView, Vec<u8>)>,
@@ -105,7 +121,11 @@ impl<'d> Load<'d> {
         let mut random = Random::new(seed);
         let rule = Rule::of_seed(seed);
         let rule = if has_queues { rule } else { rule.without_queues() };
-        let options = rule.options(&mut random).with(|it| it.consume_queue_enable = has_queues);
+        let backlog = Backlog::of_seed(seed).filter(|_| has_queues);
+        let options = rule.options(&mut random).with(|it| {
+            it.consume_queue_enable = has_queues;
+            it.segment_size_bytes = backlog.map_or(it.segment_size_bytes, |it| it.file_bytes);
+        });
         let clock = Arc::new(TestClock::new());
         Self {
             store: open(disk, &options, &clock),
@@ -120,7 +140,7 @@ impl<'d> Load<'d> {
             seed,
             random,
             clock,
-            max_small_jobs: None,
+            backlog_bytes: backlog.map(|it| it.body_bytes),
             reader: None,
             held: None,
         }
@@ -131,17 +151,17 @@ impl<'d> Load<'d> {
         for _ in 0..quiet {
             self.store.append(&Message::new("quiet", b"vote")).unwrap();
         }
-        let has_small_jobs = self.rule == Rule::Jobs && self.seed % 20 == 6;
+        let has_backlog = self.backlog_bytes.is_some();
         let percent = self.random.below(50);
-        let lasting_percent = if has_small_jobs { 60 + percent / 4 } else { percent };
+        let lasting_percent = if has_backlog { 60 + percent / 4 } else { percent };
         // Without this, no space comes back that would hide a stuck store.
-        let foreign_grows = self.random.below(2) == 0 && !has_small_jobs;
+        let foreign_grows = self.random.below(2) == 0 && !has_backlog;
         self.disk.set_foreign(lasting_percent);
-        self.work(0);
-        if has_small_jobs {
-            self.import_small_jobs();
-            // With its threads, a store has a pass whenever a log file begins.
-            self.retain();
+        if !has_backlog || self.random.below(2) == 0 {
+            self.work(0);
+        }
+        if let Some(bytes) = self.backlog_bytes {
+            self.import_backlog(bytes);
         }
         for _ in 0..24 {
             let amount = 1 + self.random.below(600);
@@ -261,24 +281,29 @@ impl<'d> Load<'d> {
         true
     }
 
-    /// Appends a backlog that leaves little more room than its move needs. Its results are larger
-    /// than the disk.
-    fn import_small_jobs(&mut self) {
-        let free = self.disk.usage().available_bytes - 6 * self.options.segment_size_bytes;
-        let count = free / SPACE_PER_SMALL_JOB / if self.waiting_in_ten > 0 { 2 } else { 1 };
-        self.result_bytes = 2000 + self.result_bytes / 10;
-        self.max_small_jobs = Some(count as usize);
-        self.import(count);
+    /// Appends jobs until the store refuses one.
+    fn import_backlog(&mut self, bytes: usize) {
+        self.result_bytes = 1000 + 2 * bytes + self.result_bytes / 30;
+        let file_bytes = self.options.segment_size_bytes;
+        let mut file = 0;
+        while self.append(bytes, 0) {
+            // With its threads, a store has a pass whenever a log file begins.
+            if self.store.max_offset().get() / file_bytes > file {
+                file += 1;
+                self.retain();
+            }
+        }
+        let used = self.store.max_offset().get();
+        let free = self.disk.usage().available_bytes;
+        assert!(free < 4 * used + 3 * file_bytes, "{self}: the store refuses jobs too early");
+        self.retain();
     }
 
     fn import(&mut self, count: u64) {
         let bytes = [300, 4000, 14_000][self.random.below(3) as usize];
         let keys = self.random.below(4);
-        let (bytes, keys, max) = match self.max_small_jobs {
-            Some(max) => (SMALL_BYTES, 0, max),
-            None => (bytes, keys, MAX_UNFINISHED),
-        };
-        for _ in (self.unfinished()..max).take(count as usize) {
+        let (bytes, keys) = self.backlog_bytes.map_or((bytes, keys), |bytes| (bytes, 0));
+        for _ in 0..count {
             if !self.append(bytes, keys) {
                 return;
             }

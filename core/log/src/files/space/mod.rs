@@ -201,8 +201,8 @@ impl SpaceAccount {
         self.log.published() + bytes >= self.unchecked_end.load(Ordering::Relaxed)
     }
 
-    /// Fails with [`Status::DiskUsageHigh`] if the disk is too full for a new message.
-    pub fn check_new(&self, bytes: u64) -> Result<()> {
+    /// Fails with [`Status::DiskUsageHigh`] if the disk is too full for `count` new messages.
+    pub(crate) fn check_new(&self, count: u64, bytes: u64) -> Result<()> {
         if !self.may_refuse(bytes) {
             return Ok(());
         }
@@ -210,7 +210,7 @@ impl SpaceAccount {
             self.measure();
         }
         match self.refusing_percent.load(Ordering::Relaxed) {
-            0 => self.check_new_job(bytes),
+            0 => self.check_new_jobs(count, bytes),
             percent => {
                 let expected = format!("at most {} per cent in use", self.thresholds.refusal);
                 Err(Error::new(Status::DiskUsageHigh, "the file system is too full for appends")

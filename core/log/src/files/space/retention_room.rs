@@ -8,9 +8,11 @@
 //! 2. They never take the room that retention has found to [need](Need).
 //! 3. If retention can free nothing, outcomes get the usual room in steps, but not its last
 //!    quarter.
-//! 4. The copy of a small job is much larger than the job. So the results behind a backlog of such
-//!    jobs can be freed only by a [rotation](Rotation). Outcomes leave its room, if the backlog
-//!    has.
+//! 4. The results behind a backlog can be freed only by a [rotation](Rotation), and the copy of a
+//!    small job is much larger than the job. Outcomes leave its room, if the backlog has.
+//!
+//! A new job is refused unless all unfinished jobs could then still move, with room for outcomes
+//! beside them. So only another program, or another group, can take that room.
 //!
 //! The ballast keeps the room for one file from other programs.
 
@@ -26,6 +28,12 @@ use crate::types::status::Status;
 const LEAST_FILES: u64 = 3;
 /// The ballast of such a log has half its size, and changes in these steps.
 const BALLAST_STEP: u64 = 1 << 20;
+/// By about so much the first move of a job fills the disk.
+const MOVE_GROWTH_BYTES: u64 = 220;
+/// About so much of the job table belongs to a job that has moved or was retried.
+const TABLE_BYTES: u64 = 80;
+/// With the growth of its move, the smallest job takes less than this many times its record.
+const SPACE_PER_RECORD: u64 = 8;
 
 /// The room that retention needs to move the unfinished jobs.
 #[derive(Debug, Clone, Copy, Default)]
@@ -35,7 +43,11 @@ pub struct Need {
     pub spans_files: bool,
     /// Whether the move is known to free space, at the latest when the results have expired.
     pub frees_space: bool,
-    /// Absent if the copies of all jobs are hardly larger than these.
+    /// The room to move all that is needed, also the results.
+    pub all_bytes: u64,
+    /// The number of jobs that would then move.
+    pub jobs: u64,
+    /// Absent if there are few unfinished jobs.
     pub rotation: Option<Rotation>,
 }
 
@@ -74,6 +86,8 @@ struct Grant {
 #[derive(Debug, Default)]
 pub(super) struct RetentionRoom {
     need: Need,
+    /// The number of appended messages when the need was found.
+    seen_messages: u64,
     /// Whether the room is too small for the move, and so of more use to the outcomes.
     is_out_of_reach: bool,
     grant: Option<Grant>,
@@ -81,33 +95,31 @@ pub(super) struct RetentionRoom {
     for_rotation: u64,
     /// Whether the backlog has not left that room, or it would gain nothing.
     has_given_up_rotation: bool,
-    /// The room with which an outcome was refused since the last pass of retention.
-    refused_with: Option<u64>,
+    /// The size of the last outcome that was refused since the last pass of retention.
+    refused_bytes: Option<u64>,
 }
 
 impl RetentionRoom {
     /// Decides how much of the room stays for a rotation.
     fn plan_rotation(&mut self, room: u64, file_bytes: u64) {
-        // That pass may have freed what the outcome needs.
-        let has_refused = self.refused_with.take().is_some_and(|then| room < then + file_bytes / 8);
+        let refused_bytes = self.refused_bytes.take();
         let Some(Rotation { bytes, gained_bytes }) = self.need.rotation else {
             self.has_given_up_rotation = false;
             self.for_rotation = 0;
             return;
         };
         // For other files, and for the outcomes that come before the next pass.
-        let margin = bytes / 8 + file_bytes;
-        // A backlog that shrinks must not hold back its outcomes as soon as it could just rotate.
-        let least = if self.has_given_up_rotation { bytes + margin + file_bytes } else { bytes };
-        let gives_up = room < least || has_refused && gained_bytes == 0;
+        let margin = bytes / 8 + file_bytes + self.need.jobs * TABLE_BYTES;
+        let kept = bytes + margin.min((room + gained_bytes).saturating_sub(bytes) / 2);
+        let is_in_the_way =
+            self.has_given_up_rotation || refused_bytes.is_some_and(|it| room < kept + it);
+        let gives_up = room < bytes || gained_bytes == 0 && is_in_the_way;
         if gives_up && !self.has_given_up_rotation {
             let what = "no room is kept to move all unfinished jobs";
             tracing::debug!(room, bytes, gained_bytes, "{what}");
         }
         self.has_given_up_rotation = gives_up;
-        let spare = (room + gained_bytes).saturating_sub(bytes);
-        self.for_rotation =
-            if self.has_given_up_rotation { 0 } else { bytes + margin.min(spare / 2) };
+        self.for_rotation = if gives_up { 0 } else { kept };
     }
 }
 
@@ -123,8 +135,8 @@ struct Division {
     floor: u64,
     /// No outcome ends with less room.
     needed: u64,
-    /// The same without a rotation. No new job ends with less room, if that would free space.
-    for_move: u64,
+    /// No new job ends with less room.
+    for_backlog: u64,
 }
 
 impl SpaceAccount {
@@ -229,7 +241,22 @@ impl SpaceAccount {
             }
         };
         let needed = for_move.max(for_rotation);
-        Some(Division { space, room, tight, floor: floor.max(needed), needed, for_move })
+        let for_backlog = if usual == 0 { 0 } else { self.room_for_backlog(state, room) };
+        Some(Division { space, room, tight, floor: floor.max(needed), needed, for_backlog })
+    }
+
+    /// The room with which all jobs can finish. Each message that retention has not looked at yet
+    /// counts as an unfinished job.
+    fn room_for_backlog(&self, state: &RetentionRoom, room: u64) -> u64 {
+        let Need { all_bytes, jobs, .. } = state.need;
+        let unseen = self.metrics.messages().saturating_sub(state.seen_messages);
+        let bytes = all_bytes + jobs * TABLE_BYTES + unseen * (MOVE_GROWTH_BYTES + TABLE_BYTES);
+        // Outcomes must fill the newest file, because only then can its space be freed. On a disk
+        // for few files, that must not keep new jobs from filling it.
+        let file_bytes = self.log.file_size_bytes();
+        let beside_newest = (self.log_bytes() + room).saturating_sub(file_bytes);
+        let for_outcomes = (file_bytes + self.copy_bytes() / 2).min(beside_newest / 2);
+        if bytes == 0 { 0 } else { bytes + bytes / 4 + for_outcomes }
     }
 
     /// Lets appends use half of what they may without a look at the disk. Other files grow, too.
@@ -241,10 +268,12 @@ impl SpaceAccount {
                 let below_refusal = usage.room_below(self.thresholds.refusal).unwrap_or(0);
                 log_end + below_refusal.midpoint(usage.available_bytes)
             }),
-            Some(Division { space: LogSpace { usage, log_end, .. }, room, floor, .. }) => {
+            Some(Division { space, room, floor, for_backlog, .. }) => {
+                let LogSpace { usage, log_end, .. } = space;
                 let below_refusal = usage.room_below(self.thresholds.refusal).unwrap_or(0);
                 let for_new = below_refusal.max(usage.available_bytes.saturating_sub(AMPLE_BYTES));
-                log_end + for_new.min(room.saturating_sub(floor)) / 2
+                let for_jobs = room.saturating_sub(for_backlog) / SPACE_PER_RECORD;
+                log_end + (for_new.min(room.saturating_sub(floor)) / 2).min(for_jobs)
             }
         };
         self.unchecked_end.store(end, Ordering::Relaxed);
@@ -260,8 +289,11 @@ impl SpaceAccount {
         find: impl FnOnce(u64) -> Result<Need>,
     ) -> Result<()> {
         let room = self.divide(&mut self.room.lock()).map(|it| it.room);
-        let need = room.filter(|room| *room < AMPLE_BYTES).map(find).transpose()?;
+        let ample = AMPLE_BYTES + SPACE_PER_RECORD * self.log_bytes();
+        let messages = self.metrics.messages();
+        let need = room.filter(|room| *room < ample).map(find).transpose()?;
         let mut state = self.room.lock();
+        state.seen_messages = messages;
         state.need = need.unwrap_or_default();
         state.is_out_of_reach = room.is_some_and(|room| room + coming_bytes < state.need.bytes);
         state.plan_rotation(room.map_or(0, |room| room + held_bytes), self.copy_bytes());
@@ -277,23 +309,27 @@ impl SpaceAccount {
             bytes: room,
             max_bytes: space.free_bytes + self.ballast().bytes(),
             is_tight: room < tight,
-            wants_rotation: state.refused_with.is_some() && state.for_rotation > 0,
+            wants_rotation: state.refused_bytes.is_some() && state.for_rotation > 0,
         })
     }
 
-    /// Whether another file of the store can grow by so much, and leave the room of a rotation.
-    pub fn fits_beside_rotation(&self, bytes: u64) -> bool {
+    /// Whether another file of the store can grow by so much, and leave the room that retention
+    /// has found to need.
+    pub fn fits_beside_moves(&self, bytes: u64) -> bool {
         let mut state = self.room.lock();
-        let kept = state.for_rotation;
-        kept == 0 || self.divide(&mut state).is_none_or(|it| it.room >= kept + bytes)
+        if !self.keeps_room.load(Ordering::Relaxed) {
+            // A store that is being opened does not know that room yet.
+            let is_small = |space: LogSpace| bytes <= space.free_bytes / PARTS_OF_DISK;
+            return !self.keeps_jobs || self.log_space().is_none_or(is_small);
+        }
+        let fits = |it: Division| it.needed == 0 || it.room >= it.needed + bytes;
+        state.need.all_bytes == 0 || self.divide(&mut state).is_none_or(fits)
     }
 
     /// Gives outcomes the next step of the room, because retention can free nothing now.
     pub fn grant_step(&self) {
         let mut state = self.room.lock();
-        // No step takes the room of a rotation.
-        let has_rotation = state.for_rotation > 0;
-        let division = self.divide(&mut state).filter(|it| it.room < it.tight && !has_rotation);
+        let division = self.divide(&mut state).filter(|it| it.room < it.tight);
         state.grant = division.map(|Division { room, floor, .. }| Grant {
             step_floor: room.saturating_sub(self.step_bytes()),
             last_floor: state.grant.map_or(room.min(floor) / 4, |first| first.last_floor),
@@ -329,9 +365,11 @@ impl SpaceAccount {
             return Ok(());
         }
         let mut state = self.room.lock();
-        if let Some(division) = self.divide(&mut state).filter(|it| !fits(*it)) {
-            state.refused_with = Some(division.room);
-            return Err(self.refuse(Status::DiskFull));
+        if self.divide(&mut state).is_some_and(|it| !fits(it)) {
+            state.refused_bytes = Some(bytes);
+            self.cleaner.wakeup();
+            let what = "no space is left on the disk, except what retention needs to free more";
+            return Err(Error::new(Status::DiskFull, what).at_path(&self.store_path));
         }
         if !self.is_refusing() {
             self.plan_next_check(&mut state);
@@ -339,23 +377,20 @@ impl SpaceAccount {
         Ok(())
     }
 
-    /// A backlog may fill the disk up to its threshold, unless a move would free space.
-    pub(super) fn check_new_job(&self, bytes: u64) -> Result<()> {
+    /// Fails if the store could not finish its jobs with so many more, of so many bytes together.
+    pub(super) fn check_new_jobs(&self, count: u64, bytes: u64) -> Result<()> {
         let mut state = self.room.lock();
-        if self.divide(&mut state).is_none_or(|it| it.room.saturating_sub(bytes) >= it.for_move) {
+        let Some(Division { room, for_backlog, .. }) = self.divide(&mut state) else {
+            return Ok(());
+        };
+        // Retention finds out how many of the latest jobs are finished.
+        self.cleaner.wakeup();
+        let more = bytes + count * (MOVE_GROWTH_BYTES + TABLE_BYTES);
+        if for_backlog == 0 || room >= for_backlog + more {
             return Ok(());
         }
-        if state.need.frees_space && state.need.bytes > 0 {
-            return Err(self.refuse(Status::DiskUsageHigh));
-        }
-        state.need = Need::default();
-        self.cleaner.wakeup();
-        Ok(())
-    }
-
-    fn refuse(&self, status: Status) -> Error {
-        self.cleaner.wakeup();
-        let what = "no space is left on the disk, except what retention needs to free more";
-        Error::new(status, what).at_path(&self.store_path)
+        let what = "the disk has no room to finish more jobs";
+        let error = Error::new(Status::DiskUsageHigh, what).at_path(&self.store_path);
+        Err(error.advise("let workers finish jobs, delete some, or free space"))
     }
 }
