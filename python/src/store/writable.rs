@@ -69,8 +69,7 @@ impl Store {
         let readable = ReadableStore::new(Arc::clone(&engine) as _);
         let ending = Arc::default();
         let syncs_tasks = !names_flush_mode && !cairnlog::Store::is_cluster(engine.path());
-        let store =
-            Self { engine, futures, future_sink, shared_by, given_up, ending, syncs_tasks };
+        let store = Self { engine, futures, future_sink, shared_by, given_up, ending, syncs_tasks };
         Py::new(py, PyClassInitializer::from(readable).add_subclass(store))
     }
 }

@@ -255,8 +255,8 @@ options! {
     /// is 1 MiB. A queue file has room for 30,000 messages or batches, and an index file has 25,000
     /// slots and 100,000 entries.
     ///
-    /// Consumers get other defaults for `competing`, `max_per_poll`, `prefetch` and
-    /// `max_crashes`, unless their mode is `broadcasting`.
+    /// Consumers get other defaults for `competing`, `max_per_poll` and `prefetch`, unless their
+    /// mode is `broadcasting`.
     ///
     /// A store with the preset keeps its settings, also when it is not shared. If an existing store
     /// gets the preset, its files keep their sizes. To remove the preset while other processes have
