@@ -271,8 +271,9 @@ enum cairn_status
     // A queue file or an index file cannot be written, so consumers do not get new messages. The
     // error has the cause. The store tries again every second.
     CAIRN_STATUS_DISPATCH_BLOCKED = 110,
-    // The disk is fuller than `disk_space_warning_ratio`, or the log has reached its limit and
-    // `when_full` is `refuse`. The store refuses appends until there is room.
+    // The disk is fuller than `disk_space_warning_ratio`, has no room to finish more jobs, or the
+    // log has reached its limit and `when_full` is `refuse`. The store refuses appends until there
+    // is room.
     CAIRN_STATUS_DISK_USAGE_HIGH = 111,
     // The message is in the log, but too few slaves had it within `replica_timeout_ms`. The error
     // has its position. Do not append it again.
@@ -2858,14 +2859,14 @@ cairn_status cairn_consumer_options_set_max_per_second(struct cairn_consumer_opt
                                                        size_t messages);
 
 // Sets the visibility timeout: how long a message can stay unacknowledged, in milliseconds. Then
-// the group redelivers it. For a push consumer, this counts as a failed attempt. 0 means no limit;
-// default 900000 (15 minutes).
+// the group redelivers it. For a push consumer, this counts as a failed attempt. 0 means no limit.
+// By default it is 15 minutes, and spares the messages of a running listener and of the last poll.
 CAIRN_MUST_CHECK
 cairn_status cairn_consumer_options_set_consume_timeout_ms(struct cairn_consumer_options *options,
                                                            uint64_t timeout_ms);
 
 // Sets how many retries a failed message gets before it goes to the dead-letter topic `%DLQ%`
-// followed by the group's name. At least 0; default 16. -1 means 16, and with
+// followed by the group's name. The default -1 means 16, and with
 // `CAIRN_CONSUME_ORDER_ORDERLY` no limit.
 CAIRN_MUST_CHECK
 cairn_status cairn_consumer_options_set_max_reconsume_times(struct cairn_consumer_options *options,

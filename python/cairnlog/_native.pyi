@@ -620,14 +620,15 @@ class Consumer:
     A delivered message is unacknowledged until you call `acknowledge` or `retry_later` for
     it. The consumer never acknowledges a message by itself. An unacknowledged message is
     redelivered if the consumer closes, or if its visibility timeout (`consume_timeout_ms`)
-    expires.
+    expires. By default, that happens only after the next poll.
 
     Iterating yields one message at a time and waits for the next one. It stops if no message
     arrives within the `timeout` of `Store.consumer`, or after `interrupt`.
 
     For `max_crashes`, it counts as a crash of the unacknowledged messages if an error ends
     the `with` block of the consumer or its store, or the program. So does SIGTERM without a
-    handler. Ctrl-C, `sys.exit`, `close` and the last line of the program do not count.
+    handler. Ctrl-C, `sys.exit`, `close` and the last line of the program have a limit that is
+    5 times as large.
 
     >>> with cairnlog.Store.open(directory) as store:
     ...     placed = store.append("orders", b"20 pears")
@@ -3023,17 +3024,17 @@ class Store(ReadableStore):
               no limit; at least 1 in 1 ms to 100 years; default none
           consume_timeout_ms: The visibility timeout: after it, an unacknowledged message is
               redelivered, and an inactive consumer loses its queues. For a listener this is a
-              failed attempt; `orderly` listeners are exempt. 0 means no limit; default 900000
-              ms
+              failed attempt; `orderly` listeners are exempt. 0 means no limit. Unless you
+              name it, a job that is being worked on keeps its lease; default 900000 ms
           auto_extend: Extends the visibility timeout of the consumer's messages for as long
               as its process runs; default False
           max_crashes: After how many crashes or timeouts a message becomes a dead letter.
               Both the death of the process that has it and the end of its visibility timeout
-              count. 0 means no limit. The preset `jobs` chooses 5; 0, or 2 to 10000; default
-              0
+              count. 0 means no limit. An `orderly` or broadcasting consumer has a limit only
+              if you name one; 0, or 2 to 10000; default 5
           max_reconsume_times: How many retries a message gets before it goes to the
               dead-letter topic, `%DLQ%` followed by the group's name. -1 means 16, and with
-              `orderly` no limit; -1 or more; default 16
+              `orderly` no limit; -1 or more; default -1
           retry_delays: The backoff: one delay for each retry, at most 100 years. The last one
               also counts for all later retries. An `orderly` queue pauses that long. Without
               any, RocketMQ's delays apply (10 seconds to 2 hours), or `suspend_queue_ms`;
@@ -3076,9 +3077,10 @@ class Store(ReadableStore):
           interrupt_on_timeout: cancel a coroutine that outlasts its visibility timeout, and
               raise TimeoutError in a function as soon as it runs Python code; default False
 
-        The other arguments are those of `Store.consumer`. If a call takes longer than the
-        visibility timeout (`consume_timeout_ms`), its messages count as failed. With
-        `order="orderly"` it can take as long as it needs.
+        The other arguments are those of `Store.consumer`. A call can take as long as it
+        needs, unless you name `consume_timeout_ms`, `auto_extend=False` or
+        `interrupt_on_timeout`, or call `extend`. Then the messages of a call that outlasts
+        its visibility timeout count as failed, except with `order="orderly"`.
 
         Such a late call keeps its thread, unless `interrupt_on_timeout` ends it, and a
         warning names its job. An idle thread gets the retry, which can overlap the late call.
@@ -3093,7 +3095,8 @@ class Store(ReadableStore):
         `Exception` give the messages back if the listener, its store or the program is
         stopping. At other times they are failed attempts, too.
 
-        Keep the returned object. The subscription ends when you close or drop it.
+        The listener runs until it or its store is closed. You need not keep the returned
+        object.
         """
     @overload
     def subscribe(

@@ -79,8 +79,9 @@ class Status(IntEnum):
     """A queue file or an index file cannot be written, so consumers do not get new messages. The
     error has the cause. The store tries again every second."""
     DISK_USAGE_HIGH = 111
-    """The disk is fuller than ``disk_space_warning_ratio``, or the log has reached its limit and
-    ``when_full`` is ``refuse``. The store refuses appends until there is room."""
+    """The disk is fuller than ``disk_space_warning_ratio``, has no room to finish more jobs, or the
+    log has reached its limit and ``when_full`` is ``refuse``. The store refuses appends until there
+    is room."""
     REPLICA_TIMEOUT = 112
     """The message is in the log, but too few slaves had it within ``replica_timeout_ms``. The error
     has its position. Do not append it again."""

@@ -363,7 +363,8 @@ public final class ConsumerOptions {
     /**
      * The visibility timeout: after it, an unacknowledged message is redelivered, and an inactive
      * consumer loses its queues. For a listener this is a failed attempt; {@code orderly} listeners
-     * are exempt. 0 means no limit. Default 900000 ms.
+     * are exempt. 0 means no limit. Unless you name it, a job that is being worked on keeps its
+     * lease. Default 900000 ms.
      */
     public Builder consumeTimeoutMs(long value) {
       return set("consume_timeout_ms", value);
@@ -379,8 +380,9 @@ public final class ConsumerOptions {
 
     /**
      * After how many crashes or timeouts a message becomes a dead letter. Both the death of the
-     * process that has it and the end of its visibility timeout count. 0 means no limit. The preset
-     * {@code jobs} chooses 5. 0, or 2 to 10000; default 0.
+     * process that has it and the end of its visibility timeout count. 0 means no limit. An {@code
+     * orderly} or broadcasting consumer has a limit only if you name one. 0, or 2 to 10000; default
+     * 5.
      */
     public Builder maxCrashes(int value) {
       return set("max_crashes", value);
@@ -389,7 +391,7 @@ public final class ConsumerOptions {
     /**
      * How many retries a message gets before it goes to the dead-letter topic, {@code %DLQ%}
      * followed by the group's name. -1 means 16, and with {@code orderly} no limit. -1 or more;
-     * default 16.
+     * default -1.
      */
     public Builder maxReconsumeTimes(int value) {
       return set("max_reconsume_times", value);

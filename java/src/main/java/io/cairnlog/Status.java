@@ -92,8 +92,9 @@ public enum Status {
    */
   DISPATCH_BLOCKED(110),
   /**
-   * The disk is fuller than {@code disk_space_warning_ratio}, or the log has reached its limit and
-   * {@code when_full} is {@code refuse}. The store refuses appends until there is room.
+   * The disk is fuller than {@code disk_space_warning_ratio}, has no room to finish more jobs, or
+   * the log has reached its limit and {@code when_full} is {@code refuse}. The store refuses
+   * appends until there is room.
    */
   DISK_USAGE_HIGH(111),
   /**
