@@ -112,7 +112,7 @@ for call in lambda: store.append_batch("t", batch), lambda: cairnlog.encode_batc
 @pytest.mark.parametrize("shared", [False, True])
 def test_a_huge_batch_is_refused_before_it_is_encoded(tmp_path, shared):
     done = run_program(HUGE_BATCH, tmp_path / "store", shared)
-    assert done.stdout.split() == ["BATCH_ILLEGAL", "OUT_OF_MEMORY"], done.stderr
+    assert done.stdout.split() == ["BATCH_ILLEGAL", "BODY_TOO_LARGE"], done.stderr
 
 
 def test_a_refusal_names_the_option_of_its_limit(open_store):
