@@ -113,10 +113,30 @@ def test_a_worker_knows_the_revokes_from_before_its_start(app, worker, pool):
 
 def test_a_revoke_outlasts_the_eta_of_its_task(app):
     app.tasks["write"].apply_async(["late"], countdown=7 * 86_400).revoke()
-    (task,), (revoke,) = (
+    (task,), records = (
         store_of(app).delays(it).first for it in ("celery-celery", "celery_revokes")
     )
-    assert revoke.deliver_at_ms > task.deliver_at_ms + 3_600_000
+    assert min(it.deliver_at_ms for it in records) > task.deliver_at_ms + 3_600_000
+
+
+def test_a_revoke_outlasts_the_backlog_of_its_task(app, worker, monkeypatch):
+    monkeypatch.setattr("celery.worker.state.REVOKE_EXPIRES", 1)
+    monkeypatch.setenv("CELERY_WORKER_REVOKE_EXPIRES", "1")
+    write = app.tasks["write"]
+    revoked = [write.delay("by id"), write.s("by stamp").stamp(order="7").delay()]
+    app.control.revoke([*map(str, range(1000)), revoked[0].id])
+    app.control.revoke_by_stamped_headers({"order": ["7", "8"]})
+    expiry = time.time() + 2
+    until(lambda: time.time() > expiry)
+    later = [
+        write.apply_async(["same id"], task_id="0"),
+        write.s("same stamp").stamp(order="8").delay(),
+    ]
+    until(lambda: time.time() > expiry + 2)
+    worker("--pool=solo")
+    until(lambda: all(result.ready() for result in revoked + later))
+    assert [result.state for result in revoked] == ["REVOKED"] * 2
+    assert sorted(notes()) == ["same id", "same stamp"]
 
 
 @pytest.mark.parametrize("victim", ["all", "parent", "child"])

@@ -2,12 +2,17 @@
 
 A sender stores a revoke before it broadcasts it, and a worker reads them after it has subscribed.
 So a worker misses none. Each is a scheduled job, which expires when it is due.
+
+A task can wait for longer than Celery's revokes last. So further records stay for 30 days. Their
+keys stand for the ids and stamps, and a worker looks them up only for such an old task.
 """
 
 from __future__ import annotations
 
+import hashlib
 import os
 import time
+from functools import partial
 from typing import Any
 
 from celery.worker import state
@@ -18,12 +23,14 @@ from kombu.utils.json import dumps, loads
 
 from celery import signals
 
-from .._native import Message, Store
+from .._native import Message, MessageView, Store
 from .._tasks import FINISHES, escape, is_cluster
 from . import _worker
 
 _TOPIC = "celery_revokes"
 _MAX_RECORDS = 2**31 - 1
+_BACKLOG_SECONDS = 30 * 86_400
+_KEYS_PER_RECORD = 100
 _exchanges: dict[int, str] = {}
 """The exchange of a worker's commands, by the id of its main process."""
 
@@ -31,15 +38,20 @@ _exchanges: dict[int, str] = {}
 def keep(store: Store, exchange: str, command: Command) -> None:
     """Stores a command of remote control, if it is a revoke."""
     ids, stamps = _revoked_by(command)
-    if not ids and not stamps:
+    if not (ids or stamps) or state.REVOKE_EXPIRES <= 0:
         return
     # Celery counts from the revoke, although a task can have a later ETA.
     seconds = _worker.persistently(lambda: _seconds_until_due(store, ids)) + state.REVOKE_EXPIRES
-    body = dumps({"ids": ids, "stamps": stamps})
-    keys = [escape(exchange)]
-    _worker.append(
-        store, Message(_TOPIC, body, keys=keys, properties=FINISHES, delay=seconds, expires=1)
-    )
+    _append(store, {"ids": ids, "stamps": stamps}, [escape(exchange)], seconds)
+    keys, sent_before = _keys_of(exchange, ids, stamps), time.time() + state.REVOKE_EXPIRES
+    for start in range(0, len(keys), _KEYS_PER_RECORD):
+        some = keys[start : start + _KEYS_PER_RECORD]
+        _append(store, {"sent_before": sent_before}, some, seconds + _BACKLOG_SECONDS)
+
+
+def _append(store: Store, body: dict[str, Any], keys: list[str], seconds: float) -> None:
+    record = Message(_TOPIC, dumps(body), keys=keys, properties=FINISHES, delay=seconds, expires=1)
+    _worker.append(store, record)
 
 
 def learn(store: Store) -> None:
@@ -55,6 +67,24 @@ def learn(store: Store) -> None:
         for header, stamps in revoked["stamps"].items():
             known = maybe_list(state.revoked_stamps.get(header) or [])
             state.revoked_stamps[header] = [*known, *(it for it in stamps if it not in known)]
+
+
+def learn_for(store: Store, task: MessageView, headers: dict[str, Any]) -> None:
+    """Gives the worker of this process the revoke of a task that is too old for `learn`."""
+    exchange, sent_at = _exchanges.get(os.getpid()), task.born_timestamp_ms / 1000
+    if exchange is None or time.time() < sent_at + state.REVOKE_EXPIRES or is_cluster(store.path):
+        return
+    stamps = headers.get("stamps")
+    for key in _keys_of(exchange, [headers["id"]], stamps if isinstance(stamps, dict) else {}):
+        listed = _worker.persistently(partial(store.delays, _TOPIC, key=key, limit=_MAX_RECORDS))
+        if any(sent_at < loads(it.message.content())["sent_before"] for it in listed.first):
+            state.revoked.add(headers["id"])
+
+
+def _keys_of(exchange: str, ids: list[Any], stamps: dict[str, Any]) -> list[str]:
+    names = [[exchange, str(id)] for id in ids]
+    names += ([exchange, name, it] for name in stamps for it in maybe_list(stamps[name]) or ())
+    return [hashlib.sha256(dumps(name).encode()).hexdigest() for name in names]
 
 
 def _revoked_by(command: Command) -> tuple[list[Any], dict[str, list[Any]]]:

@@ -294,6 +294,8 @@ class Channel(virtual.Channel):
                 persistently(partial(delivery.give_up, f"no message of Celery: {error!r}"))
                 continue
             self._deliveries[payload["properties"]["delivery_tag"]] = delivery
+            if isinstance(headers := payload.get("headers"), dict) and headers.get("id"):
+                _revokes.learn_for(self.store, delivery.message, headers)
             return payload
         raise Empty
 
@@ -404,7 +406,8 @@ class Transport(virtual.Transport):
       scheduled`` does not list it, and ``purge`` removes it.
     * A revoke that was sent before a task arrives before it. The store keeps it for workers that
       start later, for 3 hours or ``CELERY_WORKER_REVOKE_EXPIRES``. For a task with an ETA that is
-      revoked by its id, that time begins when the task leaves the store.
+      revoked by its id, that time begins when the task leaves the store. A task that was sent
+      before or in the 3 hours stays revoked while it waits, for 30 more days.
     * A task that is rejected without ``requeue`` becomes a dead letter. So does one whose worker's
       main process has died ``max_crashes`` times with it, and its result then stays as it was. A
       task that was only prefetched is not blamed.
