@@ -13,7 +13,7 @@ from decimal import Decimal
 from http import HTTPStatus
 from ipaddress import IPv4Address
 from pathlib import Path
-from typing import Annotated, Any, Literal, NamedTuple
+from typing import Annotated, Any, Literal, NamedTuple, NotRequired
 from uuid import UUID, uuid4
 
 import dateutil.tz
@@ -52,6 +52,10 @@ class Row(dict):
     def __init__(self, table, **columns):
         super().__init__(columns)
         self.table = table
+
+
+class Dotted(dict):
+    __getattr__ = dict.__getitem__
 
 
 class Patch(pydantic.BaseModel, extra="allow"):
@@ -130,6 +134,7 @@ CONVERTED = {
     tuple[Any, ...]: [((1,), {2}, date.min, Decimal(1), {"a": (REPEATED,)})],
     Patch: [
         *(Patch(), Patch(name=None), Patch(share=1.0, hidden=0), Patch(more=(1,))),
+        having(Patch(), _note=Color.BLUE),
         having(Patch(), _note={1: [REPEATED, b"\xff", None], "a": {Decimal("1.0")}}),
     ],
     Order: [Order(1), having(Order(1), lines=[1.0], seen=date.max)],
@@ -322,6 +327,74 @@ def test_what_cannot_be_carried_is_refused_only_as_an_argument(tasks, annotation
     job = tasks.task(make).enqueue()
     assert tasks.drain().errors == []
     assert job.result(0) == (having(value, _note=None) if annotation is Patch else value)
+
+
+class Public(TypedDict):
+    name: str
+
+
+class WithRole(Public):
+    role: NotRequired[Annotated[str, pydantic.Field(default="user")]]
+
+
+USER = {"name": "ada", "password": "secret"}
+
+
+@pytest.mark.parametrize(
+    ("annotation", "value", "stored"),
+    [
+        (WithRole, USER, b'{"name":"ada","role":"user"}'),
+        (Public, having(Row("users", **USER), loaded=USER), b'{"name":"ada"}'),
+        (tuple[WithRole, ...], (USER,), b'[{"name":"ada","role":"user"}]'),
+    ],
+    ids=["default", "attribute", "tuple"],
+)
+def test_a_key_that_the_annotation_lacks_is_not_stored(tasks, annotation, value, stored):
+    def make() -> annotation:
+        return value
+
+    job = tasks.task(make).enqueue()
+    assert tasks.drain().errors == []
+    assert tasks.store.result("tasks", job.id) == stored
+    with pytest.raises(TypeError, match="which has no key 'password'"):
+        echo_of(tasks, annotation, []).enqueue(value)
+
+
+def test_a_dict_whose_keys_are_attributes_arrives(tasks):
+    @tasks.task
+    def name_of(user: dict) -> str:
+        return user.name
+
+    job = name_of.enqueue(Dotted(name="ada"))
+    assert (tasks.drain().errors, job.result(0)) == ([], "ada")
+
+
+@dataclasses.dataclass
+class Machine:
+    start: int
+
+    def __post_init__(self):
+        self.counts = defaultdict(lambda: self.start)
+        self.actions = {"count": self.count, "clear": self.counts.clear}
+        self.on_error = lambda: "retry"
+
+    def count(self):
+        return self.counts["runs"]
+
+
+def test_a_record_makes_its_own_functions(tasks):
+    @tasks.task
+    def run(machine: Machine) -> int:
+        return machine.actions["count"]()
+
+    job = run.enqueue(Machine(7))
+    assert (tasks.drain().errors, job.result(0)) == ([], 7)
+    with pytest.raises(TypeError, match="cannot carry <function"):
+        run.enqueue(having(Machine(7), on_error=lambda: "give up"))
+    machine = Machine(7)
+    machine.actions["count"] = Machine(8).count
+    with pytest.raises(TypeError, match="cannot carry"):
+        run.enqueue(machine)
 
 
 def test_an_excluded_field_is_not_stored(tasks):

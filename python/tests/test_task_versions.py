@@ -97,6 +97,21 @@ def test_a_field_can_be_removed_while_jobs_wait(tasks, store, later):
     assert (newer.drain().errors, job.result(0)) == ([], 1)
 
 
+def test_a_renamed_field_is_known_beside_a_removed_one(tasks, store):
+    class Renamed(RenamedRefund):
+        earlier: RefundModel
+
+    @tasks.task(max_retries=0)
+    def refund(refund: Renamed) -> int:
+        return refund.amount
+
+    given = {"order": 1, "cents": 5, "earlier": {"order": 1, "removed": 0}}
+    job = refund.handle(store.append("refund", {"refund": given}).id)
+    store.append("refund", {"refund": {**given, "reason": "late"}})
+    (error,) = tasks.drain().errors
+    assert "knows no field 'reason'" in str(error) and job.result(0) == 5
+
+
 def test_a_field_that_a_serializer_adds_is_known(tasks):
     tagged = pydantic.PlainSerializer(lambda it: {"order": it.order, "kind": "refund"})
 

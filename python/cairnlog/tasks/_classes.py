@@ -40,9 +40,14 @@ def base_of(kind: Any) -> Any:
 
 
 def is_record(value: Any) -> bool:
-    kind = type(value)
+    kind: Any = type(value)
+    return _is_record_class(kind)
+
+
+@lru_cache(_CACHED_CLASSES)
+def _is_record_class(kind: Any) -> bool:
     has_fields = hasattr(kind, "__dataclass_fields__") or hasattr(kind, "__pydantic_fields_set__")
-    return has_fields and not isinstance(value, Enum)
+    return has_fields and not issubclass(kind, Enum)
 
 
 def has_attributes(value: Any) -> bool:
@@ -58,10 +63,15 @@ def attributes_of(value: Any) -> dict[str, Any]:
     attributes = {
         **getattr(value, "__dict__", {}),
         **{name: getattr(value, name) for name in slots if hasattr(value, name)},
-        **(getattr(value, "__pydantic_extra__", None) or {}),
-        **(getattr(value, "__pydantic_private__", None) or {}),
+        **of_model(value, "__pydantic_extra__"),
+        **of_model(value, "__pydantic_private__"),
     }
     return {name: it for name, it in attributes.items() if name not in cached}
+
+
+def of_model(value: Any, name: str) -> Any:
+    """An attribute of pydantic, or an empty dict. A `__getattr__` of another class is not run."""
+    return (is_record(value) and getattr(value, name, None)) or {}
 
 
 def field_names(record: Any) -> set[str]:
@@ -72,9 +82,9 @@ def field_names(record: Any) -> set[str]:
 
 def set_attribute(value: Any, name: str, new: Any) -> None:
     """Runs no validator, and also works for a frozen value."""
-    if name in getattr(value, "__private_attributes__", ()):
+    if name in of_model(value, "__private_attributes__"):
         value.__pydantic_private__[name] = new
-    elif name in (getattr(value, "__pydantic_extra__", None) or ()):
+    elif name in of_model(value, "__pydantic_extra__"):
         value.__pydantic_extra__[name] = new
     else:
         object.__setattr__(value, name, new)
@@ -106,10 +116,12 @@ def instance_of(kind: Any, value: Any) -> Any:
         made = base.__new__(kind)
         (base.extend if base in (list, deque) else base.update)(made, value)
         return made
+    if not _shares_new(kind, base):
+        return kind(value)
     if base in _TIMES:
         # The only form that all four have, and that keeps `fold`.
         return base.__new__(kind, *base.__reduce_ex__(value, 4)[1])
-    return base.__new__(kind, value) if _shares_new(kind, base) else kind(value)
+    return base.__new__(kind, value)
 
 
 def _shares_new(kind: type, base: type) -> bool:
@@ -132,7 +144,8 @@ class Classes:
         self._converter_for = converter_for
 
     def find(self, name: str) -> type | None:
-        """A class of the annotation, also if it has moved to another module, or of a library."""
+        """A class of the annotation, also if it has moved to another module, one of a library, or
+        the newest such enum of this process."""
         module, _, own = name.rpartition(":")
         named = [it for it in self._annotated if it.__qualname__ == own]
         if found := next((it for it in named if name_of(it) == name), None):
@@ -140,7 +153,8 @@ class Classes:
         if (module or "builtins") in _LIBRARIES:
             found = getattr(importlib.import_module(module or "builtins"), own, None)
             return found if isinstance(found, type) else None
-        return named[0] if named else None
+        enums = (it for it in _subclasses_of(Enum) if _has_name(it, name, base_of(it)))
+        return named[0] if named else next(enums, None)
 
     def find_subclass(self, name: str, base: type) -> type | None:
         """Also finds one that this process has defined elsewhere, and then the newest."""

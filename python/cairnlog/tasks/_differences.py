@@ -9,7 +9,7 @@ from contextlib import contextmanager, suppress
 from datetime import datetime, time, timedelta, timezone
 from decimal import Decimal
 from enum import Enum
-from types import NoneType
+from types import BuiltinMethodType, FunctionType, MethodType, NoneType
 from typing import Any
 from zoneinfo import ZoneInfo
 
@@ -29,6 +29,7 @@ from ._steps import Restorer, Steps, is_alike, items_of, keys_of, runs_of
 
 _SIMPLE = frozenset([NoneType, bool, int, str, bytes])
 _QUARTERS = [timedelta(days=days) for days in (-273, -182, -91, 91, 182, 273)]
+_FUNCTIONS = (FunctionType, MethodType, BuiltinMethodType)
 _MISSING = object()
 
 
@@ -134,7 +135,10 @@ class Differences:
             # Equal numbers can differ in their sign or their digits.
             shown = base_of(type(given)).__repr__
             return [] if shown(given) == shown(arrived) else None
-        # The constructor of a record makes its own lock or connection.
+        # The constructor of a record makes its own function, lock or connection.
+        if self._is_in_attribute and isinstance(given, _FUNCTIONS):
+            owners = (getattr(it, "__self__", None) for it in (given, arrived))
+            return [] if _is_same_function(given, arrived) and not self.between(*owners) else None
         kind: Any = type(given)
         has_no_value = kind.__eq__ is object.__eq__ and not isinstance(given, Enum)
         return [] if (self._is_in_attribute and has_no_value) or _is_equal(given, arrived) else None
@@ -191,7 +195,8 @@ class Differences:
             steps.append(["maxlen", given.maxlen])
         elif isinstance(given, defaultdict):
             steps += self._of_factory(given.default_factory, arrived.default_factory)
-        elif isinstance(names := getattr(given, "__pydantic_fields_set__", None), set):
+        elif hasattr(type(given), "__pydantic_fields_set__"):
+            names = given.__pydantic_fields_set__
             if unset := arrived.__pydantic_fields_set__ - names:
                 steps.append(["unset", *sorted(unset)])
             if only_given := names - arrived.__pydantic_fields_set__:
@@ -201,7 +206,7 @@ class Differences:
         return steps
 
     def _of_factory(self, given: Any, arrived: Any) -> Steps:
-        if given is arrived:
+        if given is arrived or (self._is_in_attribute and _is_same_function(given, arrived)):
             return []
         if given is None or (
             isinstance(given, type) and self._classes.find(name_of(given)) is given
@@ -279,6 +284,14 @@ def _is_equal(given: Any, arrived: Any) -> bool:
         # An array compares each of its items.
         return bool(answer.all(axis=None) if hasattr(answer, "all") else answer)
     return False
+
+
+def _is_same_function(given: Any, arrived: Any) -> bool:
+    """Apart from its object and the variables that it encloses."""
+    if not isinstance(given, _FUNCTIONS) or type(given) is not type(arrived):
+        return False
+    names = ("__qualname__", "__code__")
+    return all(getattr(given, it, None) == getattr(arrived, it, None) for it in names)
 
 
 def _is_of_class(given: Any, checked: Any) -> bool:

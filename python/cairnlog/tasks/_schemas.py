@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import json
+from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
+from copy import deepcopy
 from datetime import datetime, time
 from enum import Enum
 from functools import cached_property
@@ -16,6 +18,7 @@ Schema = dict[str, Any]
 _QUOTED = "\0quoted\0"
 _RECORDS = ("model-fields", "dataclass-args", "typed-dict")
 _ARRAYS = ("list", "set", "frozenset", "deque", "generator", "tuple")
+_SEQUENCES = (list, tuple, deque)
 _FIELDS = ("model-field", "dataclass-field", "typed-dict-field")
 _WRAPPED = ("schema", "json_schema", "lax_schema")
 _CHILDREN = (
@@ -41,10 +44,12 @@ def classes_in(schema: Any) -> Iterator[type]:
 
 
 class KnownFields:
-    """Compares JSON with the fields of a schema."""
+    """Compares JSON, or the dicts in a given value, with the fields of a schema."""
 
-    def __init__(self, schema: Schema) -> None:
+    def __init__(self, schema: Schema, *, runs_validators: bool = False) -> None:
+        """With `runs_validators`, those that get only the input can rename or drop its fields."""
         self._schema = schema
+        self._runs_validators = runs_validators
         self._definitions = {one["ref"]: one for one in schema.get("definitions", ())}
 
     def unknown_in(self, value: Any) -> list[str]:
@@ -55,7 +60,7 @@ class KnownFields:
         kind = schema.get("type")
         if kind == "literal":
             return value not in [getattr(it, "value", it) for it in schema["expected"]], set()
-        if not isinstance(value, dict | list) or kind == "any":
+        if not isinstance(value, (dict, *_SEQUENCES)) or kind == "any":
             return 0, set()
         if kind == "definition-ref":
             return self._compare(self._definitions[schema["schema_ref"]], value)
@@ -67,6 +72,9 @@ class KnownFields:
         if kind == "model" and "serialization" in schema:
             # Its JSON need not have the names of its fields.
             return 0, set()
+        if self._runs_validators and kind == "function-before":
+            with suppress(Exception):
+                value = schema["function"]["function"](deepcopy(value))
         for name in (*_WRAPPED, "arguments_schema"):
             if isinstance(schema.get(name), dict):
                 return self._compare(schema[name], value, extra)
@@ -75,7 +83,7 @@ class KnownFields:
         if "values_schema" in schema and isinstance(value, dict):
             return _sum([self._compare(schema["values_schema"], it) for it in value.values()])
         items = schema.get("items_schema") or schema.get("arguments_schema") or schema.get("fields")
-        if items and kind not in _RECORDS and isinstance(value, list):
+        if items and kind not in _RECORDS and isinstance(value, _SEQUENCES):
             items = items if isinstance(items, list) else [items]
             return _sum(list(map(self._compare, chain(items, repeat(items[-1])), value)))
         return kind not in ("dict", *_ARRAYS), set()

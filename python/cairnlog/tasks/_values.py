@@ -41,6 +41,8 @@ class Written(NamedTuple):
     """What the annotation has made of the given value."""
     arrived: Any
     """What `from_json` makes of the JSON."""
+    is_filtered: bool = False
+    """Whether the annotation has dropped keys, which no step may store."""
 
 
 class Converter(Protocol):
@@ -76,7 +78,8 @@ def steps_for(value: Any, written: Written, converter: Converter, *, may_lose: b
     differences = Differences(converter.classes)
     try:
         steps = differences.between(written.checked, written.arrived)
-        steps += differences.before_validation(value, written.checked)
+        if not written.is_filtered:
+            steps += differences.before_validation(value, written.checked)
     except Exception as error:
         # The comparison runs methods of the value, and fails for one that contains itself.
         if may_lose:
@@ -248,9 +251,14 @@ class _Pydantic:
             checked = self._adapter.validate_python(value, strict=True)
         except ValueError as error:
             raise self._refusal(value, error) from None
-        dropped = [] if may_drop_keys else self._names_without_field(value)
-        if dropped and not _is_same(value, checked):
+        dropped = self._names_without_field(value)
+        if not dropped or _is_same(value, checked):
+            return self._form_of(checked)
+        if not may_drop_keys:
             raise TypeError(f"must be {self._name}, which has no key {dropped[0]!r}")
+        return self._form_of(checked)._replace(is_filtered=True)
+
+    def _form_of(self, checked: Any) -> Written:
         forms: list[Written] = []
         refusals: list[TypeError] = []
         for form in (self._usual_form, self._extended_form):
@@ -305,6 +313,9 @@ class _Pydantic:
             return names
         with suppress(Exception):
             # A validator can take them, as after a field was renamed.
+            names = KnownFields(self._adapter.core_schema, runs_validators=True).unknown_in(value)
+        with suppress(Exception):
+            # This runs all kinds of validators, but needs pydantic 2.12.
             self._adapter.validate_json(json.dumps(value), extra="forbid")
             return []
         with suppress(Exception):
