@@ -17,6 +17,7 @@ use crate::argument::keyword;
 use crate::blocking::{self, Limit};
 use crate::body::Body;
 use crate::body_size::SizeLimit;
+use crate::diagnostics;
 use crate::errors::{OrRaise, causes, exception, invalid_argument, is_failure, is_stop, traceback};
 use crate::read::{self, FilterArgument};
 use crate::shutdown;
@@ -525,6 +526,7 @@ pub(crate) struct Delivery {
 
 impl Delivery {
     pub(crate) fn new(delivery: cairnlog::Delivery, consumer: &Bound<'_, Consumer>) -> Self {
+        diagnostics::wait_for_warning(consumer.py());
         Self { delivery, consumer: consumer.clone().unbind() }
     }
 

@@ -24,6 +24,8 @@ use crate::threads::begin_logging;
 const MAX_QUEUED_LINES: usize = 4096;
 /// `logging.WARNING`, the default level of a logger.
 const WARNING: i32 = 30;
+/// For so long, a job waits for the warning that it may kill the process.
+const MAX_WAIT_FOR_WARNING: Duration = Duration::from_secs(1);
 
 /// The level of Python's `logging`, the target and the text.
 type Line = (i32, &'static str, String);
@@ -35,6 +37,9 @@ struct Queue {
 
 static QUEUE: Mutex<Queue> = Mutex::new(Queue { lines: VecDeque::new(), stopped: false });
 static ARRIVED: Condvar = Condvar::new();
+/// Whether such a warning is not logged yet. It changes only while the queue is locked.
+static OWES_WARNING: AtomicBool = AtomicBool::new(false);
+static LOGGED: Condvar = Condvar::new();
 static DROPPED: AtomicU64 = AtomicU64::new(0);
 /// Whether this is a forked child that has inherited a shared store, but not the logging thread.
 static LACKS_THREAD: AtomicBool = AtomicBool::new(false);
@@ -77,7 +82,8 @@ impl Subscriber for Forwarder {
         let mut text = Text::default();
         event.record(&mut text);
         let metadata = event.metadata();
-        push((python_level(metadata.level()), metadata.target(), text.finish()));
+        let is_of_crashes = metadata.fields().field("crashes").is_some();
+        push((python_level(metadata.level()), metadata.target(), text.finish()), is_of_crashes);
     }
 
     fn enter(&self, _: &Id) {}
@@ -85,7 +91,7 @@ impl Subscriber for Forwarder {
     fn exit(&self, _: &Id) {}
 }
 
-fn push(line: Line) {
+fn push(line: Line, is_of_crashes: bool) {
     if PRINTS.load(Ordering::Relaxed) {
         let (_, _, text) = line;
         let _ = std::io::stderr().write_all(format!("cairnlog: {text}\n").as_bytes());
@@ -97,8 +103,21 @@ fn push(line: Line) {
         return;
     }
     queue.lines.push_back(line);
+    OWES_WARNING.fetch_or(is_of_crashes, Ordering::Relaxed);
     drop(queue);
     ARRIVED.notify_one();
+}
+
+/// Call this before a job runs. If it kills the process, the warning that names it must be logged.
+#[inline]
+pub(crate) fn wait_for_warning(py: Python<'_>) {
+    if OWES_WARNING.load(Ordering::Relaxed) {
+        py.detach(|| {
+            let is_owed = |_: &mut Queue| OWES_WARNING.load(Ordering::Relaxed);
+            let _queue = LOGGED.wait_timeout_while(lock(), MAX_WAIT_FOR_WARNING, is_owed);
+            OWES_WARNING.store(false, Ordering::Relaxed);
+        });
+    }
 }
 
 /// An event as text: `message (name=value, name=value)`.
@@ -215,6 +234,10 @@ pub(crate) fn next_diagnostics(py: Python<'_>, timeout: f64) -> PyResult<Option<
 /// and is empty.
 fn take(timeout: Duration) -> Option<Vec<Line>> {
     let mut queue = lock();
+    // The caller has logged the lines of its last call.
+    if queue.lines.is_empty() && OWES_WARNING.swap(false, Ordering::Relaxed) {
+        LOGGED.notify_all();
+    }
     if queue.lines.is_empty() && !queue.stopped {
         let waited = ARRIVED.wait_timeout(queue, timeout);
         queue = waited.unwrap_or_else(PoisonError::into_inner).0;

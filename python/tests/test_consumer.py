@@ -5,6 +5,8 @@ from __future__ import annotations
 import asyncio
 import gc
 import logging
+import subprocess
+import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -264,3 +266,26 @@ def test_other_threads_run_during_a_poll(store: Store) -> None:
         polled = waiter.submit(consumer.poll, timeout=NEVER)
         take_turns(lambda: consumer.assigned)
         assert (consumer.assigned, polled.done()) == ([], False)
+
+
+KILLED_BY_ITS_JOB = """
+import logging, os, signal, sys, time, cairnlog
+
+class Slow(logging.StreamHandler):
+    def emit(self, record):
+        time.sleep(0.01)
+        super().emit(record)
+
+logging.basicConfig(handlers=[Slow()])
+store = cairnlog.Store.open(sys.argv[1])
+for job in store.consumer("billing", "orders", order="orderly"):
+    os.kill(os.getpid(), signal.SIGKILL)
+"""
+
+
+def test_the_log_names_a_blocking_message_before_it_kills_its_worker(tmp_path: Path) -> None:
+    with Store.open(tmp_path) as store:
+        poison = store.append("orders", "poison").id
+    command = [sys.executable, "-c", KILLED_BY_ITS_JOB, str(tmp_path)]
+    runs = [subprocess.run(command, capture_output=True, text=True, check=False) for _ in range(4)]
+    assert [poison in run.stderr for run in runs] == [False, False, True, True]

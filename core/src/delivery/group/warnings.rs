@@ -27,3 +27,11 @@ pub(crate) fn warn_of_blocking_job(group: &str, topic: &str, id: &str, attempts:
         tracing::warn!(group, topic, id, attempts, "{what}");
     }
 }
+
+/// A message of an orderly queue is delivered again, after its worker has ended so many times.
+/// Python passes on a line with the field `crashes` before it lets the job run.
+pub(crate) fn warn_of_crashing_job(group: &str, topic: &str, id: &str, crashes: u32) {
+    let what = "a message ends its worker, and blocks its orderly queue until it succeeds, reaches \
+                a max_crashes that you name, or is cancelled";
+    tracing::warn!(group, topic, id, crashes, "{what}");
+}

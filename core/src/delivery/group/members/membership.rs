@@ -19,7 +19,7 @@ use crate::delivery::group::rules::position::{MemberId, PriorAttempts, Read};
 use crate::delivery::group::rules::rate::instant_and_wall_ms;
 use crate::delivery::group::rules::record::{first_topic, is_retry, time_to_live};
 use crate::delivery::group::rules::state::{Address, Fetch, GroupState, Next, QueueKey, Step};
-use crate::delivery::group::warnings::warn_of_blocking_job;
+use crate::delivery::group::warnings::warn_of_crashing_job;
 use crate::delivery::read::{QueueBatch, ReadRequest, Reading};
 use crate::filter::Filter;
 use crate::jobs::Identity;
@@ -321,7 +321,11 @@ impl Membership {
             let ends = crashes.map_or(0, Crashes::ends);
             // One end can be that of an ordinary restart.
             if ends >= 2 && self.options.order == ConsumeOrder::Orderly {
-                warn_of_blocking_job(&self.group.name, &one.topic(), &one.id(), ends);
+                // Failed attempts can follow each other fast.
+                let failed = one.reconsume_times().unsigned_abs();
+                if failed == 0 || failed.saturating_add(ends).is_power_of_two() {
+                    warn_of_crashing_job(&self.group.name, &one.topic(), &one.id(), ends);
+                }
             }
             return true;
         }
