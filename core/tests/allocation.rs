@@ -149,12 +149,15 @@ fn a_new_group_costs_the_same_however_many_there_are() {
     options.set("shared", "false").unwrap();
     let store = Store::open(directory.path(), &options).unwrap();
     store.append(&Message::new("orders", b"20 pears")).unwrap();
-    let create = |number: usize| {
-        let options = ConsumerOptions::of_topic("orders");
-        allocations(|| drop(store.consumer(&format!("tenant-{number}"), options).unwrap()))
-    };
-    let costs: Vec<_> = (0..400).map(create).collect();
-    // The first 100 groups write the whole file with the offsets.
-    let [early, late] = [&costs[110..130], &costs[380..]].map(|it| *it.iter().min().unwrap());
-    assert!(late < early + 20, "{early} allocations, and later {late}");
+    // A group has no offset in a topic that has no message yet.
+    for topic in ["empty", "orders"] {
+        let create = |number: usize| {
+            let options = ConsumerOptions::of_topic(topic);
+            allocations(|| drop(store.consumer(&format!("{topic}-{number}"), options).unwrap()))
+        };
+        let costs: Vec<_> = (0..400).map(create).collect();
+        // The first 200 groups write the whole file with the offsets.
+        let [early, late] = [&costs[210..230], &costs[380..]].map(|it| *it.iter().min().unwrap());
+        assert!(late < early + 20, "{topic}: {early} allocations, and later {late}");
+    }
 }

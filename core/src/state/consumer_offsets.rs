@@ -604,7 +604,8 @@ impl ConsumerOffsets {
 
     /// Whether the file is so large that it is not written for a single group.
     pub(crate) fn is_large(&self) -> bool {
-        self.0.read(|table| table.offsets.len() > MAX_WRITTEN_AT_ONCE)
+        self.0
+            .read(|table| table.offsets.len().max(table.begun.group_count()) > MAX_WRITTEN_AT_ONCE)
     }
 
     /// Saves durably where a group has begun with these topics. The cost does not depend on the

@@ -37,6 +37,10 @@ impl Begun {
         self.by_group.keys().map(String::as_str)
     }
 
+    pub(super) fn group_count(&self) -> usize {
+        self.by_group.len()
+    }
+
     pub(super) fn topics(&self, group: &str) -> impl Iterator<Item = &String> + use<'_> {
         self.by_group.get(group).into_iter().flatten()
     }
