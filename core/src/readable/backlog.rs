@@ -13,7 +13,7 @@ use crate::log_reader::LogReader;
 use crate::opening::schedule_of;
 use crate::options::RetentionRule;
 use crate::runtime::error::{Error, Result};
-use crate::state::{ConsumerOffsets, Topics};
+use crate::state::{ConsumerOffsets, Topics, boot_id_of_seals};
 use crate::types::status::Status;
 
 impl StoreReader {
@@ -82,7 +82,11 @@ impl StoreReader {
     pub(super) fn positions(&self) -> Result<SavedPositions> {
         let path = self.path();
         let offsets = ConsumerOffsets::read_in_boot(path, self.boot_id)?;
-        Ok(SavedPositions { offsets, is_open: is_locked(path) })
+        let is_open = is_locked(path);
+        if !is_open && let Some(boot_id) = boot_id_of_seals(path, self.boot_id) {
+            offsets.take_sealed(boot_id, self.max_offset().get())?;
+        }
+        Ok(SavedPositions { offsets, is_open })
     }
 
     /// Calls `work` with the files that the store has now. Calls it again if the writer has added

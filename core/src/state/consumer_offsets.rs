@@ -303,8 +303,12 @@ impl Content for OffsetTable {
     }
 
     fn merge_acknowledged(&mut self, recovered: RecoveredPosition) {
-        let RecoveredPosition { key, queue_id, offset, mut done, .. } = recovered;
+        let RecoveredPosition { key, queue_id, offset, mut done, counts, .. } = recovered;
         if split_key(&key).is_some_and(|(topic, group)| self.begun.has(group, topic)) {
+            let [_, crashes, ..] = counts;
+            let mut delivery_state = self.delivery_state.get(&key, queue_id);
+            delivery_state.raise_crashes(crashes.unwrap_or_default());
+            self.delivery_state.set(&key, queue_id, offset, delivery_state);
             done.insert(0..offset);
             self.set_done(&key, queue_id, self.done(&key, queue_id).union(&done));
         }

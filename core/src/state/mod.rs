@@ -77,7 +77,7 @@ trait Content: Clone + Default {
     /// Takes in what groups have acknowledged since the file was written.
     fn merge_recovered(&mut self, _recovered: RecoveredPosition) {}
 
-    /// Takes in only the messages that are done, from a position that can be older than the file.
+    /// Takes in only what is done and the crashes, from a position that can be older than the file.
     fn merge_acknowledged(&mut self, _recovered: RecoveredPosition) {}
 }
 
@@ -407,6 +407,12 @@ pub fn state_round_trip(
         StateKind::DelayOffsets => round_trip::<delay_offsets::LevelTable>(bytes),
         StateKind::Topics => round_trip::<topics::TopicConfigTable>(bytes),
     }
+}
+
+/// The boot id of the live positions of a store, if only their seals prove them.
+pub(crate) fn boot_id_of_seals(store_path: &Path, boot_id: Option<u64>) -> Option<u64> {
+    let notes = read_checkpoint(&OsDisk, store_path).ok()??.notes.filter(|it| !it.copied)?;
+    (boot_id_of_positions(store_path, boot_id) != Some(notes.boot_id)).then_some(notes.boot_id)
 }
 
 /// The boot id with which another process than the writer looks for live positions. They are lost

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::PATIENCE;
 use super::fault_disk::{Call, Hits};
+use super::job_counts::reader;
 use super::scene::Scene;
 use crate::{
     Consumer, ConsumerOptions, Delivery, FlushMode, Message, QueueOffset, StartFrom, Store,
@@ -114,6 +115,7 @@ fn it_survives_a_kill_and_an_ordinary_unmount_or_reboot() {
         let mut killed = scene.copy();
         killed.boot_id += u64::from(reboots);
         (0..2).for_each(|_| killed.disk.mount_again());
+        assert_eq!(reader(&killed).backlog("g", "t").unwrap().ready, 3);
         assert_eq!(rest(&killed.open().unwrap()), [2, 3, 5]);
     }
 }

@@ -67,6 +67,16 @@ impl DeliveryState {
         self.keep_within(recovered.offset..u64::MAX);
     }
 
+    /// Takes in crashes that can be older than the known ones.
+    pub(super) fn raise_crashes(&mut self, crashes: Vec<(u64, i32)>) {
+        let mut all = OrderedMap::new();
+        for (message, word) in self.crashes.drain(..).chain(crashes) {
+            let known = all.entry(message).or_insert(word);
+            *known = word.max(*known);
+        }
+        self.crashes.extend(all);
+    }
+
     /// Forgets all messages outside a range, except the expired and deleted ones before it.
     pub(super) fn keep_within(&mut self, offsets: Range<u64>) {
         self.attempts.retain(|(message, _)| offsets.contains(message));
