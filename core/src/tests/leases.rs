@@ -147,6 +147,49 @@ fn a_job_that_kills_its_worker_is_a_dead_letter_after_five_crashes() {
 }
 
 #[test]
+fn crashes_count_although_the_disk_is_mounted_again_after_each() {
+    let mut scene = scene();
+    scene.options.flush_consumer_offset_interval_ms = 3_600_000;
+    scene.disk.mount_again();
+    scene = killed_after(scene, |store| fill(store, "t", &["poison", "good"]));
+    for crashes in 1..=5 {
+        scene = killed_after(scene, |store| {
+            let worker = join(store, &[]);
+            assert_eq!(bodies(&[next(&worker)]), ["poison"]);
+            worker
+        });
+        (0..=crashes).for_each(|_| scene.disk.mount_again());
+    }
+    assert_eq!(bodies(&ready(&join(&scene.open().unwrap(), &[]))), ["good"]);
+}
+
+#[test]
+fn a_job_that_hangs_stops_the_other_jobs_of_its_process_only_for_the_timeout() {
+    for suspect_hangs in [false, true] {
+        let mut scene = killed_after(scene(), |store| fill(store, "t", &["suspect"]));
+        for _ in 0..2 {
+            scene = killed_after(scene, |store| {
+                let worker = join(store, &[]);
+                drop(next(&worker));
+                worker
+            });
+        }
+        let store = scene.open().unwrap();
+        fill(&store, "u", &["other"]);
+        let mut workers =
+            [store.consumer("h", ConsumerOptions::of_topic("u")).unwrap(), join(&store, &[])];
+        workers.rotate_left(suspect_hangs.into());
+        let [hanging, waiting] = workers;
+        let job = next(&hanging);
+        pass(&scene, 14 * MINUTE_MS);
+        assert!(ready(&waiting).is_empty());
+        pass(&scene, MINUTE_MS);
+        assert_eq!(ready(&waiting).len(), 1);
+        assert!(hanging.acknowledge(&job));
+    }
+}
+
+#[test]
 fn closing_has_a_limit_and_spares_the_jobs_of_the_same_poll() {
     let scene = scene();
     let store = scene.open().unwrap();
@@ -206,7 +249,7 @@ fn an_orderly_group_passes_a_message_that_crashes_only_at_a_limit_of_its_own() {
             let (job, warnings) = warnings_of(|| next(&worker));
             assert_eq!(job.message().body(), b"poison");
             let is_named = warnings.iter().any(|it| it.contains(&job.id()));
-            assert_eq!(is_named, [2, 4, 8].contains(&crashes));
+            assert_eq!(is_named, crashes >= 2);
             worker
         });
     }

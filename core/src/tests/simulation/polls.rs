@@ -235,6 +235,14 @@ impl Run {
             && self.model.attempts.iter().any(Attempt::is_running)
     }
 
+    /// Whether an attempt has kept its lease for the length of the visibility timeout.
+    fn is_kept_for_long(&self, attempt: usize) -> bool {
+        let held = self.held.iter().filter(|it| it.attempt == attempt && !it.is_late);
+        let mut ages_ms =
+            held.filter_map(|it| Some(self.model.time.elapsed_ms - it.kept_since_ms?));
+        ages_ms.any(|age_ms| age_ms >= self.setup.timeout.ms())
+    }
+
     /// Whether each worker of a group reads all its queues.
     fn reads_all(&self, group: usize) -> bool {
         self.setup.competing || self.members(group).count() == 1
@@ -344,10 +352,11 @@ impl Run {
         ensure!(!self.is_at_limit(group, true), "a group exceeds its limits", "{}", text());
         let is_killer = setup.is_killer(attempt.crashes.min);
         ensure!(!is_killer, "a job that kills its workers comes again", "{}", text());
-        for (_, other) in self.polled(group) {
+        for (index, other) in self.polled(group) {
             let both = || format!("{}\n{}", text(), model.describe(other.job));
             let has_suspect = setup.is_suspect(attempt.crashes.min.max(other.crashes.min));
-            ensure!(!(other.is_running() && has_suspect), "a suspect is not alone", "{}", both());
+            let is_beside = other.is_running() && !self.is_kept_for_long(index);
+            ensure!(!(is_beside && has_suspect), "a suspect is not alone", "{}", both());
             let overtakes = self.is_for(worker, &other)
                 && model.jobs[other.job].priority > job.priority
                 && !setup.is_suspect(other.crashes.max.max(attempt.crashes.max))

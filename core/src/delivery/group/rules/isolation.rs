@@ -2,7 +2,8 @@
 //!
 //! A crash counts for all messages of the process, in any group. So after a few crashes a message
 //! is a *suspect*: a process gets it only when it has no other message, and gets no other one
-//! meanwhile. Only consumers that count crashes take part.
+//! meanwhile. Only consumers that count crashes take part. A kept lease counts only for the length
+//! of the visibility timeout, or else one job that hangs would stop its whole process.
 
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
@@ -78,11 +79,6 @@ impl Admission {
     pub(in crate::delivery::group) fn extend(&self, to: Option<Instant>) {
         let mut due = self.due.lock();
         *due = due.zip(to).map(|(due, to)| due.max(to));
-    }
-
-    /// Gives messages without a time limit one.
-    pub(in crate::delivery::group) fn limit(&self, to: Instant) {
-        self.due.lock().get_or_insert(to);
     }
 }
 

@@ -144,7 +144,11 @@ impl Member {
 
     /// When a message that the member gets now times out.
     fn due(&self, now: Instant) -> Option<Instant> {
-        now.checked_add(self.wants.consume_timeout.filter(|_| !self.wants.keeps_leases)?)
+        self.due_unless_kept(now).filter(|_| !self.wants.keeps_leases)
+    }
+
+    fn due_unless_kept(&self, now: Instant) -> Option<Instant> {
+        now.checked_add(self.wants.consume_timeout?)
     }
 
     /// Whether it can take no more unacknowledged messages, from whatever queue.
@@ -535,8 +539,8 @@ impl GroupState {
         let interest = *state.interests.get(&key.0)?;
         let lease = |crashes| {
             let limit = state.wants.crash_limit.as_ref();
-            let admission =
-                limit.map(|it| it.process.claim(it.is_suspect(crashes), state.due(now)));
+            let admission = limit
+                .map(|it| it.process.claim(it.is_suspect(crashes), state.due_unless_kept(now)));
             state.lease(member, admission, now)
         };
         let queue = self.queues.get_mut(queue_index)?;

@@ -22,7 +22,6 @@ impl Position {
             let lease = &mut message.lease;
             let due = lease.since + timeout;
             (lease.is_kept, lease.due) = (false, Some(due));
-            lease.admission.iter().for_each(|admission| admission.limit(due));
             if let Some((live, slot)) = self.live.as_mut().zip(message.slot) {
                 live.store_lease(slot, lease.since, lease.due);
             }

@@ -34,7 +34,9 @@ impl Position {
         if let Some((live, slot)) = self.live.as_mut().zip(*slot) {
             live.start(slot, now, lease.limit());
         }
-        lease.admission.iter().for_each(|admission| admission.extend(due));
+        if !lease.is_kept {
+            lease.admission.iter().for_each(|admission| admission.extend(due));
+        }
         self.overdue_from = [self.overdue_from, due].into_iter().flatten().min();
         if lease.counts_crashes() {
             self.save_crashes();

@@ -68,7 +68,7 @@ impl Member {
             Some(later) => fetch.free.end = later,
             None => {}
         }
-        fetch.admission = limit.process.admit(is_suspect, self.due(now), now);
+        fetch.admission = limit.process.admit(is_suspect, self.due_unless_kept(now), now);
         if fetch.admission.is_some()
             && let Some(refusal) = self.refusal.as_mut().filter(|it| it.has_passed_queue)
         {
