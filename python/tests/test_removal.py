@@ -222,6 +222,17 @@ print(page - store.max_offset, flush=True)
 os._exit(0)
 """
 
+# The messages are so small that a job queue would refuse them far below the limit.
+LOG_WITH_A_LIMIT = """
+import contextlib, cairnlog
+options = {"segment_size_bytes": "1M", "max_total_bytes": "8M", "when_full": "refuse"}
+with cairnlog.Store.open("store", retention_enable=True, **options) as store:
+    with contextlib.suppress(cairnlog.StateError):
+        while True:
+            store.append_many([cairnlog.Message("readings", bytes(20))] * 200)
+    print(store.max_offset >> 20)
+"""
+
 
 def on_a_small_disk(directory: Path, program: str, size: str = "20M") -> list[str]:
     """Runs a program in a file system of its own. Returns the words that it prints."""
@@ -262,6 +273,11 @@ def test_a_small_disk_takes_messages(tmp_path: Path) -> None:
     stored, next_offset = on_a_small_disk(tmp_path, SMALL_FROM_THE_START)
     assert stored == next_offset
     assert int(stored) > 100
+
+
+@pytest.mark.needs_linux("a mount in a namespace")
+def test_a_log_of_small_messages_reaches_its_limit(tmp_path: Path) -> None:
+    assert on_a_small_disk(tmp_path, LOG_WITH_A_LIMIT) == ["8"]
 
 
 @pytest.mark.needs_linux("a mount in a namespace")

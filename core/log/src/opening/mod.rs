@@ -313,6 +313,7 @@ fn space_settings(options: &StoreOptions) -> SpaceSettings {
             options.disk_space_warning_ratio,
         ),
         keeps_jobs: options.retention_rule == RetentionRule::Jobs,
+        deletes_only_for_room: options.deletes_only_for_room(),
         reserve_ahead_bytes: options.reserve_ahead_bytes,
     }
 }

@@ -90,6 +90,8 @@ pub struct SpaceSettings {
     pub thresholds: Thresholds,
     /// Whether the rule of retention is `jobs`.
     pub keeps_jobs: bool,
+    /// Whether only `when_full` has chosen that rule, so that the store is a log and no job queue.
+    pub deletes_only_for_room: bool,
     pub reserve_ahead_bytes: u64,
 }
 
@@ -105,6 +107,7 @@ pub struct SpaceAccount {
     directories: Vec<(PathBuf, u64)>,
     metrics: Arc<Recorder>,
     keeps_jobs: bool,
+    deletes_only_for_room: bool,
     reserve_ahead_bytes: u64,
     /// The log file that was created last. It is locked while a reserve is being given back.
     created: Mutex<Weak<MappedFile>>,
@@ -121,11 +124,13 @@ pub struct SpaceAccount {
 impl SpaceAccount {
     pub fn new(
         store_path: &Path,
-        SpaceSettings { thresholds, keeps_jobs, reserve_ahead_bytes }: SpaceSettings,
+        settings: SpaceSettings,
         paths: &QueuePaths,
         log: &Arc<MappedFileQueue>,
         metrics: &Arc<Recorder>,
     ) -> Self {
+        let SpaceSettings { thresholds, keeps_jobs, deletes_only_for_room, reserve_ahead_bytes } =
+            settings;
         let with_device = |path: &PathBuf| (path.clone(), device_of(log.disk(), path));
         Self {
             store_path: store_path.to_owned(),
@@ -135,6 +140,7 @@ impl SpaceAccount {
             directories: paths.writable().iter().map(with_device).collect(),
             metrics: Arc::clone(metrics),
             keeps_jobs,
+            deletes_only_for_room,
             reserve_ahead_bytes,
             created: Mutex::default(),
             keeps_room: AtomicBool::new(false),

@@ -12,7 +12,8 @@
 //!    small job is much larger than the job. Outcomes leave its room, if the backlog has.
 //!
 //! A new job is refused unless all unfinished jobs could then still move, with room for outcomes
-//! beside them. So only another program, or another group, can take that room.
+//! beside them. So only another program, or another group, can take that room. A log that
+//! deletes only for room leaves just the room of a move that frees space.
 //!
 //! The ballast keeps the room for one file from other programs.
 
@@ -241,7 +242,13 @@ impl SpaceAccount {
             }
         };
         let needed = for_move.max(for_rotation);
-        let for_backlog = if usual == 0 { 0 } else { self.room_for_backlog(state, room) };
+        let for_backlog = if usual > 0 && !self.deletes_only_for_room {
+            self.room_for_backlog(state, room)
+        } else if frees_space {
+            for_move
+        } else {
+            0
+        };
         Some(Division { space, room, tight, floor: floor.max(needed), needed, for_backlog })
     }
 
