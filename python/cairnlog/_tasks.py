@@ -31,7 +31,8 @@ from .status import Status
 FINISHES = {"CAIRN_FINISHES": "true"}
 NEVER = timedelta(days=36_500)
 """The delay of a record that must outlast retention, which deletes no scheduled job."""
-_RESULT = {"CAIRN_RESULT": "true"}
+NO_JOB = {"CAIRN_RESULT": "true"}
+"""The properties of a record that waits for no group."""
 _VERSION = "VERSION"
 _UNIQUE_KEY = "UNIQ_KEY"
 _SPECIAL = re.compile(r"[^A-Za-z0-9_-]")
@@ -182,7 +183,7 @@ def change_of(
         "-" if value is None else value,
         queue_id=0,
         keys=[escape(one) for one in (key, *more)],
-        properties={_VERSION: str(version), **_RESULT, **({} if is_new else FINISHES)},
+        properties={_VERSION: str(version), **NO_JOB, **({} if is_new else FINISHES)},
         flag=_DELETED if value is None else 0,
         **fields,
     )

@@ -139,6 +139,15 @@ def test_a_revoke_outlasts_the_backlog_of_its_task(app, worker, monkeypatch):
     assert sorted(notes()) == ["same id", "same stamp"]
 
 
+def test_a_revoke_that_has_ended_is_no_job_that_waits_for_a_group(app, monkeypatch):
+    monkeypatch.setattr("celery.worker.state.REVOKE_EXPIRES", 0.01)
+    app.control.revoke("old")
+    store = store_of(app)
+    until(lambda: store.queues_of("celery_revokes") and store.queue_range("celery_revokes", 0))
+    (ended,) = store.read("celery_revokes", 0, 0)
+    assert "CAIRN_RESULT" in ended.properties
+
+
 @pytest.mark.parametrize("victim", ["all", "parent", "child"])
 def test_the_task_of_a_killed_worker_is_redelivered(app, worker, victim):
     first = worker("-c1")

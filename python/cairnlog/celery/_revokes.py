@@ -24,7 +24,7 @@ from kombu.utils.json import dumps, loads
 from celery import signals
 
 from .._native import Message, MessageView, Store
-from .._tasks import FINISHES, escape, is_cluster
+from .._tasks import FINISHES, NO_JOB, escape, is_cluster
 from . import _worker
 
 _TOPIC = "celery_revokes"
@@ -50,7 +50,8 @@ def keep(store: Store, exchange: str, command: Command) -> None:
 
 
 def _append(store: Store, body: dict[str, Any], keys: list[str], seconds: float) -> None:
-    record = Message(_TOPIC, dumps(body), keys=keys, properties=FINISHES, delay=seconds, expires=1)
+    marks = FINISHES | NO_JOB
+    record = Message(_TOPIC, dumps(body), keys=keys, properties=marks, delay=seconds, expires=1)
     _worker.append(store, record)
 
 
