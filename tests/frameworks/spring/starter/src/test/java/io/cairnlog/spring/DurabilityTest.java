@@ -5,11 +5,18 @@ import static org.springframework.transaction.TransactionDefinition.PROPAGATION_
 
 import io.cairnlog.CairnStore;
 import io.cairnlog.FlushMode;
+import io.cairnlog.Message;
 import io.cairnlog.Preset;
 import io.cairnlog.StoreOptions;
 import java.nio.file.Path;
+import java.util.Collections;
 import java.util.List;
+import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CyclicBarrier;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Executors;
+import java.util.concurrent.Future;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
@@ -42,6 +49,38 @@ class DurabilityTest extends DatabaseCase {
     assertThat(isDurable()).isTrue();
     jobs().append("mails", "hasty", job -> job.waitStoreOk(false));
     assertThat(isDurable()).isFalse();
+  }
+
+  /** The barrier makes all appends overlap, on a machine of any speed. */
+  @ParameterizedTest
+  @ValueSource(booleans = {false, true})
+  void concurrentAppendsShareASync(boolean hasOtherLeader) throws Exception {
+    start(List.of(), PATIENT);
+    CairnStore leader = store();
+    if (hasOtherLeader) {
+      start(List.of(), PATIENT);
+    }
+    append("first");
+    long syncs = leader.metrics().sync().count();
+    int count = 16;
+    CyclicBarrier appended = new CyclicBarrier(count);
+    Message job = Message.of("mails", "concurrent");
+    Callable<Boolean> append =
+        () -> {
+          store().append(job);
+          appended.await();
+          bean(DurableAppends.class).sync(List.of(job));
+          return isDurable();
+        };
+    ExecutorService threads = Executors.newFixedThreadPool(count);
+    try {
+      for (Future<Boolean> wasDurable : threads.invokeAll(Collections.nCopies(count, append))) {
+        assertThat(wasDurable.get()).isTrue();
+      }
+    } finally {
+      threads.shutdownNow();
+    }
+    assertThat(leader.metrics().sync().count()).isEqualTo(syncs + 1);
   }
 
   static class OwnStore {
