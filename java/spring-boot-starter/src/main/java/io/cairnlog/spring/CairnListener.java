@@ -12,7 +12,7 @@ import java.lang.annotation.Target;
  *
  * <p>The method returns {@code void}. It can have one parameter for the payload, and one of the
  * type {@link io.cairnlog.Delivery}. A job whose payload cannot be read is a dead letter at once.
- * A field that the payload's class lacks fails only the attempt.
+ * In an orderly group, or for a field that the payload's class lacks, only the attempt fails.
  *
  * <p>Each text can have placeholders, such as <code>${mails.threads:8}</code>.
  *

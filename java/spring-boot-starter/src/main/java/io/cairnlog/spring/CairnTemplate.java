@@ -91,7 +91,7 @@ public class CairnTemplate {
     if (propagatesMdc) {
       MdcProperties.write(job);
     }
-    if (JobRunner.isInJob()) {
+    if (JobRunner.current().isPresent()) {
       // Otherwise jobs with successors could not finish on a full disk, and so never free it.
       job.property("CAIRN_FINISHES", "true");
     }

@@ -31,6 +31,7 @@ import org.springframework.context.annotation.Configuration;
 import org.springframework.context.annotation.Lazy;
 import org.springframework.context.event.ContextRefreshedEvent;
 import org.springframework.core.env.Environment;
+import org.springframework.core.io.ResourceLoader;
 import org.springframework.core.type.AnnotatedTypeMetadata;
 import org.springframework.util.Assert;
 import org.springframework.util.StringUtils;
@@ -193,8 +194,16 @@ public class CairnlogAutoConfiguration {
         DurableAppends appends,
         ObjectProvider<DefaultOutbox.Database> database,
         CairnlogProperties properties,
-        TransactionRecorder recorder) {
-      return new DefaultOutbox(appends, database::getObject, properties.outbox(), recorder);
+        TransactionRecorder recorder,
+        Optional<OutboxWaits> waits,
+        ResourceLoader resources) {
+      return new DefaultOutbox(
+          appends,
+          database::getObject,
+          properties.outbox(),
+          recorder,
+          waits.orElse(OutboxWaits.USUAL),
+          resources.getResource("classpath:org/flywaydb/core/Flyway.class").exists());
     }
   }
 

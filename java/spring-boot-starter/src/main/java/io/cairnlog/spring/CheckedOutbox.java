@@ -9,8 +9,12 @@ import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Savepoint;
 import java.sql.Statement;
+import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ScheduledExecutorService;
+import java.util.concurrent.ScheduledThreadPoolExecutor;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
@@ -19,6 +23,7 @@ import org.apache.commons.logging.Log;
 import org.apache.commons.logging.LogFactory;
 import org.springframework.jdbc.datasource.ConnectionHolder;
 import org.springframework.jdbc.datasource.SingleConnectionDataSource;
+import org.springframework.scheduling.concurrent.CustomizableThreadFactory;
 
 /**
  * The table of the {@link DefaultOutbox}. It takes jobs only where its relay will find them, and
@@ -28,6 +33,9 @@ final class CheckedOutbox implements JobsAfterCommit.Taker, AutoCloseable {
   private static final Log LOG = LogFactory.getLog(CairnTemplate.class);
   private static final Pattern MARIADB = Pattern.compile("(\\d+)\\.(\\d+)\\.[\\d-]+MariaDB");
 
+  /** PostgreSQL's state of a transaction in which a statement has failed. */
+  private static final String ABORTED = "25P02";
+
   /** Another attempt with this data source would fail, too. */
   static final class Unsuitable extends Exception {
     private static final long serialVersionUID = 1;
@@ -35,6 +43,11 @@ final class CheckedOutbox implements JobsAfterCommit.Taker, AutoCloseable {
     Unsuitable(String reason) {
       super(reason);
     }
+  }
+
+  /** The tables would be the first ones of their schema. */
+  static final class TooEarly extends Exception {
+    private static final long serialVersionUID = 1;
   }
 
   /** Where a connection finds the table. A tenant can have a copy of it, which no relay reads. */
@@ -55,29 +68,39 @@ final class CheckedOutbox implements JobsAfterCommit.Taker, AutoCloseable {
   /** Null in other databases. */
   private final SqliteRelay sqlite;
 
+  /** Runs passes that a thread waits for, and in SQLite all passes. */
+  private final ScheduledExecutorService thread;
+
+  private final RowOrder order;
   private final AtomicBoolean hasWarned = new AtomicBoolean();
 
   static CheckedOutbox open(
       DurableAppends appends,
       DataSource source,
       OutboxSettings settings,
-      TransactionRecorder recorder)
-      throws SQLException, Unsuitable {
+      TransactionRecorder recorder,
+      Duration longestWait,
+      boolean mayBeFirst)
+      throws SQLException, Unsuitable, TooEarly {
     if (source.isWrapperFor(SingleConnectionDataSource.class)) {
       throw new Unsuitable("the data source has only one connection");
     }
     TransactionalOutbox outbox = new TransactionalOutbox(appends, source, settings.table());
     try {
-      return new CheckedOutbox(outbox, settings, recorder);
-    } catch (SQLException | Unsuitable | RuntimeException failure) {
+      return new CheckedOutbox(outbox, settings, recorder, longestWait, mayBeFirst);
+    } catch (SQLException | Unsuitable | TooEarly | RuntimeException failure) {
       outbox.close();
       throw failure;
     }
   }
 
   private CheckedOutbox(
-      TransactionalOutbox outbox, OutboxSettings settings, TransactionRecorder recorder)
-      throws SQLException, Unsuitable {
+      TransactionalOutbox outbox,
+      OutboxSettings settings,
+      TransactionRecorder recorder,
+      Duration longestWait,
+      boolean mayBeFirst)
+      throws SQLException, Unsuitable, TooEarly {
     this.outbox = outbox;
     this.table = settings.table();
     boolean isSqlite;
@@ -89,7 +112,7 @@ final class CheckedOutbox implements JobsAfterCommit.Taker, AutoCloseable {
         checkServer(connection.getMetaData());
       }
     }
-    findTable(settings.createTables());
+    findTable(settings.createTables(), mayBeFirst);
     try (Connection connection = outbox.database().getConnection()) {
       this.place = Place.of(connection);
       this.owner = ownerIn(connection);
@@ -97,7 +120,16 @@ final class CheckedOutbox implements JobsAfterCommit.Taker, AutoCloseable {
         checkRights(connection);
       }
     }
-    this.sqlite = isSqlite ? new SqliteRelay(outbox, place.url, recorder) : null;
+    CustomizableThreadFactory threads = new CustomizableThreadFactory("cairnlog-relay-");
+    threads.setDaemon(true);
+    this.thread = new ScheduledThreadPoolExecutor(1, threads);
+    this.sqlite =
+        isSqlite ? new SqliteRelay(outbox, place.url, recorder, thread, longestWait) : null;
+    // In SQLite, each commit has already given its pass to the thread.
+    Runnable pass = isSqlite ? () -> {} : outbox::relay;
+    this.order =
+        new RowOrder(
+            () -> CompletableFuture.runAsync(pass, thread), longestWait, outbox.hasOneConnection());
     if (!isSqlite) {
       outbox.startRelay();
     }
@@ -128,15 +160,29 @@ final class CheckedOutbox implements JobsAfterCommit.Taker, AutoCloseable {
   }
 
   /** A user who may create no table can still have this one. */
-  private void findTable(boolean creates) throws SQLException {
+  private void findTable(boolean creates, boolean mayBeFirst) throws SQLException, TooEarly {
     try {
       outbox.checkTable();
     } catch (SQLException missing) {
       if (!creates) {
         throw missing;
       }
+      if (!mayBeFirst && isSchemaEmpty()) {
+        throw new TooEarly();
+      }
       outbox.createTables();
       outbox.checkTable();
+    }
+  }
+
+  private boolean isSchemaEmpty() throws SQLException {
+    try (Connection connection = outbox.database().getConnection()) {
+      Place here = Place.of(connection);
+      DatabaseMetaData database = connection.getMetaData();
+      String[] types = {"TABLE"};
+      try (ResultSet tables = database.getTables(here.catalog, here.schema, "%", types)) {
+        return !tables.next();
+      }
     }
   }
 
@@ -168,7 +214,7 @@ final class CheckedOutbox implements JobsAfterCommit.Taker, AutoCloseable {
     Connection connection = null;
     try {
       Optional<ConnectionHolder> holder = outbox.currentConnection();
-      if (holder.isEmpty()) {
+      if (holder.isEmpty() || isOfOuterTransaction(holder.get())) {
         return false;
       }
       connection = holder.get().getConnection();
@@ -184,18 +230,29 @@ final class CheckedOutbox implements JobsAfterCommit.Taker, AutoCloseable {
         }
       }
       connection.releaseSavepoint(before);
+      if (isRelayed) {
+        order.add(jobs);
+      }
       return isRelayed;
     } catch (SQLException | RuntimeException failure) {
       if (before != null) {
         undo(connection, before, failure);
       } else if (failure instanceof RuntimeException ofTheApplication) {
         throw ofTheApplication;
+      } else if (ABORTED.equals(((SQLException) failure).getSQLState())) {
+        // Its commit will report a success, but roll back.
+        LOG.error("a failed statement has ended a transaction, so its jobs are dropped: " + jobs);
+        return true;
       }
       if (!hasWarned.getAndSet(true)) {
         LOG.warn("the outbox has refused jobs, so they are appended after their commit", failure);
       }
       return false;
     }
+  }
+
+  private static boolean isOfOuterTransaction(ConnectionHolder holder) {
+    return RecordedTransaction.ownerOf(holder).filter(RecordedTransaction::isSuspended).isPresent();
   }
 
   /** Fails if the database has rolled the whole transaction back. Its jobs must then not run. */
@@ -208,6 +265,10 @@ final class CheckedOutbox implements JobsAfterCommit.Taker, AutoCloseable {
     }
   }
 
+  RowOrder order() {
+    return order;
+  }
+
   Optional<OutboxMetrics> metrics() throws SQLException {
     return outbox.metrics();
   }
@@ -217,6 +278,7 @@ final class CheckedOutbox implements JobsAfterCommit.Taker, AutoCloseable {
     if (sqlite != null) {
       sqlite.close();
     }
+    thread.shutdown();
     outbox.close();
   }
 }

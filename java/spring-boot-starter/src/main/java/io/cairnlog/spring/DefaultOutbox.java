@@ -16,6 +16,8 @@ import org.apache.commons.logging.Log;
 import org.apache.commons.logging.LogFactory;
 import org.springframework.beans.BeansException;
 import org.springframework.context.SmartLifecycle;
+import org.springframework.transaction.TransactionExecution;
+import org.springframework.transaction.TransactionExecutionListener;
 
 /**
  * The outbox of an application that has not asked for one. It must not make a start or a commit
@@ -24,12 +26,14 @@ import org.springframework.context.SmartLifecycle;
  *
  * <p>It needs the database only when all beans exist, because a migration can depend on the
  * template. If the database fails then, a thread tries again.
+ *
+ * <p>Flyway refuses its first migration in a schema that has tables. So if the application has
+ * Flyway, an empty schema gets the tables only when the first transaction begins.
  */
 final class DefaultOutbox implements JobOutbox, SmartLifecycle, AutoCloseable {
   private static final Log LOG = LogFactory.getLog(CairnTemplate.class);
   private static final String WITHOUT =
       "jobs are appended after their commit, where a crash can lose them, because ";
-  private static final Duration LONGEST_START = Duration.ofSeconds(10);
   private static final Duration FIRST_PAUSE = Duration.ofSeconds(1);
   private static final Duration LONGEST_PAUSE = Duration.ofMinutes(1);
 
@@ -40,6 +44,10 @@ final class DefaultOutbox implements JobOutbox, SmartLifecycle, AutoCloseable {
   private final Supplier<Database> database;
   private final OutboxSettings settings;
   private final TransactionRecorder recorder;
+  private final OutboxWaits waits;
+
+  /** Whether the tables may be the first ones of their schema. */
+  private volatile boolean mayBeFirst;
 
   /** Counted down at the stop. Null while this is stopped. */
   private volatile CountDownLatch stop;
@@ -53,11 +61,15 @@ final class DefaultOutbox implements JobOutbox, SmartLifecycle, AutoCloseable {
       DurableAppends appends,
       Supplier<Database> database,
       OutboxSettings settings,
-      TransactionRecorder recorder) {
+      TransactionRecorder recorder,
+      OutboxWaits waits,
+      boolean hasFlyway) {
     this.appends = appends;
     this.database = database;
     this.settings = settings;
     this.recorder = recorder;
+    this.waits = waits;
+    this.mayBeFirst = !hasFlyway;
   }
 
   @Override
@@ -108,7 +120,7 @@ final class DefaultOutbox implements JobOutbox, SmartLifecycle, AutoCloseable {
     opener.setDaemon(true);
     opener.start();
     try {
-      if (!tried.await(LONGEST_START.toMillis(), TimeUnit.MILLISECONDS)) {
+      if (!tried.await(waits.forTables().toMillis(), TimeUnit.MILLISECONDS)) {
         LOG.warn(WITHOUT + "the outbox is not ready yet");
       }
     } catch (InterruptedException interrupted) {
@@ -137,8 +149,12 @@ final class DefaultOutbox implements JobOutbox, SmartLifecycle, AutoCloseable {
   private boolean tryOpening(DataSource source, CountDownLatch ownStop, boolean isFirst) {
     String unusable = WITHOUT + "the outbox in the table " + settings.table() + " cannot be used: ";
     try {
-      use(CheckedOutbox.open(appends, source, settings, recorder), ownStop);
+      Duration wait = waits.forPass();
+      use(CheckedOutbox.open(appends, source, settings, recorder, wait, mayBeFirst), ownStop);
       LOG.info("jobs commit with their transaction, in the table " + settings.table());
+      return true;
+    } catch (CheckedOutbox.TooEarly beforeFlyway) {
+      recorder.addObserver(new OpensAtFirstTransaction(source, ownStop));
       return true;
     } catch (CheckedOutbox.Unsuitable | CairnException lasting) {
       isExpected = false;
@@ -154,6 +170,7 @@ final class DefaultOutbox implements JobOutbox, SmartLifecycle, AutoCloseable {
 
   private synchronized void use(CheckedOutbox opened, CountDownLatch ownStop) {
     if (stop == ownStop) {
+      appends.follow(opened.order());
       outbox = opened;
     } else {
       opened.close();
@@ -168,6 +185,7 @@ final class DefaultOutbox implements JobOutbox, SmartLifecycle, AutoCloseable {
     }
     CheckedOutbox open = outbox;
     outbox = null;
+    appends.follow(null);
     if (open != null) {
       open.close();
     }
@@ -188,5 +206,27 @@ final class DefaultOutbox implements JobOutbox, SmartLifecycle, AutoCloseable {
   @Override
   public void close() {
     stop();
+  }
+
+  /** Transactions that begin meanwhile wait, too. */
+  private final class OpensAtFirstTransaction implements TransactionExecutionListener {
+    private final DataSource source;
+    private final CountDownLatch ownStop;
+    private boolean hasTried;
+
+    OpensAtFirstTransaction(DataSource source, CountDownLatch ownStop) {
+      this.source = source;
+      this.ownStop = ownStop;
+    }
+
+    @Override
+    public synchronized void beforeBegin(TransactionExecution transaction) {
+      if (!hasTried && stop == ownStop) {
+        hasTried = true;
+        mayBeFirst = true;
+        startOpening(source, ownStop);
+      }
+      recorder.removeObserver(this);
+    }
   }
 }

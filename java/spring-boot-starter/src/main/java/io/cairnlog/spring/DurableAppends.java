@@ -28,6 +28,9 @@ final class DurableAppends {
   /** A program that names the flush mode decides itself, and so does the broker of a cluster. */
   private final boolean syncs;
 
+  /** Null while there is no default outbox. */
+  private volatile RowOrder rows;
+
   DurableAppends(CairnStore store) {
     this.store = store;
     this.syncs = !store.namesFlushMode() && Files.isDirectory(store.directory());
@@ -37,7 +40,20 @@ final class DurableAppends {
     return store;
   }
 
+  void follow(RowOrder rows) {
+    this.rows = rows;
+  }
+
+  /** Call it before appending jobs. */
+  void awaitRowsBefore(List<Message> jobs) {
+    RowOrder order = rows;
+    if (order != null && !isOnEventLoop()) {
+      order.awaitRowsBefore(jobs);
+    }
+  }
+
   void append(Message job) {
+    awaitRowsBefore(List.of(job));
     store.append(job);
     sync(List.of(job));
   }
@@ -47,11 +63,15 @@ final class DurableAppends {
     if (!syncs || jobs.stream().noneMatch(Message::waitStoreOk)) {
       return;
     }
-    if (EVENT_LOOP != null && EVENT_LOOP.isInstance(Thread.currentThread())) {
+    if (isOnEventLoop()) {
       store.flushAsync().exceptionally(DurableAppends::report);
     } else {
       store.flush();
     }
+  }
+
+  private static boolean isOnEventLoop() {
+    return EVENT_LOOP != null && EVENT_LOOP.isInstance(Thread.currentThread());
   }
 
   private static Void report(Throwable failure) {

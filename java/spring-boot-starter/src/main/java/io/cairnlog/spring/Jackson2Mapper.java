@@ -5,9 +5,11 @@ import com.fasterxml.jackson.databind.BeanDescription;
 import com.fasterxml.jackson.databind.DeserializationConfig;
 import com.fasterxml.jackson.databind.DeserializationContext;
 import com.fasterxml.jackson.databind.DeserializationFeature;
+import com.fasterxml.jackson.databind.JavaType;
 import com.fasterxml.jackson.databind.JsonDeserializer;
 import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.JsonSerializer;
+import com.fasterxml.jackson.databind.KeyDeserializer;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.ObjectReader;
 import com.fasterxml.jackson.databind.SerializationConfig;
@@ -120,6 +122,15 @@ record Jackson2Mapper(Supplier<ObjectMapper> json, Rules rules) implements Paylo
           ? new StdDelegatingSerializer(converter(TimeZones::note), bean.getType(), plain)
           : plain;
     }
+
+    @Override
+    public JsonSerializer<?> modifyKeySerializer(
+        SerializationConfig config,
+        JavaType type,
+        BeanDescription bean,
+        JsonSerializer<?> plain) {
+      return modifySerializer(config, bean, plain);
+    }
   }
 
   private static final class RestoresZones extends BeanDeserializerModifier {
@@ -131,6 +142,22 @@ record Jackson2Mapper(Supplier<ObjectMapper> json, Rules rules) implements Paylo
       return bean.getBeanClass() == ZonedDateTime.class
           ? new StdDelegatingDeserializer<>(converter(TimeZones::restore), bean.getType(), plain)
           : plain;
+    }
+
+    @Override
+    public KeyDeserializer modifyKeyDeserializer(
+        DeserializationConfig config, JavaType type, KeyDeserializer plain) {
+      if (!type.hasRawClass(ZonedDateTime.class)) {
+        return plain;
+      }
+      return new KeyDeserializer() {
+        @Override
+        public Object deserializeKey(String key, DeserializationContext context)
+            throws IOException {
+          Object read = plain.deserializeKey(key, context);
+          return read instanceof ZonedDateTime time ? TimeZones.restore(time) : read;
+        }
+      };
     }
   }
 }

@@ -14,7 +14,9 @@ import tools.jackson.databind.BeanDescription;
 import tools.jackson.databind.DeserializationConfig;
 import tools.jackson.databind.DeserializationContext;
 import tools.jackson.databind.DeserializationFeature;
+import tools.jackson.databind.JavaType;
 import tools.jackson.databind.JsonNode;
+import tools.jackson.databind.KeyDeserializer;
 import tools.jackson.databind.ObjectReader;
 import tools.jackson.databind.SerializationConfig;
 import tools.jackson.databind.ValueDeserializer;
@@ -118,6 +120,15 @@ record Jackson3Mapper(JsonMapper json, Rules rules) implements PayloadMapper {
           ? new StdDelegatingSerializer(converter(TimeZones::note), bean.getType(), plain, null)
           : plain;
     }
+
+    @Override
+    public ValueSerializer<?> modifyKeySerializer(
+        SerializationConfig config,
+        JavaType type,
+        BeanDescription.Supplier bean,
+        ValueSerializer<?> plain) {
+      return modifySerializer(config, bean, plain);
+    }
   }
 
   private static final class RestoresZones extends ValueDeserializerModifier {
@@ -129,6 +140,21 @@ record Jackson3Mapper(JsonMapper json, Rules rules) implements PayloadMapper {
       return bean.getBeanClass() == ZonedDateTime.class
           ? new StdConvertingDeserializer<>(converter(TimeZones::restore), bean.getType(), plain)
           : plain;
+    }
+
+    @Override
+    public KeyDeserializer modifyKeyDeserializer(
+        DeserializationConfig config, JavaType type, KeyDeserializer plain) {
+      if (!type.hasRawClass(ZonedDateTime.class)) {
+        return plain;
+      }
+      return new KeyDeserializer() {
+        @Override
+        public Object deserializeKey(String key, DeserializationContext context) {
+          Object read = plain.deserializeKey(key, context);
+          return read instanceof ZonedDateTime time ? TimeZones.restore(time) : read;
+        }
+      };
     }
   }
 }

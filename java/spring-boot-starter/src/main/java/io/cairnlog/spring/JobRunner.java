@@ -3,6 +3,7 @@ package io.cairnlog.spring;
 import io.cairnlog.ConsumeStatus;
 import io.cairnlog.Delivery;
 import io.cairnlog.MessageListener;
+import io.cairnlog.MessageView;
 import io.cairnlog.StoreClosedException;
 import io.micrometer.observation.Observation;
 import io.micrometer.observation.ObservationRegistry;
@@ -11,6 +12,7 @@ import java.io.IOException;
 import java.util.List;
 import java.util.Locale;
 import java.util.Objects;
+import java.util.Optional;
 import java.util.concurrent.TimeoutException;
 import java.util.stream.Stream;
 import org.apache.commons.logging.Log;
@@ -20,7 +22,7 @@ import org.slf4j.MDC;
 /** Runs the jobs of one listener, each in its trace and with its MDC, and ends their attempts. */
 final class JobRunner implements MessageListener {
   private static final Log LOG = LogFactory.getLog(CairnListener.class);
-  private static final ThreadLocal<Boolean> IS_IN_JOB = ThreadLocal.withInitial(() -> false);
+  private static final ThreadLocal<MessageView> CURRENT = new ThreadLocal<>();
 
   /** The causes of an exception can form a circle. */
   private static final int MAX_CAUSES = 100;
@@ -47,9 +49,9 @@ final class JobRunner implements MessageListener {
     this.noRetryFor = List.of(listener.method().listener().noRetryFor());
   }
 
-  /** Returns whether the current thread runs a job. */
-  static boolean isInJob() {
-    return IS_IN_JOB.get();
+  /** Returns the job that this thread runs. */
+  static Optional<MessageView> current() {
+    return Optional.ofNullable(CURRENT.get());
   }
 
   /**
@@ -63,13 +65,13 @@ final class JobRunner implements MessageListener {
   @Override
   public ConsumeStatus consume(List<Delivery> jobs) {
     Delivery job = jobs.get(0);
-    IS_IN_JOB.set(true);
+    CURRENT.set(job.message());
     try {
       MdcProperties.restore(job.message());
       return observe(job);
     } finally {
       MDC.clear();
-      IS_IN_JOB.remove();
+      CURRENT.remove();
     }
   }
 
@@ -139,7 +141,7 @@ final class JobRunner implements MessageListener {
     } catch (UnknownFieldException ofAnotherVersion) {
       return fail(job, observation, ofAnotherVersion, false);
     } catch (IOException | RuntimeException unreadable) {
-      return fail(job, observation, unreadable, true);
+      return fail(job, observation, unreadable, !listener.isOrderly());
     }
     try {
       listener.method().invoke(arguments);

@@ -135,6 +135,7 @@ final class JobsAfterCommit implements TransactionSynchronization {
     if (due.isEmpty()) {
       return;
     }
+    appends.awaitRowsBefore(due);
     try {
       appends.store().appendAll(due);
     } catch (CairnException failure) {

@@ -115,6 +115,10 @@ record ListenerDefinition(
     return "broadcasting".equalsIgnoreCase(optionValues.get("mode"));
   }
 
+  boolean isOrderly() {
+    return "orderly".equalsIgnoreCase(optionValues.getOrDefault("order", "").strip());
+  }
+
   /** Returns whether its options say where in the log a new group begins. */
   boolean namesItsStart() {
     return optionValues.containsKey("start_from") || isBroadcasting();

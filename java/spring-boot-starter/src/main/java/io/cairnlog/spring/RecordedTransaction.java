@@ -105,8 +105,12 @@ final class RecordedTransaction implements TransactionSynchronization, PriorityO
 
   /** Returns the transaction whose outcome a synchronization gets if it is registered now. */
   static Optional<RecordedTransaction> current() {
-    return innermost()
-        .filter(one -> TransactionSynchronizationManager.getSynchronizations().contains(one));
+    return innermost().filter(one -> !one.isSuspended());
+  }
+
+  /** A transaction of another manager suspends its callbacks, but leaves its connection bound. */
+  boolean isSuspended() {
+    return !TransactionSynchronizationManager.getSynchronizations().contains(this);
   }
 
   boolean hasEnded() {

@@ -12,14 +12,12 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.RejectedExecutionException;
 import java.util.concurrent.ScheduledExecutorService;
-import java.util.concurrent.ScheduledThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
 import org.apache.commons.logging.Log;
 import org.apache.commons.logging.LogFactory;
 import org.springframework.core.PriorityOrdered;
 import org.springframework.jdbc.datasource.ConnectionHolder;
 import org.springframework.jdbc.datasource.LazyConnectionDataSourceProxy;
-import org.springframework.scheduling.concurrent.CustomizableThreadFactory;
 import org.springframework.transaction.TransactionExecution;
 import org.springframework.transaction.TransactionExecutionListener;
 import org.springframework.transaction.support.TransactionSynchronization;
@@ -31,6 +29,7 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
  *
  * <ul>
  *   <li>A pass directly follows the commit of its rows. New transactions wait for this <i>turn</i>.
+ *   <li>A job's transaction waits until its row is deleted, which another process can be doing.
  *   <li>A transaction that has written nothing gets rows only if no other one is open.
  *   <li>Other rows are left to their process, until they are old.
  * </ul>
@@ -38,15 +37,17 @@ import org.springframework.transaction.support.TransactionSynchronizationManager
 final class SqliteRelay implements TransactionExecutionListener, AutoCloseable {
   private static final Log LOG = LogFactory.getLog(CairnTemplate.class);
 
-  /** A pass can wait for a leader that is stopped. */
-  private static final Duration LONGEST_TURN = Duration.ofSeconds(3);
+  /** Younger rows are left to their process. */
+  private static final Duration SHORTEST_WAIT = Duration.ofSeconds(3);
 
+  private static final Duration POLL = Duration.ofMillis(2);
   private static final Duration LONGEST_STOP = Duration.ofSeconds(5);
 
   /** Older rows are relayed even if a transaction is open. */
   private static final Duration LONGEST_WAIT = Duration.ofMinutes(1);
 
   private static final String CHANGES = "SELECT total_changes()";
+  private static final String ROW_ID = "CAIRN_OUTBOX_ID";
   private static final String UNKNOWN = "";
 
   private final TransactionalOutbox outbox;
@@ -56,7 +57,11 @@ final class SqliteRelay implements TransactionExecutionListener, AutoCloseable {
   /** Whether the application may choose the database of a transaction after its beginning. */
   private final boolean connectsLate;
 
+  /** The relay cannot write during a transaction then, and may wait for the caller's connection. */
+  private final boolean hasOneConnection;
+
   private final ScheduledExecutorService thread;
+  private final Duration longestTurn;
 
   /** The open transactions, with the {@link #CHANGES} of their connection at their beginning. */
   private final Map<TransactionExecution, String> open = new ConcurrentHashMap<>();
@@ -64,15 +69,20 @@ final class SqliteRelay implements TransactionExecutionListener, AutoCloseable {
   private final Set<CompletableFuture<Void>> turns = ConcurrentHashMap.newKeySet();
   private boolean isFailing;
 
-  SqliteRelay(TransactionalOutbox outbox, String url, TransactionRecorder recorder)
+  SqliteRelay(
+      TransactionalOutbox outbox,
+      String url,
+      TransactionRecorder recorder,
+      ScheduledExecutorService thread,
+      Duration longestTurn)
       throws SQLException {
     this.outbox = outbox;
     this.url = url;
     this.recorder = recorder;
     this.connectsLate = outbox.database().isWrapperFor(LazyConnectionDataSourceProxy.class);
-    CustomizableThreadFactory threads = new CustomizableThreadFactory("cairnlog-relay-");
-    threads.setDaemon(true);
-    this.thread = new ScheduledThreadPoolExecutor(1, threads);
+    this.hasOneConnection = outbox.hasOneConnection();
+    this.thread = thread;
+    this.longestTurn = longestTurn;
     thread.scheduleWithFixedDelay(this::relayOldRows, 1, 1, TimeUnit.SECONDS);
     recorder.addObserver(this);
   }
@@ -80,9 +90,28 @@ final class SqliteRelay implements TransactionExecutionListener, AutoCloseable {
   /** It is open before it looks at the turns, and a turn begins before it looks at the open. */
   @Override
   public void beforeBegin(TransactionExecution transaction) {
-    if (transaction.isNewTransaction()) {
-      open.put(transaction, UNKNOWN);
+    if (!transaction.isNewTransaction()) {
+      return;
+    }
+    if (!transaction.isReadOnly() && RecordedTransaction.innermost().isEmpty()) {
+      JobRunner.current().flatMap(job -> job.property(ROW_ID)).ifPresent(this::awaitDeletion);
+    }
+    open.put(transaction, UNKNOWN);
+    if (!hasOneConnection) {
       List.copyOf(turns).forEach(CompletableFuture::join);
+    }
+  }
+
+  private void awaitDeletion(String id) {
+    long endNanos = System.nanoTime() + longestTurn.toNanos();
+    try {
+      while (outbox.hasRow(id) && System.nanoTime() - endNanos < 0) {
+        Thread.sleep(POLL.toMillis());
+      }
+    } catch (SQLException unknown) {
+      LOG.debug("the row of this job counts as deleted", unknown);
+    } catch (InterruptedException interrupted) {
+      Thread.currentThread().interrupt();
     }
   }
 
@@ -90,7 +119,15 @@ final class SqliteRelay implements TransactionExecutionListener, AutoCloseable {
   public void afterBegin(TransactionExecution transaction, Throwable failure) {
     if (failure != null) {
       open.remove(transaction);
-    } else if (transaction.isNewTransaction() && !transaction.isReadOnly() && !connectsLate) {
+    } else if (transaction.isNewTransaction()) {
+      // The outbox can have opened during its beginning.
+      open.putIfAbsent(transaction, UNKNOWN);
+      noteChanges(transaction);
+    }
+  }
+
+  private void noteChanges(TransactionExecution transaction) {
+    if (!transaction.isReadOnly() && !connectsLate) {
       try {
         Optional<ConnectionHolder> holder = outbox.currentConnection();
         if (holder.isPresent() && isInThisDatabase(holder.get().getConnection())) {
@@ -148,7 +185,7 @@ final class SqliteRelay implements TransactionExecutionListener, AutoCloseable {
     CompletableFuture<Void> turn = new CompletableFuture<>();
     turns.add(turn);
     turn.thenRun(() -> turns.remove(turn));
-    return turn.completeOnTimeout(null, LONGEST_TURN.toMillis(), TimeUnit.MILLISECONDS);
+    return turn.completeOnTimeout(null, longestTurn.toMillis(), TimeUnit.MILLISECONDS);
   }
 
   /** Relays the rows of a process that has died, of a trigger, or of a pass that has failed. */
@@ -157,7 +194,7 @@ final class SqliteRelay implements TransactionExecutionListener, AutoCloseable {
       OutboxMetrics rows = outbox.metrics().orElseThrow();
       Duration age = rows.oldestAge();
       // The age is zero after the clock was set back.
-      if (rows.waiting() > 0 && (age.isZero() || age.compareTo(LONGEST_TURN) > 0)) {
+      if (rows.waiting() > 0 && (age.isZero() || age.compareTo(SHORTEST_WAIT) > 0)) {
         CompletableFuture<Void> turn = beginTurn();
         if (countOpen() == 0 || age.compareTo(LONGEST_WAIT) > 0) {
           relay();

@@ -1,19 +1,29 @@
 package io.cairnlog.spring;
 
+import static java.util.stream.Collectors.counting;
+import static java.util.stream.Collectors.groupingBy;
+import static java.util.stream.Collectors.joining;
+import static java.util.stream.Collectors.toSet;
+
 import io.cairnlog.Message;
 import io.cairnlog.MessageView;
 import java.time.ZoneId;
 import java.time.ZoneOffset;
 import java.time.ZonedDateTime;
 import java.util.ArrayList;
+import java.util.Comparator;
+import java.util.LinkedHashMap;
 import java.util.List;
-import java.util.stream.Collectors;
+import java.util.Map;
+import java.util.Set;
+import java.util.stream.Stream;
 
 /**
  * Carries the zones of a payload's {@link ZonedDateTime}s, of which JSON has only the offsets. The
  * mappers call {@link #note} and {@link #restore} while an instance is open on their thread.
  *
- * <p>The property has one zone for all times, or a word {@code EPOCH_SECOND=ZONE} for each.
+ * <p>The property has words {@code EPOCH_SECOND=ZONE}, each for one time, and then words {@code
+ * ZONE}, for any time. A time gets the first zone that has its offset.
  */
 final class TimeZones implements AutoCloseable {
   private static final String PROPERTY = "spring_zones";
@@ -42,15 +52,30 @@ final class TimeZones implements AutoCloseable {
   }
 
   void writeTo(Message.Builder job) {
-    List<ZoneId> zones = written.stream().map(ZonedDateTime::getZone).distinct().toList();
-    if (zones.stream().allMatch(ZoneOffset.class::isInstance)) {
+    Map<ZoneId, Long> counts =
+        written.stream()
+            .collect(groupingBy(ZonedDateTime::getZone, LinkedHashMap::new, counting()));
+    if (counts.keySet().stream().allMatch(ZoneOffset.class::isInstance)) {
       return;
     }
-    String each =
+    List<ZoneId> zones = new ArrayList<>(counts.keySet());
+    zones.sort(Comparator.comparing(counts::get).reversed());
+    Set<Long> ambiguous =
         written.stream()
-            .map(time -> time.toEpochSecond() + "=" + time.getZone())
-            .collect(Collectors.joining(" "));
-    job.property(PROPERTY, zones.size() == 1 ? zones.get(0).getId() : each);
+            .filter(time -> !isFirstWithItsOffset(time, zones))
+            .map(ZonedDateTime::toEpochSecond)
+            .collect(toSet());
+    Stream<String> exceptions =
+        written.stream()
+            .filter(time -> ambiguous.contains(time.toEpochSecond()))
+            .map(time -> time.toEpochSecond() + "=" + time.getZone());
+    Stream<String> words = Stream.concat(exceptions, zones.stream().map(ZoneId::getId));
+    job.property(PROPERTY, words.collect(joining(" ")));
+  }
+
+  private static boolean isFirstWithItsOffset(ZonedDateTime time, List<ZoneId> zones) {
+    return zones.subList(0, zones.indexOf(time.getZone())).stream()
+        .noneMatch(zone -> time.withZoneSameInstant(zone).getOffset().equals(time.getOffset()));
   }
 
   void readFrom(MessageView job) {

@@ -8,10 +8,13 @@ import io.cairnlog.Status;
 import io.cairnlog.spring.CairnlogProperties.OutboxSettings;
 import java.sql.Connection;
 import java.sql.PreparedStatement;
+import java.sql.ResultSet;
 import java.sql.SQLException;
 import java.sql.Statement;
 import java.util.Optional;
 import javax.sql.DataSource;
+import org.springframework.beans.BeanWrapper;
+import org.springframework.beans.PropertyAccessorFactory;
 import org.springframework.jdbc.UncategorizedSQLException;
 import org.springframework.jdbc.datasource.ConnectionHolder;
 import org.springframework.jdbc.datasource.SingleConnectionDataSource;
@@ -84,6 +87,24 @@ final class TransactionalOutbox implements JobOutbox, AutoCloseable {
 
   DataSource database() {
     return database;
+  }
+
+  /** Knows only pools that name their size as HikariCP does. */
+  boolean hasOneConnection() {
+    BeanWrapper pool = PropertyAccessorFactory.forBeanPropertyAccess(database);
+    String size = "maximumPoolSize";
+    return pool.isReadableProperty(size) && Integer.valueOf(1).equals(pool.getPropertyValue(size));
+  }
+
+  boolean hasRow(String id) throws SQLException {
+    try (Connection connection = database.getConnection();
+        PreparedStatement query =
+            connection.prepareStatement("SELECT 1 FROM " + table + " WHERE id = ?")) {
+      query.setString(1, id);
+      try (ResultSet rows = query.executeQuery()) {
+        return rows.next();
+      }
+    }
   }
 
   void createTables() throws SQLException {

@@ -26,6 +26,7 @@ import org.springframework.boot.SpringApplication;
 import org.springframework.boot.SpringBootVersion;
 import org.springframework.context.ApplicationContextInitializer;
 import org.springframework.context.ConfigurableApplicationContext;
+import org.springframework.context.annotation.Bean;
 import org.springframework.util.ClassUtils;
 
 /** Starts applications with a few beans, on one store. */
@@ -45,6 +46,14 @@ abstract class ApplicationCase {
 
   record Mail(String to) {}
 
+  /** No limit of the outbox ends before one of a test. */
+  static class SlowMachine {
+    @Bean
+    OutboxWaits outboxWaits() {
+      return new OutboxWaits(LONG.multipliedBy(2), LONG.multipliedBy(2));
+    }
+  }
+
   ConfigurableApplicationContext start(Class<?> beans, String... properties) {
     return start(List.of(beans), properties);
   }
@@ -56,6 +65,7 @@ abstract class ApplicationCase {
             : "org.springframework.boot.jackson.autoconfigure.JacksonAutoConfiguration";
     List<Class<?>> sources = new ArrayList<>(beans);
     sources.add(ClassUtils.resolveClassName(jackson, null));
+    sources.add(SlowMachine.class);
     sources.add(CairnlogAutoConfiguration.class);
     return run(new SpringApplication(sources.toArray(Class<?>[]::new)), properties);
   }

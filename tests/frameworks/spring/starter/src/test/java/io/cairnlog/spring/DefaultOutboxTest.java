@@ -1,23 +1,41 @@
 package io.cairnlog.spring;
 
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.junit.jupiter.api.Assertions.assertTimeoutPreemptively;
 import static org.springframework.transaction.TransactionDefinition.PROPAGATION_REQUIRED;
 import static org.springframework.transaction.TransactionDefinition.PROPAGATION_REQUIRES_NEW;
 
 import com.zaxxer.hikari.HikariDataSource;
+import jakarta.persistence.EntityManager;
+import jakarta.persistence.EntityManagerFactory;
 import java.io.IOException;
+import java.net.URL;
+import java.net.URLClassLoader;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.util.ArrayList;
 import java.util.List;
+import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.LinkedBlockingQueue;
 import javax.sql.DataSource;
+import org.aopalliance.intercept.MethodInterceptor;
+import org.aopalliance.intercept.MethodInvocation;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.ValueSource;
+import org.springframework.aop.framework.ProxyFactory;
 import org.springframework.beans.factory.annotation.Value;
 import org.springframework.context.annotation.Bean;
+import org.springframework.context.annotation.Primary;
 import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jdbc.datasource.DelegatingDataSource;
 import org.springframework.jdbc.datasource.DriverManagerDataSource;
 import org.springframework.jdbc.support.JdbcTransactionManager;
+import org.springframework.orm.jpa.EntityManagerHolder;
+import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.transaction.support.TransactionTemplate;
 
 /** Without its property, the outbox is used wherever it can be, and makes nothing fail. */
@@ -135,6 +153,97 @@ class DefaultOutboxTest extends DatabaseCase {
     assertThat(throughOutbox()).containsExactly("default");
   }
 
+  static class SecondManager {
+    @Bean(defaultCandidate = false)
+    JdbcTransactionManager second() {
+      return new JdbcTransactionManager(new DriverManagerDataSource("jdbc:sqlite::memory:"));
+    }
+  }
+
+  @Test
+  void aJobOfAnotherDatabaseIsNoRowOfTheOuterTransaction() {
+    startWith(List.of(Jdbc.class, SecondManager.class));
+    database().execute("CREATE TABLE orders (name VARCHAR(100))");
+    TransactionTemplate second =
+        new TransactionTemplate(context.getBean("second", JdbcTransactionManager.class));
+    in(
+        PROPAGATION_REQUIRED,
+        outer -> {
+          second.executeWithoutResult(
+              inner -> {
+                database().update("INSERT INTO orders VALUES ('undone')");
+                append("committed");
+              });
+          outer.setRollbackOnly();
+        });
+    assertThat(relayed()).containsExactly("committed");
+  }
+
+  @Test
+  void aDirectJobFollowsTheRowsBeforeIt() {
+    startWith(BEANS);
+    List<String> sent = new ArrayList<>();
+    for (int number = 0; number < 10; number++) {
+      List<String> jobs = List.of("a" + number, "b" + number, "c" + number, "d" + number);
+      order(jobs.get(0));
+      append(jobs.get(1));
+      in(
+          PROPAGATION_REQUIRED,
+          status -> {
+            order(jobs.get(2));
+            afterCommit(() -> append(jobs.get(3)));
+          });
+      sent.addAll(jobs);
+    }
+    assertThat(relayed()).isEqualTo(sent);
+    assertThat(throughOutbox()).hasSize(20);
+  }
+
+  @Test
+  void anEmptySchemaIsLeftToFlywayUntilTheFirstTransaction() throws IOException {
+    Path classes = directory.resolve("classes");
+    Path flyway = Files.createDirectories(classes.resolve("org/flywaydb/core"));
+    Files.createFile(flyway.resolve("Flyway.class"));
+    URL[] path = {classes.toUri().toURL()};
+    try (URLClassLoader loader = new URLClassLoader(path, getClass().getClassLoader())) {
+      initializers.add(application -> application.setClassLoader(loader));
+      startWith(BEANS);
+      assertThat(database().queryForList("SELECT name FROM sqlite_master")).isEmpty();
+      order("first");
+      assertThat(relayed()).containsExactly("first").isEqualTo(throughOutbox());
+    }
+  }
+
+  /** Answers as PostgreSQL does after a statement has failed. */
+  static class Aborting {
+    @Bean
+    @Primary
+    DataSource aborting(HikariDataSource pool) {
+      return new DelegatingDataSource(pool) {
+        @Override
+        public Connection getConnection() throws SQLException {
+          ProxyFactory proxy = new ProxyFactory(pool.getConnection());
+          proxy.addAdvice((MethodInterceptor) Aborting::answer);
+          return (Connection) proxy.getProxy();
+        }
+      };
+    }
+
+    private static Object answer(MethodInvocation call) throws Throwable {
+      if (call.getMethod().getName().equals("setSavepoint")) {
+        throw new SQLException("the transaction is aborted", "25P02");
+      }
+      return call.proceed();
+    }
+  }
+
+  @Test
+  void aTransactionThatTheDatabaseHasAbortedHasNoJobs() {
+    startWith(List.of(Jdbc.class, Aborting.class));
+    in(PROPAGATION_REQUIRED, status -> append("undone"));
+    assertThat(relayed()).isEmpty();
+  }
+
   @Test
   void aDatabaseThatIsAwayAtTheStartIsUsedLater() throws IOException {
     Path folder = directory.resolve("later");
@@ -151,6 +260,7 @@ class DefaultOutboxTest extends DatabaseCase {
       HikariDataSource pool = new HikariDataSource();
       pool.setJdbcUrl("jdbc:sqlite:" + file);
       pool.setMaximumPoolSize(1);
+      pool.setConnectionTimeout(LONG.multipliedBy(2).toMillis());
       return pool;
     }
   }
@@ -165,6 +275,28 @@ class DefaultOutboxTest extends DatabaseCase {
     order("first");
     order("second");
     await(() -> throughOutbox().equals(List.of("first", "second")));
+  }
+
+  @Test
+  void aRequestThatKeepsTheOnlyConnectionDoesNotWaitForTheRelay() {
+    start(
+        List.of(DatabaseThatNeedsTheTemplate.class, Jpa.class),
+        "file=" + directory.resolve("shop.db"));
+    assertTimeoutPreemptively(LONG, this::orderTwiceInOneSession);
+    assertThat(relayed()).containsExactlyInAnyOrder("first", "second", "direct");
+    assertThat(throughOutbox()).containsExactly("first", "second");
+  }
+
+  /** Does what {@code spring.jpa.open-in-view} does. */
+  private void orderTwiceInOneSession() {
+    EntityManagerFactory factory = bean(EntityManagerFactory.class);
+    try (EntityManager session = factory.createEntityManager()) {
+      TransactionSynchronizationManager.bindResource(factory, new EntityManagerHolder(session));
+      order("first");
+      order("second");
+      append("direct");
+      TransactionSynchronizationManager.unbindResource(factory);
+    }
   }
 
   static class TwoDatabases {
@@ -197,6 +329,36 @@ class DefaultOutboxTest extends DatabaseCase {
           });
     }
     assertThat(relayed()).hasSize(20).isEqualTo(throughOutbox());
+  }
+
+  static class Worker {
+    final BlockingQueue<Long> rowsSeen = new LinkedBlockingQueue<>();
+    private final TransactionTemplate transactions;
+    private final JdbcTemplate database;
+
+    Worker(PlatformTransactionManager manager, DataSource source) {
+      transactions = new TransactionTemplate(manager);
+      database = new JdbcTemplate(source);
+    }
+
+    @CairnListener(topic = "mails")
+    void send(String mail) {
+      String count = "SELECT COUNT(*) FROM cairnlog_outbox";
+      rowsSeen.add(transactions.execute(status -> database.queryForObject(count, Long.class)));
+    }
+  }
+
+  /** A transaction that has seen the row could not write after its deletion. */
+  @Test
+  void inSqliteTheJobOfAnotherProcessBeginsAfterItsRowIsDeleted() throws Exception {
+    startWith(List.of(Jdbc.class, Worker.class));
+    Worker worker = bean(Worker.class);
+    startWith(BEANS);
+    for (int number = 0; number < 20; number++) {
+      order(Integer.toString(number));
+      assertThat(next(worker.rowsSeen)).isZero();
+    }
+    assertThat(throughOutbox()).hasSize(20);
   }
 
   @Test

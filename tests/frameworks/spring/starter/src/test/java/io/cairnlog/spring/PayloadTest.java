@@ -5,6 +5,7 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import com.fasterxml.jackson.annotation.JsonFormat;
 import com.fasterxml.jackson.annotation.JsonIgnoreProperties;
+import io.cairnlog.JobSet;
 import java.math.BigDecimal;
 import java.time.Duration;
 import java.time.Instant;
@@ -22,6 +23,7 @@ import java.util.Set;
 import java.util.UUID;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.LinkedBlockingQueue;
+import java.util.stream.IntStream;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -43,6 +45,7 @@ class PayloadTest extends ApplicationCase {
       LocalDateTime local,
       OffsetDateTime withOffset,
       List<ZonedDateTime> zoned,
+      Map<ZonedDateTime, Integer> byTime,
       Optional<Mail> mail,
       Set<Long> ordered,
       Map<UUID, Float> byId) {}
@@ -65,6 +68,11 @@ class PayloadTest extends ApplicationCase {
     @CairnListener(topic = "values")
     void take(Values values) {
       got.add(values);
+    }
+
+    @CairnListener(topic = "times")
+    void plan(List<ZonedDateTime> times) {
+      got.add(times);
     }
 
     @CairnListener(topic = "refunds", retryDelays = "1d")
@@ -92,6 +100,7 @@ class PayloadTest extends ApplicationCase {
         LocalDateTime.ofInstant(instant, ZoneOffset.UTC),
         instant.atOffset(ZoneOffset.ofHours(random.nextInt(-12, 13))),
         zoned.limit(random.nextInt(5)).toList(),
+        Map.of(instant.atZone(ZoneId.of(ZONES.get(random.nextInt(ZONES.size())))), 1),
         Optional.of(new Mail("ada")).filter(mail -> random.nextBoolean()),
         new LinkedHashSet<>(random.longs(5).boxed().toList()),
         Map.of(new UUID(1, random.nextLong()), random.nextFloat()));
@@ -108,6 +117,32 @@ class PayloadTest extends ApplicationCase {
     }
     assertThatThrownBy(() -> jobs().append("values", "half of \uD83D"))
         .isInstanceOf(IllegalArgumentException.class);
+  }
+
+  @Test
+  void thousandsOfTimesKeepTheirZones() throws Exception {
+    start(Shop.class);
+    List<ZonedDateTime> times =
+        IntStream.range(0, 3000)
+            .mapToObj(day -> Instant.EPOCH.plus(Duration.ofDays(20_000 + day)))
+            .flatMap(day -> Stream.of("Europe/Berlin", "UTC").map(ZoneId::of).map(day::atZone))
+            .toList();
+    jobs().append("times", times);
+    assertThat(next(bean(Shop.class).got)).isEqualTo(times);
+  }
+
+  @Test
+  void anOrderlyListenerDoesNotPassAPayloadThatItCannotRead() {
+    start(Shop.class, "cairnlog.listeners.refunds.options.order=orderly");
+    jobs().append("refunds", "{\"lines\":\"of a newer version\"}");
+    jobs().append("refunds", "{}");
+    await(() -> hasRetry("refunds") || !bean(Shop.class).got.isEmpty());
+    assertThat(bean(Shop.class).got).isEmpty();
+    assertThat(backlog("refunds").dead()).isZero();
+  }
+
+  private boolean hasRetry(String topic) {
+    return store().jobs(topic, topic, JobSet.RETRYING).iterator().hasNext();
   }
 
   @Test
