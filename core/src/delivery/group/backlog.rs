@@ -127,7 +127,12 @@ impl JobSource<'_> {
         let scheduled = self.count_scheduled(timed, &mut counts)?;
         let offsets = positions.offsets();
         let row = |group: Option<&str>, topic: String, counts: Backlog| {
-            let scheduled = counts.scheduled + scheduled.get(&topic).unwrap_or(&0);
+            // A group that has left a topic has a row for its dead letters.
+            let has_topic = group.is_none_or(|group| {
+                groups.get(group).is_some_and(|topics| topics.contains_key(&topic))
+            });
+            let of_topic = scheduled.get(&topic).filter(|_| has_topic);
+            let scheduled = counts.scheduled + of_topic.unwrap_or(&0);
             let paused = group.is_some_and(|group| offsets.paused(group).has(&topic));
             let counts = Backlog { scheduled, paused, ..counts };
             GroupBacklog { group: group.map(str::to_owned), topic, counts }
