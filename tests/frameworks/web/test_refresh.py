@@ -58,7 +58,10 @@ def test_a_row_stays_while_the_mouse_is_on_its_button(page, queue, row):
     queue.worker.poll(1, 60)[0].acknowledge()
     expect(page.get_by_text("Move the mouse away")).to_be_visible()
     click_in_place(page)
-    expect(page.locator("dialog")).to_contain_text(queue.ids[row])
+    if row == 0:
+        expect(page.get_by_role("status")).to_contain_text("The job has changed")
+    else:
+        expect(page.locator("dialog")).to_contain_text(queue.ids[row])
     page.keyboard.press("Escape")
     page.mouse.move(0, 0)
     expect(page.locator("tbody tr")).to_have_count(39)
