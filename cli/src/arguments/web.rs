@@ -20,8 +20,8 @@ pub(crate) struct Web {
     /// Print a second address, whose page can pause, retry, cancel and delete in a shared store
     ///
     /// This address has a token of its own. Its page can also run a job now and set the position of
-    /// a group, and first says what a change will do. The store must have the preset jobs, or a
-    /// program must have it open with `shared`.
+    /// a group, and first says what a change will do. A program must have the store open with
+    /// `shared`, or the store must be closed and have the preset jobs.
     #[arg(long)]
     pub(crate) allow_changes: bool,
 }

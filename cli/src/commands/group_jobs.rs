@@ -127,8 +127,13 @@ pub(super) fn remove_dead_letter(
 ) -> Outcome {
     let deletes = command.delete_dead_letter.is_some();
     let remove = if deletes { Store::delete_dead_letter } else { Store::retry_dead_letter };
+    let mut waits = None;
     let is_removed = with_store(&command.dir, options, |store| -> Result<_, Failure> {
-        Ok(store.has_queues_if(|log| log.has_dead_letters(group))? && remove(store, group, id)?)
+        if !store.has_queues_if(|log| log.has_dead_letters(group))? {
+            return Ok(false);
+        }
+        waits = waits_for_group(store, group, id);
+        Ok(remove(store, group, id)?)
     })?;
     if !is_removed {
         return Err(no_dead_letter(group, id));
@@ -136,9 +141,16 @@ pub(super) fn remove_dead_letter(
     let (done, text) = if deletes {
         ("deleted", "the dead letter is deleted".to_owned())
     } else {
-        ("retried", format!("group {group} gets the job again"))
+        ("retried", waits.unwrap_or_else(|| format!("group {group} gets the job again")))
     };
     print_result(command, &json!({ "group": group, "id": id, done: 1 }), &text)
+}
+
+/// The answer to the retry of a dead letter, if its group has left the topic.
+pub(super) fn waits_for_group(store: &Store, group: &str, id: &str) -> Option<String> {
+    let topic = store.job(group, id).ok()??.topic;
+    let has_left = !ConsumerOffsets::read(store.path()).ok()?.consumes(group, &topic);
+    has_left.then(|| format!("the job waits for a group, because group {group} has left {topic}"))
 }
 
 fn no_dead_letter(group: &str, id: &str) -> Failure {

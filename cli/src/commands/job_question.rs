@@ -30,7 +30,7 @@ impl Question {
         let reader = open::queues(dir, options)?;
         let log_end = Some(reader.max_offset().get());
         let mut running_ids = Vec::new();
-        let mut noun = "job";
+        let mut noun = if let Change::Cancel(_, noun) = change { noun } else { "job" };
         if let Change::All(how, jobs) = &mut change {
             jobs.before = log_end;
             noun = jobs.noun;
@@ -118,7 +118,7 @@ pub(super) fn count(
         Change::RetryOne(group, id) | Change::DeleteDeadLetter(group, id) => {
             reader.dead_letters(group)?.iter().filter(|it| it.0 == id).count().max(1) as u64
         }
-        Change::Cancel(id) => {
+        Change::Cancel(id, _) => {
             let job = reader.job(ANY_GROUP, id)?;
             job.map_or(1, |job| job.message.record().message_count().into())
         }
@@ -130,7 +130,7 @@ pub(super) fn count(
 fn time(change: Change<'_>, reader: &StoreReader) -> Result<Option<String>, Failure> {
     Ok(match change {
         Change::RetryOne(group, id) => reader.job(group, id)?.as_ref().and_then(due),
-        Change::Cancel(id) | Change::SkipRun(id) => {
+        Change::Cancel(id, _) | Change::SkipRun(id) => {
             reader.job(ANY_GROUP, id)?.as_ref().and_then(due)
         }
         Change::RunSeries(topic, key) | Change::EndSeries(topic, key, _) => {

@@ -14,6 +14,11 @@ use crate::open;
 /// A request of the page has room for so many ids.
 const MAX_RUNNING: u32 = 1000;
 
+/// A message is called a job if a group or the store takes it as one.
+pub(super) fn noun(has_group: bool, dir: &Path, options: &StoreOptions) -> &'static str {
+    if has_group || open::is_job_queue(dir, options) { "job" } else { "message" }
+}
+
 #[derive(Debug, Clone, Copy)]
 pub(super) struct JobSelection<'a> {
     /// `None` for the jobs that wait for a group.
@@ -37,10 +42,9 @@ impl<'a> JobSelection<'a> {
         Self { group, topic, set, key, before: None, noun: "job" }
     }
 
-    /// Calls them messages if neither a group nor the store takes them as jobs.
+    /// Gives them their [`noun`].
     pub(super) fn named_for(self, dir: &Path, options: &StoreOptions) -> Self {
-        let is_job = self.group.is_some() || open::is_job_queue(dir, options);
-        Self { noun: if is_job { "job" } else { "message" }, ..self }
+        Self { noun: noun(self.group.is_some(), dir, options), ..self }
     }
 
     fn query(self) -> JobQuery<'a> {

@@ -131,7 +131,7 @@ fn change_of<'a>(command: &'a Jobs, options: &StoreOptions) -> Result<Option<Cha
     Ok(Some(match (&command.run_series, &command.id, command.state) {
         _ if !command.writes() => return Ok(None),
         (Some(key), ..) => Change::RunSeries(topic()?, key),
-        (_, Some(id), _) if command.cancel => Change::Cancel(id),
+        (_, Some(id), _) if command.cancel => Change::Cancel(id, "job"),
         (_, Some(id), _) if command.skip => Change::SkipRun(id),
         (_, Some(id), _) if command.retry => Change::RetryOne(group()?, id),
         (_, Some(id), _) => Change::DeleteDeadLetter(group()?, id),
@@ -161,7 +161,7 @@ fn make(command: &Jobs, options: &StoreOptions, mut change: Change<'_>) -> Outco
             None => topics_without_group(&all, Some(jobs.topic)),
         }?;
     }
-    if let Change::Cancel(id) = change
+    if let Change::Cancel(id, _) = change
         && !Store::is_cluster(&command.dir)
         && let Some(run) = look_up(&command.dir, options, id)?
         && let Some(key) = job_row::series_key(&run)

@@ -4,6 +4,7 @@
 use cairnlog::{ConsumerOffsets, JobChange, JobSet, JobState, Store};
 use serde_json::json;
 
+use super::group_jobs::waits_for_group;
 use super::job_report;
 use super::job_selection::JobSelection;
 use crate::command_store::CommandStore;
@@ -23,7 +24,8 @@ pub(super) enum Change<'a> {
     /// A dead letter, a waiting retry or a scheduled job.
     RetryOne(&'a str, &'a str),
     DeleteDeadLetter(&'a str, &'a str),
-    Cancel(&'a str),
+    /// With the id, and what its job is called.
+    Cancel(&'a str, &'static str),
     SkipRun(&'a str),
     /// With the topic and the key.
     RunSeries(&'a str, &'a str),
@@ -109,8 +111,8 @@ impl Change<'_> {
             Self::DeleteDeadLetter(group, id) => {
                 format!("Group {group} will never retry job {id}.")
             }
-            Self::Cancel(id) => format!(
-                "No group will get job {id} any more. If it is running, its worker can see that."
+            Self::Cancel(id, noun) => format!(
+                "No group will get {noun} {id} any more. If it is running, its worker can see that."
             ),
             Self::SkipRun(id) => format!("No group will get run {id}. Its series continues."),
             Self::RunSeries(topic, key) => {
@@ -169,9 +171,10 @@ impl Change<'_> {
             Self::RetryOne(group, id) => {
                 let retry =
                     if state == JobState::Dead { Store::retry_dead_letter } else { Store::run_now };
+                let waits = (state == JobState::Dead).then(|| waits_for_group(store, group, id));
                 one(
                     &|| retry(store, group, id),
-                    format!("group {group} gets the job now"),
+                    waits.flatten().unwrap_or_else(|| format!("group {group} gets the job now")),
                     format!("job {id} does not wait in group {group}: it is {}", state.name()),
                 )
             }
@@ -180,10 +183,10 @@ impl Change<'_> {
                 "the dead letter is deleted".to_owned(),
                 format!("group {group} has no dead letter with id {id}"),
             ),
-            Self::Cancel(id) => one(
+            Self::Cancel(id, noun) => one(
                 &|| store.cancel_job(id),
-                "the job is cancelled".to_owned(),
-                format!("no unfinished job has the id {id}"),
+                format!("the {noun} is cancelled"),
+                format!("no unfinished {noun} has the id {id}"),
             ),
             Self::SkipRun(id) => one(
                 &|| store.skip_run(id),
@@ -231,7 +234,7 @@ impl Change<'_> {
                 matches!(state, JobState::Scheduled | JobState::Dead)
             }
             Self::DeleteDeadLetter(group, _) => log.has_dead_letters(group)?,
-            Self::Cancel(id) => job(id)?.is_some_and(|job| is_unfinished(job.state)),
+            Self::Cancel(id, _) => job(id)?.is_some_and(|job| is_unfinished(job.state)),
             Self::SkipRun(id) | Self::EndSeries(.., id) => {
                 job(id)?.is_some_and(|job| job.schedule.is_some())
             }

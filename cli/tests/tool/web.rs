@@ -401,7 +401,7 @@ fn only_an_act_with_work_gives_queues_to_a_log() {
         web.act(&fields);
         assert!(Store::is_log_alone(&path).unwrap(), "{fields}");
     }
-    assert_eq!(web.act(&format!("act=cancel_job&id={id}"))["done"], "The job is cancelled.");
+    assert_eq!(web.act(&format!("act=cancel_job&id={id}"))["done"], "The message is cancelled.");
     interrupt(&server);
     assert!(server.wait().unwrap().success());
 }

@@ -39,10 +39,11 @@ def shop(store, *text):
 
 
 @contextmanager
-def web(store, *flags, **others):
-    """Gives the addresses that `cairnlog web` prints."""
+def web(store, *flags, launcher=(), **others):
+    """Gives the addresses that `cairnlog web` prints. `launcher` is a command that runs it."""
     lines = 1 + ("--allow-changes" in flags)
-    with running(*LIFE, built("cairnlog"), "web", store, *flags, lines=lines, **others) as started:
+    command = [*LIFE, *launcher, built("cairnlog"), "web", store, *flags]
+    with running(*command, lines=lines, **others) as started:
         yield started[1]
 
 

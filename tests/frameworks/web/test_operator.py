@@ -4,16 +4,19 @@ SPDX-License-Identifier: Apache-2.0
 """
 
 import shutil
+import subprocess
 from collections.abc import Iterator
 from datetime import datetime
 from pathlib import Path
 from types import SimpleNamespace
+from typing import Any
 from zoneinfo import ZoneInfo
 
 import pytest
 from playwright.sync_api import Locator, Page, expect
 
 from cairnlog import Store
+from harness.build_outputs import built
 from scene import tool, web
 from views import confirm, go, problem, rows, settle
 
@@ -81,6 +84,8 @@ def test_the_scheduled_jobs_of_two_groups_are_cancelled(page: Page, queue: Simpl
 def test_a_paused_group_is_resumed_as_a_whole(page: Page, queue: SimpleNamespace) -> None:
     queue.store.append("t", "job")
     queue.store.pause("g")
+    go(page, queue.address, "group", group="g")
+    expect(button(page, "Pause the group")).to_be_disabled()
     go(page, queue.address, "jobs", **JOBS, state="ready")
     change(page, "Resume the group", "1 job", "1 job")
     assert not queue.store.backlog("g", "t").paused
@@ -121,17 +126,22 @@ def test_the_jobs_of_a_topic_without_a_group_are_listed_and_deleted(
     page: Page, tmp_path: Path, options: dict[str, str], noun: str
 ) -> None:
     with Store.open(tmp_path, shared=True, **options) as store:
-        for body in ("one", "two", "three"):
+        for body in ("one", "two", "three", "four"):
             store.append("faxes", body)
         with web(tmp_path, "--allow-changes") as [_, address]:
             page.goto(address)
             expect(page.get_by_role("heading", name=f"{noun}s by topic")).to_be_visible()
-            page.get_by_role("link", name="3", exact=True).click()
+            page.get_by_role("link", name="4", exact=True).click()
             expect(page.locator("h1")).to_have_text("faxes")
             settle(page)
-            assert rows(page, noun.capitalize()) == [("one",), ("two",), ("three",)]
+            assert rows(page, noun.capitalize()) == [("one",), ("two",), ("three",), ("four",)]
             page.locator("td input").first.check()
             change(page, "Cancel selected", f"Selected {noun}s: 1.", "cancelled: 1.")
+            expect(button(page, "Cancel")).to_have_count(3)
+            button(page, "Cancel").first.click()
+            expect(page.locator("dialog[open]")).to_contain_text(f"concerns 1 {noun}")
+            button(page, "Confirm").click()
+            expect(page.get_by_role("status")).to_have_text(f"The {noun} is cancelled.")
             change(page, "Delete all", f"2 {noun}s", "deleted: 2.")
             expect(page.get_by_text(f"No ready {noun}s.")).to_be_visible()
         assert store.backlog("later", "faxes").ready == 0
@@ -201,3 +211,92 @@ def test_old_counts_go_with_the_store(page: Page, tmp_path: Path, leaves_directo
             for _ in range(2):
                 store.append("other", "job")
             expect(count).to_have_text("2")
+
+
+@pytest.mark.parametrize(
+    "options",
+    [{"preset": "jobs", "shared": False}, {"preset": "jobs", "role": "async_master"}, {}],
+    ids=["exclusive", "replicated", "plain"],
+)
+def test_a_store_that_is_not_shared_has_no_buttons(
+    page: Page, tmp_path: Path, options: dict[str, Any]
+) -> None:
+    with Store.open(tmp_path, **options) as store, web(tmp_path, "--allow-changes") as [_, address]:
+        store.append("t", "job")
+        store.consumer("g", "t").close()
+        go(page, address, "jobs", **JOBS, state="ready")
+        assert page.locator("[data-act], td input").count() == 0
+        expect(page.locator("#store")).to_contain_text("its program does not share it")
+        store.close()
+        with Store.open(tmp_path, shared=True):
+            change(page, "Pause", "1 job", "is paused")
+
+
+def test_a_list_with_only_series_offers_no_change_of_all(
+    page: Page, queue: SimpleNamespace
+) -> None:
+    queue.store.every("100d", "t", "report", key="quarterly")
+    go(page, queue.address, "jobs", **JOBS, state="scheduled")
+    assert button(page, "Run all now").is_disabled()
+    assert button(page, "Delete all").is_disabled()
+
+
+def test_a_group_that_has_left_a_topic_has_only_its_dead_letters_there(
+    page: Page, queue: SimpleNamespace
+) -> None:
+    ids = [queue.store.append("t", "job").id for _ in range(4)]
+    for _ in ids:
+        queue.worker.poll(1, 60)[0].give_up()
+    queue.store.append("t", "later", delay="1h")
+    queue.worker.close()
+    queue.store.unsubscribe("g", "t")
+    counts = tool("jobs", queue.store.path)
+    assert [(row["group"], row["scheduled"]) for row in counts] == [("g", 0), (None, 1)]
+
+    page.goto(queue.address)
+    problem(page, "It has left this topic").get_by_role("link").click()
+    expect(page.locator(".tabs a")).to_have_text(["Dead4"])
+    assert button(page, "Pause").count() == 0
+    page.get_by_label(ids[0]).check()
+    for name in ("Retry selected", "Retry all", "Retry"):
+        page.keyboard.press("Escape")
+        button(page, name).first.click()
+        expect(page.locator("dialog[open]")).to_contain_text("will wait for the next group")
+    button(page, "Confirm").click()
+    expect(page.get_by_role("status")).to_contain_text("The job waits for a group")
+    retry = ["groups", queue.store.path, "-g", "g", "--retry-dead-letter", ids[2]]
+    assert "waits for a group" in subprocess.check_output([built("cairnlog"), *retry], text=True)
+    go(page, queue.address, "group", group="g")
+    change(page, "Retry dead letters", "will wait for the next group", "retries: 2.")
+    assert queue.store.backlog("next", "t").ready == 4
+
+
+def test_a_job_without_a_time_limit_is_a_problem_after_15_minutes(
+    page: Page, tmp_path: Path
+) -> None:
+    def later(minutes: int) -> list[str]:
+        """Runs a command in a time namespace, whose steady clocks are ahead."""
+        return ["unshare", "-rT", f"--monotonic={minutes * 60}", f"--boottime={minutes * 60}"]
+
+    with (
+        Store.open(tmp_path, preset="jobs") as store,
+        store.consumer("first", "t") as first,
+        store.consumer("again", "t") as again,
+        store.consumer("limited", "t", consume_timeout_ms=3_600_000) as limited,
+    ):
+        store.append("t", "job")
+        again.poll(1, 60)[0].retry_later(delay=0.001)
+        jobs = [worker.poll(1, 60)[0] for worker in (first, again, limited)]
+        with web(tmp_path, launcher=later(5)) as [address]:
+            page.goto(address)
+            expect(page.get_by_text("Everything is all right.")).to_be_visible()
+            page.goto("about:blank")
+        with web(tmp_path, launcher=later(15)) as [address]:
+            page.goto(address)
+            expect(page.locator(".problem strong")).to_contain_text(
+                ["again has a job that has run for", "first has a job in t that has run for"]
+            )
+            assert page.locator(".problem").count() == 2
+            assert all(job.acknowledge() for job in jobs)
+            expect(page.get_by_text("Everything is all right.")).to_be_visible()
+            page.goto("about:blank")

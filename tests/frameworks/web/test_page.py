@@ -9,7 +9,6 @@ import shutil
 import sys
 from contextlib import suppress
 from datetime import datetime
-from ipaddress import IPv4Address
 from zoneinfo import ZoneInfo
 
 import pytest
@@ -44,8 +43,8 @@ def failed_order(site):
 
 
 def id_of_failed_order(site):
-    address, port = order(site, site.markup.replace(" ", ""))["store_host"].split(":")
-    return f"{int(IPv4Address(address)):08X}{int(port):08X}{failed_order(site):016X}"
+    [letter] = tool("groups", site.store, "-g", "billing", "--dead-letters")
+    return letter["id"]
 
 
 def test_now_shows_speed_and_what_fills_the_disk(page, site):
@@ -287,8 +286,8 @@ def test_an_act_says_what_it_will_do_and_then_does_it(page, tmp_path):
 
         program.stdin.close()
         program.wait()
-        press(page, "Set")
-        expect(page.get_by_role("status")).to_contain_text("no program has it open with `shared`")
+        expect(page.locator("#store")).to_contain_text("no program has it open with `shared`")
+        expect(page.locator("[data-act]")).to_have_count(0)
 
 
 def test_one_dead_letter_is_retried_or_deleted(page, tmp_path):

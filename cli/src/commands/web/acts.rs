@@ -5,8 +5,8 @@
 use std::collections::BTreeSet;
 
 use cairnlog::{
-    ConsumerOffsets, JobChange, JobSet, JobState, PROPERTY_REAL_TOPIC, Preset, QueueOffset, Store,
-    StoreOptions, StoreReader,
+    Condition, ConsumerOffsets, JobChange, JobSet, JobState, PROPERTY_REAL_TOPIC, Preset,
+    QueueOffset, Store, StoreOptions, StoreReader,
 };
 use serde_json::json;
 
@@ -15,22 +15,34 @@ use super::site::{Answer, Asked, Site, text_of};
 use crate::arguments::{ResetTo, parse_reset};
 use crate::command_store::{CommandStore, with_store};
 use crate::commands::job_question::{self, Question, concerns};
-use crate::commands::job_selection::JobSelection;
+use crate::commands::job_selection::{self, JobSelection};
 use crate::commands::steering::{ANY_GROUP, Change};
 use crate::commands::{groups, job_row};
-use crate::failure::Failure;
+use crate::failure::{Failure, Outcome};
 use crate::log_search::LogSearch;
 use crate::open;
 use crate::plural::counted;
 use crate::rocketmq::RETRY_TOPIC_PREFIX;
 
-pub(super) fn act(site: &Site, asked: &Asked) -> Answer {
-    // A program that does not share its store could not open it meanwhile.
-    let options = Store::options_in_effect(&site.dir, &site.options)?;
-    if !Store::is_shared(&site.dir) && !options.shared && options.preset != Preset::Jobs {
-        let why = "no program has it open with `shared`. `cairnlog serve` does that";
-        return Err(Failure::failed("the store cannot be changed", why));
+/// Fails if the store allows no act now. The page then has no buttons for them.
+pub(super) fn check_store(site: &Site, condition: &Condition) -> Outcome {
+    if Store::is_shared(&site.dir) {
+        return Ok(());
     }
+    let options = Store::options_in_effect(&site.dir, &site.options)?;
+    let why = if condition.is_open {
+        "its program does not share it"
+    } else if options.shared || options.preset == Preset::Jobs {
+        return Ok(());
+    } else {
+        // A program that does not share its store could not open it during an act.
+        "no program has it open with `shared`. `cairnlog serve` does that"
+    };
+    Err(Failure::failed("the store cannot be changed", why))
+}
+
+pub(super) fn act(site: &Site, asked: &Asked) -> Answer {
+    check_store(site, &site.condition()?)?;
     let act = match asked.needed("act")? {
         "retry" => retry,
         "cancel" => cancel,
@@ -81,7 +93,7 @@ fn steer(site: &Site, asked: &Asked, store: Option<&mut CommandStore>) -> Answer
             series = job.and_then(|job| Some((job_row::series_key(&job)?, job.topic)));
             match &series {
                 Some((key, topic)) => Change::EndSeries(topic, key, id),
-                None => Change::Cancel(id),
+                None => Change::Cancel(id, noun(site, asked.has("group"))),
             }
         }
         "skip_run" => Change::SkipRun(field("id")?),
@@ -99,7 +111,6 @@ fn steer(site: &Site, asked: &Asked, store: Option<&mut CommandStore>) -> Answer
         _ => Some(job_question::count(change, &site.queues()?.reader, &site.dir, &site.options)?),
     };
     let applied = change.apply(store)?;
-    let (first, rest) = applied.text.split_at(applied.text.ceil_char_boundary(1));
     let remark = match number {
         Some(1) if asked.has("id") => String::new(),
         Some(count) => format!(" This has concerned {}.", counted(count, "job")),
@@ -108,7 +119,16 @@ fn steer(site: &Site, asked: &Asked, store: Option<&mut CommandStore>) -> Answer
         }
         None => String::new(),
     };
-    Ok(json!({ "done": format!("{}{rest}.{remark}", first.to_uppercase()) }))
+    Ok(json!({ "done": format!("{}.{remark}", capitalized(&applied.text)) }))
+}
+
+fn capitalized(text: &str) -> String {
+    let (first, rest) = text.split_at(text.ceil_char_boundary(1));
+    first.to_uppercase() + rest
+}
+
+fn noun(site: &Site, has_group: bool) -> &'static str {
+    job_selection::noun(has_group, &site.dir, &site.options)
 }
 
 fn question(site: &Site, asked: &Asked, change: Change<'_>) -> Answer {
@@ -116,8 +136,14 @@ fn question(site: &Site, asked: &Asked, change: Change<'_>) -> Answer {
         return Err(Failure::Failed("The job has changed, so look at it again.".to_owned()));
     }
     let others = match change {
-        Change::RetryOne(group, id) | Change::DeleteDeadLetter(group, id) => {
+        Change::RetryOne(group, id) => {
             warning_of_batches(site, group, &[id])?
+                + &warning_of_left_topics(site, group, &|letter, _| letter == id)?
+        }
+        Change::DeleteDeadLetter(group, id) => warning_of_batches(site, group, &[id])?,
+        Change::All(JobChange::Retry, jobs) if jobs.set == JobSet::Dead => {
+            let group = asked.needed("group")?;
+            warning_of_left_topics(site, group, &|_, topic| topic == jobs.topic)?
         }
         _ => String::new(),
     };
@@ -141,7 +167,7 @@ fn finds_its_job(reader: &StoreReader, asked: &Asked, change: Change<'_>) -> Res
             job(id)?.is_some_and(|it| it.state == Dead)
                 || reader.dead_letters(group)?.iter().any(|letter| letter.0 == id)
         }
-        Change::Cancel(id) => job(id)?.is_some_and(|it| {
+        Change::Cancel(id, _) => job(id)?.is_some_and(|it| {
             matches!(it.state, Ready | Running | Scheduled)
                 && !it.cancelled
                 && it.schedule.is_none()
@@ -161,8 +187,9 @@ fn log_end(site: &Site) -> Result<String, Failure> {
 fn change_selected<'a>(site: &Site, asked: &'a Asked, store: Option<&mut CommandStore>) -> Answer {
     let group = asked.text("group").unwrap_or(ANY_GROUP);
     let ids: Vec<_> = asked.needed("ids")?.split(',').collect();
-    let is_job = asked.has("group") || open::is_job_queue(&site.dir, &site.options);
-    let (things, capitalized) = if is_job { ("jobs", "Jobs") } else { ("messages", "Messages") };
+    let noun = noun(site, asked.has("group"));
+    let things = format!("{noun}s");
+    let capitalized = capitalized(&things);
     let act = asked.needed("act")?;
     let (will, done) = match act {
         "retry_selected" => (format!("Group {group} will get these jobs now"), "made ready"),
@@ -172,7 +199,7 @@ fn change_selected<'a>(site: &Site, asked: &'a Asked, store: Option<&mut Command
     let change_of = |id: &'a str| match act {
         "retry_selected" => Change::RetryOne(group, id),
         "delete_selected" => Change::DeleteDeadLetter(group, id),
-        _ => Change::Cancel(id),
+        _ => Change::Cancel(id, noun),
     };
     let reader = &site.queues()?.reader;
     let Some(store) = store else {
@@ -184,12 +211,15 @@ fn change_selected<'a>(site: &Site, asked: &'a Asked, store: Option<&mut Command
             return Err(Failure::Failed(format!("None of these {things} can be {done}.")));
         }
         let left_out = if meant.len() < ids.len() { " The others stay as they are." } else { "" };
-        let batches = warning_of_batches(site, group, &meant)?;
-        let will = format!("{will}. Selected {things}: {}.{left_out}{batches}", meant.len());
+        let mut warnings = warning_of_batches(site, group, &meant)?;
+        if act == "retry_selected" {
+            warnings += &warning_of_left_topics(site, group, &|id, _| meant.contains(&id))?;
+        }
+        let will = format!("{will}. Selected {things}: {}.{left_out}{warnings}", meant.len());
         return Ok(json!({ "will": will, "ids": meant.join(",") }));
     };
     let mut change = |id| match change_of(id) {
-        Change::Cancel(id) if reader.job(group, id)?.is_some_and(|it| it.schedule.is_some()) => {
+        Change::Cancel(id, _) if reader.job(group, id)?.is_some_and(|it| it.schedule.is_some()) => {
             Err(Failure::failed(id, "cancelling this job would end its series"))
         }
         change => change.apply(store),
@@ -217,6 +247,25 @@ fn warning_of_batches(site: &Site, group: &str, ids: &[&str]) -> Result<String, 
     ))
 }
 
+/// A group does not get its dead letters of a topic that it has left. `is_meant` selects them by
+/// their id and topic.
+fn warning_of_left_topics(
+    site: &Site,
+    group: &str,
+    is_meant: &dyn Fn(&str, &str) -> bool,
+) -> Result<String, Failure> {
+    let letters = site.queues()?.reader.dead_letters(group)?;
+    let meant = letters.iter().filter(|(id, topic, _)| is_meant(id, topic));
+    let mut topics: BTreeSet<_> = meant.map(|(_, topic, _)| &**topic).collect();
+    let offsets = ConsumerOffsets::read(&site.dir)?;
+    topics.retain(|topic| !offsets.consumes(group, topic));
+    if topics.is_empty() {
+        return Ok(String::new());
+    }
+    let topics = Vec::from_iter(topics).join(", ");
+    Ok(format!(" But the group has left {topics}, so the jobs there will wait for the next group."))
+}
+
 fn retry(site: &Site, asked: &Asked, store: Option<&mut CommandStore>) -> Answer {
     let group = asked.needed("group")?;
     let reader = &site.queues()?.reader;
@@ -226,7 +275,8 @@ fn retry(site: &Site, asked: &Asked, store: Option<&mut CommandStore>) -> Answer
         let will = format!(
             "Group {group} will retry its dead letters, each with all retries. Now it has {count}."
         );
-        return Ok(json!({ "will": will, "before": before }));
+        let warning = warning_of_left_topics(site, group, &|_, _| true)?;
+        return Ok(json!({ "will": will + &warning, "before": before }));
     };
     let count = match asked.number("before")? {
         None => groups::retry_dead_letters(store, group, None)?,
@@ -257,7 +307,7 @@ fn cancel(site: &Site, asked: &Asked, store: Option<&mut CommandStore>) -> Answe
         let job = site.queues()?.reader.job(owner.unwrap_or(ANY_GROUP), &id)?;
         let due = job.as_ref().and_then(job_question::due).ok_or_else(is_gone)?;
         let series = message.property("CAIRN_EVERY").map_or("", |_| " The series will end.");
-        let count = concerns(1, "job");
+        let count = concerns(1, noun(site, owner.is_some()));
         let will = format!("This message{keys} will never be delivered to {topic}.");
         return Ok(json!({ "will": format!("{will} {due}{series} {count}") }));
     };

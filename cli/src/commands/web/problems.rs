@@ -140,7 +140,8 @@ fn of_group(group: &Group, condition: &Condition, seen: &Seen) -> Vec<Problem> {
     }
     for (_, topic, id) in seen.blocking.iter().filter(|(blocked, ..)| blocked == name) {
         let what = format!("Group {name} is orderly, and job {id} blocks its queue in {topic}.");
-        let advice = "It fails, or ends its worker. Fix the cause, or delete or cancel the job.";
+        let advice = "It fails, or ends its worker. Fix the cause, or cancel it for all groups. If \
+                      it fails, the list of retrying jobs can delete it for this group alone.";
         found.push(Problem { id: Some(id.clone()), ..problem((what, advice)) });
     }
     found.extend(long_job(group).filter(|_| condition.is_open).map(problem));
@@ -158,7 +159,11 @@ fn of_group(group: &Group, condition: &Condition, seen: &Seen) -> Vec<Problem> {
         }
         if row.counts.dead > 0 {
             let what = format!("Group {name} has dead letters in {topic}: {}.", row.counts.dead);
-            let advice = "Fix the cause of their errors, then retry them.";
+            let advice = if seen.has_left(row) {
+                "It has left this topic. Delete them, or retry them for the next group."
+            } else {
+                "Fix the cause of their errors, then retry them."
+            };
             found.push(of_jobs(row, JobSet::Dead, (what, advice)));
         }
         if row.retrying >= MANY_RETRYING {
@@ -228,9 +233,8 @@ fn overdue(group: &Group) -> Option<(String, &'static str)> {
     let queue = group.queues.iter().max_by_key(|queue| queue.overdue)?;
     let time = duration(queue.overdue.filter(|time| *time >= OVERDUE)?.as_millis() as i64);
     let name = &group.group;
-    let topic = &queue.row.topic;
-    let what =
-        format!("Group {name} has a job in {topic} that is {time} past its visibility timeout.");
+    let job = job_in(&queue.row.topic);
+    let what = format!("Group {name} has {job} that is {time} past its visibility timeout.");
     Some((what, "Its worker may hang, and no other one takes the job. Look at its log."))
 }
 
@@ -239,8 +243,13 @@ fn long_job(group: &Group) -> Option<(String, &'static str)> {
     let queue = group.queues.iter().max_by_key(|queue| queue.longest_run)?;
     let time = duration(queue.longest_run.filter(|time| *time >= LONG_JOB)?.as_millis() as i64);
     let name = &group.group;
-    let what = format!("Group {name} has a job in {} that has run for {time}.", queue.row.topic);
+    let what = format!("Group {name} has {} that has run for {time}.", job_in(&queue.row.topic));
     Some((what, "If it hangs, restart its worker, and name `consume_timeout_ms`."))
+}
+
+/// A queue of retries can have the jobs of any topic.
+fn job_in(topic: &str) -> String {
+    if is_of_program(topic) { format!("a job in {topic}") } else { "a job".to_owned() }
 }
 
 fn duration(ms: i64) -> String {

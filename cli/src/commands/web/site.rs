@@ -65,6 +65,8 @@ pub(super) struct Seen {
     pub(super) broadcasts: BTreeSet<String>,
     /// So are the groups that are paused with all their topics.
     paused_groups: BTreeSet<String>,
+    /// So are the groups that have dead letters of a topic that they have left, with this topic.
+    left_topics: BTreeSet<(String, String)>,
     /// The messages that block orderly groups: group, topic and id. They are read with the counts.
     pub(super) blocking: Vec<(String, String, String)>,
     /// In a closed store, when the first scheduled job is due.
@@ -72,6 +74,14 @@ pub(super) struct Seen {
     pub(super) survey: Option<Survey>,
     /// What could not be read, by the name of the work.
     pub(super) failures: BTreeMap<&'static str, String>,
+}
+
+impl Seen {
+    /// Whether the group of a row has left its topic, and has only dead letters there.
+    pub(super) fn has_left(&self, row: &BacklogRow) -> bool {
+        let key = row.group.clone().map(|group| (group, row.topic.clone()));
+        key.is_some_and(|key| self.left_topics.contains(&key))
+    }
 }
 
 #[derive(Serialize)]
@@ -151,7 +161,11 @@ impl Site {
         let offsets = ConsumerOffsets::read(&self.dir)?;
         let paused = offsets.paused_groups().into_iter();
         let paused = paused.filter(|group| job_question::is_paused_as_a_whole(&offsets, group));
+        let with_letters = backlogs.iter().filter(|row| row.counts.dead > 0);
+        let left = with_letters.filter_map(|row| Some((row.group.clone()?, row.topic.clone())));
+        let left = left.filter(|(group, topic)| !offsets.consumes(group, topic)).collect();
         let mut seen = self.seen();
+        seen.left_topics = left;
         seen.broadcasts = broadcasts;
         seen.blocking = blocking;
         seen.paused_groups = paused.collect();
@@ -167,6 +181,7 @@ impl Site {
         let seen = self.seen();
         let is_paused = backlog.group.as_ref().is_some_and(|it| seen.paused_groups.contains(it));
         row["group_is_paused"] = is_paused.into();
+        row["has_left"] = seen.has_left(backlog).into();
         seen.filters.add_to_counts(&mut row);
         row
     }

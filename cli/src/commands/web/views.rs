@@ -9,8 +9,8 @@ use jiff::tz::TimeZone;
 use serde_json::{Value, json};
 
 use super::search::{PATIENCE, Search};
-use super::site::{Answer, Asked, MAX_ROWS, Site};
-use super::{content, problems};
+use super::site::{Answer, Asked, MAX_ROWS, Site, text_of};
+use super::{acts, content, problems};
 use crate::arguments::{MessageShape, Query, parse_end_time, parse_time};
 use crate::commands::group_jobs::{BacklogRow, Counts};
 use crate::commands::{query, topics};
@@ -33,6 +33,7 @@ pub(super) fn now(site: &Site, asked: &Asked) -> Answer {
         _ if Store::is_shared(&site.dir) => "shared",
         _ => "open",
     };
+    let refusal = acts::check_store(site, &condition).err().map(text_of);
     let time = Timestamp::now();
     let zone = TimeZone::system();
     let is_job_queue = open::is_job_queue(&site.dir, &site.options);
@@ -45,6 +46,7 @@ pub(super) fn now(site: &Site, asked: &Asked) -> Answer {
     Ok(json!({
         "store": site.dir.to_string_lossy(),
         "state": state,
+        "refusal": refusal,
         "is_job_queue": is_job_queue,
         "time": time.as_millisecond(),
         "zone": zone.iana_name().unwrap_or(&offset),

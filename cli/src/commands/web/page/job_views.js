@@ -49,8 +49,9 @@ const OUTCOMES = {
 export const noun = (group) => (group || now.is_job_queue ? "job" : "message");
 
 /** @param {Json} row */
-export function pauseButton({ group, topic, paused, group_is_paused: isWhole }) {
+export function pauseButton({ group, topic, paused, group_is_paused: isWhole, has_left: hasLeft }) {
   if (isWhole) return button("Resume the group", { act: "resume", group });
+  if (hasLeft && !paused) return null;
   const act = paused ? "resume" : "pause";
   return group && button(capitalized(act), { act, group, topic });
 }
@@ -143,24 +144,29 @@ function stateTabs({ counts, has_other_groups: hasGroups }, { cursor: _, ...fiel
       // The counts are those of all keys.
       counts && !fields.key && make("small", {}, number(counts[state])),
     );
-  const states = fields.group ? STATES : hasGroups ? ["ready"] : ["ready", "scheduled"];
+  const ofGroup = counts?.has_left ? ["dead"] : STATES;
+  const states = fields.group ? ofGroup : hasGroups ? ["ready"] : ["ready", "scheduled"];
   return make("nav", { class: "tabs", "aria-label": "States" }, ...states.map(tab));
 }
 
+/** A change of all jobs leaves the series alone. @param {Json} answer @param {Fields} fields */
+const hasJobsToChange = ({ rows, cursor }, fields) =>
+  Boolean(cursor || fields.cursor) || rows.some((/** @type {Json} */ row) => !row.series);
+
 /** The button that removes all jobs of a list, if the store can do that.
- * @param {Json} answer @param {Fields} list @param {string} all */
-function removeAllButton({ rows, has_topic: hasTopic, has_other_groups: isShared }, list, all) {
+ * @param {Json} answer @param {Fields} list @param {string} all @param {boolean} hasJobs */
+function removeAllButton({ has_topic: hasTopic, has_other_groups: isShared }, list, all, hasJobs) {
   const { group, state } = list;
   if (state === "running" || (state === "ready" && group && !hasTopic)) return null;
   // A job that has not run yet is scheduled for all groups of its topic.
   const verb = state === "scheduled" && isShared ? "cancel" : "delete";
   const act = { act: `${verb}_jobs`, ...list };
-  return button(`${capitalized(verb)} ${all}`, act, "danger", rows.length > 0);
+  return button(`${capitalized(verb)} ${all}`, act, "danger", hasJobs);
 }
 
 /** Buttons for the selected jobs, and for all jobs of a list.
- * @param {Json} answer @param {Fields} list */
-function listButtons(answer, list) {
+ * @param {Json} answer @param {Fields} list @param {boolean} hasJobs */
+function listButtons(answer, list, hasJobs) {
   const { group, state, key } = list;
   /** @type {Json[]} */
   const selected = answer.rows.filter((/** @type {Json} */ row) => chosen.jobs.has(row.id));
@@ -178,8 +184,8 @@ function listButtons(answer, list) {
       make("span", { class: "quiet selected" }, `${count} selected`),
     ),
     buttons(
-      waits && button(retry(all), { act: "retry_jobs", ...list }, "", answer.rows.length > 0),
-      removeAllButton(answer, list, all),
+      waits && button(retry(all), { act: "retry_jobs", ...list }, "", hasJobs),
+      removeAllButton(answer, list, all, hasJobs),
     ),
   ];
 }
@@ -280,7 +286,8 @@ export const jobs = {
       stateTabs(answer, fields),
       card("", [
         toolbar,
-        changes && make("header", {}, ...listButtons(answer, list)),
+        changes &&
+          make("header", {}, ...listButtons(answer, list, hasJobsToChange(answer, fields))),
         searchProgress(answer, things, counts?.[state]),
         counts?.absent_filters && problem("Filters without a worker: ", filtersLink(counts)),
         table(rows, jobColumns(answer, list), { key: (row) => row.id, empty, heads }),

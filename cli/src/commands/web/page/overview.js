@@ -227,8 +227,9 @@ export const group = {
   draw({ own, retries, workers, letters }, fields) {
     const { group } = fields;
     const isPaused = own.topics.rows.some((/** @type {Json} */ row) => row.paused);
+    const isWhole = own.topics.rows.some((/** @type {Json} */ row) => row.group_is_paused);
     const tools = [
-      button("Pause the group", { act: "pause", group }),
+      button("Pause the group", { act: "pause", group }, "", !isWhole),
       button("Resume the group", { act: "resume", group }, isPaused ? "primary" : "", isPaused),
     ];
     /** @type {Columns} */

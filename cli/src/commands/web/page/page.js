@@ -1,13 +1,14 @@
 // Shows the view that the address names, and handles what the user does in it.
 
 import { find, make, update } from "./dom.js";
+import { capitalized } from "./format.js";
 import { filters, job, jobs, series } from "./job_views.js";
 import { delayed, message, messages, topics } from "./log_views.js";
 import { group, groups, queues, store } from "./overview.js";
 import { address, chosen, note, pageHeader, problem } from "./parts.js";
 import { changesAction, forgetPointer } from "./pointer.js";
 import { answersOf, stopSearch } from "./search.js";
-import { ask, changes, now, refreshNow } from "./server.js";
+import { ask, changes, now, refreshNow, token } from "./server.js";
 
 /** @typedef {import("./server.js").Fields} Fields */
 /** @typedef {import("./dom.js").Child} Child */
@@ -79,6 +80,7 @@ function drawStore(isKnown) {
     make("span", { class: `dot ${colour}` }, isKnown ? now.state : "cannot be read"),
     now.zone && make("span", {}, `times in ${now.zone}`),
     make("span", {}, changes ? "changes are allowed" : "read-only"),
+    token && now.refusal && make("span", {}, `${capitalized(now.refusal)}.`),
   ];
   update(find("#store"), make("div", {}, ...lines));
 }

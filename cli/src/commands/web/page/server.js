@@ -5,8 +5,10 @@
 
 /** How far back the charts of the seconds go. */
 export const HISTORY_MS = 300_000;
-/** The token for changes. Without it, the page has no buttons for them. */
-export const changes = new URLSearchParams(location.search).get("changes");
+/** The token for changes, if the address has one. */
+export const token = new URLSearchParams(location.search).get("changes");
+/** Whether the address and the store allow changes. If not, the page has no buttons for them. */
+export let changes = false;
 /** The last answer about the store as a whole, with all seconds so far. @type {Json} */
 export let now = { seconds: [] };
 
@@ -20,7 +22,7 @@ export async function ask(name, fields = {}) {
   const body = encoded(fields);
   const request =
     name === "act"
-      ? fetch(name, { method: "POST", body, headers: { "cairnlog-changes": changes ?? "" } })
+      ? fetch(name, { method: "POST", body, headers: { "cairnlog-changes": token ?? "" } })
       : fetch(`${name}?${body}`);
   const response = await request.catch(() => {
     throw new Error("`cairnlog web` does not answer.");
@@ -38,4 +40,5 @@ export async function refreshNow() {
     (/** @type {Json} */ row) => row.time < first && row.time > answer.time - HISTORY_MS,
   );
   now = { ...answer, seconds: [...kept, ...answer.seconds] };
+  changes = Boolean(token) && !now.refusal;
 }
