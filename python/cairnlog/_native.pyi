@@ -729,6 +729,8 @@ class Consumer:
         """Leaves the group. Its unacknowledged messages are redelivered to other members, and
         waiting polls end with ClosedError. A second call does nothing.
         """
+    def _was_store_dropped(self) -> bool:
+        """Whether the store was closed because the program has dropped it."""
     def _note_stop(self) -> None:
         """Notes that the program was told to stop, so that a kill is no crash of its jobs."""
     def _closing_seconds(self) -> float:

@@ -135,7 +135,7 @@ fn a_deletion_whose_answer_is_lost_has_the_number_of_its_question() {
     let leader = scene.open_shared();
     let client = scene.open_shared();
     append(&leader, "t", 4, 10);
-    let before = client.max_offset().get();
+    let before = leader.max_offset().get();
     let meanwhile = move || {
         append(&leader, "t", 1, 10);
         leader.close().unwrap();

@@ -11,7 +11,7 @@ use super::scene::{Scene, snapshot, wait_for_queues};
 use crate::backup::copy::copy_directories;
 use crate::indexes::consume_queue::MAX_SYNCED_ALONE;
 use crate::opening::Environment;
-use crate::{ConsumerOptions, Filter, FlushMode, Message, Store, Topics};
+use crate::{ConsumerOptions, Filter, FlushMode, Message, StartFrom, Store, Topics};
 
 /// Appends one message to each of these queues.
 fn fill(store: &Store, queues: i32) {
@@ -194,9 +194,10 @@ fn one_warning_is_enough_for_many_queues() {
     assert_eq!(warnings(|| drop(scene.open().unwrap())), 1, "skipped queue offsets");
 
     let store = scene.open().unwrap();
-    let options = ["a", "b", "c"]
+    let mut options = ["a", "b", "c"]
         .iter()
         .fold(ConsumerOptions::default(), |options, topic| options.subscribe(topic, Filter::all()));
+    options.start_from = StartFrom::Last;
     let mut members = Vec::new();
     let mut join = || members.push(store.consumer("g", options.clone()).unwrap());
     assert_eq!(warnings(&mut join), 1, "skipped messages");

@@ -8,7 +8,7 @@ use cairnlog::{
 };
 
 use crate::common::as_record;
-use crate::roles::open_small;
+use crate::roles::{AppendEncoded, open_small};
 
 in_each_role!(
     each_call_refuses_a_reserved_property_and_names_what_to_use,
@@ -173,7 +173,7 @@ fn each_call_refuses_the_reserved_properties_of_an_encoded_item() {
     let store = open_small(directory.path());
     let pack =
         |store: &Store, batch: &EncodedBatch<'_>| store.append_packed(batch, Compression::Lz4);
-    let calls: [(_, &dyn Fn(&Store, &EncodedBatch<'_>) -> _); 3] =
+    let calls: [(_, AppendEncoded<'_>); 3] =
         [("batch", &Store::append_batch), ("inner", &Store::append_inner_batch), ("pack", &pack)];
     for (topic, call) in calls {
         let shared = Message::new(topic, b"");

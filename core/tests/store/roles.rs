@@ -159,3 +159,7 @@ pub(crate) fn open_small(path: &Path) -> TestStore {
     options.segment_size_bytes = 1 << 20;
     TestStore::open(path, &options).unwrap()
 }
+
+/// One of the calls that append encoded items.
+pub(crate) type AppendEncoded<'a> =
+    &'a dyn Fn(&Store, &cairnlog::EncodedBatch<'_>) -> cairnlog::Result<cairnlog::AppendResult>;

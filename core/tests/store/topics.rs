@@ -9,7 +9,7 @@ use cairnlog::{
 };
 
 use crate::common::{LONG, patient_options};
-use crate::roles::TestStore;
+use crate::roles::{AppendEncoded, TestStore};
 
 in_each_role!(
     messages_without_a_queue_are_spread,
@@ -112,7 +112,7 @@ fn encoded_messages_go_to_no_other_topic_or_queue() {
     let store = open(directory.path());
     let pack =
         |store: &Store, batch: &EncodedBatch<'_>| store.append_packed(batch, Compression::None);
-    let calls: [(_, &dyn Fn(&Store, &EncodedBatch<'_>) -> _); 3] =
+    let calls: [(_, AppendEncoded<'_>); 3] =
         [("batch", &Store::append_batch), ("inner", &Store::append_inner_batch), ("pack", &pack)];
     for (topic, call) in calls {
         let append = |shared, message| {

@@ -29,7 +29,8 @@ static void append_in_every_way(const std::string &directory) {
     CHECK(!store.consumer("b", topics, {{"start_from", "first"}}).poll(9, LONG).empty());
     CHECK(!store.consumer("c", "orders", first).poll(9, LONG).empty());
     CHECK(!store.consumer("d", {"orders", "returns"}, first).poll(9, LONG).empty());
-    CHECK(store.consumer("e", topics).poll(9, 0ms).empty());
+    CHECK(!store.consumer("f", topics).poll(9, LONG).empty());
+    CHECK(store.consumer("e", topics, {{"start_from", "last"}}).poll(9, 0ms).empty());
     CHECK(store.consumer_offset("e", "orders", 0) == 4 && store.remove_consumed().files == 0);
 
     cairn_store *opened = nullptr;

@@ -20,8 +20,8 @@ use crate::cluster::retry_queues::RetryQueues;
 use crate::delivery::group::rules::record::{is_copy_of_delivered, is_retry};
 use crate::delivery::group::{CopyLog, Outcome, Retry, first_topic};
 use crate::files::codec::properties::{
-    PROPERTY_ATTEMPTS, PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_REAL_TOPIC, PROPERTY_RETRY_TOPIC,
-    PROPERTY_SUBSCRIBED, PROPERTY_UNIQUE_KEY,
+    PROPERTY_ATTEMPTS, PROPERTY_CLOSES, PROPERTY_ORIGIN_MESSAGE_ID, PROPERTY_REAL_TOPIC,
+    PROPERTY_RETRY_TOPIC, PROPERTY_SUBSCRIBED, PROPERTY_UNIQUE_KEY,
 };
 use crate::runtime::error::{Error, Result};
 use crate::state::RetryQueue;
@@ -33,9 +33,6 @@ use crate::types::status::Status;
 /// The delay of another topic's job that cannot get a queue of its own. Without it, the same member
 /// would take the job again at once.
 const SHARED_QUEUE_DELAY: Duration = Duration::from_secs(2);
-
-/// In a copy: how often its job was the oldest one of a consumer that closed.
-pub(super) const PROPERTY_CLOSES: &str = "CAIRN_CLOSES";
 
 /// Appends the copies of one group.
 #[derive(Debug)]

@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 use cairnlog_log::MessageView;
 
 use super::Session;
-use super::copies::PROPERTY_CLOSES;
 use super::leases::{Ending, Handle, Job, Lease, Leases, State};
 use super::scheduler::Popped;
 use super::sources::{Content, LOOK_EVERY, Source};
@@ -20,8 +19,8 @@ use crate::delivery::group::{
 use crate::files::codec::RecordView;
 use crate::files::codec::pop::{pop_origin, pop_retry_topics};
 use crate::files::codec::properties::{
-    PROPERTY_ATTEMPTS, PROPERTY_DELIVERED, PROPERTY_EXPIRES, PROPERTY_ORIGIN_GROUP,
-    PROPERTY_POP_HANDLE,
+    PROPERTY_ATTEMPTS, PROPERTY_CLOSES, PROPERTY_DELIVERED, PROPERTY_EXPIRES,
+    PROPERTY_ORIGIN_GROUP, PROPERTY_POP_HANDLE,
 };
 use crate::protocol::remoting::Request;
 use crate::runtime::error::{Error, Result};

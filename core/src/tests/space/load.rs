@@ -338,6 +338,7 @@ impl<'d> Load<'d> {
         assert!(is_whole && messages[0].body()[0] == number as u8, "{self}: job {number} differs");
         let job = &mut self.jobs[number];
         if number % 10 < self.waiting_in_ten && !job.has_waited {
+            delivery.note_exception(&["failed".to_owned()], &"frame\n".repeat(300));
             let wait = if number % 20 < 10 { Delivery::retry_after } else { Delivery::snooze };
             job.has_waited = wait(delivery, Duration::from_secs(1))?;
         } else if self.result_bytes > 0 {

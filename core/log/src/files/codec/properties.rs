@@ -162,6 +162,8 @@ pub const PROPERTY_SENDER: &str = "__S";
 /// The property with the number of failed attempts in the copy of a job on a cluster. The record's
 /// field `reconsume_times` also counts crashes.
 pub const PROPERTY_ATTEMPTS: &str = "CAIRN_ATTEMPTS";
+/// In such a copy: how often its job was the oldest one of a consumer that closed.
+pub const PROPERTY_CLOSES: &str = "CAIRN_CLOSES";
 /// The property of a copy on a cluster with the topic from which the group has got the job, unless
 /// that is its first topic. They differ if a group consumes the dead letters of another one.
 pub const PROPERTY_SUBSCRIBED: &str = "CAIRN_SUBSCRIBED";

@@ -384,6 +384,12 @@ impl SpaceAccount {
         Ok(())
     }
 
+    /// Whether unfinished jobs can grow by so much, and still be finished.
+    pub fn has_room_beside_backlog(&self, bytes: u64) -> bool {
+        let fits = |it: Division| it.for_backlog == 0 || it.room >= it.for_backlog + bytes;
+        !self.may_refuse(bytes) || self.divide(&mut self.room.lock()).is_none_or(fits)
+    }
+
     /// Fails if the store could not finish its jobs with so many more, of so many bytes together.
     pub(super) fn check_new_jobs(&self, count: u64, bytes: u64) -> Result<()> {
         let mut state = self.room.lock();

@@ -16,6 +16,7 @@ use self::properties::CopyProperties;
 pub(crate) use self::transition::Deliveries;
 use self::transition::{Transition, Wait};
 use super::backoff::{DEFAULT_MAX_RETRIES, FIRST_LEVEL, Outcome};
+use crate::delivery::group::rules::errors::MAX_ERRORS_BYTES;
 use crate::delivery::group::rules::record::{
     first_topic, is_copy_of_delivered, is_of_failed_messages, is_retry,
 };
@@ -61,6 +62,10 @@ pub(crate) trait CopyLog {
     fn priority_of_queue(&self, topic: &str, queue_id: i32) -> i32;
     /// The queue of a retry topic for some content with a priority.
     fn retry_queue_id(&self, topic: &str, content: RetryQueue, priority: i32) -> Result<i32>;
+    /// Whether a copy may grow by the errors of its job.
+    fn has_room_for_errors(&self) -> bool {
+        true
+    }
     /// A copy that is made `in_bulk`, as by retention, does not wait for a sync.
     fn append_copy(&self, copy: &Message<'_>, in_bulk: bool) -> Result<AppendResult>;
 }
@@ -77,6 +82,10 @@ impl CopyLog for Writer {
 
     fn retry_queue_id(&self, topic: &str, content: RetryQueue, priority: i32) -> Result<i32> {
         self.retry_queue_id(topic, content, priority)
+    }
+
+    fn has_room_for_errors(&self) -> bool {
+        self.space.has_room_beside_backlog(MAX_ERRORS_BYTES)
     }
 
     fn append_copy(&self, copy: &Message<'_>, in_bulk: bool) -> Result<AppendResult> {
@@ -295,6 +304,8 @@ struct Original<'m> {
     priority: i32,
     /// The priority according to its properties.
     named_priority: i32,
+    /// False if the copy gets only the beginning of a new error, because the disk is nearly full.
+    has_room_for_errors: bool,
 }
 
 impl<'m> Original<'m> {
@@ -322,7 +333,15 @@ impl<'m> Original<'m> {
         } else {
             named_priority
         };
-        Self { message, first_topic, is_in_first_topic, priority, named_priority }
+        let has_room_for_errors = transition.errors().is_empty() || writer.has_room_for_errors();
+        Self {
+            message,
+            first_topic,
+            is_in_first_topic,
+            priority,
+            named_priority,
+            has_room_for_errors,
+        }
     }
 }
 

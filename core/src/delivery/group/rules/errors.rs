@@ -13,6 +13,11 @@ pub(in crate::delivery::group) const MAX_ERROR_BYTES: usize = 1024;
 const MAX_TRACEBACK_BYTES: usize = 2048;
 const MAX_EARLIER_BYTES: usize = 256;
 const MAX_KEPT: usize = 5;
+/// The most bytes that the errors of a job take together.
+pub(in crate::delivery::group) const MAX_ERRORS_BYTES: u64 =
+    (2 * MAX_ERROR_BYTES + MAX_TRACEBACK_BYTES + MAX_KEPT * MAX_EARLIER_BYTES) as u64;
+/// The most bytes that are kept of an error on a disk that is nearly full.
+pub(in crate::delivery::group) const SHORT_ERROR_BYTES: usize = 64;
 const LEFT_OUT: &str = "\n...\n";
 
 /// What a program has said about an attempt that fails. Both texts can be empty.

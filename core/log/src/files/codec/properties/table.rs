@@ -149,6 +149,7 @@ const TABLE: &[(&str, &[Handling])] = &[
     (name::PROPERTY_PRODUCER_GROUP, &[NotSentToBroker, ComparedInSeries]),
     // Clusters.
     (name::PROPERTY_ATTEMPTS, &[NotSentToBroker, ComparedInSeries]),
+    (name::PROPERTY_CLOSES, &[ComparedInSeries]),
     (name::PROPERTY_SUBSCRIBED, &[NotSentToBroker, ComparedInSeries]),
     (name::PROPERTY_POP_HANDLE, &[NotSentToBroker, ComparedInSeries]),
     (name::PROPERTY_FIRST_POP_TIME, &[NotRetried, NotSentToBroker, ComparedInSeries]),

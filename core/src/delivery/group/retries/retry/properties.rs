@@ -7,7 +7,7 @@ use cairnlog_log::MessageView;
 use super::Original;
 use super::move_properties::{can_expire, properties_of_move};
 use super::transition::{Transition, Wait};
-use crate::delivery::group::rules::errors::{self, errors_of};
+use crate::delivery::group::rules::errors::{self, SHORT_ERROR_BYTES, errors_of};
 use crate::delivery::group::rules::record::{first_id, snoozes_of, ttl_end};
 use crate::files::codec::properties::table::properties_that_are;
 use crate::files::codec::properties::{
@@ -108,6 +108,13 @@ impl<'m> CopyProperties<'m> {
     }
 
     fn add_errors(&mut self, original: &Original<'_>, transition: Transition<'_>) {
+        if let Some(newest) = transition.errors().last().filter(|_| !original.has_room_for_errors) {
+            let end = newest.text.floor_char_boundary(SHORT_ERROR_BYTES);
+            if end > 0 {
+                self.set(PROPERTY_ERROR, newest.text[..end].to_owned());
+            }
+            return;
+        }
         let mut history =
             if original.is_in_first_topic { Vec::new() } else { errors_of(original.message) };
         for error in transition.errors() {
