@@ -160,7 +160,7 @@ class Refusing:
 
     def __getattr__(self, name):
         member = getattr(self._target, name)
-        if not callable(member) or name in ("fileno", "close"):
+        if not callable(member) or name in ("fileno", "close", "_is_drained"):
             return member
 
         def call(*args, **kwargs):

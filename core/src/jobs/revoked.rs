@@ -225,6 +225,11 @@ impl Table {
         Ok(self.control_record_of(purge)?.and_then(|control| Revocation::decode(&control.record())))
     }
 
+    /// The end of the log at the first purge of a topic that covers a physical offset.
+    pub(crate) fn log_end_at_purge(&self, topic: &str, offset: u64) -> Result<Option<u64>> {
+        Ok(self.purge_after(topic, offset)?.map(|Entry(_, [_, before, _])| before))
+    }
+
     /// The entry of the first purge of a topic that covers a physical offset.
     fn purge_after(&self, topic: &str, offset: u64) -> Result<Option<Entry>> {
         let hash = fnv_1a(&[topic.as_bytes()]);

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use cairnlog::{
-    ANY_QUEUE, Compression, ConsumerOptions, EncodedBatch, Filter, Message, QueueOffset, StartFrom,
-    Status, Store, encode_batch,
+    ANY_QUEUE, AppendResult, Compression, ConsumerOptions, EncodedBatch, Filter, Message,
+    MessageView, QueueOffset, ReadRequest, StartFrom, Status, Store, encode_batch,
 };
 
-use crate::common::{LONG, patient_options};
+use crate::common::{LONG, patient_options, wait_until};
 use crate::roles::{AppendEncoded, TestStore};
 
 in_each_role!(
@@ -36,6 +36,14 @@ fn any(topic: &str) -> Message<'_> {
 /// Returns the queues that messages without keys get.
 fn queues(store: &Store, topic: &str, count: usize) -> Vec<i32> {
     (0..count).map(|_| store.append(&any(topic)).unwrap().queue_id).collect()
+}
+
+/// Reads a message through its queue, as a cluster can.
+fn stored(store: &Store, topic: &str, placed: &AppendResult) -> MessageView {
+    let request = ReadRequest::new(topic, placed.queue_id, placed.queue_offset.get().cast_signed());
+    let read = || store.read(&request).unwrap();
+    wait_until(|| !read().messages().is_empty());
+    read().messages()[0].clone()
 }
 
 fn messages_without_a_queue_are_spread() {
@@ -91,7 +99,7 @@ fn a_pack_goes_to_the_queue_of_the_key_of_its_messages() {
             let batch = EncodedBatch { shared, items: &encode_batch(&messages).unwrap() };
             let mut ids = [(); 4].map(|()| {
                 let placed = store.append_packed(&batch, compression).unwrap();
-                let pack = store.read_at(placed.physical_offset).unwrap();
+                let pack = stored(&store, "orders", &placed);
                 assert_eq!(pack.property("KEYS").as_deref(), shared.keys.first().copied());
                 placed.queue_id
             });
@@ -131,7 +139,7 @@ fn encoded_messages_go_to_no_other_topic_or_queue() {
         let mut bodies = BTreeSet::new();
         for message in [third, third.queue_id(0), any(topic), any("")] {
             let placed = append(third, message).unwrap();
-            bodies.insert(store.read_at(placed.physical_offset).unwrap().body().to_vec());
+            bodies.insert(stored(&store, topic, &placed).body().to_vec());
         }
         assert_eq!(bodies.len(), 1);
     }

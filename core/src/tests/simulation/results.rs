@@ -186,7 +186,9 @@ impl Run {
                 attempts().any(|it| it.source == Source::DeadLetters)
             }
             (Err(Status::JobExpired), JobState::Ready | JobState::Finished) => has_ttl_passed(),
-            (Err(Status::JobUnknown), JobState::Finished) => had_result,
+            (Err(Status::JobUnknown), JobState::Finished) => {
+                had_result || attempts().any(|it| it.state == State::Gone)
+            }
             _ => false,
         };
         let found = found.map(|it| matches!(it, ResultLookup::Finished(_)));

@@ -81,7 +81,12 @@ impl Outcomes<'_> {
             }
             (_, Some(job)) => match self.in_other_name(table, group, id, &job)? {
                 Some(evidence) => evidence,
-                None => self.without_result(group, job),
+                None => match self.without_result(group, job) {
+                    Evidence::Done(_, job) if self.began_after_purge(table, group, &job)? => {
+                        Evidence::Ended(JobOutcome::MaybeSkipped, job)
+                    }
+                    evidence => evidence,
+                },
             },
             (_, None) => Evidence::Nothing,
         })
@@ -158,6 +163,16 @@ impl Outcomes<'_> {
             _ => return Evidence::Unfinished(message, expires_in),
         };
         Evidence::Ended(outcome, message)
+    }
+
+    /// Whether a job's topic was purged before the group last began with it. The purge has spared
+    /// the job as done, but the deletion of a topic forgets how.
+    fn began_after_purge(&self, table: &Table, group: &str, job: &MessageView) -> Result<bool> {
+        let record = job.record();
+        let Identity { topic, id, .. } = Identity::of(&record);
+        let start = self.groups.consumer_offsets().start(group, topic);
+        let purged_at = table.log_end_at_purge(topic, id)?;
+        Ok(purged_at.zip(start).is_some_and(|(purged_at, start)| purged_at < start.log_end))
     }
 
     /// Whether the start of a group, a new offset or a filter can have skipped a job that is done.

@@ -1,7 +1,7 @@
 //! Plans about the ids of jobs, and about what a copy keeps of its original.
 
 use crate::tests::simulation::plan::{Answer::*, How::*, Op::*, Rule::*, Span::*, When::*};
-use crate::tests::simulation::plan::{JOB, Job, Profile, SERIES, SETUP, STOP, Setup, Stop};
+use crate::tests::simulation::plan::{JOB, Job, Profile, SERIES, SETUP, STOP, Set, Setup, Stop};
 use crate::tests::simulation::seeds::check;
 
 const LOG: Setup =
@@ -69,4 +69,17 @@ fn a_clock_note_after_a_lost_job_has_a_new_id() {
         Append(JOB),
     ];
     check(Setup { has_filters: true, ..SETUP }, &ops);
+}
+
+#[test]
+fn a_deleted_job_does_not_count_as_acknowledged_when_its_topic_returns() {
+    let ops = [
+        Poll(1, 1),
+        Append(JOB),
+        Restart(STOP),
+        DeleteJobs(1, 0, Set::Ready, None),
+        DeleteTopic(0),
+        Poll(1, 1),
+    ];
+    check(Setup { always_compares: true, ..SETUP }, &ops);
 }
