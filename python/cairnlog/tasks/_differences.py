@@ -29,7 +29,7 @@ from ._steps import Restorer, Steps, is_alike, items_of, keys_of, runs_of
 
 _SIMPLE = frozenset([NoneType, bool, int, str, bytes])
 _QUARTERS = [timedelta(days=days) for days in (-273, -182, -91, 91, 182, 273)]
-_FUNCTIONS = (FunctionType, MethodType, BuiltinMethodType)
+_FUNCTIONS: tuple[type, ...] = (FunctionType, MethodType, BuiltinMethodType)
 _MISSING = object()
 
 
