@@ -39,6 +39,7 @@ LEFT_OUT = {
         "topics::a_queue_that_a_group_has_not_read_keeps_its_files",
         "topics::a_scan_selects_a_topic_over_all_queues",
         "topics::dead_letters_and_retries_keep_their_files",
+        "topics::encoded_messages_go_to_no_other_topic_or_queue",
         "topics::files_go_when_all_groups_have_had_them",
         "waits::a_sync_ends_the_waits_for_it",
     ],
