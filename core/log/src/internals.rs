@@ -51,6 +51,10 @@ pub use crate::commit_log::{
     LogItem, Walk, find_at, open_tail, read_at, record_before, warn_of_missed,
 };
 
+// Lets a scan jump over what it does not want.
+pub use crate::commit_log::Locator;
+pub use crate::filter::Selection;
+
 // Tells damage from the end of the log, and names it.
 pub use crate::commit_log::last_shutdown::ends_in_zero;
 pub use crate::commit_log::old_damage::with_damaged_bodies;

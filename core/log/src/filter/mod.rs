@@ -17,6 +17,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use self::evaluate::Node;
+pub use self::select::Selection;
 use self::tags::TagSet;
 use crate::commit_log::MessageView;
 use crate::files::codec::RecordView;

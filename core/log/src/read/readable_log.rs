@@ -14,7 +14,7 @@ use crate::commit_log::{
 use crate::files::codec::RecordView;
 use crate::files::codec::record::CrcCheck;
 use crate::files::mapped::{MappedFileQueue, Place};
-use crate::filter::Filter;
+use crate::filter::{Filter, Selection};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::metrics::Metrics;
 use crate::types::offset::PhysicalOffset;
@@ -191,8 +191,9 @@ impl ReadableLog {
         if options.unpack {
             scan = scan.unpacking();
         }
-        if topic.is_some() || options.filter.is_some() {
-            scan = scan.select(topic, options.filter.clone().unwrap_or_else(Filter::all));
+        let selection = Selection::of(options);
+        if !selection.is_everything() {
+            scan = scan.selecting(selection);
         }
         Ok(scan.following(end))
     }

@@ -46,6 +46,16 @@ pub struct ScanOptions<'a> {
     pub topic: Option<&'a str>,
     /// Only messages that match.
     pub filter: Option<Filter>,
+    /// Only messages with this key, or with this unique key.
+    pub key: Option<&'a str>,
+    /// Only messages whose store time is this one or later, in milliseconds since the Unix epoch.
+    /// It is the earlier limit in a reverse scan, too.
+    pub from_time: Option<i64>,
+    /// Only messages whose store time is this one or earlier, in milliseconds since the Unix epoch.
+    pub until_time: Option<i64>,
+    /// Only messages in this queue of the topic.
+    #[doc(hidden)]
+    pub queue_id: Option<i32>,
     /// Whether the newest message comes first. Such a scan cannot wait. Without `until`, it ends at
     /// the oldest message that the log still has.
     pub reverse: bool,
@@ -86,6 +96,21 @@ impl<'a> ScanOptions<'a> {
     /// Sets [`filter`](#structfield.filter).
     pub fn filter(self, filter: Filter) -> Self {
         Self { filter: Some(filter), ..self }
+    }
+
+    /// Sets [`key`](#structfield.key).
+    pub fn key(self, key: &'a str) -> Self {
+        Self { key: Some(key), ..self }
+    }
+
+    /// Sets [`from_time`](#structfield.from_time).
+    pub fn from_time(self, timestamp_ms: i64) -> Self {
+        Self { from_time: Some(timestamp_ms), ..self }
+    }
+
+    /// Sets [`until_time`](#structfield.until_time).
+    pub fn until_time(self, timestamp_ms: i64) -> Self {
+        Self { until_time: Some(timestamp_ms), ..self }
     }
 
     /// Sets [`reverse`](#structfield.reverse).

@@ -6,6 +6,7 @@
 
 mod batches;
 mod borders;
+mod locator;
 mod reverse;
 mod skipping;
 mod unpacking;
@@ -16,6 +17,7 @@ use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 
 use self::borders::Borders;
+pub use self::locator::Locator;
 use self::reverse::Reverse;
 pub(crate) use self::reverse::open_reverse;
 use self::unpacking::Unpacking;
