@@ -21,6 +21,9 @@
 //! A failed sync can leave holes, too, and so can copying a store while it is open. So both are
 //! treated like a power failure. After a failed sync, recovery also writes the part of the log
 //! again that was not known to be durable.
+//!
+//! [`Case`] lists the cases in the order in which recovery tests them. [`plan_with`] says what it
+//! does in each.
 
 use std::io::ErrorKind;
 use std::ops::Range;
@@ -50,6 +53,10 @@ use crate::types::status::{RecoveryPhase, Status};
 
 /// How many bytes [`write_again`] writes at a time.
 const WRITTEN_AT_ONCE: usize = 1 << 20;
+
+/// The advice for [`Case::Refused`].
+const TRUNCATE: &str = "`cairnlog recover --truncate`, or opening with damage_policy = truncate, \
+    cuts the log here and keeps the rest in lost+found";
 
 /// The directory of the store for bytes that were cut off the log.
 pub(crate) const LOST_AND_FOUND: &str = "lost+found";
@@ -146,6 +153,100 @@ enum CopyOfTail {
     Must,
 }
 
+/// Where the log ends, and what is wrong after that.
+struct LogEnd {
+    /// The physical offset after the last good record.
+    offset: u64,
+    /// The range after it with bytes that are not zero.
+    tail: Option<Range<u64>>,
+    /// Whether the log is known to have been longer, from the checkpoint or from a lost file.
+    was_longer: bool,
+    /// `None` if there is no tail, and the log was not longer.
+    damage: Option<Error>,
+}
+
+/// Why the log ends where it does. The first case that fits counts.
+enum Case {
+    /// Only zeros follow, and nothing is missing.
+    Intact,
+    /// A crash or a copy has interrupted a write whose first record is still pending.
+    PendingWrite,
+    /// A crash has left a part of one record.
+    TornRecord,
+    /// A power failure can have lost any bytes from here on.
+    Holes,
+    /// `damage_policy` asks to cut the log at any damage.
+    Truncated,
+    /// The store was copied while it was open, and the copy lacks the newest records or a gap
+    /// hides them.
+    CopyOfOpenStore,
+    /// No good record follows the damage, and none is known to be missing.
+    DamagedLastRecord,
+    /// Good records follow the damage, or durable ones are missing. The store does not open.
+    Refused(Error),
+}
+
+impl LogEnd {
+    /// Examines the log after the `offset` at which a walk has stopped, with this error.
+    fn examine(rules: &Rules<'_>, offset: u64, walk_error: Option<Error>) -> Result<Self> {
+        let Rules { log, options, before, .. } = *rules;
+        let tail = used_range(log, offset, before.notes)?;
+        let lost_file = check_has_next_file(log, offset, before, options).err();
+        let missing = durable_end_after(before, offset)
+            .map(|durable| durable_is_missing(log, offset, durable))
+            .or(lost_file);
+        let was_longer = missing.is_some();
+        let damage = match &tail {
+            Some(tail) => Some(walk_error.unwrap_or_else(|| free_space_is_used(log, offset, tail))),
+            None => missing,
+        };
+        Ok(Self { offset, tail, was_longer, damage })
+    }
+
+    fn case(&self, rules: &Rules<'_>) -> Case {
+        let Rules { log, options, before, .. } = *rules;
+        let Some(damage) = &self.damage else { return Case::Intact };
+        let end = self.offset;
+        let tail_end = self.tail.as_ref().map_or(end, |tail| tail.end);
+        let is_copy = before.is_copy_of_open();
+
+        if self.tail.is_some() && (before.may_be_torn_at(end) || is_copy) && log.is_pending_at(end)
+        {
+            return Case::PendingWrite;
+        }
+        if !self.was_longer && !before.clean_stop && !has_whole_record(log, end..tail_end) {
+            return Case::TornRecord;
+        }
+        if before.may_have_holes_at(end) {
+            return Case::Holes;
+        }
+        if options.damage_policy != DamagePolicy::Refuse {
+            return Case::Truncated;
+        }
+        let is_in_newest_file = log.find(end).is_some_and(|file| tail_end <= file.end());
+        match find_record(log, end + 1..tail_end) {
+            None if is_copy => Case::CopyOfOpenStore,
+            Some(next) if is_copy && is_in_newest_file && is_gap_of_copy(log, end..next) => {
+                Case::CopyOfOpenStore
+            }
+            None if !self.was_longer => Case::DamagedLastRecord,
+            None | Some(_) => Case::Refused(damage.clone()),
+        }
+    }
+
+    /// Moves the end back to `start`. The records from there on become a part of the tail.
+    fn cut_at(&mut self, start: u64) {
+        self.tail = Some(start..self.tail.as_ref().map_or(self.offset, |tail| tail.end));
+        self.offset = start;
+    }
+
+    /// Moves the end back to the `start` of a batch that a crash has interrupted.
+    fn cut_torn_batch(&mut self, log: &MappedFileQueue, start: u64) {
+        self.cut_at(start);
+        self.damage = Some(damage_in_log(log, start, "a batch was written in part"));
+    }
+}
+
 impl Plan {
     /// Whether it cuts the log inside a marked batch, because it did not read its beginning.
     pub(crate) fn cuts_batch(&self, queue: &MappedFileQueue) -> bool {
@@ -184,75 +285,36 @@ pub fn plan_with(
     let KnownPart { start, counted_to } = known;
     let rules = Rules { log: queue, options, before, counted_to };
     let (mut walked, old_damage) = walk_log(threads, &rules, start, topics, reporter)?;
-    let end = walked.end;
-    let damage = walked.damage.take();
-    let tail = used_range(queue, end, before.notes)?;
-    let missing = before.notes.map(|notes| notes.durable_offset).filter(|durable| *durable > end);
-    let lost_file = check_has_next_file(queue, end, before, options).err();
-    let lacks_end = missing.is_some() || lost_file.is_some();
-    let damage = match (&tail, missing) {
-        (Some(tail), _) => Some(damage.unwrap_or_else(|| free_space_is_used(queue, end, tail))),
-        (None, Some(durable)) => Some(durable_is_missing(queue, end, durable)),
-        (None, None) => lost_file,
+    let mut found = LogEnd::examine(&rules, walked.end, walked.damage.take())?;
+    let case = found.case(&rules);
+    let copy = match case {
+        Case::Intact | Case::TornRecord => CopyOfTail::IfRoom,
+        Case::PendingWrite if before.has_acknowledged_only_whole_writes() => CopyOfTail::None,
+        Case::PendingWrite
+        | Case::Holes
+        | Case::Truncated
+        | Case::CopyOfOpenStore
+        | Case::DamagedLastRecord => CopyOfTail::Must,
+        Case::Refused(error) => return Err(error.advise(TRUNCATE)),
     };
-    let is_pending = tail.is_some()
-        && (before.may_be_torn_at(end) || before.is_copy_of_open())
-        && queue.is_pending_at(end);
-    if let Some(error) = &damage
-        && options.damage_policy == DamagePolicy::Refuse
-        && !is_pending
-        && !before.may_have_holes_at(end)
-    {
-        let tail_end = tail.as_ref().map_or(end, |tail| tail.end);
-        let next = find_record(queue, end + 1..tail_end);
-        let refused = if before.is_copy_of_open() {
-            let is_newest = queue.find(end).is_some_and(|file| tail_end <= file.end());
-            next.is_some_and(|next| !(is_newest && is_gap_of_copy(queue, end..next)))
-        } else {
-            lacks_end || next.is_some()
-        };
-        if refused {
-            let advice = "`cairnlog recover --truncate`, or opening with damage_policy = truncate, \
-                          cuts the log here and keeps the rest in lost+found";
-            return Err(error.clone().advise(advice));
-        }
-    }
-    let is_more_than_torn =
-        |tail: &Range<u64>| before.clean_stop || has_whole_record(queue, end..tail.end);
-    let loses_records = lacks_end || !is_pending && tail.as_ref().is_some_and(is_more_than_torn);
-    let copy = if is_pending {
-        if before.has_acknowledged_only_whole_writes() {
-            CopyOfTail::None
-        } else {
-            CopyOfTail::Must
-        }
-    } else if loses_records {
-        CopyOfTail::Must
-    } else {
-        CopyOfTail::IfRoom
-    };
+
+    // The last good records can be the beginning of a batch. The log keeps all of a batch or none.
     let open_batch = std::mem::take(&mut walked.open_batch);
     let batch_start = open_batch.first().map(|first| first.physical_offset().get());
-    let batch_start = batch_start.filter(|start| before.may_be_torn_at(*start) || damage.is_some());
-    if batch_start.is_none() {
-        open_batch.iter().for_each(|message| walked.count(message, topics));
-    }
-    let (end, tail, damage) = match batch_start.or(is_pending.then_some(end)) {
-        Some(start) => {
-            let torn = || damage_in_log(queue, start, "a batch was written in part");
-            let error = if before.may_be_torn_at(start) || is_pending { None } else { damage };
-            (
-                start,
-                Some(start..tail.map_or(end, |tail| tail.end)),
-                Some(error.unwrap_or_else(torn)),
-            )
+    match (&case, batch_start) {
+        (Case::PendingWrite, start) => found.cut_torn_batch(queue, start.unwrap_or(walked.end)),
+        (_, Some(start)) if before.may_be_torn_at(start) => found.cut_torn_batch(queue, start),
+        (Case::Intact, _) | (_, None) => {
+            open_batch.iter().for_each(|message| walked.count(message, topics));
         }
-        None => (end, tail, damage),
+        (_, Some(start)) => found.cut_at(start),
+    }
+
+    let LogEnd { offset: end, tail, damage, .. } = found;
+    let damage = match durable_end_after(before, walked.end) {
+        Some(durable) if before.is_copy_of_open() => Some(copy_lacks_end(end, durable)),
+        _ => damage.as_ref().map(Error::to_string),
     };
-    let damage = damage.map(|error| match missing {
-        Some(durable) if before.is_copy_of_open() => copy_lacks_end(end, durable),
-        _ => error.to_string(),
-    });
     let files = queue.files();
     for file in &files {
         file.check(file.start()..file.end())?;
@@ -300,6 +362,11 @@ fn walk_log(
     })?;
     reporter.end(walked.end - start.position);
     Ok((walked, old_damage))
+}
+
+/// How far the checkpoint says that the log was durable, if that is after `end`.
+fn durable_end_after(before: LastShutdown, end: u64) -> Option<u64> {
+    before.notes.map(|notes| notes.durable_offset).filter(|durable| *durable > end)
 }
 
 /// Whether the used bytes after the end of the log have a record that was written to its end. The
