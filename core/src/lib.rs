@@ -122,6 +122,8 @@ pub use cairnlog_log::{
     ANY_QUEUE, AppendFuture, Batch, Completion, CompletionSink, MessageView, OnDamage, Pending,
     RecoveryReport, RemovedFiles, Scan, ScanOptions, StoreCheckpoint,
 };
+#[doc(hidden)]
+pub use cairnlog_log::{BorrowedMessage, Filled, FirstMessage, Sink};
 
 pub use backup::{BackupReport, backup, backup_with_progress};
 #[doc(hidden)]

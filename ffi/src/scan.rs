@@ -3,7 +3,7 @@
 use std::ffi::c_void;
 use std::time::Duration;
 
-use engine::{Error, Result, Scan, Status};
+use engine::{Error, FirstMessage, Result, Scan, Sink, Status};
 
 use crate::arguments::{null_argument, physical_offset, wait_limit};
 use crate::error::cairn_error;
@@ -14,7 +14,11 @@ use crate::store::cairn_store;
 use crate::text::cairn_str;
 
 /// The most messages that a scan reads before it passes them on.
-const READ_AHEAD: usize = 256;
+const MAX_MESSAGES: usize = 256;
+/// How far it reads ahead at first, and at most. The window doubles with each read, so a program
+/// that stops early has paid for little more than it has got.
+const FIRST_WINDOW_BYTES: usize = 4 << 10;
+const MAX_WINDOW_BYTES: usize = 1 << 20;
 
 /// Gets a message of `cairn_store_scan`. Returns whether the scan continues.
 pub type cairn_scan_callback = Option<
@@ -118,11 +122,14 @@ impl Callbacks {
         let timeout = wait_limit(timeout_ms);
         scan.check_may_wait(timeout)?;
         let mut messages = Vec::new();
+        let mut window_bytes = FIRST_WINDOW_BYTES;
         let mut waits = false;
         loop {
             let reported = scan.skipped().len();
             let limit = if waits { timeout } else { Duration::ZERO };
-            let read = scan.refill_within(&mut messages, READ_AHEAD, limit);
+            let sink = Sink::Views { views: &mut messages, max: MAX_MESSAGES };
+            let read = scan.read_ahead(FirstMessage::Wait(limit), window_bytes, sink);
+            window_bytes = MAX_WINDOW_BYTES.min(2 * window_bytes);
             if let Some(skipped) = self.skipped {
                 for range in &scan.skipped()[reported..] {
                     // SAFETY: the caller guarantees that the function may be called like this.

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use cairnlog::{OnDamage, PhysicalOffset, RecordView, Status};
+use cairnlog::{BorrowedMessage, FirstMessage, OnDamage, PhysicalOffset, RecordView, Sink, Status};
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyList, PyRange, PyTuple};
 
@@ -18,14 +18,14 @@ use crate::time::{self, Timeout};
 use crate::view::MessageView;
 use crate::wait::{Wait, try_lock};
 
-/// The most messages that one step looks at. Between steps, signals are checked.
-const MAX_LOOKED_AT: usize = 10_000;
-/// The same for each further message of a read. So a rare message does not wait for the next one.
-const LOOKED_AHEAD: usize = 16;
-/// The least and the most messages that a read takes. The number doubles while there are more.
-const READ_AHEAD: (usize, usize) = (32, 512);
-/// The same for an event loop, which pays for a change of threads at each read.
-const READ_AHEAD_FOR_LOOP: usize = 8192;
+/// How far the first read of an iterator reads ahead. The window doubles with each read, up to
+/// [`READ_AHEAD_BYTES`]. So a program that stops early has paid for little more than it has got.
+const FIRST_WINDOW_BYTES: usize = 4 << 10;
+/// The least window of a read in the executor of an event loop, which pays for a change of threads.
+const EXECUTOR_WINDOW_BYTES: usize = 64 << 10;
+/// The most messages that a read takes, on the program's thread and in the executor.
+const MAX_MESSAGES: usize = 512;
+const MAX_EXECUTOR_MESSAGES: usize = 8192;
 /// For so long, an event loop can take messages without a pause. The clock is read once for
 /// [`TAKEN_PER_LOOK`] messages.
 const TIME_SLICE: Duration = Duration::from_millis(2);
@@ -74,8 +74,8 @@ struct Position {
     ahead: VecDeque<cairnlog::MessageView>,
     /// Whether the last read reached the end of the log.
     is_at_end: bool,
-    /// How many messages the next read fetches ahead.
-    wanted: usize,
+    /// How far the next read reads ahead.
+    window_bytes: usize,
     /// When an event loop has begun to take messages without a pause.
     slice_begin: Option<Instant>,
 }
@@ -93,21 +93,31 @@ impl Position {
     }
 
     fn next(&mut self) -> Step {
-        if let Err(error) = self.read_ahead(READ_AHEAD.1) {
+        if let Err(error) = self.read_ahead(MAX_MESSAGES) {
             return Some(Err(error));
         }
         let next = self.ahead.pop_front();
         (next.is_some() || !self.is_at_end).then_some(Ok(next))
     }
 
-    /// Takes the contents of the next messages, as far as that needs no wait and raises no error.
-    fn take_contents(&mut self) -> Contents {
+    /// Takes the contents of the next messages, without a wait or a long search.
+    fn take_contents(&mut self) -> cairnlog::Result<Contents> {
         let mut contents = self.take_read_contents();
-        if self.ahead.is_empty() {
-            self.is_at_end = false;
-            self.ahead.extend(self.scan.visit(MAX_LOOKED_AT, &mut |record| contents.add(record)));
+        if !self.ahead.is_empty() {
+            return Ok(contents);
         }
-        contents
+        let has_none = contents.ranges.is_empty();
+        let first = if has_none { FirstMessage::Search } else { FirstMessage::AlreadyRead };
+        let mut copy = |message: BorrowedMessage<'_>| {
+            let fits = contents.add(message.record());
+            if !fits {
+                self.ahead.push_back(message.to_view());
+            }
+            fits
+        };
+        self.is_at_end = false;
+        self.scan.read_ahead(first, READ_AHEAD_BYTES, Sink::Function(&mut copy))?;
+        Ok(contents)
     }
 
     /// The same, only from the messages that were read ahead.
@@ -129,36 +139,21 @@ impl Position {
         }
         self.is_at_end = false;
         self.slice_begin = None;
-        let mut bytes = 0;
-        while self.ahead.len() < self.wanted.min(most) && bytes < READ_AHEAD_BYTES {
-            let found = match bytes {
-                0 => self.scan.look(MAX_LOOKED_AT),
-                _ => self.scan.look_ahead(LOOKED_AHEAD),
-            };
-            match found {
-                Some(Ok(Some(message))) => {
-                    bytes += message.size_bytes() as usize;
-                    // Messages that were read ahead keep their files.
-                    let file = message.place().file;
-                    let has_other_file = self.ahead.front().is_some_and(|first| {
-                        first.place().file != file && !message.record().is_unpacked()
-                    });
-                    self.ahead.push_back(message);
-                    if has_other_file {
-                        break;
-                    }
-                }
-                Some(Ok(None)) => break,
-                Some(Err(error)) if self.ahead.is_empty() => return Err(error),
-                // The next read will fail in the same way, and return the error then.
-                Some(Err(_)) => break,
-                None => {
-                    self.is_at_end = true;
-                    break;
-                }
-            }
+        let mut first_file = None;
+        let mut keep = |message: BorrowedMessage<'_>| {
+            self.ahead.push_back(message.to_view());
+            // Messages that were read ahead keep their files.
+            let file = message.place().file;
+            let has_other_file =
+                *first_file.get_or_insert(file) != file && !message.record().is_unpacked();
+            self.ahead.len() < most && !has_other_file
+        };
+        let sink = Sink::Function(&mut keep);
+        let filled = self.scan.read_ahead(FirstMessage::Search, self.window_bytes, sink)?;
+        self.is_at_end = filled.is_at_end;
+        if filled.count > 0 && !filled.is_at_end {
+            self.window_bytes = READ_AHEAD_BYTES.min(2 * self.window_bytes);
         }
-        self.wanted = (2 * self.ahead.len()).max(READ_AHEAD.0);
         Ok(())
     }
 }
@@ -210,7 +205,7 @@ impl Scan {
             scan,
             ahead: VecDeque::new(),
             is_at_end: false,
-            wanted: READ_AHEAD.0,
+            window_bytes: FIRST_WINDOW_BYTES,
             slice_begin: None,
         };
         let position = Mutex::new(Some(position));
@@ -353,7 +348,7 @@ impl Scan {
     /// decompressed, it raises CorruptionError, and the next call continues after that message.
     fn next_contents<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyList>> {
         self.store.get().check_open(py)?;
-        let contents = self.with(py, Position::take_contents)?;
+        let contents = self.with(py, Position::take_contents)?.or_raise(py)?;
         if contents.ranges.is_empty() {
             let content = self.__next__(py)?.map(|message| message.content(py)).transpose()?;
             return PyList::new(py, content);
@@ -443,8 +438,14 @@ impl Scan {
     /// Reads messages ahead, unless there are some. If `is_brief`, it reads only a few.
     #[pyo3(signature = (is_brief=false))]
     fn _read_ahead(&self, py: Python<'_>, is_brief: bool) -> PyResult<()> {
-        let most = if is_brief { READ_AHEAD.1 } else { READ_AHEAD_FOR_LOOP };
-        self.with(py, |position| position.read_ahead(most))?.or_raise(py)
+        let read = |position: &mut Position| {
+            if is_brief {
+                return position.read_ahead(MAX_MESSAGES);
+            }
+            position.window_bytes = position.window_bytes.max(EXECUTOR_WINDOW_BYTES);
+            position.read_ahead(MAX_EXECUTOR_MESSAGES)
+        };
+        self.with(py, read)?.or_raise(py)
     }
 
     fn __iter__(slf: Py<Self>) -> Py<Self> {

@@ -16,8 +16,9 @@ use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use cairnlog::{
-    Completion, CompletionSink, Consumer, ConsumerOptions, DelayQuery, Delivery, FlushMode,
-    Following, LogReader, Message, PhysicalOffset, Preset, ReadRequest, Store, StoreOptions,
+    Completion, CompletionSink, Consumer, ConsumerOptions, DelayQuery, Delivery, FirstMessage,
+    FlushMode, Following, LogReader, Message, PhysicalOffset, Preset, ReadRequest, Sink, Store,
+    StoreOptions,
 };
 use clap::Parser;
 
@@ -211,7 +212,10 @@ fn reads(path: &Path, body: &[u8], size: &str) -> Result<()> {
         Ok(cursor.refill(&mut messages, 32, Duration::ZERO)?)
     })?;
     measure(&format!("visit 32 records of a new scan, {size}"), || {
-        black_box(store.scan(PhysicalOffset::new(0))?.visit(32, &mut |_| true));
+        let mut left = 1..32;
+        let sink = Sink::Function(&mut |_| left.next().is_some());
+        let mut scan = store.scan(PhysicalOffset::new(0))?;
+        black_box(scan.read_ahead(FirstMessage::Search, usize::MAX, sink)?);
         Ok(())
     })?;
     let reader = Store::open_reader(path, &StoreOptions::default())?;

@@ -170,6 +170,8 @@ pub use append::{AppendFuture, Pending, QueueAppender};
 pub use checkpoint::StoreCheckpoint;
 pub use commit_log::recover::RecoveryReport;
 pub use commit_log::{Batch, MessageView, Scan};
+#[doc(hidden)]
+pub use commit_log::{BorrowedMessage, Filled, FirstMessage, Sink};
 pub use files::codec::batch::encode_batch_item;
 pub use files::codec::batch_encoder::encode_batch;
 pub use files::codec::properties::{

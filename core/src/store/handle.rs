@@ -3,7 +3,7 @@
 use std::ops::{Deref, Range};
 use std::time::Duration;
 
-use cairnlog_log::{MessageView, Scan};
+use cairnlog_log::{FirstMessage, MessageView, Scan, Sink};
 
 use super::Store;
 use crate::delivery::delay::{DelayQuery, DelayedMessages};
@@ -80,7 +80,8 @@ impl Following {
         timeout: Duration,
     ) -> Result<()> {
         if let Self::Topic(scan) = self {
-            return scan.refill_within(messages, max, timeout);
+            let sink = Sink::Views { views: messages, max };
+            return scan.read_ahead(FirstMessage::Wait(timeout), usize::MAX, sink).map(drop);
         }
         messages.clear();
         messages.extend(self.next_within(timeout)?);

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use cairnlog_log::runtime::error::read_only;
 use cairnlog_log::{
-    Log, MessageView, Metrics, PhysicalOffset, ReadOnlyLog, ReadableLog, Result, Scan,
+    FirstMessage, Log, MessageView, Metrics, PhysicalOffset, ReadOnlyLog, ReadableLog, Result,
+    Scan, Sink,
 };
 
 pub(crate) enum StoreHandle {
@@ -69,6 +70,7 @@ impl Following {
         timeout: Duration,
     ) -> Result<()> {
         let Self::Topic(scan) = self;
-        scan.refill_within(messages, max, timeout)
+        let sink = Sink::Views { views: messages, max };
+        scan.read_ahead(FirstMessage::Wait(timeout), usize::MAX, sink).map(drop)
     }
 }

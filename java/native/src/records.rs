@@ -32,20 +32,21 @@ fn prefix(place: Place, lacks_body: bool) -> [u8; PREFIX_BYTES] {
 pub(crate) fn write_record(writer: &mut Writer, message: &MessageView) {
     let record = message.record();
     if record.body().len() <= MAX_COPIED_BODY_BYTES {
-        write_with_body(writer, message);
+        write_with_body(writer, record, message.place());
     } else {
         let (head, rest) = record.around_body();
         writer.raw(&prefix(message.place(), true)).raw(head).raw(rest);
     }
 }
 
-pub(crate) fn write_with_body(writer: &mut Writer, message: &MessageView) {
-    writer.raw(&prefix(message.place(), false)).raw(message.bytes());
+pub(crate) fn write_with_body(writer: &mut Writer, record: RecordView<'_>, place: Place) {
+    writer.raw(&prefix(place, false)).raw(record.bytes());
 }
 
 /// Writes a record with its body and its size, as a part of a result.
 pub(crate) fn write_whole_record(writer: &mut Writer, message: &MessageView) {
-    write_with_body(writer.count(PREFIX_BYTES + message.bytes().len()), message);
+    writer.count(PREFIX_BYTES + message.bytes().len());
+    write_with_body(writer, message.record(), message.place());
 }
 
 /// Scratch memory that gets whole records.

@@ -1,7 +1,8 @@
 //! The native methods of a scan with options. Each call begins a new scan at an offset.
 
 use cairnlog::{
-    CopiedRecord, Error, MessageView, OnDamage, PhysicalOffset, Result, Scan, ScanOptions, Status,
+    BorrowedMessage, CopiedRecord, Error, FirstMessage, MessageView, OnDamage, PhysicalOffset,
+    Result, Scan, ScanOptions, Sink, Status,
 };
 use jni::Env;
 use jni::objects::{JByteArray, JClass, JLongArray};
@@ -15,10 +16,6 @@ use crate::records::{Filling, write_with_body};
 use crate::values::{long_array, physical_offset};
 use crate::wire::{Reader, Writer};
 
-/// The most records that one call looks at, so that the store can close between two calls.
-const MAX_LOOKED_AT: usize = 100_000;
-/// The same for each further message of a batch.
-const LOOKED_AHEAD: usize = 16;
 /// The limits of a batch.
 const MAX_BATCH_MESSAGES: usize = 256;
 const MAX_BATCH_BYTES: usize = 1 << 20;
@@ -86,7 +83,14 @@ pub(crate) fn store_scan_records<'local>(
 ) -> Outcome<JLongArray<'local>> {
     let mut scan = resume(env, &store, &request, from)?;
     let mut filling = Filling::new(scratch.bytes(capacity)?, takes_large)?;
-    let next = scan.visit_last(MAX_LOOKED_AT, &mut |record, place| filling.put(record, place));
+    let mut refused = None;
+    let mut copy = |message: BorrowedMessage<'_>| {
+        let fits = filling.put(message.record(), message.place());
+        refused = (!fits).then(|| message.to_view());
+        fits
+    };
+    let read = scan.read_ahead(FirstMessage::Search, MAX_BATCH_BYTES, Sink::Function(&mut copy));
+    let next = read.map(|_| refused.map_or(scan.offset(), |it| scan.offset_before(&it)));
     if scan.skipped().is_empty() {
         filling.finish(next?.to_i64());
         return Ok(JLongArray::null());
@@ -97,7 +101,7 @@ pub(crate) fn store_scan_records<'local>(
     long_array(env, &borders.map(PhysicalOffset::to_i64).collect::<Vec<_>>())
 }
 
-/// Reads the next messages as a batch. It skips no damage.
+/// Reads the next messages as a batch. It stops before an error, and skips no damage.
 pub(crate) fn store_scan_batch<'local>(
     env: &mut Env<'local>,
     _class: JClass<'local>,
@@ -107,18 +111,8 @@ pub(crate) fn store_scan_batch<'local>(
 ) -> Outcome<JByteArray<'local>> {
     let mut scan = resume(env, &store, &request, from)?;
     let mut messages = Vec::new();
-    let mut bytes = 0;
-    while messages.len() < MAX_BATCH_MESSAGES && bytes < MAX_BATCH_BYTES {
-        match scan.look_ahead(LOOKED_AHEAD) {
-            Some(Ok(Some(message))) => {
-                bytes += message.size_bytes() as usize;
-                messages.push(message);
-            }
-            Some(Err(error)) if messages.is_empty() => return Err(error.into()),
-            // After an error the position is the same, so the next call meets it again.
-            Some(Ok(None) | Err(_)) | None => break,
-        }
-    }
+    let sink = Sink::Views { views: &mut messages, max: MAX_BATCH_MESSAGES };
+    scan.read_ahead(FirstMessage::AlreadyRead, MAX_BATCH_BYTES, sink)?;
     Given::followed(messages, scan.offset().to_i64()).give(env)
 }
 
@@ -136,24 +130,14 @@ pub(crate) fn store_scan_unpacked<'local>(
 ) -> Outcome<JByteArray<'local>> {
     let mut scan = resume(env, &store, &request, from)?;
     let mut writer = Writer::with_capacity(2 * UNPACKED_BYTES);
-    let mut found = scan.look(MAX_LOOKED_AT);
-    loop {
-        let has_message = match found {
-            Some(Ok(Some(message))) => {
-                write_with_body(&mut writer, &message);
-                true
-            }
-            Some(Err(error)) if writer.as_slice().is_empty() && scan.skipped().is_empty() => {
-                return Err(error.into());
-            }
-            // After an error the position is the same, so the next call meets it again.
-            Some(Ok(None) | Err(_)) | None => false,
-        };
-        let wants_more = has_message && writer.as_slice().len() < UNPACKED_BYTES;
-        if !(wants_more || scan.is_inside_pack()) {
-            break;
-        }
-        found = scan.look_ahead(LOOKED_AHEAD);
+    let mut copy = |message: BorrowedMessage<'_>| {
+        write_with_body(&mut writer, message.record(), message.place());
+        true
+    };
+    let read = scan.read_ahead(FirstMessage::Search, UNPACKED_BYTES, Sink::Function(&mut copy));
+    // An error after a skipped range is left to the next call.
+    if scan.skipped().is_empty() {
+        read?;
     }
     let size = writer.as_slice().len();
     for range in scan.skipped() {
@@ -175,6 +159,8 @@ pub(crate) fn unpack_record<'local>(
         return Ok(JByteArray::null());
     };
     let mut writer = Writer::with_capacity(UNPACKED_BYTES);
-    messages.iter().for_each(|message| write_with_body(&mut writer, message));
+    for message in &messages {
+        write_with_body(&mut writer, message.record(), message.place());
+    }
     Ok(env.byte_array_from_slice(writer.as_slice())?)
 }

@@ -55,15 +55,6 @@ impl MessageView {
         Self::new(pin.clone(), layout)
     }
 
-    /// Makes this the view of another record. Within one file, that needs no atomic operation.
-    #[inline(always)]
-    pub(super) fn move_to(&mut self, pin: &Pin, layout: RecordLayout) {
-        #[cfg(feature = "test-hooks")]
-        RECORDS_READ.set(RECORDS_READ.get() + 1);
-        self.pin.move_to(pin);
-        self.layout = layout;
-    }
-
     /// The log file that contains the record.
     #[doc(hidden)]
     pub fn file(&self) -> &MappedFile {
@@ -213,6 +204,50 @@ impl MessageView {
     #[must_use]
     pub fn property(&self, name: &str) -> Option<Cow<'_, str>> {
         self.record().property(name)
+    }
+}
+
+/// A message that a scan lends to its caller. Unlike a view, it costs no atomic operation.
+#[derive(Debug, Clone, Copy)]
+pub struct BorrowedMessage<'a> {
+    pin: &'a Pin,
+    layout: RecordLayout,
+}
+
+impl<'a> BorrowedMessage<'a> {
+    #[inline(always)]
+    pub(super) fn new(pin: &'a Pin, layout: RecordLayout) -> Self {
+        Self { pin, layout }
+    }
+
+    /// The record.
+    #[must_use]
+    #[inline(always)]
+    pub fn record(self) -> RecordView<'a> {
+        view(self.pin, self.layout)
+    }
+
+    /// Where the record is in memory.
+    #[must_use]
+    #[inline(always)]
+    pub fn place(self) -> Place {
+        self.pin.place()
+    }
+
+    /// A view of the message, which pins its file.
+    #[must_use]
+    #[inline(always)]
+    pub fn to_view(self) -> MessageView {
+        MessageView::holding(self.pin, self.layout)
+    }
+
+    /// Makes a view show this message. Within one file, that needs no atomic operation.
+    #[inline(always)]
+    pub(super) fn overwrite(self, view: &mut MessageView) {
+        #[cfg(feature = "test-hooks")]
+        RECORDS_READ.set(RECORDS_READ.get() + 1);
+        view.pin.move_to(self.pin);
+        view.layout = self.layout;
     }
 }
 

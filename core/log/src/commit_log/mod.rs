@@ -37,12 +37,13 @@ pub use message_view::MessageView;
 pub use message_view::RECORDS_READ;
 pub use stored_body::StoredBody;
 
+pub use message_view::BorrowedMessage;
 pub(crate) use presence::paths_of;
 pub(crate) use read_only::check_locations;
 pub use read_only::{open_listed, open_log, open_read_only};
 pub use reads::{Batch, read_at};
 pub(crate) use reads::{read_log, visit_log};
-pub use scan::{FollowLog, Locator, Scan, open_tail, warn_of_missed};
+pub use scan::{Filled, FirstMessage, FollowLog, Locator, Scan, Sink, open_tail, warn_of_missed};
 pub(crate) use scan::{ScanContext, check_range, open_reverse, open_scan};
 pub(crate) use topics::QueueState;
 pub use topics::TopicTable;

@@ -2,8 +2,8 @@
 
 use super::scene::Scene;
 use crate::{
-    Compression, EncodedBatch, Filter, FlushMode, Log, Message, MessageView, PROPERTY_PACK,
-    QueueOffset, ScanOptions, Status, encode_batch,
+    Compression, EncodedBatch, Filter, FirstMessage, FlushMode, Log, Message, MessageView,
+    PROPERTY_PACK, QueueOffset, ScanOptions, Sink, Status, encode_batch,
 };
 
 const METHODS: [(Compression, i32); 2] = [(Compression::Lz4, 0x101), (Compression::Zstd, 0x201)];
@@ -133,7 +133,8 @@ fn a_read_holds_one_large_pack_at_a_time() {
     let mut scan = log.scan_with(&unpacking()).unwrap();
     let mut messages = Vec::new();
     for expected in [3, 3, 3, 0] {
-        scan.refill(&mut messages, 64).unwrap();
+        let sink = Sink::Views { views: &mut messages, max: 64 };
+        scan.read_ahead(FirstMessage::Search, usize::MAX, sink).unwrap();
         assert_eq!(messages.len(), expected);
     }
 }

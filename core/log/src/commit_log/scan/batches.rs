@@ -1,199 +1,207 @@
-//! Lets the bindings read ahead, with one call for many messages.
+//! Lets the bindings read many messages of a scan with one call, [`Scan::read_ahead`].
 //!
-//! Each of these calls stops before damage once it has a message. So a scan skips a range only when
-//! the program asks for the message after it, however far a binding reads ahead.
+//! A call from another language is costly, so a binding reads messages before the program asks for
+//! them. The program must not notice this. So a read has two phases:
+//!
+//! 1. It *searches* for the first message, which the program has asked for. Only in this phase does
+//!    it wait, skip damage or fail.
+//! 2. It *reads ahead* for further messages, within a *window* of bytes. Unwanted records count,
+//!    too, so that a rare message does not wait until the next one is found. It stops before an
+//!    error, and the next read meets that error in its first phase.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::{Scan, Wanted};
-use crate::commit_log::message_view::{MessageView, view};
-use crate::files::codec::RecordView;
-use crate::files::codec::record::RecordLayout;
-use crate::files::mapped::{Pin, Place};
+use crate::commit_log::message_view::{BorrowedMessage, MessageView};
+use crate::files::mapped::Pin;
 use crate::runtime::error::Result;
 use crate::types::offset::PhysicalOffset;
 
+/// After so many bytes of unwanted records, [`FirstMessage::Search`] gives up.
+const SEARCH_BYTES: usize = 4 << 20;
+
+/// How a read gets its first message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FirstMessage {
+    /// It searches a limited part of the log. So the caller can check for an interrupt or a close
+    /// before it reads again.
+    Search,
+    /// It searches to the end of the log, and waits there for at most this long.
+    Wait(Duration),
+    /// The caller has it from an earlier read. So this one only reads ahead.
+    AlreadyRead,
+}
+
+/// Where a read puts its messages.
+pub enum Sink<'a> {
+    /// The messages replace these views, and are at most `max`, which is at least 1. To overwrite a
+    /// view saves two atomic operations. After an error, the list is empty.
+    Views {
+        /// The views of the last read.
+        views: &'a mut Vec<MessageView>,
+        /// The most messages to read.
+        max: usize,
+    },
+    /// A function gets each message, and can copy it without a view. If it returns false, the read
+    /// stops after that message.
+    Function(&'a mut dyn FnMut(BorrowedMessage<'_>) -> bool),
+}
+
+impl std::fmt::Debug for Sink<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Sink")
+    }
+}
+
+/// The result of a read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Filled {
+    /// The number of messages that the sink has got.
+    pub count: usize,
+    /// Whether the scan has no more messages at present. If not, read again, also after 0 messages.
+    pub is_at_end: bool,
+}
+
+/// What became of one record.
+enum Outcome {
+    Unwanted,
+    Taken,
+    /// It was taken, and the sink wants no further one.
+    TakenAsLast,
+}
+
 impl Scan {
-    pub(super) fn step(&mut self) -> Option<Result<MessageView>> {
-        self.step_with(MessageView::holding)
+    /// Passes the next messages to a sink, until the sink is full or the records from the first
+    /// message on have `window_bytes`. A window never ends inside a pack. A read also ends after a
+    /// large pack, so that the caller holds only one of these at a time.
+    ///
+    /// This is not generic, so that the checks of a record are compiled into its loop.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Scan::next_timeout`], if there is no message before the error.
+    #[doc(hidden)]
+    pub fn read_ahead(
+        &mut self,
+        first: FirstMessage,
+        window_bytes: usize,
+        sink: Sink<'_>,
+    ) -> Result<Filled> {
+        let (views, max) = match sink {
+            Sink::Function(take) => {
+                return self.fill(first, window_bytes, |_, message| take(message));
+            }
+            Sink::Views { views, max } => (views, max),
+        };
+        if self.is_after_large_pack() {
+            // This frees the last pack before the next one is unpacked.
+            views.clear();
+        }
+        let filled = self.fill(first, window_bytes, |index, message| {
+            match views.get_mut(index) {
+                Some(old) => message.overwrite(old),
+                None => views.push(message.to_view()),
+            }
+            index + 1 < max
+        });
+        views.truncate(filled.as_ref().map_or(0, |filled| filled.count));
+        filled
     }
 
     /// The offset that the scan had before it returned this message.
     #[doc(hidden)]
     #[must_use]
     pub fn offset_before(&self, message: &MessageView) -> PhysicalOffset {
-        border_before(&message.record(), self.reverse.is_some())
+        let record = message.record();
+        if self.is_reverse() { record.stored_end() } else { record.physical_offset() }
     }
 
-    /// Like `next`, but looks at no more than `max` messages. `Some(Ok(None))` if it did not find
-    /// one and did not reach the end.
-    #[doc(hidden)]
-    pub fn look(&mut self, max: usize) -> Option<Result<Option<MessageView>>> {
-        loop {
-            match self.look_for_wanted(max)? {
-                Err(error) => {
-                    if let Err(error) = self.skip(error) {
-                        return Some(Err(error));
-                    }
-                }
-                found => return Some(found),
-            }
-        }
-    }
-
-    /// Like [`Scan::look`], for a caller that has messages already. It never skips damage, and
-    /// stops after a large pack.
-    #[doc(hidden)]
-    #[inline]
-    pub fn look_ahead(&mut self, max: usize) -> Option<Result<Option<MessageView>>> {
-        if self.is_after_large_pack() { Some(Ok(None)) } else { self.look_for_wanted(max) }
-    }
-
-    #[inline]
-    fn look_for_wanted(&mut self, max: usize) -> Option<Result<Option<MessageView>>> {
-        for _ in 0..max {
-            match self.step()? {
-                Ok(message) if !self.is_wanted(&message) => {}
-                found => return Some(found.map(Some)),
-            }
-        }
-        Some(Ok(None))
-    }
-
-    /// Replaces `messages` with the next ones, up to `max`, and does not wait. It overwrites the
-    /// old views, which saves two atomic operations for each.
-    ///
-    /// Fails only if there is no message before the error. Otherwise the next call fails.
-    #[doc(hidden)]
-    pub fn refill(&mut self, messages: &mut Vec<MessageView>, max: usize) -> Result<()> {
-        if self.unpacking.is_some() {
-            return self.refill_unpacked(messages, max);
-        }
-        self.refill_while(messages, |_, count| count < max)
-    }
-
-    #[inline(never)]
-    fn refill_unpacked(&mut self, messages: &mut Vec<MessageView>, max: usize) -> Result<()> {
-        if self.is_after_large_pack() {
-            messages.clear();
-        }
-        self.refill_while(messages, |scan, count| {
-            count < max && (count == 0 || !scan.is_after_large_pack())
-        })
-    }
-
-    /// `wants_more` gets the number of messages so far.
+    /// Reads once, or for [`FirstMessage::Wait`] until there is a message. `take` gets the index of
+    /// each message in this read.
     #[inline(always)]
-    fn refill_while(
+    fn fill(
         &mut self,
-        messages: &mut Vec<MessageView>,
-        wants_more: impl Fn(&Self, usize) -> bool,
-    ) -> Result<()> {
-        let mut count = 0;
-        let mut outcome = Ok(());
-        while wants_more(self, count) {
-            let put = |pin: &Pin, layout| match messages.get_mut(count) {
-                Some(old) => old.move_to(pin, layout),
-                None => messages.push(MessageView::holding(pin, layout)),
-            };
-            match self.step_with(put) {
-                Some(Ok(())) => count += usize::from(self.is_wanted(&messages[count])),
-                Some(Err(error)) if count == 0 => {
-                    outcome = self.skip(error);
-                    if outcome.is_err() {
-                        break;
-                    }
+        first: FirstMessage,
+        window_bytes: usize,
+        mut take: impl FnMut(usize, BorrowedMessage<'_>) -> bool,
+    ) -> Result<Filled> {
+        let mut may_wait = false;
+        let mut deadline = None;
+        if let FirstMessage::Wait(timeout) = first
+            && !timeout.is_zero()
+        {
+            self.check_may_wait(timeout)?;
+            may_wait = true;
+            deadline = Instant::now().checked_add(timeout);
+        }
+        loop {
+            let has_first = first == FirstMessage::AlreadyRead;
+            let filled = self.fill_once(has_first, window_bytes, &mut take)?;
+            if filled.count > 0 || !matches!(first, FirstMessage::Wait(_)) {
+                return Ok(filled);
+            }
+            if filled.is_at_end {
+                if !may_wait || self.is_finished() {
+                    return Ok(filled);
                 }
-                Some(Err(_)) | None => break,
+                // One more read follows a close, for the messages that came just before it.
+                may_wait = self.wait(deadline) && !self.queue.committed().is_closed();
             }
         }
-        messages.truncate(count);
-        outcome
     }
 
-    /// Like [`Scan::refill`], but waits for the first message.
-    #[doc(hidden)]
-    pub fn refill_within(
+    /// The two phases of a read, without a wait.
+    #[inline(always)]
+    fn fill_once(
         &mut self,
-        messages: &mut Vec<MessageView>,
-        max: usize,
-        timeout: Duration,
-    ) -> Result<()> {
-        self.check_may_wait(timeout).inspect_err(|_| messages.clear())?;
-        self.refill(messages, max)?;
-        if messages.is_empty()
-            && !timeout.is_zero()
-            && let Some(first) = self.next_timeout(timeout)?
-        {
-            messages.push(first);
-            // After an error the position is the same, so the next call returns the error.
-            let further = std::iter::from_fn(|| self.look_ahead(usize::MAX)?.ok()?);
-            messages.extend(further.take(max.saturating_sub(1)));
-        }
-        Ok(())
-    }
-
-    /// Shows the next messages to `take`, without a view for each. Looks at no more than `max`, and
-    /// does not wait. If `take` returns false, stops after that message and returns it. Also stops
-    /// before an error, which `next` then returns.
-    #[doc(hidden)]
-    pub fn visit(
-        &mut self,
-        max: usize,
-        take: &mut dyn FnMut(RecordView<'_>) -> bool,
-    ) -> Option<MessageView> {
+        mut has_first: bool,
+        window_bytes: usize,
+        mut take: impl FnMut(usize, BorrowedMessage<'_>) -> bool,
+    ) -> Result<Filled> {
         let wanted = self.wanted.clone();
-        let mut refused = None;
-        for _ in 0..max {
-            let see = |pin: &Pin, layout| {
-                let record = view(pin, layout);
-                let is_wanted = wanted.as_ref().is_none_or(|Wanted(is_wanted)| is_wanted(&record));
-                if is_wanted && !take(record) {
-                    refused = Some(MessageView::holding(pin, layout));
+        let mut bytes_left = if has_first { window_bytes } else { SEARCH_BYTES };
+        let mut count = 0;
+        loop {
+            let step = self.step_with(|pin: &Pin, layout| {
+                let message = BorrowedMessage::new(pin, layout);
+                let record = message.record();
+                if wanted.as_ref().is_some_and(|Wanted(is_wanted)| !is_wanted(&record)) {
+                    // An unwanted pack shows only one of its messages, and costs as much as all.
+                    let stored_bytes = record.stored_end().get() - record.physical_offset().get();
+                    return (Outcome::Unwanted, stored_bytes as usize);
                 }
+                let outcome =
+                    if take(count, message) { Outcome::Taken } else { Outcome::TakenAsLast };
+                (outcome, layout.size as usize)
+            });
+            let (outcome, size_bytes) = match step {
+                Some(Ok(passed)) => passed,
+                Some(Err(_)) if has_first => break,
+                Some(Err(error)) => {
+                    self.skip(error)?;
+                    continue;
+                }
+                None => return Ok(Filled { count, is_at_end: true }),
             };
-            if !matches!(self.step_with(see), Some(Ok(()))) || refused.is_some() {
+            match outcome {
+                Outcome::Unwanted => {}
+                Outcome::Taken if has_first => count += 1,
+                Outcome::Taken => {
+                    count += 1;
+                    has_first = true;
+                    bytes_left = window_bytes;
+                }
+                Outcome::TakenAsLast => {
+                    count += 1;
+                    break;
+                }
+            }
+            bytes_left = bytes_left.saturating_sub(size_bytes);
+            if bytes_left == 0 && !self.is_inside_pack() || self.is_after_large_pack() && has_first
+            {
                 break;
             }
         }
-        refused
+        Ok(Filled { count, is_at_end: false })
     }
-
-    /// Shows the next messages to `take` until it returns false. Looks at no more than `max`, and
-    /// does not wait. Returns where a new scan must begin, which is before the refused message.
-    /// This scan is of no further use, and must not unpack.
-    ///
-    /// Fails only if there is no message before the error.
-    #[doc(hidden)]
-    pub fn visit_last(
-        &mut self,
-        max: usize,
-        take: &mut dyn FnMut(RecordView<'_>, Place) -> bool,
-    ) -> Result<PhysicalOffset> {
-        let wanted = self.wanted.clone();
-        let is_reverse = self.reverse.is_some();
-        let mut has_messages = false;
-        for _ in 0..max {
-            let see = |pin: &Pin, layout: RecordLayout| {
-                let record = view(pin, layout);
-                if wanted.as_ref().is_some_and(|Wanted(is_wanted)| !is_wanted(&record)) {
-                    return None;
-                }
-                has_messages = true;
-                (!take(record, pin.place())).then(|| border_before(&record, is_reverse))
-            };
-            match self.step_with(see) {
-                Some(Ok(None)) => {}
-                Some(Ok(Some(before_refused))) => return Ok(before_refused),
-                Some(Err(error)) if !has_messages => self.skip(error)?,
-                Some(Err(_)) | None => break,
-            }
-        }
-        Ok(self.offset())
-    }
-}
-
-/// The position of a scan whose next message is this record.
-fn border_before(record: &RecordView<'_>, is_reverse: bool) -> PhysicalOffset {
-    if is_reverse { record.stored_end() } else { record.physical_offset() }
 }

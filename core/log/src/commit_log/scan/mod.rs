@@ -16,6 +16,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
 
+pub use self::batches::{Filled, FirstMessage, Sink};
 use self::borders::Borders;
 pub use self::locator::Locator;
 use self::reverse::Reverse;
@@ -276,6 +277,25 @@ impl Scan {
         }
     }
 
+    /// The next message that is wanted, after any damage that the scan skips.
+    fn next_wanted(&mut self) -> Option<Result<MessageView>> {
+        loop {
+            match self.step()? {
+                Ok(message) if self.is_wanted(&message) => return Some(Ok(message)),
+                Ok(_) => {}
+                Err(error) => {
+                    if let Err(error) = self.skip(error) {
+                        return Some(Err(error));
+                    }
+                }
+            }
+        }
+    }
+
+    fn step(&mut self) -> Option<Result<MessageView>> {
+        self.step_with(MessageView::holding)
+    }
+
     /// Moves past the next record, and gives it to `take`. Returns damage as an error, also if the
     /// scan skips it.
     #[inline(always)]
@@ -413,6 +433,6 @@ impl Iterator for Scan {
         if self.wanted.is_none() && self.skipping.is_none() {
             return self.step();
         }
-        self.look(usize::MAX)?.transpose()
+        self.next_wanted()
     }
 }

@@ -139,9 +139,7 @@ impl Scan {
     }
 
     /// Whether the scan has returned a part of a pack, and has more of it.
-    #[doc(hidden)]
-    #[must_use]
-    pub fn is_inside_pack(&self) -> bool {
+    pub(super) fn is_inside_pack(&self) -> bool {
         self.unpacking.as_ref().is_some_and(|unpacking| !unpacking.rest.is_empty())
     }
 

@@ -1,5 +1,6 @@
 //! The options of a scan. `model.rs` compares all their combinations with a list of messages.
 
+mod batches;
 mod durable;
 mod model;
 mod reverse;

@@ -11,8 +11,8 @@ use super::{HEAD_BYTES, at, forged_body, record_to_forge};
 use crate::test_hooks::{SEGMENT, eventually};
 use crate::tests::scene::Scene;
 use crate::{
-    Compression, EncodedBatch, Filter, FlushMode, Log, Message, OnDamage, ReadableLog, RecordView,
-    Result, Scan, ScanOptions, Status, encode_batch,
+    Compression, EncodedBatch, Filter, FirstMessage, FlushMode, Log, Message, OnDamage,
+    ReadableLog, RecordView, Result, Scan, ScanOptions, Sink, Status, encode_batch,
 };
 
 const TOPICS: [&str; 2] = ["pears", "plums"];
@@ -268,20 +268,21 @@ const READERS: [Reader; 3] = [
     },
     |scan, count, found| {
         let mut messages = Vec::new();
-        scan.refill_within(&mut messages, count + 1, Duration::ZERO)?;
+        let sink = Sink::Views { views: &mut messages, max: count + 1 };
+        scan.read_ahead(FirstMessage::Wait(Duration::ZERO), usize::MAX, sink)?;
         // The last one was only read ahead.
         let ahead = (messages.len() > count).then(|| scan.offset_before(&messages.remove(count)));
         found.extend(messages.iter().map(|message| id_of(message.record())));
         Ok(ahead.unwrap_or(scan.offset()).get())
     },
     |scan, count, found| {
-        let most = found.len() + count;
-        let next = scan.visit_last(usize::MAX, &mut |record, _| {
-            let fits = found.len() < most;
-            found.extend(fits.then(|| id_of(record)));
-            fits
+        // Only the window ends this read.
+        let sink = Sink::Function(&mut |message| {
+            found.push(id_of(message.record()));
+            true
         });
-        Ok(next?.get())
+        scan.read_ahead(FirstMessage::Search, 100 * count, sink)?;
+        Ok(scan.offset().get())
     },
 ];
 

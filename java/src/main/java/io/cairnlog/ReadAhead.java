@@ -33,13 +33,17 @@ final class ReadAhead {
   }
 
   private boolean readMore() {
-    boolean hasSmall = source.read(false);
-    at = 0;
-    if (source.isAtLarge) {
+    // The batch is empty if its first record has failed meanwhile. The next read reports that.
+    do {
+      boolean hasSmall = source.read(false);
+      at = 0;
+      if (!source.isAtLarge) {
+        return hasSmall;
+      }
       large = source.readLarge().messages();
       index = 0;
-    }
-    return hasSmall || !large.isEmpty();
+    } while (large.isEmpty());
+    return true;
   }
 
   /** Call this after {@link #has} has returned true. */

@@ -1,0 +1,72 @@
+//! The limits of a read of the bindings. `model.rs` compares its messages.
+
+use std::time::Duration;
+
+use super::reversed;
+use crate::tests::scene::Scene;
+use crate::{
+    Compression, EncodedBatch, Filled, Filter, FirstMessage, FlushMode, Log, Message, Scan,
+    ScanOptions, Sink, encode_batch,
+};
+
+/// No index knows this filter, so a scan with it tests each record.
+fn with_property(options: ScanOptions<'static>) -> ScanOptions<'static> {
+    options.filter(Filter::sql("rare IS NOT NULL").unwrap())
+}
+
+/// Appends two rare messages with so many messages of 1000 bytes between them.
+fn append_rare_pair(log: &Log, between: usize) {
+    let rare = Message { properties: &[("rare", "1")], ..Message::new("t", b"rare") };
+    log.append(&rare).unwrap();
+    for _ in 0..between {
+        log.append(&Message::new("t", &[b'x'; 1000])).unwrap();
+    }
+    log.append(&rare).unwrap();
+}
+
+fn read(scan: &mut Scan, first: FirstMessage, window_bytes: usize) -> Filled {
+    scan.read_ahead(first, window_bytes, Sink::Function(&mut |_| true)).unwrap()
+}
+
+#[test]
+fn a_read_that_has_a_message_searches_only_its_window() {
+    let scene = Scene::new(FlushMode::Async);
+    let log = scene.open().unwrap();
+    append_rare_pair(&log, 20);
+    for options in [ScanOptions::new(), reversed()].map(with_property) {
+        let mut scan = log.scan_with(&options).unwrap();
+        let from = scan.offset().get();
+        let filled = read(&mut scan, FirstMessage::Search, 4000);
+        assert_eq!(filled, Filled { count: 1, is_at_end: false });
+        assert!((4000..6000).contains(&scan.offset().get().abs_diff(from)));
+        assert_eq!(read(&mut scan, FirstMessage::AlreadyRead, 4000).count, 0);
+        let filled = read(&mut scan, FirstMessage::Search, 4000);
+        assert_eq!(filled, Filled { count: 1, is_at_end: true });
+    }
+}
+
+#[test]
+fn a_long_search_returns_to_its_caller_unless_it_waits() {
+    let mut scene = Scene::new(FlushMode::Async);
+    scene.options.segment_size_bytes = 8 << 20;
+    let log = scene.open().unwrap();
+    append_rare_pair(&log, 5000);
+    let wait = FirstMessage::Wait(Duration::ZERO);
+    for (first, expected) in [(FirstMessage::Search, [1, 0, 1]), (wait, [1, 1, 0])] {
+        let mut scan = log.scan_with(&with_property(ScanOptions::new())).unwrap();
+        assert_eq!(expected.map(|_| read(&mut scan, first, 1).count), expected);
+    }
+}
+
+#[test]
+fn a_window_does_not_end_inside_a_pack() {
+    let scene = Scene::new(FlushMode::Async);
+    let log = scene.open().unwrap();
+    let items = encode_batch(&[Message::new("t", b"x"); 3]).unwrap();
+    let batch = EncodedBatch { shared: Message::new("t", b""), items: &items };
+    let first = log.append_packed(&batch, Compression::Lz4).unwrap();
+    log.append_packed(&batch, Compression::Lz4).unwrap();
+    let mut scan = log.scan_with(&ScanOptions::new().unpack(true)).unwrap();
+    assert_eq!(read(&mut scan, FirstMessage::Search, 1).count, 3);
+    assert_eq!(scan.offset(), first.end_offset());
+}
