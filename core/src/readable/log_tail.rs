@@ -141,7 +141,7 @@ impl ReadableStore {
     pub fn wait_for_durable_scan_async(&self, offset: PhysicalOffset) -> Result<WaitFuture> {
         self.log_for("scan")?.check()?;
         let WrittenBy::OtherProcess(follower) = &self.written_by else {
-            let durable = Arc::clone(self.log.durable());
+            let durable = self.log.durable().clone();
             return Ok(WaitFuture::new(durable, offset.get().saturating_add(1)));
         };
         follower.look();
@@ -153,7 +153,7 @@ impl ReadableStore {
     pub(super) fn end_for_tails(&self) -> Option<Arc<dyn FollowLog>> {
         match &self.written_by {
             WrittenBy::ThisProcess(writer) if writer.options.reads_only_durable() => {
-                Some(Arc::new(DurableHere(Arc::clone(self.log.durable()))))
+                Some(Arc::new(DurableHere(self.log.durable().clone())))
             }
             WrittenBy::ThisProcess(_) | WrittenBy::Cluster(_) => None,
             WrittenBy::OtherProcess(follower) => {

@@ -274,7 +274,7 @@ impl ReadableStore {
         self.check()?;
         match &self.written_by {
             WrittenBy::ThisProcess(_) | WrittenBy::Cluster(_) => {
-                let mark = Arc::clone(self.log.committed());
+                let mark = self.log.committed().clone();
                 Ok(WaitFuture::new(mark, offset.get().saturating_add(1)))
             }
             WrittenBy::OtherProcess(follower) => {

@@ -127,7 +127,7 @@ mod tests {
         queue.set_end(200);
         let status = || read_at(&queue, PhysicalOffset::new(100)).unwrap_err().status();
         assert_eq!(status(), Status::OffsetOutOfRange);
-        queue.committed().close();
+        queue.committed().writable().close();
         assert_eq!(status(), Status::StoreClosed);
     }
 }

@@ -91,8 +91,8 @@ impl Log {
             self.mark_cache_untrusted(error);
         }
         let log = appender.commit_log.files();
-        log.committed().close();
-        log.durable().close();
+        log.committed().writable().close();
+        log.durable().writable().close();
         dependents.close_files();
         log.clear();
         appender.metrics.leave_file();

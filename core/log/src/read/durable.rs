@@ -15,12 +15,12 @@ use crate::commit_log::{FollowLog, LogItem, Walk};
 use crate::files::codec::record::CrcCheck;
 use crate::files::lock::{AbortMarker, is_locked};
 use crate::runtime::error::{Error, Result};
-use crate::runtime::watermark::Watermark;
+use crate::runtime::watermark::ReadOnlyWatermark;
 use crate::types::status::Status;
 
 /// The durable end of a log that this process writes.
 #[derive(Debug)]
-pub struct DurableHere(pub Arc<Watermark>);
+pub struct DurableHere(pub ReadOnlyWatermark);
 
 impl FollowLog for DurableHere {
     fn look(&self) {}

@@ -117,7 +117,7 @@ impl LogFollower {
     pub fn close(&self) {
         self.refuse_calls();
         self.end_watch();
-        self.log.committed().close();
+        self.log.committed().writable().close();
     }
 
     /// The part of [`LogFollower::close`] that takes no lock, for a copy in a forked child.

@@ -219,7 +219,7 @@ impl ReadableLog {
     #[doc(hidden)]
     pub fn durable_end(&self) -> Arc<dyn FollowLog> {
         match &self.written_by {
-            WrittenBy::ThisProcess(_) => Arc::new(DurableHere(Arc::clone(self.files.durable()))),
+            WrittenBy::ThisProcess(_) => Arc::new(DurableHere(self.files.durable().clone())),
             WrittenBy::OtherProcess(follower) => Arc::new(DurableThere(Arc::clone(follower))),
         }
     }

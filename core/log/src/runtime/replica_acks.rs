@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::Signal;
-use crate::runtime::watermark::Watermark;
+use crate::runtime::watermark::ReadOnlyWatermark;
 use crate::sys::sync::{Mutex, MutexGuard};
 use crate::types::status::Status;
 
@@ -26,7 +26,7 @@ pub struct ReplicaAcks {
     /// How many slaves have reported where their log ends.
     ready: AtomicUsize,
     /// The needed number of slaves has everything below this position.
-    copied: Arc<Watermark>,
+    copied: ReadOnlyWatermark,
     /// Why no append waits for slaves any more.
     end: OnceLock<Error>,
 }
@@ -72,14 +72,14 @@ impl ReplicaAcks {
 
     /// The position below which the needed number of slaves has everything. It never moves back,
     /// also if a slave disconnects.
-    pub fn copied(&self) -> &Arc<Watermark> {
+    pub fn copied(&self) -> &ReadOnlyWatermark {
         &self.copied
     }
 
     /// Ends all waits for slaves with this error. Later calls change nothing.
     pub fn close(&self, why: &Error) {
         self.end.get_or_init(|| why.clone());
-        self.copied.close();
+        self.copied.writable().close();
     }
 
     /// The error of [`ReplicaAcks::close`].
@@ -120,7 +120,7 @@ impl ReplicaAcks {
         ends.sort_unstable();
         ends.reverse();
         if let Some(end) = self.needed().checked_sub(1).and_then(|last| ends.get(last)) {
-            self.copied.advance(*end);
+            self.copied.writable().advance(*end);
         }
     }
 

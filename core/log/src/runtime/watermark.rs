@@ -207,13 +207,13 @@ impl Watermark {
 
     /// Whether a reader waits that dispatches.
     #[cfg(any(test, feature = "test-hooks"))]
-    pub fn has_dispatching_reader(&self) -> bool {
+    fn has_dispatching_reader(&self) -> bool {
         self.registered.lock().reader == DispatchingReader::Waits
     }
 
     /// Whether the dispatcher thread sleeps, so that it sees a move only if that wakes it.
     #[cfg(any(test, feature = "test-hooks"))]
-    pub fn has_sleeping_dispatcher(&self) -> bool {
+    fn has_sleeping_dispatcher(&self) -> bool {
         self.registered.lock().dispatcher_sleeps
     }
 
@@ -317,6 +317,74 @@ impl Watermark {
         drop(guard);
         self.waiters.fetch_sub(1, Ordering::Relaxed);
         self.get() > position
+    }
+}
+
+/// A watermark that its holder can read and wait for, but not move or close. The log hands out its
+/// positions so. The methods are those of [`Watermark`].
+#[derive(Debug, Default, Clone)]
+pub struct ReadOnlyWatermark(Arc<Watermark>);
+
+impl From<Arc<Watermark>> for ReadOnlyWatermark {
+    fn from(mark: Arc<Watermark>) -> Self {
+        Self(mark)
+    }
+}
+
+impl ReadOnlyWatermark {
+    /// For the log itself, which moves and closes its positions.
+    #[inline(always)]
+    pub(crate) fn writable(&self) -> &Watermark {
+        &self.0
+    }
+
+    #[inline(always)]
+    pub fn get(&self) -> u64 {
+        self.0.get()
+    }
+
+    pub fn is_closed(&self) -> bool {
+        self.0.is_closed()
+    }
+
+    pub fn register(&self, position: u64, waker: Waker) -> Option<Registration> {
+        self.0.register(position, waker)
+    }
+
+    pub fn interrupt(&self) {
+        self.0.interrupt();
+    }
+
+    pub fn wait_past(&self, position: u64, deadline: Option<Instant>) -> bool {
+        self.0.wait_past(position, deadline)
+    }
+
+    pub fn wait_past_unless(
+        &self,
+        position: u64,
+        deadline: Option<Instant>,
+        give_up: impl Fn() -> bool,
+    ) -> bool {
+        self.0.wait_past_unless(position, deadline, give_up)
+    }
+
+    pub fn next_for_dispatcher(&self, done: &Watermark, ends: impl Fn() -> bool) -> Option<u64> {
+        self.0.next_for_dispatcher(done, ends)
+    }
+
+    pub fn wait_as_dispatching_reader(
+        &self,
+        position: u64,
+        deadline: Option<Instant>,
+        give_up: impl Fn() -> bool,
+    ) -> bool {
+        self.0.wait_as_dispatching_reader(position, deadline, give_up)
+    }
+
+    /// Whether a reader waits that dispatches, while the dispatcher thread sleeps.
+    #[cfg(any(test, feature = "test-hooks"))]
+    pub fn has_reader_in_place_of_dispatcher(&self) -> bool {
+        self.0.has_dispatching_reader() && self.0.has_sleeping_dispatcher()
     }
 }
 

@@ -38,7 +38,7 @@ use crate::runtime::error::{Error, Result};
 use crate::runtime::fence::Fence;
 use crate::runtime::metrics::{Measured, Recorder};
 use crate::runtime::service::{ServiceThread, Signal, Wake};
-use crate::runtime::watermark::{Watermark, Woken};
+use crate::runtime::watermark::{ReadOnlyWatermark, Watermark, Woken};
 use crate::sys::sync::{Mutex, MutexGuard};
 use crate::sys::{Origin, wall_time};
 use crate::types::names::{SCHEDULE_TOPIC, TIMER_TOPIC};
@@ -270,7 +270,7 @@ impl Dispatcher {
     }
 
     /// The position up to which records may be dispatched.
-    fn limit(&self) -> &Watermark {
+    fn limit(&self) -> &ReadOnlyWatermark {
         match self.parts.limit {
             DispatchLimit::Committed => self.parts.log.committed(),
             DispatchLimit::Durable => self.parts.log.durable(),

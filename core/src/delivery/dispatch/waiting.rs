@@ -59,7 +59,7 @@ impl Dispatcher {
     /// Whether a reader waits for records to dispatch while the thread sleeps.
     #[cfg(test)]
     pub(crate) fn reader_dispatches(&self) -> bool {
-        self.limit().has_dispatching_reader() && self.limit().has_sleeping_dispatcher()
+        self.limit().has_reader_in_place_of_dispatcher()
     }
 
     /// Wakes the waiting callers, so that they check whether to give up.

@@ -8,7 +8,7 @@ use std::task::{Context, Poll};
 use super::{Reading, Source};
 use crate::delivery::dispatch::{Dispatcher, WaitingReader};
 use crate::runtime::error::{Error, Result};
-use crate::runtime::watermark::{Registration, Watermark};
+use crate::runtime::watermark::{ReadOnlyWatermark, Registration};
 use crate::types::status::Status;
 
 /// A future that is ready when a store has what a task waits for, from
@@ -20,7 +20,7 @@ use crate::types::status::Status;
 #[derive(Debug)]
 #[must_use = "a future does nothing unless it is polled"]
 pub struct WaitFuture {
-    mark: Arc<Watermark>,
+    mark: ReadOnlyWatermark,
     /// The wait is over when `mark` reaches this value.
     end: u64,
     /// The dispatcher, which moves `mark` if this is the end of a queue.
@@ -37,8 +37,8 @@ struct Registered {
 
 impl WaitFuture {
     /// Waits until `mark` reaches `end`.
-    pub(crate) fn new(mark: Arc<Watermark>, end: u64) -> Self {
-        Self { mark, end, dispatcher: None, waiting: None }
+    pub(crate) fn new(mark: impl Into<ReadOnlyWatermark>, end: u64) -> Self {
+        Self { mark: mark.into(), end, dispatcher: None, waiting: None }
     }
 
     /// For a mark that the dispatcher moves. The dispatcher then knows that a task waits.

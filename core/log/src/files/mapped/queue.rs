@@ -15,7 +15,7 @@ use crate::collections::Sort;
 use crate::files::mapped::{MAX_SEGMENT_SIZE_BYTES, MIN_SEGMENT_SIZE_BYTES};
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::runtime::service::Signal;
-use crate::runtime::watermark::Watermark;
+use crate::runtime::watermark::ReadOnlyWatermark;
 use crate::sys::disk::{Access, Disk, Entry, IfExists};
 use crate::sys::is_unfinished_copy;
 use crate::sys::region::PAGE_BYTES;
@@ -214,8 +214,8 @@ pub struct MappedFileQueue {
     size_bytes: AtomicU64,
     files: RwLock<Vec<Arc<MappedFile>>>,
     published: AtomicU64,
-    committed: Arc<Watermark>,
-    durable: Arc<Watermark>,
+    committed: ReadOnlyWatermark,
+    durable: ReadOnlyWatermark,
     /// Locked during a commit. Contains the error of the first failed commit, after which there are
     /// no more commits.
     commit_lock: Mutex<Option<Error>>,
@@ -240,8 +240,8 @@ impl MappedFileQueue {
             disk,
             size_bytes: AtomicU64::new(size_bytes),
             published: AtomicU64::new(0),
-            committed: Arc::default(),
-            durable: Arc::default(),
+            committed: ReadOnlyWatermark::default(),
+            durable: ReadOnlyWatermark::default(),
             commit_lock: Mutex::default(),
             staging: OnceLock::new(),
             write_policy: WritePolicy::default(),
@@ -269,8 +269,8 @@ impl MappedFileQueue {
         // In this order, no other thread finds anything to do in between.
         let _no_commit = self.commit_lock.lock();
         self.published.store(end, Ordering::Release);
-        self.durable.reset(end);
-        self.committed.reset(end);
+        self.durable.writable().reset(end);
+        self.committed.writable().reset(end);
     }
 
     /// Makes appends go through a staging buffer. Call this before the first append.
@@ -337,12 +337,12 @@ impl MappedFileQueue {
     }
 
     /// Everything below this position is readable, and survives the end of the process.
-    pub fn committed(&self) -> &Arc<Watermark> {
+    pub fn committed(&self) -> &ReadOnlyWatermark {
         &self.committed
     }
 
     /// Everything below this position survives a power failure.
-    pub fn durable(&self) -> &Arc<Watermark> {
+    pub fn durable(&self) -> &ReadOnlyWatermark {
         &self.durable
     }
 
@@ -431,7 +431,7 @@ impl MappedFileQueue {
     /// Moves the readable end of a log that another process writes.
     pub(crate) fn follow_to(&self, end: u64) {
         self.published.fetch_max(end, Ordering::AcqRel);
-        self.committed.advance(end);
+        self.committed.writable().advance(end);
     }
 
     /// Replaces the list of files, after another process created or removed some.
@@ -542,7 +542,7 @@ impl MappedFileQueue {
         debug_assert!(self.committed.get() <= before, "only published bytes are committed");
         self.published.store(end, Ordering::Release);
         if is_cached && self.committed.get() == before {
-            self.committed.advance(end);
+            self.committed.writable().advance(end);
         }
     }
 
@@ -570,7 +570,7 @@ impl MappedFileQueue {
             let end = to.min(file.end());
             file.commit(self.staging(), position..end)?;
             position = end;
-            self.committed.advance(end);
+            self.committed.writable().advance(end);
         }
         Ok(())
     }
@@ -632,7 +632,7 @@ impl MappedFileQueue {
                 Some(_) => file.sync(position..end)?,
             }
             synced(end);
-            self.durable.advance(end);
+            self.durable.writable().advance(end);
             if end == file.end() {
                 file.release_handle();
             }
