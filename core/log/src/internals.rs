@@ -1,7 +1,7 @@
 //! All that the engine may use of the private modules, by purpose. Any version can change it.
 //!
-//! Nothing here writes to the log files. For that, the engine has the methods of
-//! [`Log`](crate::Log), and a [`Flusher`].
+//! To write to the log files, the engine has the methods of [`Log`](crate::Log), the
+//! [`RecordWriter`] that an append lends it, and a [`Flusher`].
 
 // Opens and closes a log together with queues and index.
 pub use crate::commit_log::last_shutdown::LastShutdown;
@@ -34,6 +34,9 @@ pub use crate::files::codec::compression::MAX_CONTENT_BYTES;
 
 // Describes an append to a `Log`, and takes over those that are jobs.
 pub use crate::append::{Appends, Caller, JobWriter, Placement, out_of_line};
+
+// Appends the engine's own records.
+pub use crate::append::{Finish, HeldAppendLock, Limits, RecordWriter};
 
 // Waits for syncs, also for those of a leader or a broker.
 pub use crate::append::{check_within, not_durable_in_time};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cairnlog_log::internals::{Appends, Caller, check_topic};
+use cairnlog_log::internals::{Appends, Caller, Finish, check_topic};
 use cairnlog_log::{CompletionSink, Pending};
 
 use super::Engine;
@@ -26,11 +26,12 @@ impl Engine {
         let log = &self.writer.log;
         match submission {
             Submission::Messages(appends) => log.write_all(appends, results),
-            Submission::Half(message) => log.timed(|| self.write_half(message, results)).map(drop),
+            Submission::Half(message) => self.append_half(message, Finish::CallerWaits, results),
         }
     }
 
-    /// Like [`Appending::append`], also for the message of a new transaction.
+    /// Like [`Appending::append`], also for the message of a new transaction. That is always
+    /// acknowledged when this returns.
     pub(crate) fn append_submission(
         &self,
         submission: Submission<'_>,
@@ -41,21 +42,25 @@ impl Engine {
         match submission {
             Submission::Messages(appends) => log.append_all(appends, caller, results),
             Submission::Half(message) => {
-                match log.append_with(message, caller, || self.write_half(message, results)) {
-                    Ok((_, pending)) => (pending, Ok(())),
-                    Err(error) => (Pending::done(), Err(error)),
-                }
+                (Pending::done(), self.append_half(message, Finish::Acknowledge(message), results))
             }
         }
     }
 
-    fn write_half(
+    /// Adds the position of the half message to `results` if it is in the log, also if the wait for
+    /// its sync fails.
+    fn append_half(
         &self,
         message: &Message<'_>,
+        finish: Finish<'_>,
         results: &mut Vec<AppendResult>,
-    ) -> Result<AppendResult> {
-        self.dispatching()?;
-        self.transactions.write_half(message, &Arc::default()).inspect(|half| results.push(*half))
+    ) -> Result<()> {
+        let appended = self.writer.log.timed(|| {
+            self.dispatching()?;
+            self.transactions.append_half(message, &Arc::default(), finish)
+        });
+        results.extend(appended.as_ref().map_or_else(Error::appended, |half| Some(*half)));
+        appended.map(drop)
     }
 
     fn check_new_topic(&self, topic: &str, count: u32, of: &str) -> Result<&Groups> {

@@ -92,7 +92,7 @@ impl Engine {
         writer.jobs()?.begin_revocation();
         // Under the append lock, the ends of the queues fit the end of the log.
         let look = || (writer.topics.next_offsets(topic), writer.log.files().published());
-        let (ends, log_end) = writer.log.with_append_lock(|_| Ok(look()))?;
+        let (ends, log_end) = writer.log.between_appends(look)?;
         let mut ends = OrderedMap::from_iter(ends);
         revocation.before = log_end;
         ends.retain(|_, end| *end > 0);

@@ -104,7 +104,7 @@ impl Engine {
         number.ok_or_else(Relayed::of_another_store)
     }
 
-    /// Appends the jobs that are not `done`, and adds them there.
+    /// Appends the jobs that are not `done`, and adds them there. The caller waits for the sync.
     fn append_jobs(
         &self,
         outbox: u64,
@@ -137,8 +137,7 @@ impl Engine {
                 }
             }
         }
-        self.remember_rows(outbox, duplicates)?;
-        writer.log.after_async_append()
+        self.remember_rows(outbox, duplicates)
     }
 
     /// The rows that a later one replaces by its debounce key, and whose time has passed in the

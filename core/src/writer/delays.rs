@@ -2,7 +2,7 @@
 
 use std::sync::Weak;
 
-use cairnlog_log::internals::{Delayed, RecordBuilder};
+use cairnlog_log::internals::{Delayed, RecordWriter};
 
 use super::{Schedule, Writer};
 use crate::files::codec::QueueKind;
@@ -18,18 +18,19 @@ impl Writer {
     /// caller keeps during this call.
     pub(super) fn write_level(
         &self,
-        builder: &RecordBuilder,
+        records: &RecordWriter<'_>,
         message: &Message<'_>,
         topic: &str,
         real_queue_id: i32,
         level: u32,
         now_ms: i64,
     ) -> Result<AppendResult> {
+        let builder = records.builder();
         let own_delay = with_begin(builder.own_delay(level), self.begin_of_delay(now_ms));
         let Delayed { record: new_record, queue_id } =
             builder.delayed(message, topic, real_queue_id, level, &own_delay)?;
         let queue = (SCHEDULE_TOPIC, queue_id);
-        self.for_jobs(|| self.write_waiting(&new_record, queue, topic, real_queue_id))
+        self.for_jobs(|| self.write_waiting(records, &new_record, queue, topic, real_queue_id))
     }
 
     /// The present time, if the next record will get a later store time because the clock was set
@@ -43,6 +44,7 @@ impl Writer {
     /// takes no inner batches after it. Fails if no thread can be started to deliver it.
     pub(super) fn write_waiting(
         &self,
+        records: &RecordWriter<'_>,
         new_record: &NewRecord<'_>,
         (waiting_topic, waiting_queue_id): (&str, i32),
         topic: &str,
@@ -50,7 +52,7 @@ impl Writer {
     ) -> Result<AppendResult> {
         self.schedule.get().and_then(Weak::upgrade).map_or(Ok(()), Schedule::start_thread)?;
         let real = self.topics.queue(topic, real_queue_id);
-        let appended = self.log.with_append_lock(|lock| {
+        let appended = records.with_append_lock(|lock| {
             real.topic.check_kind(QueueKind::Simple)?;
             let appended = lock.write(new_record, waiting_topic, waiting_queue_id)?;
             real.topic.set_kind(QueueKind::Simple);

@@ -2,7 +2,9 @@
 //! properties that were copied from another message.
 
 use cairnlog_log::ANY_QUEUE;
-use cairnlog_log::internals::{JobWriter, RecordBuilder, check_queue_id, check_topic};
+use cairnlog_log::internals::{
+    Finish, JobWriter, Limits, RecordBuilder, RecordWriter, check_queue_id, check_topic,
+};
 
 use super::Writer;
 use crate::files::codec::inherited::own_properties;
@@ -32,18 +34,6 @@ pub(crate) struct Extras<'s> {
 }
 
 impl Writer {
-    /// Writes the job of a row of an outbox. The caller has chosen its properties, and waits for
-    /// the sync.
-    pub(crate) fn write_relayed(&self, message: &Message<'_>) -> Result<AppendResult> {
-        self.log.timed(|| {
-            let (topic, queue_id) = self.log.queue_of(message)?;
-            self.write_without_inherited(
-                self.log.builder(),
-                Message { topic, queue_id, ..*message },
-            )
-        })
-    }
-
     /// Fails if an append would refuse a new message for what it is.
     pub(crate) fn check_new(&self, message: &Message<'_>) -> Result<()> {
         check_message(self.log.builder(), message)?;
@@ -53,9 +43,10 @@ impl Writer {
     /// Writes a message that has no properties left which the store gave to another message.
     pub(super) fn write_without_inherited(
         &self,
-        builder: &RecordBuilder,
+        records: &RecordWriter<'_>,
         message: Message<'_>,
     ) -> Result<AppendResult> {
+        let builder = records.builder();
         let Message { topic, queue_id, .. } = message;
         if !message.has_job_options() {
             // The copy of a record can be the delivery of a job that was copied before it.
@@ -63,26 +54,26 @@ impl Writer {
             let concerns_table = is_delivery || is_relayed(builder, &message);
             return match builder.level(&message, topic)? {
                 0 => self.noting(builder, topic, concerns_table, || {
-                    self.log.write_now(builder, &message, topic, queue_id)
+                    records.write_message(&message, topic, queue_id)
                 }),
-                level => self.write_level_from_now(builder, &message, topic, queue_id, level),
+                level => self.write_level_from_now(records, &message, topic, queue_id, level),
             };
         }
         let message = self.checked_special(builder, &message)?;
         let Some(key) = message.unique_key else {
             return self.write_at(
-                builder,
+                records,
                 &message,
                 self.clock_steps.hold().now_ms,
                 Extras::default(),
             );
         };
         self.with_jobs(|table, now_ms| match Rule::of_key(&message) {
-            Some(Rule::Debounce) => self.debounce(builder, table, &message, key, now_ms),
-            Some(_) => self.write_unless_held(builder, table, &message, key, now_ms),
+            Some(Rule::Debounce) => self.debounce(records, table, &message, key, now_ms),
+            Some(_) => self.write_unless_held(records, table, &message, key, now_ms),
             None => match self.deduplicator.find(self.jobs()?, table, topic, key, now_ms)? {
                 Some(first) => Ok(first),
-                None => self.write_at(builder, &message, now_ms, Extras::default()),
+                None => self.write_at(records, &message, now_ms, Extras::default()),
             },
         })
     }
@@ -113,10 +104,10 @@ impl Writer {
         extras: Extras<'_>,
         now_ms: i64,
     ) -> Result<AppendResult> {
-        let (topic, queue_id) = self.log.queue_of(message)?;
-        let message =
-            self.checked_special(self.log.builder(), &Message { topic, queue_id, ..*message })?;
-        self.write_at(self.log.builder(), &message, now_ms, extras)
+        self.log.append_internal(Limits::OfNewMessage(message), Finish::CallerWaits, |records| {
+            let message = self.checked_special(records.builder(), &self.with_queue(message)?)?;
+            self.write_at(records, &message, now_ms, extras)
+        })
     }
 
     /// Checks the special settings of a message, and gives it the queue of its priority.
@@ -140,12 +131,13 @@ impl Writer {
     /// clock, which shows `now_ms`.
     pub(super) fn write_at(
         &self,
-        builder: &RecordBuilder,
+        records: &RecordWriter<'_>,
         message: &Message<'_>,
         now_ms: i64,
         Extras { schedule, rule, replaces }: Extras<'_>,
     ) -> Result<AppendResult> {
         let Message { topic, queue_id, due, expires, priority, unique_key, .. } = *message;
+        let builder = records.builder();
         let due_ms = due.at_ms(now_ms);
         let level = builder.level(message, topic)?;
         // The end is counted from the time at which consumers can get the message.
@@ -175,20 +167,20 @@ impl Writer {
         properties.extend(rule.map(|rule| (PROPERTY_RULE, rule.name())));
         properties.extend(unique_key.map(|key| (PROPERTY_UNIQUE_KEY, key)));
         if due_ms > now_ms {
-            return self.write_timed(builder, message, properties, now_ms);
+            return self.write_timed(records, message, properties, now_ms);
         }
         let plain = Message { properties: &properties, ..message.without_special() };
         if level > 0 {
-            return self.write_level(builder, &plain, topic, queue_id, level, now_ms);
+            return self.write_level(records, &plain, topic, queue_id, level, now_ms);
         }
-        let write = || self.log.write_now(builder, &plain, topic, queue_id);
+        let write = || records.write_message(&plain, topic, queue_id);
         self.noting(builder, topic, unique_key.is_some() || is_relayed(builder, message), write)
     }
 
     /// Writes a message that waits in RocketMQ's timer, with these properties.
     fn write_timed(
         &self,
-        builder: &RecordBuilder,
+        records: &RecordWriter<'_>,
         message: &Message<'_>,
         properties: Vec<(&str, &str)>,
         now_ms: i64,
@@ -210,9 +202,9 @@ impl Writer {
         properties.extend([(PROPERTY_DELIVER_MS, &*due), (PROPERTY_DUE, &*slot)]);
         let Message { topic, queue_id, .. } = *message;
         let message = Message { properties: &properties, ..message.without_special() };
-        let new_record = builder.timed(&message, topic, queue_id, &own_delay)?;
+        let new_record = records.builder().timed(&message, topic, queue_id, &own_delay)?;
         let queue = (TIMER_TOPIC, 0);
-        self.for_jobs(|| self.write_waiting(&new_record, queue, topic, queue_id))
+        self.for_jobs(|| self.write_waiting(records, &new_record, queue, topic, queue_id))
     }
 }
 

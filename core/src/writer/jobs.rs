@@ -1,10 +1,8 @@
 //! The job table for those who append: with the right time, and with the records that only the
 //! store itself writes to the timer's topic.
 
-use std::ops::Range;
-
 use cairnlog_log::MessageView;
-use cairnlog_log::internals::find_at;
+use cairnlog_log::internals::{Finish, Limits, find_at};
 
 use super::Writer;
 use crate::files::clock::HeldClock;
@@ -13,7 +11,6 @@ use crate::files::codec::properties::{
     PROPERTY_JOB, PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, PROPERTY_SENDER,
     PROPERTY_UNIQUE_KEY,
 };
-use crate::files::codec::record::{LogRecord, NewRecord};
 use crate::indexes::consume_queue::without_queues;
 use crate::jobs::handover_records::KIND_HANDOVER;
 use crate::jobs::{
@@ -88,30 +85,6 @@ impl Writer {
             Some(jobs) => jobs.track_later(write),
             None => write(),
         }
-    }
-
-    /// Writes the deliveries of jobs, each to its topic, which the caller has checked. Takes the
-    /// append lock once, and publishes them together. Stops at the first failure, and adds
-    /// where each is in the log to `written`. The caller then calls
-    /// `Log::after_async_append`.
-    pub(crate) fn write_deliveries(
-        &self,
-        deliveries: &[(&str, NewRecord<'_>)],
-        written: &mut Vec<Range<u64>>,
-    ) -> Result<()> {
-        self.log.check_usable()?;
-        self.space
-            .check_outcomes(deliveries.iter().map(|(_, it)| u64::from(it.size_bytes())).sum())?;
-        self.jobs()?.track_each(|control| {
-            self.log.with_append_lock(|lock| {
-                deliveries.iter().try_for_each(|(topic, record)| {
-                    let appended = lock.write(record, topic, record.fields().queue_id)?;
-                    control(&appended);
-                    written.push(appended.physical_offset.get()..appended.end_offset().get());
-                    Ok(())
-                })
-            })
-        })
     }
 
     /// Makes sure that a rebuild of the table reads a record in a topic of the program, however old
@@ -273,9 +246,8 @@ impl Writer {
 
     /// Writes a marker or a control record. Does not wait for its sync.
     fn write_to_timer(&self, message: &Message<'_>) -> Result<AppendResult> {
-        self.log.check_usable()?;
-        let builder = self.log.builder().for_reappend();
-        let appended = self.log.write_now(&builder, message, TIMER_TOPIC, 0)?;
-        self.log.after_async_append().map(|()| appended)
+        self.log.append_internal(Limits::None, Finish::Commit, |records| {
+            records.write_message(message, TIMER_TOPIC, 0)
+        })
     }
 }

@@ -14,7 +14,7 @@ mod unique_key;
 use std::sync::{Arc, OnceLock, Weak};
 
 use cairnlog_log::Log;
-use cairnlog_log::internals::{JobWriter, RecordBuilder, TopicTable, check_topic};
+use cairnlog_log::internals::{Finish, JobWriter, Limits, RecordWriter, TopicTable, check_topic};
 
 pub(crate) use deduplicator::{Deduplicator, repeated};
 pub(crate) use job_options::{Extras, check_message};
@@ -77,20 +77,20 @@ impl std::fmt::Debug for Writer {
 }
 
 impl JobWriter for Writer {
-    fn write_job(&self, builder: &RecordBuilder, message: Message<'_>) -> Result<AppendResult> {
-        self.write_without_inherited(builder, message)
+    fn write_job(&self, records: &RecordWriter<'_>, message: Message<'_>) -> Result<AppendResult> {
+        self.write_without_inherited(records, message)
     }
 
     fn write_level_from_now(
         &self,
-        builder: &RecordBuilder,
+        records: &RecordWriter<'_>,
         message: &Message<'_>,
         topic: &str,
         real_queue_id: i32,
         level: u32,
     ) -> Result<AppendResult> {
         let clock = self.clock_steps.hold();
-        self.write_level(builder, message, topic, real_queue_id, level, clock.now_ms)
+        self.write_level(records, message, topic, real_queue_id, level, clock.now_ms)
     }
 
     fn track_waiting_jobs(&self, write: &dyn Fn() -> Result<AppendResult>) -> Result<AppendResult> {
@@ -110,25 +110,38 @@ impl Writer {
     /// Unlike [`Log::append`], it does not apply the limits for new messages, and can use the
     /// space that these leave.
     pub(crate) fn reappend(&self, message: &Message<'_>) -> Result<AppendResult> {
-        self.log.timed(|| {
-            self.log.check_writable(message)?;
-            self.space.check_outcome(message.body.len() as u64)?;
-            self.log.acknowledge_now(self.write_reappended(message)?, message)
-        })
+        let limits = Limits::OfOutcome(message.body.len() as u64);
+        self.log.timed(|| self.append_as_it_is(message, limits, Finish::Acknowledge(message)))
     }
 
     /// Appends a copy that retention makes, without the limits for new messages. Does not wait for
     /// its sync.
     pub(crate) fn write_moved(&self, message: &Message<'_>) -> Result<AppendResult> {
-        self.log.check_usable()?;
-        let appended = self.write_reappended(message)?;
-        self.log.after_async_append().map(|()| appended)
+        self.append_as_it_is(message, Limits::None, Finish::Commit)
     }
 
-    fn write_reappended(&self, message: &Message<'_>) -> Result<AppendResult> {
+    /// Appends the job of a row of an outbox. The caller has chosen its properties, and waits for
+    /// the sync.
+    pub(crate) fn write_relayed(&self, message: &Message<'_>) -> Result<AppendResult> {
+        let limits = Limits::OfNewMessage(message);
+        self.log.timed(|| self.append_as_it_is(message, limits, Finish::CallerWaits))
+    }
+
+    /// Appends a message with all its properties, also those that a program cannot set.
+    fn append_as_it_is(
+        &self,
+        message: &Message<'_>,
+        limits: Limits<'_>,
+        finish: Finish<'_>,
+    ) -> Result<AppendResult> {
+        self.log.append_internal(limits, finish, |records| {
+            self.write_without_inherited(records, self.with_queue(message)?)
+        })
+    }
+
+    /// Checks the topic of a message, and chooses its queue if it names none.
+    pub(crate) fn with_queue<'m>(&self, message: &Message<'m>) -> Result<Message<'m>> {
         check_topic(message.topic)?;
-        let builder = self.log.builder().for_reappend();
-        let queue_id = self.log.queue_id_of(message)?;
-        self.write_without_inherited(&builder, Message { queue_id, ..*message })
+        Ok(Message { queue_id: self.log.queue_id_of(message)?, ..*message })
     }
 }

@@ -1,6 +1,6 @@
 //! Appends the results of jobs. `log/jobs/results.rs` says how they are found and kept.
 
-use cairnlog_log::internals::RAISE_SIZE;
+use cairnlog_log::internals::{Finish, Limits, RAISE_SIZE};
 
 use super::Writer;
 use crate::files::codec::properties::{PROPERTY_UNIQUE, PROPERTY_UNIQUE_KEY};
@@ -46,8 +46,8 @@ impl Writer {
         let result = earlier.as_ref().map_or(result, |earlier| earlier.body());
         let mut last = earlier.as_ref().map(|earlier| earlier.record().append_result());
         for key in missing {
-            self.space.check_outcome(result.len() as u64)?;
-            last = Some(self.write_result(key, result, (now_ms, ttl_ms))?);
+            let limits = Limits::OfOutcome(result.len() as u64);
+            last = Some(self.write_result(key, result, (now_ms, ttl_ms), limits)?);
         }
         Ok(last)
     }
@@ -59,14 +59,14 @@ impl Writer {
         key: &str,
         result: &[u8],
         (since_ms, ttl_ms): (i64, i64),
+        limits: Limits<'_>,
     ) -> Result<AppendResult> {
-        self.log.check_usable()?;
         let times = format!("{since_ms}+{ttl_ms}");
         let properties = [(PROPERTY_UNIQUE_KEY, key), (PROPERTY_UNIQUE, &*times)];
         let message = Message::new(RESULT_TOPIC, result).properties(&properties);
-        let builder = self.log.builder().for_reappend();
-        let appended = self.for_jobs(|| self.log.write_now(&builder, &message, RESULT_TOPIC, 0))?;
-        self.log.after_async_append().map(|()| appended)
+        self.log.append_internal(limits, Finish::Commit, |records| {
+            self.for_jobs(|| records.write_message(&message, RESULT_TOPIC, 0))
+        })
     }
 
     /// Waits until the record of a result is as safe as an append.

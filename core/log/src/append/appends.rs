@@ -74,21 +74,9 @@ impl Appender {
             Appends::Batch(batch, _) | Appends::InnerBatch(batch) => &batch.shared,
             Appends::Each(_) => return Err(has_several_results()),
         };
-        self.append_with(message, caller, || {
-            self.write_one(appends).inspect(|it| when_written(*it))
-        })
-    }
-
-    /// Appends a message with `write`, which does not wait for a sync.
-    #[inline]
-    pub(crate) fn append_with(
-        &self,
-        message: &Message<'_>,
-        caller: Caller,
-        write: impl FnOnce() -> Result<AppendResult>,
-    ) -> Result<(AppendResult, Pending)> {
         self.timed(|| {
-            let written = write()?;
+            let written = self.write_one(appends)?;
+            when_written(written);
             match caller {
                 Caller::WaitsHere => Ok((self.acknowledge_now(written, message)?, Pending::done())),
                 Caller::WaitsLater => self.acknowledge_later(written, message),

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use super::Appender;
+use super::{Appender, RecordWriter};
 use crate::commit_log::RecordBuilder;
 use crate::commit_log::StoredBody;
 use crate::files::codec::inherited::own_properties;
@@ -13,15 +13,15 @@ use crate::types::message::Message;
 use crate::types::names::{SCHEDULE_TOPIC, TIMER_TOPIC};
 use crate::types::offset::AppendResult;
 
-/// Writes the records of jobs, through the same `Appender`.
+/// Writes the records of jobs. The log has checked their append, and acknowledges it afterwards.
 pub trait JobWriter: Send + Sync {
     /// Writes a message that may be a job. Its topic and queue id are checked.
-    fn write_job(&self, builder: &RecordBuilder, message: Message<'_>) -> Result<AppendResult>;
+    fn write_job(&self, records: &RecordWriter<'_>, message: Message<'_>) -> Result<AppendResult>;
 
     /// Writes a message with a delay level, whose delay begins now.
     fn write_level_from_now(
         &self,
-        builder: &RecordBuilder,
+        records: &RecordWriter<'_>,
         message: &Message<'_>,
         topic: &str,
         real_queue_id: i32,
@@ -54,7 +54,7 @@ impl Appender {
             if builder.are_new() { own_properties(message)? } else { message.properties.to_vec() };
         let message = Message { topic, queue_id, properties: &properties, ..*message };
         if let Some(writer) = self.job_writer()? {
-            return writer.write_job(builder, message);
+            return writer.write_job(&RecordWriter { appender: self, builder }, message);
         }
         if message.has_job_options() || builder.level(&message, topic)? > 0 {
             return Err(no_jobs());

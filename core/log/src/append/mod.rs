@@ -13,7 +13,8 @@
 //! 6. *Join a sync*, and wait for it if the caller wants that (`acknowledge.rs`).
 //!
 //! Steps 4 and 5 are in `commit_log/append.rs`. `fast_path.rs` takes the steps for a message with
-//! only a body. The engine reaches the [`Appender`] only through [`Log`](crate::Log).
+//! only a body, and `internal.rs` for the engine's own records. The engine reaches the [`Appender`]
+//! only through [`Log`](crate::Log).
 //!
 //! Here an append is *acknowledged* when it is as safe as the options promise: in the page cache,
 //! synced, or copied to slaves. This has nothing to do with the acknowledgement of a consumer.
@@ -25,6 +26,7 @@ mod conditional;
 mod disk_limit;
 mod fast_path;
 mod input_size;
+mod internal;
 mod jobs;
 mod many;
 mod partitioner;
@@ -40,6 +42,7 @@ pub use appends::Appends;
 pub(crate) use fast_path::has_fast_path;
 pub use fast_path::out_of_line;
 pub use input_size::Input;
+pub use internal::{Finish, HeldAppendLock, Limits, RecordWriter};
 pub use jobs::JobWriter;
 use jobs::no_jobs;
 pub(crate) use partitioner::Partitioner;
@@ -83,6 +86,8 @@ pub struct Appender {
     pub clock_steps: Arc<ClockSteps>,
     pub commit_log: CommitLog,
     pub builder: RecordBuilder,
+    /// For messages that were in the store before, and for the engine's own.
+    pub reappend_builder: RecordBuilder,
     pub topics: Arc<TopicTable>,
     /// Chooses the queue of a message that names none.
     pub partitioner: Partitioner,
@@ -270,7 +275,8 @@ impl Appender {
             }
             MessageKind::DelayLevel(level) => {
                 let writer = self.job_writer()?.ok_or_else(no_jobs)?;
-                writer.write_level_from_now(builder, message, topic, queue_id, level)
+                let records = RecordWriter { appender: self, builder };
+                writer.write_level_from_now(&records, message, topic, queue_id, level)
             }
             MessageKind::Job => self.write_possible_job(builder, message, topic, queue_id),
         }

@@ -109,7 +109,7 @@ impl RecordBuilder {
 
     /// Returns a copy for messages that were in the store before, and are appended again after a
     /// delay or a failure.
-    pub fn for_reappend(&self) -> Self {
+    pub(crate) fn for_reappend(&self) -> Self {
         Self { are_new: false, ..self.clone() }
     }
 

@@ -3,41 +3,21 @@
 
 use std::net::SocketAddr;
 use std::ops::Range;
-use std::slice;
 use std::sync::{Arc, Weak};
 
 use super::Log;
-use crate::append::{Appends, Caller, JobWriter, Partitioner, Pending};
-use crate::commit_log::{LockedLog, Publish, QueueByName, RecordBuilder, TopicTable};
-use crate::files::codec::record::NewRecord;
+use crate::append::{
+    Appends, Caller, Finish, JobWriter, Limits, Partitioner, Pending, RecordWriter,
+};
+use crate::commit_log::RecordBuilder;
 use crate::files::mapped::MappedFileQueue;
 use crate::flush::Completions;
 use crate::removal::Remover;
 use crate::runtime::error::Result;
 use crate::runtime::replica_acks::ReplicaAcks;
-use crate::types::message::{EncodedBatch, Message};
+use crate::types::message::Message;
 use crate::types::offset::{AppendResult, PhysicalOffset};
 use crate::types::stats::Counters;
-
-/// The append lock, for [`Log::with_append_lock`].
-pub struct HeldAppendLock<'l> {
-    locked: LockedLog<'l>,
-    topics: &'l TopicTable,
-}
-
-impl HeldAppendLock<'_> {
-    /// Writes a record to a queue, which the caller has checked.
-    #[inline]
-    pub fn write(
-        &mut self,
-        record: &NewRecord<'_>,
-        topic: &str,
-        queue_id: i32,
-    ) -> Result<AppendResult> {
-        let queue = QueueByName { topics: self.topics, topic, queue_id };
-        self.locked.find_queue_and_write(slice::from_ref(record), queue, 1, Publish::Later)
-    }
-}
 
 /// Its parts and its state.
 #[doc(hidden)]
@@ -113,7 +93,7 @@ impl Log {
     }
 }
 
-/// The checks before a call.
+/// The checks before a call that does more than append.
 #[doc(hidden)]
 impl Log {
     /// Fails if the log was closed, or belongs to the parent process.
@@ -134,22 +114,10 @@ impl Log {
         self.appender.check_writable(message)
     }
 
-    /// Also fails if the disk is too full for a new message.
-    #[inline]
-    pub fn check_appendable(&self, message: &Message<'_>) -> Result<()> {
-        self.appender.check_appendable(message)
-    }
-
     /// Fails if the log is closed or fenced, or is that of a slave.
     #[inline]
     pub fn check_open(&self) -> Result<()> {
         self.appender.commit_log.check_open()
-    }
-
-    /// Checks that the log takes a message, and returns its topic and queue id.
-    #[inline]
-    pub fn queue_of<'m>(&self, message: &Message<'m>) -> Result<(&'m str, i32)> {
-        self.appender.queue_of(message)
     }
 
     /// The queue that a message names, or that the log chooses for it.
@@ -159,10 +127,11 @@ impl Log {
     }
 }
 
-/// Appends. A method whose name begins with `write` leaves it to the caller to commit or sync.
+/// Appends.
 #[doc(hidden)]
 impl Log {
-    /// Appends messages up to the first that fails, and adds their positions to `results`.
+    /// Appends a program's messages up to the first that fails, and adds their positions to
+    /// `results`.
     #[inline]
     pub fn append_all(
         &self,
@@ -173,15 +142,24 @@ impl Log {
         self.appender.append_all(appends, caller, results)
     }
 
-    /// Appends a message of the engine's own with `write`, and counts it like any other.
+    /// Like [`Log::append_all`], but the caller must commit or sync. The leader of a shared store
+    /// does that once for the appends of many clients.
     #[inline]
-    pub fn append_with(
+    pub fn write_all(&self, appends: Appends<'_>, results: &mut Vec<AppendResult>) -> Result<()> {
+        self.appender.write_all(appends, results)
+    }
+
+    /// Appends records that the engine builds. Checks the `limits`, calls `write`, which returns
+    /// the position of its last record, and then does what `finish` says.
+    #[inline]
+    pub fn append_internal(
         &self,
-        message: &Message<'_>,
-        caller: Caller,
-        write: impl FnOnce() -> Result<AppendResult>,
-    ) -> Result<(AppendResult, Pending)> {
-        self.appender.append_with(message, caller, write)
+        limits: Limits<'_>,
+        finish: Finish<'_>,
+        write: impl FnOnce(&RecordWriter<'_>) -> Result<AppendResult>,
+    ) -> Result<AppendResult> {
+        let records = self.appender.begin_internal(limits, finish)?;
+        self.appender.finish_internal(finish, write(&records))
     }
 
     /// Runs an append, and counts its duration and whether it was refused.
@@ -190,57 +168,10 @@ impl Log {
         self.appender.timed(append)
     }
 
-    #[inline]
-    pub fn write_all(&self, appends: Appends<'_>, results: &mut Vec<AppendResult>) -> Result<()> {
-        self.appender.write_all(appends, results)
-    }
-
-    /// Writes a message as it is to a queue, which the caller has checked.
-    #[inline]
-    pub fn write_now(
-        &self,
-        builder: &RecordBuilder,
-        message: &Message<'_>,
-        topic: &str,
-        queue_id: i32,
-    ) -> Result<AppendResult> {
-        self.appender.write_now(builder, message, topic, queue_id)
-    }
-
-    /// Writes a batch as one record, with all its properties. The caller has checked the queue.
-    pub fn write_as_inner_batch(
-        &self,
-        builder: &RecordBuilder,
-        batch: &EncodedBatch<'_>,
-        topic: &str,
-        queue_id: i32,
-    ) -> Result<AppendResult> {
-        self.appender.write_as_inner_batch(builder, batch, topic, queue_id)
-    }
-
-    /// Writes a record that the caller has built, to a queue that it has checked.
-    #[inline]
-    pub fn write_record(
-        &self,
-        record: &NewRecord<'_>,
-        topic: &str,
-        queue_id: i32,
-    ) -> Result<AppendResult> {
-        self.appender.write_records(slice::from_ref(record), topic, queue_id, 1)
-    }
-
-    /// Calls `work` while no other thread appends. Then publishes what it has written, also if it
-    /// fails.
-    #[inline]
-    pub fn with_append_lock<T>(
-        &self,
-        work: impl FnOnce(&mut HeldAppendLock<'_>) -> Result<T>,
-    ) -> Result<T> {
-        let locked = self.appender.commit_log.lock()?;
-        let mut lock = HeldAppendLock { locked, topics: &self.appender.topics };
-        let outcome = work(&mut lock);
-        lock.locked.publish();
-        outcome
+    /// Calls `look` while no thread appends.
+    pub fn between_appends<T>(&self, look: impl FnOnce() -> T) -> Result<T> {
+        let _locked = self.appender.commit_log.lock()?;
+        Ok(look())
     }
 
     /// Waits for the append that holds the lock, if there is one.
@@ -263,7 +194,7 @@ impl Log {
         self.appender.commit_log.commit()
     }
 
-    /// Finishes writes that wait for no sync.
+    /// Finishes a [`Log::write_all`] that waits for no sync.
     #[inline]
     pub fn after_async_append(&self) -> Result<()> {
         self.appender.after_async_append()

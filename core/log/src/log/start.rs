@@ -142,6 +142,7 @@ fn new_appender(recovered: &Recovered, services: LogServices) -> Result<Appender
         clock: Arc::clone(clock),
         clock_steps: Arc::clone(clock_steps),
         commit_log,
+        reappend_builder: builder.for_reappend(),
         builder,
         topics: Arc::clone(topics),
         partitioner: Partitioner::default(),

@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 
 use cairnlog_log::MessageView;
-use cairnlog_log::internals::{check_queue_id, check_topic};
+use cairnlog_log::internals::{Finish, Limits, RecordWriter, check_queue_id, check_topic};
 
 use crate::files::codec::RecordView;
 use crate::files::codec::batch::encode_batch_item;
@@ -44,8 +44,8 @@ pub(super) fn destination<'r>(job: &JobProperties<'r>) -> Result<(Cow<'r, str>, 
     Ok((topic, queue_id))
 }
 
-/// Writes a copy of a waiting job to its real queue, with these properties. The caller then calls
-/// [`Writer::after_async_append`].
+/// Appends a copy of a waiting job to its real queue, with these properties. Does not wait for its
+/// sync.
 ///
 /// A status below 100 means that the job can never be delivered.
 pub(super) fn deliver(
@@ -54,17 +54,18 @@ pub(super) fn deliver(
     job: &JobProperties<'_>,
     properties: &[u8],
 ) -> Result<AppendResult> {
-    writer.log.check_usable()?;
-    writer.space.check_outcome(record.body().len() as u64)?;
-    let (topic, queue_id) = destination(job)?;
-    let new_record = writer.log.builder().due(record, properties, &topic, queue_id)?;
-    match writer.log.write_record(&new_record, &topic, queue_id) {
-        // The topic got inner batches while the message waited.
-        Err(error) if error.status() == Status::BatchIllegal => {
-            write_as_batch(writer, record, properties, &topic, queue_id)
-        }
-        appended => appended,
-    }
+    let limits = Limits::OfOutcome(record.body().len() as u64);
+    writer.log.append_internal(limits, Finish::Commit, |records| {
+        let (topic, queue_id) = destination(job)?;
+        let new_record = records.builder().due(record, properties, &topic, queue_id)?;
+        writer.for_jobs(|| match records.write_record(&new_record, &topic, queue_id) {
+            // The topic got inner batches while the message waited.
+            Err(error) if error.status() == Status::BatchIllegal => {
+                write_as_batch(records, record, properties, &topic, queue_id)
+            }
+            appended => appended,
+        })
+    })
 }
 
 /// Appends a waiting message again to the same queue, with these properties. Does not wait for its
@@ -74,7 +75,6 @@ pub(super) fn append_again(
     message: &MessageView,
     properties: &[u8],
 ) -> Result<()> {
-    writer.log.check_usable()?;
     let record = message.record();
     let topic = record.topic();
     let queue_id = record.queue_id();
@@ -83,14 +83,16 @@ pub(super) fn append_again(
     // After a crash, this tells the next open that only the new record waits.
     let prepared_transaction_offset = !message.physical_offset().to_i64();
     let fields = RecordFields { prepared_transaction_offset, ..*new_record.fields() };
-    writer.log.write_record(&NewRecord::new(fields)?, &topic, queue_id)?;
-    writer.log.after_async_append()
+    writer.log.append_internal(Limits::None, Finish::Commit, |records| {
+        records.write_record(&NewRecord::new(fields)?, &topic, queue_id)
+    })?;
+    Ok(())
 }
 
 /// Writes a stored message to the log again, as an inner batch with one item.
 #[cold]
 fn write_as_batch(
-    writer: &Writer,
+    records: &RecordWriter<'_>,
     record: &RecordView<'_>,
     properties: &[u8],
     topic: &str,
@@ -106,5 +108,5 @@ fn write_as_batch(
         ..Message::new(topic, b"")
     };
     let batch = EncodedBatch { items: &items, shared };
-    writer.log.write_as_inner_batch(&writer.log.builder().for_reappend(), &batch, topic, queue_id)
+    records.write_inner_batch(&batch, topic, queue_id)
 }

@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use cairnlog_log::MessageView;
-use cairnlog_log::internals::store_closed;
+use cairnlog_log::internals::{Finish, Limits, store_closed};
 
 use super::half_messages::{OpenHalves, QUEUE_ID, name_beginning};
 use super::{EndedBy, Transactions};
@@ -390,7 +390,7 @@ impl Transactions {
                     let record = message.record();
                     let name = PROPERTY_TRANSACTION_CHECK_TIMES;
                     let properties = with_number(record.properties_raw(), name, times);
-                    let appended = self.write_renewed(&record, &properties);
+                    let appended = self.append_renewed(&record, &properties);
                     self.move_half(&mut halves, half, appended, times)?
                 };
                 let is_stopped = Arc::default();
@@ -436,13 +436,13 @@ impl Transactions {
         let (_, mut open) = halves.take(half.get())?;
         open.former.push(half.get());
         open.unended.push(open.index);
-        match self.write_op(&open.unended) {
+        let op = self.writer.log.append_internal(Limits::None, Finish::Commit, |records| {
+            self.write_op(records, &open.unended)
+        });
+        match op {
             Ok(_) => open.unended.clear(),
             // The next op message of this transaction ends the older copy, too.
             Err(error) => tracing::warn!(%error, %half, "an older half message is not ended yet"),
-        }
-        if let Err(error) = self.writer.log.after_async_append() {
-            tracing::error!(%error, %half, "a half message cannot be committed to the page cache");
         }
         open.index = appended.queue_offset.get();
         open.times = times;
@@ -453,7 +453,7 @@ impl Transactions {
     /// Appends a half message again, with these properties. The copy contains the physical offset
     /// at which its transaction began, so that this offset identifies the transaction also after a
     /// restart.
-    pub(super) fn write_renewed(
+    pub(super) fn append_renewed(
         &self,
         half: &RecordView<'_>,
         properties: &[u8],
@@ -462,25 +462,20 @@ impl Transactions {
         let new_record = self.writer.log.builder().copy(half, &properties, HALF_TOPIC, QUEUE_ID)?;
         let prepared_transaction_offset = name_beginning(half);
         let fields = RecordFields { prepared_transaction_offset, ..*new_record.fields() };
-        self.writer.log.write_record(&NewRecord::new(fields)?, HALF_TOPIC, QUEUE_ID)
+        self.writer.log.append_internal(Limits::None, Finish::Commit, |records| {
+            records.write_record(&NewRecord::new(fields)?, HALF_TOPIC, QUEUE_ID)
+        })
     }
 
     /// Ends a transaction without an answer, and copies its half message to
     /// [`CHECK_MAX_TIME_TOPIC`].
     fn set_aside(&self, half: PhysicalOffset, message: &MessageView) {
-        let set_aside = self.end(half, EndedBy::Store, |_, indexes| {
+        let set_aside = self.end(half, EndedBy::Store, |records, _| {
             let record = message.record();
             let properties = without_sender(record.own_properties_raw());
-            let new_record = self.writer.log.builder().copy(
-                &record,
-                &properties,
-                CHECK_MAX_TIME_TOPIC,
-                QUEUE_ID,
-            )?;
-            let appended =
-                self.writer.log.write_record(&new_record, CHECK_MAX_TIME_TOPIC, QUEUE_ID)?;
-            let op = self.write_op(indexes).map_err(|error| error.with_appended(appended))?;
-            Ok((appended, op))
+            let new_record =
+                records.builder().copy(&record, &properties, CHECK_MAX_TIME_TOPIC, QUEUE_ID)?;
+            records.write_record(&new_record, CHECK_MAX_TIME_TOPIC, QUEUE_ID).map(Some)
         });
         match set_aside {
             Ok(appended) => {

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use cairnlog_log::MessageView;
-use cairnlog_log::internals::{self, check_topic};
+use cairnlog_log::internals::{self, Finish, Limits, RecordWriter};
 
 use checks::Checking;
 pub(crate) use checks::{CheckerThread, CountedCheck};
@@ -196,35 +196,42 @@ impl Transactions {
     /// Appends the half message of a new transaction, and waits until it is acknowledged.
     pub(crate) fn begin(self: &Arc<Self>, message: &Message<'_>) -> Result<Transaction> {
         let discarded = Arc::default();
-        let half = self.write_half(message, &discarded)?;
-        let half = self.writer.log.acknowledge_now(half, message)?;
+        let half = self.append_half(message, &discarded, Finish::Acknowledge(message))?;
         Ok(Transaction { discarded, ..Transaction::new(Arc::clone(self) as _, half, message) })
     }
 
     /// Appends a half message and adds its transaction to the open ones.
-    pub(crate) fn write_half(
+    pub(crate) fn append_half(
         self: &Arc<Self>,
         message: &Message<'_>,
         discarded: &Arc<AtomicBool>,
+        finish: Finish<'_>,
     ) -> Result<AppendResult> {
-        self.writer.log.check_appendable(message)?;
-        check_topic(message.topic)?;
-        let queue_id = self.writer.log.queue_id_of(message)?;
-        let real = self.writer.topics.queue(message.topic, queue_id);
+        self.writer.log.append_internal(Limits::OfNewMessage(message), finish, |records| {
+            self.write_half(records, &self.writer.with_queue(message)?, discarded)
+        })
+    }
+
+    fn write_half(
+        self: &Arc<Self>,
+        records: &RecordWriter<'_>,
+        message: &Message<'_>,
+        discarded: &Arc<AtomicBool>,
+    ) -> Result<AppendResult> {
+        let real = self.writer.topics.queue(message.topic, message.queue_id);
         real.topic.check_kind(QueueKind::Simple)?;
         // Do not use the store time: it can come from a clock that was ahead.
         let now_ms = self.writer.clock.wall_ms();
         let born_ms = message.born_timestamp_ms.unwrap_or(now_ms);
         let message = &Message {
-            queue_id,
             born_timestamp_ms: Some(born_ms),
             prepared_transaction_offset: 0,
             properties: &own_properties(message)?,
             ..*message
         };
-        let new_record = self.writer.log.builder().half(message, HALF_TOPIC, QUEUE_ID)?;
+        let new_record = records.builder().half(message, HALF_TOPIC, QUEUE_ID)?;
         self.prepare_checks()?;
-        let half = self.writer.log.write_record(&new_record, HALF_TOPIC, QUEUE_ID)?;
+        let half = records.write_record(&new_record, HALF_TOPIC, QUEUE_ID)?;
         self.writer.register_queue(message.topic, message.queue_id);
         let immunity = property(message, PROPERTY_CHECK_IMMUNITY_TIME);
         let ask_at_ms = self.first_check_ms(born_ms, immunity);
@@ -242,32 +249,25 @@ impl Transactions {
     }
 
     pub(crate) fn commit(&self, half: PhysicalOffset) -> Result<AppendResult> {
-        self.end(half, EndedBy::Program, |half, indexes| {
-            let appended = self.write_committed(half)?;
-            let op = self.write_op(indexes).map_err(|error| error.with_appended(appended))?;
-            Ok((appended, op))
+        self.end(half, EndedBy::Program, |records, half| {
+            self.write_committed(records, half).map(Some)
         })
     }
 
     pub(crate) fn rollback(&self, half: PhysicalOffset, by: EndedBy) -> Result<()> {
-        let rolled_back = self.end(half, by, |_, indexes| {
-            let op = self.write_op(indexes)?;
-            Ok((op, op))
-        });
-        rolled_back.map(|_| ())
+        self.end(half, by, |_, _| Ok(None)).map(drop)
     }
 
-    /// Removes a transaction from the open ones while `end` ends it, and adds it again if nothing
-    /// was stored.
+    /// Ends a transaction with an op message, and waits for its sync. The transaction is not among
+    /// the open ones meanwhile, and is added again if nothing was stored.
     ///
-    /// `end` gets the physical offset of the newest half message, and the queue offsets that the op
-    /// message must end. It returns the position of the record that it appended, and that of the op
-    /// message after it. This call waits for the sync of the op message.
+    /// Before the op message, `write_copy` can write a copy of the newest half message, whose
+    /// physical offset it gets. Returns the position of that copy, or else of the op message.
     fn end(
         &self,
         half: PhysicalOffset,
         by: EndedBy,
-        end: impl FnOnce(PhysicalOffset, &[u64]) -> Result<(AppendResult, AppendResult)>,
+        write_copy: impl FnOnce(&RecordWriter<'_>, PhysicalOffset) -> Result<Option<AppendResult>>,
     ) -> Result<AppendResult> {
         self.writer.log.check_usable()?;
         let (offset, mut open) = {
@@ -282,26 +282,26 @@ impl Transactions {
             (offset, open)
         };
         open.unended.push(open.index);
-        let ended = end(PhysicalOffset::new(offset), &open.unended);
+        let log = &self.writer.log;
+        let mut copy = None;
+        let op = log.append_internal(Limits::None, Finish::CallerWaits, |records| {
+            copy = write_copy(records, PhysicalOffset::new(offset))?;
+            self.write_op(records, &open.unended)
+        });
         let mut halves = self.open.lock();
         halves.ending.remove(&offset);
-        match ended {
-            Err(error) if error.appended().is_none() => {
-                open.unended.pop();
-                open.set_discarded(false);
-                halves.insert(offset, open);
-                Err(error)
-            }
-            ended => {
-                halves.forget_former(&open);
-                drop(halves);
-                let (appended, op) = ended?;
-                self.writer
-                    .log
-                    .acknowledge_now(op, &Message::new(OP_TOPIC, b""))
-                    .map_err(|error| error.with_appended(appended))?;
-                Ok(appended)
-            }
+        if op.is_err() && copy.is_none() {
+            open.unended.pop();
+            open.set_discarded(false);
+            halves.insert(offset, open);
+            return op;
+        }
+        halves.forget_former(&open);
+        drop(halves);
+        let op = op.and_then(|op| log.acknowledge_now(op, &Message::new(OP_TOPIC, b"")));
+        match copy {
+            Some(copy) => op.map(|_| copy).map_err(|error| error.with_appended(copy)),
+            None => op,
         }
     }
 
@@ -315,18 +315,22 @@ impl Transactions {
         internals::read_at(queue, half)
     }
 
-    /// Appends an op message, which ends the half messages at these queue offsets.
-    fn write_op(&self, indexes: &[u64]) -> Result<AppendResult> {
+    /// Writes an op message, which ends the half messages at these queue offsets.
+    fn write_op(&self, records: &RecordWriter<'_>, indexes: &[u64]) -> Result<AppendResult> {
         let body: String = indexes.iter().map(|index| format!("{index},")).collect();
         let message = Message::new(OP_TOPIC, body.as_bytes()).tag(ENDED_TAG);
         let mut new_record = self.writer.log.builder().message(&message, OP_TOPIC, QUEUE_ID);
         self.writer.log.builder().check(&message, &mut new_record)?;
-        self.writer.log.write_record(&new_record, OP_TOPIC, QUEUE_ID)
+        records.write_record(&new_record, OP_TOPIC, QUEUE_ID)
     }
 
     /// Writes the message of a transaction to its real queue, or to the delay queue if it has a
     /// delay.
-    fn write_committed(&self, half: PhysicalOffset) -> Result<AppendResult> {
+    fn write_committed(
+        &self,
+        records: &RecordWriter<'_>,
+        half: PhysicalOffset,
+    ) -> Result<AppendResult> {
         let message = self.read_half(half)?;
         let record = message.record();
         let (topic, queue_id) = real_queue(&message)?;
@@ -345,7 +349,7 @@ impl Transactions {
         let properties = without_sender(waiting.as_deref().unwrap_or(rest));
         let new_record =
             self.writer.log.builder().committed(&record, &properties, topic, queue_id)?;
-        self.writer.log.write_record(&new_record, topic, queue_id)
+        records.write_record(&new_record, topic, queue_id)
     }
 
     /// Returns the half messages of open transactions that begin before `end`. The second list has
@@ -387,7 +391,7 @@ impl Transactions {
         let record = message.record();
         // Append it with unchanged properties, because the record may have no room for a check
         // count.
-        let appended = self.write_renewed(&record, record.own_properties_raw());
+        let appended = self.append_renewed(&record, record.own_properties_raw());
         self.move_half(&mut halves, half, appended, times).is_some_and(|moved| moved != half)
     }
 }

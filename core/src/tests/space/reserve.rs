@@ -65,10 +65,10 @@ fn a_reserve_stays_while_an_append_holds_the_lock() {
     fill(&store, 1, 100);
     let before = disk.reserved_bytes(&store);
     let engine = store.engine();
-    let reserved = engine.writer.log.with_append_lock(|_| {
+    let reserved = engine.writer.log.between_appends(|| {
         disk.set_foreign(80);
         std::thread::sleep(std::time::Duration::from_millis(1100));
-        Ok(disk.reserved_bytes(&store))
+        disk.reserved_bytes(&store)
     });
     assert_eq!(reserved.unwrap(), before);
     eventually("the reserve shrinks", || disk.usage().used_percent() <= 85);

@@ -6,15 +6,16 @@
 //! job, and the caller delivers the rest one by one.
 
 use std::borrow::Cow;
+use std::ops::Range;
 
 use cairnlog_log::MessageView;
-use cairnlog_log::internals::read_at;
+use cairnlog_log::internals::{Finish, Limits, read_at};
 
 use super::with_delivery_changes;
 use crate::delivery::delay::append::destination;
 use crate::files::codec::RecordView;
 use crate::files::codec::properties::with_values;
-use crate::files::codec::record::NewRecord;
+use crate::files::codec::record::{LogRecord, NewRecord};
 use crate::jobs::{Job, JobProperties, OwnDelivery, Table};
 use crate::runtime::error::Result;
 use crate::types::offset::PhysicalOffset;
@@ -44,15 +45,13 @@ pub(super) fn deliver(writer: &Writer, table: &mut Table, jobs: &[Job]) -> Resul
     let prepare = |(job, message)| Delivery::new(writer, table, job, message);
     let deliveries = collect_while(jobs.iter().copied().zip(&messages).map(prepare));
     let records = collect_while(deliveries.iter().map(|delivery| delivery.record(writer)));
-    if records.is_empty() {
-        return Ok(0);
-    }
     let mut written = Vec::with_capacity(records.len());
-    if let Err(error) = writer.write_deliveries(&records, &mut written) {
+    if let Err(error) = append(writer, &records, &mut written) {
+        // A failed commit fences the store.
+        writer.log.check_usable()?;
         let written = written.len();
         tracing::debug!(%error, written, "the other jobs of a batch are delivered one by one");
     }
-    writer.log.after_async_append()?;
     let own = deliveries.iter().zip(&written).map(|(it, written)| OwnDelivery {
         job: it.job,
         waited: &it.waited,
@@ -61,6 +60,32 @@ pub(super) fn deliver(writer: &Writer, table: &mut Table, jobs: &[Job]) -> Resul
     });
     writer.jobs()?.apply_own_deliveries(table, &own.collect::<Vec<_>>())?;
     Ok(written.len())
+}
+
+/// Appends each record to its topic, up to the first failure. Adds where they are in the log to
+/// `written`.
+fn append(
+    writer: &Writer,
+    deliveries: &[(&str, NewRecord<'_>)],
+    written: &mut Vec<Range<u64>>,
+) -> Result<()> {
+    let Some((last, others)) = deliveries.split_last() else { return Ok(()) };
+    let bytes = deliveries.iter().map(|(_, record)| u64::from(record.size_bytes())).sum();
+    writer.log.append_internal(Limits::OfOutcomes(bytes), Finish::Commit, |records| {
+        writer.jobs()?.track_each(|track| {
+            records.with_append_lock(|lock| {
+                let mut write = |(topic, record): &(&str, NewRecord<'_>)| {
+                    let appended = lock.write(record, topic, record.fields().queue_id)?;
+                    track(&appended);
+                    written.push(appended.physical_offset.get()..appended.end_offset().get());
+                    Ok(appended)
+                };
+                others.iter().try_for_each(|delivery| write(delivery).map(drop))?;
+                write(last)
+            })
+        })
+    })?;
+    Ok(())
 }
 
 /// The items before the first `None`.

@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use cairnlog_log::MessageView;
-use cairnlog_log::internals::read_at;
+use cairnlog_log::internals::{Limits, read_at};
 
 use super::{JOBS_PER_BATCH, is_too_long, moved_times, with_room};
 use crate::delivery::delay::LiveBytes;
@@ -105,7 +105,7 @@ fn keep_results(writer: &Writer, end: u64) -> Result<()> {
                 let Some(record) = result.kept_at(now_ms) else { continue };
                 if let Some(record) = read_unless_damaged(writer, record.physical_offset())? {
                     let times = (result.since_ms, result.ttl_ms);
-                    writer.write_result(&result.key, record.body(), times)?;
+                    writer.write_result(&result.key, record.body(), times, Limits::None)?;
                 }
             }
             Ok(next)

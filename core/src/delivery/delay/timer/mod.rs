@@ -187,11 +187,9 @@ fn deliver_job(
         return writer.write_cancellation(table, job, None).map(|()| false);
     }
     with_delivery_changes(writer, table, job, &record, &properties, sender, |changes| {
-        with_room(&record, changes, |changed| {
-            writer.for_jobs(|| deliver(writer, &record, &properties, changed))
-        })
+        with_room(&record, changes, |changed| deliver(writer, &record, &properties, changed))
     })??;
-    writer.log.after_async_append().map(|()| true)
+    Ok(true)
 }
 
 /// Calls `apply` with the properties in which the delivery of a job differs from its record. The

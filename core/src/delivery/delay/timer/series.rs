@@ -5,7 +5,7 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
-use cairnlog_log::internals::find_at;
+use cairnlog_log::internals::{Finish, Limits, find_at};
 
 use super::{deliver_job, moved_times, with_room};
 use crate::collections::Sort;
@@ -161,7 +161,6 @@ pub(super) fn append_run(
     NewRun { due_ms, replaces, sender }: NewRun<'_>,
     now_ms: i64,
 ) -> Result<AppendResult> {
-    writer.log.check_usable()?;
     let key = writer.keys.next(now_ms);
     let times = moved_times(table, record, &JobProperties::of(record), due_ms)?;
     let mut changes: Vec<_> = times.iter().map(|(name, ms)| (*name, Some(ms.as_bytes()))).collect();
@@ -173,6 +172,8 @@ pub(super) fn append_run(
     with_room(record, &changes, |properties| {
         let copy = writer.log.builder().copy(record, properties, TIMER_TOPIC, 0)?;
         let fields = RecordFields { born_timestamp_ms: None, ..*copy.fields() };
-        writer.log.write_record(&NewRecord::new(fields)?, TIMER_TOPIC, 0)
+        writer.log.append_internal(Limits::None, Finish::Commit, |records| {
+            records.write_record(&NewRecord::new(fields)?, TIMER_TOPIC, 0)
+        })
     })
 }

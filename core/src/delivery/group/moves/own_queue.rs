@@ -1,6 +1,7 @@
 //! Appends a message again to its own queue, with its id and the time of its first record.
 
 use cairnlog_log::MessageView;
+use cairnlog_log::internals::{Finish, Limits, RecordWriter};
 
 use crate::delivery::group::rules::record::{
     first_id, first_queue_offset, first_stored_ms, ttl_end,
@@ -52,7 +53,6 @@ fn append_copy(
     topic: &str,
     queue_id: i32,
 ) -> Result<AppendResult> {
-    writer.log.check_usable()?;
     let record = message.record();
     let offset = message.physical_offset();
     // The copy is younger than these changes of the clock, so its time must include them.
@@ -80,7 +80,7 @@ fn append_copy(
     let properties = with_values(record.own_properties_raw(), &changes);
     let sys_flag = record.sys_flag() & !sys_flag::TRANSACTION_TYPE;
     let prepared_transaction_offset = !offset.to_i64();
-    let write_batch = |items: &[u8]| {
+    let write_batch = |records: &RecordWriter<'_>, items: &[u8]| {
         let text = |bytes| str::from_utf8(bytes).ok();
         let pairs = PropertyIter::new(&properties);
         let pairs: Vec<_> = pairs.filter_map(|(name, value)| text(name).zip(text(value))).collect();
@@ -93,31 +93,30 @@ fn append_copy(
             prepared_transaction_offset,
             ..Message::new(topic, b"").properties(&pairs)
         };
-        let batch = EncodedBatch { items, shared };
-        let builder = writer.log.builder().for_reappend();
-        writer
-            .for_later_record(|| writer.log.write_as_inner_batch(&builder, &batch, topic, queue_id))
+        records.write_inner_batch(&EncodedBatch { items, shared }, topic, queue_id)
     };
-    let appended = if record.queue_kind() == QueueKind::Simple {
-        let copy = writer.log.builder().copy(&record, &properties, topic, queue_id)?;
+    let write = |records: &RecordWriter<'_>| {
+        if record.queue_kind() != QueueKind::Simple {
+            return write_batch(records, record.body());
+        }
+        let copy = records.builder().copy(&record, &properties, topic, queue_id)?;
         let fields = RecordFields {
             sys_flag,
             reconsume_times,
             prepared_transaction_offset,
             ..*copy.fields()
         };
-        let copy = NewRecord::new(fields)?;
-        match writer.for_later_record(|| writer.log.write_record(&copy, topic, queue_id)) {
+        match records.write_record(&NewRecord::new(fields)?, topic, queue_id) {
             // The messages of an inner batch have moved one by one.
             Err(error) if error.status() == Status::BatchIllegal => {
                 let mut items = Vec::new();
                 encode_batch_item(&mut items, record.flag(), record.body(), &[])?;
-                write_batch(&items)?
+                write_batch(records, &items)
             }
-            appended => appended?,
+            appended => appended,
         }
-    } else {
-        write_batch(record.body())?
     };
-    writer.log.after_async_append().map(|()| appended)
+    writer.log.append_internal(Limits::None, Finish::Commit, |records| {
+        writer.for_later_record(|| write(records))
+    })
 }
