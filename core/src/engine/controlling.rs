@@ -126,7 +126,7 @@ impl Engine {
         let jobs = writer.jobs()?;
         let end = writer.log.files().published();
         let mut count = 0;
-        writer.with_jobs(|table, now_ms| {
+        writer.with_job_table_and_time(|table, now_ms| {
             self.check_room_to_cancel(table, call.topic, ids)?;
             count += delay::cancel(writer, table, call, SeriesBy::ScheduledRun)?;
             jobs.begin_revocation();

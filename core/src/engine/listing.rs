@@ -19,7 +19,7 @@ impl Engine {
         let source = self.job_source()?;
         self.commit_appends();
         if source.jobs.may_have_jobs() {
-            self.writer.fit_jobs_to_clock()?;
+            self.writer.correct_due_times()?;
         }
         Ok(source)
     }

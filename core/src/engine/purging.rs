@@ -61,7 +61,7 @@ impl Engine {
                 self.delete_dispatched(ready, false)?;
             }
         }
-        let purge = self.writer.with_jobs(|table, now_ms| {
+        let purge = self.writer.with_job_table_and_time(|table, now_ms| {
             let earlier = began.map(|began| table.purge_since(topic, began)).transpose()?;
             earlier.flatten().map_or_else(|| self.write_purge(groups, topic, now_ms), Ok)
         })?;
@@ -205,7 +205,7 @@ impl Engine {
         }
         let [usual, of_cluster] = retry_topics(group);
         self.check_revocation(&usual)?;
-        let was_known = self.writer.with_jobs(|_, now_ms| {
+        let was_known = self.writer.with_job_table_and_time(|_, now_ms| {
             let purge =
                 |topic| self.writer.write_revocation(None, &self.begin_purge(topic)?, now_ms);
             let was_on_cluster = !self.writer.topics.next_offsets(&of_cluster).is_empty();

@@ -34,7 +34,9 @@ impl Relaying for Engine {
         // Such a number is exact in any reader of JSON.
         let outbox = RandomState::new().hash_one(self.writer.clock.wall_ms()) >> 11;
         let control = OutboxRecord { outbox, ..OutboxRecord::default() };
-        self.writer.with_jobs(|_, now_ms| self.writer.write_outbox_record(&control, now_ms))?;
+        self.writer.with_job_table_and_time(|_, now_ms| {
+            self.writer.write_outbox_record(&control, now_ms)
+        })?;
         self.make_safe(self.writer.log.files().published()).map(|()| outbox.to_string())
     }
 
@@ -89,7 +91,7 @@ impl Relaying for Engine {
     fn confirm_rows(&self, outbox: &str, relayed: Relayed) -> Result<()> {
         let outbox = self.outbox_number(outbox)?;
         let deleted = relayed.done.iter().filter_map(|id| RowId::parse(id.as_bytes())).collect();
-        self.writer.with_jobs(|table, now_ms| {
+        self.writer.with_job_table_and_time(|table, now_ms| {
             table.confirm(outbox, &deleted, &|kind, body| {
                 self.writer.write_control(kind, body, now_ms)
             })
@@ -168,7 +170,8 @@ impl Engine {
             return Ok(());
         }
         let control = OutboxRecord { outbox, confirmed: 0, rows };
-        self.writer.with_jobs(|_, now_ms| self.writer.write_outbox_record(&control, now_ms))
+        self.writer
+            .with_job_table_and_time(|_, now_ms| self.writer.write_outbox_record(&control, now_ms))
     }
 
     /// Waits until the log is durable, and on the slaves for which appends wait.

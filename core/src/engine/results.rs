@@ -50,11 +50,13 @@ impl Engine {
         // The job or its result can still be in a buffer.
         self.commit_appends();
         loop {
-            let record =
-                match self.writer.with_jobs(|it, now_ms| self.find(it, group, id, now_ms))? {
-                    Found::Result(record) => record,
-                    Found::Other(lookup) => return Ok(lookup),
-                };
+            let record = match self
+                .writer
+                .with_job_table_and_time(|it, now_ms| self.find(it, group, id, now_ms))?
+            {
+                Found::Result(record) => record,
+                Found::Other(lookup) => return Ok(lookup),
+            };
             // In a sync store, no caller gets a result that a power failure can replace.
             self.sync_for_readers(record.end_offset().get())?;
             let log = self.writer.log.files();
@@ -68,7 +70,7 @@ impl Engine {
 
     /// Whether a result is kept under this id. It can outlast all records of its job.
     pub(super) fn has_result(&self, group: &str, id: &str) -> Result<bool> {
-        self.writer.with_jobs(|table, now_ms| {
+        self.writer.with_job_table_and_time(|table, now_ms| {
             Ok(table.result(&result_key(group, id))?.is_some_and(|it| it.kept_at(now_ms).is_some()))
         })
     }

@@ -123,7 +123,7 @@ impl Engine {
         let writer = &self.writer;
         let groups = self.all_groups()?;
         let end = self.commit_appends();
-        let has_waited = writer.with_jobs(|table, now_ms| {
+        let has_waited = writer.with_job_table_and_time(|table, now_ms| {
             let Some(found) = writer.jobs()?.state_in_group(table, id, group)? else {
                 return Ok(false);
             };
@@ -155,7 +155,7 @@ impl Engine {
         self.check_revocation(topic)?;
         let writer = &self.writer;
         let end = self.commit_appends();
-        let is_found = writer.with_jobs(|table, now_ms| {
+        let is_found = writer.with_job_table_and_time(|table, now_ms| {
             let run =
                 table.of_series(topic, key.as_bytes())?.into_iter().max_by_key(|it| it.due_ms);
             let run = run.and_then(|run| Some((run, find_at(writer.log.files(), run.offset)?)));
@@ -416,7 +416,7 @@ impl Engine {
         let mut next = source.jobs.may_have_jobs().then_some(0);
         let mut count = 0;
         while let Some(from) = next {
-            next = self.writer.with_jobs(|table, now_ms| {
+            next = self.writer.with_job_table_and_time(|table, now_ms| {
                 let mut rows = Rows::new();
                 let mut next = None;
                 for (seen, row) in table.by_offset(from..u64::MAX).enumerate() {

@@ -65,7 +65,7 @@ impl Engine {
         if only_counts {
             return Ok(Some(count));
         }
-        writer.with_jobs(|table, now_ms| {
+        writer.with_job_table_and_time(|table, now_ms| {
             let purge = self.begin_purge(topic)?;
             writer.jobs()?.read_new_records(table)?;
             if ends() != counted_ends
@@ -122,7 +122,7 @@ impl Engine {
             let is_untouched = one.state == JobState::Ready && one.message.topic() == topic;
             !is_untouched || filters.is_empty() || filters.iter().any(|it| it.matches(&one.message))
         };
-        writer.with_jobs(|table, now_ms| {
+        writer.with_job_table_and_time(|table, now_ms| {
             jobs.begin_revocation();
             let mut joint = Revocation::new(topic);
             for job in some {

@@ -220,9 +220,9 @@ impl Jobs {
         write(&mut |appended| unread.add(appended))
     }
 
-    /// Calls `write`, which appends a later record of a job, such as a retry. Unlike
+    /// Calls `write`, which appends a copy of a job, such as a retry. Unlike
     /// [`Self::track`], this is no reason to build a table.
-    pub(crate) fn track_later(
+    pub(crate) fn track_copy(
         &self,
         write: impl FnOnce() -> Result<AppendResult>,
     ) -> Result<AppendResult> {

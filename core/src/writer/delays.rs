@@ -30,7 +30,9 @@ impl Writer {
         let Delayed { record: new_record, queue_id } =
             builder.delayed(message, topic, real_queue_id, level, &own_delay)?;
         let queue = (SCHEDULE_TOPIC, queue_id);
-        self.for_jobs(|| self.write_waiting(records, &new_record, queue, topic, real_queue_id))
+        self.track_job_record(|| {
+            self.write_waiting(records, &new_record, queue, topic, real_queue_id)
+        })
     }
 
     /// The present time, if the next record will get a later store time because the clock was set

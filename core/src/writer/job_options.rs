@@ -53,7 +53,7 @@ impl Writer {
             let is_delivery = message.properties.iter().any(|(name, _)| *name == PROPERTY_DUE);
             let concerns_table = is_delivery || is_relayed(builder, &message);
             return match builder.level(&message, topic)? {
-                0 => self.noting(builder, topic, concerns_table, || {
+                0 => self.track_if_needed(builder, topic, concerns_table, || {
                     records.write_message(&message, topic, queue_id)
                 }),
                 level => self.write_level_from_now(records, &message, topic, queue_id, level),
@@ -68,7 +68,7 @@ impl Writer {
                 Extras::default(),
             );
         };
-        self.with_jobs(|table, now_ms| match Rule::of_key(&message) {
+        self.with_job_table_and_time(|table, now_ms| match Rule::of_key(&message) {
             Some(Rule::Debounce) => self.debounce(records, table, &message, key, now_ms),
             Some(_) => self.write_unless_held(records, table, &message, key, now_ms),
             None => match self.deduplicator.find(self.jobs()?, table, topic, key, now_ms)? {
@@ -78,9 +78,9 @@ impl Writer {
         })
     }
 
-    /// Calls `write` for a message to `topic`, and records its record if the job table must read
+    /// Calls `write` for a message to `topic`, and tracks its record if the job table must read
     /// it.
-    fn noting(
+    fn track_if_needed(
         &self,
         builder: &RecordBuilder,
         topic: &str,
@@ -88,16 +88,16 @@ impl Writer {
         write: impl FnOnce() -> Result<AppendResult>,
     ) -> Result<AppendResult> {
         match topic {
-            // Each record of these topics is recorded anyway.
+            // Each record of these topics is tracked anyway.
             TIMER_TOPIC | SCHEDULE_TOPIC => write(),
-            _ if concerns_table => self.for_jobs(write),
+            _ if concerns_table => self.track_job_record(write),
             _ if builder.are_new() => write(),
-            _ => self.for_later_record(write),
+            _ => self.track_job_copy(write),
         }
     }
 
     /// Writes the first run of a series, which has a time. The caller
-    /// [has the job table](Self::with_jobs), and waits for the sync.
+    /// [has the job table](Self::with_job_table_and_time), and waits for the sync.
     pub(crate) fn write_first_run(
         &self,
         message: &Message<'_>,
@@ -174,7 +174,12 @@ impl Writer {
             return self.write_level(records, &plain, topic, queue_id, level, now_ms);
         }
         let write = || records.write_message(&plain, topic, queue_id);
-        self.noting(builder, topic, unique_key.is_some() || is_relayed(builder, message), write)
+        self.track_if_needed(
+            builder,
+            topic,
+            unique_key.is_some() || is_relayed(builder, message),
+            write,
+        )
     }
 
     /// Writes a message that waits in RocketMQ's timer, with these properties.
@@ -204,7 +209,7 @@ impl Writer {
         let message = Message { properties: &properties, ..message.without_special() };
         let new_record = records.builder().timed(&message, topic, queue_id, &own_delay)?;
         let queue = (TIMER_TOPIC, 0);
-        self.for_jobs(|| self.write_waiting(records, &new_record, queue, topic, queue_id))
+        self.track_job_record(|| self.write_waiting(records, &new_record, queue, topic, queue_id))
     }
 }
 

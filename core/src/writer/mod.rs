@@ -1,10 +1,19 @@
-//! The engine's way into the log. The [`Log`] writes each message. This module adds the
-//! steps of jobs, which `job_options.rs` begins, and the records that the store itself writes.
+//! The engine's way into the log. The [`Log`] writes each message. This module adds the steps of
+//! jobs, and the records that the store itself writes.
+//!
+//! - A job of a program: `job_options` begins, `deduplicator` and `rules` test its key, and
+//!   `delays` writes the record in which it waits. `unique_key` makes keys, and `queues` knows the
+//!   topics.
+//! - The store's own records: `control_records`, `cancellation` and `results`.
+//! - `job_table` lends the job table, and tells it which records to read.
+//! - `steering` keeps a full disk from interrupting a change of several jobs.
 
+mod cancellation;
+mod control_records;
 mod deduplicator;
 mod delays;
 mod job_options;
-mod jobs;
+mod job_table;
 mod queues;
 mod results;
 mod rules;
@@ -94,7 +103,7 @@ impl JobWriter for Writer {
     }
 
     fn track_waiting_jobs(&self, write: &dyn Fn() -> Result<AppendResult>) -> Result<AppendResult> {
-        self.for_jobs(write)
+        self.track_job_record(write)
     }
 }
 

@@ -26,7 +26,8 @@ impl Writer {
 
     /// Stores the result of a job under each of its keys, unless an earlier one is still kept.
     /// Returns the last record with the result that counts. The caller
-    /// [has the job table](Self::with_jobs), and then calls [`Self::wait_for_result`].
+    /// [has the job table](Self::with_job_table_and_time), and then calls
+    /// [`Self::wait_for_result`].
     pub(crate) fn write_result_once(
         &self,
         table: &Table,
@@ -65,7 +66,7 @@ impl Writer {
         let properties = [(PROPERTY_UNIQUE_KEY, key), (PROPERTY_UNIQUE, &*times)];
         let message = Message::new(RESULT_TOPIC, result).properties(&properties);
         self.log.append_internal(limits, Finish::Commit, |records| {
-            self.for_jobs(|| records.write_message(&message, RESULT_TOPIC, 0))
+            self.track_job_record(|| records.write_message(&message, RESULT_TOPIC, 0))
         })
     }
 

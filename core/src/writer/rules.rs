@@ -1,5 +1,5 @@
 //! Messages with a debounce key, or with a key that is unique until their job is finished. The
-//! caller has checked the message, and [has the job table](Writer::with_jobs).
+//! caller has checked the message, and [has the job table](Writer::with_job_table_and_time).
 
 use cairnlog_log::internals::RecordWriter;
 

@@ -58,7 +58,7 @@ pub(super) fn deliver(
     writer.log.append_internal(limits, Finish::Commit, |records| {
         let (topic, queue_id) = destination(job)?;
         let new_record = records.builder().due(record, properties, &topic, queue_id)?;
-        writer.for_jobs(|| match records.write_record(&new_record, &topic, queue_id) {
+        writer.track_job_record(|| match records.write_record(&new_record, &topic, queue_id) {
             // The topic got inner batches while the message waited.
             Err(error) if error.status() == Status::BatchIllegal => {
                 write_as_batch(records, record, properties, &topic, queue_id)

@@ -184,6 +184,6 @@ impl Scheduled for ScheduleMessageService {
             // A count does not depend on the clock.
             return self.jobs.with(|table| timer::list(table, query));
         }
-        self.writer.with_jobs(|table, _| timer::list(table, query))
+        self.writer.with_job_table_and_time(|table, _| timer::list(table, query))
     }
 }

@@ -63,8 +63,8 @@ impl Export {
 
     fn step(&mut self, writer: &Writer, format: &Format, interval_ms: u64) -> Result<Option<u64>> {
         if self.staged.is_none() {
-            self.staged =
-                writer.with_jobs(|table, now_ms| (format.stage)(writer, table, now_ms))?;
+            self.staged = writer
+                .with_job_table_and_time(|table, now_ms| (format.stage)(writer, table, now_ms))?;
         }
         let durable = writer.log.files().durable().get();
         match self.staged.take_if(|staged| staged.position <= durable) {

@@ -32,7 +32,7 @@ pub(in crate::delivery::delay) fn add_live(writer: &Writer, live: &mut LiveBytes
         return Ok(());
     }
     let files = loop {
-        if let Some(files) = writer.with_jobs(|table, _| table.rows_by_file(end))? {
+        if let Some(files) = writer.with_job_table_and_time(|table, _| table.rows_by_file(end))? {
             break files;
         }
     };
@@ -40,13 +40,13 @@ pub(in crate::delivery::delay) fn add_live(writer: &Writer, live: &mut LiveBytes
     let mut keys = Vec::new();
     let mut next = Some(0);
     while let Some(from) = next {
-        next = writer.with_jobs(|table, now_ms| {
+        next = writer.with_job_table_and_time(|table, now_ms| {
             keys.clear();
             table.visit_live_keys(from..end, now_ms, |offset, bytes| keys.push((offset, bytes)))
         })?;
         keys.iter().for_each(|(offset, bytes)| live.add_key(*offset, *bytes));
     }
-    let of_outboxes = writer.with_jobs(|table, _| {
+    let of_outboxes = writer.with_job_table_and_time(|table, _| {
         let mut records = Vec::new();
         for (outbox, control) in table.outboxes()? {
             records.extend(table.unconfirmed_records(outbox)?.into_iter().chain([control]));
@@ -65,23 +65,23 @@ pub(in crate::delivery::delay) fn keep_before(writer: &Writer, end: u64) -> Resu
     }
     let mut next = Some(0);
     while let Some(from) = next {
-        next = writer.with_jobs_and_clock(|table, clock| {
+        next = writer.with_job_table_and_clock(|table, clock| {
             let jobs: Vec<_> =
                 table.by_offset(from..end).take(JOBS_PER_BATCH).collect::<Result<_>>()?;
             jobs.iter().try_for_each(|job| copy(writer, table, *job, clock))?;
             Ok(jobs.last().map(|last| last.offset + 1))
         })?;
     }
-    writer.with_jobs_and_clock(Table::limit_copies)?;
+    writer.with_job_table_and_clock(Table::limit_copies)?;
     keep_results(writer, end)?;
     next = Some(0);
     while let Some(from) = next {
-        next = writer.with_jobs(|table, now_ms| {
+        next = writer.with_job_table_and_time(|table, now_ms| {
             let Some((body, next)) = table.keys_record(from..end, now_ms)? else { return Ok(None) };
             writer.write_control(KIND_KEYS, &body, now_ms).map(|()| Some(next))
         })?;
     }
-    writer.with_jobs(|table, now_ms| {
+    writer.with_job_table_and_time(|table, now_ms| {
         for (outbox, control) in table.outboxes()? {
             if table.unconfirmed_records(outbox)?.into_iter().chain([control]).any(|at| at < end) {
                 // The new control records have all unconfirmed rows, so they replace all earlier
@@ -99,7 +99,7 @@ pub(in crate::delivery::delay) fn keep_before(writer: &Writer, end: u64) -> Resu
 fn keep_results(writer: &Writer, end: u64) -> Result<()> {
     let mut next = Some(0);
     while let Some(from) = next {
-        next = writer.with_jobs(|table, now_ms| {
+        next = writer.with_job_table_and_time(|table, now_ms| {
             let (results, next) = table.results_in(from..end, now_ms, JOBS_PER_BATCH)?;
             for result in &results {
                 let Some(record) = result.kept_at(now_ms) else { continue };

@@ -79,19 +79,20 @@ impl Timer {
             return Some(Duration::from_millis(pause.1 - now));
         }
         let delivered = self.counts().delivered;
-        let wait_ms =
-            match writer.with_jobs(|table, now_ms| self.deliver_due(writer, table, now_ms)) {
-                Ok(wait_ms) => wait_ms,
-                Err(error) => {
-                    if error.status() != Status::StoreClosed {
-                        tracing::warn!(%error, "a delayed message cannot be delivered yet");
-                    }
-                    let doubled = if self.counts().delivered > delivered { 0 } else { pause.0 * 2 };
-                    let pause_ms = doubled.clamp(FIRST_PAUSE_MS, MAX_PAUSE_MS);
-                    *pause = (pause_ms, now.saturating_add(pause_ms));
-                    return Some(Duration::from_millis(pause_ms));
+        let wait_ms = match writer
+            .with_job_table_and_time(|table, now_ms| self.deliver_due(writer, table, now_ms))
+        {
+            Ok(wait_ms) => wait_ms,
+            Err(error) => {
+                if error.status() != Status::StoreClosed {
+                    tracing::warn!(%error, "a delayed message cannot be delivered yet");
                 }
-            };
+                let doubled = if self.counts().delivered > delivered { 0 } else { pause.0 * 2 };
+                let pause_ms = doubled.clamp(FIRST_PAUSE_MS, MAX_PAUSE_MS);
+                *pause = (pause_ms, now.saturating_add(pause_ms));
+                return Some(Duration::from_millis(pause_ms));
+            }
+        };
         *pause = (0, 0);
         let mut exports = self.exports.lock();
         let exports = exports.iter_mut().zip(&FORMATS);

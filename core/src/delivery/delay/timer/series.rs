@@ -34,7 +34,7 @@ pub(crate) fn every(
     keys.extend(message.keys.iter().filter(|other| **other != key));
     let properties = own_properties(message)?;
     let message = Message { keys: &keys, properties: &properties, ..*message };
-    writer.with_jobs(|table, now_ms| {
+    writer.with_job_table_and_time(|table, now_ms| {
         let next_ms = recurrence.next_ms(now_ms, now_ms)?;
         let (mut same, mut others) = runs_of(writer, table, recurrence, &message)?;
         // A run that is due would have come, had the store been open.
@@ -107,7 +107,7 @@ pub(super) fn append_next_run(
 /// Cancels the waiting run with an id, and lets its series continue. Returns false if there is no
 /// such run. The first record gets the mark of `sender`. Does not wait for a sync.
 pub(crate) fn skip_run(writer: &Writer, id: &str, sender: Option<&str>) -> Result<bool> {
-    writer.with_jobs(|table, now_ms| {
+    writer.with_job_table_and_time(|table, now_ms| {
         let Some(message) = table.records_with(id)?.pop() else { return Ok(false) };
         let record = message.record();
         let Some(job) = table.at(record.physical_offset().get())? else { return Ok(false) };

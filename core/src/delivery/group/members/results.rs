@@ -20,7 +20,7 @@ impl Membership {
         let keys: Vec<_> = ids.iter().map(|id| result_key(&self.group.name, id)).collect();
         let ttl_ms = i64::try_from(self.options.result_ttl_ms).unwrap_or(i64::MAX);
         // Under this lock, no cancellation and no look-up comes between the two steps.
-        let (was_held, stored) = writer.with_jobs(|table, now_ms| {
+        let (was_held, stored) = writer.with_job_table_and_time(|table, now_ms| {
             if !self.group.state.lock().holds(self.id, receipt.address()) {
                 return Ok((false, None));
             }

@@ -117,6 +117,6 @@ fn append_copy(
         }
     };
     writer.log.append_internal(Limits::None, Finish::Commit, |records| {
-        writer.for_later_record(|| write(records))
+        writer.track_job_copy(|| write(records))
     })
 }
