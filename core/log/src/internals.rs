@@ -27,8 +27,8 @@ pub use crate::commit_log::next_offsets::{SavedOffsets, TOPIC_QUEUE_TABLE_FILE};
 
 // Checks messages, and builds their records.
 pub use crate::commit_log::{
-    Delayed, RAISE_SIZE, RecordBuilder, StoredBody, check_queue_id, check_topic, properties_of,
-    same_directory,
+    Delayed, RAISE_SIZE, RecordBuilder, StoredBody, check_key, check_queue_id, check_topic,
+    properties_of, same_directory,
 };
 pub use crate::files::codec::compression::MAX_CONTENT_BYTES;
 
@@ -55,7 +55,7 @@ pub use crate::commit_log::{
 };
 
 // Lets a scan jump over what it does not want.
-pub use crate::commit_log::Locator;
+pub use crate::commit_log::{Direction, Locator};
 pub use crate::filter::Selection;
 
 // Tells damage from the end of the log, and names it.
@@ -77,7 +77,7 @@ pub use crate::read::{
 pub use crate::removal::Removal;
 
 // For the engine's tests.
-#[cfg(feature = "test-hooks")]
+#[cfg(any(test, feature = "test-hooks"))]
 pub use crate::commit_log::RECORDS_READ;
 pub use crate::commit_log::last_shutdown::is_torn;
 pub use crate::commit_log::recover::{KnownPart, plan_with};

@@ -638,6 +638,15 @@ fn negative(queue_id: i32) -> Error {
     Error::new(Status::QueueIdIllegal, "the queue id is negative").expected("0 or more", queue_id)
 }
 
+/// Checks a key for which a caller searches.
+pub fn check_key(key: &str) -> Result<()> {
+    if key.is_empty() || key.contains(' ') {
+        return Err(Error::new(Status::InvalidArgument, "no message and no job can have this key")
+            .expected("one key, without spaces", format!("{key:?}")));
+    }
+    Ok(())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -10,7 +10,7 @@ use crate::files::mapped::{MappedFile, Pin, Place};
 use crate::runtime::error::Result;
 use crate::types::offset::{PhysicalOffset, QueueOffset};
 
-#[cfg(feature = "test-hooks")]
+#[cfg(any(test, feature = "test-hooks"))]
 thread_local! {
     /// How many records this thread has read from a log.
     pub static RECORDS_READ: std::cell::Cell<u64> = const { std::cell::Cell::new(0) };
@@ -44,7 +44,7 @@ impl MessageView {
     #[inline(always)]
     #[doc(hidden)]
     pub fn new(pin: Pin, layout: RecordLayout) -> Self {
-        #[cfg(feature = "test-hooks")]
+        #[cfg(any(test, feature = "test-hooks"))]
         RECORDS_READ.set(RECORDS_READ.get() + 1);
         Self { pin, layout }
     }
@@ -244,7 +244,7 @@ impl<'a> BorrowedMessage<'a> {
     /// Makes a view show this message. Within one file, that needs no atomic operation.
     #[inline(always)]
     pub(super) fn overwrite(self, view: &mut MessageView) {
-        #[cfg(feature = "test-hooks")]
+        #[cfg(any(test, feature = "test-hooks"))]
         RECORDS_READ.set(RECORDS_READ.get() + 1);
         view.pin.move_to(self.pin);
         view.layout = self.layout;

@@ -29,11 +29,13 @@ pub(crate) use append::{BetweenAppends, FindQueue, LockedLog};
 pub(crate) use append::{CommitLog, CommitLogParts, Publish};
 pub use build_record::Delayed;
 pub(crate) use build_record::{MessageKind, check_batch_size, check_body_size};
-pub use build_record::{RAISE_SIZE, RecordBuilder, check_queue_id, check_topic, properties_of};
+pub use build_record::{
+    RAISE_SIZE, RecordBuilder, check_key, check_queue_id, check_topic, properties_of,
+};
 pub use damage::{check_undamaged_at, end_of_frame, record_before};
 pub(crate) use free_space::FreeSpace;
 pub use message_view::MessageView;
-#[cfg(feature = "test-hooks")]
+#[cfg(any(test, feature = "test-hooks"))]
 pub use message_view::RECORDS_READ;
 pub use stored_body::StoredBody;
 
@@ -43,7 +45,9 @@ pub(crate) use read_only::check_locations;
 pub use read_only::{open_listed, open_log, open_read_only};
 pub use reads::{Batch, read_at};
 pub(crate) use reads::{read_log, visit_log};
-pub use scan::{Filled, FirstMessage, FollowLog, Locator, Scan, Sink, open_tail, warn_of_missed};
+pub use scan::{
+    Direction, Filled, FirstMessage, FollowLog, Locator, Scan, Sink, open_tail, warn_of_missed,
+};
 pub(crate) use scan::{ScanContext, check_range, open_reverse, open_scan};
 pub(crate) use topics::QueueState;
 pub use topics::TopicTable;

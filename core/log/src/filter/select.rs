@@ -1,9 +1,11 @@
 //! Decides which messages a scan returns.
 
+use std::ops::RangeInclusive;
+
 use super::Filter;
 use crate::commit_log::Scan;
 use crate::files::codec::RecordView;
-use crate::read::ScanOptions;
+use crate::files::codec::properties::{PROPERTY_KEYS, PROPERTY_UNIQUE_KEY, split_keys};
 
 /// The options of a scan that test each message.
 #[derive(Debug, Clone)]
@@ -13,60 +15,97 @@ pub struct Selection {
     pub filter: Option<Filter>,
     pub key: Option<String>,
     /// In milliseconds since the Unix epoch. Both ends are included.
-    pub store_times: std::ops::RangeInclusive<i64>,
-    /// Whether the filter tests the messages in a pack, and not the pack.
+    pub store_times: RangeInclusive<i64>,
+    /// Whether the filter and the key test the messages in a pack, and not the pack.
     pub unpacks: bool,
+    /// The physical offsets of the records that count as if they had the topic and the key. They
+    /// ascend. Locators do not know them, so the scan must [include](Scan::including) them.
+    pub stand_ins: Vec<u64>,
+}
+
+impl Default for Selection {
+    /// All records.
+    fn default() -> Self {
+        Self {
+            topic: None,
+            queue_id: None,
+            filter: None,
+            key: None,
+            store_times: i64::MIN..=i64::MAX,
+            unpacks: false,
+            stand_ins: Vec::new(),
+        }
+    }
 }
 
 impl Selection {
-    pub fn of(options: &ScanOptions<'_>) -> Self {
-        Self {
-            topic: options.topic.map(str::to_owned),
-            queue_id: options.queue_id,
-            filter: options.filter.clone(),
-            key: options.key.map(str::to_owned),
-            store_times: options.from_time.unwrap_or(i64::MIN)
-                ..=options.until_time.unwrap_or(i64::MAX),
-            unpacks: options.unpack,
-        }
-    }
-
     pub(crate) fn is_everything(&self) -> bool {
-        !self.is_for_consumers() && self.key.is_none() && self.store_times == (i64::MIN..=i64::MAX)
+        !self.is_for_consumers() && self.store_times == (i64::MIN..=i64::MAX)
     }
 
     /// Whether the messages that consumers do not see are left out.
+    #[inline]
     fn is_for_consumers(&self) -> bool {
-        self.topic.is_some() || self.filter.is_some()
+        self.topic.is_some()
+            || self.queue_id.is_some()
+            || self.filter.is_some()
+            || self.key.is_some()
     }
 
     /// Whether a stored record is wanted, or can be a pack with a wanted message.
+    #[inline]
     fn may_have(&self, record: &RecordView<'_>) -> bool {
-        self.topic.as_ref().is_none_or(|topic| record.topic_bytes() == topic.as_bytes())
-            && (!self.is_for_consumers() || record.is_queued())
+        let has_topic = |topic: &String| record.topic_bytes() == topic.as_bytes();
+        (self.topic.as_ref().is_none_or(has_topic) || self.is_stand_in(record))
+            && (record.is_queued() || !self.is_for_consumers())
             && self.queue_id.is_none_or(|queue_id| record.queue_id() == queue_id)
             && self.store_times.contains(&record.store_timestamp_ms())
     }
 
+    #[inline]
     fn has(&self, record: &RecordView<'_>) -> bool {
         self.may_have(record)
-            && self.key.as_ref().is_none_or(|key| record.has_key(key) || record.has_unique_key(key))
+            && self.key.as_ref().is_none_or(|key| has_key(record, key) || self.is_stand_in(record))
             && self.filter.as_ref().is_none_or(|filter| filter.matches_record(record))
     }
+
+    #[inline]
+    fn is_stand_in(&self, record: &RecordView<'_>) -> bool {
+        !self.stand_ins.is_empty()
+            && self.stand_ins.binary_search(&record.physical_offset().get()).is_ok()
+    }
+}
+
+/// Whether a message has a key, or its pack has.
+fn has_key(record: &RecordView<'_>, key: &str) -> bool {
+    if !record.is_unpacked() {
+        return record.is_found_by(key);
+    }
+    // The record has the properties of the pack, and then its own.
+    record.properties().any(|(name, value)| {
+        name == PROPERTY_KEYS.as_bytes() && split_keys(value).any(|one| one == key.as_bytes())
+            || name == PROPERTY_UNIQUE_KEY.as_bytes() && value == key.as_bytes()
+    })
 }
 
 impl Scan {
     /// Leaves out messages that consumers do not see, those of other topics, and those that the
     /// filter does not want. The messages come from all queues, in the order of the log. `None`
     /// means all topics.
+    ///
+    /// The scan still reads these messages. It can jump over them if you name topic and filter in
+    /// its [options](crate::ScanOptions) instead.
     #[must_use]
     pub fn select(self, topic: Option<&str>, filter: Filter) -> Self {
-        self.selecting(Selection::of(&ScanOptions { topic, ..ScanOptions::new().filter(filter) }))
+        let topic = topic.map(str::to_owned);
+        self.selecting(Selection { topic, filter: Some(filter), ..Selection::default() })
     }
 
-    pub(crate) fn selecting(self, selection: Selection) -> Self {
-        let of_packs = selection.clone();
-        self.unpacking_only(move |record| of_packs.may_have(record))
-            .where_record(move |record| selection.has(record))
+    pub(crate) fn selecting(mut self, selection: Selection) -> Self {
+        if self.unpacks() {
+            let selection = selection.clone();
+            self = self.unpacking_only(move |record| selection.may_have(record));
+        }
+        self.where_record(move |record| selection.has(record))
     }
 }

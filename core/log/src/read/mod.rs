@@ -1,12 +1,14 @@
 //! Reads the log, which this process writes or another one. `commit_log/scan/` has the iterator.
 //!
-//! `readable_log.rs` and `scan_options.rs` have the public calls. The other files follow a log that
-//! another process writes: `follow.rs` finds its files, `walk.rs` its new records, `end.rs` its end
-//! despite damage, `durable.rs` how far it is synced, and `tail_limit.rs` how far tails may read.
+//! `readable_log.rs` and `scan_options.rs` have the public calls, and `end_by_time.rs` ends a scan
+//! that waits. The other files follow a log that another process writes: `follow.rs` finds its
+//! files, `walk.rs` its new records, `end.rs` its end despite damage, `durable.rs` how far it is
+//! synced, and `tail_limit.rs` how far tails may read.
 
 mod activity;
 mod durable;
 mod end;
+mod end_by_time;
 mod follow;
 mod read_only_log;
 mod readable_log;

@@ -5,16 +5,17 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use super::end_by_time::EndByTime;
 use super::{DurableHere, DurableThere, LogFollower, OnDamage, ScanOptions};
 use crate::append::Appender;
 use crate::commit_log::presence::check_none_lost;
-use crate::commit_log::{
-    self, Batch, FollowLog, MessageView, Scan, ScanContext, check_range, check_topic,
-};
+use crate::commit_log::{self, Batch, FollowLog, MessageView, Scan, ScanContext, check_range};
+use crate::files::clock::{Clock, SystemClock};
 use crate::files::codec::RecordView;
 use crate::files::codec::record::CrcCheck;
 use crate::files::mapped::{MappedFileQueue, Place};
-use crate::filter::{Filter, Selection};
+use crate::filter::Selection;
+use crate::options::Role;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::metrics::Metrics;
 use crate::types::offset::PhysicalOffset;
@@ -149,8 +150,8 @@ impl ReadableLog {
         Ok(scan.following(self.readable_end()))
     }
 
-    /// Like [`Self::scan`], with options: for one topic, up to an offset, backwards, only durable
-    /// messages, or past damage.
+    /// Like [`Self::scan`], with options: for one topic or key, between offsets or times,
+    /// backwards, only durable messages, or past damage.
     ///
     /// The first reverse scan in a log file walks through that file, up to where the scan begins.
     /// Later ones of this store or reader need not.
@@ -159,13 +160,30 @@ impl ReadableLog {
     ///
     /// - [`Status::OffsetOutOfRange`]: the scan would begin after the end of the log, or forwards
     ///   at a message that was removed. Or a reverse scan would end after the end of the log.
-    /// - [`Status::InvalidArgument`]: a reverse scan would end after the offset at which it begins.
+    /// - [`Status::InvalidArgument`]: a reverse scan would end after the offset at which it begins,
+    ///   or its `from_time` is after its `until_time`. Or the key is empty or has a space, or a
+    ///   time can only be in seconds.
     /// - [`Status::TopicEmpty`], [`Status::TopicTooLong`], [`Status::TopicIllegal`]: there can be
     ///   no such topic.
     /// - [`Status::MissingFile`]: the oldest log file is lost, and the scan would need it.
     pub fn scan_with(&self, options: &ScanOptions<'_>) -> Result<Scan> {
-        let ScanOptions { from_offset, until, topic, reverse, durable, on_damage, .. } = *options;
-        topic.map_or(Ok(()), check_topic)?;
+        Ok(self.select(self.scan_unselected(options)?, Selection::of(options)))
+    }
+
+    /// Makes a new scan of this log return only the selected messages.
+    #[doc(hidden)]
+    pub fn select(&self, scan: Scan, selection: Selection) -> Scan {
+        if selection.is_everything() {
+            return scan;
+        }
+        scan.selecting(selection)
+    }
+
+    /// Like [`Self::scan_with`], but leaves it to the caller to [select](Self::select) messages.
+    #[doc(hidden)]
+    pub fn scan_unselected(&self, options: &ScanOptions<'_>) -> Result<Scan> {
+        let ScanOptions { from_offset, reverse, durable, on_damage, .. } = *options;
+        options.check(self.clock())?;
         let files = self.files_now()?;
         let skips = on_damage == OnDamage::Skip;
         let crc = if skips { CrcCheck::Verify } else { self.crc };
@@ -183,7 +201,7 @@ impl ReadableLog {
                 }
                 opened => opened?,
             };
-            scan.ending_at(until.map_or(u64::MAX, PhysicalOffset::get))
+            self.with_end(scan, options)
         };
         if skips {
             scan = scan.skipping_damage(&self.scans);
@@ -191,11 +209,34 @@ impl ReadableLog {
         if options.unpack {
             scan = scan.unpacking();
         }
-        let selection = Selection::of(options);
-        if !selection.is_everything() {
-            scan = scan.selecting(selection);
-        }
         Ok(scan.following(end))
+    }
+
+    /// Makes a new scan that reads forwards end where its options say.
+    fn with_end(&self, scan: Scan, options: &ScanOptions<'_>) -> Scan {
+        let scan = scan.ending_at(options.until.map_or(u64::MAX, PhysicalOffset::get));
+        let Some(until_ms) = options.until_time else { return scan };
+        if options.from_time > Some(until_ms) {
+            return scan.ending_at(0);
+        }
+        let followed_store = match &self.written_by {
+            // Its master can be RocketMQ.
+            WrittenBy::ThisProcess(appender) if appender.options.role == Role::Slave => {
+                return scan;
+            }
+            WrittenBy::ThisProcess(_) => None,
+            WrittenBy::OtherProcess(follower) => Some(follower.store_path.clone()),
+        };
+        let (files, scans) = (Arc::clone(&self.files), Arc::clone(&self.scans));
+        let end = EndByTime { files, scans, until_ms, followed_store };
+        scan.ending_if(move |border| end.is_reached(border))
+    }
+
+    fn clock(&self) -> &dyn Clock {
+        match &self.written_by {
+            WrittenBy::ThisProcess(appender) => &*appender.clock,
+            WrittenBy::OtherProcess(_) => &SystemClock,
+        }
     }
 
     /// Where a scan begins if 0 stands for the oldest message.
@@ -244,8 +285,7 @@ impl ReadableLog {
     /// Like [`Self::scan_from`], for the messages that consumers of a topic see.
     #[doc(hidden)]
     pub fn scan_topic(&self, topic: &str, from: PhysicalOffset) -> Result<Scan> {
-        check_topic(topic)?;
-        Ok(self.scan_from(from)?.select(Some(topic), Filter::all()))
+        self.scan_with(&ScanOptions::new().topic(topic).from_offset(from))
     }
 
     /// Waits until the byte at a physical offset can be read. Returns false if the time ran out or

@@ -1,9 +1,14 @@
 //! The options of a scan.
 
-use crate::filter::Filter;
+use crate::commit_log::{check_key, check_topic};
+use crate::files::clock::Clock;
+use crate::filter::{Filter, Selection};
+use crate::runtime::error::{Error, Result};
 use crate::types::offset::PhysicalOffset;
+use crate::types::status::Status;
 
-/// What a scan does when it meets damage.
+/// What a scan does when it meets damage. It meets all damage in which a wanted message can be, and
+/// can jump over other damage.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum OnDamage {
@@ -46,12 +51,20 @@ pub struct ScanOptions<'a> {
     pub topic: Option<&'a str>,
     /// Only messages that match.
     pub filter: Option<Filter>,
-    /// Only messages with this key, or with this unique key.
+    /// Only messages that have this key among their keys, or as their unique key. It is not empty,
+    /// and has no space. With `unpack`, a message also has the keys of its pack.
+    ///
+    /// In a `Store`, a scan with a topic also finds a job whose message retention has deleted, as
+    /// `query_key` does. It returns the newest record of the job, at the place of that record.
     pub key: Option<&'a str>,
     /// Only messages whose store time is this one or later, in milliseconds since the Unix epoch.
     /// It is the earlier limit in a reverse scan, too.
     pub from_time: Option<i64>,
     /// Only messages whose store time is this one or earlier, in milliseconds since the Unix epoch.
+    /// It is the later limit in a reverse scan, too.
+    ///
+    /// A scan that waits ends for good once the newest message of the log is later. It does not
+    /// while RocketMQ writes the log, because its store times can fall.
     pub until_time: Option<i64>,
     /// Only messages in this queue of the topic.
     #[doc(hidden)]
@@ -64,7 +77,7 @@ pub struct ScanOptions<'a> {
     /// What the scan does when it meets damage.
     pub on_damage: OnDamage,
     /// Whether the scan returns the messages of a pack or an inner batch one by one, and each body
-    /// without its compression. The filter then tests each message.
+    /// without its compression. The filter and the key then test each message.
     ///
     /// Until the last message of a pack, the scan's offset stays before the pack. So a scan that
     /// begins there repeats a half-read pack, and loses nothing. A pack that cannot be taken apart
@@ -131,5 +144,36 @@ impl<'a> ScanOptions<'a> {
     /// Sets [`unpack`](#structfield.unpack).
     pub fn unpack(self, unpack: bool) -> Self {
         Self { unpack, ..self }
+    }
+
+    /// Refuses a topic, a key or times that have no meaning.
+    pub(super) fn check(&self, clock: &dyn Clock) -> Result<()> {
+        self.topic.map_or(Ok(()), check_topic)?;
+        self.key.map_or(Ok(()), check_key)?;
+        self.from_time.map_or(Ok(()), |time| clock.check_not_seconds(time, "from_time"))?;
+        self.until_time.map_or(Ok(()), |time| clock.check_not_seconds(time, "until_time"))?;
+        match self.from_time.zip(self.until_time) {
+            Some((from, until)) if self.reverse && from > until => {
+                let what = "from_time is the earlier limit, also in a reverse scan";
+                Err(Error::new(Status::InvalidArgument, what)
+                    .expected(format!("a from_time of at most {until}"), from))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
+impl Selection {
+    pub fn of(options: &ScanOptions<'_>) -> Self {
+        let earliest_ms = options.from_time.unwrap_or(i64::MIN);
+        Self {
+            topic: options.topic.map(str::to_owned),
+            queue_id: options.queue_id,
+            filter: options.filter.clone(),
+            key: options.key.map(str::to_owned),
+            store_times: earliest_ms..=options.until_time.unwrap_or(i64::MAX),
+            unpacks: options.unpack,
+            stand_ins: Vec::new(),
+        }
     }
 }

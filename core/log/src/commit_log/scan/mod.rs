@@ -1,11 +1,12 @@
 //! The iterator over the log. It reads forwards here, and backwards in `reverse.rs`. `skipping.rs`
-//! passes damage, `unpacking.rs` takes packs apart, and `batches.rs` gives many messages at once to
-//! the bindings.
+//! passes damage, `jumps.rs` passes what an index leaves out, `unpacking.rs` takes packs apart, and
+//! `batches.rs` gives many messages at once to the bindings.
 //!
 //! The position of a scan is a *border*: an offset at which a record begins or ends, or a file.
 
 mod batches;
 mod borders;
+mod jumps;
 mod locator;
 mod reverse;
 mod skipping;
@@ -13,12 +14,13 @@ mod unpacking;
 
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 pub use self::batches::{Filled, FirstMessage, Sink};
 use self::borders::Borders;
-pub use self::locator::Locator;
+use self::jumps::Jumps;
+pub use self::locator::{Direction, Locator};
 use self::reverse::Reverse;
 pub(crate) use self::reverse::open_reverse;
 use self::unpacking::Unpacking;
@@ -71,6 +73,28 @@ impl std::fmt::Debug for Wanted {
     }
 }
 
+impl Wanted {
+    /// Wants what a test wants, of that which was wanted `before`.
+    fn narrowing(
+        before: Option<Self>,
+        test: impl Fn(&RecordView<'_>) -> bool + Send + Sync + 'static,
+    ) -> Self {
+        match before {
+            None => Self(Arc::new(test)),
+            Some(Self(before)) => Self(Arc::new(move |record| before(record) && test(record))),
+        }
+    }
+}
+
+/// Decides at the end of the log whether a scan ends there for good.
+struct IsOver(Box<dyn Fn(u64) -> bool + Send + Sync>);
+
+impl std::fmt::Debug for IsOver {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("IsOver")
+    }
+}
+
 /// An iterator over the messages of the log.
 ///
 /// At the end of the log, `next` returns `None`. Call it again when there is more, or wait with
@@ -89,11 +113,13 @@ pub struct Scan {
     queue: Arc<MappedFileQueue>,
     cursor: Cursor,
     /// The scan may return each record that begins before this offset, without a look at `until`,
-    /// the follower or its progress. It stays 0 in a reverse scan, and in one that unpacks.
+    /// the follower, the locators or its progress. It stays 0 in a reverse scan, and in one that
+    /// unpacks.
     allowed_to: u64,
     progress: Progress,
     /// The scan ends here for good.
     until: u64,
+    is_over: Option<IsOver>,
     /// Whether a record or a blank was found where the scan began. If not, the scan perhaps began
     /// inside a record, and this is not damage.
     on_boundary: bool,
@@ -102,6 +128,7 @@ pub struct Scan {
     skips_removed: bool,
     /// Decides which records are returned. `None` for all.
     wanted: Option<Wanted>,
+    jumps: Option<Box<Jumps>>,
     reverse: Option<Box<Reverse>>,
     unpacking: Option<Box<Unpacking>>,
     /// Counts the damage that the scan skips. `None` if damage is an error.
@@ -165,10 +192,12 @@ impl Scan {
             allowed_to: 0,
             progress: Progress::begin_at(from.get()),
             until: u64::MAX,
+            is_over: None,
             on_boundary: false,
             follower: None,
             skips_removed: false,
             wanted: None,
+            jumps: None,
             reverse: None,
             unpacking: None,
             skipping: None,
@@ -183,18 +212,31 @@ impl Scan {
         self
     }
 
-    /// Makes the scan return only the records for which this returns true.
+    /// Makes the scan leave out the records for which this returns false.
     pub(crate) fn where_record(
         mut self,
         is_wanted: impl Fn(&RecordView<'_>) -> bool + Send + Sync + 'static,
     ) -> Self {
-        self.wanted = Some(Wanted(Arc::new(is_wanted)));
+        let wanted_bytes = Arc::clone(&self.jumps.get_or_insert_default().wanted_bytes);
+        self.wanted = Some(Wanted::narrowing(self.wanted.take(), move |record| {
+            let is_wanted = is_wanted(record);
+            if is_wanted {
+                let before = wanted_bytes.load(Ordering::Relaxed);
+                wanted_bytes.store(before + u64::from(record.size_bytes()), Ordering::Relaxed);
+            }
+            is_wanted
+        }));
         self
     }
 
     /// Makes the scan return only the records that begin before a physical offset.
     pub(crate) fn ending_at(self, until: u64) -> Self {
         Self { until, ..self }
+    }
+
+    /// Makes the scan end for good at the end of the log, if this returns true for that offset.
+    pub(crate) fn ending_if(self, is_over: impl Fn(u64) -> bool + Send + Sync + 'static) -> Self {
+        Self { is_over: Some(IsOver(Box::new(is_over))), ..self }
     }
 
     #[inline]
@@ -210,7 +252,8 @@ impl Scan {
         PhysicalOffset::new(before_pack.unwrap_or(self.cursor.position))
     }
 
-    /// Whether the scan has reached its `until`, so that no wait can give it another message.
+    /// Whether the scan has passed its `until` or its `until_time`, so that no wait can give it
+    /// another message.
     #[doc(hidden)]
     #[must_use]
     pub fn is_finished(&self) -> bool {
@@ -237,7 +280,7 @@ impl Scan {
     }
 
     /// Returns the next message, and waits for it if there is none yet. `None` if the time runs
-    /// out, the store is closed, or the scan has reached its `until`.
+    /// out, the store is closed, or the scan has ended for good by its `until` or `until_time`.
     ///
     /// # Errors
     ///
@@ -354,8 +397,17 @@ impl Scan {
             return Ok(false);
         }
         self.progress.move_to(self.cursor.position, &self.queue);
-        self.allowed_to = self.readable_end().min(self.until).min(self.progress.due_at());
-        Ok(self.cursor.position < self.allowed_to || self.pass_removed()?)
+        let end = self.readable_end().min(self.until);
+        if self.cursor.position < end {
+            self.allowed_to = self.jump_forwards(end).min(self.progress.due_at());
+            return Ok(true);
+        }
+        let can_continue = self.pass_removed()?;
+        let position = self.cursor.position;
+        if !can_continue && self.is_over.as_ref().is_some_and(|IsOver(is_over)| is_over(position)) {
+            self.until = position;
+        }
+        Ok(can_continue)
     }
 
     /// The end of the log for this scan. Looks for new records if it has read all known ones.

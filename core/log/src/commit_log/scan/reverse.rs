@@ -21,7 +21,14 @@ pub(super) struct Reverse {
     pin: Option<Pin>,
     /// The parts of the stretch that are before the scan's position, with their physical offsets.
     parts: Vec<(u64, Part)>,
+    /// The scan may return each record that ends after this offset, without a look at its locators.
+    allowed_from: u64,
+    /// Whether a locator has named that offset as a border.
+    is_border: bool,
 }
+
+/// A stretch begins at the border that a locator has named, if it then has at most so many bytes.
+const MAX_LOCATED_STRETCH_BYTES: u64 = 64 << 10;
 
 /// Begins a reverse scan. It returns the records that end at or before `from`, and begin at or
 /// after `until`. For 0, these are all that the log still has.
@@ -31,8 +38,13 @@ pub(crate) fn open_reverse(
     Range { start: until, end: from }: Range<u64>,
     crc: CrcCheck,
 ) -> Scan {
-    let reverse = Reverse { context: Arc::clone(context), pin: None, parts: Vec::new() };
-    let reverse = Some(Box::new(reverse));
+    let reverse = Some(Box::new(Reverse {
+        context: Arc::clone(context),
+        pin: None,
+        parts: Vec::new(),
+        allowed_from: from,
+        is_border: false,
+    }));
     Scan { reverse, until, ..Scan::new(queue, PhysicalOffset::new(from), crc) }
 }
 
@@ -41,6 +53,9 @@ impl Scan {
     #[inline(never)]
     pub(super) fn step_back(&mut self) -> Result<Option<(&Pin, RecordLayout)>> {
         let (at, layout) = loop {
+            if self.reverse.as_ref().is_some_and(|it| self.cursor.position <= it.allowed_from) {
+                self.look_further_back();
+            }
             match self.previous_part()? {
                 None => return Ok(None),
                 Some((at, Part::Damage { .. })) => return Err(self.damage_at(at)),
@@ -55,6 +70,19 @@ impl Scan {
         pin.seek(at);
         pin.check(layout.size as usize)?;
         Ok(Some((pin, layout)))
+    }
+
+    /// Moves to the previous part that can have a wanted record.
+    #[inline(never)]
+    fn look_further_back(&mut self) {
+        let position = self.cursor.position;
+        let (allowed_from, is_border) = self.jump_backwards();
+        if let Some(reverse) = &mut self.reverse {
+            (reverse.allowed_from, reverse.is_border) = (allowed_from, is_border);
+            if self.cursor.position != position {
+                reverse.parts.clear();
+            }
+        }
     }
 
     /// Moves before all damage that ends at the position and is in one file, and returns its range.
@@ -137,7 +165,13 @@ impl Reverse {
     /// Reads the parts of the pinned file from a known border up to `end`.
     fn read_stretch(&mut self, queue: &MappedFileQueue, end: u64, crc: CrcCheck) -> Result<()> {
         let Some(pin) = &mut self.pin else { return Ok(()) };
-        let mut at = self.context.borders.before(queue, pin, end)?;
+        let located = self.allowed_from.max(pin.file().start());
+        let is_near = located < end && end - located <= MAX_LOCATED_STRETCH_BYTES;
+        let mut at = if self.is_border && is_near {
+            located
+        } else {
+            self.context.borders.before(queue, pin, end)?
+        };
         queue.passed_backwards(at..end);
         while at < end {
             pin.seek(at);

@@ -4,7 +4,6 @@
 //! offset is the border from which the cursor has come.
 
 use std::ops::Range;
-use std::sync::Arc;
 
 use super::{Scan, Wanted};
 use crate::commit_log::message_view::view;
@@ -133,9 +132,13 @@ impl Scan {
         is_worth: impl Fn(&RecordView<'_>) -> bool + Send + Sync + 'static,
     ) -> Self {
         if let Some(unpacking) = &mut self.unpacking {
-            unpacking.worth = Some(Wanted(Arc::new(is_worth)));
+            unpacking.worth = Some(Wanted::narrowing(unpacking.worth.take(), is_worth));
         }
         self
+    }
+
+    pub(crate) fn unpacks(&self) -> bool {
+        self.unpacking.is_some()
     }
 
     /// Whether the scan has returned a part of a pack, and has more of it.

@@ -348,6 +348,13 @@ impl<'a> RecordView<'a> {
         self.key_bytes().any(|one| one == key.as_bytes())
     }
 
+    /// Whether this is one of the keys under which the key index has the record.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn is_found_by(&self, key: &str) -> bool {
+        self.has_key(key) || self.properties().find(PROPERTY_UNIQUE_KEY) == Some(key.as_bytes())
+    }
+
     /// Whether the message has this unique key. A scheduled job has it in another property, and so
     /// does the marker that cancels the job.
     #[doc(hidden)]

@@ -3,6 +3,9 @@
 //! A mapped page counts as memory of the process, although it belongs to the page cache. So a
 //! process that has written or read a long log would look as large as that log. An unmapped page
 //! stays in the page cache, and the next access maps it again. So each view stays valid.
+//!
+//! To map a page takes as long as to read a hundred messages. So if scans jump to the same few
+//! chunks again and again, as for a rare topic, these stay mapped.
 
 use std::ops::Range;
 use std::sync::atomic::Ordering;
@@ -13,6 +16,10 @@ use super::MappedFileQueue;
 const CHUNK_BYTES: u64 = 4 << 20;
 /// So many chunks stay mapped after they were passed, for readers that are a little behind.
 const KEPT_CHUNKS: usize = 8;
+/// The visits of scans are counted for so many chunks.
+const COUNTED_CHUNKS: usize = 128;
+/// From so many visits on, a chunk stays mapped while it is one of these.
+const FREQUENT_VISITS: u32 = 4;
 
 impl MappedFileQueue {
     /// Lets all pages stay mapped.
@@ -29,6 +36,28 @@ impl MappedFileQueue {
     /// Records that a reader has moved backwards over a range of physical offsets.
     pub(crate) fn passed_backwards(&self, range: Range<u64>) {
         self.pass_chunks(range.start / CHUNK_BYTES + 1..range.end / CHUNK_BYTES + 1);
+    }
+
+    /// Records that a scan has jumped from one physical offset to another, in either direction. It
+    /// has mapped nothing between them.
+    pub(crate) fn jumped(&self, from: u64, to: u64) {
+        let chunk = from / CHUNK_BYTES;
+        if chunk == to / CHUNK_BYTES {
+            return;
+        }
+        let mut visited = self.visited_chunks.lock();
+        let index = visited.iter().position(|(other, _)| *other == chunk);
+        let earlier_visits = index.and_then(|it| visited.remove(it)).map_or(0, |(_, count)| count);
+        let visits = earlier_visits.saturating_add(1);
+        visited.push_back((chunk, visits));
+        let oldest = if visited.len() > COUNTED_CHUNKS { visited.pop_front() } else { None };
+        drop(visited);
+        if visits < FREQUENT_VISITS {
+            self.pass_chunks(chunk..chunk + 1);
+        }
+        if let Some((oldest, FREQUENT_VISITS..)) = oldest {
+            self.pass_chunks(oldest..oldest + 1);
+        }
     }
 
     fn pass_chunks(&self, chunks: Range<u64>) {

@@ -227,6 +227,8 @@ pub struct MappedFileQueue {
     pub(crate) store_path: Option<PathBuf>,
     /// The numbers of the chunks that were [passed](super::passed) last, the oldest one first.
     pub(super) passed_chunks: Mutex<VecDeque<u64>>,
+    /// The same for those that scans have left by a jump, each with the number of such visits.
+    pub(super) visited_chunks: Mutex<VecDeque<(u64, u32)>>,
     pub(super) keeps_pages_mapped: AtomicBool,
     /// The services that [sleep](super::sleepers), each with the end of the log at that time.
     pub(super) sleepers: Mutex<Vec<(Arc<Signal>, u64)>>,
@@ -249,6 +251,7 @@ impl MappedFileQueue {
             removed_ends: Mutex::default(),
             store_path: None,
             passed_chunks: Mutex::default(),
+            visited_chunks: Mutex::default(),
             keeps_pages_mapped: AtomicBool::new(false),
             sleepers: Mutex::default(),
             files: RwLock::new(files),
@@ -322,6 +325,12 @@ impl MappedFileQueue {
     /// The physical offset at which the oldest file begins. For an empty log, the end of the log.
     pub fn min_offset(&self) -> u64 {
         self.files.read().first().map_or_else(|| self.committed.get(), |first| first.start())
+    }
+
+    /// The physical offsets for which the log has files.
+    pub(crate) fn extent(&self) -> Range<u64> {
+        let files = self.files.read();
+        files.first().zip(files.last()).map_or(0..0, |(first, last)| first.start()..last.end())
     }
 
     /// Everything below this position is whole records, or blanks at the ends of files.

@@ -2,8 +2,10 @@
 
 mod batches;
 mod durable;
+mod jumps;
 mod model;
 mod reverse;
+mod times;
 
 use super::scene::Scene;
 use crate::{Log, Message, OnDamage, PhysicalOffset, ReadableLog, ScanOptions};

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::str::FromStr;
 
 use cairnlog_log::MessageView;
-use cairnlog_log::internals::{check_topic, find_at};
+use cairnlog_log::internals::{check_key, check_topic, find_at};
 
 use super::{Consumed, Contents, JobSource, Positions, without};
 use crate::delivery::group::registry::groups::Groups;
@@ -85,10 +85,7 @@ impl<'a> Selection<'a> {
     }
 
     pub(crate) fn of(JobQuery { group, topic, set, key }: JobQuery<'a>) -> Result<Self> {
-        if let Some(key) = key.filter(|key| key.is_empty() || key.contains(' ')) {
-            return Err(Error::new(Status::InvalidArgument, "no job can have this key")
-                .expected("one key, without spaces", format!("{key:?}")));
-        }
+        key.map_or(Ok(()), check_key)?;
         let selection = Self { key, ..Self::unchecked(group, topic, set) };
         if selection.has_group() {
             check_group(group)?;
