@@ -55,7 +55,7 @@ pub use crate::commit_log::{
 };
 
 // Lets a scan jump over what it does not want.
-pub use crate::commit_log::{Direction, Locator};
+pub use crate::commit_log::{BlockIndex, Direction, Locator};
 pub use crate::filter::Selection;
 
 // Tells damage from the end of the log, and names it.

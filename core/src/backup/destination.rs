@@ -33,8 +33,8 @@ use crate::runtime::paths;
 use crate::sys::disk::{Disk, IfExists, OsDisk, missing_directories};
 use crate::sys::{exchange, give_owner_of};
 use crate::types::names::{
-    BACKUP_SOURCE_FILE, BACKUP_UNFINISHED_DIRECTORY as UNFINISHED, CHECKPOINT_FILE,
-    CONFIG_DIRECTORY, JOB_TABLE_DIRECTORY, TIMER_LOG_DIRECTORY, TIMER_WHEEL_FILE,
+    BACKUP_SOURCE_FILE, BACKUP_UNFINISHED_DIRECTORY as UNFINISHED, BLOCK_INDEX_DIRECTORY,
+    CHECKPOINT_FILE, CONFIG_DIRECTORY, JOB_TABLE_DIRECTORY, TIMER_LOG_DIRECTORY, TIMER_WHEEL_FILE,
 };
 use crate::types::status::Status;
 
@@ -395,7 +395,9 @@ impl Destination {
         let old = &self.path;
         let new = &target.directory;
         // The older log does not need these files, and they do not match the new one.
-        for name in [TOPIC_QUEUE_TABLE_FILE].iter().chain(&DERIVED).chain(&TIMER) {
+        for name in
+            [TOPIC_QUEUE_TABLE_FILE, BLOCK_INDEX_DIRECTORY].iter().chain(&DERIVED).chain(&TIMER)
+        {
             remove(&old.join(name))?;
         }
         let [first, second] = if old.join(LOG_DIRECTORY).exists() {

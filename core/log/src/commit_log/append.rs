@@ -8,10 +8,12 @@ use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::{Duration, Instant};
 
 use super::append_lock::{AppendGuard, AppendLock};
+use super::block_index::BlockIndexWriter;
 use super::free_space::{FreeSpace, LogEnd};
 use super::topics::{QueueState, RecentQueues, TopicTable};
 use super::walk_files::WalkStart;
 use crate::files::allocate::{AllocateMappedFileService, AppendTarget};
+use crate::files::blocks::{Builder, Keys};
 use crate::files::clock::{Clock, WallReading};
 use crate::files::codec::plain::{PlainBody, PlainRecord};
 use crate::files::codec::record::{BLANK_BYTES, LogRecord, NewRecord, Stamp, encode_blank};
@@ -41,6 +43,8 @@ struct AppendState {
     last_timestamp_ms: i64,
     clock: WallReading,
     recent: RecentQueues,
+    /// Has the newest block of the block index.
+    blocks: Builder,
 }
 
 impl LogEnd for AppendState {
@@ -78,6 +82,7 @@ impl BetweenAppends {
 pub struct CommitLogParts {
     pub queue: Arc<MappedFileQueue>,
     pub allocate: AllocateMappedFileService,
+    pub(crate) block_index: Arc<BlockIndexWriter>,
     pub fence: Arc<Fence>,
     pub clock: Arc<dyn Clock>,
     pub metrics: Arc<Recorder>,
@@ -186,6 +191,7 @@ impl CommitLog {
             last_timestamp_ms: parts.last_timestamp_ms,
             clock: WallReading::default(),
             recent: RecentQueues::default(),
+            blocks: Builder::begin_at(position),
         };
         let lock = Arc::new(AppendLock::new(options.append_lock, state));
         let free_space = Arc::clone(&lock);
@@ -210,6 +216,10 @@ impl CommitLog {
     /// The log files, and how far the log is published, committed and durable.
     pub fn files(&self) -> &Arc<MappedFileQueue> {
         &self.parts.queue
+    }
+
+    pub(crate) fn block_index(&self) -> &BlockIndexWriter {
+        &self.parts.block_index
     }
 
     pub(crate) fn free_space(&self) -> Arc<dyn FreeSpace> {
@@ -534,6 +544,14 @@ impl LockedLog<'_> {
         write_target.complete(parts, stamp.physical_offset)?;
         state.last_timestamp_ms = store_timestamp_ms;
         state.position = stamp.physical_offset;
+        let mut start = first;
+        for record in records {
+            let end = start + u64::from(record.size_bytes());
+            let keys = Keys::new(queue.topic.key, record.tagging());
+            let finished = &mut |block| parts.block_index.hand_over(block);
+            state.blocks.add(start..end, store_timestamp_ms, keys, finished);
+            start = end;
+        }
         if takes_offset {
             debug_assert!(
                 kind == QueueKind::Batch || records.len() == message_count as usize,
@@ -601,6 +619,8 @@ impl LockedLog<'_> {
         }
         write_target.complete(parts, written)?;
         state.position = end;
+        // The block index reads these records from the log.
+        state.blocks = Builder::begin_at(end);
         state.last_timestamp_ms = state.last_timestamp_ms.max(newest_ms);
         parts.publish(end, write_target.commits_at_once(), parts.clock.wall_ms());
         drop(write_target);
@@ -615,6 +635,7 @@ impl LockedLog<'_> {
         debug_assert!(self.log.parts.queue.last().is_none(), "the log has files");
         self.log.parts.queue.set_end(position);
         self.state.position = position;
+        self.state.blocks = Builder::begin_at(position);
     }
 
     /// Publishes the records that were written so far.
@@ -706,6 +727,7 @@ fn roll(parts: &CommitLogParts, state: &mut AppendState) -> Result<()> {
         parts.check(&write_target, state.position, BLANK_BYTES)?;
         parts.finish(writer, state.position)?;
         write_target.complete(parts, state.position + u64::from(BLANK_BYTES))?;
+        state.blocks.finish(&mut |block| parts.block_index.hand_over(block));
         parts.queue.publish(start, write_target.commits_at_once());
         if finished.buffer.is_some() && next.buffer.is_none() {
             // If the process is killed, records in a buffer are lost, but records in a mapping are
@@ -716,6 +738,7 @@ fn roll(parts: &CommitLogParts, state: &mut AppendState) -> Result<()> {
     }
     parts.queue.push(Arc::clone(&next.file));
     state.position = start;
+    state.blocks = Builder::begin_at(start);
     state.target = Some(next);
     Ok(())
 }

@@ -3,6 +3,7 @@
 
 mod append;
 mod append_lock;
+mod block_index;
 mod build_record;
 mod damage;
 pub(crate) mod dledger;
@@ -27,6 +28,8 @@ pub(crate) mod walk_files;
 pub(crate) use append::QueueByName;
 pub(crate) use append::{BetweenAppends, FindQueue, LockedLog};
 pub(crate) use append::{CommitLog, CommitLogParts, Publish};
+pub use block_index::BlockIndex;
+pub(crate) use block_index::{BlockIndexWriter, BlockLocator, Query, remove_block_index};
 pub use build_record::Delayed;
 pub(crate) use build_record::{MessageKind, check_batch_size, check_body_size};
 pub use build_record::{

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use crate::collections::{QueueMap, Sort};
+use crate::files::blocks::Key;
 use crate::files::codec::QueueKind;
 use crate::files::codec::plain::PlainEnd;
 use crate::runtime::error::{Error, Result};
@@ -36,6 +37,8 @@ pub struct TopicState {
     /// The topic that needs the same directory for its queues, for [`NO_DIRECTORY`].
     same_directory: Option<Box<str>>,
     pub(super) plain_end: PlainEnd,
+    /// Its key in the block index.
+    pub(super) key: Key,
     pub messages: LockedCounter,
     pub bytes: LockedCounter,
 }
@@ -190,6 +193,7 @@ impl TopicTable {
                 kind: AtomicU8::new(kind),
                 same_directory,
                 plain_end: PlainEnd::new(topic),
+                key: Key::of(topic.as_bytes()),
                 messages,
                 bytes,
             });

@@ -1,6 +1,8 @@
-//! The bytes of records, mapped files, disk space, the lock, the clock, and files with text.
+//! The bytes of records and of the block index, mapped files, disk space, the lock, the clock, and
+//! files with text.
 
 pub mod allocate;
+pub(crate) mod blocks;
 pub mod clock;
 pub mod codec;
 pub mod config;

@@ -64,6 +64,14 @@ impl Filter {
         matches!(self.kind, Kind::Tags(_)).then_some(&*self.text)
     }
 
+    /// The tags of which a wanted message has one. `None` if it needs no tag.
+    fn needed_tags(&self) -> Option<&[Box<str>]> {
+        match &self.kind {
+            Kind::Tags(tags) => Some(tags.tags()),
+            Kind::All | Kind::Sql(_) | Kind::Either(_) => None,
+        }
+    }
+
     /// Creates a filter for all messages.
     #[must_use]
     pub fn all() -> Self {

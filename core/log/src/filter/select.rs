@@ -1,11 +1,14 @@
 //! Decides which messages a scan returns.
 
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 
 use super::Filter;
-use crate::commit_log::Scan;
+use crate::commit_log::{BlockLocator, Locator, Query, Scan};
+use crate::files::blocks::Key;
 use crate::files::codec::RecordView;
 use crate::files::codec::properties::{PROPERTY_KEYS, PROPERTY_UNIQUE_KEY, split_keys};
+use crate::files::mapped::MappedFileQueue;
 
 /// The options of a scan that test each message.
 #[derive(Debug, Clone)]
@@ -41,6 +44,21 @@ impl Default for Selection {
 impl Selection {
     pub(crate) fn is_everything(&self) -> bool {
         !self.is_for_consumers() && self.store_times == (i64::MIN..=i64::MAX)
+    }
+
+    /// Finds its messages in the block index of a log. `None` if that knows nothing about them.
+    pub(crate) fn block_locator(&self, log: &Arc<MappedFileQueue>) -> Option<Box<dyn Locator>> {
+        let key = |name: &str| Key::of(name.as_bytes());
+        let keys_of = |tags: &[Box<str>]| {
+            tags.iter().map(|tag| key(tag)).chain(self.unpacks.then_some(Key::ANY_TAG)).collect()
+        };
+        let query = Query {
+            topic: self.topic.as_deref().map(key),
+            tags: self.filter.as_ref().and_then(Filter::needed_tags).map(keys_of),
+            store_times: self.store_times.clone(),
+        };
+        (!query.is_everything())
+            .then(|| Box::new(BlockLocator { log: Arc::clone(log), query }) as _)
     }
 
     /// Whether the messages that consumers do not see are left out.
@@ -92,19 +110,20 @@ impl Scan {
     /// Leaves out messages that consumers do not see, those of other topics, and those that the
     /// filter does not want. The messages come from all queues, in the order of the log. `None`
     /// means all topics.
-    ///
-    /// The scan still reads these messages. It can jump over them if you name topic and filter in
-    /// its [options](crate::ScanOptions) instead.
     #[must_use]
     pub fn select(self, topic: Option<&str>, filter: Filter) -> Self {
         let topic = topic.map(str::to_owned);
-        self.selecting(Selection { topic, filter: Some(filter), ..Selection::default() })
+        let unpacks = self.unpacks();
+        self.selecting(Selection { topic, filter: Some(filter), unpacks, ..Selection::default() })
     }
 
     pub(crate) fn selecting(mut self, selection: Selection) -> Self {
         if self.unpacks() {
             let selection = selection.clone();
             self = self.unpacking_only(move |record| selection.may_have(record));
+        }
+        if let Some(locator) = selection.block_locator(self.log()) {
+            self = self.locating(locator);
         }
         self.where_record(move |record| selection.has(record))
     }

@@ -34,6 +34,10 @@ impl TagSet {
         Ok(Self { tags: tags.into(), codes: codes.into() })
     }
 
+    pub(super) fn tags(&self) -> &[Box<str>] {
+        &self.tags
+    }
+
     /// Whether one of the tags has this code. Only the low 32 bits are compared.
     #[expect(clippy::cast_possible_truncation, reason = "the upper half is not the tag's")]
     pub(super) fn has_code(&self, tags_code: i64) -> bool {

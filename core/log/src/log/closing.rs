@@ -63,7 +63,7 @@ impl Log {
     /// 4. The files that are built from the log are completed.
     /// 5. The checkpoint records that all is durable, and `abort` is removed. If a step before this
     ///    fails, `abort` stays, and the next opening finds out what is missing.
-    /// 6. The remaining threads stop.
+    /// 6. The remaining threads stop, and the block index gets its last entries.
     /// 7. Waiting readers give up, files are unmapped, and another process can open the store.
     #[doc(hidden)]
     pub fn close_with(&self, dependents: &dyn Dependents) -> Result<()> {
@@ -82,6 +82,10 @@ impl Log {
         dependents.stop_removing();
         self.checkpoint.set_clock(appender.clock_steps.close());
         let outcome = dependents.stop(self.save(&ending, dependents));
+        if outcome.is_ok() {
+            appender.commit_log.block_index().finish();
+        }
+        appender.commit_log.block_index().close();
         if let Some(service) = &ending.checkpoint_service {
             service.stop_and_join();
         }

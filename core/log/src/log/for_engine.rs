@@ -87,6 +87,12 @@ impl Log {
         self.appender.appends_wait()
     }
 
+    /// Checks the block index, and writes all that it lacks.
+    pub fn complete_block_index(&self) -> Result<()> {
+        self.appender.check()?;
+        self.appender.commit_log.block_index().complete()
+    }
+
     /// From now on, the log passes jobs to this writer.
     pub fn set_job_writer(&self, writer: Weak<dyn JobWriter>) {
         self.appender.job_writer.get_or_init(|| writer);

@@ -123,6 +123,7 @@ fn new_appender(recovered: &Recovered, services: LogServices) -> Result<Appender
     let parts = CommitLogParts {
         queue: Arc::clone(log),
         allocate: services.allocate,
+        block_index: services.block_index,
         fence: Arc::clone(fence),
         clock: Arc::clone(clock),
         metrics: Arc::clone(metrics),

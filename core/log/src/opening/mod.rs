@@ -48,7 +48,9 @@ use crate::commit_log::presence::{
 };
 use crate::commit_log::recover::{self, KnownPart, Plan, RecoveryReport};
 use crate::commit_log::used_range;
-use crate::commit_log::{TopicTable, check_locations, open_read_only, paths_of};
+use crate::commit_log::{
+    TopicTable, check_locations, open_read_only, paths_of, remove_block_index,
+};
 use crate::files::clock::{ClockSteps, KeepClock};
 use crate::files::lock::{ABORT_FILE, AbortMarker, LockDeadline, LockMark, StoreLock, is_locked};
 use crate::files::mapped::list_parts;
@@ -274,6 +276,7 @@ fn recover<D: DerivedFiles>(
         directories,
         ..LogLocations::default()
     })?;
+    forget_index_of_rocketmq(&**disk, path)?;
     lock_mark.set()?;
     lost.add_to(&mut plan.report);
     let keeper: Arc<dyn KeepClock> = Arc::clone(&checkpoint) as _;
@@ -303,6 +306,17 @@ fn recover<D: DerivedFiles>(
     warn_of_limit(path, options, size);
     let services = recovered.start_services(buffers)?;
     Ok(Opening { recovered, services, abort, derived, reporter })
+}
+
+/// Removes the block index if RocketMQ has had the store, which the lock's mark shows until it is
+/// set again.
+fn forget_index_of_rocketmq(disk: &dyn Disk, path: &Path) -> Result<()> {
+    if !LockMark::is_set(disk, path)?
+        && let Err(error) = remove_block_index(disk, path)
+    {
+        tracing::warn!(%error, "the block index stays, although RocketMQ has had the store");
+    }
+    Ok(())
 }
 
 fn space_settings(options: &StoreOptions) -> SpaceSettings {

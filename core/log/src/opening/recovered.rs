@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use crate::checkpoint::CheckpointFile;
-use crate::commit_log::TopicTable;
 use crate::commit_log::last_shutdown::LastShutdown;
 use crate::commit_log::recover::Plan;
+use crate::commit_log::{BlockIndexWriter, TopicTable};
 use crate::files::allocate::{AllocateMappedFileService, AllocateSettings};
 use crate::files::clock::{Clock, ClockSteps, LEAST_WARNING_MS, SystemClock};
 use crate::files::lock::{AbortMarker, LockMark};
@@ -84,18 +84,27 @@ pub struct Recovered {
 impl Recovered {
     pub(super) fn start_services(&self, buffers: Buffers) -> Result<LogServices> {
         let Self { options, log, fence, metrics, .. } = self;
-        let allocate = self.start_allocation(buffers)?;
+        let block_index = BlockIndexWriter::new(log, &self.space);
+        if options.is_of_backup {
+            // A backup has only files that it has synced.
+            block_index.close();
+        }
+        let allocate = self.start_allocation(buffers, &block_index)?;
         let acknowledged = Acknowledged {
             log: Arc::clone(log),
             waits_for_sync: options.flush_mode == FlushMode::Sync,
             copies: Arc::new(ReplicaAcks::new(options.needed_slaves(options.role))),
         };
         let flush = FlushServices::start(&acknowledged, fence, metrics, options)?;
-        Ok(LogServices { allocate, acknowledged, flush })
+        Ok(LogServices { allocate, block_index, acknowledged, flush })
     }
 
     /// Starts the service that creates log files.
-    fn start_allocation(&self, buffers: Buffers) -> Result<AllocateMappedFileService> {
+    fn start_allocation(
+        &self,
+        buffers: Buffers,
+        block_index: &Arc<BlockIndexWriter>,
+    ) -> Result<AllocateMappedFileService> {
         let Self { options, log, fence, paths, .. } = self;
         let has_large_folios =
             HAS_LARGE_FOLIOS && !paths.writable().iter().all(|it| log.disk().is_in_memory(it));
@@ -114,6 +123,7 @@ impl Recovered {
             paths: paths.clone(),
             write_limit: Arc::clone(&self.checkpoint) as _,
             starter: Arc::clone(&self.starter),
+            spare_work: Arc::clone(block_index) as _,
             space: Arc::clone(&self.space),
             reserve_ahead_bytes: options.reserve_ahead_bytes,
             grows_from: options.has_growing_reserve().then(|| log.published()),
@@ -156,6 +166,7 @@ impl Recovered {
 /// The services that create log files and sync them.
 pub struct LogServices {
     pub(crate) allocate: AllocateMappedFileService,
+    pub(crate) block_index: Arc<BlockIndexWriter>,
     pub(crate) acknowledged: Acknowledged,
     pub(crate) flush: FlushServices,
 }

@@ -6,7 +6,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use crate::commit_log::{ScanContext, open_reverse};
+use crate::commit_log::open_reverse;
 use crate::files::codec::record::CrcCheck;
 use crate::files::lock::LockMark;
 use crate::files::mapped::MappedFileQueue;
@@ -14,7 +14,6 @@ use crate::files::mapped::MappedFileQueue;
 #[derive(Debug)]
 pub(super) struct EndByTime {
     pub(super) files: Arc<MappedFileQueue>,
-    pub(super) scans: Arc<ScanContext>,
     /// The latest store time that the scan wants, in milliseconds since the Unix epoch.
     pub(super) until_ms: i64,
     /// The path of the store, if another process writes it.
@@ -24,7 +23,7 @@ pub(super) struct EndByTime {
 impl EndByTime {
     /// Whether each message that is appended at a border or later will be too late.
     pub(super) fn is_reached(&self, border: u64) -> bool {
-        let last = open_reverse(&self.files, &self.scans, 0..border, CrcCheck::Verify).next();
+        let last = open_reverse(&self.files, 0..border, CrcCheck::Verify).next();
         let is_of_cairnlog = |path: &PathBuf| LockMark::is_set(self.files.disk(), path);
         matches!(last, Some(Ok(last)) if last.store_timestamp_ms() > self.until_ms)
             && self.followed_store.as_ref().is_none_or(|it| is_of_cairnlog(it).unwrap_or(false))

@@ -153,9 +153,6 @@ impl ReadableLog {
     /// Like [`Self::scan`], with options: for one topic or key, between offsets or times,
     /// backwards, only durable messages, or past damage.
     ///
-    /// The first reverse scan in a log file walks through that file, up to where the scan begins.
-    /// Later ones of this store or reader need not.
-    ///
     /// # Errors
     ///
     /// - [`Status::OffsetOutOfRange`]: the scan would begin after the end of the log, or forwards
@@ -190,7 +187,7 @@ impl ReadableLog {
         let end = if durable { Some(self.durable_end()) } else { self.readable_end() };
         let mut scan = if reverse {
             let range = reverse_range(files, options, end.as_deref())?;
-            commit_log::open_reverse(files, &self.scans, range, crc)
+            commit_log::open_reverse(files, range, crc)
         } else {
             let from = from_offset.unwrap_or_default();
             let start = self.start_of_scan(from);
@@ -227,8 +224,7 @@ impl ReadableLog {
             WrittenBy::ThisProcess(_) => None,
             WrittenBy::OtherProcess(follower) => Some(follower.store_path.clone()),
         };
-        let (files, scans) = (Arc::clone(&self.files), Arc::clone(&self.scans));
-        let end = EndByTime { files, scans, until_ms, followed_store };
+        let end = EndByTime { files: Arc::clone(&self.files), until_ms, followed_store };
         scan.ending_if(move |border| end.is_reached(border))
     }
 

@@ -111,6 +111,7 @@ impl Remover {
         }
         self.record_beginning(oldest.end())?;
         log.remove_first()?;
+        self.appender.commit_log.block_index().forget(oldest);
         let path = oldest.path().display();
         tracing::info!(%path, "a commit log file was removed");
         Ok(())

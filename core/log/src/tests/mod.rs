@@ -3,6 +3,7 @@
 //! The comment above a test can begin with a defect of RocketMQ's Java implementation (F1 to F16),
 //! and then describes it.
 
+mod block_index;
 mod disk_full;
 mod failed_sync;
 mod fast_path;

@@ -11,6 +11,8 @@ pub const TIMER_WHEEL_FILE: &str = "timerwheel";
 pub const TIMER_LOG_DIRECTORY: &str = "timerlog";
 /// The directory of the job table. It is cairnlog's own.
 pub const JOB_TABLE_DIRECTORY: &str = "jobtable";
+/// The directory of the block index. It is cairnlog's own.
+pub const BLOCK_INDEX_DIRECTORY: &str = "blockindex";
 /// The file whose space a job queue frees on a disk that is completely full.
 pub(crate) const BALLAST_FILE: &str = "retention.ballast";
 /// The topic of half messages. They wait here until their transaction is committed.

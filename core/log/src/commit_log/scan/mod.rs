@@ -5,7 +5,6 @@
 //! The position of a scan is a *border*: an offset at which a record begins or ends, or a file.
 
 mod batches;
-mod borders;
 mod jumps;
 mod locator;
 mod reverse;
@@ -18,7 +17,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 pub use self::batches::{Filled, FirstMessage, Sink};
-use self::borders::Borders;
 use self::jumps::Jumps;
 pub use self::locator::{Direction, Locator};
 use self::reverse::Reverse;
@@ -38,7 +36,6 @@ use crate::types::status::Status;
 /// What all scans of an open store or reader share.
 #[derive(Debug, Default)]
 pub(crate) struct ScanContext {
-    borders: Borders,
     /// The size of all ranges that scans have skipped.
     pub(crate) skipped_bytes: AtomicU64,
 }
@@ -210,6 +207,10 @@ impl Scan {
     pub fn following(mut self, follower: Option<Arc<dyn FollowLog>>) -> Self {
         self.follower = follower;
         self
+    }
+
+    pub(crate) fn log(&self) -> &Arc<MappedFileQueue> {
+        &self.queue
     }
 
     /// Makes the scan leave out the records for which this returns false.

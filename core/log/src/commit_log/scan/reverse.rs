@@ -1,10 +1,11 @@
-//! Reads the log backwards, in *stretches*. A stretch reaches from a [known border](super::borders)
+//! Reads the log backwards, in *stretches*. A stretch reaches from a [known border](BlockIndex)
 //! to the position of the scan. It is read forwards, and its records are returned in reverse.
 
 use std::ops::Range;
 use std::sync::Arc;
 
-use super::{Scan, ScanContext, was_closed, was_removed};
+use super::{Scan, was_closed, was_removed};
+use crate::commit_log::block_index::BlockIndex;
 use crate::commit_log::damage::{Part, damage_of, part_at};
 use crate::commit_log::presence::check_none_lost;
 use crate::files::codec::record::{CrcCheck, RecordLayout};
@@ -16,7 +17,6 @@ use crate::types::status::Status;
 /// The state of a reverse scan.
 #[derive(Debug)]
 pub(super) struct Reverse {
-    context: Arc<ScanContext>,
     /// The file of the stretch.
     pin: Option<Pin>,
     /// The parts of the stretch that are before the scan's position, with their physical offsets.
@@ -34,12 +34,10 @@ const MAX_LOCATED_STRETCH_BYTES: u64 = 64 << 10;
 /// after `until`. For 0, these are all that the log still has.
 pub(crate) fn open_reverse(
     queue: &Arc<MappedFileQueue>,
-    context: &Arc<ScanContext>,
     Range { start: until, end: from }: Range<u64>,
     crc: CrcCheck,
 ) -> Scan {
     let reverse = Some(Box::new(Reverse {
-        context: Arc::clone(context),
         pin: None,
         parts: Vec::new(),
         allowed_from: from,
@@ -170,7 +168,7 @@ impl Reverse {
         let mut at = if self.is_border && is_near {
             located
         } else {
-            self.context.borders.before(queue, pin, end)?
+            BlockIndex::of(queue).near_border_before(pin, end)?
         };
         queue.passed_backwards(at..end);
         while at < end {

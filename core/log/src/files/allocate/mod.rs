@@ -1,7 +1,8 @@
 //! `AllocateMappedFileService`: creates the next log file, reserves disk space and takes page
 //! faults ahead of the append position. While the service keeps up, no append waits for any of
 //! these. Twice a second, it also checks that the current file still exists and that the disk has
-//! room for the reserve, and runs the [`Starter`]. An idle store does that once a second.
+//! room for the reserve, and runs the [`Starter`]. An idle store does that once a second. In its
+//! spare time, it does the [`SpareWork`].
 
 mod burst;
 mod reserve;
@@ -69,11 +70,19 @@ pub trait WriteLimit: std::fmt::Debug + Send + Sync {
     fn remove(&self) -> Result<()>;
 }
 
+/// Work for which no append waits. It is done in short steps.
+pub(crate) trait SpareWork: std::fmt::Debug + Send + Sync {
+    /// Takes a step, each time that the service wakes. `is_check` says that it has just made its
+    /// checks. Returns whether another step is due at once.
+    fn step(&self, is_check: bool) -> bool;
+}
+
 #[derive(Debug)]
 pub struct AllocateSettings {
     pub paths: QueuePaths,
     pub write_limit: Arc<dyn WriteLimit>,
     pub starter: Arc<Starter>,
+    pub(crate) spare_work: Arc<dyn SpareWork>,
     pub space: Arc<SpaceAccount>,
     pub reserve_ahead_bytes: u64,
     /// The end of the log at the opening, if the reserve grows with what is appended after it.
@@ -352,6 +361,7 @@ impl Allocator {
         let mut check = Check { at: Instant::now(), idle_end: None };
         let mut log_end = self.queue.published();
         let mut progress = Progress::begin_at(log_end);
+        let mut has_spare_work = false;
         loop {
             self.queue.wake_sleepers();
             // The first append ends the idle time.
@@ -359,7 +369,7 @@ impl Allocator {
             let check_at = check.due_at(self.queue.published());
             let limit = self.state.lock().unlock_later.front().map_or(check_at, |(due, _)| *due);
             let limit = limit.min(check_at).saturating_duration_since(Instant::now());
-            let wake = signal.wait(Some(limit));
+            let wake = signal.wait(Some(if has_spare_work { Duration::ZERO } else { limit }));
             if wake == Wake::Stopped {
                 break;
             }
@@ -367,7 +377,8 @@ impl Allocator {
             let position = self.queue.published();
             self.unlock_finished(now);
             check.idle_end.take_if(|end| *end != position);
-            if now >= check.due_at(position) {
+            let is_check = now >= check.due_at(position);
+            if is_check {
                 self.check_name();
                 self.give_back();
                 self.settings.space.show_reserves();
@@ -376,30 +387,35 @@ impl Allocator {
                 let is_idle = !has_grown && !has_waiting_work;
                 check = Check { at: now, idle_end: is_idle.then_some(position) };
             }
-            if wake == Wake::TimedOut {
-                continue;
+            if wake == Wake::Notified {
+                self.work_and_tell();
+                progress.move_to(position, &self.queue);
+                self.wake_past(position, progress.due_at());
             }
-            let waits = self.state.lock().waits;
-            match self.work() {
-                // An append may have passed the new mark during the work, before the mark was set.
-                Ok(()) => self.appended_to(self.queue.published()),
-                Err(error) => {
-                    tracing::warn!(%error, "no space can be reserved for new messages");
-                    let mut state = self.state.lock();
-                    // Who began to wait during the work gets an attempt of its own: the cause may
-                    // be gone by now.
-                    if state.waits == waits {
-                        state.failure = Some(error);
-                    }
-                }
-            }
-            self.changed.notify_all();
-            self.settings.space.show_reserves();
-            progress.move_to(position, &self.queue);
-            self.wake_past(position, progress.due_at());
+            has_spare_work = self.settings.spare_work.step(is_check);
         }
         self.check_name();
         self.unlock_finished(Instant::now() + UNLOCK_DELAY);
+    }
+
+    /// Does the work for appends, and tells those that wait.
+    fn work_and_tell(&self) {
+        let waits = self.state.lock().waits;
+        match self.work() {
+            // An append may have passed the new mark during the work, before the mark was set.
+            Ok(()) => self.appended_to(self.queue.published()),
+            Err(error) => {
+                tracing::warn!(%error, "no space can be reserved for new messages");
+                let mut state = self.state.lock();
+                // Who began to wait during the work gets an attempt of its own: the cause may be
+                // gone by now.
+                if state.waits == waits {
+                    state.failure = Some(error);
+                }
+            }
+        }
+        self.changed.notify_all();
+        self.settings.space.show_reserves();
     }
 
     /// Fences the store if the current file is gone, because everything appended to it would be

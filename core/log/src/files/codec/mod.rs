@@ -22,6 +22,7 @@ mod queue_kind;
 pub mod record;
 mod record_view;
 pub mod reserved;
+mod tagging;
 
 pub use content::content_of;
 pub use properties::PropertyIter;
@@ -30,6 +31,7 @@ pub use queue_kind::QueueKind;
 pub(crate) use queue_kind::UNIT_BYTES;
 pub use queue_kind::{MAX_BATCH_MESSAGES, MAX_INDEX};
 pub use record_view::{CopiedRecord, RecordView};
+pub use tagging::Tagging;
 
 /// Receives encoded bytes in order. The log's writer is a sink, and so is `Vec`.
 pub trait Sink {

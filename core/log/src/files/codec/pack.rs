@@ -11,7 +11,7 @@ use super::compression::MAX_CONTENT_BYTES;
 use super::content::{content, content_in};
 use super::origin::Origin;
 use super::properties::{
-    MAX_PROPERTIES_BYTES, NAME_VALUE_SEPARATOR, PROPERTY_INNER_BASE, PROPERTY_INNER_NUM,
+    MAX_PROPERTIES_BYTES, NAME_VALUE_SEPARATOR, PACK_MARK, PROPERTY_INNER_BASE, PROPERTY_INNER_NUM,
     PROPERTY_PACK, PROPERTY_SEPARATOR, PropertyIter,
 };
 use super::record::{RecordLayout, at, masked_crc, sys_flag};
@@ -20,8 +20,6 @@ use crate::runtime::error::{Error, Result};
 use crate::types::message::{Compression, EncodedBatch, Message};
 use crate::types::status::Status;
 
-/// The value of the mark.
-const MARK: &str = "1";
 /// The limit for all records of one pack. Each repeats the properties of the pack, so a small
 /// content could otherwise fill the memory.
 const MAX_UNPACKED_BYTES: usize = MAX_CONTENT_BYTES + MAX_CONTENT_BYTES / 2;
@@ -43,7 +41,7 @@ impl EncodedBatch<'_> {
         append: impl FnOnce(&Message<'_>) -> Result<T>,
     ) -> Result<T> {
         let others = self.shared.properties.iter().filter(|(name, _)| *name != PROPERTY_PACK);
-        let properties: Vec<_> = others.copied().chain([(PROPERTY_PACK, MARK)]).collect();
+        let properties: Vec<_> = others.copied().chain([(PROPERTY_PACK, PACK_MARK)]).collect();
         let items = self.items_as_body()?;
         let pack = Message { body: &items, properties: &properties, ..self.shared };
         // The append would take these items for an ordinary body.
@@ -56,7 +54,7 @@ impl EncodedBatch<'_> {
 
 #[inline]
 pub(crate) fn has_pack_mark(message: &Message<'_>) -> bool {
-    message.properties.contains(&(PROPERTY_PACK, MARK))
+    message.properties.contains(&(PROPERTY_PACK, PACK_MARK))
 }
 
 /// The hash of the key that chooses the queue of a message: its first one. A pack without keys
@@ -82,7 +80,7 @@ pub(crate) fn has_inherited_mark(message: &Message<'_>) -> bool {
 /// Refuses a message of a batch that has the mark, because nothing checks that it is a pack.
 pub(crate) fn check_unmarked(shared: &Message<'_>, item: &BatchItem<'_>) -> Result<()> {
     let own = PropertyIter::new(item.properties).find(PROPERTY_PACK);
-    if has_pack_mark(shared) || own == Some(MARK.as_bytes()) {
+    if has_pack_mark(shared) || own == Some(PACK_MARK.as_bytes()) {
         let what = format!("a message of a batch cannot have the property {PROPERTY_PACK}");
         return Err(Error::new(Status::BatchIllegal, what));
     }
@@ -126,12 +124,7 @@ pub(crate) struct Unpacked {
 /// Whether [`unpack`] changes anything.
 #[inline]
 pub(crate) fn is_packed(record: &RecordView<'_>) -> bool {
-    record.sys_flag() & sys_flag::COMPRESSED != 0 || has_items(record)
-}
-
-fn has_items(record: &RecordView<'_>) -> bool {
-    record.sys_flag() & sys_flag::INNER_BATCH != 0
-        || record.properties().find(PROPERTY_PACK) == Some(MARK.as_bytes())
+    record.sys_flag() & sys_flag::COMPRESSED != 0 || record.tagging().has_items()
 }
 
 /// Unpacks a record. It leaves out the unwanted messages at both ends, so that the last wanted one
@@ -153,7 +146,7 @@ pub(crate) fn unpack(
             .at_offset(offset)
     };
     let mut items = Vec::new();
-    if has_items(stored) {
+    if stored.tagging().has_items() {
         for item in BatchItems::new(content) {
             items.push(item.map_err(|error| damaged(&error))?);
         }

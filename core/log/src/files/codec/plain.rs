@@ -5,7 +5,7 @@
 
 use super::properties::{RECORD_CRC_BYTES, fill_record_crc_property};
 use super::record::{CRC_BITS, HEAD_BYTES, Head, LogRecord, MAGIC_V1, Stamp, fill_head};
-use super::{QueueKind, Sink};
+use super::{QueueKind, Sink, Tagging};
 use crate::sys::crc;
 use crate::types::offset::host::IPV4_HOST_BYTES;
 
@@ -79,6 +79,11 @@ impl LogRecord for PlainRecord<'_> {
 
     fn queue_kind(&self) -> QueueKind {
         QueueKind::Simple
+    }
+
+    #[inline(always)]
+    fn tagging(&self) -> Tagging<'_> {
+        Tagging::default()
     }
 
     #[inline(always)]

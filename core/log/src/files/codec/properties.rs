@@ -113,6 +113,8 @@ pub const PROPERTY_RETRY_TOPIC: &str = "RETRY_TOPIC";
 pub const PROPERTY_ORIGIN_MESSAGE_ID: &str = "ORIGIN_MESSAGE_ID";
 /// The property that marks a pack, with the value 1. Its content is the items of a batch.
 pub const PROPERTY_PACK: &str = "CAIRN_PACK";
+/// That value.
+pub(super) const PACK_MARK: &str = "1";
 /// The property of a copy that retention has appended to the same queue, with the time at which
 /// the message was first stored, in milliseconds since 1970.
 pub const PROPERTY_STORED: &str = "CAIRN_STORED_MS";

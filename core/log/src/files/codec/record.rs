@@ -7,6 +7,7 @@ use super::properties::{
     appended_record_crc, damaged_record_crc, ends_with_users_pair, fill_record_crc_property,
     zeroed_record_crc,
 };
+use super::tagging::Tagging;
 use super::{Sink, read_i16, read_i32, read_i64};
 use crate::files::codec::QueueKind;
 use crate::runtime::error::{Error, Result};
@@ -92,6 +93,7 @@ pub trait LogRecord {
     /// "rollback" do not.
     fn takes_queue_offset(&self) -> bool;
     fn queue_kind(&self) -> QueueKind;
+    fn tagging(&self) -> Tagging<'_>;
     /// Writes the record: `size_bytes` bytes, in order.
     fn encode(&self, stamp: Stamp, sink: &mut impl Sink);
 }
@@ -348,6 +350,11 @@ impl LogRecord for NewRecord<'_> {
 
     fn queue_kind(&self) -> QueueKind {
         queue_kind(self.fields.sys_flag)
+    }
+
+    #[inline(always)]
+    fn tagging(&self) -> Tagging<'_> {
+        Tagging::of_new(&self.fields.properties, self.queue_kind() == QueueKind::Batch)
     }
 
     #[inline(always)]

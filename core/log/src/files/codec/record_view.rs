@@ -14,6 +14,7 @@ use super::record::{
     CrcCheck, Parsed, RecordLayout, at, batch_mark, has_only_damaged_body, host_bytes, parse,
     queue_kind, sys_flag,
 };
+use super::tagging::Tagging;
 use super::{read_i32, read_i64};
 use crate::files::codec::QueueKind;
 use crate::runtime::error::Result;
@@ -329,6 +330,11 @@ impl<'a> RecordView<'a> {
     #[must_use]
     pub fn tag(&self) -> Option<Cow<'a, str>> {
         self.property(PROPERTY_TAGS)
+    }
+
+    #[inline]
+    pub(crate) fn tagging(&self) -> Tagging<'a> {
+        Tagging::of_encoded(self.own_properties_raw(), self.queue_kind() == QueueKind::Batch)
     }
 
     /// The keys.

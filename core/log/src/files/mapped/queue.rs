@@ -12,6 +12,7 @@ use super::removed_ends::RemovedEnds;
 use super::staging::StagingBuffer;
 use super::write_policy::WritePolicy;
 use crate::collections::Sort;
+use crate::files::blocks;
 use crate::files::mapped::{MAX_SEGMENT_SIZE_BYTES, MIN_SEGMENT_SIZE_BYTES};
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::runtime::service::Signal;
@@ -225,6 +226,8 @@ pub struct MappedFileQueue {
     removed_ends: Mutex<RemovedEnds>,
     /// The store whose checkpoint tells lost files from removed ones.
     pub(crate) store_path: Option<PathBuf>,
+    /// What this process has read of the block index.
+    pub(crate) blocks: blocks::Cache,
     /// The numbers of the chunks that were [passed](super::passed) last, the oldest one first.
     pub(super) passed_chunks: Mutex<VecDeque<u64>>,
     /// The same for those that scans have left by a jump, each with the number of such visits.
@@ -250,6 +253,7 @@ impl MappedFileQueue {
             syncs: AtomicU64::new(0),
             removed_ends: Mutex::default(),
             store_path: None,
+            blocks: blocks::Cache::default(),
             passed_chunks: Mutex::default(),
             visited_chunks: Mutex::default(),
             keeps_pages_mapped: AtomicBool::new(false),

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::{AMPLE_BYTES, PARTS_OF_DISK, SpaceAccount};
+use super::{AMPLE_BYTES, PARTS_OF_DISK, SpaceAccount, device_of};
 use crate::sys::disk::DiskUsage;
 
 /// What appends and retention tell each other.
@@ -39,6 +39,12 @@ impl SpaceAccount {
         self.log_disks().map(is_short).min() == Some(true)
             || self.queue_disks().any(is_short)
             || coming_bytes == 0 && (was_full || is_tight())
+    }
+
+    /// Whether the disk of the store has room for files that only save time.
+    pub(crate) fn has_spare_room(&self) -> bool {
+        let usage = self.usage(&self.store_path, device_of(self.log.disk(), &self.store_path));
+        !usage.is_ok_and(|usage| is_nearly_full(usage, self.thresholds.refusal))
     }
 
     /// Says whether an append at the limit of the log should wait for retention.

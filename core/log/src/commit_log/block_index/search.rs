@@ -1,0 +1,133 @@
+//! Finds the blocks that can have a wanted record.
+
+use std::ops::{Range, RangeInclusive};
+use std::sync::Arc;
+
+use super::{BlockIndex, index_in, offsets};
+use crate::commit_log::Locator;
+use crate::files::blocks::{BLOCK_BYTES, Key, Node, Summary};
+use crate::files::mapped::{MappedFile, MappedFileQueue};
+
+/// What a wanted record has.
+#[derive(Debug, Clone)]
+pub(crate) struct Query {
+    pub(crate) topic: Option<Key>,
+    /// It has one of these. `None` if it needs no tag.
+    pub(crate) tags: Option<Vec<Key>>,
+    pub(crate) store_times: RangeInclusive<i64>,
+}
+
+impl Query {
+    pub(crate) fn is_everything(&self) -> bool {
+        self.topic.is_none() && self.tags.is_none() && self.store_times == (i64::MIN..=i64::MAX)
+    }
+
+    fn may_be_in(&self, Summary { oldest_ms, newest_ms, filter }: &Summary) -> bool {
+        let has_one = |tags: &Vec<Key>| tags.iter().any(|tag| filter.has_tag(self.topic, *tag));
+        self.topic.is_none_or(|topic| filter.has_topic(topic))
+            && newest_ms >= self.store_times.start()
+            && oldest_ms <= self.store_times.end()
+            && self.tags.as_ref().is_none_or(has_one)
+    }
+}
+
+/// Lets a scan jump over blocks.
+#[derive(Debug)]
+pub(crate) struct BlockLocator {
+    pub(crate) log: Arc<MappedFileQueue>,
+    pub(crate) query: Query,
+}
+
+impl Locator for BlockLocator {
+    fn first_in(&mut self, range: Range<u64>) -> Range<u64> {
+        BlockIndex::of(&self.log).first_in(&self.query, range)
+    }
+
+    fn last_in(&mut self, range: Range<u64>) -> Range<u64> {
+        BlockIndex::of(&self.log).last_in(&self.query, range)
+    }
+}
+
+impl BlockIndex<'_> {
+    /// Like [`Locator::first_in`]. It looks only at one file.
+    fn first_in(self, query: &Query, range: Range<u64>) -> Range<u64> {
+        let Some(file) = self.file_worth_a_look(&range, range.start) else { return range };
+        let range = range.start..range.end.min(file.end());
+        let outline = self.outline(&file, range.clone());
+        let search = Search::new(self, &file, query, &range);
+        let found = outline.nodes().into_iter().find_map(|node| search.first_below(node));
+        within(offsets(&file, found.unwrap_or(outline.anchor().end..u32::MAX)), &range)
+    }
+
+    /// Like [`Locator::last_in`]. It looks only at one file.
+    fn last_in(self, query: &Query, range: Range<u64>) -> Range<u64> {
+        let last = range.end.saturating_sub(1);
+        let Some(file) = self.file_worth_a_look(&range, last) else { return range };
+        let range = range.start.max(file.start())..range.end;
+        let outline = self.outline(&file, range.clone());
+        let search = Search::new(self, &file, query, &range);
+        let known_end = outline.anchor().end;
+        let unknown = (known_end < search.range.end).then_some(known_end..u32::MAX);
+        let known = || outline.nodes().into_iter().rev().find_map(|node| search.last_below(node));
+        within(offsets(&file, unknown.or_else(known).unwrap_or(0..0)), &range)
+    }
+
+    /// The file of an offset, unless the range is so short that a walk costs less, as for a tail.
+    fn file_worth_a_look(self, range: &Range<u64>, offset: u64) -> Option<Arc<MappedFile>> {
+        (range.end > range.start + BLOCK_BYTES).then(|| self.log.find(offset))?
+    }
+}
+
+/// The part of a range that is in `limits`. If there is none, it is empty and at the nearer limit.
+fn within(range: Range<u64>, limits: &Range<u64>) -> Range<u64> {
+    range.start.clamp(limits.start, limits.end)..range.end.clamp(limits.start, limits.end)
+}
+
+/// A search in the tree of one file. Its positions are indexes in that file.
+struct Search<'s> {
+    index: BlockIndex<'s>,
+    file: &'s MappedFile,
+    query: &'s Query,
+    range: Range<u32>,
+}
+
+impl<'s> Search<'s> {
+    fn new(
+        index: BlockIndex<'s>,
+        file: &'s MappedFile,
+        query: &'s Query,
+        range: &Range<u64>,
+    ) -> Self {
+        Self { index, file, query, range: index_in(file, range.start)..index_in(file, range.end) }
+    }
+
+    fn may_be_in(&self, node: &Node, at: usize) -> bool {
+        self.query.may_be_in(&node.entries[at].summary)
+    }
+
+    /// The first wanted blocks below a node that follow one another.
+    fn first_below(&self, node: &Node) -> Option<Range<u32>> {
+        let entries = node.overlapping(&self.range);
+        entries.clone().filter(|at| self.may_be_in(node, *at)).find_map(|at| {
+            if let Some(child) = self.index.child(self.file, node, at) {
+                return self.first_below(&child);
+            }
+            let is_more = |next: &usize| node.is_leaf() && self.may_be_in(node, *next);
+            let last = (at + 1..entries.end).take_while(is_more).last().unwrap_or(at);
+            Some(node.anchor_before(at).end..node.entries[last].anchor.end)
+        })
+    }
+
+    /// The last ones.
+    fn last_below(&self, node: &Node) -> Option<Range<u32>> {
+        let entries = node.overlapping(&self.range);
+        entries.clone().rev().filter(|at| self.may_be_in(node, *at)).find_map(|at| {
+            if let Some(child) = self.index.child(self.file, node, at) {
+                return self.last_below(&child);
+            }
+            let is_more = |next: &usize| node.is_leaf() && self.may_be_in(node, *next);
+            let first = (entries.start..at).rev().take_while(is_more).last().unwrap_or(at);
+            Some(node.anchor_before(first).end..node.entries[at].anchor.end)
+        })
+    }
+}
