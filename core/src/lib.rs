@@ -126,6 +126,7 @@ pub use cairnlog_log::{
 pub use cairnlog_log::{BorrowedMessage, Filled, FirstMessage, Sink};
 
 pub use backup::{BackupReport, backup, backup_with_progress};
+pub use cairnlog_log::internals::{Entries, LogEntry};
 #[doc(hidden)]
 pub use cairnlog_log::{BatchEncoder, Input, note_place};
 pub use cairnlog_log::{encode_batch, encode_batch_item};
@@ -170,7 +171,7 @@ pub use job_types::jobs::{
 #[doc(hidden)]
 pub use job_types::jobs::{JobChange, JobQuery};
 pub use job_types::metrics::OutboxMetrics;
-pub use log_reader::{Entries, LogEntry, LogFile, LogReader};
+pub use log_reader::{LogFile, LogReader};
 #[doc(hidden)]
 pub use opening::Condition;
 pub use options::{

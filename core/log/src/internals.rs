@@ -22,7 +22,7 @@ pub use crate::checkpoint::{
     Beginning, Checkpoint, CheckpointFile, Notes, QueueSummary, UNTRUSTED_CACHE, check_format,
     read as read_checkpoint, read_if_possible as read_checkpoint_if_possible,
 };
-pub use crate::commit_log::durable::{check_has_next_file, raise_durable_offset};
+pub use crate::commit_log::durable::raise_durable_offset;
 pub use crate::commit_log::next_offsets::{SavedOffsets, TOPIC_QUEUE_TABLE_FILE};
 
 // Checks messages, and builds their records.
@@ -51,21 +51,18 @@ pub use crate::removal::{QueueEnd, read_queue_ends};
 
 // Reads records.
 pub use crate::commit_log::{
-    LogItem, Walk, find_at, open_tail, read_at, record_before, warn_of_missed,
+    Entries, LogEntry, LogItem, Records, StoredLog, border_before, find_at, layout_at, open_tail,
+    read_at, warn_of_missed,
 };
 
 // Lets a scan jump over what it does not want.
 pub use crate::commit_log::{BlockIndex, Direction, Locator};
 pub use crate::filter::Selection;
 
-// Tells damage from the end of the log, and names it.
-pub use crate::commit_log::last_shutdown::ends_in_zero;
+// Finds out what damage has taken.
 pub use crate::commit_log::old_damage::with_damaged_bodies;
 pub use crate::commit_log::presence::check_none_lost;
-pub use crate::commit_log::recover::{copy_lacks_end, durable_is_missing};
-pub use crate::commit_log::{
-    check_pages, check_undamaged_at, damage_at, defect_at, end_of_frame, find_record, used_range,
-};
+pub use crate::commit_log::recover::durable_is_missing;
 
 // Follows a log that grows.
 pub use crate::commit_log::FollowLog;

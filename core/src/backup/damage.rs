@@ -7,14 +7,13 @@
 use std::ops::Range;
 use std::path::Path;
 
-use cairnlog_log::internals::{LogItem, Walk, with_damaged_bodies};
+use cairnlog_log::internals::{LogItem, Records, with_damaged_bodies};
 
 use super::copy::LOG_DIRECTORY;
 use crate::files::codec::record::{CrcCheck, encode_blank};
 use crate::files::mapped::MappedFileQueue;
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::sys::disk::{Access, Disk, OsDisk};
-use crate::types::status::Status;
 
 /// The damaged places of a log.
 #[derive(Debug, Default)]
@@ -36,20 +35,14 @@ impl Damage {
 
     /// Checks all records in a range of the log, and adds what is damaged.
     pub(super) fn find(&mut self, log: &MappedFileQueue, range: Range<u64>) -> Result<()> {
-        let mut walk = Walk::new(log, range.start, CrcCheck::Verify);
-        loop {
-            match walk.next_before(range.end) {
-                Ok(Some(_)) => {}
-                Ok(None) => return Ok(()),
-                Err(error) if error.status() == Status::Corruption => {
-                    self.first.get_or_insert(error);
-                    let start = walk.position();
-                    walk.skip_damage(range.end);
-                    self.places.push(start..walk.position());
-                }
-                Err(error) => return Err(error),
+        let mut records = Records::new(log, range, CrcCheck::Verify);
+        while let Some(item) = records.visit(|_| ())? {
+            if let LogItem::Damaged { range, error } = item {
+                self.first.get_or_insert(error);
+                self.places.push(range);
             }
         }
+        Ok(())
     }
 
     /// Whether a physical offset is in a damaged place.
@@ -81,17 +74,15 @@ pub(super) fn restore_intact(
     let write = |bytes: &[u8], at: u64| {
         target.write_all_at(bytes, at - file.start()).or_fail("cannot write", &path)
     };
-    let mut walk = Walk::new(older, place.start, CrcCheck::Verify);
-    while walk.position() < place.end {
-        let at = walk.position();
-        match walk.step() {
-            LogItem::Record(message) => write(message.bytes(), at)?,
-            LogItem::Blank(_, size) => {
+    for item in Records::new(older, place, CrcCheck::Verify) {
+        match item? {
+            LogItem::Record(message) => write(message.bytes(), message.physical_offset().get())?,
+            LogItem::Blank(at, size) => {
                 let mut blank = Vec::new();
                 encode_blank(size, &mut blank);
                 write(&blank, at)?;
             }
-            LogItem::Free | LogItem::Damaged(_) => walk.skip_damage(place.end),
+            LogItem::Damaged { .. } => {}
         }
     }
     target.sync_all().or_fail("cannot sync", &path)

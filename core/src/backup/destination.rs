@@ -17,8 +17,8 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 
 use cairnlog_log::internals::{
-    Beginning, LogItem, TOPIC_QUEUE_TABLE_FILE, UNTRUSTED_CACHE, Walk, check_format, find_record,
-    has_queues, open_listed, paths_of, read_checkpoint, record_before,
+    Beginning, LogItem, Records, TOPIC_QUEUE_TABLE_FILE, UNTRUSTED_CACHE, border_before,
+    check_format, has_queues, open_listed, paths_of, read_checkpoint,
 };
 
 use super::copy::LOG_DIRECTORY;
@@ -178,10 +178,10 @@ impl Destination {
     /// Fails if the older copy has an intact record after the `end` of the store's log.
     pub(super) fn check_ends_by(&self, end: u64) -> Result<()> {
         let Some(older) = log_of(&self.path)? else { return Ok(()) };
-        match find_record(&older, end.max(older.min_offset())..self.durable_offset()?) {
-            Some(_) => Err(self.has_other_messages()),
-            None => Ok(()),
+        if has_intact_record(&older, end..self.durable_offset()?)? {
+            return Err(self.has_other_messages());
         }
+        Ok(())
     }
 
     /// Gives a new copy what the older one has intact of the damaged places.
@@ -197,15 +197,17 @@ impl Destination {
         let older = if target.is_older_copy { None } else { log_of(&self.path)? };
         let Some((older, new)) = older.zip(log_of(&target.directory)?) else { return Ok(()) };
         let end = self.durable_offset()?;
-        let mut walk = Walk::new(&older, from, CrcCheck::Verify);
-        while let Some(message) = walk.next_good_before(end)? {
-            let there = new.pin(message.physical_offset().get());
+        let mut records = Records::new(&older, from..end, CrcCheck::Verify);
+        while let Some(message) = records.next_intact()? {
+            let start = message.physical_offset().get();
+            new.passed_forwards(start..records.offset());
+            let there = new.pin(start);
             if there.is_some_and(|pin| pin.bytes().starts_with(message.bytes())) {
                 continue;
             }
             let file = message.file();
             self.set_aside(file, message.store_timestamp_ms())?;
-            walk = Walk::new(&older, file.end(), CrcCheck::Verify);
+            records = Records::new(&older, file.end()..end, CrcCheck::Verify);
         }
         Ok(())
     }
@@ -221,8 +223,8 @@ impl Destination {
         let Some(older) = log_of(&self.path)? else { return Ok(kept_from) };
         let is_set_aside = |start| start < kept_from && of_store.may_have_lost(start);
         for file in older.files().iter().filter(|file| is_set_aside(file.start())) {
-            let mut walk = Walk::new(&older, file.start(), CrcCheck::Verify);
-            if let Some(first) = walk.next_good_before(file.end())? {
+            let mut records = Records::new(&older, file.start()..file.end(), CrcCheck::Verify);
+            if let Some(first) = records.next_intact()? {
                 self.set_aside(file, first.store_timestamp_ms())?;
             }
         }
@@ -492,29 +494,44 @@ fn fit(copy: &MappedFileQueue, durable: u64, log: &MappedFileQueue) -> Result<Fi
     if copy.file_size_bytes() != log.file_size_bytes() {
         return Ok(Fit::Other);
     }
-    let Some(mut compared) = last_record(copy, durable, log) else {
+    let Some(last) = last_record(copy, durable, log) else {
         return Ok(Fit::Unknown(copy.min_offset()));
     };
-    let end = compared.end;
-    loop {
-        if compared.start < log.min_offset() {
-            return Ok(Fit::Unknown(end));
-        }
-        if is_same(copy, log, &compared)? {
-            return Ok(Fit::Goes(end));
-        }
-        // Damage in the store says nothing about its log, so an earlier record decides.
-        if find_record(log, compared.clone()).is_some() {
-            return Ok(Fit::Other);
-        }
-        let Some(earlier) = record_before(copy, compared.start) else {
-            // A log that is shorter, or has an intact record there, is another one.
-            let has_only_damage =
-                find_record(log, log.min_offset()..end).is_none() && log.size_stored_at(end) > 0;
-            return Ok(if has_only_damage { Fit::Unknown(end) } else { Fit::Other });
-        };
-        compared = earlier.physical_offset().get()..earlier.end_offset().get();
+    let end = last.end;
+    let compare = |record: Range<u64>| -> Result<Option<Fit>> {
+        log.passed_forwards(record.clone());
+        Ok(if record.start < log.min_offset() {
+            Some(Fit::Unknown(end))
+        } else if is_same(copy, log, &record)? {
+            Some(Fit::Goes(end))
+        } else {
+            has_intact_record(log, record)?.then_some(Fit::Other)
+        })
+    };
+    if let Some(fit) = compare(last.clone())? {
+        return Ok(fit);
     }
+    // Damage in the store says nothing about its log, so the newest record before it decides.
+    for file in copy.files().iter().rev() {
+        let earlier = file.start()..file.end().min(last.start);
+        let mut records = Records::new(copy, earlier, CrcCheck::Verify);
+        let mut newest = None;
+        while let Some(message) = records.next_intact()? {
+            newest = compare(message.physical_offset().get()..records.offset())?.or(newest);
+        }
+        if let Some(fit) = newest {
+            return Ok(fit);
+        }
+    }
+    // A log that is shorter, or has an intact record there, is another one.
+    let has_only_damage =
+        !has_intact_record(log, log.min_offset()..end)? && log.size_stored_at(end) > 0;
+    Ok(if has_only_damage { Fit::Unknown(end) } else { Fit::Other })
+}
+
+/// Whether an intact record begins in a range of a log.
+fn has_intact_record(log: &MappedFileQueue, range: Range<u64>) -> Result<bool> {
+    Ok(Records::new(log, range, CrcCheck::Verify).next_intact()?.is_some())
 }
 
 /// Whether two logs have the same bytes in a range within one file.
@@ -532,22 +549,23 @@ fn is_same(copy: &MappedFileQueue, log: &MappedFileQueue, range: &Range<u64>) ->
 /// The newest record of a copied log. Reads the end of the newest file, which may be missing or
 /// damaged. Passes the damage before `durable` that the `log` of the store has, too.
 fn last_record(copy: &MappedFileQueue, durable: u64, log: &MappedFileQueue) -> Option<Range<u64>> {
-    copy.files().iter().rev().find_map(|file| {
-        let checked_from = durable.min(file.end()).saturating_sub(CHECKED_BYTES).max(file.start());
-        let first = record_before(copy, checked_from).filter(|_| checked_from > file.start());
-        let from = first.map_or(file.start(), |first| first.physical_offset().get());
-        let mut walk = Walk::new(copy, from, CrcCheck::Verify);
+    let is_intact_in_store = |at: u64| has_intact_record(log, at..at + 1).unwrap_or(false);
+    let last_from = |from: u64| {
+        let mut records = Records::new(copy, from..u64::MAX, CrcCheck::Verify).durable_to(durable);
         let mut last = None;
-        loop {
-            let start = walk.position();
-            match walk.step() {
-                LogItem::Record(..) => last = Some(start..walk.position()),
-                LogItem::Blank(..) => {}
-                _ if start >= durable || find_record(log, start..start + 1).is_some() => {
-                    break last;
-                }
-                LogItem::Free | LogItem::Damaged(_) => walk.skip_damage(durable),
+        while let Ok(Some(item)) = records.visit(|record| record.physical_offset().get()) {
+            match item {
+                LogItem::Record(start) => last = Some(start..records.offset()),
+                LogItem::Damaged { range, .. } if is_intact_in_store(range.start) => break,
+                LogItem::Blank(..) | LogItem::Damaged { .. } => {}
             }
         }
+        last
+    };
+    copy.files().iter().rev().find_map(|file| {
+        let checked_from = durable.min(file.end()).saturating_sub(CHECKED_BYTES);
+        let from_near_end = || last_from(border_before(copy, checked_from).ok()?);
+        let found = if checked_from > file.start() { from_near_end() } else { None };
+        found.or_else(|| last_from(file.start()))
     })
 }

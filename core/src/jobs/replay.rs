@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use cairnlog_log::internals::{LogItem, Walk, find_at};
+use cairnlog_log::internals::{LogItem, Records, find_at};
 
 use super::record::JobProperties;
 use super::table::{Summary, Table};
@@ -14,7 +14,6 @@ use crate::indexes::consume_queue::ConsumeQueue;
 use crate::runtime::error::Result;
 use crate::state::{DelayOffsets, Delivered};
 use crate::types::names::group_of_failed;
-use crate::types::status::Status;
 
 /// A broker may have delivered jobs this long before it wrote that in `timercheck`.
 const BROKER_AHEAD_MS: i64 = 10_000;
@@ -35,21 +34,14 @@ impl JobsParts {
             return Ok(());
         }
         let from = range.start.max(table.summary.position).max(log.min_offset());
-        let mut walk = Walk::new(log, from, CrcCheck::Skip);
-        let known_end = self.known_end.min(range.end);
-        while walk.position() < range.end {
-            let at = walk.position();
-            match walk.visit(|record| table.apply(record, delivered)) {
-                LogItem::Record(applied) => applied?,
-                LogItem::Blank(..) => {}
-                LogItem::Damaged(error) if error.status() != Status::Corruption => {
-                    return Err(error);
-                }
-                LogItem::Free | LogItem::Damaged(_) if at >= known_end => break,
-                LogItem::Free | LogItem::Damaged(_) => walk.skip_damage(known_end),
+        let mut records =
+            Records::new(log, from..range.end, CrcCheck::Skip).durable_to(self.known_end);
+        while let Some(item) = records.visit(|record| table.apply(record, delivered))? {
+            if let LogItem::Record(applied) = item {
+                applied?;
             }
         }
-        table.summary.position = table.summary.position.max(walk.position());
+        table.summary.position = table.summary.position.max(records.offset());
         Ok(())
     }
 
@@ -150,16 +142,17 @@ impl JobsParts {
             let range = queue.range();
             units.push(queue.units(range.start.max(*from)..range.end).peekable());
         }
+        let mut last = None;
         loop {
             // An error comes first.
             let heads = units.iter_mut().filter_map(|units| {
                 Some((units.peek()?.as_ref().ok().map(|unit| unit.physical_offset), units))
             });
             let next = heads.min_by_key(|(offset, _)| *offset).and_then(|(_, units)| units.next());
-            match next.transpose()?.map(|unit| unit.physical_offset).filter(|at| *at < end) {
-                Some(at) => find_at(&self.log, at).map_or(Ok(()), |it| visit(&it.record()))?,
-                None => return Ok(()),
-            }
+            let next = next.transpose()?.map(|unit| unit.physical_offset);
+            let Some(at) = next.filter(|at| *at < end) else { return Ok(()) };
+            self.log.passed_forwards(last.replace(at).unwrap_or(at)..at);
+            find_at(&self.log, at).map_or(Ok(()), |it| visit(&it.record()))?;
         }
     }
 

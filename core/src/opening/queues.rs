@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use cairnlog_log::internals::{
-    Checkpoint, FoundLog, LastShutdown, LogItem, Notes, QueueEnd, Recovered, TopicTable, Walk,
+    Checkpoint, FoundLog, LastShutdown, LogItem, Notes, QueueEnd, Records, Recovered, TopicTable,
     WalkStart, read_queue_ends,
 };
 
@@ -140,13 +140,10 @@ impl FoundQueues {
     /// read. It checks no CRC, because these records go only to the index. A read reports a damaged
     /// one.
     pub(crate) fn can_dispatch(&self, log: &MappedFileQueue) -> bool {
-        let mut walk = Walk::new(log, self.dispatch_from, CrcCheck::Skip);
-        while walk.position() < self.walk.position {
-            if matches!(walk.visit(|_| ()), LogItem::Free | LogItem::Damaged(_)) {
-                return false;
-            }
-        }
-        true
+        let unchecked = self.dispatch_from..self.walk.position;
+        let mut records = Records::new(log, unchecked, CrcCheck::Skip).until_damage();
+        while let Ok(Some(_)) = records.visit(|_| ()) {}
+        records.offset() >= self.walk.position
     }
 
     /// Whether a log that ends at `log_end` has all messages that the queues are trusted to have.
@@ -285,16 +282,15 @@ pub(crate) fn trusted_start(
         return Ok(None);
     }
     let last = last_message(queues).filter(|last| *last >= min);
-    let mut walk = Walk::new(log, last.unwrap_or(min), CrcCheck::Verify);
+    let mut records =
+        Records::new(log, last.unwrap_or(min)..position, CrcCheck::Verify).until_damage();
     let mut timestamp_ms = 0;
-    while walk.position() < position {
-        match walk.step() {
-            LogItem::Record(message) => timestamp_ms = message.store_timestamp_ms(),
-            LogItem::Blank(..) => {}
-            LogItem::Free | LogItem::Damaged(_) => return Ok(None),
+    while let Ok(Some(item)) = records.visit(|record| record.store_timestamp_ms()) {
+        if let LogItem::Record(stored_ms) = item {
+            timestamp_ms = stored_ms;
         }
     }
-    let reached = walk.position() == position;
+    let reached = records.offset() == position;
     Ok(reached.then_some((WalkStart { position, timestamp_ms }, left_out)))
 }
 

@@ -2,27 +2,10 @@
 
 use std::ops::Range;
 
-use cairnlog_log::internals::Walk;
-
 use super::incoming::{Piece, for_each_record};
 use crate::files::codec::RecordView;
 use crate::files::codec::record::{CrcCheck, Parsed, parse};
 use crate::files::mapped::MappedFileQueue;
-
-/// Where the last record before `end` begins, or the blank after it. `from` is the beginning of a
-/// record before that.
-pub(super) fn newest_record(log: &MappedFileQueue, from: u64, end: u64) -> u64 {
-    let mut walk = Walk::new(log, from, CrcCheck::Skip);
-    let mut newest = from;
-    while walk.position() < end {
-        newest = walk.position();
-        walk.step();
-        if walk.position() == newest {
-            break;
-        }
-    }
-    newest
-}
 
 /// The physical offset of the first record in a piece of the master's log that is not the same in
 /// this log.

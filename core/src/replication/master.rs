@@ -248,6 +248,7 @@ impl Senders {
                 let bytes = bytes.get(..FRAME_BYTES).unwrap_or(bytes);
                 send_frame(&*slave.link, next, bytes).map_err(broken)?;
                 pin.check(bytes.len())?;
+                log.passed_forwards(next..next + bytes.len() as u64);
                 next += bytes.len() as u64;
                 sent = Instant::now();
                 continue;

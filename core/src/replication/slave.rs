@@ -9,7 +9,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use super::compare::{describe, first_difference, newest_record};
+use cairnlog_log::internals::border_before;
+
+use super::compare::{describe, first_difference};
 use super::incoming::Incoming;
 use super::lag::Lag;
 use super::own_log::OwnLog;
@@ -205,7 +207,7 @@ impl Copier {
         own_log.writer.log.commit()?;
         let own_end = log.committed().get();
         let from = if own_end > log.min_offset() {
-            self.compare_from(log, own_end)
+            self.compare_from(log, own_end)?
         } else {
             own_log.find_beginning()?
         };
@@ -244,15 +246,12 @@ impl Copier {
 
     /// Where the slave begins to compare its log with the master's: at its newest record, and after
     /// a difference at one further back.
-    fn compare_from(&self, log: &MappedFileQueue, own_end: u64) -> u64 {
+    fn compare_from(&self, log: &MappedFileQueue, own_end: u64) -> Result<u64> {
         let distance = match self.state.lock().steps_back.checked_sub(1) {
             Some(back) => FIRST_STEP_BACK_BYTES.saturating_mul(4_u64.saturating_pow(back)),
             None => 0,
         };
-        let before = own_end.saturating_sub(distance).max(log.min_offset() + 1);
-        let files = log.files();
-        let file = files.iter().rev().find(|file| file.start() < before);
-        newest_record(log, file.map_or(0, |file| file.start()), before)
+        border_before(log, own_end.saturating_sub(distance).max(log.min_offset() + 1))
     }
 
     fn receive(
@@ -344,6 +343,7 @@ impl Copier {
                         usize::try_from(at - begin).ok().and_then(|at| piece.bytes().get(at..));
                     return Err(self.differs(log, own, at, theirs));
                 }
+                log.passed_forwards(range);
                 continue;
             }
             own_log.append_copy(range, &piece)?;

@@ -193,6 +193,21 @@ fn a_slave_goes_on_after_records_that_it_has_not_synced() {
 }
 
 #[test]
+fn old_damage_in_its_newest_file_does_not_stop_a_slave() {
+    use std::os::unix::fs::FileExt;
+    let master = Machine::new(Role::None);
+    let slave = Machine::new(Role::Slave);
+    master.append(10);
+    connected(&master, &slave, &Copier::new(), || ()).unwrap();
+    let slave = slave.reopen(Role::Slave);
+    let path = slave.directory.path().join(format!("commitlog/{:020}", 0));
+    std::fs::File::options().write(true).open(path).unwrap().write_all_at(b"?", 4).unwrap();
+    master.append(10);
+    connected(&master, &slave, &Copier::new(), || ()).unwrap();
+    assert_eq!(slave.store.max_offset(), master.store.max_offset());
+}
+
+#[test]
 fn a_log_that_differs_is_not_mixed_with_that_of_the_master() {
     let master = Machine::new(Role::None);
     let slave = Machine::new(Role::Slave);

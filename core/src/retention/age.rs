@@ -2,7 +2,7 @@
 
 use std::time::UNIX_EPOCH;
 
-use cairnlog_log::internals::{LogItem, Walk, find_at};
+use cairnlog_log::internals::{LogItem, Records, find_at};
 
 use crate::files::clock::ClockSteps;
 use crate::files::codec::record::CrcCheck;
@@ -91,16 +91,16 @@ fn first_time(log: &MappedFileQueue, file: &MappedFile) -> Option<i64> {
 
 /// The store time of the newest message of a finished file. `None` if a record cannot be read.
 fn newest_time(log: &MappedFileQueue, file: &MappedFile, stop: impl Fn() -> bool) -> Option<i64> {
-    let mut walk = Walk::new(log, file.start(), CrcCheck::Skip);
+    let mut records = Records::new(log, file.start()..file.end(), CrcCheck::Skip).until_damage();
     let mut newest = None;
-    while walk.position() < file.end() && !stop() {
-        match walk.step() {
-            LogItem::Record(message) => newest = newest.max(Some(message.store_timestamp_ms())),
-            LogItem::Blank(..) => {}
-            LogItem::Free | LogItem::Damaged(_) => return None,
+    while !stop()
+        && let Ok(Some(item)) = records.visit(|record| record.store_timestamp_ms())
+    {
+        if let LogItem::Record(stored_ms) = item {
+            newest = newest.max(Some(stored_ms));
         }
     }
-    newest
+    newest.filter(|_| records.offset() == file.end())
 }
 
 fn modified_ms(log: &MappedFileQueue, file: &MappedFile) -> Option<i64> {

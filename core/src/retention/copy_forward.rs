@@ -6,7 +6,7 @@
 
 use std::sync::Arc;
 
-use cairnlog_log::internals::{Caller, Removal, Walk, has_queues};
+use cairnlog_log::internals::{Caller, Records, Removal, has_queues};
 
 use super::CleanerParts;
 use crate::delivery::delay::LiveBytes;
@@ -111,8 +111,8 @@ pub(super) fn wait_for_queues(
     {
         return Ok(Removal::Allowed);
     }
-    let mut walk = Walk::new(log, file.start().max(*searched), CrcCheck::Skip);
-    while let Some(message) = walk.next_before(file.end())? {
+    let mut records = Records::new(log, file.start().max(*searched)..file.end(), CrcCheck::Skip);
+    while let Some(message) = records.next_or_fail()? {
         let topic = message.topic();
         if TOPICS.contains(&&*topic) && !(topic == HALF_TOPIC && transactions.is_too_old(&message))
         {
@@ -120,7 +120,7 @@ pub(super) fn wait_for_queues(
                           opening with consume_queue_enable=true can keep";
             return Ok(Removal::Blocked(reason.to_owned()));
         }
-        *searched = walk.position();
+        *searched = records.offset();
     }
     Ok(Removal::Allowed)
 }

@@ -399,6 +399,27 @@ fn a_kill_or_a_reboot_at_any_step_of_a_move_leaves_each_message_once() {
 }
 
 #[test]
+fn a_move_is_found_after_a_kill_although_old_damage_is_before_its_copies() {
+    let scene = scene();
+    let (store, ids) = with_old_messages(&scene);
+    let damaged = store.max_offset().get();
+    append(&store, "busy", 2, 10);
+    work(&store, "busy", "busy");
+    store.close().unwrap();
+    let store = scene.open().unwrap();
+    scene.disk.fail(Call::Rename, "consumerOffset", Hits::From(1), libc::EIO);
+    store.remove_expired().unwrap_err();
+    let mut killed = scene.copy();
+    scene.disk.clear_faults();
+    killed.boot_id += 1;
+    // So it is if an earlier attempt to move the file has failed.
+    let bookmark = format!(r#"{{"movedBefore":{SEGMENT},"copiesFrom":{damaged}}}"#);
+    std::fs::write(killed.path().join("config/retention.json"), bookmark).unwrap();
+    killed.overwrite(damaged, &[0; 40]);
+    assert_each_once(&killed.open().unwrap(), &ids);
+}
+
+#[test]
 fn a_group_that_begins_during_a_move_gets_each_message_once() {
     // Before the first copy, and after the last one.
     for (call, path) in [(Call::Rename, "retention.json"), (Call::Remove, "commitlog")] {

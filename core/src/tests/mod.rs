@@ -24,6 +24,7 @@ mod group_attempts;
 mod group_stalls;
 mod group_timeouts;
 mod groups;
+mod imitations;
 mod impossible;
 mod index;
 mod job_backlog;

@@ -6,7 +6,7 @@ use std::sync::{Arc, mpsc};
 use std::time::Duration;
 
 use cairnlog_log::internals::{
-    KnownPart, LastShutdown, LogItem, Notes, TopicTable, Walk, WalkStart, count_in_queue, is_torn,
+    KnownPart, LastShutdown, Notes, Records, TopicTable, WalkStart, count_in_queue, is_torn,
     open_read_only, paths_of, plan_with,
 };
 
@@ -100,24 +100,19 @@ fn walked(scene: &Scene, before: LastShutdown, start: WalkStart) -> (Outcome, u6
     let files = list_files(&OsDisk, &paths_of(scene.path(), &scene.options)).unwrap();
     let queue = open_read_only(&files).unwrap();
     let topics = TopicTable::default();
-    let mut walk = Walk::new(&queue, start.position, CrcCheck::Verify);
+    let mut walk = Records::new(&queue, start.position..u64::MAX, CrcCheck::Verify).until_damage();
     let mut records = 0;
     let mut last_timestamp_ms = start.timestamp_ms;
     let end = loop {
-        let at = walk.position();
-        match walk.step() {
-            LogItem::Record(message) => {
-                let record = message.record();
-                if is_torn(&record, &before, &queue, at..walk.position()).unwrap() {
-                    break at;
-                }
-                records += 1;
-                last_timestamp_ms = record.store_timestamp_ms().max(last_timestamp_ms);
-                count_in_queue(&record, &topics);
-            }
-            LogItem::Blank(..) => {}
-            LogItem::Free | LogItem::Damaged(_) => break at,
+        let Some(message) = walk.next_intact().unwrap() else { break walk.offset() };
+        let record = message.record();
+        let at = record.physical_offset().get();
+        if is_torn(&record, &before, &queue, at..walk.offset()).unwrap() {
+            break at;
         }
+        records += 1;
+        last_timestamp_ms = record.store_timestamp_ms().max(last_timestamp_ms);
+        count_in_queue(&record, &topics);
     };
     ((format!("{records} records to {end}, {last_timestamp_ms}"), topics.all()), end)
 }

@@ -104,6 +104,112 @@ fn mlockall_does_not_lock_log_files() {
     store.close().unwrap();
 }
 
+/// A sanitizer takes memory of its own for each page that is read.
+#[cfg(not(cairnlog_sanitizer))]
+mod with_a_long_log {
+    use std::fs;
+    use std::os::unix::fs::FileExt;
+
+    use cairnlog::{DamagePolicy, LogReader, OnDamage, ScanOptions};
+
+    use super::*;
+    use crate::replication::{open_master, slave_of};
+
+    const LOG_BYTES: u64 = 192 * MIB;
+    const BODY_BYTES: u64 = 16 << 10;
+    const ZEROS_BYTES: u64 = 160 * MIB;
+    /// A master and its slave together stay below this.
+    const MAX_GROWTH_BYTES: u64 = 120 * MIB;
+
+    fn fill(store: &Store) {
+        for _ in 0..LOG_BYTES / BODY_BYTES {
+            store.append(&Message::new("t", &[7; BODY_BYTES as usize])).unwrap();
+        }
+    }
+
+    fn write_zeros(store: &Path, offset: u64) {
+        let path = store.join("commitlog/00000000000000000000");
+        let file = fs::File::options().write(true).open(path).unwrap();
+        let zeros = vec![0; MIB as usize];
+        for at in (offset..offset + ZEROS_BYTES).step_by(zeros.len()) {
+            file.write_all_at(&zeros, at).unwrap();
+        }
+    }
+
+    /// The names of the steps that have raised the peak of the resident memory too much.
+    #[derive(Default)]
+    struct Excess(Vec<String>);
+
+    impl Excess {
+        fn measure(&mut self, name: &str, step: impl FnOnce()) {
+            // This resets the peak.
+            fs::write("/proc/self/clear_refs", "5").unwrap();
+            let before = memory_bytes("VmHWM:");
+            step();
+            let growth = memory_bytes("VmHWM:").saturating_sub(before);
+            if growth > MAX_GROWTH_BYTES {
+                self.0.push(format!("{name}: {} MiB", growth / MIB));
+            }
+        }
+    }
+
+    #[test]
+    #[cfg_attr(any(not(target_os = "linux"), cairnlog_portable), ignore = "needs Linux: /proc")]
+    fn no_way_through_it_takes_memory_by_its_length() {
+        if ran_in_own_process() {
+            return;
+        }
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path();
+        let mut options = patient_options();
+        options.reserve_ahead_bytes = MIB;
+        let open = || Store::open(path, &options).unwrap().close().unwrap();
+        let count_errors = || {
+            let log = LogReader::open(path).unwrap();
+            log.entries(log.min_offset()).filter(Result::is_err).count()
+        };
+        let store = Store::open(path, &options).unwrap();
+        let first_checkpoint = fs::read(path.join("checkpoint")).unwrap();
+        fill(&store);
+        let end = store.max_offset();
+        store.close().unwrap();
+        drop(store);
+        let mut excess = Excess::default();
+
+        fs::write(path.join("checkpoint"), first_checkpoint).unwrap();
+        fs::write(path.join("abort"), "").unwrap();
+        excess.measure("recovery after a kill", open);
+        fs::remove_dir_all(path.join("consumequeue")).unwrap();
+        excess.measure("new queues", open);
+        excess.measure("entries", || assert_eq!(count_errors(), 0));
+        excess.measure("a new slave", || {
+            let (_master, address) = open_master(&directory, options.clone());
+            let of_slave = tempfile::tempdir().unwrap();
+            let mut options = slave_of(&address);
+            options.reserve_ahead_bytes = MIB;
+            let slave = Store::open(of_slave.path(), &options).unwrap();
+            wait_until(|| slave.max_offset() == end);
+        });
+
+        write_zeros(path, end.get());
+        excess.measure("zeros after the end", || assert_eq!(count_errors(), 0));
+        write_zeros(path, MIB);
+        excess.measure("entries after damage", || assert_eq!(count_errors(), 1));
+        excess.measure("a scan after damage", || {
+            let reader = Store::open_reader(path, &options).unwrap();
+            let mut scan = reader.scan_with(&ScanOptions::new().on_damage(OnDamage::Skip)).unwrap();
+            scan.by_ref().for_each(|message| drop(message.unwrap()));
+            assert_eq!((scan.skipped().len(), scan.offset()), (1, end));
+        });
+        fs::remove_dir_all(path.join("consumequeue")).unwrap();
+        options.damage_policy = DamagePolicy::Truncate;
+        excess.measure("a cut", || {
+            assert!(Store::open(path, &options).unwrap().max_offset().get() < MIB);
+        });
+        assert_eq!(excess.0, [""; 0]);
+    }
+}
+
 /// A sanitizer cannot work within a limit of the address space.
 #[cfg(not(cairnlog_sanitizer))]
 mod without_address_space {

@@ -6,11 +6,11 @@
 
 use std::path::Path;
 
-use super::damage::record_before;
 use super::last_shutdown::LastShutdown;
+use super::lookup::record_before;
 use super::next_offsets::{SavedOffsets, TAIL_BYTES, tail_crc};
 use super::presence::{absolute_paths, has_queues};
-use super::walk::{LogItem, Walk};
+use super::records::{LogItem, Records};
 use crate::checkpoint::{Checkpoint, Notes};
 use crate::files::codec::record::CrcCheck;
 use crate::files::lock::AbortMarker;
@@ -79,27 +79,23 @@ fn has_damaged_end(log: &MappedFileQueue, saved: &SavedOffsets) -> Result<bool> 
     let compared_from = end.saturating_sub(TAIL_BYTES).max(file.start());
     let first = record_before(log, compared_from + 1);
     let from = first.map_or(file.start(), |first| first.physical_offset().get());
-    let mut walk = Walk::new(log, from, CrcCheck::Verify);
+    let mut records = Records::new(log, from..end, CrcCheck::Verify);
     let mut is_damaged = false;
-    while walk.position() < end {
-        match walk.visit(|record| record.store_timestamp_ms()) {
+    while let Some(item) = records.visit(|record| record.store_timestamp_ms())? {
+        match item {
             LogItem::Record(stored_ms) if stored_ms > saved.start.timestamp_ms => return Ok(false),
             LogItem::Record(_) | LogItem::Blank(..) => {}
-            LogItem::Damaged(error) if error.status() != Status::Corruption => return Err(error),
-            LogItem::Free | LogItem::Damaged(_) => {
-                is_damaged = true;
-                walk.skip_damage(end);
-            }
+            LogItem::Damaged { .. } => is_damaged = true,
         }
     }
-    Ok(is_damaged && walk.position() == end)
+    Ok(is_damaged && records.offset() == end)
 }
 
 /// Fails if the log ends with a blank at `end`, and the next file has been lost.
 ///
 /// An append stores a blank only when the next file exists. After a power failure this proves
 /// nothing, and neither does a blank that RocketMQ has written or a slave has copied.
-pub fn check_has_next_file(
+pub(crate) fn check_has_next_file(
     log: &MappedFileQueue,
     end: u64,
     before: LastShutdown,

@@ -10,7 +10,7 @@
 use std::ops::Range;
 
 use super::last_shutdown::PROPERTIES_LENGTH_BYTES;
-use super::walk::used_range;
+use super::used::used_range;
 use crate::checkpoint::Notes;
 use crate::files::codec::SECTOR_BYTES;
 use crate::files::mapped::MappedFileQueue;

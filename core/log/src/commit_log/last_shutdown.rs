@@ -9,7 +9,7 @@
 use std::ops::Range;
 use std::path::Path;
 
-use super::walk::used_range;
+use super::used::used_range;
 use crate::checkpoint::{Checkpoint, Notes, UNTRUSTED_CACHE};
 use crate::files::codec::properties::{RECORD_CRC_BYTES, appended_record_crc};
 use crate::files::codec::record::masked_crc;
@@ -131,7 +131,7 @@ fn has_right_record_crc(record: &RecordView<'_>) -> bool {
 
 /// Whether the end of a record seems to be missing: the last byte of its properties is zero, or
 /// that of its topic if it has no properties. cairnlog writes no such record.
-pub fn ends_in_zero(record: &RecordView<'_>) -> bool {
+pub(crate) fn ends_in_zero(record: &RecordView<'_>) -> bool {
     let last = record.properties_raw().last().or(record.topic_bytes().last());
     last == Some(&0)
 }

@@ -8,20 +8,24 @@ mod build_record;
 mod damage;
 pub(crate) mod dledger;
 pub(crate) mod durable;
+mod entries;
 pub(crate) mod foreign;
 mod free_space;
 mod gap_of_copy;
 pub(crate) mod last_shutdown;
+mod lookup;
 mod message_view;
 pub(crate) mod next_offsets;
 pub(crate) mod old_damage;
 pub(crate) mod presence;
 mod read_only;
 mod reads;
+mod records;
 pub(crate) mod recover;
 mod scan;
 mod stored_body;
 mod topics;
+mod used;
 mod walk;
 pub(crate) mod walk_files;
 
@@ -35,8 +39,11 @@ pub(crate) use build_record::{MessageKind, check_batch_size, check_body_size};
 pub use build_record::{
     RAISE_SIZE, RecordBuilder, check_key, check_queue_id, check_topic, properties_of,
 };
-pub use damage::{check_undamaged_at, end_of_frame, record_before};
+pub(crate) use damage::record_after_damage;
+pub use entries::{Entries, LogEntry, StoredLog};
 pub(crate) use free_space::FreeSpace;
+pub(crate) use lookup::record_before;
+pub use lookup::{border_before, find_at, layout_at};
 pub use message_view::MessageView;
 #[cfg(any(test, feature = "test-hooks"))]
 pub use message_view::RECORDS_READ;
@@ -48,6 +55,7 @@ pub(crate) use read_only::check_locations;
 pub use read_only::{open_listed, open_log, open_read_only};
 pub use reads::{Batch, read_at};
 pub(crate) use reads::{read_log, visit_log};
+pub use records::{LogItem, Records};
 pub use scan::{
     Direction, Filled, FirstMessage, FollowLog, Locator, Scan, Sink, open_tail, warn_of_missed,
 };
@@ -55,6 +63,4 @@ pub(crate) use scan::{ScanContext, check_range, open_reverse, open_scan};
 pub(crate) use topics::QueueState;
 pub use topics::TopicTable;
 pub use topics::same_directory;
-pub use walk::{
-    LogItem, Walk, check_pages, damage_at, defect_at, find_at, find_record, used_range,
-};
+pub(crate) use used::{used_range, used_within};

@@ -11,11 +11,13 @@
 
 use std::ops::Range;
 
+use super::damage::record_after_damage;
 use super::gap_of_copy::{is_gap_of_copy, may_be_lost_sectors};
 use super::last_shutdown::LastShutdown;
 use super::message_view::MessageView;
+use super::records::Records;
 use super::topics::TopicTable;
-use super::walk::{LogItem, Walk, damage_in_log, find_record};
+use super::walk::damage_in_log;
 use super::walk_files::{WalkStart, Walked};
 use crate::files::codec::record::CrcCheck;
 use crate::files::mapped::MappedFileQueue;
@@ -76,7 +78,7 @@ impl Rules<'_> {
         let mut passed = OldDamage::default();
         // The end and the error of the last place that hides messages.
         let mut last_unreadable = None;
-        while let Some(Place { range, messages, may_be_gap }) = self.place_at(walked.end) {
+        while let Some(Place { range, messages, may_be_gap }) = self.place_at(walked.end)? {
             let missing = || damage_in_log(self.log, range.start, "a record is missing");
             let error = walked.damage.take().unwrap_or_else(missing);
             passed.first.get_or_insert_with(|| error.clone());
@@ -111,34 +113,35 @@ impl Rules<'_> {
     }
 
     /// The old damage at a position where a walk has stopped.
-    fn place_at(&self, position: u64) -> Option<Place> {
+    fn place_at(&self, position: u64) -> Result<Option<Place>> {
+        let Some(notes) = self.before.notes else { return Ok(None) };
         // In a copy of an open store, `topicqueuetable` has not raised the durable offset.
-        let durable = self.before.notes?.durable_offset.max(self.counted_to);
+        let durable = notes.durable_offset.max(self.counted_to);
         if position >= durable || self.options.cuts_at_old_damage() {
-            return None;
+            return Ok(None);
         }
-        let range = position..find_record(self.log, position + 1..durable + 1)?;
+        let Some(next) = record_after_damage(self.log, position..durable + 1)? else {
+            return Ok(None);
+        };
+        let range = position..next;
         let messages = with_damaged_bodies(self.log, range.clone());
         let is_copy = self.before.is_copy_of_open();
         let may_be_gap = is_copy && is_gap_of_copy(self.log, range.clone());
         let is_from_copying = is_copy && self.log.is_pending_at(position)
             || may_be_gap && !may_be_lost_sectors(self.log, position, durable, self.before.notes);
-        (!is_from_copying).then_some(Place { range, messages, may_be_gap })
+        Ok((!is_from_copying).then_some(Place { range, messages, may_be_gap }))
     }
 }
 
 /// The messages in a damaged part of the log. `None` unless only their bodies are damaged.
 pub fn with_damaged_bodies(log: &MappedFileQueue, part: Range<u64>) -> Option<Vec<MessageView>> {
-    let mut walk = Walk::new(log, part.start, CrcCheck::Skip);
+    let mut records = Records::new(log, part.clone(), CrcCheck::Skip).until_damage();
     let mut messages = Vec::new();
-    while walk.position() < part.end {
-        match walk.step() {
-            LogItem::Record(message) if message.record().has_only_damaged_body() => {
-                messages.push(message);
-            }
-            LogItem::Blank(..) => {}
-            LogItem::Record(_) | LogItem::Free | LogItem::Damaged(_) => return None,
+    while let Some(message) = records.next_intact().ok()? {
+        if !message.record().has_only_damaged_body() {
+            return None;
         }
+        messages.push(message);
     }
-    (walk.position() == part.end).then_some(messages)
+    (records.offset() == part.end).then_some(messages)
 }

@@ -3,12 +3,11 @@
 
 use std::sync::Arc;
 
-use super::damage::not_a_record;
+use super::lookup::{layout_at, no_record_begins};
 use super::message_view::{MessageView, view};
 use super::scan::{check_range, open_scan};
-use super::walk::{check_pages, defect_at};
 use crate::files::codec::RecordView;
-use crate::files::codec::record::{CrcCheck, Parsed, RecordLayout, parse};
+use crate::files::codec::record::{CrcCheck, RecordLayout};
 use crate::files::mapped::{MappedFileQueue, Pin, Place};
 use crate::runtime::error::{Error, Result};
 use crate::types::offset::PhysicalOffset;
@@ -50,12 +49,9 @@ pub fn read_at(queue: &MappedFileQueue, offset: PhysicalOffset) -> Result<Messag
         let what = "nothing is stored yet";
         return Err(Error::new(Status::OffsetOutOfRange, what).at_offset(offset.get()));
     };
-    let parsed = parse(pin.bytes(), offset.get(), CrcCheck::Verify);
-    check_pages(&pin, &parsed)?;
-    match parsed {
-        Ok(Parsed::Record(layout)) => Ok(MessageView::new(pin, layout)),
-        Err(defect) if defect.is_of_crc() => Err(defect_at(&pin, offset.get(), defect)),
-        _ => Err(not_a_record(queue, &pin, offset)),
+    match layout_at(queue, &pin, offset.get(), CrcCheck::Verify)? {
+        Some(layout) => Ok(MessageView::new(pin, layout)),
+        None => Err(no_record_begins(&pin, offset)),
     }
 }
 

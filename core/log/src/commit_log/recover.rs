@@ -30,19 +30,21 @@ use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use super::damage::record_before;
+use super::damage::record_after_damage;
 use super::durable::check_has_next_file;
 use super::gap_of_copy::is_gap_of_copy;
 use super::last_shutdown::{LastShutdown, PROPERTIES_LENGTH_BYTES};
+use super::lookup::record_before;
 use super::message_view::MessageView;
 use super::old_damage::{OldDamage, Rules};
 use super::topics::TopicTable;
-use super::walk::{damage_in_log, data_ranges, find_record, used_range};
+use super::used::{data_ranges, used_range};
+use super::walk::damage_in_log;
 use super::walk_files::{WalkStart, Walked, useful_threads, walk_files};
 use crate::files::codec::atomic_batch::SIZE_AND_MAGIC_BYTES;
 use crate::files::codec::read_i32;
 use crate::files::codec::record::CrcCheck;
-use crate::files::mapped::MappedFileQueue;
+use crate::files::mapped::{MappedFileQueue, Pin};
 use crate::files::space::ballast::STATE_BYTES;
 use crate::options::{DamagePolicy, StoreOptions};
 use crate::runtime::error::{Error, OrFail, Result};
@@ -51,8 +53,8 @@ use crate::sys::disk::{Access, Disk, DiskFile, IfExists};
 use crate::types::offset::PhysicalOffset;
 use crate::types::status::{RecoveryPhase, Status};
 
-/// How many bytes [`write_again`] writes at a time.
-const WRITTEN_AT_ONCE: usize = 1 << 20;
+/// How many bytes of the log recovery writes at a time.
+const WRITTEN_AT_ONCE: u64 = 1 << 20;
 
 /// The advice for [`Case::Refused`].
 const TRUNCATE: &str = "`cairnlog recover --truncate`, or opening with damage_policy = truncate, \
@@ -203,35 +205,35 @@ impl LogEnd {
         Ok(Self { offset, tail, was_longer, damage })
     }
 
-    fn case(&self, rules: &Rules<'_>) -> Case {
+    fn case(&self, rules: &Rules<'_>) -> Result<Case> {
         let Rules { log, options, before, .. } = *rules;
-        let Some(damage) = &self.damage else { return Case::Intact };
+        let Some(damage) = &self.damage else { return Ok(Case::Intact) };
         let end = self.offset;
         let tail_end = self.tail.as_ref().map_or(end, |tail| tail.end);
         let is_copy = before.is_copy_of_open();
 
         if self.tail.is_some() && (before.may_be_torn_at(end) || is_copy) && log.is_pending_at(end)
         {
-            return Case::PendingWrite;
+            return Ok(Case::PendingWrite);
         }
-        if !self.was_longer && !before.clean_stop && !has_whole_record(log, end..tail_end) {
-            return Case::TornRecord;
+        if !self.was_longer && !before.clean_stop && !has_whole_record(log, end..tail_end)? {
+            return Ok(Case::TornRecord);
         }
         if before.may_have_holes_at(end) {
-            return Case::Holes;
+            return Ok(Case::Holes);
         }
         if options.damage_policy != DamagePolicy::Refuse {
-            return Case::Truncated;
+            return Ok(Case::Truncated);
         }
         let is_in_newest_file = log.find(end).is_some_and(|file| tail_end <= file.end());
-        match find_record(log, end + 1..tail_end) {
+        Ok(match record_after_damage(log, end..tail_end)? {
             None if is_copy => Case::CopyOfOpenStore,
             Some(next) if is_copy && is_in_newest_file && is_gap_of_copy(log, end..next) => {
                 Case::CopyOfOpenStore
             }
             None if !self.was_longer => Case::DamagedLastRecord,
             None | Some(_) => Case::Refused(damage.clone()),
-        }
+        })
     }
 
     /// Moves the end back to `start`. The records from there on become a part of the tail.
@@ -286,7 +288,7 @@ pub fn plan_with(
     let rules = Rules { log: queue, options, before, counted_to };
     let (mut walked, old_damage) = walk_log(threads, &rules, start, topics, reporter)?;
     let mut found = LogEnd::examine(&rules, walked.end, walked.damage.take())?;
-    let case = found.case(&rules);
+    let case = found.case(&rules)?;
     let copy = match case {
         Case::Intact | Case::TornRecord => CopyOfTail::IfRoom,
         Case::PendingWrite if before.has_acknowledged_only_whole_writes() => CopyOfTail::None,
@@ -371,12 +373,12 @@ fn durable_end_after(before: LastShutdown, end: u64) -> Option<u64> {
 
 /// Whether the used bytes after the end of the log have a record that was written to its end. The
 /// first one is damaged.
-fn has_whole_record(queue: &MappedFileQueue, tail: Range<u64>) -> bool {
+fn has_whole_record(queue: &MappedFileQueue, tail: Range<u64>) -> Result<bool> {
     let size = queue.pin(tail.start).and_then(|pin| read_i32(pin.bytes(), 0)).unwrap_or(0);
     // A record without properties ends with their length, which is zero.
     let written = tail.end - tail.start + PROPERTIES_LENGTH_BYTES as u64;
-    size != 0 && i64::from(size) <= written.cast_signed()
-        || find_record(queue, tail.start + 1..tail.end).is_some()
+    let is_first_whole = size != 0 && i64::from(size) <= written.cast_signed();
+    Ok(is_first_whole || record_after_damage(queue, tail)?.is_some())
 }
 
 fn free_space_is_used(queue: &MappedFileQueue, end: u64, tail: &Range<u64>) -> Error {
@@ -391,7 +393,7 @@ pub fn durable_is_missing(queue: &MappedFileQueue, end: u64, durable: u64) -> Er
 }
 
 /// The text for a copy whose checkpoint was copied after its log, so that the log lacks its end.
-pub fn copy_lacks_end(end: u64, durable: u64) -> String {
+pub(super) fn copy_lacks_end(end: u64, durable: u64) -> String {
     format!(
         "this is a copy that was made while the store was open: the log ends at {end}, and the \
          checkpoint was copied when the log was durable up to {durable}"
@@ -414,7 +416,7 @@ pub(crate) fn apply(
             CopyOfTail::IfRoom => set_aside_if_room(queue, store_path, range.clone())?,
             CopyOfTail::Must => Some(set_aside(queue, store_path, range.clone())?),
         };
-        let used = data_ranges(queue, range.start)?;
+        let used = data_ranges(queue, range.start..u64::MAX)?;
         // A pending magic goes last. Without it, the records after it would look like damage to the
         // next recovery.
         let pending = if queue.is_pending_at(plan.end) { SIZE_AND_MAGIC_BYTES as u64 } else { 0 };
@@ -477,24 +479,28 @@ pub(crate) fn apply(
 /// Writes a range of the log again, unchanged, so that the next sync writes it to the disk. After a
 /// failed sync, the kernel takes its pages for clean. Another sync would skip them and succeed.
 fn write_again(queue: &MappedFileQueue, range: Range<u64>) -> Result<()> {
-    let mut position = range.start;
     // Copy the bytes first, because they come from a mapping of the file that is written.
     let mut copy = Vec::new();
-    while position < range.end {
-        let Some(pin) = queue.pin(position) else {
-            break;
-        };
-        let length = usize::try_from(range.end - position).unwrap_or(usize::MAX);
-        let bytes = pin.bytes().get(..length.min(WRITTEN_AT_ONCE)).unwrap_or(pin.bytes());
+    for (position, pin) in pieces(queue, range) {
         copy.clear();
-        copy.extend_from_slice(bytes);
+        copy.extend_from_slice(pin.bytes());
         let file = pin.file();
         file.handle()?.write_all_at(&copy, position - file.start()).map_err(|source| {
             Error::io("cannot write", source).at_path(file.path()).at_offset(position)
         })?;
-        position += copy.len() as u64;
     }
     Ok(())
+}
+
+/// Divides a range of the log into pieces to write, each with its physical offset. Unmaps those
+/// that are done.
+fn pieces(queue: &MappedFileQueue, range: Range<u64>) -> impl Iterator<Item = (u64, Pin)> {
+    let piece_at =
+        move |at: u64| Some((at, queue.pin(at)?.before(range.end.min(at + WRITTEN_AT_ONCE))?));
+    std::iter::successors(piece_at(range.start), move |(at, pin)| {
+        queue.passed_forwards(*at..pin.end());
+        piece_at(pin.end())
+    })
 }
 
 /// Like [`set_aside`], but makes no copy if that would take the room which the store needs to open.
@@ -531,10 +537,8 @@ fn set_aside(queue: &MappedFileQueue, store_path: &Path, range: Range<u64>) -> R
         other => other?,
     };
     let copy = || {
-        let mut position = range.start;
-        while let Some(pin) = queue.pin(position).and_then(|pin| pin.before(range.end)) {
+        for (position, pin) in pieces(queue, range.clone()) {
             file.write_all_at(pin.bytes(), position - range.start)?;
-            position += pin.bytes().len() as u64;
         }
         file.sync_all().and_then(|()| disk.sync_parent(&path))
     };

@@ -11,8 +11,9 @@ use std::time::Duration;
 
 use super::last_shutdown::{LastShutdown, is_torn};
 use super::message_view::MessageView;
+use super::records::{LogItem, Records};
 use super::topics::TopicTable;
-use super::walk::{LogItem, Walk, damage_at};
+use super::walk::damage_at;
 use crate::collections::OrderedMap;
 use crate::files::codec::record::CrcCheck;
 use crate::files::codec::{MAX_INDEX, RecordView};
@@ -220,22 +221,22 @@ impl FileWalks<'_> {
         let file = self.files.get(number).cloned().unwrap_or_default();
         let mut part =
             Part { walked: Walked::nothing(file.start, i64::MIN), topics: TopicTable::default() };
-        let mut walk = Walk::new(self.queue, file.start, self.crc);
+        let mut records = Records::new(self.queue, file.clone(), self.crc).until_damage();
         // The records of a batch count when anything follows them, also if that is not their end:
         // RocketMQ continues after a part of a batch.
         let mut open_batch = Vec::new();
         let mut looked = file.start;
-        let mut damage = None;
-        let mut torn_at = None;
-        while walk.position() < file.end {
-            let at = walk.position();
-            match walk.step() {
-                LogItem::Record(message) => {
+        let mut torn = None;
+        loop {
+            let at = records.offset();
+            match records.next().transpose()? {
+                Some(LogItem::Record(message)) => {
                     let record = message.record();
-                    if is_torn(&record, &self.before, self.queue, at..walk.position())? {
-                        torn_at = Some(at);
-                        damage =
-                            Some(damage_at(message.file(), at, "the record was written in part"));
+                    if is_torn(&record, &self.before, self.queue, at..records.offset())? {
+                        torn = Some((
+                            at,
+                            damage_at(message.file(), at, "the record was written in part"),
+                        ));
                         break;
                     }
                     if record.has_batch_mark() {
@@ -247,28 +248,22 @@ impl FileWalks<'_> {
                         part.keep(&message);
                     }
                 }
-                LogItem::Blank(..) => part.keep_all(&mut open_batch),
-                LogItem::Free => break,
-                // Bytes that cannot be read are not damage, because nothing is known about them.
-                LogItem::Damaged(error) if error.status() != Status::Corruption => {
-                    return Err(error);
-                }
-                LogItem::Damaged(error) => {
-                    damage = Some(error);
-                    break;
-                }
+                Some(LogItem::Blank(..)) => part.keep_all(&mut open_batch),
+                Some(LogItem::Damaged { .. }) | None => break,
             }
-            let since = walk.position() - looked;
-            if since >= LOOK_AFTER_BYTES || walk.position() == file.end {
-                looked = walk.position();
+            let since = records.offset() - looked;
+            if since >= LOOK_AFTER_BYTES || records.offset() == file.end {
+                looked = records.offset();
                 look(self.bytes.fetch_add(since, Ordering::Relaxed) + since);
                 if self.cut.load(Ordering::Relaxed) < number {
                     break;
                 }
             }
         }
-        part.walked.end = torn_at.unwrap_or(walk.position());
-        part.walked.damage = damage;
+        (part.walked.end, part.walked.damage) = match torn {
+            Some((at, error)) => (at, Some(error)),
+            None => (records.offset(), records.damage_at_end()),
+        };
         part.walked.open_batch = open_batch;
         Ok(part)
     }

@@ -11,7 +11,7 @@ use std::time::Instant;
 use super::LogFollower;
 use super::tail_limit::CHECK_INTERVAL;
 use crate::commit_log::last_shutdown::ends_in_zero;
-use crate::commit_log::{FollowLog, LogItem, Walk};
+use crate::commit_log::{FollowLog, LogItem, Records};
 use crate::files::codec::record::CrcCheck;
 use crate::files::lock::{AbortMarker, is_locked};
 use crate::runtime::error::{Error, Result};
@@ -136,15 +136,16 @@ impl LogFollower {
 
     /// The end of the intact records and whole batches that follow a border, at most `end`.
     fn intact_end(&self, from: u64, end: u64) -> u64 {
-        let mut walk = Walk::new(&self.log, from, CrcCheck::Verify);
+        let mut records = Records::new(&self.log, from..end, CrcCheck::Verify).until_damage();
         let mut intact_end = from;
-        while walk.position() < end {
-            match walk.visit(|record| (!ends_in_zero(record)).then(|| record.has_batch_mark())) {
-                LogItem::Record(Some(true)) => {}
-                LogItem::Record(Some(false)) | LogItem::Blank(..) => intact_end = walk.position(),
-                LogItem::Record(None) | LogItem::Free | LogItem::Damaged(_) => break,
+        loop {
+            match records.visit(|record| (!ends_in_zero(record)).then(|| record.has_batch_mark())) {
+                Ok(Some(LogItem::Record(Some(true)))) => {}
+                Ok(Some(LogItem::Record(Some(false)) | LogItem::Blank(..))) => {
+                    intact_end = records.offset();
+                }
+                _ => return intact_end,
             }
         }
-        intact_end
     }
 }

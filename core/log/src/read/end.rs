@@ -12,7 +12,7 @@ use crate::checkpoint::{self, Checkpoint};
 use crate::commit_log::durable::raise_durable_offset;
 use crate::commit_log::last_shutdown::LastShutdown;
 use crate::commit_log::next_offsets::SavedOffsets;
-use crate::commit_log::{find_at, find_record, record_before, used_range};
+use crate::commit_log::{find_at, record_after_damage, record_before, used_range};
 use crate::files::lock::is_locked;
 use crate::sys::sync::Mutex;
 
@@ -56,7 +56,8 @@ impl LogFollower {
         let log = &self.log;
         let recorded = before.notes.map_or(0, |notes| notes.durable_offset);
         let newest = log.last_used().map_or_else(|| log.min_offset(), |file| file.start());
-        let near = find_record(log, recorded.saturating_sub(SEARCHED_BYTES).max(newest)..recorded);
+        let searched = recorded.saturating_sub(SEARCHED_BYTES).max(newest)..recorded;
+        let near = record_after_damage(log, searched).unwrap_or_default();
         log.set_end(near.unwrap_or(newest));
         // The checkpoint of a copy of an open store can be ahead of its log.
         let mut known = if before.is_copy_of_open() { 0 } else { recorded };
@@ -82,7 +83,8 @@ impl LogFollower {
         let log = self.log.with_all_readable();
         let recorded = before.notes.map_or(0, |notes| notes.durable_offset);
         if position < recorded {
-            return find_record(&log, position + 1..recorded).or(has_size.then_some(recorded));
+            let next = record_after_damage(&log, position..recorded).unwrap_or_default();
+            return next.or(has_size.then_some(recorded));
         }
         let is_recorded = before.clean_stop && before.notes.is_some();
         if before.may_have_holes_at(position)
@@ -92,7 +94,7 @@ impl LogFollower {
             return None;
         }
         let used = used_range(&log, position, before.notes).ok()??;
-        let next = find_at(&log, find_record(&log, position + 1..used.end)?)?;
+        let next = find_at(&log, record_after_damage(&log, position..used.end).ok()??)?;
         // RocketMQ leaves the records that its recovery has cut off, and overwrites them later.
         let newest_ms = record_before(&log, position).map(|last| last.store_timestamp_ms());
         (newest_ms <= Some(next.store_timestamp_ms())).then(|| next.physical_offset().get())

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use cairnlog_log::internals::{Notes, Walk, WalkStart, find_at};
+use cairnlog_log::internals::{Notes, Records, WalkStart, find_at};
 
 use super::read_ahead::index_keys;
 use crate::files::codec::record::CrcCheck;
@@ -65,9 +65,9 @@ pub(crate) fn first_without_keys(
     log: &MappedFileQueue,
     gap: Range<u64>,
 ) -> Result<Option<u64>> {
-    let mut walk = Walk::new(log, gap.start, CrcCheck::Verify);
+    let mut records = Records::new(log, gap, CrcCheck::Verify);
     let mut keys = Vec::new();
-    while let Some(message) = walk.next_good_before(gap.end)? {
+    while let Some(message) = records.next_intact()? {
         let offset = message.physical_offset().get();
         keys.clear();
         index_keys(&message.record(), &mut keys);

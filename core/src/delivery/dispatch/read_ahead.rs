@@ -2,7 +2,7 @@
 
 use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
 
-use cairnlog_log::internals::{LogItem, Walk};
+use cairnlog_log::internals::{LogItem, Records};
 
 use super::batch::{DispatchBatch, SeenQueues};
 use super::{DispatchParts, Dispatcher};
@@ -53,27 +53,27 @@ impl Reader {
             Some(part) => part.start.min(limit),
             None => limit,
         };
-        let mut walk = Walk::new(&parts.log, begin, CrcCheck::Skip);
+        let mut records =
+            Records::new(&parts.log, begin..limit, CrcCheck::Skip).durable_to(parts.queued_below);
         while !batch.is_full() {
             let take = |record: &RecordView<'_>| {
                 (record.end_offset().get() <= limit).then(|| self.take(parts, record, batch))
             };
-            let found = if walk.position() < limit { walk.visit(take) } else { break };
-            match found {
-                LogItem::Record(None) => break,
-                LogItem::Record(Some(())) | LogItem::Blank(..) => {}
-                LogItem::Free | LogItem::Damaged(_) if batch.end > begin => break,
-                LogItem::Free | LogItem::Damaged(_) if begin < parts.queued_below => {
-                    tracing::warn!(offset = begin, "the index lacks the keys of a damaged record");
-                    walk.skip_damage(parts.queued_below.min(limit));
+            match records.visit(take) {
+                Ok(Some(LogItem::Record(None))) => break,
+                Ok(Some(LogItem::Record(Some(())) | LogItem::Blank(..))) => {}
+                Ok(Some(LogItem::Damaged { range, .. })) => {
+                    let offset = range.start;
+                    tracing::warn!(offset, "the index lacks the keys of a damaged record");
                 }
-                LogItem::Free => {
-                    return Err(Error::new(Status::Corruption, "a record is missing")
-                        .at_offset(walk.position()));
+                Ok(None) | Err(_) if batch.end > begin => break,
+                Ok(None) => {
+                    let missing = Error::new(Status::Corruption, "a record is missing");
+                    return Err(records.damage_at_end().unwrap_or(missing.at_offset(begin)));
                 }
-                LogItem::Damaged(error) => return Err(error),
+                Err(error) => return Err(error),
             }
-            batch.end = walk.position();
+            batch.end = records.offset();
         }
         if batch.end == begin {
             let what = "the log ends inside a record";

@@ -9,7 +9,7 @@ use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::atomic::Ordering;
 
-use cairnlog_log::internals::{Walk, read_checkpoint_if_possible};
+use cairnlog_log::internals::{Records, read_checkpoint_if_possible};
 
 use super::{Follower, Reading, Source};
 use crate::files::codec::MAX_INDEX;
@@ -178,9 +178,8 @@ impl Follower {
         index: u64,
         from: u64,
     ) -> Result<Option<MissingMessage>> {
-        let mut walk = Walk::new(&self.log, from, CrcCheck::Skip);
-        let end = self.log.committed().get();
-        while let Some(message) = walk.next_before(end)? {
+        let mut records = Records::new(&self.log, from..self.log.committed().get(), CrcCheck::Skip);
+        while let Some(message) = records.next_or_fail()? {
             let record = message.record();
             let first = record.queue_offset().get();
             let is_of_queue = record.is_queued()

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use cairnlog_log::internals::{Walk, has_queues, read_checkpoint_if_possible};
+use cairnlog_log::internals::{Records, has_queues, read_checkpoint_if_possible};
 
 use super::Follower;
 use crate::collections::OrderedMap;
@@ -105,8 +105,8 @@ impl Follower {
         {
             return Ok(lost);
         }
-        let mut walk = Walk::new(&self.log, min, CrcCheck::Verify);
-        while let Some(message) = walk.next_good_before(end)? {
+        let mut records = Records::new(&self.log, min..end, CrcCheck::Verify);
+        while let Some(message) = records.next_intact()? {
             let record = message.record();
             let topic = record.topic();
             let index = record.queue_offset().get();

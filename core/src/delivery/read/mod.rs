@@ -27,14 +27,14 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Instant;
 
 use cairnlog_log::MessageView;
-use cairnlog_log::internals::{KnownEnds, LogFollower, check_pages, check_undamaged_at, defect_at};
+use cairnlog_log::internals::{KnownEnds, LogFollower, layout_at};
 
 use gap::QueueGaps;
 use tail_poller::TailPoller;
 
 use crate::delivery::dispatch::Dispatcher;
 use crate::files::clock::Clock;
-use crate::files::codec::record::{CrcCheck, Parsed, RecordLayout, parse, parse_usual};
+use crate::files::codec::record::{CrcCheck, RecordLayout, parse_usual};
 use crate::files::codec::{QueueKind, RecordView};
 use crate::files::mapped::{MappedFileQueue, Pin};
 use crate::filter::Filter;
@@ -724,13 +724,7 @@ impl Reading {
     /// The layout of the record at the beginning of a pin. `None` if there is no record.
     #[inline(never)]
     fn layout_at(&self, pin: &Pin, offset: u64) -> Result<Option<RecordLayout>> {
-        let parsed = parse(pin.bytes(), offset, self.crc);
-        check_pages(pin, &parsed)?;
-        match parsed {
-            Ok(Parsed::Record(layout)) => Ok(Some(layout)),
-            Err(defect) if defect.is_of_crc() => Err(defect_at(pin, offset, defect)),
-            _ => check_undamaged_at(&self.log, offset).map(|()| None),
-        }
+        layout_at(&self.log, pin, offset, self.crc)
     }
 
     /// The store time of a unit's message. `None` if the message is gone.

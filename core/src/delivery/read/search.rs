@@ -9,7 +9,7 @@ use std::ops::{ControlFlow, Range};
 use std::path::Path;
 
 use cairnlog_log::MessageView;
-use cairnlog_log::internals::{Notes, Walk, WalkStart, read_checkpoint};
+use cairnlog_log::internals::{Notes, Records, WalkStart, read_checkpoint};
 
 use super::key::{KeyKind, has_key};
 use super::{Reading, Source};
@@ -117,8 +117,8 @@ impl Search<'_> {
 
     fn search_log(&self, reading: &Reading, part: Range<u64>, found: &mut Found) -> Result<()> {
         let now_ms = reading.clock.wall_ms();
-        let mut walk = Walk::new(&reading.log, part.start, CrcCheck::Skip);
-        while let Some(message) = walk.next_before(part.end)? {
+        let mut records = Records::new(&reading.log, part, CrcCheck::Skip);
+        while let Some(message) = records.next_or_fail()? {
             let record = message.record();
             let is_of = |topic: &str| topic.as_bytes() == record.topic_bytes();
             if self.topic.is_none_or(is_of)

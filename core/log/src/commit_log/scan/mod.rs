@@ -22,7 +22,7 @@ pub use self::locator::{Direction, Locator};
 use self::reverse::Reverse;
 pub(crate) use self::reverse::open_reverse;
 use self::unpacking::Unpacking;
-use super::damage::not_a_record;
+use super::lookup::not_a_record;
 use super::message_view::MessageView;
 use super::presence::check_none_lost;
 use super::walk::{Cursor, NoRecord, defect_at};

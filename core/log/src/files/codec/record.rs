@@ -634,9 +634,7 @@ fn parse_layout(bytes: &[u8], size: i32, magic: u32) -> std::result::Result<Reco
         })?;
     let short = || damaged("record fields exceed the record", "fields inside", record.len());
     let sys_flag = read_i32(record, at::SYS_FLAG).ok_or_else(short)?;
-    let hosts = host_bytes(sys_flag, sys_flag::BORN_HOST_V6)
-        + host_bytes(sys_flag, sys_flag::STORE_HOST_V6);
-    let body_start = 72 + hosts;
+    let body_start = body_start(sys_flag);
     let body_bytes = read_i32(record, body_start - 4).ok_or_else(short)?;
     let body_bytes = usize::try_from(body_bytes)
         .map_err(|_| damaged("bad body length", "0 or more", body_bytes))?;
@@ -671,6 +669,33 @@ fn parse_layout(bytes: &[u8], size: i32, magic: u32) -> std::result::Result<Reco
         properties_start: properties_start as u32,
         properties_bytes,
     })
+}
+
+/// How many bytes belong to a record that cannot be parsed, at least. `head` has its first bytes,
+/// and `room` is the most that it can have. `None` if nothing shows that a record begins there.
+///
+/// Damage that has spared the magic or the physical offset has also spared the size or the length
+/// of the body, because these stand on either side of them. So the smaller one is not too large.
+pub(crate) fn least_size(head: &[u8], physical_offset: u64, room: usize) -> Option<usize> {
+    let magic = read_i32(head, at::MAGIC)?.cast_unsigned();
+    let stored_offset = read_i64(head, at::PHYSICAL_OFFSET)?.cast_unsigned();
+    if ![MAGIC_V1, MAGIC_V2].contains(&magic) && stored_offset != physical_offset {
+        return None;
+    }
+    let length_at = |index| usize::try_from(read_i32(head, index)?).ok();
+    let body_start = body_start(read_i32(head, at::SYS_FLAG)?);
+    let body_end = length_at(body_start - 4).map(|body_bytes| body_start + body_bytes);
+    [length_at(0), body_end]
+        .into_iter()
+        .flatten()
+        .filter(|it| (HEAD_BYTES..=room).contains(it))
+        .min()
+}
+
+/// The index of the body in a record with this system flag.
+fn body_start(sys_flag: i32) -> usize {
+    72 + host_bytes(sys_flag, sys_flag::BORN_HOST_V6)
+        + host_bytes(sys_flag, sys_flag::STORE_HOST_V6)
 }
 
 /// The length of a host. `bit` is the bit of the system flag that is set if the host is IPv6.

@@ -298,7 +298,7 @@ impl MappedFile {
     }
 
     /// Unmaps the whole pages in a range of physical offsets. The next access maps them again.
-    pub(super) fn unmap_pages(&self, range: Range<u64>) {
+    pub(crate) fn unmap_pages(&self, range: Range<u64>) {
         // Private memory would lose its bytes.
         let is_detached = self.is_detached.lock();
         if !*is_detached {

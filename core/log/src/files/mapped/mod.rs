@@ -31,7 +31,7 @@ pub(super) mod write_policy;
 
 pub use mapped_file::Place;
 pub use mapped_file::{MappedFile, Pin};
-pub(crate) use passed::Progress;
+pub(crate) use passed::{Progress, chunks_of};
 pub(crate) use queue::WritesHeld;
 pub use queue::{
     FoundFile, MappedFileQueue, QueuePaths, is_left_by_system, list_files, list_parts, open_files,

@@ -21,15 +21,22 @@ const COUNTED_CHUNKS: usize = 128;
 /// From so many visits on, a chunk stays mapped while it is one of these.
 const FREQUENT_VISITS: u32 = 4;
 
+/// Divides a range of physical offsets at the borders of chunks.
+pub(crate) fn chunks_of(range: Range<u64>) -> impl DoubleEndedIterator<Item = Range<u64>> {
+    let numbers = range.start / CHUNK_BYTES..range.end.div_ceil(CHUNK_BYTES);
+    let starts = numbers.map(|number| number * CHUNK_BYTES);
+    starts.map(move |start| start.max(range.start)..range.end.min(start + CHUNK_BYTES))
+}
+
 impl MappedFileQueue {
     /// Lets all pages stay mapped.
     pub(crate) fn keep_pages_mapped(&self) {
         self.keeps_pages_mapped.store(true, Ordering::Relaxed);
     }
 
-    /// Records that a follower has walked over a range of physical offsets, to find the end.
+    /// Records that a reader has moved forwards over a range of physical offsets.
     #[inline]
-    pub(crate) fn passed_forwards(&self, range: Range<u64>) {
+    pub fn passed_forwards(&self, range: Range<u64>) {
         Progress::begin_at(range.start).move_to(range.end, self);
     }
 

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use cairnlog_log::MessageView;
-use cairnlog_log::internals::{LogItem, Walk, find_at, read_at};
+use cairnlog_log::internals::{Records, find_at, read_at};
 
 use super::JobSource;
 use crate::collections::OrderedMap;
@@ -70,17 +70,10 @@ impl<'a> Contents<'a> {
             self.source.jobs.parts.commit()?;
         }
         let end = log.committed().get();
-        let mut walk = Walk::new(log, self.end.max(log.min_offset()), CrcCheck::Skip);
-        let known_end = self.source.jobs.parts.known_end.min(end);
-        while walk.position() < end {
-            if let LogItem::Free | LogItem::Damaged(_) = walk.visit(|record| self.add(record)) {
-                if walk.position() >= known_end {
-                    break;
-                }
-                walk.skip_damage(known_end);
-            }
-        }
-        self.end = walk.position();
+        let known_end = self.source.jobs.parts.known_end;
+        let mut records = Records::new(log, self.end..end, CrcCheck::Skip).durable_to(known_end);
+        while records.visit(|record| self.add(record))?.is_some() {}
+        self.end = records.offset();
         Ok(())
     }
 

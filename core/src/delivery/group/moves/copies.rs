@@ -5,7 +5,7 @@
 //! (`recovery.rs`), and so does a client whose leader has died during a retry.
 
 use cairnlog_log::MessageView;
-use cairnlog_log::internals::{LogItem, Walk, find_at};
+use cairnlog_log::internals::{Records, find_at};
 
 use crate::delivery::group::rules::record::{
     first_id, is_copy_in_own_queue, named_original, snoozes_of,
@@ -16,6 +16,7 @@ use crate::files::codec::properties::{
 };
 use crate::files::codec::record::CrcCheck;
 use crate::files::mapped::MappedFileQueue;
+use crate::runtime::error::Result;
 use crate::types::names::{group_of_failed, is_retry_topic};
 
 /// A message whose retry or dead letter was being appended. Such a copy has RocketMQ's form, and
@@ -65,32 +66,31 @@ impl<'a> RetryInDoubt<'a> {
 }
 
 /// Reads the log from a physical offset on. Shows each record to the `retries`, and calls `moved`
-/// with the original and the copy of each complete move.
+/// with the original and the copy of each complete move. Passes damage.
 pub(super) fn find_originals(
     log: &MappedFileQueue,
     from: u64,
     retries: &mut [RetryInDoubt<'_>],
     moved: &dyn Fn(&MessageView, &MessageView),
-) {
+) -> Result<()> {
     // The last original with the topic of its copies, and the number of messages in these.
     let mut last = None;
     let mut copied = 0;
-    for file in log.files().iter().filter(|file| file.end() > from) {
-        let mut walk = Walk::new(log, file.start().max(from), CrcCheck::Skip);
-        while let LogItem::Record(copy) = walk.step() {
-            retries.iter_mut().for_each(|retry| retry.examine(&copy.record()));
-            let Some(original) = moved_original(log, &copy) else { continue };
-            let name = Some((original.physical_offset(), copy.topic().into_owned()));
-            if last != name {
-                last = name;
-                copied = 0;
-            }
-            copied += copy.record().message_count();
-            if copied >= original.record().message_count() {
-                moved(&original, &copy);
-            }
+    let mut records = Records::new(log, from..log.committed().get(), CrcCheck::Skip);
+    while let Some(copy) = records.next_intact()? {
+        retries.iter_mut().for_each(|retry| retry.examine(&copy.record()));
+        let Some(original) = moved_original(log, &copy) else { continue };
+        let name = Some((original.physical_offset(), copy.topic().into_owned()));
+        if last != name {
+            last = name;
+            copied = 0;
+        }
+        copied += copy.record().message_count();
+        if copied >= original.record().message_count() {
+            moved(&original, &copy);
         }
     }
+    Ok(())
 }
 
 /// The record that a moved message names, if the log still has it.

@@ -73,7 +73,7 @@ impl Groups {
                 let own = Bookmark { moved_before: original.file().end(), copies_from };
                 hidden.set(Some(own.and(hidden.get())));
             }
-        });
+        })?;
         for (it, _) in interrupted.iter().zip(&retries).filter(|(_, retry)| retry.is_stored()) {
             let end = it.offset + u64::from(it.message.record().message_count_in(&it.topic));
             self.with_queue(&it.group, &it.topic, it.queue_id, |queue| {

@@ -1,0 +1,89 @@
+//! Finds what is at a physical offset, or before it.
+//!
+//! A record does not tell where the one before it begins, and a search backwards could find the
+//! bytes of a record inside a body. So these functions read forwards from a known border.
+
+use super::message_view::MessageView;
+use super::records::{LogItem, Records};
+use super::walk::{check_pages, defect_at};
+use crate::files::codec::record::{CrcCheck, Parsed, RecordLayout, parse};
+use crate::files::mapped::{MappedFileQueue, Pin};
+use crate::runtime::error::{Error, Result};
+use crate::types::offset::PhysicalOffset;
+use crate::types::status::Status;
+
+/// The message whose record begins at a physical offset, with its CRC not checked. `None` if there
+/// is none.
+pub fn find_at(log: &MappedFileQueue, offset: u64) -> Option<MessageView> {
+    let range = offset..offset.saturating_add(1);
+    match Records::new(log, range, CrcCheck::Skip).until_damage().next()? {
+        Ok(LogItem::Record(message)) => Some(message),
+        _ => None,
+    }
+}
+
+/// The layout of the record at the beginning of a pin, which is at `offset`. `None` if that is
+/// inside a good record or in a blank. Fails if it is in damage.
+#[inline]
+pub fn layout_at(
+    log: &MappedFileQueue,
+    pin: &Pin,
+    offset: u64,
+    crc: CrcCheck,
+) -> Result<Option<RecordLayout>> {
+    let parsed = parse(pin.bytes(), offset, crc);
+    check_pages(pin, &parsed)?;
+    match parsed {
+        Ok(Parsed::Record(layout)) => Ok(Some(layout)),
+        Err(defect) if defect.is_of_crc() => Err(defect_at(pin, offset, defect)),
+        _ => check_undamaged_at(log, offset).map(|()| None),
+    }
+}
+
+/// Where the record, blank or damaged range begins that has the byte before a physical offset.
+/// Checks no CRC. Returns the offset itself if the log has no file there.
+pub fn border_before(log: &MappedFileQueue, offset: u64) -> Result<u64> {
+    let Some(start) = start_of_file_before(log, offset) else { return Ok(offset) };
+    let mut records = Records::new(log, start..offset, CrcCheck::Skip);
+    loop {
+        let border = records.offset();
+        if records.visit(|_| ())?.is_none() || records.offset() >= offset {
+            return Ok(border);
+        }
+    }
+}
+
+/// The last intact record that begins before a physical offset, in the file of the byte before it.
+/// Reads that file from its beginning.
+pub(crate) fn record_before(log: &MappedFileQueue, offset: u64) -> Option<MessageView> {
+    let start = start_of_file_before(log, offset)?;
+    let mut records = Records::new(log, start..offset, CrcCheck::Verify);
+    let mut last = None;
+    while let Some(item) = records.visit(|record| record.physical_offset()).ok()? {
+        if let LogItem::Record(offset) = item {
+            last = Some(offset);
+        }
+    }
+    find_at(log, last?.get())
+}
+
+fn start_of_file_before(log: &MappedFileQueue, offset: u64) -> Option<u64> {
+    Some(log.find(offset.checked_sub(1)?)?.start())
+}
+
+/// Fails if a physical offset of the readable log is in damage.
+#[cold]
+fn check_undamaged_at(log: &MappedFileQueue, offset: u64) -> Result<()> {
+    let border = border_before(log, offset + 1)?;
+    Records::new(log, border..border + 1, CrcCheck::Verify).next_or_fail().map(drop)
+}
+
+/// The error for a physical offset without a good record. It names the damage, if there is any.
+pub(super) fn not_a_record(log: &MappedFileQueue, pin: &Pin, offset: PhysicalOffset) -> Error {
+    check_undamaged_at(log, offset.get()).err().unwrap_or_else(|| no_record_begins(pin, offset))
+}
+
+pub(super) fn no_record_begins(pin: &Pin, offset: PhysicalOffset) -> Error {
+    let error = Error::new(Status::NotARecord, "no record begins");
+    error.at_path(pin.file().path()).at_offset(offset.get())
+}
