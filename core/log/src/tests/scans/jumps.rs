@@ -15,16 +15,19 @@ use crate::{Filter, FlushMode, Log, Message, Scan, ScanOptions, Status};
 #[derive(Debug, Clone, Default)]
 pub(super) struct Parts {
     parts: Vec<Range<u64>>,
+    /// Those to all its clones.
     questions: Arc<AtomicU64>,
+    was_asked: bool,
 }
 
 impl Parts {
     pub(super) fn new(parts: Vec<Range<u64>>) -> Self {
-        Self { parts, questions: Arc::default() }
+        Self { parts, ..Self::default() }
     }
 
-    fn within(&self, range: Range<u64>) -> impl DoubleEndedIterator<Item = Range<u64>> {
+    fn within(&mut self, range: Range<u64>) -> impl DoubleEndedIterator<Item = Range<u64>> {
         self.questions.fetch_add(1, Ordering::Relaxed);
+        self.was_asked = true;
         let cut = move |part: &Range<u64>| part.start.max(range.start)..part.end.min(range.end);
         self.parts.iter().map(cut).filter(|part| !part.is_empty())
     }
@@ -33,7 +36,7 @@ impl Parts {
 impl Locator for Parts {
     /// Once it was asked, it is as cheap as the queues of a topic.
     fn prepare(&mut self, _range: Range<u64>, credit_bytes: &mut u64) -> bool {
-        *credit_bytes > 0 || self.questions.load(Ordering::Relaxed) > 0
+        *credit_bytes > 0 || self.was_asked
     }
 
     fn first_in(&mut self, range: Range<u64>) -> Range<u64> {

@@ -1,35 +1,78 @@
 //! Compares each combination of options with a plain list of messages, in seeded logs with several
-//! files, batches, packs, bodies that contain records, damage, removals and unsynced messages.
+//! files, many topics, batches, packs, bodies that contain records, damage, removals and unsynced
+//! messages. The block index can be missing, cut, zeroed or from another log.
 
+use std::fs;
 use std::ops::Range;
+use std::path::Path;
 use std::time::Duration;
 
 use proptest::prelude::{Rng, Strategy, any, proptest};
 use proptest::test_runner::{Config, RngAlgorithm, TestRng};
 
+use super::jumps::Parts;
 use super::{HEAD_BYTES, at, forged_body, record_to_forge};
 use crate::test_hooks::{SEGMENT, eventually};
 use crate::tests::scene::Scene;
+use crate::types::names::BLOCK_INDEX_DIRECTORY;
 use crate::{
     Compression, EncodedBatch, Filter, FirstMessage, FlushMode, Log, Message, OnDamage,
     ReadableLog, RecordView, Result, Scan, ScanOptions, Sink, Status, encode_batch,
 };
 
-const TOPICS: [&str; 2] = ["pears", "plums"];
+/// Half of the messages have the first one.
+const TOPICS: [&str; 12] = ["pears", "a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k"];
 const TAGS: [&str; 2] = ["new", "paid"];
+/// The keys that a message can have. Scans ask for `ada`.
+const KEYS: [&[&str]; 4] = [&[], &["bob"], &["ada"], &["bob", "ada"]];
+
+/// What filter and key test.
+#[derive(Debug, Clone, Copy)]
+struct Labels {
+    tag: &'static str,
+    keys: &'static [&'static str],
+}
 
 /// A message in the plain list.
 #[derive(Debug, Clone)]
 struct Listed {
     range: Range<u64>,
     topic: &'static str,
-    tag: &'static str,
-    /// The tags of the messages in a pack. Their flags count from 1.
-    packed: Vec<&'static str>,
+    labels: Labels,
+    stored_ms: i64,
+    /// The messages in a pack. Their flags count from 1.
+    packed: Vec<Labels>,
     /// Whether the body is not what its system flag says.
     is_garbled: bool,
     is_forged: bool,
     is_damaged: bool,
+}
+
+impl Listed {
+    fn has_topic_and_time(&self, options: &ScanOptions<'_>) -> bool {
+        options.topic.is_none_or(|wanted| wanted == self.topic)
+            && options.from_time.is_none_or(|time| time <= self.stored_ms)
+            && options.until_time.is_none_or(|time| self.stored_ms <= time)
+    }
+
+    /// Its messages that a scan returns if it is intact, in the order of that scan.
+    fn wanted(&self, options: &ScanOptions<'_>) -> Vec<Id> {
+        let mut messages = vec![(self.labels, 0)];
+        if options.unpack && !self.packed.is_empty() {
+            messages = self.packed.iter().copied().zip(1..).collect();
+        }
+        if options.reverse {
+            messages.reverse();
+        }
+        messages.retain(|(Labels { tag, keys }, _)| {
+            self.has_topic_and_time(options)
+                && (options.filter.is_none() || *tag == TAGS[0])
+                && options
+                    .key
+                    .is_none_or(|key| keys.contains(&key) || self.labels.keys.contains(&key))
+        });
+        messages.iter().map(|(_, flag)| (self.range.start, *flag)).collect()
+    }
 }
 
 /// The physical offset and the flag of a message.
@@ -82,11 +125,21 @@ impl World {
         self.random.next_u32() as usize % end
     }
 
+    fn topic(&mut self) -> &'static str {
+        TOPICS[self.below(2) * self.below(TOPICS.len())]
+    }
+
+    fn labels(&mut self) -> Labels {
+        Labels { tag: TAGS[self.below(2)], keys: KEYS[self.below(KEYS.len())] }
+    }
+
     fn append(&mut self, count: usize) {
         let record = record_to_forge();
         for _ in 0..count {
-            let topic = TOPICS[self.below(2)];
-            let tag = TAGS[self.below(2)];
+            let topic = self.topic();
+            let Labels { tag, keys } = self.labels();
+            let elapsed_ms = self.below(4) as i64 - 1;
+            self.scene.clock.advance_wall_and_steady(elapsed_ms);
             let kind = self.below(14);
             let body = match kind {
                 0 => forged_body(&self.log, &record),
@@ -94,19 +147,20 @@ impl World {
                 2 => vec![b'x'; 1 + self.below(20_000)],
                 _ => vec![b'x'; 1 + self.below(300)],
             };
-            let message = Message::new(topic, &body).tag(tag);
+            let message = Message::new(topic, &body).tag(tag).keys(keys);
             let count = if kind == 3 { 2 + self.below(5) } else { 1 };
             let is_garbled = kind == 4 && self.below(8) == 0;
             let in_pack = if kind == 5 || kind == 6 { 1 + self.below(PACKED) } else { 0 };
-            let packed: Vec<_> = (0..in_pack).map(|_| TAGS[self.below(2)]).collect();
+            let packed: Vec<_> = (0..in_pack).map(|_| self.labels()).collect();
             let compression =
                 [Compression::None, Compression::Lz4, Compression::Zstd][self.below(3)];
             let placed = if is_garbled {
                 self.log.append(&Message { sys_flag: 0x201, ..message })
             } else if in_pack > 0 {
-                let item = |(tag, flag)| Message { flag, tag: Some(tag), ..message };
+                let item =
+                    |(Labels { tag, keys }, flag)| Message { flag, ..message.tag(tag).keys(keys) };
                 let items: Vec<_> = packed.iter().copied().zip(1..).map(item).collect();
-                let shared = Message::new(topic, b"");
+                let shared = Message::new(topic, b"").keys(keys);
                 let batch = EncodedBatch { shared, items: &encode_batch(&items).unwrap() };
                 self.log.append_packed(&batch, compression)
             } else if kind == 7 {
@@ -126,7 +180,8 @@ impl World {
                 self.list.push(Listed {
                     range,
                     topic,
-                    tag: if in_pack > 0 { "" } else { tag },
+                    labels: Labels { tag: if in_pack > 0 { "" } else { tag }, keys },
+                    stored_ms: placed.store_timestamp_ms,
                     packed: packed.clone(),
                     is_garbled,
                     is_forged: kind == 0,
@@ -180,24 +235,55 @@ impl World {
         }
     }
 
-    /// Checks each combination of options, with random offsets.
-    fn check(&mut self, log: &ReadableLog) {
-        for combination in 0..1 << 8 {
+    /// The store time of a message.
+    fn time(&mut self) -> i64 {
+        let index = self.below(self.list.len());
+        self.list[index].stored_ms
+    }
+
+    /// A locator that is as exact as the queues of a topic, and leaves all damage in.
+    fn exact_locator(&self, topic: &str) -> Parts {
+        let listed = self.list.iter().filter(|it| it.topic == topic || it.is_damaged);
+        let mut parts: Vec<_> = listed.map(|it| it.range.clone()).collect();
+        parts.dedup_by(|part, before| {
+            let follows = before.end == part.start;
+            before.end = if follows { part.end } else { before.end };
+            follows
+        });
+        Parts::new(parts)
+    }
+
+    /// Checks one in `step` combinations of options, with random offsets, times and keys.
+    fn check(&mut self, log: &ReadableLog, step: usize) {
+        for combination in (self.below(step)..1 << 8).step_by(step) {
             let has = |bit: u32| combination & 1 << bit != 0;
             let on_damage = if has(0) { OnDamage::Skip } else { OnDamage::Fail };
             let mut options =
                 ScanOptions::new().on_damage(on_damage).reverse(has(1)).durable(has(2));
-            options.topic = has(3).then_some(TOPICS[0]);
+            options.topic = has(3).then(|| self.topic());
             options.filter = has(4).then(|| Filter::tags(TAGS[0]).unwrap());
             let mut borders = [self.border(), self.border()];
             borders.sort_by_key(|it| if options.reverse { !it } else { *it });
             options.from_offset = has(5).then_some(at(borders[0]));
             options.until = has(6).then_some(at(borders[1]));
             options.unpack = has(7);
+            options.key = (self.below(4) == 0).then_some("ada");
+            let mut times = [self.time(), self.time()];
+            if options.reverse || self.below(8) > 0 {
+                times.sort_unstable();
+            }
+            options.from_time = (self.below(4) == 0).then_some(times[0]);
+            options.until_time = (self.below(4) == 0).then_some(times[1]);
+            let is_exact = self.below(2) == 0;
+            let exact = options.topic.filter(|_| is_exact).map(|topic| self.exact_locator(topic));
+            let open = |options: &ScanOptions<'_>| {
+                let scan = log.scan_with(options).unwrap();
+                exact.iter().fold(scan, |scan, parts| scan.locating(Box::new(parts.clone())))
+            };
             // The last reader cannot unpack, and a smaller page than a pack would never advance.
             let read = READERS[self.below(READERS.len() - usize::from(options.unpack))];
             let least = if options.unpack { PACKED } else { 1 };
-            let mut seen = read_in_pages(log, &options, least + self.below(400), read);
+            let mut seen = read_in_pages(&open, &options, least + self.below(400), read);
             for mut range in std::mem::take(&mut seen.skipped) {
                 self.leave_out_blank(&mut range);
                 if options.unpack { seen.join(range) } else { seen.skipped.push(range) }
@@ -231,31 +317,24 @@ impl World {
             within.reverse();
         }
         let mut seen = Seen::default();
-        for Listed { range, topic, tag, packed, is_garbled, is_damaged, .. } in within {
-            let has_topic = options.topic.is_none_or(|wanted| wanted == *topic);
-            if *is_damaged || *is_garbled && options.unpack && has_topic {
-                let has_tag = *tag == TAGS[0] || options.unpack && packed.contains(&TAGS[0]);
-                let is_met = found.skipped.iter().any(|it| it.contains(&range.start))
-                    || found.error.is_some() && found.messages.len() == seen.messages.len();
-                if !(is_met || has_topic && (has_tag || options.filter.is_none())) {
-                    continue;
-                }
-                if options.on_damage == OnDamage::Fail {
-                    seen.error = Some(Status::Corruption);
-                    break;
-                }
-                seen.join(range.clone());
-            } else if has_topic {
-                let mut messages = vec![(*tag, 0)];
-                if options.unpack && !packed.is_empty() {
-                    messages = packed.iter().copied().zip(1..).collect();
-                }
-                if options.reverse {
-                    messages.reverse();
-                }
-                messages.retain(|(tag, _)| options.filter.is_none() || *tag == TAGS[0]);
-                seen.messages.extend(messages.iter().map(|(_, flag)| (range.start, *flag)));
+        for listed in within {
+            let Listed { range, is_garbled, is_damaged, .. } = listed;
+            let wanted = listed.wanted(options);
+            if !(*is_damaged || *is_garbled && options.unpack && listed.has_topic_and_time(options))
+            {
+                seen.messages.extend(wanted);
+                continue;
             }
+            let is_met = found.skipped.iter().any(|it| it.contains(&range.start))
+                || found.error.is_some() && found.messages.len() == seen.messages.len();
+            if !is_met && wanted.is_empty() {
+                continue;
+            }
+            if options.on_damage == OnDamage::Fail {
+                seen.error = Some(Status::Corruption);
+                break;
+            }
+            seen.join(range.clone());
         }
         seen
     }
@@ -293,11 +372,16 @@ const READERS: [Reader; 3] = [
 ];
 
 /// Reads pages, each with a new scan that begins at the offset of the last one.
-fn read_in_pages(log: &ReadableLog, options: &ScanOptions<'_>, count: usize, read: Reader) -> Seen {
+fn read_in_pages(
+    open: &dyn Fn(&ScanOptions<'_>) -> Scan,
+    options: &ScanOptions<'_>,
+    count: usize,
+    read: Reader,
+) -> Seen {
     let mut options = options.clone();
     let mut seen = Seen::default();
     loop {
-        let mut scan = log.scan_with(&options).unwrap();
+        let mut scan = open(&options);
         let from = scan.offset().get();
         let next = read(&mut scan, count, &mut seen.messages);
         seen.skipped.extend(scan.skipped().iter().map(|it| it.start.get()..it.end.get()));
@@ -337,11 +421,32 @@ proptest! {
             });
             (0..3 * round).for_each(|_| world.damage());
             let writer = ReadableLog::clone(&world.log);
-            world.check(&writer);
-            world.check(&reader);
+            world.check(&writer, 1);
+            world.check(&reader, 3);
         }
         world.log.close().unwrap();
-        let later = Log::open_reader(world.scene.path(), &world.scene.options).unwrap();
-        world.check(&later);
+        let mut other = World::new([7; 32]);
+        other.append(360);
+        other.log.close().unwrap();
+        let harms: [&dyn Fn(&Path); 5] = [
+            &|_| {},
+            &|path| {
+                let bytes = fs::read(path).unwrap();
+                fs::write(path, &bytes[..bytes.len() - bytes.len().min(150)]).unwrap();
+            },
+            &|path| fs::write(path, vec![0; fs::read(path).unwrap().len()]).unwrap(),
+            &|path| {
+                let name = path.strip_prefix(path.ancestors().nth(2).unwrap()).unwrap();
+                let bytes = fs::read(other.scene.path().join(name)).unwrap_or_default();
+                fs::write(path, bytes).unwrap();
+            },
+            &|path| fs::remove_file(path).unwrap(),
+        ];
+        for harm in harms {
+            let copy = world.scene.copy();
+            let files = fs::read_dir(copy.path().join(BLOCK_INDEX_DIRECTORY)).unwrap();
+            files.for_each(|file| harm(&file.unwrap().path()));
+            world.check(&Log::open_reader(copy.path(), &copy.options).unwrap(), 7);
+        }
     }
 }
