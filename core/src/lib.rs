@@ -184,7 +184,7 @@ pub use outbox::{Dialect, Outbox, Relay, RelayStop, Row, SqlValue, Statement};
 #[doc(hidden)]
 pub use protocol::remoting::{attach_slave, broker_settings};
 #[doc(hidden)]
-pub use readable::job_report::JobReport;
+pub use readable::{LogSnapshot, job_report::JobReport};
 pub use readable::{ReadableStore, StoreReader};
 #[doc(hidden)]
 pub use replication::{BrokerSettings, HiddenProgress};

@@ -31,7 +31,7 @@ use crate::types::status::Status;
 pub struct LogReader {
     queue: MappedFileQueue,
     files: Vec<LogFile>,
-    before: LastShutdown,
+    pub(crate) before: LastShutdown,
     store_path: PathBuf,
     options: StoreOptions,
     /// The checkpoint as it was before the files were listed.

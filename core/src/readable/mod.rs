@@ -10,6 +10,7 @@ mod later_records;
 mod listing;
 mod log_tail;
 mod reader;
+mod snapshot;
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -21,6 +22,7 @@ use cairnlog_log::{Batch, MessageView, ReadableLog, Scan, ScanOptions};
 
 pub(crate) use delayed::listed;
 pub use reader::StoreReader;
+pub use snapshot::LogSnapshot;
 
 use crate::collections::Sort;
 use crate::delivery::read::{

@@ -105,13 +105,25 @@ impl StoreReader {
         path: &Path,
         options: &StoreOptions,
     ) -> Result<Self> {
-        let mut reader = Self::open_on(disk, path, options)?;
-        reader.readable.reading.take_if(|_| !options.consume_queue_enable);
-        Ok(reader)
+        Ok(Self::open_on(disk, path, options)?.with_queues_of(options))
+    }
+
+    /// Takes the queues and the key index away, unless the options have queues.
+    pub(super) fn with_queues_of(mut self, options: &StoreOptions) -> Self {
+        self.readable.reading.take_if(|_| !options.consume_queue_enable);
+        self
     }
 
     fn open_on(disk: Arc<dyn Disk>, path: &Path, options: &StoreOptions) -> Result<Self> {
         let of_log = LogFollower::open(&disk, path, options)?;
+        Self::of_follower(disk, of_log, options)
+    }
+
+    pub(super) fn of_follower(
+        disk: Arc<dyn Disk>,
+        of_log: Arc<LogFollower>,
+        options: &StoreOptions,
+    ) -> Result<Self> {
         let path = of_log.store_path.clone();
         let log = Arc::clone(&of_log.log);
         let queues = ConsumeQueues::new(Arc::clone(&disk), &path, options, Access::Read);

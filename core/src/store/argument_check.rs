@@ -1,6 +1,6 @@
 //! Checks arguments without a store, so that the tool builds no queues for a call that would fail.
 
-use cairnlog_log::internals::check_topic;
+use cairnlog_log::internals::{check_key, check_topic};
 
 use super::Store;
 use crate::delivery::delay::Recurrence;
@@ -16,6 +16,12 @@ impl Store {
     #[doc(hidden)]
     pub fn check_topic(topic: &str) -> Result<()> {
         check_topic(topic)
+    }
+
+    /// Fails if no scan can search for this key.
+    #[doc(hidden)]
+    pub fn check_key(key: &str) -> Result<()> {
+        check_key(key)
     }
 
     /// Fails if no group can have this name.

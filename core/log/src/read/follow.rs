@@ -11,7 +11,7 @@
 //! the reader may find damage, and must be opened again. [`super::walk`] decides which records are
 //! complete. [`super::end`] keeps damage from ending the log.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
@@ -23,7 +23,7 @@ use crate::commit_log::last_shutdown::LastShutdown;
 use crate::commit_log::presence::{has_store, not_found};
 use crate::commit_log::{FollowLog, open_log, paths_of};
 use crate::files::lock::is_locked;
-use crate::files::mapped::{FoundFile, MappedFile, list_files};
+use crate::files::mapped::{FoundFile, MappedFile, MappedFileQueue, list_files};
 use crate::options::StoreOptions;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::metrics::{Metrics, RemoteWriter};
@@ -79,10 +79,46 @@ impl LogFollower {
         if found.is_empty() && !has_store(&**disk, &path) {
             return Err(not_found(&path));
         }
-        let follower = Self {
+        let follower = Self::new(log, path, options);
+        follower.find_writer_again();
+        follower.find_end(before);
+        check_has_next_file(&follower.log, follower.log.committed().get(), before, options)?;
+        if follower.log.min_offset() > 0 {
+            follower.read_removed_ends();
+        }
+        Ok(Arc::new(follower))
+    }
+
+    /// Finds the end of a log that is mapped already, or of a part of one. The follower keeps these
+    /// files, and never looks for others.
+    pub fn of_fixed_files(
+        files: &MappedFileQueue,
+        path: &Path,
+        options: &StoreOptions,
+        before: LastShutdown,
+    ) -> Result<Arc<Self>> {
+        let mut log = files.with_all_readable();
+        log.store_path.clone_from(&files.store_path);
+        let mut follower = Self::new(log, paths::absolute(path)?, options);
+        follower.has_fixed_files = true;
+        follower.find_writer_again();
+        follower.find_end(before);
+        Ok(Arc::new(follower))
+    }
+
+    /// Lets a follower of fixed files read the intact records that a crash has left after holes.
+    pub fn pass_holes_to(&self, end: u64) {
+        if self.has_fixed_files {
+            self.log.follow_to(end);
+        }
+    }
+
+    fn new(log: MappedFileQueue, path: PathBuf, options: &StoreOptions) -> Self {
+        Self {
             paths: paths_of(&path, options),
             store_path: path,
             log: Arc::new(log),
+            has_fixed_files: false,
             writer: Mutex::default(),
             activity: Mutex::default(),
             incomplete: Mutex::default(),
@@ -97,14 +133,7 @@ impl LogFollower {
             leader: OnceLock::new(),
             failure: OnceLock::new(),
             closed: AtomicBool::new(false),
-        };
-        follower.find_writer_again();
-        follower.find_end(before);
-        check_has_next_file(&follower.log, follower.log.committed().get(), before, options)?;
-        if follower.log.min_offset() > 0 {
-            follower.read_removed_ends();
         }
-        Ok(Arc::new(follower))
     }
 
     /// The metrics of the process that writes. `None` if there is none.
@@ -236,7 +265,7 @@ impl LogFollower {
     /// be listed or mapped at the moment, or belong to another log, the known ones stay. Returns
     /// whether it has updated them.
     pub(super) fn list(&self, listed: &mut Instant, interval: Duration) -> bool {
-        if listed.elapsed() < interval || self.is_closed() {
+        if listed.elapsed() < interval || self.is_closed() || self.has_fixed_files {
             return false;
         }
         *listed = Instant::now();

@@ -39,6 +39,8 @@ use crate::sys::sync::Mutex;
 pub struct LogFollower {
     paths: QueuePaths,
     pub log: Arc<MappedFileQueue>,
+    /// Whether it keeps the files with which it began, and looks for no others.
+    has_fixed_files: bool,
     /// The time when the log's files were last listed. A thread holds this lock while it looks.
     listed: Mutex<Instant>,
     /// How long a wait for the log looks without a pause, before it sleeps.

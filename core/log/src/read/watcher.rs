@@ -33,6 +33,9 @@ impl LogFollower {
     /// The thread calls `on_removal` when the log begins later. Without the thread, the follower
     /// still notices removed files in its next call.
     pub fn begin_watch(self: &Arc<Self>, on_removal: Box<dyn Fn() + Send>) {
+        if self.has_fixed_files {
+            return;
+        }
         let mut watcher = WATCHER.get().lock();
         let log_min = self.log.min_offset();
         watcher.watched.push(Watched { follower: Arc::clone(self), log_min, on_removal });

@@ -131,6 +131,8 @@ pub struct Scan {
     /// Counts the damage that the scan skips. `None` if damage is an error.
     skipping: Option<Arc<ScanContext>>,
     skipped: Vec<Range<PhysicalOffset>>,
+    /// Why it has skipped, if its caller reports that. `None` if the scan logs it.
+    damage: Option<Vec<Error>>,
 }
 
 /// Fails if `offset` is before the beginning of the log or after its readable end. The end itself
@@ -199,6 +201,7 @@ impl Scan {
             unpacking: None,
             skipping: None,
             skipped: Vec::new(),
+            damage: None,
         }
     }
 

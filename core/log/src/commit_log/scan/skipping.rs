@@ -25,6 +25,20 @@ impl Scan {
         &self.skipped
     }
 
+    /// Makes the scan keep the errors that it skips for [`Scan::take_damage`], and not log them.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn keeping_damage(self) -> Self {
+        Self { damage: Some(Vec::new()), ..self }
+    }
+
+    /// The errors that the scan has kept since the last call, one for each skipped range.
+    #[doc(hidden)]
+    #[inline]
+    pub fn take_damage(&mut self) -> Vec<Error> {
+        self.damage.as_mut().map(std::mem::take).unwrap_or_default()
+    }
+
     /// Moves past the damage for which the last step has failed. Returns that `error` if the scan
     /// does not skip, or if the cause is neither in the bytes of the log nor a lost oldest file.
     #[cold]
@@ -52,7 +66,10 @@ impl Scan {
         }
         context.skipped_bytes.fetch_add(range.end - range.start, Ordering::Relaxed);
         let what = "a scan has skipped a damaged part of the log, and lacks its messages";
-        tracing::warn!(from = range.start, to = range.end, %error, "{what}");
+        match &mut self.damage {
+            Some(damage) => damage.push(error),
+            None => tracing::warn!(from = range.start, to = range.end, %error, "{what}"),
+        }
         self.skipped.push(PhysicalOffset::new(range.start)..PhysicalOffset::new(range.end));
         Ok(())
     }
