@@ -1212,7 +1212,7 @@ typedef struct cairn_scan_options {
     // sync.
     uint32_t durable;
     // If this is not 0, the scan returns the messages of a pack or an inner batch one by one, and
-    // each body without its compression. The filter then tests each message.
+    // each body without its compression. The filter and the key then test each message.
     //
     // Until the last message of a pack, `end_offset` and the cursor's offset stay before the pack.
     // So a scan that begins there repeats a half-read pack. A pack that cannot be taken apart is
@@ -1220,6 +1220,16 @@ typedef struct cairn_scan_options {
     uint32_t unpack;
     // Must be 0.
     uint32_t reserved;
+    // Only messages whose store time is this one or later, in milliseconds since the Unix epoch.
+    // It is the earlier limit in a reverse scan, too. NULL for no limit.
+    const int64_t *from_time;
+    // Only messages whose store time is this one or earlier, in the same unit. NULL for no limit.
+    // A scan that waits ends for good once the newest message of the log is later, unless RocketMQ
+    // writes the log.
+    const int64_t *until_time;
+    // Only messages with this key, or with this unique key. It has no space. Empty for all
+    // messages.
+    struct cairn_str key;
 } cairn_scan_options;
 
 // Gets a damaged range of the log that `cairn_store_scan_with` has skipped: the physical offset of
@@ -2635,16 +2645,15 @@ int64_t cairn_tail_offset(const struct cairn_tail *tail);
 // Frees a tail. Its batches stay valid.
 void cairn_tail_free(struct cairn_tail *tail);
 
-// Like `cairn_store_scan`, with options: up to an offset, backwards, only durable messages, with a
-// filter, or past damage. It also returns when it has reached `until`.
+// Like `cairn_store_scan`, with options: for a time span, a key or a filter, up to an offset,
+// backwards, only durable messages, or past damage. It also returns when it has passed `until` or
+// `until_time`.
 //
 // `skipped` gets each damaged range that the scan skips, before the next message. It can be NULL.
 //
-// The first reverse scan in a log file walks through that file, up to where the scan begins. Later
-// ones of this store need not.
-//
-// Gives `CAIRN_STATUS_INVALID_ARGUMENT` for a reverse scan whose `timeout_ms` is not 0, or whose
-// `until` is after its `from_offset`.
+// Gives `CAIRN_STATUS_INVALID_ARGUMENT` for a reverse scan whose `timeout_ms` is not 0, whose
+// `until` is after its `from_offset`, or whose `from_time` is after its `until_time`. It also
+// refuses a key with a space, and a time that can only be in seconds.
 //
 // Also in cairnlog-lite.
 CAIRN_MUST_CHECK
@@ -2672,7 +2681,7 @@ cairn_status cairn_cursor_open(const struct cairn_store *store,
 
 // Makes a cursor over the log, which has the same messages as `cairn_store_scan_with`. With
 // `reverse`, `cairn_cursor_next` gives `CAIRN_STATUS_INVALID_ARGUMENT` unless its `timeout_ms` is
-// 0. After `until`, it never waits.
+// 0. After `until` or `until_time`, it never waits.
 //
 // Also in cairnlog-lite.
 CAIRN_MUST_CHECK

@@ -643,6 +643,12 @@ struct ScanOptions {
     bool durable = false;
     cairn_on_damage on_damage = CAIRN_ON_DAMAGE_FAIL;
     bool unpack = false;
+    // The earlier and the later limit of the store time, also in reverse: any time points of the
+    // system's clock. Each includes its whole millisecond.
+    std::optional<detail::StoreTime> from_time = {};
+    std::optional<detail::StoreTime> until_time = {};
+    // One of the keys of a message, or its unique key. Empty for all messages.
+    std::string key = {};
 };
 
 // A damaged part of the log: the physical offset of its first byte, and that after its last one.
@@ -679,7 +685,9 @@ public:
         }
         index_ = 0;
         offset_before_read_ = cairn_cursor_offset(get());
-        detail::run(cairn_cursor_next, get(), messages_.size(), detail::milliseconds(timeout),
+        // The reads grow from one message on, so that a first match needs no search for a second.
+        read_size_ = read_size_ < messages_.size() / 2 ? 2 * read_size_ + 1 : messages_.size();
+        detail::run(cairn_cursor_next, get(), read_size_, detail::milliseconds(timeout),
                     messages_.data(), &count_);
         return count_ > 0;
     }
@@ -750,6 +758,9 @@ private:
         given.durable = options.durable;
         given.on_damage = options.on_damage;
         given.unpack = options.unpack;
+        given.from_time = options.from_time ? &options.from_time->time_ms : nullptr;
+        given.until_time = options.until_time ? &options.until_time->time_ms : nullptr;
+        given.key = detail::text(options.key);
         return detail::ask<cairn_cursor *>(cairn_cursor_open_with, store, &given);
     }
 
@@ -771,6 +782,7 @@ private:
     bool is_reverse_ = false;
     std::int64_t offset_before_read_ = 0;
     std::vector<cairn_cursor_message> messages_ = std::vector<cairn_cursor_message>(64);
+    std::size_t read_size_ = 0;
     std::size_t count_ = 0;
     std::size_t index_ = 0;
 };

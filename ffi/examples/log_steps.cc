@@ -13,9 +13,6 @@ static void read_beside_the_writer(const std::string &directory) {
     if (const auto message = tail.next(60s)) {
         std::cout << message->body() << ", resume at " << tail.offset() << '\n';
     }
-    const auto with_key = reader.query_key("orders", "ada");
-    const auto recent = reader.offset_at_time("orders", 0, std::chrono::system_clock::now() - 1h);
-    std::cout << with_key.size() << " for ada, the last hour begins at " << recent.value() << '\n';
 
     std::size_t bytes = 0;
     auto cursor = reader.cursor(); // or topic_cursor("orders"), or queue_cursor("orders", 0)
@@ -30,6 +27,16 @@ static void read_beside_the_writer(const std::string &directory) {
     if (auto newest = reader.cursor(newest_first); newest.next()) {
         std::cout << "the last order: " << newest.body() << '\n';
     }
+
+    cairnlog::ScanOptions history;
+    history.topic = "orders";
+    history.key = "ada";
+    history.from_time = std::chrono::system_clock::now() - 1h;
+    auto page = reader.cursor(history);
+    for (int count = 0; count < 50 && page.next(); count++) {
+        std::cout << "for ada: " << page.body() << '\n';
+    }
+    history.from_offset = page.offset(); // the next page begins here, also in reverse
 }
 
 static void pack_and_unpack(cairnlog::Store &store) {
@@ -73,8 +80,8 @@ int main(int argc, char **argv) {
 // 3 plums
 // 1 fig
 // 3 plums, resume at 2
-// 1 for ada, the last hour begins at 0
 // 20 bytes of bodies
 // the last order: 1 fig
+// for ada: 20 pears
 // 21.5 degrees
 // 21.6 degrees

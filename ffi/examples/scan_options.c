@@ -1,9 +1,11 @@
-// Reads a topic backwards, and reports damage in place of failing at it.
+// Reads a topic backwards, and reports damage in place of failing at it. Then reads the last hour
+// of a key.
 //
 //     scan_options DIRECTORY
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <time.h>
 
 #include "cairnlog.h"
 
@@ -35,6 +37,9 @@ int main(int argc, char **argv) {
     cairn_message pears = CAIRN_MESSAGE("orders", "20 pears");
     cairn_message visit = CAIRN_MESSAGE("visits", "ada");
     cairn_message fig = CAIRN_MESSAGE("orders", "1 fig");
+    const cairn_str customer = CAIRN_STR("ada");
+    pears.keys = &customer;
+    pears.key_count = 1;
     must(cairn_store_append(store, &pears, NULL, &error), &error);
     must(cairn_store_append(store, &visit, NULL, &error), &error);
     must(cairn_store_append(store, &fig, NULL, &error), &error);
@@ -45,6 +50,13 @@ int main(int argc, char **argv) {
     options.on_damage = CAIRN_ON_DAMAGE_SKIP;
     must(cairn_store_scan_with(store, &options, 0, print, report, stdout, &error), &error);
 
+    const int64_t an_hour_ago_ms = ((int64_t)time(NULL) - 3600) * 1000;
+    cairn_scan_options recent = CAIRN_SCAN_OPTIONS_INIT;
+    recent.topic = CAIRN_STR("orders");
+    recent.key = CAIRN_STR("ada");
+    recent.from_time = &an_hour_ago_ms;
+    must(cairn_store_scan_with(store, &recent, 0, print, NULL, stdout, &error), &error);
+
     must(cairn_store_close(store, &error), &error);
     cairn_store_free(store);
     return 0;
@@ -52,4 +64,5 @@ int main(int argc, char **argv) {
 
 // Output:
 // 1 fig
+// 20 pears
 // 20 pears

@@ -137,7 +137,7 @@ pub unsafe extern "C" fn cairn_cursor_open(
 
 /// Makes a cursor over the log, which has the same messages as `cairn_store_scan_with`. With
 /// `reverse`, `cairn_cursor_next` gives `CAIRN_STATUS_INVALID_ARGUMENT` unless its `timeout_ms` is
-/// 0. After `until`, it never waits.
+/// 0. After `until` or `until_time`, it never waits.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_cursor_open_with(

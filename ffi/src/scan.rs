@@ -73,16 +73,15 @@ pub unsafe extern "C" fn cairn_store_scan(
     })
 }
 
-/// Like `cairn_store_scan`, with options: up to an offset, backwards, only durable messages, with a
-/// filter, or past damage. It also returns when it has reached `until`.
+/// Like `cairn_store_scan`, with options: for a time span, a key or a filter, up to an offset,
+/// backwards, only durable messages, or past damage. It also returns when it has passed `until` or
+/// `until_time`.
 ///
 /// `skipped` gets each damaged range that the scan skips, before the next message. It can be NULL.
 ///
-/// The first reverse scan in a log file walks through that file, up to where the scan begins. Later
-/// ones of this store need not.
-///
-/// Gives `CAIRN_STATUS_INVALID_ARGUMENT` for a reverse scan whose `timeout_ms` is not 0, or whose
-/// `until` is after its `from_offset`.
+/// Gives `CAIRN_STATUS_INVALID_ARGUMENT` for a reverse scan whose `timeout_ms` is not 0, whose
+/// `until` is after its `from_offset`, or whose `from_time` is after its `until_time`. It also
+/// refuses a key with a space, and a time that can only be in seconds.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_store_scan_with(

@@ -48,7 +48,7 @@ pub struct cairn_scan_options {
     /// sync.
     pub durable: u32,
     /// If this is not 0, the scan returns the messages of a pack or an inner batch one by one, and
-    /// each body without its compression. The filter then tests each message.
+    /// each body without its compression. The filter and the key then test each message.
     ///
     /// Until the last message of a pack, `end_offset` and the cursor's offset stay before the pack.
     /// So a scan that begins there repeats a half-read pack. A pack that cannot be taken apart is
@@ -56,6 +56,16 @@ pub struct cairn_scan_options {
     pub unpack: u32,
     /// Must be 0.
     pub reserved: u32,
+    /// Only messages whose store time is this one or later, in milliseconds since the Unix epoch.
+    /// It is the earlier limit in a reverse scan, too. NULL for no limit.
+    pub from_time: *const i64,
+    /// Only messages whose store time is this one or earlier, in the same unit. NULL for no limit.
+    /// A scan that waits ends for good once the newest message of the log is later, unless RocketMQ
+    /// writes the log.
+    pub until_time: *const i64,
+    /// Only messages with this key, or with this unique key. It has no space. Empty for all
+    /// messages.
+    pub key: cairn_str,
 }
 
 // SAFETY: the struct has only numbers and raw pointers, without padding.
@@ -83,6 +93,12 @@ pub(crate) unsafe fn open_scan(
     let from_offset = unsafe { given.from_offset.as_ref() };
     // SAFETY: the caller guarantees that this is null or readable.
     let until = unsafe { given.until.as_ref() };
+    // SAFETY: the caller guarantees that this is null or readable.
+    let from_time = unsafe { given.from_time.as_ref() };
+    // SAFETY: the caller guarantees that this is null or readable.
+    let until_time = unsafe { given.until_time.as_ref() };
+    // SAFETY: the caller guarantees that this is readable for its length.
+    let key = unsafe { given.key.text("key", Status::InvalidArgument) }?;
 
     if given.reserved != 0 {
         return Err(invalid("options.reserved is not zero").expected(0, given.reserved));
@@ -90,6 +106,9 @@ pub(crate) unsafe fn open_scan(
     let mut options = ScanOptions::new().reverse(given.reverse != 0).durable(given.durable != 0);
     options.unpack = given.unpack != 0;
     options.topic = Some(topic).filter(|topic| !topic.is_empty());
+    options.key = Some(key).filter(|key| !key.is_empty());
+    options.from_time = from_time.copied();
+    options.until_time = until_time.copied();
     options.filter = filter.map(|filter| cairn_filter::engine_filter(Some(filter)));
     options.from_offset = from_offset.map(|it| physical_offset(*it, "from_offset")).transpose()?;
     options.until = until.map(|it| physical_offset(*it, "until")).transpose()?;

@@ -359,8 +359,8 @@ class Scan:
           timeout: how long to wait, as seconds, a timedelta or text such as "30s"; default
               None: no limit
 
-        Returns None if the time runs out, or the scan has reached its `until`. A reverse scan
-        raises InvalidArgumentError unless the timeout is 0.
+        Returns None if the time runs out, or the scan has passed its `until` or `until_time`.
+        A reverse scan raises InvalidArgumentError unless the timeout is 0.
         """
     def next_contents(self) -> list[bytes]:
         """Returns the contents of the next messages, as a list of bytes: up to 64 KiB of them,
@@ -1590,6 +1590,9 @@ class ReadableStore:
         *,
         topic: str | None = None,
         filter: _Filter = None,
+        key: str | None = None,
+        from_time: _Moment | None = None,
+        until_time: _Moment | None = None,
         until: int | None = None,
         reverse: bool = False,
         durable: bool = False,
@@ -1604,6 +1607,12 @@ class ReadableStore:
           topic: only messages of this topic, from all its queues; default None: all topics
           filter: a Filter, or text with tags, such as "new || urgent"; default None: all
               messages
+          key: only messages with this key, or with this unique key. It is not empty, and has
+              no space; default None: all messages
+          from_time, until_time: only messages that were stored in this span: datetimes, or
+              milliseconds since the Unix epoch. Each limit includes its whole millisecond.
+              They are the earlier and the later limit in a reverse scan, too; default None:
+              no limit
           until: physical offset at which the scan ends for good, such as `max_offset`.
               Forwards, it returns the messages that begin before this offset, and in reverse
               those that begin at or after it; default None
@@ -1615,9 +1624,9 @@ class ReadableStore:
               "skip" continues with the next intact one, lists the range in `skipped`, and
               logs a warning; default "fail"
           unpack: whether to return the messages of a pack or an inner batch one by one, and
-              each body without its compression. The filter then tests each message. Until the
-              last message of a pack, `offset` and `end_offset` stay before the pack; default
-              False
+              each body without its compression. The filter and the key then test each
+              message. Until the last message of a pack, `offset` and `end_offset` stay before
+              the pack; default False
 
         If the log has grown since, you can continue the iterator.
 

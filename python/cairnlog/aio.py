@@ -758,9 +758,9 @@ class AsyncScan(AsyncTail):
         return self._scan.skipped
 
     async def next_message(self, timeout: Seconds | None = None) -> MessageView | None:
-        """Returns the next message, or None if ``timeout`` seconds pass or the scan has reached its
-        ``until``. Without a timeout there is no limit. A reverse scan raises InvalidArgumentError
-        unless the timeout is 0."""
+        """Returns the next message, or None if ``timeout`` seconds pass or the scan has passed its
+        ``until`` or ``until_time``. Without a timeout there is no limit. A reverse scan raises
+        InvalidArgumentError unless the timeout is 0."""
         self._scan._check_may_wait(_checked(timeout) != 0)
         return await self._wait_for(self._take, timeout)
 

@@ -5,13 +5,15 @@ use std::ops::Range;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use cairnlog::{BorrowedMessage, FirstMessage, OnDamage, PhysicalOffset, RecordView, Sink, Status};
+use cairnlog::{
+    BorrowedMessage, Filter, FirstMessage, OnDamage, PhysicalOffset, RecordView, ScanOptions, Sink,
+    Status,
+};
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyList, PyRange, PyTuple};
 
 use crate::blocking::{self, Limit};
 use crate::errors::{OrRaise, closed};
-use crate::read::{self, FilterArgument};
 use crate::store::ReadableStore;
 use crate::tail::READ_AHEAD_BYTES;
 use crate::time::{self, Timeout};
@@ -52,6 +54,22 @@ pub(crate) fn on_damage_of(text: &str) -> cairnlog::Result<OnDamage> {
         "skip" => Ok(OnDamage::Skip),
         _ => Err(cairnlog::Error::new(Status::InvalidArgument, "on_damage has no such value")
             .expected(r#""fail" or "skip""#, format!("{text:?}"))),
+    }
+}
+
+/// Begins a scan. A name that no topic can have is no error, and selects no message.
+pub(crate) fn open_scan(
+    store: &cairnlog::ReadableStore,
+    mut options: ScanOptions<'_>,
+) -> cairnlog::Result<cairnlog::Scan> {
+    let no_topic = [Status::TopicEmpty, Status::TopicTooLong, Status::TopicIllegal];
+    match store.scan_with(&options) {
+        Err(error) if no_topic.contains(&error.status()) => {
+            let topic = options.topic.take();
+            let filter = options.filter.take().unwrap_or_else(Filter::all);
+            Ok(store.scan_with(&options)?.select(topic, filter))
+        }
+        opened => opened,
     }
 }
 
@@ -189,17 +207,7 @@ impl Contents {
 type Step = Option<cairnlog::Result<Option<cairnlog::MessageView>>>;
 
 impl Scan {
-    /// Wraps an iterator over all messages. A name that no topic can have selects none.
-    pub(crate) fn new(
-        store: &Bound<'_, ReadableStore>,
-        mut scan: cairnlog::Scan,
-        kind: Kind,
-        topic: Option<&str>,
-        filter: Option<FilterArgument<'_>>,
-    ) -> PyResult<Self> {
-        if topic.is_some() || filter.is_some() {
-            scan = scan.select(topic, read::filter(store.py(), filter)?);
-        }
+    pub(crate) fn new(store: &Bound<'_, ReadableStore>, scan: cairnlog::Scan, kind: Kind) -> Self {
         let is_reverse = scan.is_reverse();
         let position = Position {
             scan,
@@ -210,7 +218,7 @@ impl Scan {
         };
         let position = Mutex::new(Some(position));
         let store = store.clone().unbind();
-        Ok(Self { position, kind, is_reverse, store, skipped: Mutex::default() })
+        Self { position, kind, is_reverse, store, skipped: Mutex::default() }
     }
 
     /// Returns a message that was read ahead. This keeps the interpreter, and never waits.
@@ -327,8 +335,8 @@ impl Scan {
     ///   timeout: how long to wait, as seconds, a timedelta or text such as "30s"; default None:
     ///     no limit
     ///
-    /// Returns None if the time runs out, or the scan has reached its `until`. A reverse scan
-    /// raises InvalidArgumentError unless the timeout is 0.
+    /// Returns None if the time runs out, or the scan has passed its `until` or `until_time`. A
+    /// reverse scan raises InvalidArgumentError unless the timeout is 0.
     #[pyo3(signature = (timeout=None))]
     fn next_message(
         &self,

@@ -7,6 +7,7 @@ import asyncio
 import threading
 import time
 import zlib
+from datetime import datetime
 
 import pytest
 
@@ -61,6 +62,39 @@ def test_what_has_no_meaning_is_refused(store):
         store.scan(on_damage="ignore")
 
 
+def test_times_and_keys_are_checked(store):
+    before = datetime.now()
+    stored_ms = store.append("orders", b"x").store_timestamp_ms
+    for early, late in ((before, datetime.now()), (stored_ms, stored_ms), (-(2**63), 2**63 - 1)):
+        assert len(list(store.scan(from_time=early, until_time=late))) == 1
+    assert list(store.scan(from_time=stored_ms + 1)) == []
+    assert store.scan(until_time=stored_ms - 1).next_message(NEVER) is None
+    crossed = {"from_time": stored_ms, "until_time": stored_ms - 1, "reverse": True}
+    for refused in (crossed, {"from_time": stored_ms // 1000}, {"key": ""}, {"key": "two keys"}):
+        with pytest.raises(cairnlog.InvalidArgumentError):
+            store.scan(**refused)
+    for name, wrong in (("from_time", time.time()), ("until_time", "today"), ("key", b"ada")):
+        with pytest.raises(TypeError, match=name):
+            store.scan(**{name: wrong})
+
+
+@pytest.mark.parametrize("topic", ["", "no topic", "x" * 1000], ids=["empty", "illegal", "long"])
+def test_a_name_that_no_topic_can_have_selects_nothing(store, topic):
+    store.append("orders", b"x", keys=["ada"])
+    assert list(store.scan(topic=topic, key="ada")) == []
+
+
+@pytest.mark.parametrize("reverse", [False, True])
+def test_the_first_match_needs_no_search_for_the_second(store, reverse):
+    rare = cairnlog.Message("orders", b"x", properties={"rare": "1"})
+    store.append_many([rare, *[cairnlog.Message("orders", bytes(1000))] * 100, rare])
+    scan = store.scan(filter=cairnlog.Filter.sql("rare = '1'"), reverse=reverse)
+    start = scan.offset
+    next(scan)
+    assert abs(scan.offset - start) < 10_000
+    assert len(list(scan)) == 1
+
+
 def test_a_skip_is_listed_logged_and_counted(open_store, directory):
     store = open_store()
     _, lost, _ = append_all(store, [b"a", b"b", b"c"])
@@ -93,6 +127,8 @@ def test_a_task_waits_for_a_sync_and_not_beyond_until(open_store, directory):
             await asyncio.to_thread(store.flush)
             assert (await waiting).content() == b"x"
             assert await scan.next_message() is None
+            earlier = reader.scan(until_time=placed.store_timestamp_ms - 1)
+            assert await earlier.next_message() is None
             with pytest.raises(cairnlog.InvalidArgumentError, match="cannot wait"):
                 await reader.scan(reverse=True).next_message()
 

@@ -13,11 +13,14 @@
 )]
 
 use std::marker::PhantomData;
+use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use cairnlog::{Consumer, Error, MessageView, QueueAppender, Result, Status, Store};
 use jni::sys::jlong;
+
+use crate::kept_scans::KeptScans;
 
 /// The number of objects that Java refers to.
 static LIVE: AtomicI64 = AtomicI64::new(0);
@@ -35,8 +38,28 @@ pub(crate) struct Handle<T> {
     kind: PhantomData<T>,
 }
 
+/// A store or a reader, and the scans that Java has begun in it.
+pub(crate) struct OpenStore {
+    pub(crate) scans: KeptScans,
+    pub(crate) engine: cairnlog::StoreHandle,
+}
+
+impl From<cairnlog::StoreHandle> for OpenStore {
+    fn from(engine: cairnlog::StoreHandle) -> Self {
+        Self { scans: KeptScans::default(), engine }
+    }
+}
+
+impl Deref for OpenStore {
+    type Target = cairnlog::StoreHandle;
+
+    fn deref(&self) -> &cairnlog::StoreHandle {
+        &self.engine
+    }
+}
+
 /// A store.
-pub(crate) type StoreHandle = Handle<cairnlog::StoreHandle>;
+pub(crate) type StoreHandle = Handle<OpenStore>;
 
 impl StoreHandle {
     /// The store, for a call that only a writer has.

@@ -19,6 +19,7 @@ mod groups;
 mod handle;
 mod interrupts;
 mod job_results;
+mod kept_scans;
 mod listener;
 mod message_frame;
 mod natives;

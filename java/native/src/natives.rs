@@ -48,7 +48,7 @@ use crate::waits::*;
 
 /// Count this up when the bytes of a request or result change, or the meaning of an argument. A new
 /// method or a changed signature changes [`ABI_VERSION`] without it.
-const FORMAT_VERSION: u32 = 20;
+const FORMAT_VERSION: u32 = 21;
 
 /// The library and the Java package fit each other only if they have the same number.
 const ABI_VERSION: jint =
@@ -239,8 +239,8 @@ const NATIVES: &[Entry] = &[
     },
     hot_native! {
         store_copy_records(
-            store: StoreHandle, from: jlong, scratch: ScratchAddress, capacity: jint,
-            takes_large: jboolean)
+            store: StoreHandle, from: jlong, window_bytes: jint, scratch: ScratchAddress,
+            capacity: jint, takes_large: jboolean)
     },
     native! { store_pin(store: StoreHandle, offset: jlong, file: jlong) -> jlong },
     native! { store_read(store: StoreHandle, request: jbyte[]) -> jbyte[] },
@@ -328,17 +328,24 @@ const NATIVES: &[Entry] = &[
     native! { store_scan_start(store: StoreHandle, request: jbyte[]) -> jlong },
     native! {
         store_scan_records(
-            store: StoreHandle, request: jbyte[], from: jlong, scratch: ScratchAddress,
-            capacity: jint, takes_large: jboolean) -> jlong[]
+            store: StoreHandle, request: jbyte[], from: jlong, window_bytes: jint,
+            scratch: ScratchAddress, capacity: jint, takes_large: jboolean) -> jlong[]
     },
-    native! { store_scan_batch(store: StoreHandle, request: jbyte[], from: jlong) -> jbyte[] },
-    native! { store_scan_unpacked(store: StoreHandle, request: jbyte[], from: jlong) -> jbyte[] },
+    native! {
+        store_scan_batch(
+            store: StoreHandle, request: jbyte[], from: jlong, window_bytes: jint) -> jbyte[]
+    },
+    native! {
+        store_scan_unpacked(
+            store: StoreHandle, request: jbyte[], from: jlong, window_bytes: jint) -> jbyte[]
+    },
     native! { unpack_record(record: jbyte[]) -> jbyte[] },
     native! { tail_open(store: StoreHandle, request: jbyte[]) -> jlong },
-    native! { tail_next(tail: TailHandle) -> jbyte[] },
+    native! { tail_next(tail: TailHandle, window_bytes: jint) -> jbyte[] },
     hot_native! {
         tail_copy_records(
-            tail: TailHandle, scratch: ScratchAddress, capacity: jint, takes_large: jboolean)
+            tail: TailHandle, window_bytes: jint, scratch: ScratchAddress, capacity: jint,
+            takes_large: jboolean)
     },
     native! { tail_wait(tail: TailHandle, limit_ms: jlong) },
     native! { tail_is_queue_lost(tail: TailHandle) -> jboolean },

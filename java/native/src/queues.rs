@@ -1,8 +1,8 @@
 //! The native methods that read by queue, by key and by message id.
 
 use cairnlog::{
-    Error, Filter, Following, PhysicalOffset, QueueOffset, ReadRequest, Result, Status,
-    TimeBoundary,
+    Error, Filter, FirstMessage, Following, PhysicalOffset, QueueOffset, ReadRequest, Result, Sink,
+    Status, TimeBoundary,
 };
 use jni::Env;
 use jni::objects::{JByteArray, JClass, JLongArray};
@@ -13,7 +13,7 @@ use crate::boundary::Outcome;
 use crate::handle::{Handle, StoreHandle};
 use crate::reading::Given;
 use crate::records::{Tail, TailHandle};
-use crate::values::{limit, long_array, milliseconds, queue_offset, text};
+use crate::values::{limit, long_array, milliseconds, queue_offset, text, window};
 use crate::wire::Reader;
 
 /// The largest number of messages in a batch of a tail.
@@ -175,14 +175,22 @@ pub(crate) fn tail_next<'local>(
     env: &mut Env<'local>,
     _class: JClass<'local>,
     tail: TailHandle,
+    window_bytes: jint,
 ) -> Outcome<JByteArray<'local>> {
     let mut tail = tail.lock()?;
     let mut messages: Vec<_> = tail.next_now()?.into_iter().collect();
-    // After an error the position is the same, so the next call returns the error.
-    while (1..MAX_TAIL_MESSAGES).contains(&messages.len())
-        && let Ok(Some(message)) = tail.next_now()
-    {
-        messages.push(message);
+    if let Following::Topic(scan) = &mut tail.following {
+        let mut further = Vec::new();
+        let sink = Sink::Views { views: &mut further, max: MAX_TAIL_MESSAGES - 1 };
+        scan.read_ahead(FirstMessage::AlreadyRead, window(window_bytes), sink)?;
+        messages.append(&mut further);
+    } else {
+        // After an error the position is the same, so the next call returns the error.
+        while (1..MAX_TAIL_MESSAGES).contains(&messages.len())
+            && let Ok(Some(message)) = tail.next_now()
+        {
+            messages.push(message);
+        }
     }
     Given::followed(messages, tail.offset()).give(env)
 }

@@ -3,7 +3,10 @@
 //! Each record has a prefix of [`PREFIX_BYTES`], as `io.cairnlog.Records` reads it: the number of
 //! its mapping, its index there, and whether its body is left out.
 
-use cairnlog::{Error, Following, MessageView, Place, RecordView, Result, Status};
+use cairnlog::{
+    BorrowedMessage, Error, Filled, FirstMessage, Following, MessageView, Place, RecordView,
+    Result, Scan, Sink, Status,
+};
 use jni::EnvUnowned;
 use jni::objects::JClass;
 use jni::sys::{jint, jlong};
@@ -11,13 +14,13 @@ use parking_lot::{Mutex, MutexGuard};
 
 use crate::boundary;
 use crate::handle::{Handle, ScratchAddress, StoreHandle};
-use crate::values::physical_offset;
+use crate::values::{physical_offset, window};
 use crate::wire::Writer;
 
 pub(crate) const PREFIX_BYTES: usize = 16;
-/// In scratch memory, the records come after the offset at which to continue, their size, and the
-/// room that the next record needs if it is the first and was not copied.
-const HEAD_BYTES: usize = 16;
+/// In scratch memory, the records come after the offset at which to continue, their size, the
+/// room that the next record needs if it is the first and was not copied, and the [`Stop`].
+const HEAD_BYTES: usize = 20;
 /// A message has its body on the heap up to this size. A larger one stays in the log file.
 const MAX_COPIED_BODY_BYTES: usize = 512;
 
@@ -49,6 +52,27 @@ pub(crate) fn write_whole_record(writer: &mut Writer, message: &MessageView) {
     write_with_body(writer, message.record(), message.place());
 }
 
+/// Why a read has stopped. `io.cairnlog.RecordSource` has these numbers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Stop {
+    /// The next read continues, also if this one has found no message.
+    AtLimit = 0,
+    /// There are no more messages at present.
+    AtEnd = 1,
+    /// There will never be another message.
+    Finished = 2,
+}
+
+impl Stop {
+    pub(crate) fn of(scan: &Scan, filled: Filled) -> Self {
+        match filled.is_at_end {
+            false => Self::AtLimit,
+            true if scan.is_finished() || scan.is_reverse() => Self::Finished,
+            true => Self::AtEnd,
+        }
+    }
+}
+
 /// Scratch memory that gets whole records.
 pub(crate) struct Filling<'a> {
     head: &'a mut [u8; HEAD_BYTES],
@@ -68,7 +92,7 @@ impl<'a> Filling<'a> {
 
     /// Returns whether the record was copied.
     #[inline]
-    pub(crate) fn put(&mut self, record: RecordView<'_>, place: Place) -> bool {
+    fn put(&mut self, record: RecordView<'_>, place: Place) -> bool {
         let bytes = record.bytes();
         let is_wanted = record.body().len() <= self.max_body_bytes;
         let end = self.used + PREFIX_BYTES + bytes.len();
@@ -83,28 +107,54 @@ impl<'a> Filling<'a> {
         true
     }
 
-    pub(crate) fn finish(self, next_offset: i64) {
+    /// Copies the next records of a scan. Also returns the message that it has read and not copied.
+    pub(crate) fn put_scanned(
+        &mut self,
+        scan: &mut Scan,
+        window_bytes: usize,
+    ) -> Result<(Stop, Option<MessageView>)> {
+        let first = if self.used == 0 { FirstMessage::Search } else { FirstMessage::AlreadyRead };
+        let mut refused = None;
+        let mut copy = |message: BorrowedMessage<'_>| {
+            let is_copied = self.put(message.record(), message.place());
+            if !is_copied {
+                refused = Some(message.to_view());
+            }
+            is_copied
+        };
+        let filled = scan.read_ahead(first, window_bytes, Sink::Function(&mut copy))?;
+        Ok((Stop::of(scan, filled), refused))
+    }
+
+    pub(crate) fn finish(self, next_offset: i64, stop: Stop) {
         let size = |bytes| i32::try_from(bytes).unwrap_or(i32::MAX).to_le_bytes();
         self.head[..8].copy_from_slice(&next_offset.to_le_bytes());
         self.head[8..12].copy_from_slice(&size(self.used));
-        self.head[12..].copy_from_slice(&size(self.needed));
+        self.head[12..16].copy_from_slice(&size(self.needed));
+        self.head[16..].copy_from_slice(&(stop as i32).to_le_bytes());
     }
 }
 
+#[expect(clippy::too_many_arguments, reason = "a call of Java passes them one by one")]
 pub(crate) fn store_copy_records<'local>(
     env: EnvUnowned<'local>,
     _class: JClass<'local>,
     store: StoreHandle,
     from: jlong,
+    window_bytes: jint,
     mut scratch: ScratchAddress,
     capacity: jint,
     takes_large: bool,
 ) {
     boundary::without_env(env, || {
+        let window_bytes = window(window_bytes);
         let mut filling = Filling::new(scratch.bytes(capacity)?, takes_large)?;
-        let put = |record: RecordView<'_>, place| filling.put(record, place);
+        let put = |record: RecordView<'_>, place| {
+            filling.used < window_bytes && filling.put(record, place)
+        };
         let next = store.get()?.visit_log(physical_offset(from)?, put)?;
-        filling.finish(next.to_i64());
+        let stop = if filling.used == 0 { Stop::AtEnd } else { Stop::AtLimit };
+        filling.finish(next.to_i64(), stop);
         Ok(())
     });
 }
@@ -137,12 +187,37 @@ impl Tail {
     pub(crate) fn next_now(&mut self) -> Result<Option<MessageView>> {
         self.next.take().map_or_else(|| self.following.next_now(), |next| Ok(Some(next)))
     }
+
+    /// Copies the next records, and keeps the first message that does not fit.
+    fn copy(&mut self, filling: &mut Filling<'_>, window_bytes: usize) -> Result<Stop> {
+        loop {
+            if let Some(next) = &self.next
+                && (filling.used >= window_bytes || !filling.put(next.record(), next.place()))
+            {
+                return Ok(Stop::AtLimit);
+            }
+            self.next = None;
+            if let Following::Topic(scan) = &mut self.following {
+                let (stop, refused) = filling.put_scanned(scan, window_bytes)?;
+                self.next = refused;
+                return Ok(stop);
+            }
+            match self.following.next_now() {
+                Ok(None) => return Ok(Stop::AtEnd),
+                Ok(next) => self.next = next,
+                Err(error) if filling.used == 0 => return Err(error),
+                // After an error the position is the same, so the next call returns the error.
+                Err(_) => return Ok(Stop::AtLimit),
+            }
+        }
+    }
 }
 
 pub(crate) fn tail_copy_records<'local>(
     env: EnvUnowned<'local>,
     _class: JClass<'local>,
     tail: TailHandle,
+    window_bytes: jint,
     mut scratch: ScratchAddress,
     capacity: jint,
     takes_large: bool,
@@ -150,13 +225,8 @@ pub(crate) fn tail_copy_records<'local>(
     boundary::without_env(env, || {
         let mut filling = Filling::new(scratch.bytes(capacity)?, takes_large)?;
         let mut tail = tail.lock()?;
-        let mut next = tail.next_now()?;
-        while next.as_ref().is_some_and(|it| filling.put(it.record(), it.place())) {
-            // After an error the position is the same, so the next call returns the error.
-            next = tail.next_now().ok().flatten();
-        }
-        tail.next = next;
-        filling.finish(tail.offset());
+        let stop = tail.copy(&mut filling, window(window_bytes))?;
+        filling.finish(tail.offset(), stop);
         Ok(())
     });
 }

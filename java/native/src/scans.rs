@@ -1,8 +1,11 @@
-//! The native methods of a scan with options. Each call begins a new scan at an offset.
+//! The native methods of a scan with options. Each call continues a [kept](crate::kept_scans) scan,
+//! or begins a new one at its offset.
+
+use std::ops::Range;
 
 use cairnlog::{
     BorrowedMessage, CopiedRecord, Error, FirstMessage, MessageView, OnDamage, PhysicalOffset,
-    Result, Scan, ScanOptions, Sink, Status,
+    ReadableStore, Result, Scan, ScanOptions, Sink, Status,
 };
 use jni::Env;
 use jni::objects::{JByteArray, JClass, JLongArray};
@@ -12,14 +15,13 @@ use crate::boundary::Outcome;
 use crate::handle::{ScratchAddress, StoreHandle};
 use crate::queues::read_filter;
 use crate::reading::Given;
-use crate::records::{Filling, write_with_body};
-use crate::values::{long_array, physical_offset};
+use crate::records::{Filling, Stop, write_with_body};
+use crate::values::{long_array, physical_offset, window};
 use crate::wire::{Reader, Writer};
 
-/// The limits of a batch.
+/// The most messages of a batch.
 const MAX_BATCH_MESSAGES: usize = 256;
-const MAX_BATCH_BYTES: usize = 1 << 20;
-/// A call that unpacks ends at the first end of a record after so many bytes.
+/// The largest window of a call that unpacks.
 const UNPACKED_BYTES: usize = 64 << 10;
 
 /// Reads what `io.cairnlog.ScanOptions.toBytes` wrote.
@@ -29,6 +31,9 @@ fn read_options(bytes: &[u8]) -> Result<ScanOptions<'_>> {
     options.from_offset = PhysicalOffset::from_i64(reader.i64()?);
     options.until = PhysicalOffset::from_i64(reader.i64()?);
     options.topic = reader.optional_text()?;
+    options.key = reader.optional_text()?;
+    options.from_time = (reader.i32()? != 0).then(|| reader.i64()).transpose()?;
+    options.until_time = (reader.i32()? != 0).then(|| reader.i64()).transpose()?;
     options.reverse = reader.i32()? != 0;
     options.durable = reader.i32()? != 0;
     options.on_damage = if reader.i32()? != 0 { OnDamage::Skip } else { OnDamage::Fail };
@@ -39,22 +44,55 @@ fn read_options(bytes: &[u8]) -> Result<ScanOptions<'_>> {
     reader.finish().map(|()| options)
 }
 
-/// Continues a scan at an offset.
-fn resume(
-    env: &Env<'_>,
-    store: &StoreHandle,
-    request: &JByteArray<'_>,
-    from: jlong,
-) -> Outcome<Scan> {
-    let request = env.convert_byte_array(request)?;
-    let from = physical_offset(from)?;
-    let store = store.get()?;
-    let scan = store.scan_with(&read_options(&request)?.from_offset(from))?;
+/// Begins a scan in place of one that was at this offset.
+fn reopen(store: &ReadableStore, request: &[u8], from: PhysicalOffset) -> Result<Scan> {
+    let scan = store.scan_with(&read_options(request)?.from_offset(from))?;
     // Only for a new scan, 0 means the oldest message. This call fails if messages were removed.
     if scan.offset() != from && !scan.is_reverse() {
         store.scan(from)?;
     }
     Ok(scan)
+}
+
+/// What one call has done with a scan.
+struct Progress {
+    next_offset: i64,
+    stop: Stop,
+    /// The two borders of each range that it has skipped.
+    skipped: Vec<i64>,
+}
+
+/// Lets `read` continue the scan that is at an offset.
+fn continue_scan(
+    env: &Env<'_>,
+    store: &StoreHandle,
+    request: &JByteArray<'_>,
+    from: jlong,
+    read: &mut dyn FnMut(&mut Scan) -> Result<Stop>,
+) -> Outcome<Progress> {
+    let request = env.convert_byte_array(request)?;
+    let from = physical_offset(from)?;
+    let store = store.get()?;
+    let mut scan = match store.scans.take(&request, from) {
+        Some(kept) => kept,
+        None => reopen(store, &request, from)?,
+    };
+    let skipped_before = scan.skipped().len();
+    let read = read(&mut scan);
+    let borders = |range: &Range<PhysicalOffset>| [range.start.to_i64(), range.end.to_i64()];
+    let skipped: Vec<_> = scan.skipped()[skipped_before..].iter().flat_map(borders).collect();
+    let next_offset = scan.offset().to_i64();
+    let stop = match read {
+        Ok(Stop::Finished) => Stop::Finished,
+        Ok(stop) => {
+            store.scans.keep(request, scan);
+            stop
+        }
+        Err(error) if skipped.is_empty() => return Err(error.into()),
+        // Java must learn of the skipped ranges first. The next call meets the error again.
+        Err(_) => Stop::AtLimit,
+    };
+    Ok(Progress { next_offset, stop, skipped })
 }
 
 /// Returns the physical offset at which a scan begins.
@@ -65,7 +103,11 @@ pub(crate) fn store_scan_start<'local>(
     request: JByteArray<'local>,
 ) -> Outcome<jlong> {
     let request = env.convert_byte_array(&request)?;
-    Ok(store.get()?.scan_with(&read_options(&request)?)?.offset().to_i64())
+    let store = store.get()?;
+    let scan = store.scan_with(&read_options(&request)?)?;
+    let offset = scan.offset().to_i64();
+    store.scans.keep(request, scan);
+    Ok(offset)
 }
 
 /// Copies the next records to scratch memory. Returns the two borders of each range that it has
@@ -77,28 +119,24 @@ pub(crate) fn store_scan_records<'local>(
     store: StoreHandle,
     request: JByteArray<'local>,
     from: jlong,
+    window_bytes: jint,
     mut scratch: ScratchAddress,
     capacity: jint,
     takes_large: bool,
 ) -> Outcome<JLongArray<'local>> {
-    let mut scan = resume(env, &store, &request, from)?;
     let mut filling = Filling::new(scratch.bytes(capacity)?, takes_large)?;
-    let mut refused = None;
-    let mut copy = |message: BorrowedMessage<'_>| {
-        let fits = filling.put(message.record(), message.place());
-        refused = (!fits).then(|| message.to_view());
-        fits
-    };
-    let read = scan.read_ahead(FirstMessage::Search, MAX_BATCH_BYTES, Sink::Function(&mut copy));
-    let next = read.map(|_| refused.map_or(scan.offset(), |it| scan.offset_before(&it)));
-    if scan.skipped().is_empty() {
-        filling.finish(next?.to_i64());
+    let progress = continue_scan(env, &store, &request, from, &mut |scan| {
+        let (stop, refused) = filling.put_scanned(scan, window(window_bytes))?;
+        if let Some(refused) = refused {
+            scan.put_back(&refused);
+        }
+        Ok(stop)
+    })?;
+    filling.finish(progress.next_offset, progress.stop);
+    if progress.skipped.is_empty() {
         return Ok(JLongArray::null());
     }
-    // An error after a skipped range is left to the next call.
-    filling.finish(next.unwrap_or_else(|_| scan.offset()).to_i64());
-    let borders = scan.skipped().iter().flat_map(|range| [range.start, range.end]);
-    long_array(env, &borders.map(PhysicalOffset::to_i64).collect::<Vec<_>>())
+    long_array(env, &progress.skipped)
 }
 
 /// Reads the next messages as a batch. It stops before an error, and skips no damage.
@@ -108,42 +146,46 @@ pub(crate) fn store_scan_batch<'local>(
     store: StoreHandle,
     request: JByteArray<'local>,
     from: jlong,
+    window_bytes: jint,
 ) -> Outcome<JByteArray<'local>> {
-    let mut scan = resume(env, &store, &request, from)?;
     let mut messages = Vec::new();
-    let sink = Sink::Views { views: &mut messages, max: MAX_BATCH_MESSAGES };
-    scan.read_ahead(FirstMessage::AlreadyRead, MAX_BATCH_BYTES, sink)?;
-    Given::followed(messages, scan.offset().to_i64()).give(env)
+    let progress = continue_scan(env, &store, &request, from, &mut |scan| {
+        let sink = Sink::Views { views: &mut messages, max: MAX_BATCH_MESSAGES };
+        let filled = scan.read_ahead(FirstMessage::AlreadyRead, window(window_bytes), sink)?;
+        Ok(Stop::of(scan, filled))
+    })?;
+    Given::followed(messages, progress.next_offset).give(env)
 }
 
-/// Returns the next records of a scan that unpacks. It takes a pack whole, because the next call
+/// Returns the next records of a scan that unpacks. It takes a pack whole, because a new scan
 /// cannot begin inside one.
 ///
 /// After the records come the two borders of each range that it has skipped before them, the offset
-/// at which to continue, and the size of the records.
+/// at which to continue, the [`Stop`], and the size of the records.
 pub(crate) fn store_scan_unpacked<'local>(
     env: &mut Env<'local>,
     _class: JClass<'local>,
     store: StoreHandle,
     request: JByteArray<'local>,
     from: jlong,
+    window_bytes: jint,
 ) -> Outcome<JByteArray<'local>> {
-    let mut scan = resume(env, &store, &request, from)?;
-    let mut writer = Writer::with_capacity(2 * UNPACKED_BYTES);
-    let mut copy = |message: BorrowedMessage<'_>| {
-        write_with_body(&mut writer, message.record(), message.place());
-        true
-    };
-    let read = scan.read_ahead(FirstMessage::Search, UNPACKED_BYTES, Sink::Function(&mut copy));
-    // An error after a skipped range is left to the next call.
-    if scan.skipped().is_empty() {
-        read?;
-    }
+    let window_bytes = window(window_bytes).min(UNPACKED_BYTES);
+    let mut writer = Writer::with_capacity(2 * window_bytes);
+    let progress = continue_scan(env, &store, &request, from, &mut |scan| {
+        let mut copy = |message: BorrowedMessage<'_>| {
+            write_with_body(&mut writer, message.record(), message.place());
+            true
+        };
+        let filled =
+            scan.read_ahead(FirstMessage::Search, window_bytes, Sink::Function(&mut copy))?;
+        Ok(Stop::of(scan, filled))
+    })?;
     let size = writer.as_slice().len();
-    for range in scan.skipped() {
-        writer.i64(range.start.to_i64()).i64(range.end.to_i64());
+    for border in progress.skipped {
+        writer.i64(border);
     }
-    writer.i64(scan.offset().to_i64()).count(size);
+    writer.i64(progress.next_offset).i32(progress.stop as i32).count(size);
     Ok(env.byte_array_from_slice(writer.as_slice())?)
 }
 

@@ -95,7 +95,7 @@ pub(crate) fn store_open<'local>(
     let open = if is_for_jobs { Store::open_for_jobs } else { Store::open };
     let store = open(&path, &options)?;
     tracing::debug!(path = %store.path().display(), "opened a store for Java");
-    Ok(Handle::give(cairnlog::StoreHandle::Store(store)))
+    Ok(StoreHandle::give(cairnlog::StoreHandle::Store(store).into()))
 }
 
 pub(crate) fn store_open_reader<'local>(
@@ -105,7 +105,8 @@ pub(crate) fn store_open_reader<'local>(
 ) -> Outcome<jlong> {
     let request = env.convert_byte_array(&request)?;
     let (path, options) = read_open_request(&request)?;
-    Ok(Handle::give(cairnlog::StoreHandle::Reader(Store::open_reader(path, &options)?)))
+    let reader = Store::open_reader(path, &options)?;
+    Ok(StoreHandle::give(cairnlog::StoreHandle::Reader(reader).into()))
 }
 
 pub(crate) fn store_close<'local>(
@@ -113,7 +114,7 @@ pub(crate) fn store_close<'local>(
     _class: JClass<'local>,
     store: StoreHandle,
 ) -> Outcome<()> {
-    match store.get()? {
+    match &store.get()?.engine {
         cairnlog::StoreHandle::Store(store) => store.close_without_waiting()?,
         reader => reader.close()?,
     }

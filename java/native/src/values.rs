@@ -84,3 +84,8 @@ pub(crate) fn long_array<'local>(
     array.set_region(env, 0, numbers)?;
     Ok(array)
 }
+
+/// How many bytes a read reads ahead. Each read takes its first message.
+pub(crate) fn window(bytes: jint) -> usize {
+    usize::try_from(bytes).unwrap_or(0).max(1)
+}

@@ -12,7 +12,7 @@ use crate::blocking::{self, Limit};
 use crate::delays::DelayedMessages;
 use crate::errors::OrRaise;
 use crate::read::{self, FilterArgument, QueueRange};
-use crate::scan::{Kind, Scan, on_damage_of};
+use crate::scan::{Kind, Scan, on_damage_of, open_scan};
 use crate::tail::Tail;
 use crate::time::{self, Moment, Timeout};
 use crate::view::MessageView;
@@ -57,6 +57,11 @@ impl ReadableStore {
     ///     offset, and None means the end of the log
     ///   topic: only messages of this topic, from all its queues; default None: all topics
     ///   filter: a Filter, or text with tags, such as "new || urgent"; default None: all messages
+    ///   key: only messages with this key, or with this unique key. It is not empty, and has no
+    ///     space; default None: all messages
+    ///   from_time, until_time: only messages that were stored in this span: datetimes, or
+    ///     milliseconds since the Unix epoch. Each limit includes its whole millisecond. They are
+    ///     the earlier and the later limit in a reverse scan, too; default None: no limit
     ///   until: physical offset at which the scan ends for good, such as `max_offset`. Forwards, it
     ///     returns the messages that begin before this offset, and in reverse those that begin at
     ///     or after it; default None
@@ -68,8 +73,8 @@ impl ReadableStore {
     ///     continues with the next intact one, lists the range in `skipped`, and logs a warning;
     ///     default "fail"
     ///   unpack: whether to return the messages of a pack or an inner batch one by one, and each
-    ///     body without its compression. The filter then tests each message. Until the last message
-    ///     of a pack, `offset` and `end_offset` stay before the pack; default False
+    ///     body without its compression. The filter and the key then test each message. Until the
+    ///     last message of a pack, `offset` and `end_offset` stay before the pack; default False
     ///
     /// If the log has grown since, you can continue the iterator.
     ///
@@ -77,14 +82,18 @@ impl ReadableStore {
     /// it, and again when it is due. It has the message of a transaction at its beginning, at each
     /// question to the checker, and at its commit. It also has the records that the store writes
     /// for itself.
-    #[pyo3(signature = (from_offset=None, *, topic=None, filter=None, until=None, reverse=false,
-                        durable=false, on_damage="fail", unpack=false))]
+    #[pyo3(signature = (from_offset=None, *, topic=None, filter=None, key=None, from_time=None,
+                        until_time=None, until=None, reverse=false, durable=false,
+                        on_damage="fail", unpack=false))]
     #[expect(clippy::too_many_arguments, reason = "most are keyword arguments in Python")]
     fn scan(
         slf: &Bound<'_, Self>,
         from_offset: Option<u64>,
         topic: Option<&str>,
         filter: Option<FilterArgument<'_>>,
+        key: Option<&str>,
+        from_time: Option<Moment>,
+        until_time: Option<Moment>,
         until: Option<u64>,
         reverse: bool,
         durable: bool,
@@ -99,9 +108,14 @@ impl ReadableStore {
         options.from_offset = from_offset.map(PhysicalOffset::new);
         options.until = until.map(PhysicalOffset::new);
         options.unpack = unpack;
-        let scan = blocking::run(py, || store.opened.scan_with(&options)).or_raise(py)?;
+        options.topic = topic;
+        options.filter = filter.map(|filter| read::filter(py, Some(filter))).transpose()?;
+        options.key = key;
+        options.from_time = from_time.map(|time| time.0);
+        options.until_time = until_time.map(|time| time.0);
+        let scan = blocking::run(py, || open_scan(&store.opened, options)).or_raise(py)?;
         let kind = if durable { Kind::DurableScan } else { Kind::Scan };
-        Scan::new(slf, scan, kind, topic, filter)
+        Ok(Scan::new(slf, scan, kind))
     }
 
     /// Returns an iterator over the log that waits at its end for new messages.
@@ -129,8 +143,11 @@ impl ReadableStore {
         let timeout = time::limit(timeout);
         let from = blocking::run(slf.py(), || from_offset.unwrap_or_else(|| store.end().get()))?;
         let open = || store.opened.tail_log(topic, PhysicalOffset::new(from));
-        let tail = blocking::run(slf.py(), open).or_raise(slf.py())?;
-        Scan::new(slf, tail, Kind::Tail(timeout), topic, filter)
+        let mut tail = blocking::run(slf.py(), open).or_raise(slf.py())?;
+        if topic.is_some() || filter.is_some() {
+            tail = tail.select(topic, read::filter(slf.py(), filter)?);
+        }
+        Ok(Scan::new(slf, tail, Kind::Tail(timeout)))
     }
 
     /// Reads messages of one queue.

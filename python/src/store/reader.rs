@@ -46,8 +46,8 @@ impl StoreReader {
     ) -> PyResult<Py<Self>> {
         let options = from_keywords(py, options)?;
         diagnostics::start(py)?;
-        let open = move || cairnlog::Store::open_reader(path, &options);
-        let engine = Arc::new(blocking::run_on_thread(py, open)?.or_raise(py)?);
+        let open = || cairnlog::Store::open_reader(path, &options);
+        let engine = Arc::new(blocking::run(py, open).or_raise(py)?);
         let readable = ReadableStore::new(Arc::clone(&engine) as _);
         Py::new(py, PyClassInitializer::from(readable).add_subclass(Self { engine }))
     }

@@ -1,5 +1,6 @@
 // Waits and refusals of scans with options. tests/languages/scans/ compares their messages.
 #include <pthread.h>
+#include <stddef.h>
 
 #include "check.h"
 
@@ -60,6 +61,20 @@ static void a_sync_ends_a_durable_wait(void) {
     close_store(store);
 }
 
+static void a_struct_without_times_and_key_has_no_such_limits(void) {
+    cairn_store *store = open_store(directory, "shorter");
+    append_number(store, "t", 0, 0);
+    const int64_t epoch = 0;
+    cairn_scan_options options = CAIRN_SCAN_OPTIONS_INIT;
+    CHECK(scanned(store, &options, 0) == 1);
+    options.until_time = &epoch;
+    CHECK(scanned(store, &options, CAIRN_WAIT_FOREVER) == 0);
+    options.key = CAIRN_STR("nobody");
+    options.struct_size = offsetof(cairn_scan_options, from_time);
+    CHECK(scanned(store, &options, 0) == 1);
+    close_store(store);
+}
+
 static void what_has_no_meaning_is_refused(void) {
     cairn_store *store = open_store(directory, "refused");
     const int64_t first = append_number(store, "t", 0, 0);
@@ -79,13 +94,17 @@ static void what_has_no_meaning_is_refused(void) {
     CHECK(found == 0 && next(cursor, 0) == 2);
     cairn_cursor_free(cursor);
 
-    cairn_scan_options wrong[] = {reverse, defaults, defaults, defaults, defaults};
+    cairn_scan_options wrong[] = {reverse,  defaults, defaults, defaults,
+                                  defaults, defaults, defaults, defaults};
     wrong[0].from_offset = &first;
     wrong[0].until = &second;
     wrong[1].on_damage = 2;
     wrong[2].from_offset = &negative;
     wrong[3].until = &negative;
     wrong[4].struct_size = 0;
+    wrong[5].key = CAIRN_STR("\xff");
+    wrong[6].key.length = 3;
+    wrong[7].key = CAIRN_STR("two keys");
     for (size_t index = 0; index < sizeof wrong / sizeof wrong[0]; index++) {
         CHECK(cairn_store_scan_with(store, &wrong[index], 0, count, NULL, &counted, NULL) != 0);
         CHECK(cairn_cursor_open_with(store, &wrong[index], &cursor, NULL) != 0);
@@ -98,6 +117,7 @@ int main(int argc, char **argv) {
     directory = directory_argument(argc, argv);
     until_ends_a_wait();
     a_sync_ends_a_durable_wait();
+    a_struct_without_times_and_key_has_no_such_limits();
     what_has_no_meaning_is_refused();
     return 0;
 }

@@ -11,6 +11,7 @@ import io.cairnlog.StoreReader;
 import java.nio.ByteBuffer;
 import java.nio.charset.StandardCharsets;
 import java.nio.file.Path;
+import java.time.Instant;
 import java.util.List;
 import java.util.Scanner;
 
@@ -45,7 +46,14 @@ public final class Scan {
     options = words[0].equals("-") ? options : options.fromOffset(Long.parseLong(words[0]));
     options = words[1].equals("-") ? options : options.until(Long.parseLong(words[1]));
     options = words[2].equals("-") ? options : options.topic(words[2]);
-    return words[3].equals("-") ? options : options.filter(Filter.tags(words[3]));
+    options = words[3].equals("-") ? options : options.filter(Filter.tags(words[3]));
+    options = words[9].equals("-") ? options : options.key(words[9]);
+    options = words[10].equals("-") ? options : options.fromTime(timeOf(words[10]));
+    return words[11].equals("-") ? options : options.untilTime(timeOf(words[11]));
+  }
+
+  private static Instant timeOf(String word) {
+    return Instant.ofEpochMilli(Long.parseLong(word)).plusNanos(999_000);
   }
 
   private static void scan(String way, StoreReader reader, ScanOptions options, long count) {

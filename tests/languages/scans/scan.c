@@ -59,11 +59,15 @@ int main(int argc, char **argv) {
         return 1;
     }
     char from_text[32], until_text[32], topic[32], tags[32];
+    char key[32], from_time_text[32], until_time_text[32];
     cairn_scan_options options = CAIRN_SCAN_OPTIONS_INIT;
     size_t count = 0;
-    while (scanf("%31s %31s %31s %31s %" SCNu32 " %" SCNu32 " %" SCNd32 " %" SCNu32 " %zu",
+    while (scanf("%31s %31s %31s %31s %" SCNu32 " %" SCNu32 " %" SCNd32 " %" SCNu32 " %zu"
+                 " %31s %31s %31s",
                  from_text, until_text, topic, tags, &options.reverse, &options.durable,
-                 &options.on_damage, &options.unpack, &count) == 9) {
+                 &options.on_damage, &options.unpack, &count, key, from_time_text,
+                 until_time_text) == 12) {
+        int64_t from_time = atoll(from_time_text), until_time = atoll(until_time_text);
         int64_t from = atoll(from_text), until = atoll(until_text);
         cairn_filter *filter = NULL;
         if (tags[0] != '-' &&
@@ -74,6 +78,9 @@ int main(int argc, char **argv) {
         options.until = until_text[0] == '-' ? NULL : &until;
         options.topic = cairn_str_from(topic[0] == '-' ? "" : topic);
         options.filter = filter;
+        options.key = cairn_str_from(key[0] == '-' ? "" : key);
+        options.from_time = from_time_text[0] == '-' ? NULL : &from_time;
+        options.until_time = until_time_text[0] == '-' ? NULL : &until_time;
         progress done = {.messages_left = count, .offset = -1};
         cairn_status status = strcmp(argv[1], "cursor") == 0
                                   ? with_cursor(store, &options, &done)

@@ -7,6 +7,14 @@ static std::optional<std::int64_t> offset_of(const std::string &word) {
     return word == "-" ? std::nullopt : std::optional<std::int64_t>(std::stoll(word));
 }
 
+static std::optional<std::chrono::system_clock::time_point> time_of(const std::string &word) {
+    if (word == "-") {
+        return std::nullopt;
+    }
+    const cairnlog::Time time(std::chrono::milliseconds(std::stoll(word)));
+    return time + std::chrono::microseconds(999);
+}
+
 static void scan(const cairnlog::Store &reader, const cairnlog::ScanOptions &options, long count) {
     auto cursor = reader.cursor(options);
     while (count-- > 0 && cursor.next()) {
@@ -21,12 +29,15 @@ static void scan(const cairnlog::Store &reader, const cairnlog::ScanOptions &opt
 
 int main(int argc, char **argv) {
     const auto reader = cairnlog::Store::open_reader(argv[argc - 1]);
-    std::string from, until, topic, tags;
+    std::string from, until, topic, tags, key, from_time, until_time;
     cairnlog::ScanOptions options;
     bool skips = false;
     long count = 0;
     while (std::cin >> from >> until >> topic >> tags >> options.reverse >> options.durable >>
-           skips >> options.unpack >> count) {
+           skips >> options.unpack >> count >> key >> from_time >> until_time) {
+        options.key = key == "-" ? "" : key;
+        options.from_time = time_of(from_time);
+        options.until_time = time_of(until_time);
         options.from_offset = offset_of(from);
         options.until = offset_of(until);
         options.topic = topic == "-" ? "" : topic;

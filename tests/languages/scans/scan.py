@@ -11,6 +11,7 @@ import asyncio
 import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
+from datetime import UTC, datetime, timedelta
 from itertools import islice
 from typing import Any
 
@@ -18,9 +19,16 @@ import cairnlog
 from cairnlog.aio import AsyncScan, AsyncStoreReader
 
 
+def time_of(word: str) -> datetime | None:
+    if word == "-":
+        return None
+    return datetime.fromtimestamp(0, UTC) + timedelta(milliseconds=int(word), microseconds=999)
+
+
 def rows() -> Iterator[tuple[dict[str, Any], int]]:
     for line in sys.stdin:
-        start, until, topic, tags, reverse, durable, skip, unpack, count = line.split()
+        start, until, topic, tags, reverse, durable, skip, unpack, count, *rest = line.split()
+        key, from_time, until_time = rest
         options = {
             "from_offset": None if start == "-" else int(start),
             "until": None if until == "-" else int(until),
@@ -30,6 +38,9 @@ def rows() -> Iterator[tuple[dict[str, Any], int]]:
             "durable": durable == "1",
             "on_damage": "skip" if skip == "1" else "fail",
             "unpack": unpack == "1",
+            "key": None if key == "-" else key,
+            "from_time": time_of(from_time),
+            "until_time": time_of(until_time),
         }
         yield options, int(count)
 

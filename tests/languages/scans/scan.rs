@@ -5,8 +5,9 @@ use cairnlog::{
     Filter, OnDamage, PhysicalOffset, Result, ScanOptions, Store, StoreOptions, StoreReader,
 };
 
-fn scan(reader: &StoreReader, words: [&str; 9]) -> Result<()> {
-    let [from, until, topic, tags, reverse, durable, skip, unpack, count] = words;
+fn scan(reader: &StoreReader, words: [&str; 12]) -> Result<()> {
+    let [from, until, topic, tags, reverse, durable, skip, unpack, count, ..] = words;
+    let [.., key, from_time, until_time] = words;
     let mut options = ScanOptions::new().reverse(reverse == "1").durable(durable == "1");
     options.from_offset = from.parse().ok().map(PhysicalOffset::new);
     options.until = until.parse().ok().map(PhysicalOffset::new);
@@ -14,6 +15,9 @@ fn scan(reader: &StoreReader, words: [&str; 9]) -> Result<()> {
     options.filter = (tags != "-").then(|| Filter::tags(tags)).transpose()?;
     options.on_damage = if skip == "1" { OnDamage::Skip } else { OnDamage::Fail };
     options.unpack = unpack == "1";
+    options.key = (key != "-").then_some(key);
+    options.from_time = from_time.parse().ok();
+    options.until_time = until_time.parse().ok();
     let mut scan = reader.scan_with(&options)?;
     for message in scan.by_ref().take(count.parse().unwrap_or(0)) {
         let message = message?;

@@ -2,12 +2,13 @@
 
 Each program opens a reader, and reads one scan from each line of its input:
 
-    FROM UNTIL TOPIC FILTER REVERSE DURABLE SKIP UNPACK COUNT
+    FROM UNTIL TOPIC FILTER REVERSE DURABLE SKIP UNPACK COUNT KEY FROM_TIME UNTIL_TIME
 
 A dash leaves an option out. The program takes up to COUNT messages, and prints one line with the
 word `message`, the physical offset and the body size of each, `skipped` and the borders of each
 range, and then `offset` and the scan's offset, or `error` and a status. A callback knows no offset,
-and prints -1.
+and prints -1. The times are in milliseconds. A language with finer times adds 999 microseconds,
+because a limit includes its whole millisecond.
 
 SPDX-License-Identifier: Apache-2.0
 """
@@ -17,6 +18,7 @@ from __future__ import annotations
 import itertools
 import subprocess
 import sys
+import time
 from dataclasses import astuple, dataclass, replace
 from pathlib import Path
 
@@ -55,6 +57,9 @@ class Row:
     skip: int = 0
     unpack: int = 0
     count: int = ALL
+    key: str | None = None
+    from_time: int | None = None
+    until_time: int | None = None
 
 
 @pytest.fixture(params=[True, False], ids=["queues", "log-alone"])
@@ -191,6 +196,52 @@ def test_a_lost_oldest_file_is_reported_in_each_language(language, tmp_path):
         assert ended.returncode == 0, ended.stderr[-3000:]
         printed = [line.partition("offset ")[0].strip() for line in ended.stdout.splitlines()]
         assert printed == ["error MISSING_FILE", f"message {FILE_BYTES} {FILE_BYTES // 2}"]
+
+
+@pytest.mark.parametrize("has_queues", [True, False], ids=["queues", "log-alone"])
+@pytest.mark.parametrize("language", ["python", "rust", "c", "lite", "cc", JAVA])
+def test_times_and_keys_select_the_same_in_each_language(language, has_queues, tmp_path):
+    path = tmp_path / "store"
+    options = {"segment_size_bytes": FILE_BYTES, "consume_queue_enable": has_queues}
+    messages = []
+    with cairnlog.Store.open(path, **options) as store:
+        for number in range(200):
+            if number % 10 == 0:
+                # Then the store time changes.
+                time.sleep(0.001)
+            topic, key = ("pears", "plums")[number % 2], ("ada", "bob", "eve")[number % 3]
+            size = 3000 if number % 16 > 12 else 100
+            messages.append((store.append(topic, bytes(size), keys=[key]), topic, key, size))
+    early, late = (messages[number][0].store_timestamp_ms for number in (55, 155))
+    spans = [(None, None), (early, None), (None, late), (early, late), (late, late), (None, 0)]
+    starts = (None, messages[100][0].physical_offset)
+    rows = [
+        Row(start, None, topic, None, reverse, 0, 0, 0, count, key, *span)
+        for start, topic, reverse, count, key, span in itertools.product(
+            starts, (None, "plums"), (0, 1), (ALL, 3), (None, "ada", "nobody"), spans
+        )
+    ]
+
+    def words(row):
+        found = [
+            f"message {placed.physical_offset} {size}"
+            for placed, topic, key, size in (reversed(messages) if row.reverse else messages)
+            if (row.start is None or (placed.physical_offset < row.start) == bool(row.reverse))
+            and row.topic in (None, topic)
+            and row.key in (None, key)
+            and (row.from_time is None or row.from_time <= placed.store_timestamp_ms)
+            and (row.until_time is None or placed.store_timestamp_ms <= row.until_time)
+        ]
+        return " ".join(found[: row.count])
+
+    text = "".join(line_of(row) for row in rows)
+    for command in commands(language, tmp_path):
+        ended = subprocess.run(
+            [*command, path], input=text, capture_output=True, text=True, timeout=120
+        )
+        assert ended.returncode == 0, ended.stderr[-3000:]
+        for row, line in zip(rows, ended.stdout.splitlines(), strict=True):
+            assert line.partition("offset ")[0].strip() == words(row), (command[-1], row)
 
 
 @pytest.mark.parametrize("language", ["python", "rust", "c", "lite", "cc", JAVA])

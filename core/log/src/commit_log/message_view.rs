@@ -55,6 +55,10 @@ impl MessageView {
         Self::new(pin.clone(), layout)
     }
 
+    pub(super) fn layout(&self) -> RecordLayout {
+        self.layout
+    }
+
     /// The log file that contains the record.
     #[doc(hidden)]
     pub fn file(&self) -> &MappedFile {

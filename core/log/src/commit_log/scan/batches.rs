@@ -116,6 +116,35 @@ impl Scan {
         if self.is_reverse() { record.stored_end() } else { record.physical_offset() }
     }
 
+    /// Moves back before the last message of a read, so that the next read returns it again. The
+    /// scan must not unpack.
+    #[doc(hidden)]
+    pub fn put_back(&mut self, message: &MessageView) {
+        debug_assert!(self.unpacking.is_none());
+        self.cursor.move_to(self.offset_before(message).get());
+        if let Some(reverse) = &mut self.reverse {
+            reverse.put_back(message);
+        }
+    }
+
+    /// Releases the log file of the scan until its next read. So an idle scan keeps no disk space
+    /// of a removed file. Returns false if it cannot, because it has not finished a pack.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn unpin(&mut self) -> bool {
+        if self.unpacking.as_ref().is_some_and(|unpacking| unpacking.before_pack().is_some()) {
+            return false;
+        }
+        self.cursor.move_to(self.cursor.position);
+        if let Some(reverse) = &mut self.reverse {
+            reverse.unpin();
+        }
+        if let Some(unpacking) = &mut self.unpacking {
+            unpacking.unpin();
+        }
+        true
+    }
+
     /// Reads once, or for [`FirstMessage::Wait`] until there is a message. `take` gets the index of
     /// each message in this read.
     #[inline(always)]

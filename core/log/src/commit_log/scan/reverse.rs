@@ -7,6 +7,7 @@ use std::sync::Arc;
 use super::{Scan, was_closed, was_removed};
 use crate::commit_log::block_index::BlockIndex;
 use crate::commit_log::damage::{Part, damage_of, part_at};
+use crate::commit_log::message_view::MessageView;
 use crate::commit_log::presence::check_none_lost;
 use crate::files::codec::record::{CrcCheck, RecordLayout};
 use crate::files::mapped::{MappedFileQueue, Pin};
@@ -110,10 +111,11 @@ impl Scan {
         let Some(reverse) = self.reverse.as_mut().filter(|_| position > self.until) else {
             return Ok(None);
         };
+        let needs_file = reverse.parts.is_empty() || reverse.pin.is_none();
+        if needs_file && !reverse.pin_file_before(&self.queue, position) {
+            return self.check_is_complete().map(|()| None);
+        }
         if reverse.parts.is_empty() {
-            if !reverse.pin_file_before(&self.queue, position) {
-                return self.check_is_complete().map(|()| None);
-            }
             reverse
                 .read_stretch(&self.queue, position, self.cursor.crc)
                 .inspect_err(|_| reverse.parts.clear())?;
@@ -152,6 +154,16 @@ impl Scan {
 }
 
 impl Reverse {
+    /// Makes the last message a part of the stretch again.
+    pub(super) fn put_back(&mut self, message: &MessageView) {
+        self.parts.push((message.physical_offset().get(), Part::Record(message.layout())));
+    }
+
+    /// Releases the file, and keeps the stretch.
+    pub(super) fn unpin(&mut self) {
+        self.pin = None;
+    }
+
     /// Pins the file of the byte before a position. Returns false if the log lacks it.
     fn pin_file_before(&mut self, queue: &MappedFileQueue, position: u64) -> bool {
         if self.pin.as_ref().is_none_or(|pin| pin.file().start() >= position) {

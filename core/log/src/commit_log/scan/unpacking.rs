@@ -43,6 +43,12 @@ impl Unpacking {
         (self.failed.is_some() || !self.rest.is_empty()).then_some(self.before_pack)
     }
 
+    /// Releases the last record or pack, and the buffer.
+    pub(super) fn unpin(&mut self) {
+        self.pin = None;
+        self.buffer = Vec::new();
+    }
+
     /// Gives up the pack that could not be unpacked, and returns its range.
     pub(super) fn skip(&mut self) -> Option<Range<u64>> {
         let layout = self.failed.take()?;

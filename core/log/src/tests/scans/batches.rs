@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::reversed;
+use super::{offsets, reversed};
 use crate::tests::scene::Scene;
 use crate::{
     Compression, EncodedBatch, Filled, Filter, FirstMessage, FlushMode, Log, Message, Scan,
@@ -69,4 +69,24 @@ fn a_window_does_not_end_inside_a_pack() {
     let mut scan = log.scan_with(&ScanOptions::new().unpack(true)).unwrap();
     assert_eq!(read(&mut scan, FirstMessage::Search, 1).count, 3);
     assert_eq!(scan.offset(), first.end_offset());
+}
+
+#[test]
+fn a_message_that_is_put_back_comes_again_also_without_a_pin() {
+    let scene = Scene::new(FlushMode::Async);
+    let log = scene.open().unwrap();
+    while log.max_offset().get() < 2 * log.segment_size_bytes() {
+        append_rare_pair(&log, 10);
+    }
+    for options in [ScanOptions::new(), reversed()].map(with_property) {
+        let mut scan = log.scan_with(&options).unwrap();
+        let mut found = Vec::new();
+        while let Some(message) = scan.next().transpose().unwrap() {
+            scan.put_back(&message);
+            assert!(scan.unpin());
+            found.push(scan.next().unwrap().unwrap().physical_offset());
+            assert!(scan.unpin());
+        }
+        assert_eq!(found, offsets(&log, &options));
+    }
 }

@@ -78,8 +78,8 @@ public final class LogScan implements Iterator<MessageView>, Iterable<MessageVie
    * Returns the next message. Waits for it if there is none yet.
    *
    * @param limit the longest time to wait; zero does not wait
-   * @return the message; empty if the time ran out, or the scan has reached its {@link
-   *     ScanOptions#until}
+   * @return the message; empty if the time ran out, or the scan has passed its {@link
+   *     ScanOptions#until} or {@link ScanOptions#untilTime}
    * @throws CorruptionException if the next record is damaged
    * @throws CairnException {@link Status#INVALID_ARGUMENT} if a reverse scan would wait
    */
@@ -97,7 +97,8 @@ public final class LogScan implements Iterator<MessageView>, Iterable<MessageVie
 
   /**
    * Like {@link #stream()}, but waits for each message. The stream ends when none arrives in time,
-   * at the scan's {@link ScanOptions#until}, or when its thread is interrupted.
+   * at the scan's {@link ScanOptions#until} or {@link ScanOptions#untilTime}, or when its thread is
+   * interrupted.
    *
    * @param limit the longest time to wait for one message; zero does not wait
    * @throws CairnException {@link Status#INVALID_ARGUMENT} if a reverse scan would wait

@@ -4,7 +4,7 @@ package io.cairnlog;
 /** The native methods of the engine. */
 final class Native {
   /** A hash of these methods and the version of their formats. The library must have the same. */
-  static final int ABI_VERSION = 207110509;
+  static final int ABI_VERSION = 1842144830;
 
   private Native() {}
 
@@ -73,7 +73,7 @@ final class Native {
   static native byte[] storeReadLog(long store, long from, int maxMessages, int maxBytes);
 
   static native void storeCopyRecords(
-      long store, long from, long scratch, int capacity, boolean takesLarge);
+      long store, long from, int windowBytes, long scratch, int capacity, boolean takesLarge);
 
   static native long storePin(long store, long offset, long file);
 
@@ -134,19 +134,26 @@ final class Native {
   static native long storeScanStart(long store, byte[] request);
 
   static native long[] storeScanRecords(
-      long store, byte[] request, long from, long scratch, int capacity, boolean takesLarge);
+      long store,
+      byte[] request,
+      long from,
+      int windowBytes,
+      long scratch,
+      int capacity,
+      boolean takesLarge);
 
-  static native byte[] storeScanBatch(long store, byte[] request, long from);
+  static native byte[] storeScanBatch(long store, byte[] request, long from, int windowBytes);
 
-  static native byte[] storeScanUnpacked(long store, byte[] request, long from);
+  static native byte[] storeScanUnpacked(long store, byte[] request, long from, int windowBytes);
 
   static native byte[] unpackRecord(byte[] record);
 
   static native long tailOpen(long store, byte[] request);
 
-  static native byte[] tailNext(long tail);
+  static native byte[] tailNext(long tail, int windowBytes);
 
-  static native void tailCopyRecords(long tail, long scratch, int capacity, boolean takesLarge);
+  static native void tailCopyRecords(
+      long tail, int windowBytes, long scratch, int capacity, boolean takesLarge);
 
   static native void tailWait(long tail, long limitMs);
 

@@ -161,17 +161,15 @@ public abstract class ReadableStore extends NativeHandle {
   }
 
   /**
-   * Returns an iterator over the messages of the log, with options: for one topic, up to an offset,
-   * backwards, only durable messages, or past damage.
-   *
-   * <p>The first reverse scan in a log file walks through that file, up to where the scan begins.
-   * Later ones of this store need not.
+   * Returns an iterator over the messages of the log, with options: for one topic, a time span or a
+   * key, up to an offset, backwards, only durable messages, or past damage.
    *
    * @return the iterator, for one thread
    * @throws CairnException {@link Status#OFFSET_OUT_OF_RANGE} if the scan would begin after the end
    *     of the log, or forwards at a message that was removed; {@link Status#INVALID_ARGUMENT} if a
-   *     reverse scan would end after the offset at which it begins; another status if the name of
-   *     the topic is not allowed
+   *     reverse scan would end after the offset at which it begins, if its times are in the wrong
+   *     order, if no message can have the key, or if a time can only be in seconds; another status
+   *     if the name of the topic is not allowed
    */
   public final LogScan scan(ScanOptions options) {
     return new LogScan(new RecordSource(this, new ScanReads(this, options)));

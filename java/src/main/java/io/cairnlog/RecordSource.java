@@ -15,10 +15,23 @@ import java.util.function.LongConsumer;
  */
 final class RecordSource {
   /** The index of the records in scratch memory. See records.rs. */
-  private static final int HEAD_BYTES = 16;
+  private static final int HEAD_BYTES = 20;
+
+  /** Why a read has stopped. See {@code Stop} in records.rs. */
+  private static final int AT_LIMIT = 0;
+
+  private static final int AT_END = 1;
+  private static final int FINISHED = 2;
+
+  /**
+   * How far a read reads ahead at first, and at most. The window doubles with each read, so a
+   * program that stops early has paid for little more than it has got.
+   */
+  private static final int FIRST_WINDOW_BYTES = 4 << 10;
+
+  private static final int MAX_WINDOW_BYTES = 1 << 20;
 
   private static final int MAX_LARGE_MESSAGES = 256;
-  private static final int MAX_LARGE_BYTES = 1 << 20;
 
   final ReadableStore store;
   final Parking.Parked parked = new Parking.Parked();
@@ -38,6 +51,11 @@ final class RecordSource {
   private final int queueId;
 
   private long nextOffset;
+  private int stop = AT_END;
+  private int windowBytes = FIRST_WINDOW_BYTES;
+
+  /** Whether {@link #await} runs, so that an interrupt ends a long search. */
+  private boolean isAwaiting;
 
   /** Whether the last read of {@link #await} has failed for a lost queue. */
   private boolean isQueueLost;
@@ -103,16 +121,16 @@ final class RecordSource {
   }
 
   private boolean isReverse() {
-    return scan != null && scan.options.reverse;
+    return scan != null && scan.options.isReverse();
   }
 
   private boolean isDurable() {
-    return scan != null && scan.options.durable;
+    return scan != null && scan.options.isDurable();
   }
 
-  /** Whether a scan has read all records up to its {@link ScanOptions#until}. */
+  /** Whether a scan has read all that it will ever return. */
   private boolean hasEnded() {
-    return scan != null && scan.options.endsAt(nextOffset);
+    return stop == FINISHED;
   }
 
   List<SkippedRange> skipped() {
@@ -142,17 +160,30 @@ final class RecordSource {
       return store.callBriefly(opened -> read(reuses));
     }
     int needed;
-    long from;
+    // One call searches a limited part of the log, so that the store can close meanwhile.
     do {
-      from = nextOffset;
       needed = copy(Scratch.MAX_KEPT_BYTES, reuses);
       while (needed > 0 && reuses) {
         needed = copy(needed, true);
       }
-      // A scan with options can move on without a record, because a call looks at a limited number.
-    } while (scan != null && size == 0 && needed == 0 && nextOffset != from);
+    } while (size == 0 && needed == 0 && stop == AT_LIMIT && continuesSearch());
     isAtLarge = needed > 0;
+    if (size > 0) {
+      growWindow();
+    }
     return size > 0;
+  }
+
+  private boolean continuesSearch() {
+    if (LentThreads.isVirtual()) {
+      // Other virtual threads need the carrier.
+      Thread.yield();
+    }
+    return !(isAwaiting && Thread.currentThread().isInterrupted());
+  }
+
+  private void growWindow() {
+    windowBytes = Math.min(2 * windowBytes, MAX_WINDOW_BYTES);
   }
 
   /** Returns the capacity that the next record needs, if that is why none was copied. */
@@ -161,12 +192,13 @@ final class RecordSource {
       size = 0;
       return 0;
     }
-    if (scan != null && scan.options.unpack) {
+    if (scan != null && scan.options.unpacks()) {
       size = 0;
-      ScanReads.Unpacked unpacked = scan.unpack(nextOffset);
+      ScanReads.Unpacked unpacked = scan.unpack(nextOffset, windowBytes);
       records = unpacked.records;
       size = unpacked.size;
       nextOffset = unpacked.nextOffset;
+      stop = unpacked.stop;
       return 0;
     }
     if (filled == null) {
@@ -184,6 +216,7 @@ final class RecordSource {
     size = bytes;
     nextOffset = copied.getLong(0);
     int needed = copied.getInt(12);
+    stop = copied.getInt(16);
     filled.close();
     filled = null;
     return needed;
@@ -204,17 +237,18 @@ final class RecordSource {
     long opened = store.enter();
     try {
       if (scan != null) {
-        scan.copy(opened, nextOffset, scratch, takesLarge);
+        scan.copy(opened, nextOffset, windowBytes, scratch, takesLarge);
         return;
       }
       if (tail == null) {
         Native.storeCopyRecords(
-            opened, nextOffset, scratch.address(), scratch.capacity(), takesLarge);
+            opened, nextOffset, windowBytes, scratch.address(), scratch.capacity(), takesLarge);
         return;
       }
       long pointer = tail.enter();
       try {
-        Native.tailCopyRecords(pointer, scratch.address(), scratch.capacity(), takesLarge);
+        Native.tailCopyRecords(
+            pointer, windowBytes, scratch.address(), scratch.capacity(), takesLarge);
       } finally {
         tail.leave();
       }
@@ -227,12 +261,14 @@ final class RecordSource {
   MessageBatch readLarge() {
     MessageBatch batch;
     if (scan != null) {
-      batch = scan.batch(nextOffset);
+      batch = scan.batch(nextOffset, windowBytes);
     } else if (tail == null) {
-      batch = store.readLog(nextOffset, MAX_LARGE_MESSAGES, MAX_LARGE_BYTES);
+      batch = store.readLog(nextOffset, MAX_LARGE_MESSAGES, windowBytes);
     } else {
-      batch = store.callBriefly(opened -> MessageBatch.take(tail.call(Native::tailNext)));
+      NativeHandle.Call<byte[]> next = pointer -> Native.tailNext(pointer, windowBytes);
+      batch = store.callBriefly(opened -> MessageBatch.take(tail.call(next)));
     }
+    growWindow();
     nextOffset = batch.nextOffset();
     return batch;
   }
@@ -243,9 +279,20 @@ final class RecordSource {
       return reads.getAsBoolean();
     }
     checkMayWait(limit);
-    if (unlessQueueIsLost(reads)) {
-      return true;
+    isAwaiting = true;
+    try {
+      return unlessQueueIsLost(reads) || !isSearchInterrupted() && waitAtEnd(limit, reads);
+    } finally {
+      isAwaiting = false;
     }
+  }
+
+  /** Call this after a read without a message. */
+  private boolean isSearchInterrupted() {
+    return stop == AT_LIMIT && !isQueueLost;
+  }
+
+  private boolean waitAtEnd(Duration limit, BooleanSupplier reads) {
     if (scan == null) {
       return waitFor(limit, reads);
     }

@@ -1,5 +1,6 @@
 package io.cairnlog;
 
+import java.time.Instant;
 import java.util.Objects;
 
 /**
@@ -15,35 +16,49 @@ public final class ScanOptions {
   /** The value of an offset that is not set. */
   private static final long NONE = -1;
 
-  private static final ScanOptions DEFAULTS =
-      new ScanOptions(NONE, NONE, null, null, false, false, OnDamage.FAIL, false);
+  private static final ScanOptions DEFAULTS = new ScanOptions(new Values());
 
-  private final long fromOffset;
-  private final long until;
-  private final @Nullable String topic;
-  private final @Nullable Filter filter;
-  final boolean reverse;
-  final boolean durable;
-  private final OnDamage onDamage;
-  final boolean unpack;
+  /** They never change once these options have them. */
+  private final Values values;
 
-  private ScanOptions(
-      long fromOffset,
-      long until,
-      @Nullable String topic,
-      @Nullable Filter filter,
-      boolean reverse,
-      boolean durable,
-      OnDamage onDamage,
-      boolean unpack) {
-    this.fromOffset = fromOffset;
-    this.until = until;
-    this.topic = topic;
-    this.filter = filter;
-    this.reverse = reverse;
-    this.durable = durable;
-    this.onDamage = onDamage;
-    this.unpack = unpack;
+  private static final class Values {
+    long fromOffset = NONE;
+    long until = NONE;
+    @Nullable String topic;
+    @Nullable Filter filter;
+    @Nullable String key;
+    @Nullable Instant fromTime;
+    @Nullable Instant untilTime;
+    boolean reverse;
+    boolean durable;
+    OnDamage onDamage = OnDamage.FAIL;
+    boolean unpack;
+
+    Values copy() {
+      Values copy = new Values();
+      copy.fromOffset = fromOffset;
+      copy.until = until;
+      copy.topic = topic;
+      copy.filter = filter;
+      copy.key = key;
+      copy.fromTime = fromTime;
+      copy.untilTime = untilTime;
+      copy.reverse = reverse;
+      copy.durable = durable;
+      copy.onDamage = onDamage;
+      copy.unpack = unpack;
+      return copy;
+    }
+  }
+
+  private ScanOptions(Values values) {
+    this.values = values;
+  }
+
+  private ScanOptions with(java.util.function.Consumer<Values> change) {
+    Values changed = values.copy();
+    change.accept(changed);
+    return new ScanOptions(changed);
   }
 
   /** Returns the options of a scan of all messages, from the oldest one on. */
@@ -59,8 +74,7 @@ public final class ScanOptions {
    * @throws CairnException {@link Status#OFFSET_OUT_OF_RANGE} if the offset is negative
    */
   public ScanOptions fromOffset(long offset) {
-    long from = checked(offset);
-    return new ScanOptions(from, until, topic, filter, reverse, durable, onDamage, unpack);
+    return with(changed -> changed.fromOffset = checked(offset));
   }
 
   /**
@@ -71,20 +85,47 @@ public final class ScanOptions {
    * @throws CairnException {@link Status#OFFSET_OUT_OF_RANGE} if the offset is negative
    */
   public ScanOptions until(long offset) {
-    long end = checked(offset);
-    return new ScanOptions(fromOffset, end, topic, filter, reverse, durable, onDamage, unpack);
+    return with(changed -> changed.until = checked(offset));
   }
 
   /** Selects the messages of a topic, from all its queues. */
   public ScanOptions topic(String name) {
     Objects.requireNonNull(name, "topic");
-    return new ScanOptions(fromOffset, until, name, filter, reverse, durable, onDamage, unpack);
+    return with(changed -> changed.topic = name);
   }
 
   /** Selects the messages that match a filter. */
   public ScanOptions filter(Filter wanted) {
     Objects.requireNonNull(wanted, "filter");
-    return new ScanOptions(fromOffset, until, topic, wanted, reverse, durable, onDamage, unpack);
+    return with(changed -> changed.filter = wanted);
+  }
+
+  /**
+   * Selects the messages with a key: one of their keys, or their unique key. It is not empty, and
+   * has no space.
+   */
+  public ScanOptions key(String wanted) {
+    Objects.requireNonNull(wanted, "key");
+    return with(changed -> changed.key = wanted);
+  }
+
+  /**
+   * Selects the messages that were stored in the millisecond of this time, or later. It is the
+   * earlier limit in a reverse scan, too.
+   */
+  public ScanOptions fromTime(Instant time) {
+    Objects.requireNonNull(time, "fromTime");
+    return with(changed -> changed.fromTime = time);
+  }
+
+  /**
+   * Selects the messages that were stored in the millisecond of this time, or earlier. It is the
+   * later limit in a reverse scan, too. A scan that waits ends for good once the newest message of
+   * the log is later, unless RocketMQ writes the log.
+   */
+  public ScanOptions untilTime(Instant time) {
+    Objects.requireNonNull(time, "untilTime");
+    return with(changed -> changed.untilTime = time);
   }
 
   /**
@@ -92,7 +133,7 @@ public final class ScanOptions {
    * it ends at the oldest message that the log still has. The default is false.
    */
   public ScanOptions reverse(boolean isReverse) {
-    return new ScanOptions(fromOffset, until, topic, filter, isReverse, durable, onDamage, unpack);
+    return with(changed -> changed.reverse = isReverse);
   }
 
   /**
@@ -100,25 +141,26 @@ public final class ScanOptions {
    * default is false.
    */
   public ScanOptions durable(boolean isDurable) {
-    return new ScanOptions(fromOffset, until, topic, filter, reverse, isDurable, onDamage, unpack);
+    return with(changed -> changed.durable = isDurable);
   }
 
   /** Sets what the scan does when it meets damage. The default is {@link OnDamage#FAIL}. */
   public ScanOptions onDamage(OnDamage action) {
     Objects.requireNonNull(action, "onDamage");
-    return new ScanOptions(fromOffset, until, topic, filter, reverse, durable, action, unpack);
+    return with(changed -> changed.onDamage = action);
   }
 
   /**
    * Sets whether the scan returns the messages of a pack or an inner batch one by one, and each
-   * body without its compression. The filter then tests each message. The default is false.
+   * body without its compression. The filter and the key then test each message. The default is
+   * false.
    *
    * <p>Until the last message of a pack, the scan's offset stays before the pack. So a scan that
    * begins there repeats a half-read pack, and loses nothing. A pack that cannot be taken apart is
    * damage. A cursor with this option allocates an array for each pack.
    */
   public ScanOptions unpack(boolean unpacks) {
-    return new ScanOptions(fromOffset, until, topic, filter, reverse, durable, onDamage, unpacks);
+    return with(changed -> changed.unpack = unpacks);
   }
 
   private static long checked(long offset) {
@@ -129,35 +171,56 @@ public final class ScanOptions {
     return offset;
   }
 
-  /** Returns whether a scan at this offset has reached its {@link #until}. */
-  boolean endsAt(long offset) {
-    return until != NONE && (reverse ? offset <= until : offset >= until);
+  boolean isReverse() {
+    return values.reverse;
+  }
+
+  boolean isDurable() {
+    return values.durable;
+  }
+
+  boolean unpacks() {
+    return values.unpack;
   }
 
   /** The options in the format that scans.rs reads. */
   byte[] toBytes() {
-    Wire.Writer writer = new Wire.Writer().putLong(fromOffset).putLong(until);
-    writer.putOptionalText(topic).putInt(reverse ? 1 : 0).putInt(durable ? 1 : 0);
-    writer.putInt(onDamage == OnDamage.SKIP ? 1 : 0).putInt(unpack ? 1 : 0);
-    writer.putInt(filter == null ? 0 : 1);
-    if (filter != null) {
-      filter.write(writer);
+    Wire.Writer writer = new Wire.Writer().putLong(values.fromOffset).putLong(values.until);
+    writer.putOptionalText(values.topic).putOptionalText(values.key);
+    putTime(writer, values.fromTime);
+    putTime(writer, values.untilTime);
+    writer.putInt(values.reverse ? 1 : 0).putInt(values.durable ? 1 : 0);
+    writer.putInt(values.onDamage == OnDamage.SKIP ? 1 : 0).putInt(values.unpack ? 1 : 0);
+    writer.putInt(values.filter == null ? 0 : 1);
+    if (values.filter != null) {
+      values.filter.write(writer);
     }
     return writer.toBytes();
+  }
+
+  /** Both limits are rounded down, like the store time of a message. */
+  private static void putTime(Wire.Writer writer, @Nullable Instant time) {
+    writer.putInt(time == null ? 0 : 1);
+    if (time != null) {
+      writer.putLong(TimeBoundary.UPPER.millisecond(time));
+    }
   }
 
   @Override
   public String toString() {
     return String.format(
-        "ScanOptions[fromOffset=%s, until=%s, topic=%s, filter=%s, reverse=%s, durable=%s,"
-            + " onDamage=%s, unpack=%s]",
-        fromOffset == NONE ? null : fromOffset,
-        until == NONE ? null : until,
-        topic,
-        filter,
-        reverse,
-        durable,
-        onDamage,
-        unpack);
+        "ScanOptions[fromOffset=%s, until=%s, topic=%s, filter=%s, key=%s, fromTime=%s,"
+            + " untilTime=%s, reverse=%s, durable=%s, onDamage=%s, unpack=%s]",
+        values.fromOffset == NONE ? null : values.fromOffset,
+        values.until == NONE ? null : values.until,
+        values.topic,
+        values.filter,
+        values.key,
+        values.fromTime,
+        values.untilTime,
+        values.reverse,
+        values.durable,
+        values.onDamage,
+        values.unpack);
   }
 }

@@ -6,8 +6,9 @@ import java.util.ArrayList;
 import java.util.List;
 
 /**
- * The native calls of a scan with options. Each begins a new scan of the engine at an offset. So a
- * scan has no native object, keeps no file mapped, and needs no closing.
+ * The native calls of a scan with options. Each passes the options and the offset. The store keeps
+ * the engine's scan between them if it can; see kept_scans.rs. So a scan has no native object,
+ * keeps no file mapped, and needs no closing.
  */
 final class ScanReads {
   private final ReadableStore store;
@@ -27,48 +28,51 @@ final class ScanReads {
   }
 
   /** Copies the records from an offset on to scratch memory. */
-  void copy(long opened, long from, Scratch scratch, boolean takesLarge) {
+  void copy(long opened, long from, int windowBytes, Scratch scratch, boolean takesLarge) {
     long[] borders =
         Native.storeScanRecords(
-            opened, request, from, scratch.address(), scratch.capacity(), takesLarge);
+            opened, request, from, windowBytes, scratch.address(), scratch.capacity(), takesLarge);
     for (int index = 0; borders != null && index < borders.length; index += 2) {
       skipped.add(new SkippedRange(borders[index], borders[index + 1]));
     }
   }
 
-  /** The records of a scan that unpacks: their size in the array, and where to continue. */
+  /** The records of a scan that unpacks: their size in the array, and where and why it stopped. */
   static final class Unpacked {
     final byte[] records;
     final int size;
     final long nextOffset;
+    final int stop;
 
-    private Unpacked(byte[] records, int size, long nextOffset) {
+    private Unpacked(byte[] records, int size, long nextOffset, int stop) {
       this.records = records;
       this.size = size;
       this.nextOffset = nextOffset;
+      this.stop = stop;
     }
   }
 
   /** Unpacks the records from an offset on, with all their bodies. See scans.rs. */
-  Unpacked unpack(long from) {
-    byte[] records = store.callBriefly(opened -> Native.storeScanUnpacked(opened, request, from));
+  Unpacked unpack(long from, int windowBytes) {
+    byte[] records =
+        store.callBriefly(opened -> Native.storeScanUnpacked(opened, request, from, windowBytes));
     ByteBuffer rest = Wire.reader(records);
     int size = rest.getInt(records.length - Integer.BYTES);
     rest.position(size);
-    while (rest.remaining() > Long.BYTES + Integer.BYTES) {
+    while (rest.remaining() > Long.BYTES + 2 * Integer.BYTES) {
       skipped.add(new SkippedRange(rest.getLong(), rest.getLong()));
     }
-    return new Unpacked(records, size, rest.getLong());
+    return new Unpacked(records, size, rest.getLong(), rest.getInt());
   }
 
   /** Reads the messages from an offset on, and leaves large bodies in their files. */
-  MessageBatch batch(long from) {
+  MessageBatch batch(long from, int windowBytes) {
     return store.callBriefly(
-        opened -> MessageBatch.take(Native.storeScanBatch(opened, request, from)));
+        opened -> MessageBatch.take(Native.storeScanBatch(opened, request, from, windowBytes)));
   }
 
   void checkMayWait(Duration limit) {
-    if (options.reverse && Waiting.waits(limit)) {
+    if (options.isReverse() && Waiting.waits(limit)) {
       String what = "a reverse scan cannot wait, because no older message can arrive";
       throw new CairnException.Failure(Status.INVALID_ARGUMENT, what).toException();
     }

@@ -41,8 +41,10 @@ class ExamplesTest extends StoreTestCase {
     String found = "1: 3 plums\nstored since then: from 0\n1: 3 plums\n";
     String filtered = "0: 20 pears\n1: 3 plums\n";
     String newest = "3: 7 apples\n2: 1 fig\n";
+    String history = beside + "1: 3 plums\n0 older, 1 newer\n";
     assertEquals(
-        all + orders + queue + beside + found + filtered + newest, run(ReadMessages.class));
+        all + orders + queue + beside + found + filtered + newest + history,
+        run(ReadMessages.class));
   }
 
   @Test

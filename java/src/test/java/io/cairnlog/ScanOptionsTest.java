@@ -10,15 +10,21 @@ import java.io.RandomAccessFile;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.time.Instant;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.ThreadFactory;
 import java.util.stream.Collectors;
+import java.util.stream.IntStream;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 
 /** Streams, and the waits and refusals of scans. tests/languages/scans compares their messages. */
 class ScanOptionsTest extends StoreTestCase {
   private static final ScanOptions ALL = ScanOptions.defaults();
+
+  /** No index knows this filter, so a scan with it tests each record. */
+  private static final Filter RARE = Filter.sql("rare = '1'");
 
   private static List<String> texts(Stream<MessageView> messages) {
     return messages.map(MessageView::text).collect(Collectors.toList());
@@ -138,6 +144,118 @@ class ScanOptionsTest extends StoreTestCase {
       assertTrue(store.waitDispatched(end, LONG));
       store.removeBefore(end);
       refused(Status.OFFSET_OUT_OF_RANGE, scan::hasNext);
+    }
+  }
+
+  @Test
+  void timesAndKeysAreChecked() {
+    try (CairnStore store = openSmall()) {
+      Instant before = Instant.now();
+      store.append(message("a"));
+      ScanOptions span = ALL.fromTime(before).untilTime(Instant.now());
+      assertEquals(1, store.scan(span).stream().count());
+      assertTrue(store.scan(ALL.fromTime(Instant.MIN).untilTime(Instant.MAX)).hasNext());
+      assertFalse(store.scan(ALL.fromTime(Instant.MAX)).hasNext());
+      assertFalse(store.scan(ALL.untilTime(Instant.MIN)).hasNext());
+      assertFalse(store.scan(ALL.untilTime(before.minusMillis(1))).next(NEVER).isPresent());
+      ScanOptions crossed = span.untilTime(Instant.EPOCH).reverse(true);
+      refused(Status.INVALID_ARGUMENT, () -> store.scan(crossed));
+      refused(Status.INVALID_ARGUMENT, () -> store.cursor(ALL.key("two keys")));
+      assertThrows(NullPointerException.class, () -> ALL.fromTime(null));
+      assertThrows(NullPointerException.class, () -> ALL.untilTime(null));
+      assertThrows(NullPointerException.class, () -> ALL.key(null));
+    }
+  }
+
+  /** Appends two messages that match {@link #RARE}, with so many KiB between them. */
+  private static void appendRarePair(CairnStore store, int kibibytes) {
+    Message rare = Message.builder(TOPIC, "rare").property("rare", "1").build();
+    store.append(rare);
+    for (int number = 0; number < kibibytes; number++) {
+      store.append(Message.of(TOPIC, new byte[1024]));
+    }
+    store.append(rare);
+  }
+
+  @Test
+  void theFirstMatchNeedsNoSearchForTheSecond() {
+    try (CairnStore store = openSmall();
+        MessageTail tail = store.follow(TOPIC, 0, RARE)) {
+      appendRarePair(store, 100);
+      for (boolean isReverse : List.of(false, true)) {
+        LogScan scan = store.scan(ALL.filter(RARE).reverse(isReverse));
+        long start = scan.offset();
+        scan.next();
+        assertTrue(Math.abs(scan.offset() - start) < 10_000, scan.toString());
+        assertEquals(1, scan.stream().count());
+      }
+      tail.next();
+      assertTrue(tail.offset() < 10_000, tail.toString());
+      assertEquals(1, tail.stream().count());
+    }
+  }
+
+  @Test
+  void anInterruptEndsALongSearchOnlyIfTheCallWaits() {
+    try (CairnStore store = openSmall();
+        MessageTail tail = store.follow(TOPIC, 0, RARE)) {
+      appendRarePair(store, 10_000);
+      LogScan scan = store.scan(ALL.filter(RARE));
+      scan.next();
+      tail.next();
+      Thread.currentThread().interrupt();
+      try {
+        assertFalse(scan.next(NEVER).isPresent() || tail.next(NEVER).isPresent());
+        assertTrue(scan.hasNext() && tail.hasNext());
+      } finally {
+        assertTrue(Thread.interrupted());
+      }
+    }
+  }
+
+  @Test
+  void moreScansThanTheStoreKeepsHaveAllTheirMessages() {
+    try (CairnStore store = openSmall()) {
+      // The iterator reads large bodies with other native calls than small ones.
+      List<String> bodies =
+          IntStream.range(0, 200)
+              .mapToObj(number -> number + "x".repeat(number % 50 == 9 ? 9000 : 100))
+              .collect(Collectors.toList());
+      bodies.forEach(body -> store.append(message(body)));
+      List<LogScan> scans = new ArrayList<>();
+      for (int index = 0; index < 100; index++) {
+        scans.add(store.scan(ALL.topic(TOPIC).reverse(index % 2 == 1)));
+      }
+      for (int number = 0; number < bodies.size(); number++) {
+        for (int index = 0; index < scans.size(); index++) {
+          String expected = bodies.get(index % 2 == 1 ? bodies.size() - 1 - number : number);
+          assertEquals(expected, scans.get(index).next().text());
+        }
+      }
+      scans.forEach(scan -> assertFalse(scan.hasNext()));
+    }
+  }
+
+  @Test
+  void anIdleScanKeepsNoRemovedFile() {
+    try (CairnStore store = openSmall()) {
+      while (store.maxOffset() <= store.segmentSizeBytes()) {
+        store.append(message("x".repeat(400)));
+      }
+      long inFirstFile = store.scan().stream().skip(1000).findFirst().orElseThrow().endOffset();
+      ScanOptions reverse = ALL.reverse(true).fromOffset(inFirstFile).until(1);
+      List<LogScan> scans =
+          List.of(store.scan(ALL), store.scan(ALL.unpack(true)), store.scan(reverse));
+      scans.forEach(LogScan::next);
+      store.flush();
+      assertTrue(store.waitDispatched(store.maxOffset(), LONG));
+      assertEquals(1, store.removeBefore(store.maxOffset()).files());
+      // A scan that still had the file would return its messages.
+      for (LogScan scan : scans) {
+        List<MessageView> readAhead = new ArrayList<>();
+        refused(Status.OFFSET_OUT_OF_RANGE, () -> scan.forEach(readAhead::add));
+        assertTrue(readAhead.size() < 10, "it has returned " + readAhead.size());
+      }
     }
   }
 

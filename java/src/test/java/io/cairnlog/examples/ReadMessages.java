@@ -2,6 +2,7 @@ package io.cairnlog.examples;
 
 import io.cairnlog.CairnStore;
 import io.cairnlog.Filter;
+import io.cairnlog.LogScan;
 import io.cairnlog.Message;
 import io.cairnlog.MessageBatch;
 import io.cairnlog.MessageTail;
@@ -41,6 +42,7 @@ public final class ReadMessages {
       find(store);
       filter(store);
       readNewest(store);
+      readHistory(store);
     }
   }
 
@@ -101,6 +103,18 @@ public final class ReadMessages {
   private static void readNewest(CairnStore store) {
     ScanOptions newestFirst = ScanOptions.defaults().topic("orders").reverse(true);
     store.scan(newestFirst).stream().limit(2).forEach(message -> handle(message));
+  }
+
+  private static void readHistory(CairnStore store) {
+    Instant anHourAgo = Instant.now().minus(Duration.ofHours(1));
+    store.scan(ScanOptions.defaults().fromTime(anHourAgo)).forEach(message -> handle(message));
+
+    ScanOptions history = ScanOptions.defaults().topic("orders").key("order-1").reverse(true);
+    LogScan page = store.scan(history);
+    page.stream().limit(50).forEach(message -> handle(message));
+    LogScan older = store.scan(history.fromOffset(page.offset()));
+    LogScan newer = store.scan(history.fromOffset(page.offset()).reverse(false));
+    System.out.println(older.stream().count() + " older, " + newer.stream().count() + " newer");
   }
 
   private static void find(CairnStore store) {
