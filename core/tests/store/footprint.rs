@@ -86,6 +86,52 @@ fn memory_bytes(name: &str) -> u64 {
     line.split_whitespace().next().unwrap().parse::<u64>().unwrap() * 1024
 }
 
+/// By how much some work raises the peak of the resident memory.
+#[cfg(not(cairnlog_sanitizer))]
+fn peak_bytes(work: impl FnOnce()) -> u64 {
+    // This sets the peak to the present size.
+    std::fs::write("/proc/self/clear_refs", "5").unwrap();
+    let before = memory_bytes("VmHWM:");
+    work();
+    memory_bytes("VmHWM:").saturating_sub(before)
+}
+
+#[test]
+#[cfg_attr(any(not(target_os = "linux"), cairnlog_portable), ignore = "needs Linux: /proc")]
+#[cfg(not(cairnlog_sanitizer))]
+fn a_reader_finds_the_end_of_a_long_log_with_little_memory() {
+    if ran_in_own_process() {
+        return;
+    }
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path();
+    let mut options = patient_options();
+    options.flush_interval_ms = 3_600_000;
+    options.reserve_ahead_bytes = MIB;
+    let store = Store::open(path, &options).unwrap();
+    store.append(&Message::new("t", b"x")).unwrap();
+    let open = || Store::open_reader(path, &options).unwrap();
+    let [beside_writer, after_writer, without_help] = [(); 3].map(|()| open());
+    for bytes in [10_000; 12_000].into_iter().chain([100_000]) {
+        store.append(&Message::new("t", &vec![1; bytes])).unwrap();
+    }
+    let end = store.max_offset();
+    assert!(store.wait_dispatched(end, crate::common::LONG).unwrap());
+    let assert_peaks = |early: cairnlog::StoreReader, max: u64| {
+        let catching_up = peak_bytes(|| assert_eq!(early.max_offset(), end));
+        let opening = peak_bytes(|| assert_eq!(open().max_offset(), end));
+        assert!(catching_up.max(opening) < max, "{catching_up} and {opening} bytes");
+    };
+    // The writer adds to the block index in the background.
+    wait_until(|| peak_bytes(|| drop(open())) < 8 * MIB);
+    assert_peaks(beside_writer, 16 * MIB);
+    store.close().unwrap();
+    assert_peaks(after_writer, 16 * MIB);
+    // Nothing names the end, as in a store of RocketMQ. So the readers walk.
+    std::fs::remove_file(path.join("checkpoint")).unwrap();
+    assert_peaks(without_help, 60 * MIB);
+}
+
 #[test]
 #[cfg_attr(any(not(target_os = "linux"), cairnlog_portable), ignore = "needs Linux: /proc")]
 fn mlockall_does_not_lock_log_files() {

@@ -16,9 +16,6 @@ use crate::commit_log::{find_at, record_after_damage, record_before, used_range}
 use crate::files::lock::is_locked;
 use crate::sys::sync::Mutex;
 
-/// How far before the position in the checkpoint a new reader looks for a record.
-const SEARCHED_BYTES: u64 = 64 * 1024;
-
 /// The end of a record before which no crash can cut the log.
 #[derive(Debug, Default)]
 pub(super) struct KnownDurable {
@@ -50,15 +47,14 @@ impl KnownDurable {
 }
 
 impl LogFollower {
-    /// Walks to the end of the log, from a record near the durable offset. Without such a record,
-    /// it walks from the newest file that has one, because a file always begins with a record.
-    pub fn find_end(&self, before: LastShutdown) {
+    /// Walks to the end of the log, from as far as it can jump. It begins at least in the newest
+    /// file that has a record, because a file always begins with one.
+    pub(super) fn find_end(&self, before: LastShutdown) {
         let log = &self.log;
         let recorded = before.notes.map_or(0, |notes| notes.durable_offset);
-        let newest = log.last_used().map_or_else(|| log.min_offset(), |file| file.start());
-        let searched = recorded.saturating_sub(SEARCHED_BYTES).max(newest)..recorded;
-        let near = record_after_damage(log, searched).unwrap_or_default();
-        log.set_end(near.unwrap_or(newest));
+        let newest = log.first_two().and_then(|_| log.last_used());
+        log.set_end(newest.map_or_else(|| log.min_offset(), |file| file.start()));
+        self.jump(recorded, before.same_boot());
         // The checkpoint of a copy of an open store can be ahead of its log.
         let mut known = if before.is_copy_of_open() { 0 } else { recorded };
         let mut listed = self.listed.lock();

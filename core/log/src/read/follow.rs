@@ -5,11 +5,12 @@
 //! readable together ([`atomic_batch`](crate::files::codec::atomic_batch)). A waiting thread looks
 //! at it at intervals that double while the log does not grow. Through the file `metrics`, the
 //! writer wakes it earlier. Directories are listed when the end reaches the end of the last known
-//! file, and about once per second. If the log was removed or replaced for three seconds, all calls
-//! fail. A copy of the same log, such as a restored backup, is followed. After a crash of the
-//! writer, everything that was read stays. Only if the next writer cuts the log (`damage_policy`),
-//! the reader may find damage, and must be opened again. [`super::walk`] decides which records are
-//! complete. [`super::end`] keeps damage from ending the log.
+//! file, when the writer shows records that the known files lack, and about once per second. If the
+//! log was removed or replaced for three seconds, all calls fail. A copy of the same log, such as a
+//! restored backup, is followed. After a crash of the writer, everything that was read stays. Only
+//! if the next writer cuts the log (`damage_policy`), the reader may find damage, and must be
+//! opened again. [`super::walk`] decides which records are complete. [`super::end`] keeps damage
+//! from ending the log.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -26,15 +27,15 @@ use crate::files::lock::is_locked;
 use crate::files::mapped::{FoundFile, MappedFile, MappedFileQueue, list_files};
 use crate::options::StoreOptions;
 use crate::runtime::error::{Error, Result};
-use crate::runtime::metrics::{Metrics, RemoteWriter};
+use crate::runtime::metrics::{Dispatched, Metrics, RemoteWriter};
 use crate::runtime::{metrics, paths};
 use crate::sys::disk::{Access, Disk, OsDisk};
 use crate::sys::guard;
 use crate::sys::sync::Mutex;
 use crate::types::status::Status;
 
-/// The least time between two listings of a directory, while the next file is missing or a caller
-/// asks for the beginning of the log.
+/// The least time between two listings of a directory, while the log is empty or a caller asks
+/// for the beginning of the log.
 pub(super) const LIST_SOON: Duration = Duration::from_millis(10);
 /// The least time between two listings of a directory, while there are records to read.
 pub(super) const LIST_LATER: Duration = Duration::from_secs(1);
@@ -79,7 +80,7 @@ impl LogFollower {
         if found.is_empty() && !has_store(&**disk, &path) {
             return Err(not_found(&path));
         }
-        let follower = Self::new(log, path, options);
+        let follower = Self::new(log, path, options, boot_id);
         follower.find_writer_again();
         follower.find_end(before);
         check_has_next_file(&follower.log, follower.log.committed().get(), before, options)?;
@@ -99,7 +100,7 @@ impl LogFollower {
     ) -> Result<Arc<Self>> {
         let mut log = files.with_all_readable();
         log.store_path.clone_from(&files.store_path);
-        let mut follower = Self::new(log, paths::absolute(path)?, options);
+        let mut follower = Self::new(log, paths::absolute(path)?, options, crate::sys::boot_id());
         follower.has_fixed_files = true;
         follower.find_writer_again();
         follower.find_end(before);
@@ -113,13 +114,21 @@ impl LogFollower {
         }
     }
 
-    fn new(log: MappedFileQueue, path: PathBuf, options: &StoreOptions) -> Self {
+    fn new(
+        log: MappedFileQueue,
+        path: PathBuf,
+        options: &StoreOptions,
+        boot_id: Option<u64>,
+    ) -> Self {
         Self {
             paths: paths_of(&path, options),
             store_path: path,
+            boot_id,
             log: Arc::new(log),
             has_fixed_files: false,
             writer: Mutex::default(),
+            last_committed: AtomicU64::new(0),
+            without_metrics_at: AtomicU64::new(u64::MAX),
             activity: Mutex::default(),
             incomplete: Mutex::default(),
             durable: Default::default(),
@@ -200,6 +209,22 @@ impl LogFollower {
         writer.clone()
     }
 
+    /// Reads from the file `metrics` if it is mapped, so that polling needs no system call.
+    pub(super) fn shown<T: Default>(&self, read: impl FnOnce(&RemoteWriter) -> T) -> T {
+        self.writer.lock().as_deref().map(read).unwrap_or_default()
+    }
+
+    /// How far the writer has written its queues and its key index.
+    pub fn dispatched(&self) -> Dispatched {
+        self.shown(RemoteWriter::dispatched)
+    }
+
+    /// Whether the writer shows that its log ends at this offset, and that its queues have all of
+    /// it.
+    pub fn is_all_dispatched(&self, log_end: u64) -> bool {
+        self.shown(|writer| writer.dispatched().is_at(log_end) && !writer.has_more_than(log_end))
+    }
+
     /// Maps the file `metrics` again. If it was deleted, the next writer has another one.
     pub(super) fn find_writer_again(&self) -> Option<Arc<RemoteWriter>> {
         self.writer.lock().take();
@@ -275,6 +300,12 @@ impl LogFollower {
             return false;
         }
         self.exchanged.lock().is_none()
+    }
+
+    /// Whether the log has a new record at or after a physical offset.
+    fn has_grown_beyond(&self, offset: u64) -> bool {
+        let end = self.log.committed().get();
+        end >= offset && self.log.size_stored_at(end) != 0
     }
 
     /// Call this after a listing, because the writer records a removal before it.
@@ -374,8 +405,15 @@ impl FollowLog for LogFollower {
         let kept = known_end.max(self.durable.get());
         let mut listed = self.listed.lock();
         self.list(&mut listed, LIST_LATER);
+        let committed = self.shown(RemoteWriter::committed);
+        // The word can be damaged, so each of its values causes system calls only once.
+        let is_new = self.last_committed.swap(committed, Ordering::Relaxed) != committed;
+        let shown_end = if is_new { committed } else { 0 };
+        if self.is_far(shown_end) || self.durable.is_due() && self.has_grown_beyond(committed) {
+            self.catch_up(&mut listed);
+        }
         let mut stop = self.walk(&mut listed, kept);
-        if self.log.committed().get() < known_end {
+        if self.log.committed().get() < known_end.max(shown_end) {
             // The rest is in a file that this process has not seen yet.
             self.list(&mut listed, Duration::ZERO);
             stop = self.walk(&mut listed, kept);

@@ -2,14 +2,16 @@
 //!
 //! `readable_log.rs` and `scan_options.rs` have the public calls, and `end_by_time.rs` ends a scan
 //! that waits. The other files follow a log that another process writes: `follow.rs` finds its
-//! files, `walk.rs` its new records, `end.rs` its end despite damage, `durable.rs` how far it is
-//! synced, and `tail_limit.rs` how far tails may read.
+//! files, `walk.rs` its new records, `jump.rs` the way over many of them, `end.rs` its end despite
+//! damage, `durable.rs` how far it is synced, and `tail_limit.rs` how far tails may read.
 
 mod activity;
 mod durable;
 mod end;
 mod end_by_time;
 mod follow;
+mod jump;
+mod last_look;
 mod read_only_log;
 mod readable_log;
 mod scan_options;
@@ -24,6 +26,7 @@ use std::time::{Duration, Instant};
 
 pub use durable::{DurableHere, DurableThere};
 pub use follow::{LEAST_PAUSE, MAX_PAUSE};
+pub use last_look::LastLook;
 pub use read_only_log::ReadOnlyLog;
 pub use readable_log::ReadableLog;
 pub use scan_options::{OnDamage, ScanOptions};
@@ -50,8 +53,14 @@ pub struct LogFollower {
     /// The time since which the files on disk belong to another log.
     exchanged: Mutex<Option<Instant>>,
     pub store_path: PathBuf,
+    /// That of this machine.
+    pub boot_id: Option<u64>,
     /// Tells of new messages. `None` while the store has no file `metrics`.
     writer: Mutex<Option<Arc<RemoteWriter>>>,
+    /// The committed offset that the writer has shown at the last look.
+    last_committed: AtomicU64,
+    /// The end of the log at which the store was last found without the file `metrics`.
+    without_metrics_at: AtomicU64,
     activity: Mutex<activity::Activity>,
     /// The position of a record that may still be written, and when it was first seen.
     incomplete: Mutex<Option<(u64, Instant)>>,

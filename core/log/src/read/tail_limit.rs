@@ -2,6 +2,7 @@
 //! only durable messages.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use super::LogFollower;
@@ -9,7 +10,7 @@ use crate::checkpoint::{Checkpoint, Notes, UNTRUSTED_CACHE};
 use crate::commit_log::FollowLog;
 use crate::files::lock::is_locked;
 use crate::runtime::error::Result;
-use crate::sys::boot_id;
+use crate::runtime::metrics::RemoteWriter;
 
 /// The least time between two readings of the checkpoint, while messages wait for their sync.
 pub(super) const CHECK_INTERVAL: Duration = Duration::from_millis(100);
@@ -32,7 +33,7 @@ impl FollowLog for TailLimit {
 
     fn limit(&self, _position: u64) -> u64 {
         let Self(follower) = self;
-        match follower.writer().and_then(|writer| writer.tail_limit()) {
+        match follower.shown_limit() {
             Some(limit) if limit >= follower.log.committed().get() => limit,
             Some(limit) => follower.check_limit(limit),
             None => u64::MAX,
@@ -57,6 +58,20 @@ pub(super) struct CheckedLimit {
 }
 
 impl LogFollower {
+    /// The limit in the file `metrics`. A writer creates that file before it appends. So if it is
+    /// missing, this looks for it again only when the log has grown.
+    fn shown_limit(&self) -> Option<u64> {
+        let end = self.log.committed().get();
+        if self.without_metrics_at.load(Ordering::Relaxed) == end {
+            return self.shown(RemoteWriter::tail_limit);
+        }
+        let writer = self.writer();
+        if writer.is_none() {
+            self.without_metrics_at.store(end, Ordering::Relaxed);
+        }
+        writer?.tail_limit()
+    }
+
     /// The limit that holds while the file `metrics` shows one before the end of the log.
     ///
     /// The file may be damaged or old, so a limit is at least what is known to be durable. It says
@@ -92,7 +107,7 @@ impl LogFollower {
     pub(super) fn may_have_same_cache(&self, known: &Checkpoint) -> bool {
         let is_of_this_boot = |notes: Notes| {
             let is_unknown = [0, UNTRUSTED_CACHE].contains(&notes.boot_id);
-            !notes.copied && (is_unknown || boot_id().is_none_or(|id| id == notes.boot_id))
+            !notes.copied && (is_unknown || self.boot_id.is_none_or(|id| id == notes.boot_id))
         };
         known.notes.is_some_and(is_of_this_boot)
             && !known.is_remounted(self.log.disk(), &self.store_path)

@@ -16,7 +16,8 @@ use crate::commit_log::last_shutdown::ends_in_zero;
 use crate::files::codec::RecordView;
 use crate::files::codec::record::{CrcCheck, Parsed, parse};
 use crate::files::lock::is_locked;
-use crate::files::mapped::MappedFile;
+use crate::files::mapped::{MappedFile, Progress};
+use crate::runtime::metrics::RemoteWriter;
 
 /// How far before the end of the log a running write can have left bytes out. The system copies a
 /// write folio by folio, and a folio has up to 2 MiB. This covers two.
@@ -45,7 +46,10 @@ impl LogFollower {
             // file is mapped again until it has one.
             let is_at_file_start = end.is_multiple_of(self.log.file_size_bytes());
             if is_at_file_start && self.log.size_stored_at(end) == 0 {
-                self.list(listed, LIST_SOON);
+                // A log can stay empty for long, and a writer with metrics shows its first record.
+                // In any other case, the next record is about to be written, or is in a new file.
+                let is_idle = end == 0 && self.shown(|_| true);
+                self.list(listed, if is_idle { LIST_SOON } else { Duration::ZERO });
                 end = end.max(self.log.committed().get());
             }
             let Some(file) = self.log.find(end) else {
@@ -58,7 +62,6 @@ impl LogFollower {
             let running_write = self.find_running_write(&file, end, kept, walked.position);
             let Walked { position, readable_end } = running_write.unwrap_or(walked);
             if readable_end > end {
-                self.log.passed_forwards(end..readable_end);
                 end = readable_end;
                 self.log.follow_to(end);
             }
@@ -74,10 +77,12 @@ impl LogFollower {
     /// Walks from a position of a file. Checks the last record, and all that end after `trusted`.
     fn walk_file(&self, file: &MappedFile, from: u64, kept: u64, trusted: u64) -> Walked {
         let mut walked = Walked { position: from, readable_end: from };
+        let mut progress = Progress::begin_at(from);
         while let Some((next, is_continued)) =
             self.complete_record_end(file, walked.position, trusted)
         {
             walked.position = next;
+            progress.move_to(next, &self.log);
             if !is_continued || next <= kept {
                 walked.readable_end = next;
             }
@@ -94,9 +99,7 @@ impl LogFollower {
         kept: u64,
         to: u64,
     ) -> Option<Walked> {
-        // The writer shows its committed offset in the file `metrics`. This uses that file only if
-        // it is mapped already, because polling must need no system call.
-        let committed = self.writer.lock().as_ref().map_or(0, |writer| writer.committed());
+        let committed = self.shown(RemoteWriter::committed);
         let trusted = from.max(kept).max(committed).max(to.saturating_sub(UNORDERED_BYTES));
         if to <= trusted {
             return None;
@@ -124,7 +127,7 @@ impl LogFollower {
 
     /// The end of the record or blank at a position, and whether it has the batch mark. `None` if
     /// the file has no complete one there.
-    fn complete_record_end(
+    pub(super) fn complete_record_end(
         &self,
         file: &MappedFile,
         position: u64,

@@ -265,6 +265,10 @@ pub trait DiskFile: Debug + Send + Sync {
     fn is_removed(&self) -> io::Result<bool> {
         Ok(false)
     }
+    /// Whether a path leads to this file. False if unknown.
+    fn is_at(&self, _path: &Path) -> bool {
+        false
+    }
     /// The file's length in bytes. `None` if files of this kind cannot change their length.
     fn length(&self) -> io::Result<Option<u64>> {
         Ok(None)

@@ -474,6 +474,14 @@ impl DiskFile for FaultFile {
         self.file.read_at(bytes, offset)
     }
 
+    fn length(&self) -> io::Result<Option<u64>> {
+        self.file.length()
+    }
+
+    fn is_at(&self, path: &Path) -> bool {
+        self.file.is_at(path)
+    }
+
     fn data_ranges(&self, range: Range<u64>) -> io::Result<Vec<Range<u64>>> {
         self.shared.meet(Call::DataRanges, &self.path)?;
         if self.shared.hides_holes.load(Ordering::Relaxed) {

@@ -14,6 +14,7 @@ mod many;
 mod next_offsets;
 mod packs;
 mod pool;
+mod readers;
 mod scans;
 mod scene;
 mod staging;

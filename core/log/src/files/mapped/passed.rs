@@ -40,6 +40,12 @@ impl MappedFileQueue {
         Progress::begin_at(range.start).move_to(range.end, self);
     }
 
+    /// Records that a follower has jumped over a range of physical offsets, without reading it.
+    pub(crate) fn jumped_over(&self, range: Range<u64>) {
+        let left = range.start / CHUNK_BYTES;
+        self.pass_chunks(left..(left + 1).min(range.end / CHUNK_BYTES));
+    }
+
     /// Records that a reader has moved backwards over a range of physical offsets.
     pub(crate) fn passed_backwards(&self, range: Range<u64>) {
         self.pass_chunks(range.start / CHUNK_BYTES + 1..range.end / CHUNK_BYTES + 1);

@@ -3,12 +3,14 @@
 //! The counts are in a small mapped file, so that other processes can read them without any work of
 //! the store.
 
+mod dispatched;
 mod histogram;
 mod minutes;
 pub mod prometheus;
 mod recorder;
 mod remote_readers;
 
+pub use dispatched::Dispatched;
 pub use histogram::Histogram;
 pub use minutes::AttemptEnd;
 pub use minutes::JobsInMinute;

@@ -4,9 +4,9 @@ use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use super::Metrics;
 use super::histogram::{BUCKETS, Histogram, bucket_of};
 use super::minutes::{self, AttemptEnd, JobsInMinute};
+use super::{Dispatched, Metrics};
 use crate::runtime::error::{Error, Result};
 use crate::sys::disk::{Access, Disk, IfExists};
 use crate::sys::region::{PAGE_BYTES, Region};
@@ -30,8 +30,8 @@ mod at {
     pub(super) const REFUSED: usize = 3;
     /// Signals new messages to readers in other processes.
     pub(super) const SIGNAL: usize = 4;
-    /// The number of messages at the last measured append.
-    pub(super) const MEASURED_MESSAGES: usize = 5;
+    /// See [`Dispatched`](super::Dispatched). Versions before 0.7.0 count messages here.
+    pub(super) const DISPATCHED: usize = 5;
     /// The code of the status that has raised the fence, or zero.
     pub(super) const FENCED: usize = 6;
     /// One more than the physical offset up to which tails may read. Zero for no limit.
@@ -94,6 +94,8 @@ pub struct Recorder {
     /// Until when readers in other processes count as waiting, in milliseconds of the monotonic
     /// clock.
     awaited_until: AtomicU64,
+    /// The number of messages at the last measured append.
+    measured_messages: AtomicU64,
 }
 
 impl Recorder {
@@ -108,7 +110,8 @@ impl Recorder {
         let region = region.map_err(|source| Error::io("cannot map memory", source))?;
         let too_short = || Error::new(Status::Internal, "the memory for metrics is too short");
         let words = Words::new(region).ok_or_else(too_short)?;
-        let recorder = Self { words, awaited_until: AtomicU64::new(0) };
+        let recorder =
+            Self { words, awaited_until: AtomicU64::new(0), measured_messages: AtomicU64::new(0) };
         recorder.words[at::HAS_MINUTES].store(1, Ordering::Relaxed);
         recorder.words[at::MAGIC].store(MAGIC, Ordering::Release);
         // The first call takes a while.
@@ -158,7 +161,7 @@ impl Recorder {
     /// Counts all messages since the last measured append as if each had taken this time.
     pub(crate) fn append_took(&self, ns: u64) {
         let messages = self.messages();
-        let before = self.words[at::MEASURED_MESSAGES].swap(messages, Ordering::Relaxed);
+        let before = self.measured_messages.swap(messages, Ordering::Relaxed);
         self.measured(Measured::Append, ns, messages.saturating_sub(before));
     }
 
@@ -224,6 +227,11 @@ impl Recorder {
         self.words[at::COMMITTED].store(end, Ordering::Release);
     }
 
+    /// Shows other processes how far queues and key index are written.
+    pub fn show_dispatched(&self, dispatched: Dispatched) {
+        self.words[at::DISPATCHED].store(dispatched.0, Ordering::Release);
+    }
+
     /// Wakes the readers in other processes. Call this after they can read new messages.
     pub fn wake_remote_readers(&self) {
         if self.words.signal(at::SIGNAL) {
@@ -286,6 +294,15 @@ impl RemoteWriter {
     /// A physical offset before which all writes to the log are complete.
     pub(crate) fn committed(&self) -> u64 {
         self.word(at::COMMITTED)
+    }
+
+    /// Whether the writer has begun to write records after `log_end`, also to a buffer.
+    pub(crate) fn has_more_than(&self, log_end: u64) -> bool {
+        self.committed().max(self.word(at::WRITE_END).saturating_sub(1)) > log_end
+    }
+
+    pub(crate) fn dispatched(&self) -> Dispatched {
+        Dispatched(self.word(at::DISPATCHED))
     }
 
     /// A physical offset up to which the log is durable. If its two words differ, the lower one

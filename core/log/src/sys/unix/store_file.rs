@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io;
 use std::ops::Range;
+use std::path::Path;
 use std::sync::Arc;
 
 use super::own::{Alarm, Own};
@@ -82,6 +83,10 @@ impl DiskFile for StoreFile {
 
     fn is_removed(&self) -> io::Result<bool> {
         self.get()?.is_removed()
+    }
+
+    fn is_at(&self, path: &Path) -> bool {
+        self.file.is_at(path)
     }
 
     fn length(&self) -> io::Result<Option<u64>> {
