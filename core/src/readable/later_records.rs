@@ -12,7 +12,6 @@ use crate::log_reader::LogReader;
 use crate::opening::schedule_of;
 use crate::options::RetentionRule;
 use crate::runtime::error::Result;
-use crate::state::ConsumerOffsets;
 use crate::types::names::{SCHEDULE_TOPIC, TIMER_TOPIC, group_of_failed, topics_of_failed};
 use crate::types::offset::decode_offset_message_id;
 
@@ -98,7 +97,8 @@ impl ReadableStore {
     fn groups_of(&self, topic: &str) -> Result<Vec<String>> {
         Ok(match &self.written_by {
             WrittenBy::ThisProcess(writer) => writer.jobs()?.groups()?.groups_of(topic),
-            _ => ConsumerOffsets::read(self.path()).map_or(Vec::new(), |it| it.consumers_of(topic)),
+            WrittenBy::OtherProcess(follower) => follower.groups_of(topic),
+            WrittenBy::Cluster(_) => Vec::new(),
         })
     }
 }

@@ -540,7 +540,8 @@ impl ReadableStore {
     /// for it.
     ///
     /// If the key index lacks a part of the log, because it is missing, damaged or behind, a
-    /// [`StoreReader`] searches that part. This takes longer.
+    /// [`StoreReader`] searches that part. This takes longer. It reads the end of the log
+    /// backwards until it has enough messages, and remembers the newest keys for the next call.
     ///
     /// # Errors
     ///
@@ -568,7 +569,7 @@ impl ReadableStore {
     }
 
     /// The newest messages with a key in a topic, in the order of the log. A reader can also search
-    /// all topics.
+    /// all topics. Call `reading_now` first.
     fn search(
         &self,
         topic: Option<&str>,
@@ -578,7 +579,7 @@ impl ReadableStore {
         end_ms: i64,
         max_messages: usize,
     ) -> Result<Vec<MessageView>> {
-        let reading = self.reading_now()?;
+        let reading = self.reading()?;
         let now_ms = reading.clock.wall_ms();
         // The table comes first. A job that leaves it meanwhile is then in the index.
         let mut found = match (topic, kind) {
@@ -590,8 +591,7 @@ impl ReadableStore {
         found.retain(|job| job.record().may_be_stored_within(begin_ms, end_ms, now_ms));
         let limit = self.end_for_tails().map_or(u64::MAX, |end| end.limit(0));
         let times = (begin_ms, end_ms);
-        let search =
-            Search { store_path: &self.path, topic, key, kind, times, max_messages, limit };
+        let search = Search { topic, key, kind, times, max_messages, limit };
         found.extend(search.run(reading)?);
         found.order_by(MessageView::physical_offset);
         found.dedup_by_key(|message| message.physical_offset());

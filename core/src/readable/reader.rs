@@ -116,25 +116,22 @@ impl StoreReader {
 
     fn open_on(disk: Arc<dyn Disk>, path: &Path, options: &StoreOptions) -> Result<Self> {
         let of_log = LogFollower::open(&disk, path, options)?;
-        Self::of_follower(disk, of_log, options)
+        Ok(Self::of_follower(disk, of_log, options))
     }
 
     pub(super) fn of_follower(
         disk: Arc<dyn Disk>,
         of_log: Arc<LogFollower>,
         options: &StoreOptions,
-    ) -> Result<Self> {
+    ) -> Self {
         let path = of_log.store_path.clone();
         let log = Arc::clone(&of_log.log);
         let queues = ConsumeQueues::new(Arc::clone(&disk), &path, options, Access::Read);
         let queues = Arc::new(queues);
         let settings =
             IndexSettings { slots: options.max_hash_slot_num, entries: options.max_index_num };
-        let index = if options.message_index_enable {
-            Some(Arc::new(Index::open(disk, &path, settings)?))
-        } else {
-            None
-        };
+        let index =
+            options.message_index_enable.then(|| Arc::new(Index::unread(disk, &path, settings)));
         let follower = Arc::new(Follower::new(of_log, &queues, index.as_ref()));
         let source = Source::Follower(Arc::clone(&follower));
         let crc = options.crc_check_on_read();
@@ -144,7 +141,7 @@ impl StoreReader {
         let readable =
             ReadableStore::of_follower(path, Arc::clone(&follower), reading, Arc::clone(&options));
         let clock = Arc::new(SystemClock);
-        Ok(Self { readable, follower, options, clock, boot_id: crate::sys::boot_id() })
+        Self { readable, boot_id: follower.boot_id, follower, options, clock }
     }
 
     /// Finds the message with an id in any topic, as [`ReadableStore::find_by_message_id`] does in
@@ -160,7 +157,6 @@ impl StoreReader {
         if let Some(later) = self.later_record(id)? {
             return Ok(Some(later));
         }
-        self.queues_now()?;
         KeyKind::find_id(|kind| self.search(None, id, kind, 0, i64::MAX, 1))
     }
 

@@ -30,13 +30,13 @@ impl LogReader {
     ///
     /// # Errors
     ///
-    /// - [`Status::Io`](crate::Status::Io): the key index cannot be opened.
+    /// - [`Status::Io`](crate::Status::Io): the path of the store cannot be resolved.
     #[doc(hidden)]
     pub fn snapshot(&self, options: &StoreOptions) -> Result<LogSnapshot> {
         let (path, log, _) = self.parts();
         let follower = LogFollower::of_fixed_files(log, path, options, self.before)?;
         let disk = Arc::clone(log.shared_disk());
-        let reader = StoreReader::of_follower(disk, Arc::clone(&follower), options)?;
+        let reader = StoreReader::of_follower(disk, Arc::clone(&follower), options);
         let (end, damage_at_end) = self.check_end(&reader);
         follower.pass_holes_to(end.get());
         Ok(LogSnapshot { reader: reader.with_queues_of(options), end, damage_at_end })

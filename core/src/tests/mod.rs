@@ -40,6 +40,7 @@ mod job_rollback;
 mod job_succession;
 mod job_table;
 mod jobs_without_group;
+mod kept_files;
 mod key_limits;
 mod lag;
 mod leases;

@@ -89,8 +89,6 @@ fn writer_and_reader_find_keys_before_and_after_they_are_written() {
     for end in (400..=2000).step_by(400) {
         round(&store, end - 400..end);
         assert_found(&store, 0..end);
-        // A reader looks for new log files only every few milliseconds.
-        reader.follower.list_now();
         assert_found(&reader, 0..3);
         assert_found(&reader, end - 400..end);
     }

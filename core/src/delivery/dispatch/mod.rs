@@ -36,7 +36,7 @@ use crate::indexes::index::Index;
 use crate::options::delay_levels::DueTimes;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::fence::Fence;
-use crate::runtime::metrics::{Measured, Recorder};
+use crate::runtime::metrics::{Dispatched, Measured, Recorder};
 use crate::runtime::service::{ServiceThread, Signal, Wake};
 use crate::runtime::watermark::{ReadOnlyWatermark, Watermark, Woken};
 use crate::sys::sync::{Mutex, MutexGuard};
@@ -82,6 +82,14 @@ pub(crate) struct DispatchParts {
     pub(crate) metrics: Arc<Recorder>,
 }
 
+impl DispatchParts {
+    /// Shows other processes that all records before a position are dispatched.
+    fn show_dispatched(&self, position: u64) {
+        let index_end = self.index.as_ref().and_then(|index| index.written_end());
+        self.metrics.show_dispatched(Dispatched::new(position, index_end));
+    }
+}
+
 /// The state of dispatching at one moment: `queues` has exactly the records before `position`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct DispatchSnapshot {
@@ -123,6 +131,7 @@ impl Dispatcher {
         let dispatched = Arc::<Watermark>::default();
         dispatched.reset(position);
         let work = Work::new(position, timestamp_ms);
+        parts.show_dispatched(position);
         Self {
             parts,
             schedule: OnceLock::new(),
@@ -253,6 +262,7 @@ impl Dispatcher {
             index.add(&work.keys, work.position)?;
         }
         let round = work.finish();
+        self.parts.show_dispatched(work.position);
         debug_assert!(
             (self.dispatched.get()..=self.limit().get()).contains(&work.position),
             "records are dispatched in order, up to the limit"

@@ -4,14 +4,25 @@ use std::ops::Deref;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock, Weak};
 
-use cairnlog_log::internals::{FollowLog, LogFollower, find_at};
+use cairnlog_log::internals::{FollowLog, LastLook, LogFollower, find_at};
 
 use super::gap::QueueGaps;
+use super::tail_keys::TailKeys;
 use super::tail_poller::TailPoller;
 use super::{Follower, LeaderLog};
+use crate::collections::OrderedMap;
 use crate::indexes::consume_queue::{ConsumeQueue, ConsumeQueues, FollowedLog};
 use crate::indexes::index::Index;
 use crate::runtime::error::Result;
+use crate::state::ConsumerOffsets;
+use crate::sys::sync::Mutex;
+
+/// The groups of the topics for which a caller has asked since the last look.
+#[derive(Debug, Default)]
+pub(super) struct KnownGroups {
+    last: LastLook,
+    of_topics: OrderedMap<String, Vec<String>>,
+}
 
 impl Deref for Follower {
     type Target = LogFollower;
@@ -35,9 +46,12 @@ impl Follower {
             watched_index.iter().for_each(|index| index.close_readers());
         }));
         Self {
+            tail_keys: TailKeys::new(&of_log),
             of_log,
             queues: Arc::clone(queues),
             index: index.cloned(),
+            index_look: Mutex::default(),
+            known_groups: Mutex::default(),
             lacking: QueueGaps::default(),
             poller: TailPoller::default(),
             lost: OnceLock::new(),
@@ -53,6 +67,7 @@ impl Follower {
         if let Some(index) = &self.index {
             index.close();
         }
+        self.tail_keys.clear();
     }
 
     /// From now on, a read finds every message whose append has returned.
@@ -79,6 +94,13 @@ impl Follower {
         Ok(queue)
     }
 
+    /// A queue that needs no look at its files to be current.
+    pub(super) fn unchanged_queue(&self, topic: &str, queue_id: i32) -> Option<Arc<ConsumeQueue>> {
+        let queue = self.queues.find(topic, queue_id)?;
+        let is_whole = self.lacking.find(topic, queue_id).is_none();
+        (is_whole && queue.is_unchanged(self) && self.check().is_ok()).then_some(queue)
+    }
+
     /// Looks for new queues.
     pub(crate) fn look_for_queues(&self) -> Result<()> {
         self.queues.follow_all(self)
@@ -89,10 +111,18 @@ impl Follower {
         self.queues.follow_topic(topic, self)
     }
 
-    /// Looks for new keys.
-    pub(crate) fn look_at_index(&self) -> Result<()> {
-        self.look();
-        self.index.as_ref().map_or(Ok(()), |index| index.refresh())
+    /// The groups that consume a topic, as they were up to a second ago. Damaged offsets have none.
+    pub(crate) fn groups_of(&self, topic: &str) -> Vec<String> {
+        let log_min = self.log.min_offset();
+        let mut known = self.known_groups.lock();
+        if known.last.is_old(log_min) {
+            *known = KnownGroups { last: LastLook::now(log_min), of_topics: OrderedMap::new() };
+        }
+        let read = || {
+            let offsets = ConsumerOffsets::read(&self.store_path);
+            offsets.map_or(Vec::new(), |offsets| offsets.consumers_of(topic))
+        };
+        known.of_topics.entry(topic.to_owned()).or_insert_with(read).clone()
     }
 }
 
@@ -104,6 +134,10 @@ impl FollowedLog for Follower {
     fn end_now(&self) -> u64 {
         self.look();
         self.log.committed().get()
+    }
+
+    fn dispatched_end(&self) -> Option<u64> {
+        Some(self.end_now()).filter(|end| self.is_all_dispatched(*end))
     }
 
     fn topic_at(&self, position: u64) -> Option<String> {

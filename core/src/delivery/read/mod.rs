@@ -9,8 +9,10 @@ mod lost_queues;
 mod remote;
 mod search;
 mod tail;
+mod tail_keys;
 mod tail_poller;
 mod topic;
+mod unindexed;
 mod wait;
 
 pub use async_tail::AsyncTail;
@@ -30,7 +32,9 @@ use cairnlog_log::MessageView;
 use cairnlog_log::internals::{KnownEnds, LogFollower, layout_at};
 
 use gap::QueueGaps;
+use tail_keys::TailKeys;
 use tail_poller::TailPoller;
+use unindexed::IndexLook;
 
 use crate::delivery::dispatch::Dispatcher;
 use crate::files::clock::Clock;
@@ -39,10 +43,11 @@ use crate::files::codec::{QueueKind, RecordView};
 use crate::files::mapped::{MappedFileQueue, Pin};
 use crate::filter::Filter;
 use crate::indexes::consume_queue::{
-    ConsumeQueue, ConsumeQueues, DecodedUnit, Unit, Units, partition_point,
+    ConsumeQueue, ConsumeQueues, DecodedUnit, FollowedLog, Unit, Units, partition_point,
 };
 use crate::indexes::index::Index;
 use crate::runtime::error::{Error, Result};
+use crate::sys::sync::Mutex;
 use crate::types::offset::{QueueOffset, decode_offset_message_id};
 use crate::types::status::{ReadOutcome, Status};
 
@@ -206,6 +211,9 @@ pub(crate) struct Follower {
     pub(crate) of_log: Arc<LogFollower>,
     queues: Arc<ConsumeQueues>,
     index: Option<Arc<Index>>,
+    index_look: Mutex<IndexLook>,
+    tail_keys: TailKeys,
+    known_groups: Mutex<follow::KnownGroups>,
     lacking: QueueGaps,
     poller: TailPoller,
     /// Not set until a call needs to know where a queue ends.
@@ -242,10 +250,11 @@ impl Reading {
     /// Reads messages of a queue, starting at a queue offset. Finds everything that was appended
     /// before the call.
     pub(crate) fn read(&self, request: &ReadRequest<'_>) -> Result<QueueBatch> {
-        if let Source::Follower(follower) = &self.source
-            && let Some(batch) = follower.leader().and_then(|leader| leader.read_here(request))
-        {
-            return Ok(batch);
+        if let Source::Follower(follower) = &self.source {
+            let of_leader = follower.leader().and_then(|leader| leader.read_here(request));
+            if let Some(batch) = of_leader.or_else(|| self.read_unchanged(follower, request)) {
+                return Ok(batch);
+            }
         }
         let before = self.dispatched();
         let batch = self.read_dispatched(request)?;
@@ -263,6 +272,18 @@ impl Reading {
         Ok(batch)
     }
 
+    /// Reads before the end of a queue that has not grown, without a look at its files. `None` if
+    /// the read gets no further, because the files may have been replaced.
+    fn read_unchanged(&self, follower: &Follower, request: &ReadRequest<'_>) -> Option<QueueBatch> {
+        let queue = follower.unchanged_queue(request.topic, request.queue_id)?;
+        let range = queue.range();
+        let offset = u64::try_from(request.offset).ok().filter(|offset| range.contains(offset))?;
+        let batch = self.read_units(&queue, offset, range, request).ok()?;
+        matches!(batch.outcome, ReadOutcome::Found | ReadOutcome::NoMatchedMessage)
+            .then_some(batch)
+            .filter(|batch| batch.next_offset > request.offset)
+    }
+
     /// The physical offset up to which the log is known to be dispatched.
     fn dispatched(&self) -> u64 {
         match &self.source {
@@ -277,9 +298,11 @@ impl Reading {
         match &self.source {
             Source::Dispatcher(dispatcher) => dispatcher.refresh(),
             Source::Follower(follower) => {
-                let before = self.dispatched();
-                let is_blocked = follower.leader().is_some_and(|leader| !leader.dispatch());
-                is_blocked || self.dispatched() != before
+                let Some(leader) = follower.leader() else { return false };
+                let before = leader.dispatched();
+                // Without a new message, the leader would only repeat its last answer.
+                follower.dispatched_end() != Some(before)
+                    && (!leader.dispatch() || leader.dispatched() != before)
             }
         }
     }

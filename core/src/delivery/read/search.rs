@@ -1,22 +1,17 @@
 //! Finds messages by key or id. Uses the key index, and reads the parts of the log that the index
-//! lacks.
-//!
-//! In another process than the writer, the index lacks the newest messages while the store is in
-//! use, after a crash, and after the store was open without an index. It lacks more if its files
-//! were removed or damaged.
+//! [lacks](super::unindexed).
 
 use std::ops::{ControlFlow, Range};
-use std::path::Path;
 
 use cairnlog_log::MessageView;
-use cairnlog_log::internals::{Notes, Records, WalkStart, read_checkpoint};
+use cairnlog_log::internals::{Records, find_at};
 
 use super::key::{KeyKind, has_key};
-use super::{Reading, Source};
+use super::unindexed::Unindexed;
+use super::{Follower, Reading, Source};
 use crate::collections::OrderedMap;
-use crate::delivery::dispatch::{index_start, lost_keys};
+use crate::files::codec::RecordView;
 use crate::files::codec::record::CrcCheck;
-use crate::files::mapped::MappedFileQueue;
 use crate::indexes::index::{Index, KeyQuery};
 use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
@@ -24,7 +19,6 @@ use crate::types::status::Status;
 /// A search for the newest messages with a key.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Search<'a> {
-    pub(crate) store_path: &'a Path,
     /// `None` for any topic.
     pub(crate) topic: Option<&'a str>,
     pub(crate) key: &'a str,
@@ -49,40 +43,92 @@ impl Search<'_> {
         if self.max_messages == 0 {
             return Ok(Vec::new());
         }
-        // The index finds a key only together with its topic. So search all topics that have
-        // queues.
-        let topics = match self.topic {
-            Some(topic) => vec![topic.to_owned()],
-            None => reading.queues.topics(),
-        };
-        let log = &reading.log;
-        let mut unindexed = Vec::new();
-        if let Source::Follower(follower) = &reading.source {
-            // Read the checkpoint before the index. The index then has everything that the
-            // checkpoint says.
-            let known = read_checkpoint(log.disk(), self.store_path)?;
-            follower.look_at_index()?;
-            if topics.is_empty() {
-                unindexed.push(log.min_offset()..log.committed().get());
-            } else {
-                unindexed = lacking(index, log, known.and_then(|known| known.notes))?;
-            }
-        }
         let mut found = Found::new();
-        for topic in &topics {
-            unindexed.extend(self.search_index(reading, index, topic, &mut found)?);
-        }
-        for part in unindexed {
-            let end = part.end.min(self.limit).min(log.committed().get());
+        let lacking = match &reading.source {
+            Source::Dispatcher(_) => self.search_topics(reading, index, &mut found)?,
+            Source::Follower(follower) => {
+                match self.search_followed(reading, follower, index, &mut found) {
+                    Ok(lacking) if lacking.is_empty() => lacking,
+                    // Files may have been removed or replaced since the follower last looked.
+                    _ => {
+                        follower.forget_index(index);
+                        found.clear();
+                        self.search_followed(reading, follower, index, &mut found)?
+                    }
+                }
+            }
+        };
+        for part in lacking {
+            let end = part.end.min(self.limit).min(reading.log.committed().get());
             self.search_log(reading, part.start..end, &mut found)?;
         }
         let surplus = found.len().saturating_sub(self.max_messages);
         Ok(found.into_values().skip(surplus).collect())
     }
 
+    fn is_wanted(&self, record: &RecordView<'_>, now_ms: i64) -> bool {
+        self.topic.is_none_or(|topic| topic.as_bytes() == record.topic_bytes())
+            && has_key(record, &self.query(&record.topic(), now_ms), self.kind)
+    }
+
+    /// Whether to search on after so many messages.
+    fn flow_after(&self, count: usize) -> ControlFlow<()> {
+        if count < self.max_messages { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+    }
+
     fn query<'t>(&'t self, topic: &'t str, now_ms: i64) -> KeyQuery<'t> {
         let (begin_ms, end_ms) = self.times;
         KeyQuery { topic, key: self.key, begin_ms, end_ms, now_ms }
+    }
+
+    /// Adds the newest messages from the end of the log, and then from the index. Returns the other
+    /// parts of the log that can have more.
+    fn search_followed(
+        &self,
+        reading: &Reading,
+        follower: &Follower,
+        index: &Index,
+        found: &mut Found,
+    ) -> Result<Vec<Range<u64>>> {
+        let Unindexed { mut lost, mut tail } = follower.unindexed(index)?;
+        if self.topic.is_none() && reading.queues.listed_topics()?.is_empty() {
+            // The index cannot be asked without a topic.
+            lost.clear();
+            tail.start = reading.log.min_offset();
+        }
+        let now_ms = reading.clock.wall_ms();
+        let flow = follower.tail_keys.query(tail, self.key, &mut |offset| {
+            let is_wanted = |message: MessageView| self.is_wanted(&message.record(), now_ms);
+            // Only a wanted message needs a right CRC.
+            if offset < self.limit && find_at(&reading.log, offset).is_none_or(is_wanted) {
+                found.extend(reading.message_at(offset)?.map(|checked| (offset, checked)));
+            }
+            Ok(self.flow_after(found.len()))
+        })?;
+        if flow.is_break() {
+            return Ok(Vec::new());
+        }
+        lost.extend(self.search_topics(reading, index, found)?);
+        Ok(lost)
+    }
+
+    /// Like [`Self::search_index`], for each wanted topic. The index finds a key only together with
+    /// its topic. So a search in any topic tries all that have queues.
+    fn search_topics(
+        &self,
+        reading: &Reading,
+        index: &Index,
+        found: &mut Found,
+    ) -> Result<Vec<Range<u64>>> {
+        if let Some(topic) = self.topic {
+            return self.search_index(reading, index, topic, found);
+        }
+        let mut doubted = Vec::new();
+        for topic in reading.queues.listed_topics()? {
+            doubted.extend(self.search_index(reading, index, &topic, found)?);
+        }
+        doubted.dedup();
+        Ok(doubted)
     }
 
     /// Adds the newest messages of a topic that the index names. Returns the parts of the log whose
@@ -107,8 +153,7 @@ impl Search<'_> {
                 // Another key has the same hash, or retention has removed the message.
                 Some(_) | None => {}
             }
-            let is_full = count >= self.max_messages;
-            Ok(if is_full { ControlFlow::Break(()) } else { ControlFlow::Continue(()) })
+            Ok(self.flow_after(count))
         })?;
         doubted.extend(broken);
         doubted.dedup();
@@ -120,9 +165,7 @@ impl Search<'_> {
         let mut records = Records::new(&reading.log, part, CrcCheck::Skip);
         while let Some(message) = records.next_or_fail()? {
             let record = message.record();
-            let is_of = |topic: &str| topic.as_bytes() == record.topic_bytes();
-            if self.topic.is_none_or(is_of)
-                && has_key(&record, &self.query(&record.topic(), now_ms), self.kind)
+            if self.is_wanted(&record, now_ms)
                 && let Some(checked) = reading.message_at(record.physical_offset().get())?
             {
                 found.insert(record.physical_offset().get(), checked);
@@ -133,22 +176,4 @@ impl Search<'_> {
         }
         Ok(())
     }
-}
-
-/// The parts of the log whose keys may not be in the index.
-fn lacking(index: &Index, log: &MappedFileQueue, notes: Option<Notes>) -> Result<Vec<Range<u64>>> {
-    let min = log.min_offset();
-    let end = log.committed().get();
-    let known = index.end_offset().unwrap_or(min);
-    let recorded = notes.filter(|notes| (min..=end).contains(&notes.dispatched_offset));
-    let from = match recorded {
-        Some(notes) => {
-            let queues = WalkStart { position: notes.dispatched_offset, timestamp_ms: 0 };
-            index_start(index, log, notes.index_end, queues)?.max(known)
-        }
-        None => known,
-    };
-    let mut parts = lost_keys(index, log, notes)?;
-    parts.push(from.max(min)..end);
-    Ok(parts)
 }

@@ -179,7 +179,7 @@ impl QueueFiles {
 
     /// Whether the file with this unit is open.
     pub(super) fn is_open(&self, number: u64) -> bool {
-        self.shared.handles.is_open((self.directory.serial, self.start_of(number)))
+        self.shared.handles.find((self.directory.serial, self.start_of(number))).is_some()
     }
 
     pub(super) fn units_in(&self, run: &Run) -> u64 {

@@ -5,26 +5,15 @@ use std::sync::atomic::Ordering;
 
 use cairnlog_log::internals::same_directory;
 
-use super::queue::Followed;
+use super::queue::{Followed, FollowedLog};
 use super::{
-    ConsumeQueue, ConsumeQueues, FoundQueue, QueueDirectory, elsewhere, for_each_queue, look_at,
-    names_a_directory, queues_in,
+    ConsumeQueue, ConsumeQueues, FoundQueue, QueueDirectory, elsewhere, for_each_queue, list,
+    look_at, names_a_directory, queues_in,
 };
+use crate::collections::OrderedSet;
 use crate::files::codec::QueueKind;
 use crate::runtime::error::Result;
 use crate::types::status::Status;
-
-/// The readable range of that store's log.
-pub(crate) trait FollowedLog {
-    /// The physical offset at which the log begins.
-    fn min(&self) -> u64;
-    /// Looks for new records, and returns the physical offset at which the log ends.
-    fn end_now(&self) -> u64;
-    /// The topic of the record at a physical offset. `None` if there is no record.
-    fn topic_at(&self, _position: u64) -> Option<String> {
-        None
-    }
-}
 
 impl ConsumeQueues {
     /// Updates one queue from the disk: it may be new, have grown, have been built again or have
@@ -40,14 +29,15 @@ impl ConsumeQueues {
         if !names_a_directory(topic) || queue_id < 0 {
             return Ok(None);
         }
+        let dispatched_end = log.dispatched_end();
         if let Some(known) = self.find(topic, queue_id) {
-            let followed = known.follow(log.min(), &|| log.end_now());
-            if (passing(followed)? == Some(Followed::Changed) || anew)
+            if (passing(known.follow(dispatched_end, log))? == Some(Followed::Changed) || anew)
                 && let Some(found) = self.look(topic, queue_id)?
                 && found.directory.kind == known.kind()
                 && found.directory.file_bytes == known.file_bytes()
             {
-                passing(known.reload(found.starts, log.min(), log.end_now()))?;
+                known.files.set_starts(found.starts);
+                passing(known.load(dispatched_end, log))?;
             }
             return Ok(Some(known));
         }
@@ -56,7 +46,7 @@ impl ConsumeQueues {
             return database.map_or(Ok(None), |database| Err(elsewhere::queues_are_in(&database)));
         };
         let queue = ConsumeQueue::new(&self.shared, found, Arc::default());
-        let ranged = passing(queue.find_range(log.min(), log.end_now()))?;
+        let ranged = passing(queue.load(dispatched_end, log))?;
         if ranged.is_none() || !queue.exists() {
             return Ok(None);
         }
@@ -107,6 +97,17 @@ impl ConsumeQueues {
             )?;
         }
         Ok(())
+    }
+
+    /// The known topics, and those that have a directory. Opens no queue.
+    pub(crate) fn listed_topics(&self) -> Result<Vec<String>> {
+        let mut topics: OrderedSet<_> = self.topics().into_iter().collect();
+        for kind in QueueKind::ALL {
+            let entries = list(&*self.shared.disk, &self.store_path.join(kind.directory()))?;
+            let directories = entries.into_iter().filter(|entry| !entry.is_file);
+            topics.extend(directories.filter_map(|entry| entry.name.into_string().ok()));
+        }
+        Ok(topics.into_iter().collect())
     }
 
     /// Looks for new queues of one topic.

@@ -110,8 +110,9 @@ impl HandleCache {
         self.keep(&mut open, key, file);
     }
 
-    pub(super) fn is_open(&self, key: FileKey) -> bool {
-        self.open.lock().files.contains_key(&key)
+    /// The file, if it is open.
+    pub(super) fn find(&self, key: FileKey) -> Option<Arc<dyn DiskFile>> {
+        self.open.lock().files.get(&key).map(|known| Arc::clone(&known.file))
     }
 
     pub(super) fn forget(&self, key: FileKey) {

@@ -36,9 +36,8 @@ use cairnlog_log::internals::QueueSummary;
 
 pub(crate) use files::StaleUnits;
 use files::{QueueDirectory, QueueFilesContext};
-pub(crate) use follow::FollowedLog;
 use handles::HandleCache;
-pub(crate) use queue::ConsumeQueue;
+pub(crate) use queue::{ConsumeQueue, FollowedLog};
 pub(crate) use unit::{DecodedUnit, Unit, Units, partition_point};
 
 use crate::collections::{OrderedMap, OrderedSet, Sort};

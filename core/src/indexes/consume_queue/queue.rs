@@ -7,6 +7,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 pub(super) use follow::Followed;
+pub(crate) use follow::FollowedLog;
+use follow::Seen;
 
 use super::FoundQueue;
 use super::files::{QueueFiles, QueueFilesContext, Run, StaleUnits};
@@ -34,6 +36,8 @@ pub(crate) struct ConsumeQueue {
     /// The physical offset of the last unit's message, or [`NOWHERE`] if the unit is a filler.
     last_offset: AtomicU64,
     staging: Mutex<Staging>,
+    /// Used only if another process writes the queue.
+    seen: Mutex<Seen>,
 }
 
 /// The number of units that [`ConsumeQueue::units`] reads at once.
@@ -88,6 +92,7 @@ impl ConsumeQueue {
             end: AtomicU64::new(0),
             last_offset: AtomicU64::new(NOWHERE),
             staging: Mutex::default(),
+            seen: Mutex::default(),
         }
     }
 

@@ -1,4 +1,4 @@
-//! Keys in memory, in the order of the log, which can be found by their hash.
+//! Keys in memory, which can be found by their hash.
 
 use super::keys::Keyed;
 
@@ -7,7 +7,7 @@ const CHAIN_BITS: u32 = 14;
 
 /// A list of keys. As in an index file, they are numbered from 1, and 0 ends a chain.
 #[derive(Debug, Default)]
-pub(super) struct KeyList {
+pub(crate) struct KeyList {
     keys: Vec<Keyed>,
     /// For each key, the number of the one before it in its chain.
     previous: Vec<u32>,
@@ -16,11 +16,11 @@ pub(super) struct KeyList {
 }
 
 impl KeyList {
-    pub(super) fn keys(&self) -> &[Keyed] {
+    pub(crate) fn keys(&self) -> &[Keyed] {
         &self.keys
     }
 
-    pub(super) fn extend(&mut self, keys: &[Keyed]) {
+    pub(crate) fn extend(&mut self, keys: &[Keyed]) {
         if self.newest.is_empty() && !keys.is_empty() {
             self.newest = vec![0; 1 << CHAIN_BITS];
         }
@@ -40,8 +40,9 @@ impl KeyList {
         self.previous.clear();
     }
 
-    /// The physical offsets of the records with this hash, newest first and none twice.
-    pub(super) fn offsets_of(&self, hash: u32) -> Vec<u64> {
+    /// The physical offsets of the records with this hash, the last added one first. None is there
+    /// twice if the keys of each record were added together.
+    pub(crate) fn offsets_of(&self, hash: u32) -> Vec<u64> {
         let mut offsets = Vec::new();
         let mut number = self.newest.get(chain_of(hash)).copied().unwrap_or(0);
         while let Some(index) = (number as usize).checked_sub(1) {

@@ -18,7 +18,7 @@ pub(crate) struct IndexRecord<'a> {
 /// One key of one record.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Keyed {
-    pub(super) hash: u32,
+    pub(crate) hash: u32,
     /// The physical offset of the record.
     pub(super) offset: u64,
     pub(super) time_ms: i64,
@@ -39,7 +39,7 @@ impl IndexRecord<'_> {
 }
 
 /// The hash of `topic#key`: the absolute value of Java's `String.hashCode`.
-pub(super) fn key_hash(topic: &str, key: &str) -> u32 {
+pub(crate) fn key_hash(topic: &str, key: &str) -> u32 {
     without_sign(continue_java_hash(prefix_hash(topic.as_bytes()), key.as_bytes()))
 }
 

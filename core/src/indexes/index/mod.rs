@@ -30,7 +30,8 @@ mod recover;
 mod size_limit;
 mod table;
 
-pub(crate) use keys::{IndexRecord, Keyed};
+pub(crate) use key_list::KeyList;
+pub(crate) use keys::{IndexRecord, Keyed, key_hash};
 pub(crate) use layout::IndexSettings;
 pub(crate) use pending::MAX_PENDING_KEYS;
 pub(crate) use recover::{IndexRepairs, LastStop};
@@ -48,8 +49,6 @@ use crate::sys::sync::{Mutex, RwLock};
 use crate::types::names::INDEX_DIRECTORY;
 use crate::types::status::Status;
 use file::{IndexFile, Scratch, Wanted};
-use key_list::KeyList;
-use keys::key_hash;
 use size_limit::SizeLimit;
 
 /// The number of newest files that stay open after a query. Each query opens older files again.
@@ -137,17 +136,23 @@ impl Index {
         // others.
         let newest = files.iter().rev().find(|file: &&Arc<IndexFile>| !file.is_damaged());
         let settings = newest.map_or(settings, |file| file.geometry());
-        Ok(Self {
+        let unread = Self::unread(disk, store_path, settings);
+        Ok(Self { files: RwLock::new(files), writer: Mutex::new(writer), ..unread })
+    }
+
+    /// An index that another process writes. It is empty until [`Index::refresh`] is called.
+    pub(crate) fn unread(disk: Arc<dyn Disk>, store_path: &Path, settings: IndexSettings) -> Self {
+        Self {
             disk,
-            directory,
+            directory: store_path.join(INDEX_DIRECTORY),
             settings,
             size_limit: None,
-            files: RwLock::new(files),
-            writer: Mutex::new(writer),
+            files: RwLock::default(),
+            writer: Mutex::default(),
             pending: RwLock::default(),
             forced: Mutex::new(None),
             closed: AtomicBool::new(false),
-        })
+        }
     }
 
     /// Updates the index after another process has written to it. Reads the newest file's header

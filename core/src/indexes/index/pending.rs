@@ -64,6 +64,12 @@ impl Index {
         self.disk.usage(&self.directory).is_ok_and(|usage| usage.available_bytes >= needed)
     }
 
+    /// The physical offset of the last record with a key, or 0. `None` while keys are pending.
+    pub(crate) fn written_end(&self) -> Option<u64> {
+        let is_written = self.pending.read().keys().is_empty();
+        is_written.then(|| self.end_offset().unwrap_or(0))
+    }
+
     /// Writes the pending keys to the files. After an error, they are still pending.
     pub(crate) fn write_pending(&self) -> Result<()> {
         self.write_pending_with(&mut self.writer.lock())

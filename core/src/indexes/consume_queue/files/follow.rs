@@ -5,15 +5,26 @@ use crate::runtime::error::{OrFail, Result};
 use crate::sys::disk::{Access, IfExists};
 
 impl QueueFiles {
-    /// Reads at most `max` units of one file, starting at number `from`. Opens the file by its
-    /// name, because a file that is already open may have been removed.
-    pub(in crate::indexes::consume_queue) fn read_now(&self, from: u64, max: u64) -> Result<Units> {
-        let path = self.path(self.start_of(from));
+    /// Reads at most `max` units of one file, starting at the end of the queue. A file without a
+    /// known unit does not stay open, because the next writer may remove it and create it again.
+    pub(in crate::indexes::consume_queue) fn read_new(&self, end: u64, max: u64) -> Result<Units> {
+        let to = end.saturating_add(max);
+        if end > self.first_beside(end) {
+            return self.read(end, to);
+        }
+        let path = self.path(self.start_of(end));
         let file = self.shared.disk.open(&path, Access::Read).if_exists();
         match file.or_fail("cannot open", &path)? {
-            Some(file) => self.read_open(&*file, from, from.saturating_add(max)),
-            None => Ok(Units { kind: self.kind(), first: from, bytes: Vec::new() }),
+            Some(file) => self.read_open(&*file, end, to),
+            None => Ok(Units { kind: self.kind(), first: end, bytes: Vec::new() }),
         }
+    }
+
+    /// Whether the file with a unit is open, and was neither removed nor replaced.
+    pub(in crate::indexes::consume_queue) fn keeps_file_of(&self, number: u64) -> bool {
+        let start = self.start_of(number);
+        let file = self.shared.handles.find((self.directory.serial, start));
+        file.is_some_and(|file| file.is_at(&self.path(start)))
     }
 
     /// Adds the file that contains a unit to the list of files.
@@ -21,9 +32,12 @@ impl QueueFiles {
         self.add(self.start_of(number));
     }
 
-    /// Closes the file that contains a unit. The next read opens it again.
-    pub(in crate::indexes::consume_queue) fn forget_file_of(&self, number: u64) {
-        self.shared.handles.forget((self.directory.serial, self.start_of(number)));
+    /// Closes all files. The next reads open them again.
+    pub(in crate::indexes::consume_queue) fn close(&self) {
+        let starts = self.starts.read().clone();
+        for start in starts {
+            self.shared.handles.forget((self.directory.serial, start));
+        }
     }
 
     /// Replaces the list of files.
