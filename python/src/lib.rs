@@ -43,6 +43,7 @@ mod restore;
 mod restorer;
 mod results;
 mod scan;
+mod scan_request;
 mod shutdown;
 mod store;
 mod tail;

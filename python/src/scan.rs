@@ -5,15 +5,13 @@ use std::ops::Range;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use cairnlog::{
-    BorrowedMessage, Filter, FirstMessage, OnDamage, PhysicalOffset, RecordView, ScanOptions, Sink,
-    Status,
-};
+use cairnlog::{BorrowedMessage, FirstMessage, OnDamage, PhysicalOffset, RecordView, Sink, Status};
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyList, PyRange, PyTuple};
 
 use crate::blocking::{self, Limit};
 use crate::errors::{OrRaise, closed};
+use crate::scan_request::KeyScan;
 use crate::store::ReadableStore;
 use crate::tail::READ_AHEAD_BYTES;
 use crate::time::{self, Timeout};
@@ -57,22 +55,6 @@ pub(crate) fn on_damage_of(text: &str) -> cairnlog::Result<OnDamage> {
     }
 }
 
-/// Begins a scan. A name that no topic can have is no error, and selects no message.
-pub(crate) fn open_scan(
-    store: &cairnlog::ReadableStore,
-    mut options: ScanOptions<'_>,
-) -> cairnlog::Result<cairnlog::Scan> {
-    let no_topic = [Status::TopicEmpty, Status::TopicTooLong, Status::TopicIllegal];
-    match store.scan_with(&options) {
-        Err(error) if no_topic.contains(&error.status()) => {
-            let topic = options.topic.take();
-            let filter = options.filter.take().unwrap_or_else(Filter::all);
-            Ok(store.scan_with(&options)?.select(topic, filter))
-        }
-        opened => opened,
-    }
-}
-
 /// An iterator over the log, from `Store.scan` or `Store.tail_log`. If it stopped at the end, you
 /// can continue it when the log has grown. Threads can share it: each message goes to one of them.
 #[pyclass(frozen, module = "cairnlog")]
@@ -88,6 +70,8 @@ pub(crate) struct Scan {
 /// The position of an iterator.
 struct Position {
     scan: cairnlog::Scan,
+    /// Replaces `scan` at the first read.
+    by_key: Option<KeyScan>,
     /// Messages that were read but not returned yet.
     ahead: VecDeque<cairnlog::MessageView>,
     /// Whether the last read reached the end of the log.
@@ -110,6 +94,15 @@ impl Position {
             && (self.scan.is_finished() || self.is_at_end && self.scan.is_reverse())
     }
 
+    /// Call this before each read of the scan.
+    fn begin_by_key(&mut self) -> cairnlog::Result<()> {
+        if let Some(by_key) = &self.by_key {
+            self.scan = by_key.open_at(self.scan.offset())?;
+            self.by_key = None;
+        }
+        Ok(())
+    }
+
     fn next(&mut self) -> Step {
         if let Err(error) = self.read_ahead(MAX_MESSAGES) {
             return Some(Err(error));
@@ -124,6 +117,7 @@ impl Position {
         if !self.ahead.is_empty() {
             return Ok(contents);
         }
+        self.begin_by_key()?;
         let has_none = contents.ranges.is_empty();
         let first = if has_none { FirstMessage::Search } else { FirstMessage::AlreadyRead };
         let mut copy = |message: BorrowedMessage<'_>| {
@@ -155,6 +149,7 @@ impl Position {
         if !self.ahead.is_empty() {
             return Ok(());
         }
+        self.begin_by_key()?;
         self.is_at_end = false;
         self.slice_begin = None;
         let mut first_file = None;
@@ -207,10 +202,16 @@ impl Contents {
 type Step = Option<cairnlog::Result<Option<cairnlog::MessageView>>>;
 
 impl Scan {
-    pub(crate) fn new(store: &Bound<'_, ReadableStore>, scan: cairnlog::Scan, kind: Kind) -> Self {
+    pub(crate) fn new(
+        store: &Bound<'_, ReadableStore>,
+        scan: cairnlog::Scan,
+        by_key: Option<KeyScan>,
+        kind: Kind,
+    ) -> Self {
         let is_reverse = scan.is_reverse();
         let position = Position {
             scan,
+            by_key,
             ahead: VecDeque::new(),
             is_at_end: false,
             window_bytes: FIRST_WINDOW_BYTES,

@@ -78,6 +78,16 @@ def test_times_and_keys_are_checked(store):
             store.scan(**{name: wrong})
 
 
+def test_a_scan_by_key_has_its_position_before_its_first_read(store):
+    store.append("orders", b"other")
+    placed = store.append("orders", b"early", keys=["ada"])
+    backwards, forwards = store.scan(key="ada", reverse=True), store.scan(key="ada")
+    store.append("orders", b"late", keys=["ada"])
+    assert backwards.offset == placed.end_offset
+    assert [message.content() for message in backwards] == [b"early"]
+    assert forwards.next_contents() == [b"early", b"late"]
+
+
 @pytest.mark.parametrize("topic", ["", "no topic", "x" * 1000], ids=["empty", "illegal", "long"])
 def test_a_name_that_no_topic_can_have_selects_nothing(store, topic):
     store.append("orders", b"x", keys=["ada"])

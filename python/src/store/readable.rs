@@ -1,6 +1,7 @@
 //! The methods that read. Stores and readers share them.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use cairnlog::{DelayQuery, PhysicalOffset, QueueOffset, ReadRequest, ScanOptions};
 use pyo3::exceptions::PyTypeError;
@@ -12,7 +13,8 @@ use crate::blocking::{self, Limit};
 use crate::delays::DelayedMessages;
 use crate::errors::OrRaise;
 use crate::read::{self, FilterArgument, QueueRange};
-use crate::scan::{Kind, Scan, on_damage_of, open_scan};
+use crate::scan::{Kind, Scan, on_damage_of};
+use crate::scan_request::{KeyScan, open_scan};
 use crate::tail::Tail;
 use crate::time::{self, Moment, Timeout};
 use crate::view::MessageView;
@@ -108,14 +110,16 @@ impl ReadableStore {
         options.from_offset = from_offset.map(PhysicalOffset::new);
         options.until = until.map(PhysicalOffset::new);
         options.unpack = unpack;
-        options.topic = topic;
         options.filter = filter.map(|filter| read::filter(py, Some(filter))).transpose()?;
-        options.key = key;
         options.from_time = from_time.map(|time| time.0);
         options.until_time = until_time.map(|time| time.0);
+        let by_key = |key| KeyScan::new(Arc::clone(&store.opened), options.clone(), topic, key);
+        let by_key = key.map(by_key).transpose().or_raise(py)?;
+        let mut options: ScanOptions<'_> = options;
+        options.topic = topic;
         let scan = blocking::run(py, || open_scan(&store.opened, options)).or_raise(py)?;
         let kind = if durable { Kind::DurableScan } else { Kind::Scan };
-        Ok(Scan::new(slf, scan, kind))
+        Ok(Scan::new(slf, scan, by_key, kind))
     }
 
     /// Returns an iterator over the log that waits at its end for new messages.
@@ -147,7 +151,7 @@ impl ReadableStore {
         if topic.is_some() || filter.is_some() {
             tail = tail.select(topic, read::filter(slf.py(), filter)?);
         }
-        Ok(Scan::new(slf, tail, Kind::Tail(timeout)))
+        Ok(Scan::new(slf, tail, None, Kind::Tail(timeout)))
     }
 
     /// Reads messages of one queue.
