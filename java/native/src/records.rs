@@ -65,10 +65,12 @@ pub(crate) enum Stop {
 
 impl Stop {
     pub(crate) fn of(scan: &Scan, filled: Filled) -> Self {
-        match filled.is_at_end {
-            false => Self::AtLimit,
-            true if scan.is_finished() || scan.is_reverse() => Self::Finished,
-            true => Self::AtEnd,
+        if !filled.is_at_end {
+            Self::AtLimit
+        } else if scan.is_finished() || scan.is_reverse() {
+            Self::Finished
+        } else {
+            Self::AtEnd
         }
     }
 }
