@@ -150,14 +150,13 @@ class ScanOptionsTest extends StoreTestCase {
   @Test
   void timesAndKeysAreChecked() {
     try (CairnStore store = openSmall()) {
-      Instant before = Instant.now();
-      store.append(message("a"));
-      ScanOptions span = ALL.fromTime(before).untilTime(Instant.now());
+      Instant stored = Instant.ofEpochMilli(store.append(message("a")).storeTimestampMs());
+      ScanOptions span = ALL.fromTime(stored.plusNanos(999_999)).untilTime(stored);
       assertEquals(1, store.scan(span).stream().count());
       assertTrue(store.scan(ALL.fromTime(Instant.MIN).untilTime(Instant.MAX)).hasNext());
       assertFalse(store.scan(ALL.fromTime(Instant.MAX)).hasNext());
       assertFalse(store.scan(ALL.untilTime(Instant.MIN)).hasNext());
-      assertFalse(store.scan(ALL.untilTime(before.minusMillis(1))).next(NEVER).isPresent());
+      assertFalse(store.scan(ALL.untilTime(stored.minusNanos(1))).next(NEVER).isPresent());
       ScanOptions crossed = span.untilTime(Instant.EPOCH).reverse(true);
       refused(Status.INVALID_ARGUMENT, () -> store.scan(crossed));
       refused(Status.INVALID_ARGUMENT, () -> store.cursor(ALL.key("two keys")));
