@@ -77,8 +77,8 @@ public final class MessageCursor implements AutoCloseable {
    * Like {@link #next()}, but waits for a message.
    *
    * @param limit the longest time to wait; zero does not wait
-   * @return false if the time ran out, the thread is interrupted, or the cursor has passed its {@link
-   *     ScanOptions#until} or {@link ScanOptions#untilTime}
+   * @return false if the time ran out, the thread is interrupted, or the cursor has passed its
+   *     {@link ScanOptions#until} or {@link ScanOptions#untilTime}
    * @throws CairnException {@link Status#INVALID_ARGUMENT} if a reverse cursor would wait
    */
   public boolean next(Duration limit) {
