@@ -68,7 +68,7 @@ impl ReadableStore {
     ) -> Result<Vec<MessageView>> {
         let found = self.search(Some(topic), key, kind, begin_ms, end_ms, max_messages)?;
         let missing = max_messages - found.len();
-        let log_min = self.min_offset().get();
+        let log_min = self.log.min_offset();
         let groups = if missing > 0 && log_min > 0 { self.groups_of(topic)? } else { Vec::new() };
         if groups.is_empty() {
             return Ok(found);

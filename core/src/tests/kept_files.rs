@@ -10,6 +10,7 @@ use cairnlog_log::internals::RECORDS_READ;
 
 use super::fault_disk::{Call, FaultDisk};
 use super::scene::{SEGMENT, Scene, fill};
+use crate::files::codec::record::sys_flag;
 use crate::opening::Environment;
 use crate::{FlushMode, Message, ReadRequest, ReadableStore, Status, Store, StoreReader};
 
@@ -106,7 +107,8 @@ fn a_reader_makes_the_calls_of_the_writer() {
 #[track_caller]
 fn assert_same_answers(store: &Store, reader: &StoreReader) {
     let range = store.queue_range("t", 0).unwrap().unwrap();
-    let (start, end) = (range.start.to_i64(), range.end.to_i64());
+    let start = range.start.to_i64();
+    let end = range.end.to_i64();
     let read = |readable: &ReadableStore, offset| {
         let batch = readable.read(&ReadRequest::new("t", 0, offset).max_messages(1000)).unwrap();
         let ends = batch.min_offset()..batch.max_offset();
@@ -173,6 +175,17 @@ fn a_reader_answers_as_the_writer_when_files_change() {
         reader.follower.list_now();
         assert_same_answers(&store, &reader);
     }
+}
+
+#[test]
+fn a_rolled_back_message_is_not_found_before_its_dispatch_either() {
+    let scene = scene();
+    let store = open(&scene);
+    let message = Message::new("t", b"x").keys(&["k"]);
+    store.append(&Message { sys_flag: sys_flag::TRANSACTION_ROLLBACK, ..message }).unwrap();
+    store.append(&message).unwrap();
+    assert_eq!(find(&counted_reader(&scene).0, "k", 9), [0]);
+    assert_eq!(find(&store, "k", 9), [0]);
 }
 
 #[test]

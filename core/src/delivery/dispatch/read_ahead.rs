@@ -92,7 +92,7 @@ impl Reader {
         let has_properties = !encoded.is_empty();
         let properties = DispatchedProperties::of(encoded);
         if parts.index.is_some() && has_properties {
-            properties.add_keys(record, &mut batch.keys);
+            properties.add_keys(record.topic_bytes(), record, &mut batch.keys);
         }
         if !record.is_queued() || record.physical_offset().get() < parts.queued_below {
             return;
@@ -163,14 +163,14 @@ impl<'a> DispatchedProperties<'a> {
         self.tag.map_or(0, |tag| i64::from(continue_java_hash(0, tag)))
     }
 
-    fn add_keys(&self, record: &RecordView<'a>, into: &mut Vec<Keyed>) {
+    fn add_keys(&self, topic: &[u8], record: &RecordView<'a>, into: &mut Vec<Keyed>) {
         let has_keys = self.keys.is_some() || self.unique_key.is_some();
         let transaction = record.sys_flag() & sys_flag::TRANSACTION_TYPE;
         if !has_keys || transaction == sys_flag::TRANSACTION_ROLLBACK {
             return;
         }
         let indexed = IndexRecord {
-            topic: record.topic_bytes(),
+            topic,
             unique_key: self.unique_key,
             keys: self.keys.unwrap_or_default(),
             physical_offset: record.physical_offset().get(),
@@ -182,7 +182,12 @@ impl<'a> DispatchedProperties<'a> {
 
 /// Adds the keys under which the index finds a record.
 pub(crate) fn index_keys(record: &RecordView<'_>, into: &mut Vec<Keyed>) {
-    DispatchedProperties::of(record.own_properties_raw()).add_keys(record, into);
+    index_keys_in(record.topic_bytes(), record, into);
+}
+
+/// Like [`index_keys`], as if the record had another topic.
+pub(crate) fn index_keys_in(topic: &[u8], record: &RecordView<'_>, into: &mut Vec<Keyed>) {
+    DispatchedProperties::of(record.own_properties_raw()).add_keys(topic, record, into);
 }
 
 impl Dispatcher {

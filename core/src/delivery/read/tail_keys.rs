@@ -10,10 +10,10 @@ use std::sync::Arc;
 use cairnlog_log::internals::LogFollower;
 use cairnlog_log::{ReadableLog, ScanOptions};
 
+use crate::delivery::dispatch::index_keys_in;
 use crate::files::codec::RecordView;
-use crate::files::codec::properties::{PROPERTY_KEYS, PROPERTY_UNIQUE_KEY};
 use crate::files::codec::record::CrcCheck;
-use crate::indexes::index::{IndexRecord, KeyList, Keyed, MAX_PENDING_KEYS, key_hash};
+use crate::indexes::index::{KeyList, Keyed, MAX_PENDING_KEYS, key_hash};
 use crate::runtime::error::Result;
 use crate::sys::sync::Mutex;
 use crate::types::offset::PhysicalOffset;
@@ -169,12 +169,5 @@ impl TailKeys {
 /// Replaces the content of `keys` by the keys of a record.
 fn keys_of(record: &RecordView<'_>, keys: &mut Vec<Keyed>) {
     keys.clear();
-    let indexed = IndexRecord {
-        topic: ANY_TOPIC.as_bytes(),
-        unique_key: record.properties().find(PROPERTY_UNIQUE_KEY),
-        keys: record.properties().find(PROPERTY_KEYS).unwrap_or_default(),
-        physical_offset: record.physical_offset().get(),
-        store_timestamp_ms: record.store_timestamp_ms(),
-    };
-    indexed.keyed(keys);
+    index_keys_in(ANY_TOPIC.as_bytes(), record, keys);
 }

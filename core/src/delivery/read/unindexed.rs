@@ -64,12 +64,12 @@ impl Follower {
         self.look();
         index.refresh()?;
         let log = &self.log;
-        let (min, end) = (log.min_offset(), log.committed().get());
+        let end = log.committed().get();
         let index_end = index.end_offset().unwrap_or(0);
         // Each is a position with the last record before it that has a key.
         let shown = dispatched.indexed_to(index_end).map(|position| (position, index_end));
         let recorded = notes.map(|notes| (notes.dispatched_offset, notes.index_end));
-        let mut start = index_end.max(min);
+        let mut start = index_end.max(log.min_offset());
         for (position, last_with_key) in shown.into_iter().chain(recorded) {
             if start < position && position <= end {
                 let queues = WalkStart { position, timestamp_ms: 0 };

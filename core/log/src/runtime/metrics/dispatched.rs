@@ -3,7 +3,7 @@
 //! The word can be damaged, or left from an earlier writer, and has no room for a checksum of its
 //! own. So a reader uses it only if it agrees with the end of the log, or with the key index.
 
-use crate::files::codec::fnv_1a;
+use crate::sys::crc;
 
 /// The low bits have the physical offset, and the others the tag of the key index.
 const OFFSET_BITS: u32 = 48;
@@ -39,7 +39,8 @@ impl Dispatched {
 
 /// A hash that is never 0.
 fn tag_of(offset: u64, index_end: u64) -> u64 {
-    fnv_1a(&[&offset.to_be_bytes(), &index_end.to_be_bytes()]) % (u64::MAX >> OFFSET_BITS) + 1
+    let sum = crc::sum([offset, index_end].map(u64::to_be_bytes).as_flattened());
+    u64::from(sum) % (u64::MAX >> OFFSET_BITS) + 1
 }
 
 #[cfg(test)]
