@@ -484,7 +484,7 @@ fn log_of(copy: &Path) -> Result<Option<MappedFileQueue>> {
         return Ok(None);
     }
     let (files, log) = open_listed(&paths_of(copy, &StoreOptions::default()))?;
-    Ok((!files.is_empty()).then_some(log))
+    Ok((!files.is_empty()).then(|| log.of_store(copy)))
 }
 
 /// Compares the last record of a copied log with the same position in the log of the store. A

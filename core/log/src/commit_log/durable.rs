@@ -107,13 +107,6 @@ pub(crate) fn check_has_next_file(
     if last.end() != end || !is_killed || notes.durable_offset >= end {
         return Ok(());
     }
-    let named = options.named_store_host().filter(|_| options.role != Role::Slave);
-    let own = named.or(notes.host.map(|host| own_host(host.address)));
-    // If the blank is the first thing that an opening wrote, no record has its host.
-    let appends_from = notes.host.and_then(|host| host.appends_from);
-    let is_own = record_before(log, end).is_some_and(|it| {
-        Some(it.record().store_host()) == own || Some(it.end_offset().get()) == appends_from
-    });
     // A writer may have created it since the files were listed.
     let name = format!("{end:020}");
     let next = last.path().with_file_name(&name);
@@ -121,7 +114,17 @@ pub(crate) fn check_has_next_file(
     let exists = |path: &Path| {
         log.disk().find(path).is_ok_and(|found| found.is_some_and(|file| file.size_bytes > 0))
     };
-    if !is_own || exists(&next) || others.into_iter().any(|path| exists(&path)) {
+    if exists(&next) || others.into_iter().any(|path| exists(&path)) {
+        return Ok(());
+    }
+    let named = options.named_store_host().filter(|_| options.role != Role::Slave);
+    let own = named.or(notes.host.map(|host| own_host(host.address)));
+    // If the blank is the first thing that an opening wrote, no record has its host.
+    let appends_from = notes.host.and_then(|host| host.appends_from);
+    let is_own = record_before(log, end).is_some_and(|it| {
+        Some(it.record().store_host()) == own || Some(it.end_offset().get()) == appends_from
+    });
+    if !is_own {
         return Ok(());
     }
     Err(Error::new(Status::MissingFile, "a commit log file is missing")

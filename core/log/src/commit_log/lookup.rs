@@ -3,6 +3,7 @@
 //! A record does not tell where the one before it begins, and a search backwards could find the
 //! bytes of a record inside a body. So these functions read forwards from a known border.
 
+use super::block_index::BlockIndex;
 use super::message_view::MessageView;
 use super::records::{LogItem, Records};
 use super::walk::{check_pages, defect_at};
@@ -41,9 +42,10 @@ pub fn layout_at(
 }
 
 /// Where the record, blank or damaged range begins that has the byte before a physical offset.
-/// Checks no CRC. Returns the offset itself if the log has no file there.
+/// Checks no CRC. Returns the offset itself if the readable log lacks that byte.
 pub fn border_before(log: &MappedFileQueue, offset: u64) -> Result<u64> {
-    let Some(start) = start_of_file_before(log, offset) else { return Ok(offset) };
+    let Some(mut pin) = offset.checked_sub(1).and_then(|at| log.pin(at)) else { return Ok(offset) };
+    let start = BlockIndex::of(log).near_border_before(&mut pin, offset)?;
     let mut records = Records::new(log, start..offset, CrcCheck::Skip);
     loop {
         let border = records.offset();
@@ -54,9 +56,9 @@ pub fn border_before(log: &MappedFileQueue, offset: u64) -> Result<u64> {
 }
 
 /// The last intact record that begins before a physical offset, in the file of the byte before it.
-/// Reads that file from its beginning.
+/// Reads that file from its beginning, because recovery does not trust the block index.
 pub(crate) fn record_before(log: &MappedFileQueue, offset: u64) -> Option<MessageView> {
-    let start = start_of_file_before(log, offset)?;
+    let start = log.find(offset.checked_sub(1)?)?.start();
     let mut records = Records::new(log, start..offset, CrcCheck::Verify);
     let mut last = None;
     while let Some(item) = records.visit(|record| record.physical_offset()).ok()? {
@@ -65,10 +67,6 @@ pub(crate) fn record_before(log: &MappedFileQueue, offset: u64) -> Option<Messag
         }
     }
     find_at(log, last?.get())
-}
-
-fn start_of_file_before(log: &MappedFileQueue, offset: u64) -> Option<u64> {
-    Some(log.find(offset.checked_sub(1)?)?.start())
 }
 
 /// Fails if a physical offset of the readable log is in damage.

@@ -86,9 +86,9 @@ impl Rules<'_> {
             if may_be_gap {
                 passed.possible_gap.get_or_insert_with(|| error.clone());
             }
-            let batch = std::mem::take(&mut walked.open_batch);
-            for message in batch.iter().chain(messages.iter().flatten()) {
-                walked.count(message, topics);
+            walked.count_open_batch(topics);
+            for message in messages.iter().flatten() {
+                walked.count(&message.record(), topics);
             }
             if messages.is_none() {
                 passed.unreadable.push(range.clone());

@@ -123,8 +123,9 @@ impl<'q> Records<'q> {
         )
     }
 
+    /// Like `next`, but gives a record to `take`.
     #[inline(always)]
-    fn step<R>(
+    pub(super) fn step<R>(
         &mut self,
         mut take: impl FnMut(&Pin, RecordLayout) -> R,
     ) -> Result<Option<LogItem<R>>> {

@@ -301,14 +301,11 @@ pub fn plan_with(
     };
 
     // The last good records can be the beginning of a batch. The log keeps all of a batch or none.
-    let open_batch = std::mem::take(&mut walked.open_batch);
-    let batch_start = open_batch.first().map(|first| first.physical_offset().get());
+    let batch_start = walked.open_batch.first().map(|first| first.physical_offset().get());
     match (&case, batch_start) {
         (Case::PendingWrite, start) => found.cut_torn_batch(queue, start.unwrap_or(walked.end)),
         (_, Some(start)) if before.may_be_torn_at(start) => found.cut_torn_batch(queue, start),
-        (Case::Intact, _) | (_, None) => {
-            open_batch.iter().for_each(|message| walked.count(message, topics));
-        }
+        (Case::Intact, _) | (_, None) => walked.count_open_batch(topics),
         (_, Some(start)) => found.cut_at(start),
     }
 

@@ -10,14 +10,14 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use super::last_shutdown::{LastShutdown, is_torn};
-use super::message_view::MessageView;
+use super::message_view::{MessageView, view};
 use super::records::{LogItem, Records};
 use super::topics::TopicTable;
 use super::walk::damage_at;
 use crate::collections::OrderedMap;
-use crate::files::codec::record::CrcCheck;
+use crate::files::codec::record::{CrcCheck, RecordLayout};
 use crate::files::codec::{MAX_INDEX, RecordView};
-use crate::files::mapped::MappedFileQueue;
+use crate::files::mapped::{MappedFileQueue, Pin};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::service::catch_panic;
 use crate::sys::sync::{Condvar, Mutex};
@@ -61,11 +61,18 @@ impl Walked {
 
     /// Counts a record that stays in the log, here and in its queue.
     #[inline]
-    pub(super) fn count(&mut self, message: &MessageView, topics: &TopicTable) {
-        let record = message.record();
+    pub(super) fn count(&mut self, record: &RecordView<'_>, topics: &TopicTable) {
         self.records += 1;
         self.last_timestamp_ms = record.store_timestamp_ms().max(self.last_timestamp_ms);
-        count_in_queue(&record, topics);
+        count_in_queue(record, topics);
+    }
+
+    /// Counts the records of the open batch, which stay in the log.
+    pub(super) fn count_open_batch(&mut self, topics: &TopicTable) {
+        let mut batch = std::mem::take(&mut self.open_batch);
+        batch.drain(..).for_each(|message| self.count(&message.record(), topics));
+        // The next batch needs no allocation.
+        self.open_batch = batch;
     }
 }
 
@@ -131,15 +138,21 @@ struct Part {
 }
 
 impl Part {
-    /// Counts a record that stays in the log.
+    /// Adds the record at the beginning of a pin. Only those of a batch need a pin of their own.
+    ///
+    /// They count when anything follows them, also if that is not their end: RocketMQ continues
+    /// after a part of a batch.
     #[inline]
-    fn keep(&mut self, message: &MessageView) {
-        self.walked.count(message, &self.topics);
-    }
-
-    /// Counts the records of a batch, and takes them out of the list.
-    fn keep_all(&mut self, batch: &mut Vec<MessageView>) {
-        batch.drain(..).for_each(|message| self.keep(&message));
+    fn add(&mut self, pin: &Pin, layout: RecordLayout) {
+        let record = view(pin, layout);
+        if record.has_batch_mark() {
+            self.walked.open_batch.push(MessageView::holding(pin, layout));
+            return;
+        }
+        if !self.walked.open_batch.is_empty() {
+            self.walked.count_open_batch(&self.topics);
+        }
+        self.walked.count(&record, &self.topics);
     }
 }
 
@@ -222,33 +235,25 @@ impl FileWalks<'_> {
         let mut part =
             Part { walked: Walked::nothing(file.start, i64::MIN), topics: TopicTable::default() };
         let mut records = Records::new(self.queue, file.clone(), self.crc).until_damage();
-        // The records of a batch count when anything follows them, also if that is not their end:
-        // RocketMQ continues after a part of a batch.
-        let mut open_batch = Vec::new();
         let mut looked = file.start;
-        let mut torn = None;
         loop {
             let at = records.offset();
-            match records.next().transpose()? {
-                Some(LogItem::Record(message)) => {
-                    let record = message.record();
-                    if is_torn(&record, &self.before, self.queue, at..records.offset())? {
-                        torn = Some((
-                            at,
-                            damage_at(message.file(), at, "the record was written in part"),
-                        ));
-                        break;
-                    }
-                    if record.has_batch_mark() {
-                        open_batch.push(message);
-                    } else {
-                        if !open_batch.is_empty() {
-                            part.keep_all(&mut open_batch);
-                        }
-                        part.keep(&message);
+            let add_unless_torn = |pin: &Pin, layout: RecordLayout| -> Result<Option<Error>> {
+                let range = at..at + u64::from(layout.size);
+                if is_torn(&view(pin, layout), &self.before, self.queue, range)? {
+                    return Ok(Some(damage_at(pin.file(), at, "the record was written in part")));
+                }
+                part.add(pin, layout);
+                Ok(None)
+            };
+            match records.step(add_unless_torn)? {
+                Some(LogItem::Record(torn)) => {
+                    if let Some(error) = torn? {
+                        (part.walked.end, part.walked.damage) = (at, Some(error));
+                        return Ok(part);
                     }
                 }
-                Some(LogItem::Blank(..)) => part.keep_all(&mut open_batch),
+                Some(LogItem::Blank(..)) => part.walked.count_open_batch(&part.topics),
                 Some(LogItem::Damaged { .. }) | None => break,
             }
             let since = records.offset() - looked;
@@ -260,11 +265,7 @@ impl FileWalks<'_> {
                 }
             }
         }
-        (part.walked.end, part.walked.damage) = match torn {
-            Some((at, error)) => (at, Some(error)),
-            None => (records.offset(), records.damage_at_end()),
-        };
-        part.walked.open_batch = open_batch;
+        (part.walked.end, part.walked.damage) = (records.offset(), records.damage_at_end());
         Ok(part)
     }
 

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use crate::test_hooks::eventually;
-use crate::{Log, Message, MessageView, ScanOptions, StoreOptions};
+use crate::{Log, Message, MessageView, PhysicalOffset, ScanOptions, Status, StoreOptions};
 
 const MIB: u64 = 1 << 20;
 
@@ -93,6 +93,26 @@ fn passed_pages_are_unmapped_and_views_stay_valid() {
     append(&log, 10_000, 10_000);
     eventually("the reader has found the end", || reader.max_offset() == log.max_offset());
     eventually("both have unmapped their pages", || mapped_bytes(path) < 100 * MIB);
+}
+
+#[test]
+#[cfg_attr(any(not(target_os = "linux"), cairnlog_portable), ignore = "needs Linux: /proc")]
+fn a_read_inside_a_record_walks_its_file_only_without_a_block_index() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path();
+    let log = open(path, &[]);
+    append(&log, 2500, 10_000);
+    let inside = PhysicalOffset::new(log.max_offset().get() - 10);
+    log.close().unwrap();
+    drop(log);
+    let mapped_by_read = || {
+        let reader = Log::open_reader(path, &StoreOptions::default()).unwrap();
+        assert_eq!(reader.read_at(inside).unwrap_err().status(), Status::NotARecord);
+        mapped_bytes(path)
+    };
+    assert!(mapped_by_read() < 8 * MIB);
+    fs::remove_dir_all(path.join("blockindex")).unwrap();
+    assert!(mapped_by_read() > 8 * MIB);
 }
 
 #[test]
