@@ -79,6 +79,7 @@ pub(super) fn log(
             let bytes = pin.bytes().get(..length).unwrap_or(pin.bytes());
             write(bytes, position)?;
             pin.check(bytes.len())?;
+            log.passed_forwards(position..position + bytes.len() as u64);
             position += bytes.len() as u64;
             progress(position - range.start);
         }

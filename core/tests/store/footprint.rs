@@ -156,7 +156,7 @@ mod with_a_long_log {
     use std::fs;
     use std::os::unix::fs::FileExt;
 
-    use cairnlog::{DamagePolicy, LogReader, OnDamage, ScanOptions};
+    use cairnlog::{DamagePolicy, LogReader, OnDamage, ScanOptions, backup};
 
     use super::*;
     use crate::replication::{open_master, slave_of};
@@ -228,6 +228,10 @@ mod with_a_long_log {
         fs::remove_dir_all(path.join("consumequeue")).unwrap();
         excess.measure("new queues", open);
         excess.measure("entries", || assert_eq!(count_errors(), 0));
+        excess.measure("a backup", || {
+            let copy = tempfile::tempdir().unwrap();
+            assert_eq!(backup(path, &copy, &options).unwrap().end_offset, end);
+        });
         excess.measure("a new slave", || {
             let (_master, address) = open_master(&directory, options.clone());
             let of_slave = tempfile::tempdir().unwrap();

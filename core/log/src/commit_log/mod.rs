@@ -1,5 +1,16 @@
 //! The commit log: appends records under one lock, reads them, and recovers the log when a store is
 //! opened.
+//!
+//! All that reads from record to record builds on these modules. Each uses only those before it.
+//!
+//! | Module | Duty |
+//! |---|---|
+//! | `walk` | the step from one record to the next |
+//! | `damage` | the rule for where damage ends |
+//! | `records` | the iterator over a range, for recovery and the engine |
+//! | `lookup` | what is at a physical offset, or before it |
+//! | `scan` | the public iterator, with its filters and waits |
+//! | `entries` | all that an unrecovered log has, for checks |
 
 mod append;
 mod append_lock;
