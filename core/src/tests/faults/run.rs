@@ -147,7 +147,9 @@ impl Run {
                 _ => false,
             };
             let may_be_unsaved = self.errno.is_some() && change.path.starts_with(&job_table);
-            if lasts && !change.failed && !may_be_unsaved {
+            // The block index is never synced.
+            let is_of_block_index = change.path.iter().any(|name| name == "blockindex");
+            if lasts && !change.failed && !may_be_unsaved && !is_of_block_index {
                 assert!(is_durable(&made[at..]), "{} is not durable", change.path.display());
             }
         }
