@@ -11,10 +11,13 @@ use std::path::{Path, PathBuf};
 use serde::Serialize;
 
 use super::{i32_at, i64_at, java_hash, list, name, read_full};
+use crate::sys::files::next_data;
 
 const HEADER_BYTES: u64 = 40;
 const SLOT_BYTES: u64 = 4;
 pub(crate) const ENTRY_BYTES: u64 = 20;
+/// So many bytes of slots are read at once.
+const SLOT_CHUNK_BYTES: usize = 64 << 10;
 /// The most bytes of slots that are read to find out the number of slots.
 const MAX_GUESSED_SLOT_BYTES: u64 = 64 << 20;
 
@@ -217,17 +220,26 @@ impl IndexFile {
                 return Ok(false);
             }
         }
-        Ok(chains.first_difference(&self.slots(geometry)?).is_none())
+        Ok(chains.first_difference(&self.used_slots(geometry)?).is_none())
     }
 
-    /// The slot table.
-    pub(crate) fn slots(&self, geometry: Geometry) -> io::Result<Vec<i32>> {
+    /// The slots that are not zero, in order, each with its value. Does not read the holes of the
+    /// file.
+    pub(crate) fn used_slots(&self, geometry: Geometry) -> io::Result<Vec<(u32, i32)>> {
         let mut file = File::open(&self.path)?;
-        file.seek(SeekFrom::Start(HEADER_BYTES))?;
-        let mut bytes = vec![0; geometry.slots as usize * SLOT_BYTES as usize];
-        let length = read_full(&mut file, &mut bytes)?;
-        bytes.truncate(length);
-        Ok(bytes.chunks_exact(4).map(|slot| i32_at(slot, 0)).collect())
+        let end = Geometry::slot_position(geometry.slots);
+        let mut used = Vec::new();
+        let mut chunk = vec![0; SLOT_CHUNK_BYTES];
+        let mut position = HEADER_BYTES;
+        while let Some(start) = next_data(&file, position).filter(|start| *start < end) {
+            file.seek(SeekFrom::Start(start))?;
+            let length = read_full(&mut file, &mut chunk)?;
+            let first = u32::try_from((start - HEADER_BYTES) / SLOT_BYTES).unwrap_or(u32::MAX);
+            let values = chunk[..length].as_chunks().0.iter().map(|it| i32::from_be_bytes(*it));
+            used.extend((first..geometry.slots).zip(values).filter(|(_, value)| *value != 0));
+            position = start + SLOT_CHUNK_BYTES as u64;
+        }
+        Ok(used)
     }
 
     /// The entries, from number 1 on.
@@ -293,22 +305,26 @@ impl Chains {
         self.used
     }
 
-    /// The first slot that differs from the table of the file: its number, the expected value, and
-    /// the found one.
-    pub(crate) fn first_difference(&self, table: &[i32]) -> Option<(u32, i32, i32)> {
-        let found = table.iter().chain(std::iter::repeat(&0));
-        self.newest
-            .iter()
-            .zip(found)
-            .zip(0u32..)
-            .find(|((expected, found), _)| expected != found)
-            .map(|((expected, found), slot)| (slot, *expected, *found))
+    /// The first slot that differs from the `used` slots of the file: its number, the expected
+    /// value, and the found one.
+    pub(crate) fn first_difference(&self, used: &[(u32, i32)]) -> Option<(u32, i32, i32)> {
+        let is_expected =
+            |(slot, found): &(u32, i32)| self.newest.get(*slot as usize) == Some(found);
+        if usize::try_from(self.used) == Ok(used.len()) && used.iter().all(is_expected) {
+            return None;
+        }
+        let mut used = used.iter().peekable();
+        (0..).zip(&self.newest).find_map(|(slot, expected)| {
+            let found = used.next_if(|(other, _)| *other == slot).map_or(0, |(_, found)| *found);
+            (*expected != found).then_some((slot, *expected, found))
+        })
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::sys::files::FileExt;
 
     /// Writes an index file as the engine does, with a chain of entries for each slot.
     fn write_index(path: &Path, geometry: Geometry, keys: &[(&str, i64)]) {
@@ -371,6 +387,34 @@ mod tests {
         std::fs::write(&path, bytes).unwrap();
         assert_eq!(IndexFile::open(&path, None).unwrap().geometry, None);
         assert!(IndexFile::open(&path, Some(geometry)).unwrap().geometry.is_some());
+    }
+
+    #[test]
+    fn slots_between_holes_are_compared_and_so_are_those_in_holes() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("20260101000000000");
+        let file = File::create(&path).unwrap();
+        let geometry = Geometry::DEFAULT;
+        file.set_len(geometry.file_size()).unwrap();
+        let set = |slot, number: i32| {
+            file.write_all_at(&number.to_be_bytes(), Geometry::slot_position(slot)).unwrap();
+        };
+        let mut chains = Chains::new(geometry);
+        for (number, key_hash) in (1..).zip([0, 2_000_000, 4_999_999]) {
+            let entry = Entry { key_hash, physical_offset: 0, time_difference_s: 0, previous: 0 };
+            chains.add(number, &entry);
+        }
+        let index = IndexFile::open(&path, None).unwrap();
+        let difference = || chains.first_difference(&index.used_slots(geometry).unwrap());
+        set(0, 1);
+        set(4_999_999, 3);
+        // This is an entry, and no slot.
+        set(geometry.slots, 7);
+        assert_eq!(difference(), Some((2_000_000, 2, 0)));
+        set(2_000_000, 2);
+        assert_eq!(difference(), None);
+        set(3_000_000, 2);
+        assert_eq!(difference(), Some((3_000_000, 0, 2)));
     }
 
     #[test]

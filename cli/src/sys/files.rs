@@ -17,6 +17,18 @@ pub(crate) fn identity(path: &Path) -> Option<(u64, Option<SystemTime>)> {
     path.metadata().ok().map(|file| (file.ino(), file.created().ok()))
 }
 
+/// The first position from `from` on that is in no hole of a file. `None` if only a hole follows.
+/// Can move the position of the file.
+pub(crate) fn next_data(file: &File, from: u64) -> Option<u64> {
+    if !cfg!(target_os = "linux") {
+        return Some(from);
+    }
+    match rustix::fs::seek(file, rustix::fs::SeekFrom::Data(from)) {
+        Err(rustix::io::Errno::NXIO) => None,
+        found => Some(found.unwrap_or(from)),
+    }
+}
+
 /// Creates a directory and its missing parents, without permissions for other users.
 pub(crate) fn create_closed_directory(path: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o750).create(path)

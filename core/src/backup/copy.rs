@@ -1,4 +1,5 @@
-//! Copies the files of a store that another process may write to.
+//! Copies the files of a store that another process may write to. A function with a `disk` writes
+//! and syncs the copy through it.
 
 use std::ffi::{OsStr, OsString};
 use std::fs;
@@ -14,12 +15,11 @@ use crate::collections::OrderedMap;
 use crate::files::codec::atomic_batch::{PENDING_AT, pending_head};
 use crate::files::config::file::MAX_STATE_FILE_BYTES;
 use crate::files::mapped::{FoundFile, MappedFileQueue};
-use crate::indexes::consume_queue::MAX_SYNCED_ALONE;
 use crate::options::StoreOptions;
 use crate::runtime::error::{OrFail, Result};
 use crate::state::{ConsumerOffsets, boot_id_of_positions};
-use crate::sys::disk::{Access, Disk, Entry, Held, HeldDisk, IfExists, OsDisk};
-use crate::sys::{Own, SYNCS_IN_TWO_STEPS, clone_file, give_back, sync_file};
+use crate::sys::clone_file;
+use crate::sys::disk::{Access, Disk, DiskFile, Entry, IfExists, OsDisk};
 use crate::types::names::{
     CONFIG_DIRECTORY, JOB_TABLE_DIRECTORY, TIMER_LOG_DIRECTORY, TIMER_WHEEL_FILE,
 };
@@ -39,6 +39,7 @@ const MAX_READINGS: u32 = 16;
 /// The files of the log are mapped, so they can be read even if retention removes them in the
 /// meantime.
 pub(super) fn log(
+    disk: &dyn Disk,
     log: &MappedFileQueue,
     range: Range<u64>,
     copy: &Path,
@@ -46,20 +47,21 @@ pub(super) fn log(
     progress: &mut dyn FnMut(u64),
 ) -> Result<u64> {
     let directory = &copy.join(LOG_DIRECTORY);
-    OsDisk.create_inside(directory).or_fail("cannot create", directory)?;
+    disk.create_inside(directory).or_fail("cannot create", directory)?;
     for file in log.files() {
         let from = range.start.max(file.start());
         let to = range.end.min(file.end());
-        if from >= to {
+        // An earlier call can have written the file up to `from`, and ended before its sync.
+        if from > to || from == file.end() || to == file.start() {
             continue;
         }
         check(from..to)?;
         let path = directory.join(format!("{:020}", file.start()));
         if from == file.start() {
             remove_file(&path)?;
-            OsDisk.create(&path, file.size_bytes()).or_fail("cannot create", &path)?;
+            disk.create(&path, file.size_bytes()).or_fail("cannot create", &path)?;
         }
-        let target = OsDisk.open(&path, Access::Write).or_fail("cannot open", &path)?;
+        let target = disk.open(&path, Access::Write).or_fail("cannot open", &path)?;
         let is_whole = (from, to) == (file.start(), file.end());
         let mut position = if is_whole && clone_file(file.path(), &path) { to } else { from };
         let write = |bytes: &[u8], at: u64| {
@@ -89,7 +91,7 @@ pub(super) fn log(
         target.sync_all().or_fail("cannot sync", &path)?;
         progress(to - range.start);
     }
-    OsDisk.sync_directory(directory).or_fail("cannot sync", directory)?;
+    disk.sync_directory(directory).or_fail("cannot sync", directory)?;
     Ok(range.end.saturating_sub(range.start))
 }
 
@@ -131,18 +133,20 @@ pub(super) fn cut_log(copy: &Path, end: u64) {
     let cut = files.and_then(|files| {
         files.iter().rev().take_while(newer).try_for_each(|file| remove_file(&file.path))
     });
-    if let Err(error) = cut.and_then(|()| free_reserved(copy, end)) {
+    if let Err(error) = cut.and_then(|()| free_reserved(&OsDisk, copy, end)) {
         tracing::warn!(%error, "the new part of the copy cannot be removed");
     }
 }
 
 /// Frees the disk space that the store had reserved after the end of its log. A copy does not need
 /// it, because nothing is appended to it.
-pub(super) fn free_reserved(copy: &Path, end: u64) -> Result<()> {
+pub(super) fn free_reserved(disk: &dyn Disk, copy: &Path, end: u64) -> Result<()> {
     let (files, _) = open_listed(&paths_of(copy, &StoreOptions::default()))?;
     for file in files.iter().filter(|file| file.start + file.size_bytes > end) {
         let range = end.saturating_sub(file.start)..file.size_bytes;
-        if let Err(error) = give_back(&file.path, range) {
+        let release =
+            |opened: Box<dyn DiskFile>| opened.release(range).and_then(|()| opened.sync_all());
+        if let Err(error) = disk.open(&file.path, Access::Write).and_then(release) {
             tracing::debug!(%error, path = %file.path.display(), "reserved space stays");
         }
     }
@@ -152,27 +156,23 @@ pub(super) fn free_reserved(copy: &Path, end: u64) -> Result<()> {
 /// Copies these directories of a store with everything in them, and syncs the copies. Holes in
 /// files are kept. Files that are removed in the meantime are left out. Returns the number of
 /// bytes.
-pub(super) fn directories(store: &Path, copy: &Path, names: &[&str]) -> Result<u64> {
-    // A sync of the whole file system reports only failures since this directory was opened.
-    let opened = fs::File::open(copy).and_then(Own::new).or_fail("cannot open", copy)?;
-    let directories = vec![(copy.to_owned(), opened)];
-    let held = Arc::new(Held { directories, locked: Vec::new(), alarm: Arc::default() });
-    let disk = HeldDisk::default();
-    disk.hold(&held);
-    copy_directories(&disk, store, copy, names)
+pub(crate) fn directories(
+    disk: &dyn Disk,
+    store: &Path,
+    copy: &Path,
+    names: &[&str],
+) -> Result<u64> {
+    let mut copier = Copier::new(disk);
+    names.iter().map(|name| copier.directory(&store.join(name), &copy.join(name))).sum()
 }
 
 /// Copies the files of the timer and of the job table, if there are any. The copy of the log must
 /// have everything that the store has then. Returns the number of bytes.
-pub(super) fn timer(store: &Path, copy: &Path) -> Result<u64> {
-    let mut copier = Copier { disk: &OsDisk, syncs_all: false, synced: 0, shares_blocks: true };
+pub(super) fn timer(disk: &dyn Disk, store: &Path, copy: &Path) -> Result<u64> {
     // A slot can only name units that were there before.
-    let wheel = copier.file(&store.join(TIMER_WHEEL_FILE), &copy.join(TIMER_WHEEL_FILE))?;
-    let directories = [TIMER_LOG_DIRECTORY, JOB_TABLE_DIRECTORY];
-    let copied = directories.map(|name| copier.directory(&store.join(name), &copy.join(name)));
-    let bytes = wheel + copied.into_iter().sum::<Result<u64>>()?;
-    copier.finish(copy)?;
-    Ok(bytes)
+    let wheel =
+        Copier::new(disk).file(&store.join(TIMER_WHEEL_FILE), &copy.join(TIMER_WHEEL_FILE))?;
+    Ok(wheel + directories(disk, store, copy, &[TIMER_LOG_DIRECTORY, JOB_TABLE_DIRECTORY])?)
 }
 
 /// Copies a file durably to a path in a directory that may be new.
@@ -180,67 +180,26 @@ pub(super) fn set_aside(source: &Path, directory: &Path, path: &Path) -> Result<
     let created = OsDisk.create_inside(directory).and_then(|()| OsDisk.sync_parent(directory));
     created.or_fail("cannot create", directory)?;
     remove_file(path)?;
-    Copier { disk: &OsDisk, syncs_all: false, synced: 0, shares_blocks: true }
-        .file(source, path)?;
+    Copier::new(&OsDisk).file(source, path)?;
     OsDisk.sync_directory(directory).or_fail("cannot sync", directory)
 }
 
-/// Does the work of [`directories`]. `disk` has the copy.
-pub(crate) fn copy_directories(
-    disk: &dyn Disk,
-    store: &Path,
-    copy: &Path,
-    names: &[&str],
-) -> Result<u64> {
-    let syncs_all = disk.can_sync_file_system(copy);
-    let mut copier = Copier { disk, syncs_all, synced: 0, shares_blocks: true };
-    let copied = names.iter().map(|name| copier.directory(&store.join(name), &copy.join(name)));
-    let bytes = copied.sum::<Result<u64>>()?;
-    copier.finish(copy)?;
-    Ok(bytes)
-}
-
-/// Copies directories, and syncs the first files and directories one by one. If there are more, one
-/// sync of the whole file system is faster.
+/// Copies files and directories, and syncs each.
 struct Copier<'a> {
     disk: &'a dyn Disk,
-    /// Whether the whole file system can be synced at once.
-    syncs_all: bool,
-    /// The number of files and directories that were synced.
-    synced: usize,
     /// False after a file could not share its blocks with its copy.
     shares_blocks: bool,
 }
 
-impl Copier<'_> {
-    /// Whether the next file or directory is synced alone.
-    fn syncs_next(&self) -> bool {
-        !self.syncs_all || self.synced < MAX_SYNCED_ALONE
-    }
-
-    fn sync(&mut self, path: &Path, sync: impl FnOnce() -> io::Result<()>) -> Result<()> {
-        if !self.syncs_next() {
-            return Ok(());
-        }
-        self.synced += 1;
-        sync().or_fail("cannot sync", path)
-    }
-
-    /// Makes everything durable that was copied.
-    fn finish(self, copy: &Path) -> Result<()> {
-        let synced = match (self.syncs_next(), SYNCS_IN_TWO_STEPS) {
-            (false, _) => self.disk.sync_file_system(copy),
-            (true, true) => self.disk.sync_directory(copy),
-            (true, false) => Ok(()),
-        };
-        synced.or_fail("cannot sync", copy)
+impl<'a> Copier<'a> {
+    fn new(disk: &'a dyn Disk) -> Self {
+        Self { disk, shares_blocks: true }
     }
 
     fn directory(&mut self, source: &Path, target: &Path) -> Result<u64> {
         let entries = OsDisk.list(source).if_exists().or_fail("cannot list", source)?;
         let Some(entries) = entries else { return Ok(0) };
-        let disk = self.disk;
-        disk.create_inside(target).or_fail("cannot create", target)?;
+        self.disk.create_inside(target).or_fail("cannot create", target)?;
         let mut bytes = 0;
         for entry in entries {
             let from = source.join(&entry.name);
@@ -248,7 +207,7 @@ impl Copier<'_> {
             bytes +=
                 if entry.is_file { self.file(&from, &to)? } else { self.directory(&from, &to)? };
         }
-        self.sync(target, || disk.sync_directory_to_device(target))?;
+        self.disk.sync_directory(target).or_fail("cannot sync", target)?;
         Ok(bytes)
     }
 
@@ -266,7 +225,7 @@ impl Copier<'_> {
             });
             copied = read.or_fail(failing.0, failing.1)?;
         }
-        self.sync(target, || to.sync_to_device(true))?;
+        to.sync_all().or_fail("cannot sync", target)?;
         Ok(copied)
     }
 }
@@ -339,15 +298,11 @@ fn read_files(directory: &Path) -> io::Result<StateFiles> {
 
 /// Writes these files to `config/` of a copy, and removes the state files there that the store does
 /// not have. Each file is replaced in one step.
-pub(super) fn write_state(copy: &Path, files: &StateFiles) -> Result<()> {
+pub(super) fn write_state(disk: &dyn Disk, copy: &Path, files: &StateFiles) -> Result<()> {
     let directory = copy.join(CONFIG_DIRECTORY);
-    OsDisk.create_inside(&directory).or_fail("cannot create", &directory)?;
-    for (name, (bytes, written)) in files {
-        let path = directory.join(name);
-        replace(&path, bytes)?;
-        let file = fs::File::options().append(true).open(&path);
-        file.and_then(|file| file.set_modified(*written).and_then(|()| sync_file(&file)))
-            .or_fail("cannot write", &path)?;
+    disk.create_inside(&directory).or_fail("cannot create", &directory)?;
+    for (name, (bytes, modified)) in files {
+        put_in_place(disk, &directory.join(name), bytes, Some(*modified))?;
     }
     let there = OsDisk.list(&directory).or_fail("cannot list", &directory)?;
     let is_state = |name: &OsStr| name.to_string_lossy().contains(".json") || name == "timercheck";
@@ -356,20 +311,34 @@ pub(super) fn write_state(copy: &Path, files: &StateFiles) -> Result<()> {
     for entry in there.iter().filter(is_old) {
         remove_file(&directory.join(&entry.name))?;
     }
-    OsDisk.sync_directory(&directory).or_fail("cannot sync", &directory)
+    disk.sync_directory(&directory).or_fail("cannot sync", &directory)
 }
 
-/// Replaces a file in one step.
-pub(super) fn replace(path: &Path, bytes: &[u8]) -> Result<()> {
-    let mut temporary = path.as_os_str().to_owned();
-    temporary.push(".tmp");
-    let temporary = Path::new(&temporary);
+/// Replaces a file durably, in one step.
+pub(super) fn replace(disk: &dyn Disk, path: &Path, bytes: &[u8]) -> Result<()> {
+    put_in_place(disk, path, bytes, None)?;
+    disk.sync_parent(path).or_fail("cannot write", path)
+}
+
+/// Writes and syncs a temporary file, and renames it to `path`. The caller syncs the directory.
+fn put_in_place(
+    disk: &dyn Disk,
+    path: &Path,
+    bytes: &[u8],
+    modified: Option<SystemTime>,
+) -> Result<()> {
+    let temporary = &path.with_added_extension("tmp");
     remove_file(temporary)?;
-    OsDisk
-        .create_with(temporary, bytes)
-        .and_then(|()| OsDisk.rename(temporary, path))
-        .and_then(|()| OsDisk.sync_parent(path))
-        .or_fail("cannot write", path)
+    let write = || {
+        let file = disk.create(temporary, 0)?;
+        file.write_all_at(bytes, 0)?;
+        if let Some(modified) = modified {
+            fs::File::options().append(true).open(temporary)?.set_modified(modified)?;
+        }
+        file.sync_all()?;
+        disk.rename(temporary, path)
+    };
+    write().or_fail("cannot write", path)
 }
 
 /// Removes a file, if it exists.

@@ -295,8 +295,8 @@ impl Destination {
             return remove(&first_path).and_then(|()| remove(&places_path));
         };
         let lines: Vec<_> = places.iter().map(|it| format!("{}-{}\n", it.start, it.end)).collect();
-        copy::replace(&places_path, lines.concat().as_bytes())?;
-        copy::replace(&first_path, first.start.to_string().as_bytes())
+        copy::replace(&OsDisk, &places_path, lines.concat().as_bytes())?;
+        copy::replace(&OsDisk, &first_path, first.start.to_string().as_bytes())
     }
 
     pub(super) fn path(&self) -> &Path {
@@ -337,7 +337,7 @@ impl Destination {
         let from = intact.contains(&log.min_offset()).then_some(intact.end);
         if from.is_some() {
             let rest = copy::link_log(&older, intact.end, &directory)?..intact.end;
-            copy::log(&older, rest, &directory, &mut |_| Ok(()), &mut |_| {})
+            copy::log(&OsDisk, &older, rest, &directory, &mut |_| Ok(()), &mut |_| {})
                 .inspect_err(|_| self.make_room_for_older_copy())?;
         }
         Ok(Target { directory, from, is_older_copy: false })
@@ -373,7 +373,7 @@ impl Destination {
         if self.is_known {
             return Ok(());
         }
-        copy::replace(&self.path.join(BACKUP_SOURCE_FILE), &self.source)
+        copy::replace(&OsDisk, &self.path.join(BACKUP_SOURCE_FILE), &self.source)
     }
 
     /// Lets a copy that recovery has refused be opened as its store is: after a crash, or after a

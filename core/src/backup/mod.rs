@@ -7,7 +7,7 @@
 //!
 //! An older copy is continued in place, first the log, then the state files. If the backup is
 //! killed, the next open recovers the copy. A new copy is made in its own directory inside the
-//! destination. When it is complete, it is moved to its place.
+//! destination. When it is complete, it is synced ([`deferred_syncs`]), and moved to its place.
 //!
 //! The copy never has hard links to files of the store, because a program that opens the copy would
 //! write into the store. Full log files share their blocks with it, where the file system can do
@@ -15,6 +15,7 @@
 
 pub(crate) mod copy;
 mod damage;
+pub(crate) mod deferred_syncs;
 mod destination;
 
 use std::ops::Range;
@@ -30,6 +31,7 @@ use cairnlog_log::internals::{
 };
 
 use damage::Damage;
+use deferred_syncs::DeferredSyncs;
 use destination::{Destination, Target};
 
 use crate::delivery::delay::DelayQuery;
@@ -149,7 +151,7 @@ pub fn backup_with_progress(
     copy_store(store.as_ref(), destination.as_ref(), options, &environment, &mut progress)
 }
 
-/// Does the work of [`backup_with_progress`]. Opens the copy in `environment`.
+/// Does the work of [`backup_with_progress`]. Writes and opens the copy in `environment`.
 pub(crate) fn copy_store(
     store: &Path,
     destination: &Path,
@@ -272,11 +274,21 @@ impl Backup<'_> {
         let state = copy::read_state(store, environment.boot_id, first_end)?;
         #[cfg(test)]
         AFTER_STATE.take().into_iter().for_each(|step| step());
+        let deferred = Arc::new(DeferredSyncs::new(&environment.disk));
+        // An older copy must stay usable, so each step in it is durable before the next one.
+        let disk_of = |target: &Target| -> Arc<dyn Disk> {
+            if target.is_older_copy {
+                Arc::clone(&environment.disk)
+            } else {
+                Arc::clone(&deferred) as _
+            }
+        };
         let mut bytes_copied = 0;
         if !target.is_older_copy && known.notes.is_some() {
-            bytes_copied += copy::directories(store, &target.directory, &DERIVED)?;
+            bytes_copied += copy::directories(&*deferred, store, &target.directory, &DERIVED)?;
         }
-        bytes_copied += copy::timer(store, &self.destination.empty_place(&target)?)?;
+        let place = self.destination.empty_place(&target)?;
+        bytes_copied += copy::timer(&*disk_of(&target), store, &place)?;
         let (log, end) = self.log_and_end()?;
         if target.from.is_some_and(|from| from < log.min_offset()) {
             // In the meantime, retention removed log files that the copy still needed.
@@ -303,10 +315,15 @@ impl Backup<'_> {
             known
         };
         self.destination.save_source()?;
-        let copy =
-            Copy::begin(&target.directory, checkpoint, log.file_size_bytes(), Some(beginning))?;
+        let disk = disk_of(&target);
+        let file_bytes = log.file_size_bytes();
+        let copy = Copy::begin(&disk, &target.directory, checkpoint, file_bytes, Some(beginning))?;
         let needs_new_copy = &mut self.needs_new_copy;
         let mut check = |part: Range<u64>| {
+            // A call that resumes this one checks only the newest log file of the copy.
+            if part.start > from {
+                deferred.sync(copy.path)?;
+            }
             damage.find(&log, part.clone())?;
             let Some(first) = damage.first.clone() else { return Ok(()) };
             if !has_notes && options.check_crc_on_recover {
@@ -318,7 +335,7 @@ impl Backup<'_> {
             if *needs_new_copy { Err(first) } else { Ok(()) }
         };
         let mut progress = |done| progress(done, end - from);
-        bytes_copied += copy::log(&log, from..end, copy.path, &mut check, &mut progress)
+        bytes_copied += copy::log(&*disk, &log, from..end, copy.path, &mut check, &mut progress)
             .inspect_err(|error| {
                 // An older copy needs some free space to be opened, so the new part of its log is
                 // removed.
@@ -329,17 +346,20 @@ impl Backup<'_> {
         self.destination.keep_intact(&target, &damage.places)?;
         let is_newer = |position| position <= end && (!target.is_older_copy || position > from);
         if let Some(saved) = saved.filter(|saved| is_newer(saved.start.position)) {
-            copy::replace(&copy.path.join(TOPIC_QUEUE_TABLE_FILE), saved.bytes())?;
+            copy::replace(&*disk, &copy.path.join(TOPIC_QUEUE_TABLE_FILE), saved.bytes())?;
         }
-        copy::write_state(copy.path, &state)?;
+        copy::write_state(&*disk, copy.path, &state)?;
         if end > moves_from && Bookmark::exists(store) {
-            let offsets = ConsumerOffsets::load(Arc::new(OsDisk), copy.path)?;
+            let offsets = ConsumerOffsets::load(Arc::clone(&disk), copy.path)?;
             let earlier = offsets.replay_from().unwrap_or(u64::MAX);
             offsets.set_replay_from(Some(earlier.min(moves_from)));
             offsets.persist()?;
         }
         self.destination.install_timer(&target)?;
-        let beginning = beginning.found_at(log.min_offset());
+        let log_min = log.min_offset();
+        // Its pages need not stay mapped while the copy is opened.
+        drop(log);
+        let beginning = beginning.found_at(log_min);
         let kept_from = self.destination.keep_lost(&target, beginning)?;
         let files_removed = copy::remove_log_before(copy.path, kept_from)?;
         if target.is_older_copy {
@@ -355,15 +375,18 @@ impl Backup<'_> {
         let min_offset = match finished {
             // Its files are complete. The checkpoint tells readers and a repair where the log ends.
             Err(error) if is_refused && has_notes && is_of_store(&error) => {
-                PhysicalOffset::new(log.min_offset())
+                PhysicalOffset::new(log_min)
             }
             finished => finished.map_err(|error| name_damage(error, store, &target, from))?,
         };
+        if !target.is_older_copy {
+            deferred.sync(&target.directory)?;
+        }
         if damage.first.is_some() {
             self.destination.save_damaged_places(&damage.places)?;
         }
         self.destination.set_aside_dropped(&target, from)?;
-        self.forget_older_queues(&target, end, log.file_size_bytes())?;
+        self.forget_older_queues(&target, end, file_bytes)?;
         self.destination.install(&target)?;
         if damage.first.is_none() {
             self.destination.save_damaged_places(&[])?;
@@ -388,7 +411,8 @@ impl Backup<'_> {
         }
         let notes = Some(Notes { durable_offset, ..Notes::of_log(file_bytes) });
         let checkpoint = Checkpoint { notes, ..Checkpoint::default() };
-        Copy::begin(self.destination.path(), checkpoint, file_bytes, None).map(drop)
+        Copy::begin(&self.environment.disk, self.destination.path(), checkpoint, file_bytes, None)
+            .map(drop)
     }
 }
 
@@ -456,6 +480,7 @@ fn options_of_copy(store: &Path, options: &StoreOptions, has_queues: bool) -> St
 
 /// A copy that is being written. Until it is finished, it looks like a store after a power failure.
 struct Copy<'a> {
+    disk: &'a Arc<dyn Disk>,
     path: &'a Path,
     fields: StoreCheckpoint,
     notes: Notes,
@@ -464,6 +489,7 @@ struct Copy<'a> {
 
 impl<'a> Copy<'a> {
     fn begin(
+        disk: &'a Arc<dyn Disk>,
         path: &'a Path,
         checkpoint: Checkpoint,
         segment_size_bytes: u64,
@@ -471,15 +497,15 @@ impl<'a> Copy<'a> {
     ) -> Result<Self> {
         let notes = checkpoint.notes.unwrap_or(Notes::of_log(segment_size_bytes));
         let notes = Notes { beginning, ..notes };
-        let copy = Self { path, fields: checkpoint.fields, notes, clock: checkpoint.clock };
-        AbortMarker::set(&OsDisk, path)?;
+        let copy = Self { disk, path, fields: checkpoint.fields, notes, clock: checkpoint.clock };
+        AbortMarker::set(&**disk, path)?;
         copy.save_checkpoint(copy.notes.durable_offset, None)?;
         Ok(copy)
     }
 
     fn save_checkpoint(&self, durable_offset: u64, write_limit: Option<u64>) -> Result<()> {
         let notes = Notes { durable_offset, boot_id: UNTRUSTED_CACHE, write_limit, ..self.notes };
-        let disk: Arc<dyn Disk> = Arc::new(OsDisk);
+        let disk = Arc::clone(self.disk);
         let clock = self.clock.clone();
         CheckpointFile::new(disk, self.path, self.fields, notes, clock).update(|_, _| {})
     }
@@ -493,7 +519,8 @@ impl<'a> Copy<'a> {
         environment: &Environment,
     ) -> Result<PhysicalOffset> {
         self.save_checkpoint(end, Some(end))?;
-        let copy = Store::open_as_given_in(self.path, options, environment)?;
+        let environment = Environment { disk: Arc::clone(self.disk), ..environment.clone() };
+        let copy = Store::open_as_given_in(self.path, options, &environment)?;
         let begins = copy.min_offset();
         let ends = copy.max_offset().get();
         // Removes the units that point to removed log files.
@@ -505,7 +532,7 @@ impl<'a> Copy<'a> {
             let what = "the log of the copy has another end than the store";
             return Err(Error::new(Status::Internal, what).at_path(self.path).expected(end, ends));
         }
-        copy::free_reserved(self.path, end)?;
+        copy::free_reserved(&**self.disk, self.path, end)?;
         Ok(begins)
     }
 }

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use super::scene::{OpenShared, SEGMENT, Scene};
-use crate::backup::copy::copy_directories;
+use crate::backup::copy;
 use crate::sys::disk::OsDisk;
 use crate::{DamagePolicy, FlushMode, JobState, Message, Store, StoreOptions, backup};
 
@@ -48,7 +48,7 @@ fn each_restore_and_each_copy_gives_new_ids() {
     backup(path("backup"), path("first"), &options).unwrap();
     backup(path("backup"), path("second"), &options).unwrap();
     std::fs::create_dir(path("copy")).unwrap();
-    copy_directories(&OsDisk, &path("data"), &path("copy"), &[""]).unwrap();
+    copy::directories(&OsDisk, &path("data"), &path("copy"), &[""]).unwrap();
     let lost = next_id(&path("data"), &options);
     let mut used = BTreeSet::from([lost.clone()]);
     for name in ["first", "second", "copy", "backup"] {

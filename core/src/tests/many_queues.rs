@@ -5,11 +5,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::clocks::on_warning;
-use super::fault_disk::{Call, FaultDisk, Hits};
+use super::fault_disk::{Call, Hits};
 use super::impossible::log_of;
 use super::scene::{Scene, snapshot, wait_for_queues};
-use crate::backup::copy::copy_directories;
-use crate::indexes::consume_queue::MAX_SYNCED_ALONE;
 use crate::opening::Environment;
 use crate::{ConsumerOptions, Filter, FlushMode, Message, StartFrom, Store, Topics};
 
@@ -108,39 +106,6 @@ fn opening_opens_each_queue_file_twice() {
     scene.open().unwrap().close().unwrap();
     // Once to find the range of the queue, and once to clear the file after its end.
     assert_eq!(scene.disk.count(Call::Open, "consumequeue"), 200);
-}
-
-#[test]
-#[cfg_attr(any(not(target_os = "linux"), cairnlog_portable), ignore = "needs Linux: syncfs")]
-fn a_backup_of_many_queues_syncs_the_file_system_once() {
-    let scene = Scene::new(FlushMode::Async);
-    let store = scene.open().unwrap();
-    let back_up = |syncs_together: bool| {
-        let disk = FaultDisk::default();
-        let copy = tempfile::tempdir().unwrap();
-        if syncs_together {
-            disk.sync_file_systems();
-        }
-        let names = ["consumequeue", "batchconsumequeue"];
-        copy_directories(&disk, scene.path(), copy.path(), &names).unwrap();
-        let [from, to] = [scene.path(), copy.path()].map(|path| snapshot(&path.join(names[0])));
-        assert!(from == to);
-        let alone = disk.count(Call::SyncAll, "") + disk.count(Call::SyncDirectory, "");
-        (alone, disk.count(Call::SyncFileSystem, ""))
-    };
-    fill(&store, 10);
-    // Each queue has a directory and a file, and there are two directories around them.
-    assert_eq!(back_up(true), (22, 0));
-    fill(&store, 300);
-    assert_eq!(back_up(false), (602, 0));
-    assert_eq!(back_up(true), (MAX_SYNCED_ALONE, 1));
-
-    let disk = FaultDisk::default();
-    let copy = tempfile::tempdir().unwrap();
-    disk.sync_file_systems();
-    disk.fail(Call::SyncFileSystem, "", Hits::From(1), libc::EIO);
-    let failed = copy_directories(&disk, scene.path(), copy.path(), &["consumequeue"]);
-    assert!(failed.unwrap_err().to_string().contains("cannot sync"));
 }
 
 #[test]

@@ -5,6 +5,7 @@
 
 mod acknowledged;
 mod atomic_batches;
+mod backup_syncs;
 mod blocked_queues;
 mod clocks;
 mod closing;

@@ -156,7 +156,7 @@ mod with_a_long_log {
     use std::fs;
     use std::os::unix::fs::FileExt;
 
-    use cairnlog::{DamagePolicy, LogReader, OnDamage, ScanOptions, backup};
+    use cairnlog::{DamagePolicy, LogReader, OnDamage, ScanOptions, StoreOptions};
 
     use super::*;
     use crate::replication::{open_master, slave_of};
@@ -228,10 +228,6 @@ mod with_a_long_log {
         fs::remove_dir_all(path.join("consumequeue")).unwrap();
         excess.measure("new queues", open);
         excess.measure("entries", || assert_eq!(count_errors(), 0));
-        excess.measure("a backup", || {
-            let copy = tempfile::tempdir().unwrap();
-            assert_eq!(backup(path, &copy, &options).unwrap().end_offset, end);
-        });
         excess.measure("a new slave", || {
             let (_master, address) = open_master(&directory, options.clone());
             let of_slave = tempfile::tempdir().unwrap();
@@ -257,6 +253,62 @@ mod with_a_long_log {
             assert!(Store::open(path, &options).unwrap().max_offset().get() < MIB);
         });
         assert_eq!(excess.0, [""; 0]);
+    }
+
+    #[test]
+    #[cfg_attr(any(not(target_os = "linux"), cairnlog_portable), ignore = "needs Linux: /proc")]
+    fn no_backup_takes_memory_by_its_length() {
+        if ran_in_own_process() {
+            return;
+        }
+        let directory = tempfile::tempdir().unwrap();
+        let [store, copy, restored] =
+            ["store", "copy", "restored"].map(|it| directory.path().join(it));
+        let options = StoreOptions::default();
+        let append = || {
+            let opened = Store::open(&store, &options).unwrap();
+            fill(&opened);
+            opened.append(&Message::new("t", b"x").keys(&["key"])).unwrap();
+            opened.close().unwrap();
+        };
+        let set_byte_of_first_body = |byte| {
+            let path = store.join("commitlog/00000000000000000000");
+            fs::File::options()
+                .write(true)
+                .open(path)
+                .unwrap()
+                .write_all_at(&[byte], 1000)
+                .unwrap();
+        };
+        let mut excess = Excess::default();
+        let mut back_up = |name, from: &Path, to: &Path| {
+            excess.measure(name, || drop(cairnlog::backup(from, to, &options).unwrap()));
+        };
+
+        append();
+        set_byte_of_first_body(8);
+        back_up("a first copy", &store, &copy);
+        // After a repair, the log is copied again, and compared with the older copy.
+        set_byte_of_first_body(7);
+        back_up("a renewed copy", &store, &copy);
+        append();
+        back_up("an update", &store, &copy);
+        // Without their files, a copy builds queues and index from the whole log.
+        for name in ["consumequeue/t", "index"] {
+            fs::remove_dir_all(copy.join(name)).unwrap();
+        }
+        back_up("a restore", &copy, &restored);
+        // A call that was killed leaves its log there.
+        let unfinished = restored.join("backup-unfinished");
+        fs::create_dir(&unfinished).unwrap();
+        fs::rename(restored.join("commitlog"), unfinished.join("commitlog")).unwrap();
+        back_up("a resumed copy", &store, &restored);
+        assert_eq!(excess.0, [""; 0]);
+
+        let restored = Store::open(&restored, &options).unwrap();
+        let messages = restored.scan(restored.min_offset()).unwrap().map(Result::unwrap);
+        assert_eq!(messages.count() as u64, 2 * (LOG_BYTES / BODY_BYTES + 1));
+        assert_eq!(restored.query_key("t", "key", 0, i64::MAX, 9).unwrap().len(), 2);
     }
 }
 

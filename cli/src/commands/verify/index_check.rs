@@ -244,8 +244,8 @@ impl IndexCheck {
         if self.usage.may_lag() {
             return Ok(());
         }
-        let table = reading.file.slots(reading.geometry)?;
-        if let Some((slot, expected, found)) = reading.chains.first_difference(&table) {
+        let used_slots = reading.file.used_slots(reading.geometry)?;
+        if let Some((slot, expected, found)) = reading.chains.first_difference(&used_slots) {
             self.problems.push(
                 Finding::new("index_slot", "a slot does not point to its newest entry")
                     .path(&reading.file.path)

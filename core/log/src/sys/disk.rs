@@ -256,6 +256,9 @@ pub trait DiskFile: Debug + Send + Sync {
     fn sync_to_device(&self, metadata: bool) -> io::Result<()> {
         if metadata { self.sync_all() } else { self.sync_data() }
     }
+    /// Starts to write the file to the device, so that its sync waits less. Does not wait. Pages
+    /// that are on the device already may leave the page cache.
+    fn start_writeback(&self) {}
     /// Sets the modification time to the current time. Writes through a mapping do not always
     /// change it, but copying tools compare it.
     fn touch(&self) -> io::Result<()> {

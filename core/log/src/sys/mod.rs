@@ -21,10 +21,10 @@ pub(crate) use gate::Gate;
 pub use system::{
     Connection, Descriptor, FileLock, HeldDirectory, LockedFile, Own, ProcessLocal,
     SYNCS_IN_TWO_STEPS, SharedMemory, Socket, StoreSocket, avoiding_stdio, boot_id, clone_file,
-    connect, descriptor_limit, errors, exchange, give_back, give_owner_of, guard, has_socket,
-    is_stopped, local_time, network_file_system, not_a_directory, peer_process, readable,
-    receive_files, remove_socket, send_at_once, send_files, socket_pair, steady_ms, stop_reading,
-    sync_file, usable_cores, wall_time, without_signals,
+    connect, descriptor_limit, errors, exchange, give_owner_of, guard, has_socket, is_stopped,
+    local_time, network_file_system, not_a_directory, peer_process, readable, receive_files,
+    remove_socket, send_at_once, send_files, socket_pair, steady_ms, stop_reading, usable_cores,
+    wall_time, without_signals,
 };
 pub use system::{Event, LocalUser, Origin, path_from_bytes};
 pub(crate) use system::{

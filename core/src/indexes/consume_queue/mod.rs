@@ -134,6 +134,8 @@ pub(crate) fn without_queues() -> Error {
 #[derive(Debug)]
 pub(crate) struct ConsumeQueues {
     shared: Arc<QueueFilesContext>,
+    /// False in a backup, which must not wait for the data of other programs.
+    may_sync_file_system: bool,
     store_path: PathBuf,
     next_serial: AtomicU64,
     /// Increases with every new queue.
@@ -163,6 +165,7 @@ impl ConsumeQueues {
         Self {
             shared: Arc::new(QueueFilesContext::new(disk, handles)),
             unsynced: Mutex::default(),
+            may_sync_file_system: !options.is_of_backup,
             store_path: store_path.to_path_buf(),
             next_serial: AtomicU64::new(0),
             version: AtomicU64::new(0),
@@ -429,7 +432,10 @@ impl ConsumeQueues {
         let queues = self.all();
         let written: usize = queues.iter().map(|queue| queue.files.needed_syncs()).sum();
         let root = self.store_path.join(QueueKind::Simple.directory());
-        if written > MAX_SYNCED_ALONE && self.shared.disk.can_sync_file_system(&root) {
+        if written > MAX_SYNCED_ALONE
+            && self.may_sync_file_system
+            && self.shared.disk.can_sync_file_system(&root)
+        {
             // The next call syncs what is written from now on.
             queues.iter().for_each(|queue| queue.files.forget_unsynced());
             directories.clear();

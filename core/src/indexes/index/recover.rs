@@ -7,12 +7,13 @@ use std::sync::Arc;
 use super::Index;
 use super::file::IndexFile;
 use super::layout::{ENTRY_BYTES, Header, IndexEntry, SLOT_BYTES};
-use crate::files::codec::read_i32;
-use crate::runtime::error::Result;
+use crate::runtime::error::{OrFail, Result};
 use crate::sys::disk::{Disk, DiskFile};
 
 /// How many bytes to read at once.
 const CHUNK_BYTES: usize = 20 << 10;
+/// So many bytes of slots are tested for zeros at once.
+const BLOCK_BYTES: usize = 64;
 const _: () = assert!(CHUNK_BYTES.is_multiple_of(ENTRY_BYTES * SLOT_BYTES));
 
 /// How the last use of the store ended.
@@ -31,6 +32,13 @@ pub(crate) enum LastStop {
 
 /// The slots that a killed call has changed, each with the entry to which it must refer again.
 type StaleSlots = HashMap<u32, u32>;
+
+/// The slots that follow from the entries of a file.
+struct Chains {
+    /// The number of the newest entry of each slot, or 0.
+    newest: Vec<u32>,
+    used_slots: u32,
+}
 
 /// The changes that the files of an index need before keys are added.
 #[derive(Debug, Default)]
@@ -125,27 +133,36 @@ fn check_newest(file: &IndexFile, disk: &dyn Disk, stop: LastStop) -> Result<Opt
     if !file.is_whole(disk)? {
         return Ok(None);
     }
-    let handle = file.reader(disk)?;
-    let Some(stale) = find_stale_slots(file, &*handle)? else {
-        return Ok(None);
-    };
-    let is_usable = stop == LastStop::Killed || chains_are_whole(file, &*handle, &stale)?;
-    Ok(is_usable.then_some(stale))
+    let handle = &*file.reader(disk)?;
+    if stop == LastStop::Killed {
+        return find_stale_slots(file, handle, None);
+    }
+    let Some(chains) = read_chains(file, handle)? else { return Ok(None) };
+    find_stale_slots(file, handle, Some(&chains))
 }
 
 /// Finds the slots that refer to entries after the header's count, and for each the newest entry
-/// before it. Returns `None` if the chain of such a slot is broken.
-fn find_stale_slots(file: &IndexFile, handle: &dyn DiskFile) -> Result<Option<StaleSlots>> {
-    let header = file.header();
+/// before it. Returns `None` if the chain of such a slot is broken, or if the slots differ from the
+/// `chains` once they are set back.
+fn find_stale_slots(
+    file: &IndexFile,
+    handle: &dyn DiskFile,
+    chains: Option<&Chains>,
+) -> Result<Option<StaleSlots>> {
+    let next = file.header().next;
     let mut stale = StaleSlots::new();
-    let whole = for_each_slot(file, handle, |slot, value| {
-        if u32::try_from(value).is_ok_and(|value| value < header.next) {
-            return Ok(true);
+    let mut used_slots = 0;
+    let whole = for_each_used_slot(file, handle, |slot, value| {
+        let Some(number) = file.resolve(handle, slot, value, next)? else { return Ok(false) };
+        if number != value.cast_unsigned() {
+            stale.insert(slot, number);
         }
-        let resolved = file.resolve(handle, slot, value, header.next)?;
-        Ok(resolved.is_some_and(|number| stale.insert(slot, number).is_none()))
+        used_slots += u32::from(number != 0);
+        Ok(chains.is_none_or(|chains| chains.newest.get(slot as usize) == Some(&number)))
     })?;
-    Ok(whole.then_some(stale))
+    // A slot that was lost is zero, so only the count shows it.
+    let has_all = chains.is_none_or(|chains| chains.used_slots == used_slots);
+    Ok((whole && has_all).then_some(stale))
 }
 
 /// Sets the stale slots back. Then clears the entries to which they referred.
@@ -173,9 +190,9 @@ fn clear_entries(file: &IndexFile, handle: &dyn DiskFile, header: &Header) -> Re
     Ok(())
 }
 
-/// Whether all entries are valid, and form the chains that the slots refer to once they are set
-/// back.
-fn chains_are_whole(file: &IndexFile, handle: &dyn DiskFile, stale: &StaleSlots) -> Result<bool> {
+/// Reads all entries that the header counts. Returns `None` unless they are valid, form chains, and
+/// fit the header.
+fn read_chains(file: &IndexFile, handle: &dyn DiskFile) -> Result<Option<Chains>> {
     let header = file.header();
     let geometry = file.geometry();
     let mut newest: Vec<u32> = vec![0; geometry.slots as usize];
@@ -200,13 +217,8 @@ fn chains_are_whole(file: &IndexFile, handle: &dyn DiskFile, stale: &StaleSlots)
     })?;
     let last_fits = header.next <= 2 || seconds == header.time_difference_s(header.end_ms);
     // RocketMQ 4.4 counts a slot once for each of its entries.
-    if !whole || !last_fits || !(used_slots..header.next).contains(&header.used_slots) {
-        return Ok(false);
-    }
-    for_each_slot(file, handle, |slot, value| {
-        let number = stale.get(&slot).copied().unwrap_or(value.cast_unsigned());
-        Ok(newest.get(slot as usize) == Some(&number))
-    })
+    let count_fits = (used_slots..header.next).contains(&header.used_slots);
+    Ok((whole && last_fits && count_fits).then_some(Chains { newest, used_slots }))
 }
 
 /// Calls `visit` with each entry that the header counts, until it returns false.
@@ -232,23 +244,33 @@ fn for_each_entry(
     Ok(true)
 }
 
-/// Calls `visit` with each slot and its value, until it returns false.
-fn for_each_slot(
+/// Calls `visit` with each slot that is not zero and its value, until it returns false. Most slots
+/// of a young file are zero, so this does not read the holes of the file.
+fn for_each_used_slot(
     file: &IndexFile,
     handle: &dyn DiskFile,
     mut visit: impl FnMut(u32, i32) -> Result<bool>,
 ) -> Result<bool> {
-    let slots = file.geometry().slots;
-    let mut bytes = vec![0; CHUNK_BYTES];
-    let mut slot = 0;
-    while slot < slots {
-        bytes.truncate((slots - slot) as usize * SLOT_BYTES);
-        file.read(handle, &mut bytes, file.geometry().slot_position(slot))?;
-        for value in bytes.chunks_exact(SLOT_BYTES) {
-            if !visit(slot, read_i32(value, 0).unwrap_or_default())? {
-                return Ok(false);
+    let geometry = file.geometry();
+    let table = geometry.slot_position(0)..geometry.slot_position(geometry.slots);
+    let slot_at = |position: u64| ((position - table.start) / SLOT_BYTES as u64) as u32;
+    let mut bytes = Vec::new();
+    // Holes begin and end with blocks of the disk, so they divide no slot.
+    for data in handle.data_ranges(table.clone()).or_fail("cannot read", file.path())? {
+        for start in data.clone().step_by(CHUNK_BYTES) {
+            bytes.resize((data.end - start).min(CHUNK_BYTES as u64) as usize, 0);
+            file.read(handle, &mut bytes, start)?;
+            for (block, position) in bytes.chunks(BLOCK_BYTES).zip((start..).step_by(BLOCK_BYTES)) {
+                if block == [0; BLOCK_BYTES] {
+                    continue;
+                }
+                for (slot, value) in (slot_at(position)..).zip(block.as_chunks().0) {
+                    let value = i32::from_be_bytes(*value);
+                    if value != 0 && !visit(slot, value)? {
+                        return Ok(false);
+                    }
+                }
             }
-            slot += 1;
         }
     }
     Ok(true)

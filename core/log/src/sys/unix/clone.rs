@@ -1,8 +1,7 @@
-//! Calls that help to copy a store, and that only some file systems support: cloning a file,
-//! exchanging two names in one step, and freeing the space of zeros.
+//! Calls that help to copy a store, and that only some file systems support: cloning a file, and
+//! exchanging two names in one step.
 
 use std::io;
-use std::ops::Range;
 use std::path::Path;
 
 use rustix::fs::{CWD, OFlags, RenameFlags, renameat_with};
@@ -20,11 +19,4 @@ pub fn clone_file(source: &Path, target: &Path) -> bool {
 
 pub fn exchange(one: &Path, other: &Path) -> io::Result<()> {
     Ok(renameat_with(CWD, one, CWD, other, RenameFlags::EXCHANGE)?)
-}
-
-/// Frees the disk space of a range that contains only zeros.
-pub fn give_back(path: &Path, range: Range<u64>) -> io::Result<()> {
-    let file = At::named(path).open_file(OFlags::RDWR)?;
-    Os::punch_hole(&file, range)?;
-    Os::sync(&file, true)
 }

@@ -29,7 +29,7 @@ use std::path::PathBuf;
 
 pub use at::{give_owner_of, not_a_directory};
 pub(crate) use at::{is_unfinished_copy, open_directory};
-pub use clone::{clone_file, exchange, give_back};
+pub use clone::{clone_file, exchange};
 pub use directory::HeldDirectory;
 pub use event::Descriptor;
 pub use event::Event;
@@ -43,7 +43,6 @@ pub use local_user::LocalUser;
 pub use lock::{FileLock, LockedFile};
 pub(crate) use lock::{LAST_BYTE, LockRefused, has_open, is_other_byte_locked, lock_length};
 pub use os_disk::{Held, HeldDisk, OsDisk, network_file_system};
-pub use os_file::sync_file;
 pub use own::{Own, Socket, avoiding_stdio};
 pub use process::Origin;
 pub use process::{ProcessLocal, boot_id, is_stopped, steady_ms, usable_cores, wall_time};

@@ -13,7 +13,7 @@ use crate::sys::disk::{Access, DiskFile, ZEROS};
 use crate::sys::region::Region;
 
 /// Makes a file durable that is not part of a store.
-pub fn sync_file(file: &File) -> io::Result<()> {
+pub(super) fn sync_file(file: &File) -> io::Result<()> {
     Os::sync(file, true)
 }
 
@@ -88,6 +88,10 @@ impl DiskFile for File {
 
     fn sync_to_device(&self, metadata: bool) -> io::Result<()> {
         Os::sync_to_device(self, metadata)
+    }
+
+    fn start_writeback(&self) {
+        Os::start_writeback(self);
     }
 
     fn touch(&self) -> io::Result<()> {

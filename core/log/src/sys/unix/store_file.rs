@@ -77,6 +77,12 @@ impl DiskFile for StoreFile {
         self.get()?.sync_to_device(metadata)
     }
 
+    fn start_writeback(&self) {
+        if let Ok(file) = self.get() {
+            file.start_writeback();
+        }
+    }
+
     fn touch(&self) -> io::Result<()> {
         self.get()?.touch()
     }

@@ -50,6 +50,12 @@ impl Kernel for Linux {
         Self::sync(file, metadata)
     }
 
+    /// This advice starts the writeback of dirty pages, and leaves them in the cache. Unlike
+    /// `sync_file_range`, it is a call that each filter of system calls for a store allows.
+    fn start_writeback(file: &File) {
+        let _ = rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed);
+    }
+
     /// `syncfs` reports failures since Linux 5.8.
     fn can_sync_file_system() -> bool {
         let system = rustix::system::uname();

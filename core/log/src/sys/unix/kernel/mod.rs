@@ -51,6 +51,8 @@ pub(in crate::sys) trait Kernel {
     fn sync(file: &File, metadata: bool) -> io::Result<()>;
     /// Like [`Kernel::sync`], but the device may keep the data in its cache.
     fn sync_to_device(file: &File, metadata: bool) -> io::Result<()>;
+    /// See `DiskFile::start_writeback`.
+    fn start_writeback(_file: &File) {}
     /// Whether [`Kernel::sync_file_system`] exists, and reports each failure.
     fn can_sync_file_system() -> bool {
         false
