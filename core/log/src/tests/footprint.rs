@@ -116,6 +116,28 @@ fn a_read_inside_a_record_walks_its_file_only_without_a_block_index() {
 }
 
 #[test]
+#[cfg_attr(any(not(target_os = "linux"), cairnlog_portable), ignore = "needs Linux: /proc")]
+fn memory_after_the_end_is_unmapped_when_an_import_is_over() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path();
+    let log = open(path, &[]);
+    // Then the writer is idle, appends slowly, or syncs each append.
+    for (count, syncs) in [(0, false), (1, false), (1, true)] {
+        append(&log, 144, MIB);
+        eventually("the writer has unmapped what it does not need", || {
+            append(&log, count, 100);
+            if syncs {
+                log.flush().unwrap();
+            }
+            mapped_bytes(path) < 44 * MIB
+        });
+    }
+    let large = |message: &MessageView| message.body().len() as u64 == MIB;
+    let scan = log.scan_with(&ScanOptions::new()).unwrap();
+    assert_eq!(scan.map(Result::unwrap).filter(large).count(), 3 * 144);
+}
+
+#[test]
 fn a_service_that_sleeps_syncs_the_next_append() {
     for pool in ["false", "true"] {
         let directory = tempfile::tempdir().unwrap();

@@ -1,8 +1,8 @@
 //! `AllocateMappedFileService`: creates the next log file, reserves disk space and takes page
 //! faults ahead of the append position. While the service keeps up, no append waits for any of
 //! these. Twice a second, it also checks that the current file still exists and that the disk has
-//! room for the reserve, and runs the [`Starter`]. An idle store does that once a second. In its
-//! spare time, it does the [`SpareWork`].
+//! room for the reserve, unmaps memory that appends will not need soon, and runs the [`Starter`].
+//! An idle store does that once a second. In its spare time, it does the [`SpareWork`].
 
 mod burst;
 mod reserve;
@@ -59,6 +59,9 @@ const FIRST_POPULATED_BYTES: u64 = 64 << 10;
 const LEAST_POPULATED_SYNC_BYTES: u64 = 96 << 10;
 /// The service populates small folios in steps of this size, because appends can overtake it.
 const POPULATED_STEP_BYTES: u64 = 64 << 10;
+/// The service unmaps populated memory that is this many times what the log grows between two
+/// checks.
+const MOST_POPULATED_CHECKS: u64 = 4;
 
 /// Stores how far the log can have been written, so that recovery need not read the rest.
 pub trait WriteLimit: std::fmt::Debug + Send + Sync {
@@ -136,6 +139,8 @@ struct NextFiles {
     first: Option<u64>,
     populated: u64,
     populate_ahead: u64,
+    /// The end of the populated memory that is still mapped, also if `populated` has forgotten it.
+    mapped: u64,
     burst: Burst,
     /// A file that a failed attempt to create it may have left on the disk.
     leftover: Option<PathBuf>,
@@ -383,8 +388,10 @@ impl Allocator {
                 self.give_back();
                 self.settings.space.show_reserves();
                 let has_waiting_work = self.settings.starter.run(check.at);
-                let has_grown = std::mem::replace(&mut log_end, position) != position;
-                let is_idle = !has_grown && !has_waiting_work;
+                let grown_bytes =
+                    position.saturating_sub(std::mem::replace(&mut log_end, position));
+                self.unmap_surplus(position, grown_bytes);
+                let is_idle = grown_bytes == 0 && !has_waiting_work;
                 check = Check { at: now, idle_end: is_idle.then_some(position) };
             }
             if wake == Wake::Notified {
@@ -530,6 +537,26 @@ impl Allocator {
         }
     }
 
+    /// Unmaps the memory that was populated for a fast appender which has slowed down or stopped.
+    /// Otherwise it would count as memory of the process until appends reach it. The log has grown
+    /// by `grown_bytes` since the last check.
+    fn unmap_surplus(&self, position: u64, grown_bytes: u64) {
+        let needed = grown_bytes.max(LEAST_POPULATED_BYTES);
+        let mut state = self.state.lock();
+        let Some(AppendTarget { file, buffer: None }) = state.current.clone() else { return };
+        if self.settings.warm || state.mapped <= position + MOST_POPULATED_CHECKS * needed {
+            return;
+        }
+        let used = position.saturating_sub(file.start());
+        let kept_end = file.start() + (used + needed).next_multiple_of(LARGE_FOLIO_BYTES);
+        state.mapped = kept_end;
+        state.populated = state.populated.min(kept_end);
+        state.populate_ahead = state.populate_ahead.min(needed);
+        drop(state);
+        file.unmap_pages(kept_end..file.end());
+        self.wake_past(position, kept_end - needed / 2);
+    }
+
     /// Takes the page faults ahead of `position`, starting where the last call stopped.
     ///
     /// Creating the next file may take as long as a sync. So if it is due, this first populates
@@ -557,7 +584,9 @@ impl Allocator {
         let to = (position + ahead).min(file.reserved_end());
         if to > from {
             current.populate(from..to);
-            self.state.lock().populated = to;
+            let mut state = self.state.lock();
+            state.populated = to;
+            state.mapped = state.mapped.max(to);
         }
         if to < file.end() {
             self.wake_past(position, to.max(from).saturating_sub(ahead / 2));
