@@ -1,16 +1,42 @@
 //! The commit log: appends records under one lock, reads them, and recovers the log when a store is
 //! opened.
 //!
-//! All that reads from record to record builds on these modules. Each uses only those before it.
+//! To append:
 //!
-//! | Module | Duty |
+//! | Module | Job |
 //! |---|---|
-//! | `walk` | the step from one record to the next |
-//! | `damage` | the rule for where damage ends |
-//! | `records` | the iterator over a range, for recovery and the engine |
-//! | `lookup` | what is at a physical offset, or before it |
-//! | `scan` | the public iterator, with its filters and waits |
-//! | `entries` | all that an unrecovered log has, for checks |
+//! | `stored_body` | compresses a body, and checks a pack |
+//! | `build_record` | checks a message, and builds its record |
+//! | `append`, `append_lock` | give the record its offsets and its time, and write it |
+//! | `topics` | has the next queue offset of each queue |
+//! | `free_space` | lets the flush service write zeros after the end of the log |
+//!
+//! To read. Of the modules from `walk` on, none uses a later one:
+//!
+//! | Module | Job |
+//! |---|---|
+//! | `message_view` | is a message, and keeps its file mapped |
+//! | `reads` | reads one message or a batch at a physical offset |
+//! | `block_index` | knows where records begin, and what a part of the log lacks |
+//! | `walk` | takes the step from one record to the next |
+//! | `damage` | decides where damage ends |
+//! | `records` | is the iterator over a range, for recovery and the engine |
+//! | `lookup` | finds what is at a physical offset, or before it |
+//! | `scan` | is the public iterator, with its filters and waits |
+//! | `entries` | lists all that an unrecovered log has, for checks |
+//!
+//! To open:
+//!
+//! | Module | Job |
+//! |---|---|
+//! | `presence`, `foreign`, `dledger` | refuse a log that is missing, or of another program |
+//! | `read_only` | maps the files without the lock of the store |
+//! | `durable`, `last_shutdown` | know how far the log is durable, and what a crash can have left |
+//! | `next_offsets` | saves the queue offsets, so that recovery need not read the whole log |
+//! | `recover` | finds the end of the log, and repairs what follows it. Begin here |
+//! | `walk_files` | reads the files for recovery, with several threads |
+//! | `old_damage`, `gap_of_copy` | decide which damage recovery passes |
+//! | `used` | finds the bytes after the end that are not zero |
 
 mod append;
 mod append_lock;
