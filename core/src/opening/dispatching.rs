@@ -8,7 +8,7 @@ use super::Recovered;
 use super::queues::{FoundQueues, restore_emptied, restore_unreadable};
 use crate::delivery::dispatch::{
     DispatchLimit, DispatchParts, Dispatcher, QueueFlusher, ReputMessageService,
-    start_flush_consume_queue,
+    first_without_keys, start_flush_consume_queue,
 };
 use crate::indexes::consume_queue::{ConsumeQueues, StaleUnits};
 use crate::indexes::index::Index;
@@ -47,6 +47,15 @@ impl Dispatching {
             if is_clean { StaleUnits::WithoutGaps } else { StaleUnits::Anywhere },
         )?;
         queues.set_unreadable(&recovered.plan.old_damage.unreadable, log.min_offset());
+        if trusted {
+            queues.mark_incomplete(recovered.before.notes.map_or(0, |notes| notes.complete_from));
+        } else if let Some(index) = &index
+            && let Some(gap) = index.gaps(true).first()
+            && first_without_keys(index, log, log.min_offset()..gap.end)?.is_some()
+        {
+            // An index of RocketMQ may begin later than its log. The gap ends in its first record.
+            queues.mark_incomplete(gap.end - 1);
+        }
         let limit = if options.reads_only_durable() {
             DispatchLimit::Durable
         } else {

@@ -12,6 +12,7 @@ use crate::log_reader::LogReader;
 use crate::opening::schedule_of;
 use crate::options::RetentionRule;
 use crate::runtime::error::Result;
+use crate::state::ConsumerOffsets;
 use crate::types::names::{SCHEDULE_TOPIC, TIMER_TOPIC, group_of_failed, topics_of_failed};
 use crate::types::offset::decode_offset_message_id;
 
@@ -68,34 +69,57 @@ impl ReadableStore {
     ) -> Result<Vec<MessageView>> {
         let found = self.search(Some(topic), key, kind, begin_ms, end_ms, max_messages)?;
         let missing = max_messages - found.len();
-        let log_min = self.log.min_offset();
-        let groups = if missing > 0 && log_min > 0 { self.groups_of(topic)? } else { Vec::new() };
-        if groups.is_empty() {
+        if missing == 0 {
             return Ok(found);
         }
-        let mut later = Vec::new();
-        let failed_topics = groups.iter().flat_map(|group| topics_of_failed(group));
-        for searched_topic in failed_topics.chain([SCHEDULE_TOPIC, TIMER_TOPIC].map(String::from)) {
-            later.extend(self.search(Some(&searched_topic), key, kind, 0, i64::MAX, usize::MAX)?);
+        let mut jobs = self.jobs_in_groups(topic, &mut |searched| {
+            let mut later = self.search(Some(searched), key, kind, 0, i64::MAX, usize::MAX)?;
+            later.retain(|message| (begin_ms..=end_ms).contains(&message.born_timestamp_ms()));
+            Ok(later)
+        })?;
+        if jobs.is_empty() {
+            return Ok(found);
         }
-        later.order_by(MessageView::physical_offset);
-        later.retain(|message| {
-            let job = Identity::of(&message.record());
-            (job.topic == topic && job.group.is_some() && job.id < log_min)
-                && (begin_ms..=end_ms).contains(&message.born_timestamp_ms())
-        });
-        let id_of = |message: &MessageView| Identity::of(&message.record()).id;
-        let mut jobs: OrderedMap<_, _> = later.into_iter().map(|it| (id_of(&it), it)).collect();
         for message in &found {
-            jobs.remove(&id_of(message));
+            jobs.remove(&Identity::of(&message.record()).id);
         }
         let surplus = jobs.len().saturating_sub(missing);
         Ok(jobs.into_values().skip(surplus).chain(found).collect())
     }
 
+    /// The jobs of a topic whose first record is deleted, and which its groups still have. Returns
+    /// the newest record of each one, by the physical offset in its id. `find` searches one of the
+    /// topics in which such records are.
+    pub(super) fn jobs_in_groups(
+        &self,
+        topic: &str,
+        find: &mut dyn FnMut(&str) -> Result<Vec<MessageView>>,
+    ) -> Result<OrderedMap<u64, MessageView>> {
+        let log_min = self.log.min_offset();
+        let groups = if log_min > 0 { self.groups_of(topic)? } else { Vec::new() };
+        if groups.is_empty() {
+            return Ok(OrderedMap::new());
+        }
+        let mut later = Vec::new();
+        let failed_topics = groups.iter().flat_map(|group| topics_of_failed(group));
+        for searched in failed_topics.chain([SCHEDULE_TOPIC, TIMER_TOPIC].map(String::from)) {
+            later.extend(find(&searched)?);
+        }
+        later.order_by(MessageView::physical_offset);
+        let with_id = |message: MessageView| {
+            let job = Identity::of(&message.record());
+            let is_left = job.topic == topic && job.group.is_some() && job.id < log_min;
+            is_left.then_some(job.id).map(|id| (id, message))
+        };
+        Ok(later.into_iter().filter_map(with_id).collect())
+    }
+
     /// The groups that consume a topic. Damaged offsets hide no message of the topic itself.
     fn groups_of(&self, topic: &str) -> Result<Vec<String>> {
         Ok(match &self.written_by {
+            WrittenBy::ThisProcess(_) if self.reading.is_none() => {
+                ConsumerOffsets::read(self.path()).map_or(Vec::new(), |it| it.consumers_of(topic))
+            }
             WrittenBy::ThisProcess(writer) => writer.jobs()?.groups()?.groups_of(topic),
             WrittenBy::OtherProcess(follower) => follower.groups_of(topic),
             WrittenBy::Cluster(_) => Vec::new(),

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 
 use cairnlog_log::Scan;
 use cairnlog_log::internals::{
-    DurableHere, DurableThere, FollowLog, TailLimit, check_none_lost, check_topic, open_tail,
-    read_checkpoint_if_possible, warn_of_missed,
+    DurableHere, DurableThere, FollowLog, Selection, TailLimit, check_none_lost, check_topic,
+    open_tail, read_checkpoint_if_possible, warn_of_missed,
 };
 
 use super::{ReadableStore, WrittenBy};
@@ -37,13 +37,18 @@ impl ReadableStore {
     /// - [`Status::MissingFile`]: the oldest log file is lost, and the tail would need it.
     pub fn follow(&self, topic: &str, from: PhysicalOffset, filter: Filter) -> Result<Scan> {
         check_topic(topic)?;
-        self.tail_log(Some(topic), from).map(|tail| tail.select(Some(topic), filter))
+        self.tail_log(Some(topic), from, Some(filter))
     }
 
-    /// Like [`Self::follow`], but returns all records of the log. The caller selects those of the
-    /// `topic`. Without one, each removed record is a missed one.
+    /// Like [`Self::follow`], for any name of a topic, or for the whole log. There each removed
+    /// record is a missed one.
     #[doc(hidden)]
-    pub fn tail_log(&self, topic: Option<&str>, from: PhysicalOffset) -> Result<Scan> {
+    pub fn tail_log(
+        &self,
+        topic: Option<&str>,
+        from: PhysicalOffset,
+        filter: Option<Filter>,
+    ) -> Result<Scan> {
         let readable = self.log_for("scan")?;
         let log = readable.files_now()?;
         let first = self.min_offset();
@@ -65,7 +70,9 @@ impl ReadableStore {
                 warn_of_missed(from.get(), first.get());
             }
         }
-        Ok(open_tail(log, from, readable.crc, is_strict)?.following(self.end_for_tails()))
+        let tail = open_tail(log, from, readable.crc, is_strict)?.following(self.end_for_tails());
+        let topic = topic.map(str::to_owned);
+        self.select(tail, Selection { topic, filter, ..Selection::default() })
     }
 
     /// `None` for a cluster.

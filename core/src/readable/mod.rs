@@ -10,6 +10,7 @@ mod later_records;
 mod listing;
 mod log_tail;
 mod reader;
+mod scans;
 mod snapshot;
 
 use std::ops::Range;
@@ -18,7 +19,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use cairnlog_log::internals::{FollowLog, check_queue_id, check_topic};
-use cairnlog_log::{Batch, MessageView, ReadableLog, Scan, ScanOptions};
+use cairnlog_log::{Batch, MessageView, ReadableLog, Scan};
 
 pub(crate) use delayed::listed;
 pub use reader::StoreReader;
@@ -216,24 +217,6 @@ impl ReadableStore {
         self.log_for("scan")?.scan(from)
     }
 
-    /// Like [`Self::scan`], with options: for one topic, up to an offset, backwards, only durable
-    /// messages, or past damage.
-    ///
-    /// The first reverse scan in a log file walks through that file, up to where the scan begins.
-    /// Later ones of this store or reader need not.
-    ///
-    /// # Errors
-    ///
-    /// - [`Status::OffsetOutOfRange`]: the scan would begin after the end of the log, or forwards
-    ///   at a message that was removed. Or a reverse scan would end after the end of the log.
-    /// - [`Status::InvalidArgument`]: a reverse scan would end after the offset at which it begins.
-    /// - [`Status::TopicEmpty`], [`Status::TopicTooLong`], [`Status::TopicIllegal`]: there can be
-    ///   no such topic.
-    /// - [`Status::MissingFile`]: the oldest log file is lost, and the scan would need it.
-    pub fn scan_with(&self, options: &ScanOptions<'_>) -> Result<Scan> {
-        self.log_for("scan")?.scan_with(options)
-    }
-
     /// Adds what the scans of this store or reader have counted to the metrics of the writer.
     pub(crate) fn with_metrics_of_scans(&self, metrics: Metrics) -> Metrics {
         self.local.iter().fold(metrics, |metrics, log| log.with_metrics_of_scans(metrics))
@@ -247,12 +230,6 @@ impl ReadableStore {
     #[doc(hidden)]
     pub fn scan_from(&self, from: PhysicalOffset) -> Result<Scan> {
         self.log_for("scan")?.scan_from(from)
-    }
-
-    /// Like [`Self::scan_from`], for the messages that consumers of a topic see.
-    #[doc(hidden)]
-    pub fn scan_topic(&self, topic: &str, from: PhysicalOffset) -> Result<Scan> {
-        self.log_for("scan")?.scan_topic(topic, from)
     }
 
     /// Waits until the byte at a physical offset can be read. Returns false if the time ran out or

@@ -11,7 +11,7 @@ use super::retention::{HOUR_MS, THIRD, settle};
 use super::scene::SEGMENT;
 use crate::{
     ConsumeMode, ConsumeOrder, Consumer, ConsumerOptions, EncodedBatch, Filter, JobState, Message,
-    MessageView, QueueOffset, ReadableStore, StartFrom, Store, encode_batch_item,
+    MessageView, QueueOffset, ReadableStore, ScanOptions, StartFrom, Store, encode_batch_item,
 };
 
 /// Lets retention move all unfinished jobs.
@@ -418,6 +418,13 @@ fn assert_found(store: &ReadableStore, jobs: &[(&str, &str, String)], are_there:
         assert_eq!(Vec::from_iter(by_id.iter().map(body)), expected);
         let by_key = store.query_key(topic, name, 0, i64::MAX, 10).unwrap();
         assert_eq!(Vec::from_iter(by_key.iter().map(body)), expected);
+        let offsets =
+            |found: &[MessageView]| Vec::from_iter(found.iter().map(|it| it.end_offset()));
+        for reverse in [false, true] {
+            let options = ScanOptions::new().topic(topic).key(name).reverse(reverse);
+            let scanned: Vec<_> = store.scan_with(&options).unwrap().map(Result::unwrap).collect();
+            assert_eq!(offsets(&scanned), offsets(&by_key));
+        }
         assert!(store.find_by_message_id("elsewhere", id).unwrap().is_none());
     }
 }

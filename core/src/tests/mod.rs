@@ -67,6 +67,7 @@ mod reencode;
 mod retention;
 mod retention_rounds;
 mod retention_waiting;
+mod scans;
 mod scene;
 mod series;
 mod signals;

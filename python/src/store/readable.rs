@@ -146,11 +146,9 @@ impl ReadableStore {
         store.check_open(slf.py())?;
         let timeout = time::limit(timeout);
         let from = blocking::run(slf.py(), || from_offset.unwrap_or_else(|| store.end().get()))?;
-        let open = || store.opened.tail_log(topic, PhysicalOffset::new(from));
-        let mut tail = blocking::run(slf.py(), open).or_raise(slf.py())?;
-        if topic.is_some() || filter.is_some() {
-            tail = tail.select(topic, read::filter(slf.py(), filter)?);
-        }
+        let filter = filter.map(|filter| read::filter(slf.py(), Some(filter))).transpose()?;
+        let open = || store.opened.tail_log(topic, PhysicalOffset::new(from), filter);
+        let tail = blocking::run(slf.py(), open).or_raise(slf.py())?;
         Ok(Scan::new(slf, tail, None, Kind::Tail(timeout)))
     }
 

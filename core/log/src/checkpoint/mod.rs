@@ -3,9 +3,11 @@
 //! The file has 4096 bytes. The first 40 bytes are RocketMQ's five fields. RocketMQ does not change
 //! the bytes after 2048, so cairnlog keeps blocks of its own there: [`Notes`], their write limit,
 //! `HostNote`, the number of the store's format, [`KnownClock`], the files of the index,
-//! `LogLocations`, [`Beginning`], the mounts and `RetentionNote`. Each has a checksum.
+//! `LogLocations`, from where queues and index are complete, [`Beginning`], the mounts and
+//! `RetentionNote`. Each has a checksum.
 
 mod beginning;
+mod complete_from;
 mod format;
 mod host;
 mod index_files;
@@ -53,6 +55,7 @@ const LOCATIONS_AT: usize = 2560;
 const RETENTION_AT: usize = CHECKPOINT_BYTES - retention::RETENTION_BYTES;
 const MOUNTS_AT: usize = RETENTION_AT - mounts::MOUNTS_BYTES;
 const BEGINNING_AT: usize = MOUNTS_AT - beginning::BEGINNING_BYTES;
+const COMPLETE_FROM_AT: usize = BEGINNING_AT - complete_from::COMPLETE_FROM_BYTES;
 const _: () = assert!(HOST_AT + host::HOST_BYTES <= FORMAT_AT);
 const _: () = assert!(FORMAT_AT + format::FORMAT_BYTES <= CLOCK_AT);
 const _: () = assert!(CLOCK_AT + set_clock::CLOCK_BYTES <= INDEX_FILES_AT);
@@ -98,6 +101,9 @@ pub struct Notes {
     /// The fingerprint of the index files up to `index_end`. `None` without an index, and if a
     /// version before 0.4.0 wrote the file.
     pub index_files: Option<u32>,
+    /// Queues and key index can lack records that begin before this physical offset, although their
+    /// files are whole. Usually 0.
+    pub complete_from: u64,
     /// The log has only zeros from this physical offset on. Kept where the system hides the holes
     /// of a file. `None` if another program may have written to the log since.
     pub write_limit: Option<u64>,
@@ -390,6 +396,7 @@ fn decode_notes(bytes: &[u8]) -> Option<Notes> {
     let queues = QueueSummary { fingerprint: field(5)?, files: field(7)? };
     let index_end = field(6)?;
     let index_block = bytes.get(INDEX_FILES_AT - NOTES_AT..).unwrap_or_default();
+    let complete_from_block = bytes.get(COMPLETE_FROM_AT - NOTES_AT..);
     let retention_block = bytes.get(RETENTION_AT - NOTES_AT..);
     Some(Notes {
         segment_size_bytes: size,
@@ -400,6 +407,7 @@ fn decode_notes(bytes: &[u8]) -> Option<Notes> {
         queues,
         index_end,
         index_files: index_files::decode(index_block, index_end),
+        complete_from: complete_from_block.and_then(complete_from::decode).unwrap_or(0),
         write_limit: None,
         host: bytes.get(HOST_AT - NOTES_AT..).and_then(HostNote::decode),
         retention: retention_block.and_then(RetentionNote::decode).unwrap_or_default(),
@@ -459,7 +467,10 @@ fn encode(
         place(INDEX_FILES_AT, &index_files::encode(fingerprint, notes.index_end));
     }
     if *locations != LogLocations::default() {
-        place(LOCATIONS_AT, &locations.encode(store_path, BEGINNING_AT - LOCATIONS_AT));
+        place(LOCATIONS_AT, &locations.encode(store_path, COMPLETE_FROM_AT - LOCATIONS_AT));
+    }
+    if notes.complete_from > 0 {
+        place(COMPLETE_FROM_AT, &complete_from::encode(notes.complete_from));
     }
     if let Some(fingerprint) = notes.mounts {
         place(MOUNTS_AT, &mounts::encode(fingerprint));
@@ -496,6 +507,7 @@ mod tests {
             queues: QueueSummary { fingerprint: 11, files: 3 },
             index_end: 97,
             index_files: Some(96),
+            complete_from: 95,
             write_limit: Some(100),
             host: Some(HostNote {
                 address: [127, 1, 2, 3].into(),

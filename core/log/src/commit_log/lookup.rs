@@ -23,6 +23,11 @@ pub fn find_at(log: &MappedFileQueue, offset: u64) -> Option<MessageView> {
     }
 }
 
+/// Whether a record or a blank begins at a physical offset, or the readable log ends there.
+pub fn is_border(log: &MappedFileQueue, offset: u64) -> bool {
+    log.pin(offset).is_none_or(|pin| parse(pin.bytes(), offset, CrcCheck::Skip).is_ok())
+}
+
 /// The layout of the record at the beginning of a pin, which is at `offset`. `None` if that is
 /// inside a good record or in a blank. Fails if it is in damage.
 #[inline]

@@ -80,7 +80,7 @@ pub(crate) use damage::record_after_damage;
 pub use entries::{Entries, LogEntry, StoredLog};
 pub(crate) use free_space::FreeSpace;
 pub(crate) use lookup::record_before;
-pub use lookup::{border_before, find_at, layout_at};
+pub use lookup::{border_before, find_at, is_border, layout_at};
 pub use message_view::MessageView;
 #[cfg(any(test, feature = "test-hooks"))]
 pub use message_view::RECORDS_READ;

@@ -153,6 +153,9 @@ impl ReadableLog {
     /// Like [`Self::scan`], with options: for one topic or key, between offsets or times,
     /// backwards, only durable messages, or past damage.
     ///
+    /// The scan jumps over other topics, tags and times, as far as the block index shows them. It
+    /// finds a key by reading.
+    ///
     /// # Errors
     ///
     /// - [`Status::OffsetOutOfRange`]: the scan would begin after the end of the log, or forwards

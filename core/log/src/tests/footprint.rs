@@ -138,6 +138,26 @@ fn memory_after_the_end_is_unmapped_when_an_import_is_over() {
 }
 
 #[test]
+#[cfg_attr(any(not(target_os = "linux"), cairnlog_portable), ignore = "needs Linux: /proc")]
+fn a_scan_unmaps_the_pages_from_which_it_has_jumped() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path();
+    let log = open(path, &[("segment_size_bytes", "5M"), ("reserve_ahead_bytes", "1M")]);
+    for _ in 0..1500 {
+        append(&log, 1, 64 << 10);
+        log.append(&Message::new("rare", b"fire")).unwrap();
+    }
+    log.close().unwrap();
+    drop(log);
+    for reverse in [false, true] {
+        let reader = Log::open_reader(path, &StoreOptions::default()).unwrap();
+        let scan = reader.scan_with(&ScanOptions::new().topic("rare").reverse(reverse)).unwrap();
+        assert_eq!(scan.count(), 1500);
+        assert!(mapped_bytes(path) < 50 * MIB, "{}", mapped_bytes(path));
+    }
+}
+
+#[test]
 fn a_service_that_sleeps_syncs_the_next_append() {
     for pool in ["false", "true"] {
         let directory = tempfile::tempdir().unwrap();

@@ -21,7 +21,7 @@ mod work;
 
 pub(crate) use flush_consume_queue::{QueueFlusher, start_flush_consume_queue};
 pub(crate) use index_start::{first_without_keys, index_start, lost_keys};
-pub(crate) use read_ahead::index_keys_in;
+pub(crate) use read_ahead::{index_keys, index_keys_in};
 pub(crate) use waiting::WaitingReader;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};

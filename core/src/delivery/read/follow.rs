@@ -7,6 +7,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use cairnlog_log::internals::{FollowLog, LastLook, LogFollower, find_at};
 
 use super::gap::QueueGaps;
+use super::locator::QueueCheck;
 use super::tail_keys::TailKeys;
 use super::tail_poller::TailPoller;
 use super::{Follower, LeaderLog};
@@ -55,6 +56,7 @@ impl Follower {
             lacking: QueueGaps::default(),
             poller: TailPoller::default(),
             lost: OnceLock::new(),
+            queue_check: QueueCheck::default(),
             accepts_lost_queues: AtomicBool::new(false),
             leader: OnceLock::new(),
         }

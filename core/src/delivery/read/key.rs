@@ -28,14 +28,12 @@ impl KeyKind {
 
 /// Whether a message has this topic and key, and may have been stored in this time.
 pub(super) fn has_key(record: &RecordView<'_>, query: &KeyQuery<'_>, kind: KeyKind) -> bool {
-    let own_id = record.property(PROPERTY_UNIQUE_KEY);
-    let is_own_id = own_id.as_deref() == Some(query.key);
-    let is_key = || record.keys().iter().any(|key| key == query.key);
+    let own_id = || record.properties().find(PROPERTY_UNIQUE_KEY);
     record.may_be_stored_within(query.begin_ms, query.end_ms, query.now_ms)
         && record.topic() == query.topic
         && match kind {
-            KeyKind::Any => is_own_id || is_key(),
-            KeyKind::OwnId => is_own_id,
-            KeyKind::InPlaceOfId => own_id.is_none() && is_key(),
+            KeyKind::Any => record.is_found_by(query.key),
+            KeyKind::OwnId => own_id() == Some(query.key.as_bytes()),
+            KeyKind::InPlaceOfId => own_id().is_none() && record.has_key(query.key),
         }
 }

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use cairnlog_log::internals::{Records, has_queues, read_checkpoint_if_possible};
+use cairnlog_log::internals::{Notes, Records, has_queues, read_checkpoint_if_possible};
 
 use super::Follower;
 use crate::collections::OrderedMap;
@@ -87,6 +87,16 @@ impl Follower {
         Ok(())
     }
 
+    /// Loads all queues up to a physical offset, and tells whether they match the checkpoint.
+    pub(super) fn load_queues(&self, notes: Notes, end: u64) -> Result<(ConsumeQueues, bool)> {
+        let disk = Arc::clone(self.log.shared_disk());
+        let options = StoreOptions::default();
+        let queues = ConsumeQueues::new(disk, &self.store_path, &options, Access::Read);
+        let left_out = queues.load(self.log.min_offset(), end)?;
+        let are_whole = left_out.damaged.is_empty() && queues.summary() == notes.queues;
+        Ok((queues, are_whole))
+    }
+
     /// Compares the queues with the checkpoint, and only if they differ also with the log.
     fn find_lost_queues(&self) -> Result<LostQueues> {
         let mut lost = LostQueues::new();
@@ -96,13 +106,13 @@ impl Follower {
         }
         let known = read_checkpoint_if_possible(self.log.disk(), path)?;
         let Some(notes) = known.and_then(|known| known.notes) else { return Ok(lost) };
-        let disk = Arc::clone(self.log.shared_disk());
-        let queues = ConsumeQueues::new(disk, path, &StoreOptions::default(), Access::Read);
         let min = self.log.min_offset();
         let end = notes.dispatched_offset.min(self.log.committed().get());
-        if end <= min
-            || queues.load(min, end)?.damaged.is_empty() && queues.summary() == notes.queues
-        {
+        if end <= min {
+            return Ok(lost);
+        }
+        let (queues, are_whole) = self.load_queues(notes, end)?;
+        if are_whole {
             return Ok(lost);
         }
         let mut records = Records::new(&self.log, min..end, CrcCheck::Verify);

@@ -5,6 +5,7 @@ mod async_tail;
 mod follow;
 mod gap;
 mod key;
+mod locator;
 mod lost_queues;
 mod remote;
 mod search;
@@ -218,6 +219,7 @@ pub(crate) struct Follower {
     poller: TailPoller,
     /// Not set until a call needs to know where a queue ends.
     lost: OnceLock<lost_queues::LostQueues>,
+    queue_check: locator::QueueCheck,
     /// Whether the caller takes from the log what the queues lack, so that this is no error.
     accepts_lost_queues: AtomicBool,
     /// Set in a shared store.

@@ -90,7 +90,7 @@ impl Search<'_> {
         index: &Index,
         found: &mut Found,
     ) -> Result<Vec<Range<u64>>> {
-        let Unindexed { mut lost, mut tail } = follower.unindexed(index)?;
+        let Unindexed { mut lost, mut tail, .. } = follower.unindexed(index)?;
         if self.topic.is_none() && reading.queues.listed_topics()?.is_empty() {
             // The index cannot be asked without a topic.
             lost.clear();

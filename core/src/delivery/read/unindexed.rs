@@ -9,7 +9,7 @@
 
 use std::ops::Range;
 
-use cairnlog_log::internals::{FollowLog, LastLook, WalkStart, read_checkpoint};
+use cairnlog_log::internals::{FollowLog, LastLook, Notes, WalkStart, read_checkpoint};
 
 use super::Follower;
 use crate::delivery::dispatch::{index_start, lost_keys};
@@ -26,6 +26,8 @@ pub(super) struct Unindexed {
     pub(super) lost: Vec<Range<u64>>,
     /// The part after the end of the index. It reaches from a border to the end of the log.
     pub(super) tail: Range<u64>,
+    /// Those of the checkpoint that was read with the index.
+    pub(super) notes: Option<Notes>,
 }
 
 /// The last look at the index files, and its result.
@@ -47,8 +49,12 @@ impl Follower {
             let unindexed = self.look_at_index(index)?;
             *look = IndexLook { last: LastLook::now(log_min), unindexed };
         }
-        let Unindexed { lost, tail } = &look.unindexed;
-        Ok(Unindexed { lost: lost.clone(), tail: tail.start..self.log.committed().get() })
+        let Unindexed { lost, tail, notes } = &look.unindexed;
+        Ok(Unindexed {
+            lost: lost.clone(),
+            tail: tail.start..self.log.committed().get(),
+            notes: *notes,
+        })
     }
 
     /// Lets the next [`Follower::unindexed`] open the index files again.
@@ -77,6 +83,6 @@ impl Follower {
             }
         }
         // The index of a copy can be ahead of its log. Other records will get these offsets.
-        Ok(Unindexed { lost: lost_keys(index, log, notes)?, tail: start.min(end)..end })
+        Ok(Unindexed { lost: lost_keys(index, log, notes)?, tail: start.min(end)..end, notes })
     }
 }

@@ -35,6 +35,8 @@ pub(super) struct QueueFilesContext {
     pub(super) first_skipped: Mutex<Option<String>>,
     /// Not set if recovery has found none.
     pub(super) unreadable: OnceLock<UnreadableParts>,
+    /// See [`ConsumeQueues::complete_from`](super::ConsumeQueues::complete_from).
+    pub(super) complete_from: AtomicU64,
 }
 
 impl QueueFilesContext {
@@ -43,7 +45,8 @@ impl QueueFilesContext {
         let first_skipped = Mutex::default();
         let sync_failed = OnceLock::new();
         let unreadable = OnceLock::new();
-        Self { disk, handles, sync_failed, skipped, first_skipped, unreadable }
+        let complete_from = AtomicU64::new(0);
+        Self { disk, handles, sync_failed, skipped, first_skipped, unreadable, complete_from }
     }
 }
 
@@ -99,6 +102,11 @@ impl QueueFiles {
     pub(super) fn mark_skipped(&self, location: impl FnOnce() -> String) {
         self.shared.first_skipped.lock().get_or_insert_with(location);
         self.shared.skipped.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Records that the queue lacks a record that ends at this physical offset.
+    pub(super) fn mark_incomplete(&self, end: u64) {
+        self.shared.complete_from.fetch_max(end, Ordering::Release);
     }
 
     pub(super) fn unreadable(&self) -> Option<&UnreadableParts> {

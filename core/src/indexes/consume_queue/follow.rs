@@ -112,17 +112,22 @@ impl ConsumeQueues {
 
     /// Looks for new queues of one topic.
     pub(crate) fn follow_topic(&self, topic: &str, log: &dyn FollowedLog) -> Result<()> {
-        if names_a_directory(topic) {
-            for kind in QueueKind::ALL {
-                let path = self.store_path.join(kind.directory()).join(topic);
-                for queue_id in queues_in(&*self.shared.disk, &path)? {
-                    if self.find(topic, queue_id).is_none() {
-                        self.follow(topic, queue_id, false, log)?;
-                    }
-                }
+        for queue_id in self.listed_ids(topic)? {
+            if self.find(topic, queue_id).is_none() {
+                self.follow(topic, queue_id, false, log)?;
             }
         }
         Ok(())
+    }
+
+    /// The ids of a topic's known queues, and of those that have a directory. Opens no queue.
+    pub(crate) fn listed_ids(&self, topic: &str) -> Result<OrderedSet<i32>> {
+        let mut ids: OrderedSet<_> = self.numbers(topic).into_iter().collect();
+        for kind in QueueKind::ALL.into_iter().filter(|_| names_a_directory(topic)) {
+            let path = self.store_path.join(kind.directory()).join(topic);
+            ids.extend(queues_in(&*self.shared.disk, &path)?);
+        }
+        Ok(ids)
     }
 
     /// Lists the files of a queue. Returns `None` if there are none, or if they cannot be those of

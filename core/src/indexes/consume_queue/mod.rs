@@ -25,6 +25,7 @@ mod follow;
 mod handles;
 mod queue;
 mod unit;
+mod unread;
 
 use std::collections::HashMap;
 use std::ops::Range;
@@ -39,6 +40,7 @@ use files::{QueueDirectory, QueueFilesContext};
 use handles::HandleCache;
 pub(crate) use queue::{ConsumeQueue, FollowedLog};
 pub(crate) use unit::{DecodedUnit, Unit, Units, partition_point};
+pub(crate) use unread::UnreadUnits;
 
 use crate::collections::{OrderedMap, OrderedSet, Sort};
 use crate::files::codec::{MAX_INDEX, QueueKind};
@@ -401,14 +403,26 @@ impl ConsumeQueues {
 
     /// Sets the parts of a log that the dispatcher must skip. The log begins at `log_min`.
     pub(crate) fn set_unreadable(&self, parts: &[Range<u64>], log_min: u64) {
-        if !parts.is_empty() {
+        if let Some(last) = parts.last() {
+            self.mark_incomplete(last.end);
             let has_whole_log = log_min == 0;
             let new = || damaged::UnreadableParts { parts: parts.to_vec(), has_whole_log };
             self.shared.unreadable.get_or_init(new);
         }
     }
 
-    /// The first such part that ends after a physical offset.
+    /// The border from which queues and key index have each record that was dispatched. Before it,
+    /// a record can be damaged, repeat a queue offset, or be missing from an index of RocketMQ.
+    pub(crate) fn complete_from(&self) -> u64 {
+        self.shared.complete_from.load(Ordering::Acquire)
+    }
+
+    /// Records that queues or key index can lack a record before this border.
+    pub(crate) fn mark_incomplete(&self, end: u64) {
+        self.shared.complete_from.fetch_max(end, Ordering::Release);
+    }
+
+    /// The first unreadable part that ends after a physical offset.
     pub(crate) fn unreadable_after(&self, physical_offset: u64) -> Option<&Range<u64>> {
         self.shared.unreadable.get()?.next_after(physical_offset)
     }

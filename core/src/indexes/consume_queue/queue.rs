@@ -181,6 +181,7 @@ impl ConsumeQueue {
         self.stage_unreadable(staging, unit.index, unit.physical_offset);
         let (end, end_index) = self.staged_end(staging);
         if unit.index < end_index {
+            self.files.mark_incomplete(unit.physical_end());
             return;
         }
         if end_index > 0 && unit.index > end_index {

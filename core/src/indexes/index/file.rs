@@ -184,7 +184,7 @@ impl IndexFile {
     }
 
     /// The descriptor for queries, which stays open afterwards.
-    fn kept_reader(&self, disk: &dyn Disk) -> Result<Arc<dyn DiskFile>> {
+    pub(super) fn kept_reader(&self, disk: &dyn Disk) -> Result<Arc<dyn DiskFile>> {
         let mut kept = self.reader.lock();
         if let Some(reader) = &*kept {
             return Ok(Arc::clone(reader));
@@ -339,8 +339,7 @@ impl IndexFile {
     }
 
     /// Calls `visit` with the physical offsets of the wanted records, newest first, until it
-    /// breaks. Entry numbers and offsets must fall from entry to entry, so that a damaged chain
-    /// ends, too.
+    /// breaks.
     pub(super) fn visit(
         &self,
         disk: &dyn Disk,
@@ -352,26 +351,47 @@ impl IndexFile {
             return Ok(ControlFlow::Continue(()));
         }
         let file = self.kept_reader(disk)?;
-        let slot = self.geometry.slot_of(wanted.hash);
+        let newest = self.newest_entry(&*file, wanted.hash)?;
+        wanted.is_broken |= newest.is_none();
+        self.visit_chain(&*file, newest.unwrap_or(0), wanted, visit)
+    }
+
+    /// The number of the newest entry in the chain of a hash, or 0. `None` if its slot is damaged.
+    pub(super) fn newest_entry(&self, file: &dyn DiskFile, hash: u32) -> Result<Option<u32>> {
+        let slot = self.geometry.slot_of(hash);
         let mut bytes = [0; SLOT_BYTES];
         let header = {
             let header = self.header.read();
-            self.read(&*file, &mut bytes, self.geometry.slot_position(slot))?;
+            self.read(file, &mut bytes, self.geometry.slot_position(slot))?;
             header.unwrap_or(Header::EMPTY)
         };
-        let value = i32::from_be_bytes(bytes);
-        let newest = self.resolve(&*file, slot, value, header.next)?;
-        wanted.is_broken |= newest.is_none();
-        let mut number = newest.unwrap_or(0);
+        self.resolve(file, slot, i32::from_be_bytes(bytes), header.next)
+    }
+
+    /// Like [`IndexFile::visit`], from an entry of the chain on. Entry numbers must fall from entry
+    /// to entry, so that a damaged chain ends, too.
+    pub(super) fn visit_chain(
+        &self,
+        file: &dyn DiskFile,
+        mut number: u32,
+        wanted: &mut Wanted,
+        visit: &mut dyn FnMut(u64) -> Result<ControlFlow<()>>,
+    ) -> Result<ControlFlow<()>> {
+        let header = self.header();
+        let slot = self.geometry.slot_of(wanted.hash);
+        let mut newer_offset = u64::MAX;
         while number > 0 {
-            let Some(entry) = self.entry(&*file, number)? else {
+            let Some(entry) = self.entry(file, number)? else {
                 break;
             };
             let offset = u64::try_from(entry.offset).unwrap_or(u64::MAX);
             let hash = u32::try_from(entry.hash).ok();
             let previous = u32::try_from(entry.previous).ok().filter(|previous| *previous < number);
             let is_in_file = header.part().contains(&offset);
+            let is_zeroed = offset == 0 && hash == Some(0);
             wanted.is_broken |= !is_in_file
+                || is_zeroed
+                || offset > std::mem::replace(&mut newer_offset, offset)
                 || previous.is_none()
                 || hash.is_none_or(|hash| self.geometry.slot_of(hash) != slot);
             let found = hash == Some(wanted.hash)

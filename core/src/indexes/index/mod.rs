@@ -21,6 +21,7 @@
 mod file;
 mod gaps;
 mod geometry;
+mod history;
 mod key_list;
 mod keys;
 mod layout;
@@ -30,6 +31,7 @@ mod recover;
 mod size_limit;
 mod table;
 
+pub(crate) use history::KeyHistory;
 pub(crate) use key_list::KeyList;
 pub(crate) use keys::{IndexRecord, Keyed, key_hash};
 pub(crate) use layout::IndexSettings;

@@ -12,8 +12,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use super::Scan;
 use super::locator::{Direction, Locator};
 use crate::collections::Sort;
-use crate::files::codec::record::{CrcCheck, parse};
-use crate::files::mapped::{MappedFileQueue, Progress};
+use crate::commit_log::lookup::is_border;
+use crate::files::mapped::Progress;
 
 /// A stride is as long as all that was read since the last jump, within these limits.
 const LEAST_STRIDE_BYTES: u64 = 4 << 10;
@@ -209,9 +209,4 @@ impl Scan {
         }
         Some(part)
     }
-}
-
-/// Whether a record or a blank begins at a physical offset, or the readable log ends there.
-fn is_border(log: &MappedFileQueue, offset: u64) -> bool {
-    log.pin(offset).is_none_or(|pin| parse(pin.bytes(), offset, CrcCheck::Skip).is_ok())
 }

@@ -25,7 +25,8 @@ impl Scan {
         &self.skipped
     }
 
-    /// Makes the scan keep the errors that it skips for [`Scan::take_damage`], and not log them.
+    /// Makes the scan keep the errors that it skips for [`Scan::take_damage`]. It neither logs
+    /// nor counts them.
     #[doc(hidden)]
     #[must_use]
     pub fn keeping_damage(self) -> Self {
@@ -64,11 +65,12 @@ impl Scan {
         if range.is_empty() {
             return if lost.is_some() { Ok(()) } else { Err(error) };
         }
-        context.skipped_bytes.fetch_add(range.end - range.start, Ordering::Relaxed);
-        let what = "a scan has skipped a damaged part of the log, and lacks its messages";
-        match &mut self.damage {
-            Some(damage) => damage.push(error),
-            None => tracing::warn!(from = range.start, to = range.end, %error, "{what}"),
+        if let Some(damage) = &mut self.damage {
+            damage.push(error);
+        } else {
+            context.skipped_bytes.fetch_add(range.end - range.start, Ordering::Relaxed);
+            let what = "a scan has skipped a damaged part of the log, and lacks its messages";
+            tracing::warn!(from = range.start, to = range.end, %error, "{what}");
         }
         self.skipped.push(PhysicalOffset::new(range.start)..PhysicalOffset::new(range.end));
         Ok(())
