@@ -447,6 +447,8 @@ pub(crate) enum View {
     Queues,
     /// Key index files, or their entries with --entries
     Index,
+    /// Files of the block index, or their blocks with --entries
+    Blocks,
     /// Fields of the checkpoint file
     Checkpoint,
     /// Records and bytes in the log per topic and queue
@@ -484,7 +486,7 @@ pub(crate) struct Inspect {
     /// Print one JSON object per line
     #[arg(long)]
     pub(crate) json: bool,
-    /// With queues or index: show every unit or entry
+    /// With queues, index or blocks: show every unit or entry
     #[arg(long)]
     pub(crate) entries: bool,
     #[command(flatten)]
@@ -532,6 +534,12 @@ pub(crate) struct Recover {
     /// This also accepts that the oldest log files are lost, and cuts nothing for that.
     #[arg(long)]
     pub(crate) truncate: bool,
+    /// Also check the block index, and build what it lacks
+    ///
+    /// The block index lets scans jump. A store that stays open builds it in the background, so
+    /// this is for one that is only read, such as a backup.
+    #[arg(long, conflicts_with = "dry_run")]
+    pub(crate) reindex: bool,
     /// Print the report as a JSON object
     #[arg(long)]
     pub(crate) json: bool,

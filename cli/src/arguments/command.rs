@@ -336,14 +336,14 @@ pub(crate) enum Command {
     Inspect(Inspect),
     /// Check all files of a store
     ///
-    /// Reads the whole store, and compares log, queues, key index, groups and checkpoint. Prints
-    /// one line per finding, then a summary. The exit status is 1 if there is a finding. Changes
-    /// nothing; the store may be in use.
+    /// Reads the whole store, and compares log, queues, key index, block index, groups and
+    /// checkpoint. Prints one line per finding, then a summary. The exit status is 1 if there is a
+    /// finding. Changes nothing; the store may be in use.
     ///
     /// In the summary, a blank is the unused end of a full log file, and a unit is the entry of a
     /// queue for one message. All units that point after the end of the log are one finding.
     /// Messages that "are not in the consume queues yet" after a crash are no damage: the next
-    /// opening adds them.
+    /// opening adds them. Nor is a missing or damaged block index, which only makes scans slower.
     #[command(after_long_help = help::VERIFY)]
     Verify(Verify),
     /// Copy a store, also while a program writes to it
@@ -359,7 +359,7 @@ pub(crate) enum Command {
     /// DEST is a new or empty directory, or an older copy of the same store. A copy to which a
     /// program has appended is refused. If the log has directories of its own, pass --conf; the
     /// copy has its log in commitlog/. It opens like a closed store, also in RocketMQ. It lacks
-    /// lost+found/, and RocketMQ's compacted topics and RocksDB files.
+    /// lost+found/, blockindex/, and RocketMQ's compacted topics and RocksDB files.
     ///
     /// If the store is in use, the copy has the positions of groups from when the command began.
     /// After a restore, an attempt that ended during the backup runs again, beside its retry or
@@ -370,9 +370,9 @@ pub(crate) enum Command {
     ///
     /// Other tools can copy the files in any order. If such a copy has the file abort, its first
     /// opening reads the whole log. A copy of a closed store needs no consumequeue/,
-    /// batchconsumequeue/, index/ and checkpoint, which opening builds from the log. Keep config/,
-    /// which has the positions of groups. For a closed store, cp -al works, too. Give tar the flag
-    /// -S: otherwise the archive of a new store has up to 1.5 GB in place of 10 MB.
+    /// batchconsumequeue/, index/, blockindex/ and checkpoint, which are built from the log. Keep
+    /// config/, which has the positions of groups. For a closed store, cp -al works, too. Give tar
+    /// the flag -S: otherwise the archive of a new store has up to 1.5 GB in place of 10 MB.
     #[command(after_long_help = help::BACKUP)]
     Backup(Backup),
     /// Recover a store after a crash, and report what was done

@@ -13,7 +13,7 @@ use crate::arguments::{Inspect, View};
 use crate::failure::{Failure, Outcome, cannot_read, report};
 use crate::formats::consume_queue::{ConsumeQueue, ConsumeQueues, Unit};
 use crate::formats::index::{self, Entry, Header, IndexFile};
-use crate::formats::name;
+use crate::formats::{block_index, list, name, number_of};
 use crate::open;
 use crate::output::Output;
 use crate::record_json::RecordJson;
@@ -22,8 +22,8 @@ use crate::sys::interrupt;
 
 pub(crate) fn run(command: &Inspect, options: &StoreOptions) -> Outcome {
     let usage = |what| Err(Failure::Usage(format!("wrong usage: {what}")));
-    if command.entries && !matches!(command.view, View::Queues | View::Index) {
-        return usage("--entries is only for the views queues and index");
+    if command.entries && !matches!(command.view, View::Queues | View::Index | View::Blocks) {
+        return usage("--entries is only for the views queues, index and blocks");
     }
     if command.index_sizes.geometry().is_some() && command.view != View::Index {
         return usage("--index-slots and --index-items are only for the view index");
@@ -44,6 +44,7 @@ pub(crate) fn run(command: &Inspect, options: &StoreOptions) -> Outcome {
         View::Files => view.files()?,
         View::Queues => view.queues()?,
         View::Index => view.index()?,
+        View::Blocks => view.blocks()?,
         View::Checkpoint => view.checkpoint()?,
         View::Topics => view.topics()?,
     }
@@ -271,6 +272,32 @@ impl Viewer<'_> {
         Ok(())
     }
 
+    /// Shows what the files have, whether it fits the log or not.
+    fn blocks(&mut self) -> Outcome {
+        let Inspect { dir, json, entries, .. } = self.command;
+        let columns = "file start_offset end_offset blocks oldest_timestamp newest_timestamp";
+        self.output.begin_table(*json, columns)?;
+        for path in list(&dir.join(block_index::DIRECTORY)).map_err(cannot_read(dir))? {
+            interrupt::check()?;
+            let Some(file_start) = number_of(&path) else { continue };
+            let blocks = block_index::read_blocks(&path);
+            let mut start_offset = file_start;
+            for part in blocks.chunks(if *entries { 1 } else { usize::MAX }) {
+                let end = part.last().map_or(0, |last| last.anchor.end);
+                let end_offset = file_start.saturating_add(end.into());
+                self.output.row(&BlocksRow {
+                    file: path.display().to_string(),
+                    start_offset: std::mem::replace(&mut start_offset, end_offset),
+                    end_offset,
+                    blocks: part.len(),
+                    oldest_timestamp: part.iter().map(|block| block.oldest_ms).min(),
+                    newest_timestamp: part.iter().map(|block| block.newest_ms).max(),
+                })?;
+            }
+        }
+        Ok(())
+    }
+
     fn checkpoint(&mut self) -> Outcome {
         let path = self.command.dir.join("checkpoint");
         let Some(checkpoint) = StoreCheckpoint::read(&self.command.dir)? else {
@@ -314,6 +341,17 @@ fn record_line(record: &RecordView<'_>) -> String {
         record.body().len(),
         properties.join(";"),
     )
+}
+
+/// A file of the block index, or one of its blocks.
+#[derive(Debug, Serialize)]
+struct BlocksRow {
+    file: String,
+    start_offset: u64,
+    end_offset: u64,
+    blocks: usize,
+    oldest_timestamp: Option<i64>,
+    newest_timestamp: Option<i64>,
 }
 
 #[derive(Default, Serialize)]

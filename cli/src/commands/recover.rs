@@ -22,6 +22,9 @@ pub(crate) fn run(command: &Recover, mut options: StoreOptions) -> Outcome {
     } else {
         let store = open::alone(&command.dir, &open::without_work(&options))?;
         let report = store.recovery_report().clone();
+        if command.reindex {
+            store.complete_block_index()?;
+        }
         store.close().map(|()| report)
     };
     let report = report?;

@@ -1,9 +1,10 @@
-//! Reads RocketMQ's files beside the log: consume queues and key index files. `verify` and
+//! Reads the files beside the log: consume queues, the key index and the block index. `verify` and
 //! `inspect` do not use the library for this, so that they can find its faults.
 //!
 //! This code never writes, locks or maps a file. Another process may extend or replace a file at
 //! any time. The code then sees the content of that moment.
 
+pub(crate) mod block_index;
 pub(crate) mod consume_queue;
 pub(crate) mod index;
 

@@ -6,6 +6,7 @@ mod append;
 mod backup;
 mod batch_queues;
 mod bench;
+mod block_index;
 mod cat;
 #[path = "../common/mod.rs"]
 mod common;

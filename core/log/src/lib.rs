@@ -42,7 +42,8 @@
 //! Both calls cover mapped and written bytes. macOS also needs `F_FULLFSYNC`.
 //!
 //! The file `abort` exists until the store is closed. `checkpoint` has a recent durable offset, and
-//! `topicqueuetable` the queue offsets at such a place.
+//! `topicqueuetable` the queue offsets at such a place. `blockindex/` lets scans jump
+//! (`commit_log/block_index/`). It is never synced, and recovery does not read it.
 //!
 //! # The way of an append
 //!

@@ -51,7 +51,6 @@ use crate::shared::{self, Opener, SharedHandle};
 use crate::sys::remove_socket;
 use crate::types::offset::{PhysicalOffset, QueueOffset};
 use crate::types::stats::StoreStats;
-#[cfg(doc)]
 use crate::types::status::Status;
 
 /// How long `close` waits for listeners to finish their messages.
@@ -303,7 +302,7 @@ impl Store {
     }
 
     /// The failure after which the store refuses writes with
-    /// [`Status::Fenced`](crate::Status::Fenced), until it is opened again. A shared store opens
+    /// [`Status::Fenced`](Status::Fenced), until it is opened again. A shared store opens
     /// itself again, so it has one only for a moment.
     #[must_use]
     pub fn failure(&self) -> Option<Error> {
@@ -340,6 +339,16 @@ impl Store {
             Kind::Shared(handle) => handle.is_closed(),
             Kind::Exclusive(_) | Kind::Cluster(_) => self.last_opened().readable().is_closed(),
         }
+    }
+
+    /// Checks the block index of an exclusive store, and writes all that it lacks.
+    #[doc(hidden)]
+    pub fn complete_block_index(&self) -> Result<()> {
+        let Kind::Exclusive(engine) = &self.kind else {
+            let what = "only an exclusive store builds its block index on request";
+            return Err(Error::new(crate::Status::Unsupported, what));
+        };
+        engine.writer.log.complete_block_index()
     }
 
     /// Closes a shared store that has no consumer and no checker, until the next call of this

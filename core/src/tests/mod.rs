@@ -77,6 +77,7 @@ mod state_crashes;
 mod state_files;
 mod steering;
 mod time;
+mod time_search;
 mod timer;
 mod timer_export;
 mod transaction_checks;

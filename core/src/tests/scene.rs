@@ -1,5 +1,6 @@
 //! The scene of the log's tests with a [`Store`], and helpers that only the engine's tests need.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -10,7 +11,7 @@ use tempfile::TempDir;
 use super::PATIENCE;
 use super::fault_disk::TestClock;
 use crate::opening::Environment;
-use crate::{Message, PhysicalOffset, Result, Store, StoreOptions};
+use crate::{Message, PhysicalOffset, Result, ScanOptions, Store, StoreOptions};
 
 pub(super) type Scene = test_hooks::Scene<Store>;
 
@@ -95,4 +96,30 @@ pub(super) fn seed() -> u64 {
 /// The real disk with a clock of a test.
 pub(super) fn with_clock(clock: &Arc<TestClock>) -> Environment {
     Environment { clock: clock.clone(), ..Environment::of_this_machine() }
+}
+
+/// Compares the scans that can jump with one of everything: a scan for each topic, in both
+/// directions.
+pub(super) fn check_selecting_scans(store: &Store) -> std::result::Result<(), String> {
+    let scan = |options: ScanOptions<'_>| {
+        let messages: Result<Vec<_>> = store.scan_with(&options).and_then(Iterator::collect);
+        let mut messages = messages.map_err(|error| error.to_string())?;
+        messages.retain(|message| message.record().is_queued());
+        let found = messages.iter().map(|it| (it.topic().into_owned(), it.physical_offset()));
+        Ok::<Vec<_>, String>(found.collect())
+    };
+    let all = scan(ScanOptions::new().from_offset(store.min_offset()))?;
+    let topics: BTreeSet<_> = all.iter().map(|(topic, _)| topic).collect();
+    for topic in topics {
+        let options = ScanOptions::new().topic(topic);
+        let forwards = scan(options.clone().from_offset(store.min_offset()))?;
+        let mut backwards = scan(options.reverse(true))?;
+        backwards.reverse();
+        let expected: Vec<_> = all.iter().filter(|(own, _)| own == topic).cloned().collect();
+        // The store can append meanwhile.
+        if let Some(found) = [forwards, backwards].iter().find(|it| !it.starts_with(&expected)) {
+            return Err(format!("a scan of {topic} has {found:?}, not {expected:?}"));
+        }
+    }
+    Ok(())
 }

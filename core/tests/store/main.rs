@@ -14,6 +14,7 @@ mod attempts;
 mod backlog;
 mod backup;
 mod batch_queues;
+mod block_index;
 mod calls;
 #[path = "../common/mod.rs"]
 mod common;

@@ -82,7 +82,8 @@ fn a_new_store_is_closed_to_them_but_not_to_the_group() {
         // A store decides by its lock file if it has lost its checkpoint.
         fs::remove_file(path.join("checkpoint")).unwrap();
         fill(&path, &options(), "mails").close().unwrap();
-        for name in ["index", "jobtable", "lost+found", "config/consumerOffset.json"] {
+        for name in ["index", "blockindex", "jobtable", "lost+found", "config/consumerOffset.json"]
+        {
             assert!(path.join(name).exists(), "{name}");
         }
         assert_all(&path, 0o067, mode & 0o060);

@@ -4,6 +4,7 @@
 //! The command reads the log once. It compares each record with its queue unit and its index
 //! entries on the way, so that memory does not grow with the number of records.
 
+mod block_check;
 mod finding;
 mod index_check;
 mod queue_check;
@@ -16,6 +17,7 @@ use std::path::PathBuf;
 use cairnlog::{LogEntry, LogReader, RecordView, Status, StoreCheckpoint, StoreOptions};
 use serde::Serialize;
 
+use self::block_check::BlockCheck;
 use self::finding::{Finding, Findings};
 use self::index_check::IndexCheck;
 use self::queue_check::QueueCheck;
@@ -28,6 +30,9 @@ use crate::plural::{counted, counted_as};
 use crate::rocketmq::{is_in_queue, message_count};
 use crate::sys::interrupt;
 use crate::{open, progress};
+
+/// The block index always lacks the newest records. The summary is silent about so few.
+const USUAL_BYTES_NOT_IN_BLOCK_INDEX: u64 = 1 << 20;
 
 pub(crate) fn run(command: &Verify, options: &StoreOptions) -> Outcome {
     let mut findings = Findings::new(command.json, Output::new());
@@ -60,6 +65,7 @@ pub(crate) fn run(command: &Verify, options: &StoreOptions) -> Outcome {
                     reader: &reader,
                     queues,
                     index,
+                    blocks: BlockCheck::new(dir, reader.segment_size_bytes()),
                     next_offsets: HashMap::new(),
                     damage: 0,
                     end_offset: reader.min_offset().get(),
@@ -103,6 +109,8 @@ struct Summary {
     /// Messages that are missing in queues or index. The next open adds them.
     not_in_queues: u64,
     not_in_index: u64,
+    /// Scans read this much of the log without a jump.
+    bytes_not_in_block_index: u64,
 }
 
 impl Summary {
@@ -126,6 +134,10 @@ impl Summary {
                 text.push_str(&format!("; {messages} not in the {part} yet"));
             }
         }
+        if self.bytes_not_in_block_index > USUAL_BYTES_NOT_IN_BLOCK_INDEX {
+            let bytes = self.bytes_not_in_block_index;
+            text.push_str(&format!("; {bytes} bytes of the log are not in the block index yet"));
+        }
         text
     }
 }
@@ -142,6 +154,7 @@ struct Check<'a> {
     reader: &'a LogReader,
     queues: QueueCheck,
     index: IndexCheck,
+    blocks: BlockCheck<'a>,
     next_offsets: HashMap<(Vec<u8>, i32), NextOffset>,
     damage: u64,
     end_offset: u64,
@@ -226,6 +239,7 @@ impl Check<'_> {
         self.index.finish(damaged, findings, &mut self.summary.index_entries)?;
         self.summary.not_in_queues = self.queues.lacking();
         self.summary.not_in_index = self.index.lacking();
+        self.summary.bytes_not_in_block_index = self.blocks.lacking_bytes();
         self.summary.queues = self.queues.count();
         self.summary.index_files = self.index.count();
         Ok(())
@@ -246,6 +260,7 @@ impl Check<'_> {
             self.queue_offset(record, findings)?;
             self.queues.record(record, self.damage > 0, findings)?;
         }
+        self.blocks.record(record, findings)?;
         self.index.record(record, self.damage > 0, findings)
     }
 

@@ -12,6 +12,7 @@ mod search;
 mod tail;
 mod tail_keys;
 mod tail_poller;
+mod time_hint;
 mod topic;
 mod unindexed;
 mod wait;
@@ -22,6 +23,7 @@ pub use lost_queues::LostQueueWait;
 pub(crate) use remote::{AnyQueues, RemoteQueues};
 pub(crate) use search::Search;
 pub use tail::Tail;
+use time_hint::TimeHint;
 pub use wait::WaitFuture;
 pub(crate) use wait::poll_any;
 
@@ -585,8 +587,8 @@ impl Reading {
         let now_ms = self.clock.wall_ms();
         let range = queue.range();
         let numbers = queue.numbers_of(range.clone())?;
-        let before = |number: u64| {
-            let Some(time) = self.time_of(queue, number)? else {
+        let before = |number: u64, unit: DecodedUnit| {
+            let Some(time) = self.time_of(queue, number, unit)? else {
                 return Ok(true);
             };
             Ok(match boundary {
@@ -600,7 +602,13 @@ impl Reading {
                 TimeBoundary::Upper => time <= time_ms,
             })
         };
-        let first_after = partition_point(numbers.clone(), before)?;
+        let hint = match boundary {
+            TimeBoundary::Lower => TimeHint::find(&self.log, queue, &numbers, time_ms),
+            TimeBoundary::Upper => None,
+        };
+        let hinted = hint.map_or(Ok(None), |hint| hint.search(queue, &before))?;
+        let search = || partition_point(numbers.clone(), |it| before(it, queue.unit(it)?));
+        let first_after = hinted.map_or_else(search, Ok)?;
         let number = match boundary {
             TimeBoundary::Lower => first_after,
             TimeBoundary::Upper => first_after.saturating_sub(1).max(numbers.start),
@@ -753,8 +761,8 @@ impl Reading {
     }
 
     /// The store time of a unit's message. `None` if the message is gone.
-    fn time_of(&self, queue: &ConsumeQueue, number: u64) -> Result<Option<i64>> {
-        let DecodedUnit::Unit(unit) = queue.unit(number)? else {
+    fn time_of(&self, queue: &ConsumeQueue, number: u64, unit: DecodedUnit) -> Result<Option<i64>> {
+        let DecodedUnit::Unit(unit) = unit else {
             return Ok(None);
         };
         if unit.store_timestamp_ms.is_some() && unit.physical_offset >= self.log.min_offset() {

@@ -60,6 +60,7 @@ operations! {
     "dispatch": busy_queues, filled => append_and_dispatch;
     "dispatch_topics": busy_queues, opened => append_to_topics;
     "index": small_index, filled => append_keys;
+    "block_index": asynchronous, filled => index_blocks;
     "query": small_index, with_keys => query;
     "read": asynchronous, filled => read;
     "read_after_opening": asynchronous, reopened => read;
@@ -271,6 +272,15 @@ fn append_and_roll(run: &mut Run) {
         run.append("t", 25_000);
     }
     flush(run);
+}
+
+fn index_blocks(run: &mut Run) {
+    for topic in ["t", "t", "rare", "t", "t"] {
+        run.append(topic, 20_000);
+        if let Some(Err(error)) = run.store().map(Store::complete_block_index) {
+            run.check_error("writing the block index", &error);
+        }
+    }
 }
 
 fn append_and_reserve(run: &mut Run) {

@@ -6,9 +6,9 @@ use std::os::unix::fs::FileExt;
 use std::time::{Duration, Instant};
 
 use super::super::fault_disk::{Call, Made};
-use super::super::scene::{Scene, bodies};
+use super::super::scene::{Scene, bodies, check_selecting_scans};
 use crate::tests::PATIENCE;
-use crate::types::names::JOB_TABLE_DIRECTORY;
+use crate::types::names::{BLOCK_INDEX_DIRECTORY, JOB_TABLE_DIRECTORY};
 use crate::types::offset::AppendResult;
 use crate::{Error, FlushMode, Message, PhysicalOffset, ReadRequest, Result, Status, Store};
 
@@ -134,7 +134,7 @@ impl Run {
 
     /// After a clean close, all new directory entries are durable, and so is the removal of the
     /// `abort` file. If the job table cannot be saved, the store closes all the same, because the
-    /// next opening builds the table from the log.
+    /// next opening builds the table from the log. The block index is never synced.
     fn check_directories(&self, made: &[Made]) {
         let job_table = self.scene.path().join(JOB_TABLE_DIRECTORY);
         for (at, change) in made.iter().enumerate().skip(self.opened_at.min(made.len())) {
@@ -146,10 +146,9 @@ impl Run {
                 Call::Remove => change.path.ends_with("abort"),
                 _ => false,
             };
-            let may_be_unsaved = self.errno.is_some() && change.path.starts_with(&job_table);
-            // The block index is never synced.
-            let is_of_block_index = change.path.iter().any(|name| name == "blockindex");
-            if lasts && !change.failed && !may_be_unsaved && !is_of_block_index {
+            let may_be_unsaved = self.errno.is_some() && change.path.starts_with(&job_table)
+                || change.path.starts_with(self.scene.path().join(BLOCK_INDEX_DIRECTORY));
+            if lasts && !change.failed && !may_be_unsaved {
                 assert!(is_durable(&made[at..]), "{} is not durable", change.path.display());
             }
         }
@@ -464,6 +463,7 @@ impl Run {
         store.flush().unwrap();
         self.check_dispatched(store);
         self.check_bodies(store, &bodies(store));
+        assert_eq!(check_selecting_scans(store), Ok(()));
         self.check_queues();
         if let Some((value, certain)) = self.offset {
             let found = store.consumer_offset("group", "t", 0).unwrap();

@@ -6,6 +6,7 @@ use super::disk::ModelDisk;
 use super::journal::Image;
 use super::session::{BATCH_TOPIC, GROUP, Record, Recorded, TOPIC, body_of, key_of, open_on};
 use super::survival::Owed;
+use crate::tests::scene::check_selecting_scans;
 use crate::{Message, QueueOffset, ReadRequest, Store};
 
 /// The records in the log.
@@ -135,6 +136,7 @@ fn look_at_log(store: &Store, records: &[Record]) -> Result<Found, String> {
     // After the last record there may be a blank to the end of the file.
     let blank = end.is_multiple_of(store.segment_size_bytes());
     hold!(end == last || blank, "the log ends at {end}, its last record at {last}");
+    check_selecting_scans(store)?;
     Ok(Found { records: next, min })
 }
 

@@ -20,6 +20,7 @@
 //! * The log has the appended records up to one of them, and all that were reported as durable.
 //!   After its end there are only zeros.
 //! * Queues and index have each record of the log and no others.
+//! * The block index hides no record from a scan.
 //! * The offset of a group is the persisted one.
 //! * A new message gets the next position and the next queue offset.
 //! * All this still holds after the store was closed and opened again.

@@ -14,7 +14,7 @@ pub(super) struct Workload {
 }
 
 /// All scripts.
-pub(super) const WORKLOADS: [Workload; 20] = [
+pub(super) const WORKLOADS: [Workload; 21] = [
     Workload { name: "sync-single", options: synced, script: single },
     Workload { name: "sync-group", options: synced, script: group },
     Workload { name: "async", options: unsynced, script: flushed },
@@ -29,6 +29,7 @@ pub(super) const WORKLOADS: [Workload; 20] = [
     Workload { name: "queues", options: small_index, script: queues },
     Workload { name: "queue-files", options: small_queue_files, script: queues },
     Workload { name: "no-queues", options: without_queues, script: reopened },
+    Workload { name: "block-index", options: without_queues, script: indexed },
     Workload { name: "batches", options: unmarked, script: batches },
     Workload { name: "batches-async", options: small_queue_files, script: batches },
     Workload { name: "marked-batches", options: synced, script: large_batches },
@@ -122,6 +123,19 @@ fn imports_and_flushes(session: &mut Session) {
         }
     }
     session.kill();
+    session.close();
+}
+
+/// The block index has entries of records that are not durable.
+fn indexed(session: &mut Session) {
+    session.open().unwrap();
+    for number in 0..24 {
+        session.append(if number % 7 == 5 { "rare" } else { TOPIC }, 0, 6000);
+        session.store().complete_block_index().unwrap();
+        if number % 9 == 8 {
+            session.flush();
+        }
+    }
     session.close();
 }
 

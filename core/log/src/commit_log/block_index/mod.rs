@@ -77,10 +77,8 @@ impl<'l> BlockIndex<'l> {
         }
         let is_enough = |outline: &Arc<Outline>| {
             let anchor = outline.anchor();
-            let end = file.start() + u64::from(anchor.end);
-            let is_before_blank = || u64::from(file.size_stored_at(end)) == file.end() - end;
             (anchor == Anchor::default() || self.fits(file, anchor))
-                && (needed.end <= end.max(needed.start) + NEAR_BYTES || is_before_blank())
+                && needed.end <= self.known_end(file, outline).max(needed.start) + NEAR_BYTES
         };
         self.log.blocks.outline(file.start()).filter(is_enough).unwrap_or_else(|| {
             if let Some(writer) = self.log.blocks.writer.get().and_then(|it| it.upgrade()) {
@@ -91,6 +89,14 @@ impl<'l> BlockIndex<'l> {
                 .blocks
                 .keep_outline(file.start(), self.open(file).map(read).unwrap_or_default())
         })
+    }
+
+    /// The physical offset up to which an outline that fits has all records of its file.
+    fn known_end(self, file: &MappedFile, outline: &Outline) -> u64 {
+        let end = file.start() + u64::from(outline.anchor().end);
+        let is_before_blank = file.end() <= self.log.committed().get()
+            && u64::from(file.size_stored_at(end)) == file.end() - end;
+        if is_before_blank { file.end() } else { end }
     }
 
     /// The node that an entry sums up. `None` for that of a leaf, or if the node is damaged.

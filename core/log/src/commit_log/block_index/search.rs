@@ -48,7 +48,40 @@ impl Locator for BlockLocator {
     }
 }
 
+/// Two parts of a range of physical offsets. Each can be empty.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct TimeSplit {
+    /// All records that begin here are earlier than the time. It is at the start of the range.
+    pub earlier: Range<u64>,
+    /// None of the records that begin here is. It is after the other part.
+    pub later: Range<u64>,
+}
+
 impl BlockIndex<'_> {
+    /// Divides a range of the log at a store time, as far as the index can. It looks at each file.
+    pub fn split_at_time(self, range: Range<u64>, time_ms: i64) -> TimeSplit {
+        let stored = |store_times| Query { topic: None, tags: None, store_times };
+        let mut rest = range.clone();
+        while !rest.is_empty() {
+            let part = self.first_in(&stored(time_ms..=i64::MAX), rest.clone());
+            rest.start = part.start;
+            if !part.is_empty() {
+                break;
+            }
+        }
+        let known_end = |it: Arc<_>| self.known_end(&it, &self.outline(&it, range.clone()));
+        let end = self.log.find(range.end).map_or(range.end, known_end).clamp(rest.start, rest.end);
+        rest.end = end;
+        while !rest.is_empty() {
+            let part = self.last_in(&stored(i64::MIN..=time_ms.saturating_sub(1)), rest.clone());
+            rest.end = part.end;
+            if !part.is_empty() {
+                break;
+            }
+        }
+        TimeSplit { earlier: range.start..rest.start, later: rest.end..end }
+    }
+
     /// Like [`Locator::first_in`]. It looks only at one file.
     fn first_in(self, query: &Query, range: Range<u64>) -> Range<u64> {
         let Some(file) = self.file_worth_a_look(&range, range.start) else { return range };
@@ -56,7 +89,8 @@ impl BlockIndex<'_> {
         let outline = self.outline(&file, range.clone());
         let search = Search::new(self, &file, query, &range);
         let found = outline.nodes().into_iter().find_map(|node| search.first_below(node));
-        within(offsets(&file, found.unwrap_or(outline.anchor().end..u32::MAX)), &range)
+        let unknown = || self.known_end(&file, &outline)..file.end();
+        within(found.map_or_else(unknown, |found| offsets(&file, found)), &range)
     }
 
     /// Like [`Locator::last_in`]. It looks only at one file.
@@ -66,10 +100,12 @@ impl BlockIndex<'_> {
         let range = range.start.max(file.start())..range.end;
         let outline = self.outline(&file, range.clone());
         let search = Search::new(self, &file, query, &range);
-        let known_end = outline.anchor().end;
-        let unknown = (known_end < search.range.end).then_some(known_end..u32::MAX);
-        let known = || outline.nodes().into_iter().rev().find_map(|node| search.last_below(node));
-        within(offsets(&file, unknown.or_else(known).unwrap_or(0..0)), &range)
+        let known_end = self.known_end(&file, &outline);
+        if known_end < range.end {
+            return known_end.max(range.start)..range.end;
+        }
+        let found = outline.nodes().into_iter().rev().find_map(|node| search.last_below(node));
+        within(offsets(&file, found.unwrap_or(0..0)), &range)
     }
 
     /// The file of an offset, unless the range is so short that a walk costs less, as for a tail.

@@ -208,6 +208,8 @@ impl BlockIndexWriter {
         let opened = opened.or_fail("cannot open", &path)?;
         let fits = |anchor| BlockIndex::of(&self.log).fits(file, anchor);
         let outline = opened.as_deref().map(|it| Outline::read(it, &fits)).unwrap_or_default();
+        // It has mapped the page of the anchor. A survey does that in each file.
+        self.log.jumped(file.start() + u64::from(outline.anchor().start), self.log.published());
         Ok((opened, outline))
     }
 

@@ -116,6 +116,14 @@ fn store_times_can_fall() {
         |from, until| ScanOptions::new().from_time(time_of(from)).until_time(time_of(until));
     let (count, bytes) = check(&log, &between(300, 399));
     assert!(count == 100 && bytes <= 100 * KIB + 2 * OPEN_BYTES, "{count} in {bytes}");
+    let offset_of = |number: usize| appended[number].physical_offset.get();
+    let split_at = |log: &Log, number| {
+        BlockIndex::of(log.files()).split_at_time(0..offset_of(999), time_of(number))
+    };
+    let split = split_at(&log, 300);
+    assert!((offset_of(280)..=offset_of(300)).contains(&split.earlier.end), "{split:?}");
+    assert!((offset_of(300)..offset_of(320)).contains(&split.later.start), "{split:?}");
+    assert!(split.later.end > offset_of(960), "{split:?}");
     log.close().unwrap();
 
     let file = std::fs::OpenOptions::new().write(true).open(scene.file(0)).unwrap();
@@ -126,6 +134,8 @@ fn store_times_can_fall() {
     std::fs::remove_dir_all(scene.path().join("blockindex")).unwrap();
     let log = scene.open().unwrap();
     log.complete_block_index().unwrap();
+    let split = split_at(&log, 300);
+    assert!(split.earlier.end <= offset_of(50) && split.later.start > offset_of(450), "{split:?}");
     for options in [between(0, 0), between(900, 900)] {
         let (count, bytes) = check(&log, &options);
         assert!(count == 11 && bytes <= 3 * OPEN_BYTES, "{count} in {bytes}");

@@ -222,4 +222,5 @@ fn main() {
     let seeds: Vec<_> =
         random_inputs(8, &mut random).iter().map(|input| with_head(&[1], input)).collect();
     write("answers", &seeds);
+    write("blocks", &random_inputs(16, &mut Random::new(2)));
 }

@@ -8,6 +8,7 @@
 pub mod abi;
 pub mod answers;
 pub mod batch;
+pub mod blocks;
 pub mod filter;
 pub mod image;
 pub mod input;
