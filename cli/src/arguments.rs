@@ -2,8 +2,8 @@
 //!
 //! Doc comments are the text of `--help`, and so the reference of the tool. `-h` prints only the
 //! first paragraph of each. Clap wraps it at 80 columns, or at the width of a narrower terminal.
-//! The description of a command is at its variant of [`Command`], because clap ignores the one at
-//! the struct if both have one.
+//! The description of a command is at its variant of [`Command`]. A struct of arguments has no doc
+//! comment, because that would replace the description.
 
 mod brokers;
 mod command;
@@ -85,7 +85,7 @@ pub(crate) enum Unique {
     UntilFinished,
 }
 
-/// For commands that can create a store.
+// For commands that can create a store.
 #[derive(Debug, Args)]
 pub(crate) struct PresetArgument {
     /// With jobs, the store has the defaults of a job queue; it remembers this
@@ -256,15 +256,26 @@ pub(crate) struct Cat {
     /// Only this queue, in the order of its queue offsets
     #[arg(short, long, value_name = "N", requires = "topic")]
     pub(crate) queue: Option<i32>,
+    /// Only messages with this key, or with this unique key of a RocketMQ client
+    #[arg(long)]
+    pub(crate) key: Option<String>,
     /// Start at this physical offset, where a record must begin
     ///
-    /// If none begins there, the command starts at the next one, and ends with exit status 1.
+    /// If none begins there, the command starts at the next one, and ends with exit status 1. With
+    /// --reverse, it prints the messages before this offset.
     #[arg(long, value_name = "PHYS")]
     pub(crate) from_offset: Option<u64>,
+    /// Continue after the message with this physical offset, also with --reverse
+    ///
+    /// For the next page, give the physical_offset of the last message that was printed.
+    #[arg(long, value_name = "PHYS", conflicts_with = "from_offset")]
+    pub(crate) after_offset: Option<u64>,
     /// Start at this queue offset; needs -t and -q
+    ///
+    /// With --reverse, the command prints the messages before it.
     #[arg(long, value_name = "N", requires = "queue")]
     pub(crate) from_queue_offset: Option<u64>,
-    /// Start at this store time, for example 2026-12-18 or "1h ago"
+    /// Leave out messages with an earlier store time, for example 2026-12-18 or "1h ago"
     #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = parse_time)]
     pub(crate) from_time: Option<i64>,
     /// Leave out messages with a later store time; 14:39 includes that minute, and a date that day
@@ -277,8 +288,18 @@ pub(crate) struct Cat {
     #[arg(long, value_name = "N")]
     pub(crate) max: Option<u64>,
     /// Print only the last N messages; with --follow, 0 prints only new ones
-    #[arg(long, value_name = "N", conflicts_with_all = ["from_offset", "from_queue_offset"])]
-    pub(crate) last: Option<usize>,
+    ///
+    /// These are the newest of the messages that the other options choose.
+    #[arg(long, value_name = "N")]
+    pub(crate) last: Option<u64>,
+    /// Print the newest message first
+    #[arg(long)]
+    pub(crate) reverse: bool,
+    /// Only messages that are synced to the device; starts no sync
+    ///
+    /// Fails while RocketMQ has the store open, because it does not show how far it has synced.
+    #[arg(long)]
+    pub(crate) durable: bool,
     /// Wait for new messages until Ctrl-C
     #[arg(long)]
     pub(crate) follow: bool,
@@ -289,7 +310,7 @@ pub(crate) struct Cat {
     pub(crate) shape: MessageShape,
 }
 
-/// For commands that open a store for writing.
+// For commands that open a store for writing.
 #[derive(Debug, Clone, Copy, Args)]
 pub(crate) struct LockTimeout {
     /// Wait this long while another program has the store open, for example 5s
@@ -305,7 +326,7 @@ impl LockTimeout {
     }
 }
 
-/// How a message is printed. Without an option, only its body.
+// How a message is printed. Without an option, only its body.
 #[derive(Debug, Args)]
 pub(crate) struct MessageShape {
     /// Print one JSON object per message; append --format jsonl reads it
@@ -318,7 +339,7 @@ pub(crate) struct MessageShape {
     pub(crate) format: Option<Template>,
 }
 
-/// Which messages are wanted.
+// Which messages are wanted.
 #[derive(Debug, Args)]
 pub(crate) struct FilterArguments {
     /// Only messages with one of these tags, for example 'new || paid'
@@ -357,13 +378,11 @@ pub(crate) struct Query {
           conflicts_with_all = ["begin", "end", "max"])]
     pub(crate) id: Option<String>,
     /// Earliest store time, for example 2026-12-18 or "1h ago"
-    #[arg(long, value_name = "TIME", default_value_t = 0, hide_default_value = true,
-          allow_hyphen_values = true, value_parser = parse_time)]
-    pub(crate) begin: i64,
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = parse_time)]
+    pub(crate) begin: Option<i64>,
     /// Latest store time; 14:39 includes that minute, and a date that day
-    #[arg(long, value_name = "TIME", default_value_t = i64::MAX, hide_default_value = true,
-          allow_hyphen_values = true, value_parser = parse_end_time)]
-    pub(crate) end: i64,
+    #[arg(long, value_name = "TIME", allow_hyphen_values = true, value_parser = parse_end_time)]
+    pub(crate) end: Option<i64>,
     /// Print only the newest N messages
     #[arg(long, value_name = "N", default_value_t = 32,
           value_parser = clap::value_parser!(u32).range(1..))]
@@ -411,7 +430,7 @@ pub(crate) struct Retain {
     pub(crate) lock: LockTimeout,
 }
 
-/// The arguments of `replication`.
+// The arguments of `replication`.
 #[derive(Debug, Args)]
 pub(crate) struct List {
     /// Directory of the store
@@ -455,7 +474,7 @@ pub(crate) enum View {
     Topics,
 }
 
-/// The sizes of index files. If they are not given, the command finds them from the file.
+// The sizes of index files. If they are not given, the command finds them from the file.
 #[derive(Debug, Clone, Copy, Args)]
 pub(crate) struct IndexSizes {
     /// Hash slots of an index file (RocketMQ: maxHashSlotNum)
@@ -598,6 +617,17 @@ mod tests {
     #[test]
     fn the_definition_is_sound() {
         Arguments::command().debug_assert();
+    }
+
+    #[test]
+    fn no_struct_of_arguments_replaces_the_description_of_its_command() {
+        let mut built = Arguments::command();
+        built.build();
+        for listed in Arguments::command().get_subcommands() {
+            let built = built.find_subcommand(listed.get_name()).unwrap();
+            assert_eq!(built.get_about(), listed.get_about());
+            assert_eq!(built.get_long_about(), listed.get_long_about());
+        }
     }
 
     #[test]

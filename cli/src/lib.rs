@@ -30,6 +30,7 @@ mod question;
 mod queues;
 mod record_json;
 mod rocketmq;
+mod snapshot;
 mod sys;
 mod task_names;
 mod template;

@@ -3,14 +3,13 @@
 use std::path::Path;
 
 use cairnlog::{
-    ConsumerOffsets, LogEntry, MessageView, PROPERTY_REAL_TOPIC, PhysicalOffset, RecordView, Store,
-    StoreOptions, StoreReader,
+    ConsumerOffsets, PROPERTY_REAL_TOPIC, RecordView, Store, StoreOptions, StoreReader,
 };
 
 use crate::failure::Failure;
 use crate::open;
 use crate::rocketmq::{DEAD_LETTER_TOPIC_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC};
-use crate::sys::interrupt;
+use crate::snapshot::{Snapshot, Wanted};
 
 #[derive(Clone, Copy)]
 pub(crate) struct LogSearch<'a> {
@@ -24,37 +23,14 @@ impl LogSearch<'_> {
         open::queues(self.dir, self.options)
     }
 
-    /// The first wanted message at or after the record at `from`. Passes over damage.
-    pub(crate) fn first_from(
-        self,
-        from: PhysicalOffset,
-        is_wanted: &mut dyn FnMut(&RecordView<'_>) -> bool,
-    ) -> Result<Option<MessageView>, Failure> {
-        for part in open::log_parts(self.dir, self.options)? {
-            for entry in part.entries(from.max(part.min_offset())) {
-                interrupt::check()?;
-                if let Ok(LogEntry::Message(message)) = entry
-                    && is_wanted(&message.record())
-                {
-                    return Ok(Some(message));
-                }
-            }
-        }
-        Ok(None)
-    }
-
-    /// The first wanted message of the log.
-    pub(crate) fn first(
-        self,
-        is_wanted: &mut dyn FnMut(&RecordView<'_>) -> bool,
-    ) -> Result<Option<MessageView>, Failure> {
-        self.first_from(PhysicalOffset::new(0), is_wanted)
+    pub(crate) fn snapshot(self) -> Result<Snapshot, Failure> {
+        Snapshot::open(self.dir, self.options)
     }
 
     pub(crate) fn has_topic(self, topic: &str) -> Result<bool, Failure> {
         // Retention may have removed all its messages.
         Ok(!Store::queue_ends_at_removal(self.dir, topic).is_empty()
-            || self.first(&mut |record| is_for(record, topic))?.is_some())
+            || has_message_for(&self.snapshot()?, topic, None)?)
     }
 
     /// Fails if no group can have this name.
@@ -69,9 +45,17 @@ impl LogSearch<'_> {
     }
 }
 
-/// Whether a message is in a topic, or is delayed for it.
-pub(crate) fn is_for(record: &RecordView<'_>, topic: &str) -> bool {
-    let own = record.topic();
-    let is_delayed = [SCHEDULE_TOPIC, TIMER_TOPIC].contains(&&*own);
-    own == topic || is_delayed && record.property(PROPERTY_REAL_TOPIC).is_some_and(|it| it == topic)
+/// Whether a message is in a topic, or is delayed for it, from a physical offset on.
+pub(crate) fn has_message_for(
+    log: &Snapshot,
+    topic: &str,
+    from_offset: Option<u64>,
+) -> Result<bool, Failure> {
+    let of_topic = |topic| Wanted { topic: Some(topic), from_offset, ..Wanted::default() };
+    let mut is_delayed_for_it = |record: &RecordView<'_>| {
+        record.property(PROPERTY_REAL_TOPIC).is_some_and(|it| it == topic)
+    };
+    Ok(log.has(&of_topic(topic))?
+        || log.first(&of_topic(SCHEDULE_TOPIC), &mut is_delayed_for_it)?.is_some()
+        || log.first(&of_topic(TIMER_TOPIC), &mut is_delayed_for_it)?.is_some())
 }

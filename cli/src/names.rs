@@ -7,7 +7,8 @@ use cairnlog::{Store, StoreOptions, Topics};
 
 use crate::failure::{Outcome, cannot_read, report};
 use crate::formats::consume_queue::ConsumeQueues;
-use crate::log_search::{LogSearch, is_for};
+use crate::log_search::has_message_for;
+use crate::snapshot::{Snapshot, Wanted};
 
 /// The text for a topic that the store does not have.
 pub(crate) fn no_topic(store: &Path, topic: &str) -> String {
@@ -26,12 +27,11 @@ pub(crate) fn check_topic(
     let mut has_queue = queues.iter().any(|queue| Some(queue.queue_id) == queue_id);
     if Store::is_log_alone(store)? {
         let saved = Store::queue_ends_at_removal(store, topic);
-        has_topic = !saved.is_empty();
-        let found = LogSearch { dir: store, options }.first(&mut |record| {
-            has_topic |= is_for(record, topic);
-            queue_id.map_or(has_topic, |id| record.topic() == topic && record.queue_id() == id)
-        })?;
-        has_queue = found.is_some() || saved.iter().any(|(id, _)| Some(*id) == queue_id);
+        let log = Snapshot::open(store, options)?;
+        has_topic = !saved.is_empty() || has_message_for(&log, topic, None)?;
+        let of_queue = Wanted { topic: Some(topic), queue_id, ..Wanted::default() };
+        has_queue = saved.iter().any(|(id, _)| Some(*id) == queue_id)
+            || has_topic && queue_id.is_some() && log.has(&of_queue)?;
     }
     if !has_topic && Topics::read(store)?.get(topic).is_none() {
         report(&no_topic(store, topic));

@@ -127,18 +127,7 @@ pub(crate) fn queues(store: &Path, options: &StoreOptions) -> cairnlog::Result<S
     let mut options = inheriting(store, options);
     // The commands must also work if the key index is damaged.
     options.message_index_enable = false;
-    store_reader(store, &options)
-}
-
-/// Like [`queues`], but the reader uses the key index if there is one.
-pub(crate) fn with_index(store: &Path, options: &StoreOptions) -> cairnlog::Result<StoreReader> {
-    let mut options = options.clone();
-    options.message_index_enable = true;
-    store_reader(store, &options)
-}
-
-fn store_reader(store: &Path, options: &StoreOptions) -> cairnlog::Result<StoreReader> {
-    let reader = Store::open_reader(store, options)?;
+    let reader = Store::open_reader(store, &options)?;
     if Store::is_log_alone(store)? {
         reader.accept_lost_queues();
     }

@@ -59,6 +59,17 @@ pub(crate) fn range_in_files(
     }
 }
 
+/// The message at a queue offset. `None` if the files of the queue do not have it.
+pub(crate) fn message_in_files(
+    reader: &StoreReader,
+    topic: &str,
+    queue_id: i32,
+    offset: u64,
+) -> cairnlog::Result<Option<MessageView>> {
+    let request = ReadRequest::new(topic, queue_id, offset.cast_signed()).max_messages(1);
+    Ok(reader.read(&request)?.into_messages().pop())
+}
+
 impl Queues {
     /// Reads the messages that are not dispatched yet. Reports damage in that part of the log.
     pub(crate) fn open(store: &Path, options: &StoreOptions) -> Result<Self, Failure> {
@@ -96,7 +107,7 @@ impl Queues {
     }
 
     /// The queues of a topic with messages that may be only in the log.
-    pub(crate) fn undispatched_ids(&self, topic: &str) -> impl Iterator<Item = i32> {
+    fn undispatched_ids(&self, topic: &str) -> impl Iterator<Item = i32> {
         let of_topic = (topic.to_owned(), i32::MIN)..=(topic.to_owned(), i32::MAX);
         self.undispatched.range(of_topic).map(|((_, queue_id), _)| *queue_id)
     }
@@ -202,7 +213,6 @@ impl Queues {
         queue_id: i32,
         offset: u64,
     ) -> cairnlog::Result<Option<MessageView>> {
-        let request = ReadRequest::new(topic, queue_id, offset.cast_signed()).max_messages(1);
-        Ok(self.reader.read(&request)?.into_messages().pop())
+        message_in_files(&self.reader, topic, queue_id, offset)
     }
 }

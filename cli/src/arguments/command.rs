@@ -10,7 +10,9 @@ use super::{
     TopicList, Verify, Web, Work, help,
 };
 
+// Only the command that runs builds its arguments, so that the tool starts sooner.
 #[derive(Debug, Subcommand)]
+#[command(defer = true)]
 pub(crate) enum Command {
     /// Append one message per input line
     ///

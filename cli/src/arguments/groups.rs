@@ -9,7 +9,7 @@ use super::values::{ResetTo, parse_from, parse_milliseconds, parse_reset};
 use super::{FilterArguments, LockTimeout, MessageShape};
 use crate::failure::Failure;
 
-/// The arguments of a member of a consumer group.
+// The arguments of a member of a consumer group.
 #[derive(Debug, Args)]
 pub(crate) struct Member {
     /// Directory of the store, or rocketmq://HOST:PORT

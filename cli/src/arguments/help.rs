@@ -70,6 +70,11 @@ pub(super) const CAT: &str = r#"Examples:
   $ cairnlog cat data -t orders -q 0 --from-queue-offset 1
   plums
   melon
+  $ cairnlog cat data -t orders --reverse --max 2
+  melon
+  plums
+  $ cairnlog cat data -t orders --key order-3
+  melon
   $ cairnlog cat data --tag paid --json
   {...,"body":"melon","tags":"paid","keys":["order-3"],...}
   $ cairnlog cat data -t orders --json | cairnlog append copy --format jsonl

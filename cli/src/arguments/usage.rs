@@ -6,7 +6,7 @@ use std::io::{self, Write};
 use std::num::ParseIntError;
 
 use clap::error::ErrorKind;
-use clap::{Arg, Command, CommandFactory, FromArgMatches};
+use clap::{Command, CommandFactory, FromArgMatches};
 
 use super::Arguments;
 use crate::failure;
@@ -38,11 +38,7 @@ pub(crate) fn parse(command_line: Vec<OsString>) -> Result<Arguments, u8> {
 /// The clap command. Each option accepts negative numbers, so that the error can say what is wrong
 /// with a value such as `-1`.
 fn command() -> Command {
-    let takes_numbers = |argument: Arg| {
-        let takes_values = argument.get_action().takes_values();
-        argument.allow_negative_numbers(takes_values)
-    };
-    Arguments::command().mut_subcommands(|command| command.mut_args(takes_numbers))
+    Arguments::command().mut_subcommands(|command| command.allow_negative_numbers(true))
 }
 
 /// Describes an error in one line.

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cairnlog::{DelayOffsets, DelayQuery, JobInfo, JobState, RecordView, Store, StoreOptions};
+use cairnlog::{DelayOffsets, DelayQuery, JobInfo, JobState, Store, StoreOptions};
 use serde::Serialize;
 
 use super::job_row::local;
@@ -17,6 +17,7 @@ use crate::output::Output;
 use crate::plural::counted_as;
 use crate::queues::Queues;
 use crate::rocketmq::SCHEDULE_TOPIC;
+use crate::snapshot::Wanted;
 
 /// How many of the first messages are read to find out when the first one with a time is due.
 const LOOK: usize = 1000;
@@ -147,10 +148,8 @@ fn has_job_to_cancel(command: &Cancel, log: LogSearch<'_>) -> Result<bool, Failu
     {
         return Ok(true);
     }
-    let mut has_key = |record: &RecordView<'_>| {
-        record.topic() == *topic && (record.has_key(key) || record.has_unique_key(key))
-    };
-    Ok(*ready && log.first(&mut has_key)?.is_some())
+    let with_key = Wanted { topic: Some(topic), key: Some(key), ..Wanted::default() };
+    Ok(*ready && log.snapshot()?.has(&with_key)?)
 }
 
 /// When the message at a queue offset is due. The library does not say this, but the unit of the

@@ -3,12 +3,12 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use cairnlog::{ConsumerOptions, PhysicalOffset, RecordView, StartFrom, Store};
+use cairnlog::{ConsumerOptions, StartFrom, Store};
 
 use crate::arguments::Member;
 use crate::command_store::CommandStore;
 use crate::failure::{Failure, Outcome, report};
-use crate::log_search::is_for;
+use crate::log_search::has_message_for;
 use crate::names;
 
 /// How often to look for new messages.
@@ -31,7 +31,7 @@ pub(super) fn wait_for_queues(
     let mut searched = store.max_offset();
     // Retention may have removed all messages of a topic.
     let is_used = |topic: &String| !Store::queue_ends_at_removal(&member.dir, topic).is_empty();
-    if !member.topics.iter().any(is_used) && !has_message(store, member, PhysicalOffset::new(0))? {
+    if !member.topics.iter().any(is_used) && !has_message(store, member, None)? {
         member.topics.iter().for_each(|topic| report(&names::no_topic(&member.dir, topic)));
         if options.start() == StartFrom::Last && !store.has_got_queues()? {
             // Otherwise its next run would skip the messages that come until then.
@@ -40,7 +40,7 @@ pub(super) fn wait_for_queues(
         let begun = Instant::now();
         while !store.has_got_queues()? {
             let end = store.max_offset();
-            if end > searched && has_message(store, member, searched)? {
+            if end > searched && has_message(store, member, Some(searched.get()))? {
                 break;
             }
             searched = end;
@@ -60,11 +60,12 @@ pub(super) fn wait_for_queues(
     store.need_queues().map(|()| true)
 }
 
-fn has_message(
-    store: &CommandStore,
-    member: &Member,
-    from: PhysicalOffset,
-) -> Result<bool, Failure> {
-    let mut is_wanted = |record: &RecordView<'_>| member.topics.iter().any(|it| is_for(record, it));
-    Ok(store.search().first_from(from, &mut is_wanted)?.is_some())
+fn has_message(store: &CommandStore, member: &Member, from: Option<u64>) -> Result<bool, Failure> {
+    let log = store.search().snapshot()?;
+    for topic in &member.topics {
+        if has_message_for(&log, topic, from)? {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }

@@ -22,6 +22,7 @@ use crate::log_search::LogSearch;
 use crate::output::Output;
 use crate::queues::Queues;
 use crate::rocketmq::{PROPERTY_STORED, RETRY_TOPIC_PREFIX};
+use crate::snapshot::Wanted;
 use crate::sys::interrupt;
 use crate::{names, open};
 
@@ -189,11 +190,15 @@ pub(crate) fn targets_in_log(
             ranges.push((queue_id, end..end));
         }
     }
+    let snapshot = log.snapshot()?;
     choose_targets(log.dir, topic, ranges, queue, to, &|queue_id, time_ms| {
-        let first = log.first(&mut |record| {
-            let is_of_queue = record.topic() == topic && record.queue_id() == queue_id;
-            is_of_queue && record.store_timestamp_ms() >= time_ms
-        })?;
+        let wanted = Wanted {
+            topic: Some(topic),
+            queue_id: Some(queue_id),
+            from_time: Some(time_ms),
+            ..Wanted::default()
+        };
+        let first = snapshot.first(&wanted, &mut |_| true)?;
         let end = QueueOffset::new(queues.range(topic, queue_id)?.end);
         Ok(Some(first.map_or(end, |first| first.queue_offset())))
     })

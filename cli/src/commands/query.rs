@@ -1,30 +1,36 @@
 //! `query`: finds messages by key or id.
 
-use std::collections::VecDeque;
 use std::io::{self, IsTerminal};
 
-use cairnlog::{LogEntry, LogReader, MessageView, RecordView, StoreOptions};
+use cairnlog::{MessageView, RecordView, StoreOptions};
 use jiff::Timestamp;
 
 use crate::arguments::Query;
 use crate::failure::{Failure, Outcome, report};
 use crate::output::Output;
-use crate::queues::Queues;
-use crate::sys::interrupt;
+use crate::snapshot::{Found, Search, Snapshot, Wanted};
 use crate::{names, open};
 
+/// The messages, with the newest one first, and the damage that the search has met.
+#[derive(Default)]
+pub(crate) struct Matches {
+    pub(crate) messages: Vec<MessageView>,
+    pub(crate) damage: Vec<String>,
+}
+
 pub(crate) fn run(command: &Query, options: &StoreOptions) -> Outcome {
-    let Some(log) = open::log(&command.dir, options)?.filter(|log| !log.files().is_empty()) else {
-        return tell_none(command, options);
+    let log = Snapshot::open(&command.dir, options)?;
+    let Matches { mut messages, mut damage } = match &command.id {
+        Some(id) => by_id(&log, command.topic.as_deref(), id)?,
+        None => by_key(&log, command)?,
     };
-    let (mut found, damage) = found(command, options, &log)?;
+    damage.reverse();
+    damage.extend(log.damage_at_end().iter().map(ToString::to_string));
     damage.iter().for_each(|text| report(text));
-    let is_cut = found.len() > command.max as usize;
-    if is_cut {
-        found.remove(0);
-    }
+    let is_cut = messages.len() > command.max as usize;
+    messages.truncate(command.max as usize);
     let mut output = Output::new();
-    for message in &found {
+    for message in messages.iter().rev() {
         output.message(&command.shape, &message.record())?;
     }
     output.flush()?;
@@ -38,26 +44,7 @@ pub(crate) fn run(command: &Query, options: &StoreOptions) -> Outcome {
     if !damage.is_empty() {
         return Err(Failure::Damage);
     }
-    // This reports the damage if the end of the log is missing.
-    Queues::open(&command.dir, options)?.check()?;
-    if found.is_empty() { tell_none(command, options) } else { Ok(()) }
-}
-
-/// The messages in the order of the log, and the damage that the search has met.
-pub(crate) fn found(
-    command: &Query,
-    options: &StoreOptions,
-    log: &LogReader,
-) -> Result<(Vec<MessageView>, Vec<String>), Failure> {
-    match find(command, options) {
-        Ok(found) => Ok((found, Vec::new())),
-        Err(error) if open::is_damage(error.status()) => {
-            let (found, in_log) = search(command, log)?;
-            // Otherwise only the index is damaged.
-            Ok((found, if in_log.is_empty() { vec![error.to_string()] } else { in_log }))
-        }
-        Err(error) => Err(error.into()),
-    }
+    if messages.is_empty() { tell_none(command, options) } else { Ok(()) }
 }
 
 fn tell_none(command: &Query, options: &StoreOptions) -> Outcome {
@@ -71,73 +58,72 @@ fn tell_none(command: &Query, options: &StoreOptions) -> Outcome {
     }
 }
 
-/// Finds messages through the index, and in the part of the log that is not indexed yet.
-fn find(command: &Query, options: &StoreOptions) -> cairnlog::Result<Vec<MessageView>> {
-    let reader = open::with_index(&command.dir, options)?;
-    let topic = command.topic.as_deref();
-    let found = match (&command.id, topic) {
-        (Some(id), Some(topic)) => reader.find_by_message_id(topic, id)?,
-        (Some(id), None) => reader.find_message(id)?,
-        (None, topic) => {
-            let topic = topic.unwrap_or_default();
-            let key = command.key.as_deref();
-            let key = key.unwrap_or_default();
-            let max = max_messages(command);
-            return reader.query_key(topic, key, command.begin, command.end, max);
-        }
+/// Finds one more than the user wants, to show whether there are more.
+fn by_key(log: &Snapshot, command: &Query) -> Result<Matches, Failure> {
+    let all = Wanted { reverse: true, ..Wanted::default() };
+    let now_ms = Timestamp::now().as_millisecond();
+    // After the clock was set back, store times are in the future, and later than the real ones.
+    let has_future_times = command.end.is_some()
+        && log.first(&all, &mut |_| true)?.is_some_and(|last| last.store_timestamp_ms() > now_ms);
+    let doubtful_end = command.end.filter(|_| has_future_times);
+    let wanted = Wanted {
+        topic: command.topic.as_deref(),
+        key: command.key.as_deref(),
+        from_time: command.begin,
+        until_time: command.end.filter(|_| !has_future_times),
+        ..all
     };
-    // The library also takes a key in place of an id.
-    let is_by_key = |message: &MessageView| {
-        message.keys().iter().any(|key| command.id.as_deref() == Some(key))
-            && !is_wanted_id(command, &message.record())
-    };
-    Ok(found.into_iter().filter(|message| !is_by_key(message)).collect())
-}
-
-/// One more than the user wants, to find out whether there are more.
-fn max_messages(command: &Query) -> usize {
-    (command.max as usize).saturating_add(1)
-}
-
-/// Searches the whole log for the newest matching messages, and for damage.
-fn search(command: &Query, log: &LogReader) -> Result<(Vec<MessageView>, Vec<String>), Failure> {
-    let mut damage = Vec::new();
-    let mut found = VecDeque::new();
-    let lost = log.check_beginning().err().map(Err);
-    for entry in lost.into_iter().chain(log.entries(log.min_offset())) {
-        interrupt::check()?;
-        match entry {
-            Ok(LogEntry::Message(message)) if is_wanted(command, &message.record()) => {
-                found.push_back(message);
-                if found.len() > max_messages(command) {
-                    found.pop_front();
-                }
-            }
-            Ok(_) => {}
-            Err(error) => damage.push(error.to_string()),
-        }
-    }
-    Ok((found.into(), damage))
-}
-
-fn is_wanted_id(command: &Query, record: &RecordView<'_>) -> bool {
-    command.id.as_ref().is_some_and(|id| {
-        record.has_unique_key(id) || record.offset_message_id().eq_ignore_ascii_case(id)
+    newest(log, &wanted, (command.max as usize).saturating_add(1), &|record| {
+        doubtful_end.is_none_or(|end| record.may_be_stored_within(i64::MIN, end, now_ms))
     })
 }
 
-fn is_wanted(command: &Query, record: &RecordView<'_>) -> bool {
-    let has_it = match (&command.id, &command.key) {
-        (Some(_), _) => is_wanted_id(command, record),
-        (None, key) => key.as_ref().is_some_and(|key| {
-            record.has_unique_key(key) || record.keys().iter().any(|other| other == key)
-        }),
+/// Finds the message with an offset message id or a unique key.
+pub(crate) fn by_id(log: &Snapshot, topic: Option<&str>, id: &str) -> Result<Matches, Failure> {
+    let has_id = |record: &RecordView<'_>| {
+        record.has_unique_key(id) || record.offset_message_id().eq_ignore_ascii_case(id)
     };
-    has_it
-        && command.topic.as_ref().is_none_or(|topic| record.topic() == *topic)
-        && record.may_be_stored_within(
-            command.begin,
-            command.end,
-            Timestamp::now().as_millisecond(),
-        )
+    let looked_up = log.reader().map(|reader| match topic {
+        Some(topic) => reader.find_by_message_id(topic, id),
+        None => reader.find_message(id),
+    });
+    let damage = match looked_up.transpose() {
+        Ok(Some(found)) => {
+            // The library also takes a key in place of an id.
+            let is_by_key = |message: &MessageView| {
+                message.keys().iter().any(|key| key == id) && !has_id(&message.record())
+            };
+            let messages = found.into_iter().filter(|message| !is_by_key(message)).collect();
+            return Ok(Matches { messages, damage: Vec::new() });
+        }
+        Ok(None) => None,
+        Err(error) if open::is_damage(error.status()) => Some(error.to_string()),
+        Err(error) => return Err(error.into()),
+    };
+    let mut found = newest(log, &Wanted { topic, reverse: true, ..Wanted::default() }, 1, &has_id)?;
+    if found.damage.is_empty() && log.damage_at_end().is_empty() {
+        found.damage.extend(damage);
+    }
+    Ok(found)
+}
+
+/// At most `max` of the wanted messages that also pass a test. The search must be a reverse one.
+fn newest(
+    log: &Snapshot,
+    wanted: &Wanted<'_>,
+    max: usize,
+    test: &dyn Fn(&RecordView<'_>) -> bool,
+) -> Result<Matches, Failure> {
+    let mut matches = Matches::default();
+    let mut search = Search::new(log, wanted)?;
+    while matches.messages.len() < max
+        && let Some(found) = search.next()
+    {
+        match found? {
+            Found::Message(message) if test(&message.record()) => matches.messages.push(message),
+            Found::Damage(damage) => matches.damage.push(damage),
+            Found::Message(_) | Found::DamageAtEnd(_) | Found::Nothing => {}
+        }
+    }
+    Ok(matches)
 }

@@ -61,7 +61,7 @@ fn offsets_and_times_choose_the_beginning() {
 }
 
 #[test]
-fn queue_order_leaves_out_what_consumers_do_not_see() {
+fn a_topic_leaves_out_what_consumers_do_not_see() {
     let store = fixture_store("v533-features");
     let manifest = &manifests()["v533-features"];
     let seen: Vec<&Value> = manifest["records"]
@@ -78,7 +78,7 @@ fn queue_order_leaves_out_what_consumers_do_not_see() {
         assert_eq!(printed["physical_offset"], seen["physical_offset"]);
     }
     let all = run(&["cat", &store, "-t", "tx-types", "--json"]);
-    assert!(json_lines(&all.stdout).len() > printed.len());
+    assert_eq!(json_lines(&all.stdout), printed);
 }
 
 #[test]

@@ -240,6 +240,7 @@ fn a_moved_job_is_found_and_counts_as_the_beginning_of_its_queue() {
     opened.close().unwrap();
     assert!(output(&["query", store, "--id", &id]).contains("invoice"));
     assert!(output(&["query", store, "-t", "mails", "--key", "order-7"]).contains("invoice"));
+    assert_eq!(output(&["cat", store, "-t", "mails", "--key", "order-7"]), "invoice\n");
     for (group, to, row) in [
         ("g", "first", "g mails 1 0 0 0"),
         ("new", "last", "new mails 0 0 0 0"),

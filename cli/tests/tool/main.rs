@@ -15,6 +15,7 @@ mod consume;
 mod copies;
 mod doctor;
 mod everyday;
+mod finding;
 mod handover;
 mod handover_settings;
 mod inspect;

@@ -344,7 +344,7 @@ fn what_may_not_be_read_is_not_missing() {
         &["inspect", "files"],
         &["query", "--id", "x"],
     ];
-    let queues: &[&[&str]] = &[&["cat", "-t", "T", "-q", "0"], &["topics"], &["verify"]];
+    let queues: &[&[&str]] = &[&["topics"], &["verify"]];
     for (part, commands) in [("", all), ("consumequeue", queues), ("consumequeue/T", queues)] {
         let path = Path::new(&store).join(part);
         fs::set_permissions(&path, PermissionsExt::from_mode(0o0)).unwrap();

@@ -78,15 +78,15 @@ fn every_queue_of_every_fixture_is_read_as_its_manifest_says() {
 }
 
 #[test]
-fn a_queue_is_read_through_its_units() {
+fn a_queue_is_printed_whole_although_its_files_are_damaged() {
     let (_directory, store) = shop();
     let cat = ["cat", &store, "-t", "orders", "-q", "1"];
     assert_eq!(lines(&cat), ["m1", "m3", "m5", "m7", "m9", "m11", "m13", "m15"]);
     let file = Path::new(&store).join("consumequeue/orders/1/00000000000000000000");
     flip(&file, 2 * 20 + 11, 1);
-    let output = run(&cat);
-    assert_fails(&output, 1, &["orders queue 1", "offset 2"]);
-    assert_eq!(output.stdout, b"m1\nm3\nm7\nm9\nm11\nm13\nm15\n");
+    assert_eq!(lines(&cat).len(), 8);
+    let from_damaged = [&cat[..], &["--from-queue-offset", "2", "--max", "1"]].concat();
+    assert_eq!(lines(&from_damaged), ["m5"]);
     // If the files of a queue are missing, its messages are read from the log.
     fs::remove_dir_all(Path::new(&store).join("consumequeue")).unwrap();
     assert_eq!(lines(&cat).len(), 8);

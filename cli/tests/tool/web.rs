@@ -345,6 +345,29 @@ fn a_search_for_messages_reaches_the_oldest_one_with_a_key() {
     assert_eq!(answer["rows"][0]["tags"], "first", "{answer}");
 }
 
+#[test]
+fn a_search_for_a_key_resumes_across_a_missing_file() {
+    let (_directory, path) = new_store();
+    let store = held(&path);
+    let append = |_| store.append(&Message::new("t", &[b'x'; 20_000]).keys(&["ada"])).unwrap();
+    let offsets: Vec<_> = (0..9).map(append).map(|it| it.physical_offset.get()).collect();
+    store.close().unwrap();
+    std::fs::remove_file(format!("{path}/commitlog/{:020}", 1 << 16)).unwrap();
+    let web = Web::start(&path);
+    let mut found = Vec::new();
+    let mut damage = Vec::new();
+    let mut before = Some(u64::MAX);
+    while let Some(offset) = before {
+        let answer = web.get(&format!("messages?topic=t&key=ada&limit=3&before={offset}"));
+        let rows = answer["rows"].as_array().unwrap();
+        found.extend(rows.iter().rev().map(|row| row["physical_offset"].as_u64().unwrap()));
+        damage.extend(answer["damage"].as_array().unwrap().iter().map(Value::to_string));
+        before = answer["before"].as_u64();
+    }
+    assert_eq!(found, [&offsets[6..], &offsets[..3]].concat());
+    assert!(damage.len() == 1 && damage[0].contains("65536 to 131072"), "{damage:?}");
+}
+
 /// The whole body has 1.25 GiB, which the library refuses to decompress.
 #[test]
 fn only_the_shown_part_of_a_body_is_decompressed() {

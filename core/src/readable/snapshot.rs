@@ -42,8 +42,8 @@ impl LogReader {
         Ok(LogSnapshot { reader: reader.with_queues_of(options), end, damage_at_end })
     }
 
-    /// Finds the end of the last intact record, and the damage after it. That can be before or after
-    /// the end that a reader has found.
+    /// Finds the end of the last intact record, and the damage after it. That can be before or
+    /// after the end that a reader has found.
     fn check_end(&self, reader: &StoreReader) -> (PhysicalOffset, Vec<Error>) {
         let readable_end = PhysicalOffset::new(reader.log.committed().get());
         let mut end = match self.last_message_before(reader, readable_end) {

@@ -1,49 +1,71 @@
-//! Waits for messages that another process appends.
+//! Prints the messages that another process appends.
 
 use std::path::Path;
 use std::thread;
 use std::time::Duration;
 
-use cairnlog::{PhysicalOffset, Store, StoreOptions, StoreReader};
+use cairnlog::{PhysicalOffset, Scan, StoreOptions};
 
-/// The longest wait. Then the command reads the files again, even if the reader has noticed
-/// nothing, and checks for Ctrl-C.
+use super::printer::Printer;
+use crate::failure::Outcome;
+use crate::open;
+use crate::snapshot::{Snapshot, Wanted};
+use crate::sys::{interrupt, pipe};
+
+/// The longest wait. Then the command checks for Ctrl-C, and for a closed pipe.
 const SLICE: Duration = Duration::from_millis(200);
 
-/// The pause if no reader can wait, or if the new data could not be printed.
-const PAUSE: Duration = Duration::from_millis(20);
-
-/// Waits until another process appends. For this it opens a reader, which watches memory that it
-/// shares with the writer. While there is no log, or no reader can open it, it only sleeps.
-pub(super) struct Follow<'a> {
-    store: &'a Path,
-    options: &'a StoreOptions,
-    reader: Option<StoreReader>,
-    /// Where the last wait found new data.
-    found: Option<PhysicalOffset>,
+/// Begins at the `from_offset` of the wanted messages.
+pub(super) fn run(
+    printer: &mut Printer<'_>,
+    dir: &Path,
+    options: &StoreOptions,
+    mut wanted: Wanted<'_>,
+) -> Outcome {
+    while printer.wants_more() {
+        let mut scan_options = wanted.scan_options();
+        scan_options.from_offset = wanted.from_offset.map(PhysicalOffset::new);
+        if let Ok(reader) = open::queues(dir, options)
+            && let Ok(scan) = reader.scan_with(&scan_options)
+        {
+            let mut scan = scan.keeping_damage();
+            print_until_error(printer, &mut scan, &wanted)?;
+            wanted.from_offset = wanted.from_offset.max(Some(scan.offset().get()));
+        }
+        // No reader can follow the log: it lacks files, was replaced, or ends before the offset. A
+        // snapshot reads what is there, and reports the rest.
+        if printer.wants_more() {
+            check_goes_on(printer)?;
+            thread::sleep(SLICE);
+            wanted.from_offset = printer.print_all(&Snapshot::open(dir, options)?, &wanted)?;
+        }
+    }
+    Ok(())
 }
 
-impl<'a> Follow<'a> {
-    pub(super) fn new(store: &'a Path, options: &'a StoreOptions) -> Self {
-        Self { store, options, reader: None, found: None }
+/// Also ends when enough is printed.
+fn print_until_error(printer: &mut Printer<'_>, scan: &mut Scan, wanted: &Wanted<'_>) -> Outcome {
+    let test = wanted.test();
+    while printer.wants_more() {
+        interrupt::check()?;
+        let mut next = scan.next().transpose();
+        if matches!(next, Ok(None)) {
+            check_goes_on(printer)?;
+            next = scan.next_timeout(SLICE);
+        }
+        scan.take_damage().iter().try_for_each(|error| printer.report(&error.to_string()))?;
+        match next {
+            Ok(Some(message)) if test(&message.record()) => printer.print(&message)?,
+            Ok(_) => {}
+            Err(_) => break,
+        }
     }
+    Ok(())
+}
 
-    /// Waits until there is data after the physical offset `end`, or for a short time.
-    pub(super) fn wait(&mut self, end: PhysicalOffset) {
-        if self.found == Some(end) {
-            // The data is damaged or not complete. Without a pause the command would try again at
-            // once, without end.
-            thread::sleep(PAUSE);
-        }
-        let open = || Store::open_reader(self.store, self.options).ok();
-        self.reader = self.reader.take().or_else(open);
-        let waited = self.reader.as_ref().map(|reader| reader.wait_readable(end, SLICE));
-        if let Some(Ok(has_data)) = waited {
-            self.found = has_data.then_some(end);
-        } else {
-            // The code that reads the log reports the error.
-            self.reader = None;
-            thread::sleep(PAUSE);
-        }
-    }
+/// Call this before a wait.
+fn check_goes_on(printer: &mut Printer<'_>) -> Outcome {
+    printer.flush()?;
+    interrupt::check()?;
+    pipe::check_reader()
 }

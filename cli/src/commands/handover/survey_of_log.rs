@@ -12,6 +12,7 @@ use crate::failure::Failure;
 use crate::formats::index::Geometry;
 use crate::open;
 use crate::rocketmq::{INNER_BATCH, SCHEDULE_TOPIC, TIMER_TOPIC, is_in_queue};
+use crate::snapshot::Wanted;
 
 /// The size of a file in `timerlog/`, unless a broker has chosen another.
 const TIMER_LOG_BYTES: u64 = 100 << 20;
@@ -21,7 +22,7 @@ pub(super) fn take(store: &CommandStore, options: &StoreOptions) -> Result<Surve
     let dir = store.path();
     let mut files = Files::read(dir, options)?;
     let mut queues = BTreeMap::<String, BTreeSet<i32>>::new();
-    store.search().first(&mut |record| {
+    store.search().snapshot()?.first(&Wanted::default(), &mut |record| {
         if is_in_queue(record) {
             queues.entry(record.topic().into_owned()).or_default().insert(record.queue_id());
             add_files(&mut files, record, options);

@@ -3,6 +3,7 @@
 //! The store keeps no list of this. A delivered message names the record in which it waited, and a
 //! retry names the first attempt. The engine says what became of the job in each group.
 
+use std::cell::OnceCell;
 use std::time::{Duration, Instant};
 
 use base64::Engine;
@@ -15,13 +16,14 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::content::{SHOWN_BYTES, decompressed};
-use super::search::Search;
-use super::site::{Answer, Asked, Site};
+use super::search::{self, Limits};
+use super::site::{Answer, Asked, MAX_ROWS, Site};
 use crate::commands::steering::ANY_GROUP;
 use crate::failure::{Failure, Outcome};
 use crate::open;
 use crate::record_json::MessageJson;
 use crate::rocketmq::{DEAD_LETTER_TOPIC_PREFIX, RETRY_TOPIC_PREFIX, SCHEDULE_TOPIC, TIMER_TOPIC};
+use crate::snapshot::{Snapshot, Wanted};
 
 /// How long all searches for one message may take.
 const PATIENCE: Duration = Duration::from_secs(1);
@@ -88,7 +90,8 @@ pub(super) fn message(site: &Site, asked: &Asked) -> Answer {
 
 /// A message with its body, and with its history in one group or in all.
 pub(super) fn with_history(site: &Site, message: &MessageView, group: Option<&str>) -> Value {
-    let mut life = Life { site, events: Vec::new(), deadline: Instant::now() + PATIENCE };
+    let deadline = Instant::now() + PATIENCE;
+    let mut life = Life { site, log: OnceCell::new(), events: Vec::new(), deadline };
     let failure = life.tell(message, group).err().map(super::site::text_of);
     let content = decompressed(&message.record(), SHOWN_BYTES);
     json!({
@@ -103,6 +106,8 @@ pub(super) fn with_history(site: &Site, message: &MessageView, group: Option<&st
 
 struct Life<'a> {
     site: &'a Site,
+    /// The first search opens it.
+    log: OnceCell<Snapshot>,
     events: Vec<Event>,
     deadline: Instant,
 }
@@ -244,11 +249,16 @@ impl Life<'_> {
         from_ms: i64,
         is_wanted: &dyn Fn(&MessageView) -> bool,
     ) -> Result<(Vec<MessageView>, bool), Failure> {
-        let mut search = Search::new(is_wanted);
-        search.times.0 = from_ms;
-        search.deadline = self.deadline;
-        search.run(self.site, Some(topic))?;
-        Ok((search.found, search.is_cut))
+        let log = if let Some(log) = self.log.get() {
+            log
+        } else {
+            let opened = Snapshot::open(&self.site.dir, &self.site.options)?;
+            self.log.get_or_init(|| opened)
+        };
+        let wanted = Wanted { topic: Some(topic), from_time: Some(from_ms), ..Wanted::default() };
+        let limits = Limits { messages: MAX_ROWS, deadline: self.deadline };
+        let page = search::newest(log, wanted, is_wanted, limits)?;
+        Ok((page.messages, page.before.is_some()))
     }
 }
 

@@ -252,7 +252,7 @@ pub(super) fn piece(
 }
 
 /// The first message whose record begins between two physical offsets.
-pub(super) fn first_in(log: &LogReader, range: Range<u64>) -> Option<MessageView> {
+fn first_in(log: &LogReader, range: Range<u64>) -> Option<MessageView> {
     match log.entries(log.first_record_in(range)?).next()? {
         Ok(LogEntry::Message(message)) => Some(message),
         _ => None,

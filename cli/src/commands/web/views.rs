@@ -8,20 +8,19 @@ use jiff::Timestamp;
 use jiff::tz::TimeZone;
 use serde_json::{Value, json};
 
-use super::search::{PATIENCE, Search};
+use super::search::{self, Limits, PATIENCE, Page};
 use super::site::{Answer, Asked, MAX_ROWS, Site, text_of};
 use super::{acts, content, problems};
-use crate::arguments::{MessageShape, Query, parse_end_time, parse_time};
+use crate::arguments::{parse_end_time, parse_time};
 use crate::commands::group_jobs::{BacklogRow, Counts};
 use crate::commands::{query, topics};
 use crate::failure::Failure;
 use crate::rocketmq::TIMER_TOPIC;
+use crate::snapshot::{Snapshot, Wanted};
 use crate::{open, task_names};
 
 /// The most bytes of a body in a list.
 pub(super) const PREVIEW_BYTES: usize = 160;
-/// How many messages with a key a search reads first.
-const FIRST_WITH_KEY: u32 = 1000;
 
 /// Leaves out the seconds up to the time `after`, which the page has.
 pub(super) fn now(site: &Site, asked: &Asked) -> Answer {
@@ -129,46 +128,51 @@ pub(super) fn topics(site: &Site, asked: &Asked) -> Answer {
 }
 
 pub(super) fn messages(site: &Site, asked: &Asked) -> Answer {
-    let tags = asked.text("tag").map_or(Ok(Filter::all()), Filter::tags)?;
     let sql = asked.text("sql").map_or(Ok(Filter::all()), Filter::sql)?;
-    let is_wanted = |message: &MessageView| {
-        asked.shows(&message.topic()) && tags.matches(message) && sql.matches(message)
+    let test = |message: &MessageView| asked.shows(&message.topic()) && sql.matches(message);
+    let mut wanted = Wanted {
+        topic: asked.text("topic"),
+        key: asked.text("key"),
+        filter: asked.text("tag").map(Filter::tags).transpose()?,
+        from_time: asked.parsed("from", parse_time)?,
+        until_time: asked.parsed("to", parse_end_time)?,
+        until_offset: asked.number("before")?,
+        ..Wanted::default()
     };
-    let mut search = Search::new(&is_wanted);
-    search.before = asked.number("before")?.unwrap_or(u64::MAX);
-    search.limit = asked.limit()?;
-    let from = asked.parsed("from", parse_time)?;
-    let to = asked.parsed("to", parse_end_time)?;
-    search.times = (from.unwrap_or(0), to.unwrap_or(i64::MAX));
-    let own = |name| asked.text(name).map(str::to_owned);
-    let topic = own("topic");
-    let key = own("key");
-    let id = own("id");
-    if key.is_none() && id.is_none() {
-        search.run(site, topic.as_deref())?;
-    } else if topic.is_none() && id.is_none() {
+    let id = asked.text("id");
+    if wanted.key.is_some() && wanted.topic.is_none() && id.is_none() {
         return Err(Failure::Failed("A search for a key needs a topic.".to_owned()));
-    } else if let Some(log) = open::log(&site.dir, &site.options)? {
-        let dir = site.dir.clone();
-        let (begin, end) = search.times;
-        let max = FIRST_WITH_KEY;
-        let shape = MessageShape { json: true, format: None };
-        let mut query = Query { dir, topic, key, id, begin, end, max, shape };
-        loop {
-            let (found, damage) = query::found(&query, &site.options, &log)?;
-            search.damage = damage.into_iter().take(MAX_ROWS).collect();
-            let has_older = found.len() > query.max as usize;
-            search.deadline = Instant::now() + PATIENCE;
-            if !found.into_iter().rev().all(|message| search.look_at(message, true)) || !has_older {
-                break;
-            }
-            query.max = query.max.saturating_mul(4);
-        }
     }
-    let rows: Vec<_> = search.found.iter().map(row).collect();
-    let before = search.is_cut.then_some(search.before);
-    let Search { searched, damage, .. } = search;
+    let log = Snapshot::open(&site.dir, &site.options)?;
+    let Page { messages, damage, searched, before } = if let Some(id) = id {
+        with_id(&log, id, &wanted, &test)?
+    } else {
+        wanted.until_offset = wanted.until_offset.map(|it| log.border_from(it)).transpose()?;
+        let limits = Limits { messages: asked.limit()?, deadline: Instant::now() + PATIENCE };
+        search::newest(&log, wanted, &test, limits)?
+    };
+    let rows: Vec<_> = messages.iter().map(row).collect();
     Ok(json!({ "rows": rows, "before": before, "searched": searched, "damage": damage }))
+}
+
+/// The message with an id, if it also has the wanted time and tag, and passes a test.
+fn with_id(
+    log: &Snapshot,
+    id: &str,
+    wanted: &Wanted<'_>,
+    test: &dyn Fn(&MessageView) -> bool,
+) -> Result<Page, Failure> {
+    let query::Matches { mut messages, mut damage } = query::by_id(log, wanted.topic, id)?;
+    let searched = messages.len();
+    let times = wanted.from_time.unwrap_or(i64::MIN)..=wanted.until_time.unwrap_or(i64::MAX);
+    messages.retain(|message| {
+        times.contains(&message.store_timestamp_ms())
+            && wanted.filter.as_ref().is_none_or(|tags| tags.matches(message))
+            && test(message)
+    });
+    damage.extend(log.damage_at_end().iter().map(ToString::to_string));
+    damage.truncate(MAX_ROWS);
+    Ok(Page { messages, damage, searched, before: None })
 }
 
 /// The delayed messages that are due first.

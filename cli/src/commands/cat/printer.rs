@@ -1,0 +1,80 @@
+//! Prints messages up to a number, and reports damage at its place between them.
+
+use cairnlog::MessageView;
+
+use crate::arguments::Cat;
+use crate::failure::{Failure, Outcome, report};
+use crate::output::Output;
+use crate::snapshot::{Found, Search, Snapshot, Wanted};
+
+pub(super) struct Printer<'a> {
+    command: &'a Cat,
+    output: Output,
+    printed: u64,
+    max: u64,
+    has_damage: bool,
+}
+
+impl<'a> Printer<'a> {
+    pub(super) fn new(command: &'a Cat) -> Self {
+        let last = command.last.filter(|_| command.reverse);
+        let max = command.max.into_iter().chain(last).min().unwrap_or(u64::MAX);
+        Self { command, output: Output::new(), printed: 0, max, has_damage: false }
+    }
+
+    pub(super) fn wants_more(&self) -> bool {
+        self.printed < self.max
+    }
+
+    pub(super) fn has_printed(&self) -> bool {
+        self.printed > 0
+    }
+
+    /// Prints the wanted messages. Returns the physical offset at which newer ones begin, or `None`
+    /// for the beginning of the log.
+    pub(super) fn print_all(
+        &mut self,
+        log: &Snapshot,
+        wanted: &Wanted<'_>,
+    ) -> Result<Option<u64>, Failure> {
+        let mut search = Search::new(log, wanted)?;
+        while self.wants_more()
+            && let Some(found) = search.next()
+        {
+            match found? {
+                Found::Message(message) => self.print(&message)?,
+                Found::DamageAtEnd(_) if self.command.follow => {}
+                Found::Damage(damage) | Found::DamageAtEnd(damage) => self.report(&damage)?,
+                Found::Nothing => {}
+            }
+        }
+        self.flush()?;
+        Ok(search.offset().max(wanted.from_offset))
+    }
+
+    /// Does nothing once it has printed enough.
+    pub(super) fn print(&mut self, message: &MessageView) -> Outcome {
+        if !self.wants_more() {
+            return Ok(());
+        }
+        self.printed += 1;
+        self.output.message(&self.command.shape, &message.record())
+    }
+
+    pub(super) fn report(&mut self, damage: &str) -> Outcome {
+        self.flush()?;
+        report(damage);
+        self.has_damage = true;
+        Ok(())
+    }
+
+    pub(super) fn flush(&mut self) -> Outcome {
+        self.output.flush()
+    }
+
+    /// Fails if damage was reported.
+    pub(super) fn finish(mut self) -> Outcome {
+        self.flush()?;
+        if self.has_damage { Err(Failure::Damage) } else { Ok(()) }
+    }
+}
