@@ -16,7 +16,7 @@ import subprocess
 import sys
 import types
 
-from suite import PARTS, costs, device, flushes, packs, peers, wear
+from suite import PARTS, costs, device, finding, flushes, packs, peers, wear
 from suite.against import OtherBuild
 from suite.cases import ROOT, Context, measure
 from suite.languages import build_outputs
@@ -96,6 +96,11 @@ def parse() -> argparse.Namespace:
         metavar="N",
         help="measure many durable appends at a time, while each sync takes N microseconds longer",
     )
+    parser.add_argument(
+        "--large-stores",
+        action="store_true",
+        help="in the part `finding`, also search ten times the messages, 1,000 topics, no queues",
+    )
     parser.add_argument("--directory", type=absolute, default=ROOT / "target" / "bench")
     parser.add_argument("--binaries", type=absolute, default=ROOT / "target" / "release")
     parser.add_argument(
@@ -136,13 +141,14 @@ def context_of(arguments: argparse.Namespace) -> Context:
         processor=processor,
         work=arguments.work,
         has_slow_syncs=bool(arguments.sync_us),
+        has_large_stores=arguments.large_stores,
     )
 
 
 def require_build(context: Context, parts: list[types.ModuleType]) -> None:
     """Ends the program if a build lacks something that the parts need."""
     programs = [context.binaries / "cairnlog"]
-    if set(parts) - {flushes, costs, wear, packs}:
+    if set(parts) - {flushes, costs, wear, packs, finding}:
         programs.append(context.binaries / "cairnlog-bench")
     for path in (*programs, context.package / "cairnlog" / "_native.abi3.so"):
         if not path.is_file():

@@ -38,6 +38,13 @@ flushes)
     "$python" bench/run.py --quick --rounds 5 --only flushes costs wear packs \
         --with sqlite rocksdb file
     ;;
+finding)
+    # Measures the ordinary uses of a log beside SQLite, and the searches also with 20 million
+    # messages, with 1,000 topics and without queues. Compiles no more in Rust than `make build`.
+    make build
+    build_package
+    "$python" bench/run.py --only finding --with sqlite --large-stores
+    ;;
 build)
     # Only builds what bench/run.py measures: the optimized programs and Python package.
     build_everything
@@ -74,7 +81,7 @@ workers)
     ;;
 *)
     echo "no benchmark $1" >&2
-    echo "try quick, flushes, build, cluster, failover, outbox, steady or workers" >&2
+    echo "try quick, flushes, finding, build, cluster, failover, outbox, steady or workers" >&2
     exit 2
     ;;
 esac

@@ -50,6 +50,8 @@ class Context:
     work: str = ""
     # Whether each sync is made longer, as on another disk.
     has_slow_syncs: bool = False
+    # Whether the part `finding` also searches in larger stores, and in one without queues.
+    has_large_stores: bool = False
     # False for the build of another checkout. The programs in C and Java use only this one.
     is_own_build: bool = True
 
@@ -71,14 +73,21 @@ class Case:
     goes_on: Callable[[Results], bool] = lambda _: True
 
 
-def run_program(context: Context, program: str, words: list[str], *, is_pinned: bool) -> Result:
+def run_program(
+    context: Context,
+    program: str,
+    words: list[str],
+    *,
+    is_pinned: bool,
+    timeout_seconds: float | None = None,
+) -> Result:
     """Runs a program of `bench/programs` in a new directory. Returns the object that it prints."""
     path = f"PYTHONPATH={context.package}{os.pathsep}{context.peers / 'python'}"
     with tempfile.TemporaryDirectory(dir=context.directory) as directory:
         command = ["env", path, sys.executable, str(PROGRAMS / program), "--directory", directory]
         if is_pinned and context.processor is not None:
             command += ["--processor", str(context.processor)]
-        return printed([*command, *words])
+        return printed([*command, *words], timeout_seconds)
 
 
 def touch_memory(max_bytes: int) -> None:

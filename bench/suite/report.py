@@ -142,6 +142,32 @@ def main_lines(rows: list[Row]) -> Iterator[list[str]]:
             yield [work, *reached(row["value"], row["unit"]), *other, *floors, limit]
 
 
+def finding_header(rows: list[Row]) -> list[str]:
+    """Two columns for each store: the time of a work, and its comparison."""
+    header = ["Use of a log"]
+    for store, row in {row["store"]: row for row in rows_of("finding", rows)}.items():
+        floor = row["floor"]
+        header += [store, f"Time / that with {floor['name']}" if floor else "Speed / SQLite's"]
+    return header
+
+
+def finding_cells(row: Row | None) -> list[str]:
+    """The two cells of a store. Empty if it cannot do the work."""
+    if row is None:
+        return ["", ""]
+    ratios = [1 / row["floor"]["speed"]["median"]] if row["floor"] else []
+    ratios += [peer["speed"]["median"] for peer in row["peers"]]
+    return [median_cell(row, "value", "us"), "".join(map(number, ratios))]
+
+
+def finding_lines(rows: list[Row]) -> Iterator[list[str]]:
+    measured = {(row["title"], row["store"]): row for row in rows_of("finding", rows)}
+    stores = dict.fromkeys(store for _, store in measured)
+    for work in dict.fromkeys(work for work, _ in measured):
+        cells = (cell for store in stores for cell in finding_cells(measured.get((work, store))))
+        yield [work, *cells]
+
+
 def against_lines(rows: list[Row]) -> Iterator[list[str]]:
     """The lines that compare this build with another one."""
     for row in rows:
@@ -200,6 +226,7 @@ def markdown(machine: dict[str, Any], rows: list[Row], remarks: list[str]) -> st
         (COST_HEADER, cost_lines),
         (PACK_HEADER, pack_lines),
         (MAIN_HEADER, main_lines),
+        (finding_header(rows), finding_lines),
         (AGAINST_HEADER, against_lines),
         (ALL_HEADER, all_lines),
         (LATENCY_HEADER, latency_lines),

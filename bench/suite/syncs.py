@@ -28,7 +28,7 @@ TRACEPOINTS = {
 CALLS = "fdatasync,fsync,msync"
 # The length of a run that only counts syncs, in seconds.
 BRIEF_SECONDS = 0.3
-# The longest time of any run, in seconds.
+# The longest time of a run that names no other, in seconds.
 TIMEOUT_SECONDS = 120
 
 # The figures of one round.
@@ -56,7 +56,7 @@ class Counter:
             return result, self.parse(output.read_text())
 
 
-def printed(command: list[str]) -> Result:
+def printed(command: list[str], timeout_seconds: float | None = None) -> Result:
     """Runs a command and returns the object that it prints. If the command takes too long, this
     function kills it and all processes that it started."""
     with subprocess.Popen(
@@ -67,7 +67,7 @@ def printed(command: list[str]) -> Result:
         start_new_session=True,
     ) as running:
         try:
-            output, errors = running.communicate(timeout=TIMEOUT_SECONDS)
+            output, errors = running.communicate(timeout=timeout_seconds or TIMEOUT_SECONDS)
         except BaseException:
             os.killpg(running.pid, signal.SIGKILL)
             raise

@@ -7,6 +7,7 @@ import itertools
 import json
 import os
 import select
+import shutil
 import subprocess
 import sys
 from pathlib import Path
@@ -19,7 +20,7 @@ from harness.build_outputs import CHECKOUT, built
 sys.path.insert(0, str(CHECKOUT / "bench"))
 
 import counts
-from suite import cases, device, figures, flushes, jobs, loads, peers, report, syncs, wear
+from suite import cases, device, figures, finding, flushes, jobs, loads, peers, report, syncs, wear
 
 # Replaces the program that runs other stores. One store syncs, and the other only says so. Appends
 # without a sync fail, and leave a file behind.
@@ -152,6 +153,24 @@ def test_packs_are_measured_beside_single_messages(tmp_path: Path) -> None:
     single, lz4, zstd = made["rows"][:3]
     assert single["floor"] is None and zstd["floor"]["value"] == single["value"]
     assert zstd["disk_bytes"]["max"] < lz4["disk_bytes"]["min"] < single["disk_bytes"]["min"]
+
+
+@pytest.mark.part("bench-smoke")
+def test_searches_are_compared_with_sqlite_and_with_the_usual_store(tmp_path: Path) -> None:
+    made, text = run(tmp_path, "--only", "finding", "--large-stores")
+    rows = {(row["title"], row["store"]): row for row in made["rows"]}
+    usual = rows["shell: a rare topic", "600 messages"]
+    for store in ("6,000 messages", "20 topics", "no queues"):
+        assert rows["shell: a rare topic", store]["floor"]["value"] == usual["value"]
+        assert ("read all", store) not in rows
+        assert (("one by queue offset", store) in rows) == (store != "no queues")
+    for row in rows.values():
+        is_compared = row["floor"] is None and shutil.which("sqlite3") is not None
+        assert [peer["name"] for peer in row["peers"]] == [finding.SQLITE.name] * is_compared
+    larger = rows["shell: a rare topic", "6,000 messages"]["value"]["median"]
+    ratio = report.number(larger / usual["value"]["median"])
+    assert f"| {report.amount(larger, 'us')} | {ratio} |" in text
+    assert work_in_tables(text)[0][2:] == [work for work, store in rows if store == "600 messages"]
 
 
 @pytest.mark.part("bench-smoke")

@@ -17,8 +17,8 @@ use std::time::{Duration, Instant};
 
 use cairnlog::{
     Completion, CompletionSink, Consumer, ConsumerOptions, DelayQuery, Delivery, FirstMessage,
-    FlushMode, Following, LogReader, Message, PhysicalOffset, Preset, ReadRequest, Sink, Store,
-    StoreOptions,
+    FlushMode, Following, LogReader, Message, PhysicalOffset, Preset, ReadRequest, ScanOptions,
+    Sink, Store, StoreOptions,
 };
 use clap::Parser;
 
@@ -94,6 +94,7 @@ fn run(directory: &Path) -> Result<()> {
         due_jobs(&directory.join(format!("due-{round}")), &small)?;
     }
     delay_levels(&directory.join("levels"), &small)?;
+    searches(&directory.join("searches"), &small)?;
     store.close()?;
     Ok(synced.close()?)
 }
@@ -238,6 +239,36 @@ fn reads(path: &Path, body: &[u8], size: &str) -> Result<()> {
             let whole = batch.messages().len() == count;
             if whole { Ok(()) } else { Err("messages are missing".into()) }
         })?;
+    }
+    Ok(store.close()?)
+}
+
+/// Scans that return few messages of a long log. A walk through it would show in their counts.
+fn searches(path: &Path, body: &[u8]) -> Result<()> {
+    const MESSAGES: usize = 20_000;
+    const RARE: usize = 10;
+    let store = open(path, FlushMode::Async, true)?;
+    for number in 0..MESSAGES {
+        let topic = if number.is_multiple_of(MESSAGES / RARE) { "rare" } else { "topic" };
+        store.append(&Message::new(topic, body).keys(&[&format!("key-{number}")]))?;
+    }
+    // After a close, all indexes are in their files, however quick the threads have been.
+    store.close()?;
+    let store = open(path, FlushMode::Async, true)?;
+    settle(&store)?;
+    let of_topic = || ScanOptions::new().topic("topic");
+    let searches = [
+        ("scan the 10 messages of a rare topic", ScanOptions::new().topic("rare"), RARE),
+        ("scan the newest 50 messages of a topic", of_topic().reverse(true), 50),
+        ("scan the message with a key", of_topic().key("key-12345"), 1),
+    ];
+    for _ in 0..ROUNDS {
+        for (name, options, count) in &searches {
+            measure(name, || {
+                let found = store.scan_with(black_box(options))?.take(50).map_while(|it| it.ok());
+                if found.count() == *count { Ok(()) } else { Err("messages are missing".into()) }
+            })?;
+        }
     }
     Ok(store.close()?)
 }
