@@ -89,7 +89,7 @@ impl OfferWord {
     fn change(&self, ticket: Ticket, change: impl Fn(u64) -> Option<u64>) -> bool {
         let is_open = |word: &u64| word >> NUMBER_SHIFT == ticket.number && *word != 0;
         let changed = |word| Some(word).filter(is_open).and_then(&change);
-        ticket.index < MAX_PREFETCH && self.0[0].fetch_update(SeqCst, SeqCst, changed).is_ok()
+        ticket.index < MAX_PREFETCH && self.0[0].try_update(SeqCst, SeqCst, changed).is_ok()
     }
 }
 

@@ -51,6 +51,7 @@ use crate::shared::{self, Opener, SharedHandle};
 use crate::sys::remove_socket;
 use crate::types::offset::{PhysicalOffset, QueueOffset};
 use crate::types::stats::StoreStats;
+#[cfg(doc)]
 use crate::types::status::Status;
 
 /// How long `close` waits for listeners to finish their messages.
@@ -302,7 +303,7 @@ impl Store {
     }
 
     /// The failure after which the store refuses writes with
-    /// [`Status::Fenced`](Status::Fenced), until it is opened again. A shared store opens
+    /// [`Status::Fenced`], until it is opened again. A shared store opens
     /// itself again, so it has one only for a moment.
     #[must_use]
     pub fn failure(&self) -> Option<Error> {

@@ -48,7 +48,7 @@ fn count_in(word: u64, time_ms: i64) -> u64 {
 
 pub(super) fn add(word: &AtomicU64, count: u64, now_ms: i64) {
     let sum = |old| Some((minute_of(now_ms) << COUNT_BITS) + count_in(old, now_ms) + count);
-    let _ = word.fetch_update(Ordering::Relaxed, Ordering::Relaxed, sum);
+    let _ = word.try_update(Ordering::Relaxed, Ordering::Relaxed, sum);
 }
 
 /// The kept minutes, the oldest first. The last one is the present minute.

@@ -46,7 +46,7 @@ mod seen {
 
         pub fn fetch_max(&self, value: u64, order: Ordering) -> u64 {
             let larger = |before: u64| Some(before.max(value));
-            let before = self.0.fetch_update(order, Ordering::Relaxed, larger);
+            let before = self.0.try_update(order, Ordering::Relaxed, larger);
             before.unwrap_or_else(|before| before)
         }
     }
