@@ -76,7 +76,10 @@ def rust_program(source: Path, folder: Path) -> list[str]:
     engine = built("libcairnlog.rlib")
     program = folder / source.stem
     command = ["rustc", "--edition=2024", "-Cstrip=debuginfo", f"--extern=cairnlog={engine}"]
-    command += [f"-Ldependency={engine.parent / 'deps'}", "-o", str(program), str(source)]
+    # Cargo gives each crate a directory of its own.
+    crates = {library.parent for library in engine.parent.glob("build/*/*/out/lib*")}
+    command += [f"-Ldependency={crate}" for crate in sorted(crates)]
+    command += ["-o", str(program), str(source)]
     # In the checkout, rustup chooses the compiler that has built the engine.
     subprocess.run(command, cwd=CHECKOUT, check=True)
     return [str(program)]

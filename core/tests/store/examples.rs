@@ -6,7 +6,8 @@ use std::process::Command;
 /// Runs an example in its own directory and returns its output.
 fn run(name: &str) -> String {
     let tests = std::env::current_exe().unwrap();
-    let profile = tests.ancestors().nth(2).map(PathBuf::from).unwrap();
+    // The tests are in PROFILE/build/PACKAGE/HASH/out.
+    let profile = tests.ancestors().nth(5).map(PathBuf::from).unwrap();
     let directory = tempfile::tempdir().unwrap();
     let ended = Command::new(profile.join("examples").join(name))
         .arg(directory.path().join("store"))

@@ -57,11 +57,11 @@ pub(crate) fn compare_or_bless(path: &Path, expected: &str) {
 pub(crate) fn library_directory() -> PathBuf {
     static BUILT: OnceLock<PathBuf> = OnceLock::new();
     let built = BUILT.get_or_init(|| {
-        let tests = std::env::current_exe().unwrap().parent().unwrap().to_path_buf();
+        // The tests are in PROFILE/build/PACKAGE/HASH/out.
+        let profile = std::env::current_exe().unwrap().ancestors().nth(5).unwrap().to_path_buf();
         if std::env::var_os("CAIRNLOG_TARGET").is_some() {
-            return tests;
+            return profile;
         }
-        let profile = tests.parent().unwrap();
         let mut build = Command::new(env!("CARGO"));
         build.arg("programs");
         build.arg("--target-dir").arg(profile.parent().unwrap()).current_dir(root_directory());
@@ -69,7 +69,7 @@ pub(crate) fn library_directory() -> PathBuf {
             build.arg("--release");
         }
         run(&mut build);
-        tests
+        profile
     });
     built.clone()
 }

@@ -14,7 +14,7 @@ import pytest
 
 import cairnlog
 from cluster_jobs import crash, take
-from harness.build_outputs import CHECKOUT, built, c_program, java_program
+from harness.build_outputs import CHECKOUT, built, c_program, java_program, rust_program
 from rocketmq.stock_broker import BROKER_RELEASES
 from servers import FOR_TESTS, LIMIT_SECONDS, Cluster, new_port, wait_for, write_settings
 
@@ -35,14 +35,9 @@ def command(language, name, store, folder):
     copy = folder / source.name
     assert source.read_text().count('"data"') == 1
     copy.write_text(source.read_text().replace('"data"', f'"{store}"'))
-    if language == "rust":
-        library = built("libcairnlog.rlib")
-        words = ["rustc", "--edition=2024", "--extern", f"cairnlog={library}", "-o", folder / name]
-        subprocess.run([*words, f"-L{library.parent}/deps", copy], cwd=CHECKOUT, check=True)
-        return [folder / name]
     if language == "python":
         return [sys.executable, copy]
-    return {"java": java_program, "c": c_program}[language](copy, folder)
+    return {"java": java_program, "c": c_program, "rust": rust_program}[language](copy, folder)
 
 
 def tool(*words, text=""):
