@@ -14,6 +14,7 @@
 #include <inttypes.h>
 #include <limits.h>
 #include <pthread.h>
+#include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -208,10 +209,22 @@ static int note_descriptor(int number, FILE *report) {
     return 0;
 }
 
+// Rust's standard library keeps the signal stack of the main thread, with its guard page, until
+// the process ends.
+static void forget_signal_stack(void) {
+    stack_t stack;
+    if (sigaltstack(NULL, &stack) != 0 || stack.ss_flags & SS_DISABLE) return;
+    uintptr_t guard = (uintptr_t)stack.ss_sp - (uintptr_t)sysconf(_SC_PAGESIZE);
+    lock_mappings();
+    forget_mappings(guard, page_end(stack.ss_sp, stack.ss_size));
+    unlock_mappings();
+}
+
 static void end(int status, void *nothing) {
     (void)nothing;
     // A forked child ends here too, but is not the process to check.
     if (status != 0 || getpid() != process) return;
+    forget_signal_stack();
     const char *wait = getenv("LEAKS_WAIT_MS");
     struct timespec pause = {0, POLL_MS * 1000000L};
     for (long left = wait ? atol(wait) : 5000; left > 0 && look(NULL) > 0; left -= POLL_MS)
