@@ -13,7 +13,7 @@ use crate::arguments::{Inspect, View};
 use crate::failure::{Failure, Outcome, cannot_read, report};
 use crate::formats::consume_queue::{ConsumeQueue, ConsumeQueues, Unit};
 use crate::formats::index::{self, Entry, Header, IndexFile};
-use crate::formats::{block_index, list, name, number_of};
+use crate::formats::{block_index, if_exists, list, name, number_of};
 use crate::open;
 use crate::output::Output;
 use crate::record_json::RecordJson;
@@ -227,8 +227,8 @@ impl Viewer<'_> {
         self.output.begin_table(*json, columns)?;
         for path in files {
             interrupt::check()?;
-            let file =
-                IndexFile::open(&path, index_sizes.geometry()).map_err(cannot_read(&path))?;
+            let opened = if_exists(IndexFile::open(&path, index_sizes.geometry()));
+            let Some(file) = opened.map_err(cannot_read(&path))? else { continue };
             if *entries {
                 self.index_entries(&file)?;
                 continue;
@@ -265,7 +265,9 @@ impl Viewer<'_> {
         };
         let name = name(&file.path);
         let cannot_read = cannot_read(&file.path);
-        let mut entries = file.entries(geometry).map_err(&cannot_read)?;
+        let Some(mut entries) = if_exists(file.entries(geometry)).map_err(&cannot_read)? else {
+            return Ok(());
+        };
         while let Some((number, entry)) = entries.next().map_err(&cannot_read)? {
             self.output.row(&EntryRow { file: &name, number, entry })?;
         }

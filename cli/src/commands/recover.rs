@@ -17,13 +17,14 @@ pub(crate) fn run(command: &Recover, mut options: StoreOptions) -> Outcome {
         options.damage_policy = DamagePolicy::Truncate;
         options.accepts_old_damage = true;
     }
+    let mut reindexed = Ok(());
     let report = if command.dry_run {
         Store::plan_recovery(&command.dir, &options)
     } else {
         let store = open::alone(&command.dir, &open::without_work(&options))?;
         let report = store.recovery_report().clone();
         if command.reindex {
-            store.complete_block_index()?;
+            reindexed = store.complete_block_index();
         }
         store.close().map(|()| report)
     };
@@ -39,6 +40,7 @@ pub(crate) fn run(command: &Recover, mut options: StoreOptions) -> Outcome {
         }
     }
     output.flush()?;
+    reindexed.map_err(|error| Failure::failed("cannot build the block index", error))?;
     if left.is_empty() { Ok(()) } else { Err(Failure::Damage) }
 }
 

@@ -9,7 +9,7 @@
 //! data.
 
 use std::collections::HashSet;
-use std::fs::File;
+use std::fs::{File, Metadata};
 use std::io::{self, Seek, SeekFrom};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -18,7 +18,8 @@ use cairnlog::QueueKind;
 use serde::Serialize;
 
 use super::{
-    NamedFile, i32_at, i64_at, is_directory, list, name, number_of, partition_point, read_full,
+    NamedFile, i32_at, i64_at, if_exists, is_directory, list, name, number_of, partition_point,
+    read_full,
 };
 
 /// The kinds of queues, their directories, and the size of their units in bytes.
@@ -211,14 +212,8 @@ fn named_file(path: &Path) -> io::Result<Option<NamedFile>> {
     let Some(start) = number_of(path) else {
         return Ok(None);
     };
-    match path.metadata() {
-        Ok(metadata) if metadata.is_file() => {
-            Ok(Some(NamedFile { path: path.to_path_buf(), start, size: metadata.len() }))
-        }
-        Ok(_) => Ok(None),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(error),
-    }
+    let metadata = if_exists(path.metadata())?.filter(Metadata::is_file);
+    Ok(metadata.map(|metadata| NamedFile { path: path.to_path_buf(), start, size: metadata.len() }))
 }
 
 /// The range of messages in a queue.
@@ -315,10 +310,8 @@ impl ConsumeQueue {
         let Some(file) = self.file_at(at) else {
             return Ok(None);
         };
-        let mut handle = match File::open(&file.path) {
-            // Retention removed the file.
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-            opened => opened?,
+        let Some(mut handle) = if_exists(File::open(&file.path))? else {
+            return Ok(None);
         };
         handle.seek(SeekFrom::Start(at - file.start))?;
         let mut bytes = vec![0; self.window_bytes];
@@ -341,8 +334,23 @@ impl ConsumeQueue {
     }
 
     /// Calls `look` for each unit from the first file on. Stops at the first unit that is neither a
-    /// message nor a filler, and returns its position.
+    /// message nor a filler, and returns its position. Passes what retention removes meanwhile.
     pub(crate) fn walk(&mut self, mut look: impl FnMut(&Unit)) -> io::Result<QueueEnd> {
+        loop {
+            let end = self.walk_listed(&mut look)?;
+            let is_at_empty_unit = self.unit(end.number)?.is_some();
+            if is_at_empty_unit {
+                return Ok(end);
+            }
+            self.refresh()?;
+            if self.first_number() <= end.number {
+                return Ok(end);
+            }
+        }
+    }
+
+    /// Like [`Self::walk`], but stops at a file that was removed.
+    fn walk_listed(&mut self, mut look: impl FnMut(&Unit)) -> io::Result<QueueEnd> {
         let number = self.first_number();
         let index = if self.kind == QueueKind::Simple { number } else { 0 };
         let mut end = QueueEnd { number, index };

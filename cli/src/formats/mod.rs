@@ -45,6 +45,14 @@ pub(crate) fn is_directory(path: &Path) -> io::Result<bool> {
     }
 }
 
+/// `None` if a file does not exist. Retention can remove each one after it was listed.
+pub(crate) fn if_exists<T>(result: io::Result<T>) -> io::Result<Option<T>> {
+    match result {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        result => result.map(Some),
+    }
+}
+
 fn at_path(path: &Path, error: &io::Error) -> io::Error {
     io::Error::new(error.kind(), format!("{}: {error}", path.display()))
 }

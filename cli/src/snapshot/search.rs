@@ -167,6 +167,11 @@ fn steps_in_log_order<'a>(
                 format!("{dir}: the log has no files for physical offsets {missing} to {first}");
             steps.push(Step::Return(Found::Damage(text)));
         }
+        // A scan reports lost oldest files, but none can begin before the files that are left.
+        if from.is_none() && until < first {
+            let lost = part.log.check_beginning().err().filter(|it| it.offset() < Some(until));
+            steps.extend(lost.map(|error| Step::Return(Found::Damage(error.to_string()))));
+        }
         let end = part.end(wanted.durable)?;
         let range = from.map_or(0, |from| from.max(first))..end.min(until);
         if range.start.max(first) <= range.end && !wanted.has_crossed_times() {

@@ -57,6 +57,18 @@ fn a_damaged_index_is_no_finding_and_can_be_built_again() {
 }
 
 #[test]
+fn a_recovery_is_reported_although_the_index_cannot_be_built() {
+    let (_directory, store) = filled();
+    let directory = Path::new(&store).join("blockindex");
+    fs::remove_dir_all(&directory).unwrap();
+    fs::write(&directory, "").unwrap();
+    let output = run(&["recover", &store, "--reindex", "--json"]);
+    assert_eq!(output.status.code(), Some(1));
+    assert!(stderr(&output).contains("cannot build the block index"), "{}", stderr(&output));
+    assert_eq!(json_lines(&output.stdout).len(), 1);
+}
+
+#[test]
 fn an_entry_that_hides_a_record_is_a_finding() {
     let (_directory, store) = filled();
     let log = Path::new(&store).join("commitlog").join(FIRST);

@@ -247,6 +247,19 @@ fn damage_and_missing_files_are_reported_once_in_each_direction() {
 }
 
 #[test]
+fn a_page_that_is_wholly_in_a_lost_oldest_file_is_reported() {
+    let (_directory, store) = new_store();
+    let all = fill(&store, &small_files());
+    let older = ["--reverse", "--after-offset", &all[10].offset.to_string()];
+    fs::remove_file(log_file(&store, 0)).unwrap();
+    let output = run(&[&["cat", &store], &older[..]].concat());
+    assert_fails(&output, 1, &["the oldest commit log file is lost"]);
+    assert!(cat(&store, &["--reverse", "--from-offset", "0"]).is_empty());
+    stdout_of(&run(&["recover", &store, "--truncate"]));
+    assert!(cat(&store, &older).is_empty());
+}
+
+#[test]
 fn intact_records_after_a_hole_that_a_power_failure_has_left_are_found() {
     let (directory, store) = new_store();
     let open = held(&store);

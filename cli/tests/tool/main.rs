@@ -6,6 +6,7 @@ mod append;
 mod backup;
 mod batch_queues;
 mod bench;
+mod beside_retention;
 mod block_index;
 mod cat;
 #[path = "../common/mod.rs"]

@@ -9,6 +9,7 @@ use cairnlog::{PROPERTY_UNIQUE_KEY, RecordView};
 use super::finding::{Finding, Findings};
 use super::usage::Usage;
 use crate::failure::{Outcome, cannot_read};
+use crate::formats::if_exists;
 use crate::formats::index::{self, Chains, Entry, EntryReader, Geometry, IndexFile, key_hash};
 
 /// The transaction type of rolled back messages, which are not indexed.
@@ -52,11 +53,7 @@ impl IndexCheck {
         let (paths, foreign) = index::files(store)?;
         let mut files = VecDeque::with_capacity(paths.len());
         for path in &paths {
-            match IndexFile::open(path, geometry) {
-                // Retention removed the file after it was listed.
-                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-                opened => files.push_back(opened?),
-            }
+            files.extend(if_exists(IndexFile::open(path, geometry))?);
         }
         let mut check = Self {
             count: files.len() as u64,
@@ -140,7 +137,7 @@ impl IndexCheck {
         let absent = hashes
             .iter()
             .find(|hash| !pointing.iter().any(|placed| placed.entry.key_hash == **hash));
-        if let Some(hash) = absent {
+        if let Some(hash) = absent.filter(|_| !self.usage.was_removed(record.physical_offset())) {
             findings.add(
                 Finding::new(
                     "index_missing",
@@ -234,8 +231,13 @@ impl IndexCheck {
                     .differs(format!("at most {}", geometry.items), file.header.index_count),
             );
         }
-        let entries = file.entries(geometry)?;
-        Ok(Some(Reading { chains: Chains::new(geometry), file, geometry, entries }))
+        let entries = if_exists(file.entries(geometry))?;
+        Ok(entries.map(|entries| Reading {
+            chains: Chains::new(geometry),
+            file,
+            geometry,
+            entries,
+        }))
     }
 
     /// Compares the slots of a file with its entries. If the store is in use, the slots change, and

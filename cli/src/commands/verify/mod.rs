@@ -43,7 +43,7 @@ pub(crate) fn run(command: &Verify, options: &StoreOptions) -> Outcome {
     let usage = Usage::new(&command.dir);
     let index = IndexCheck::open(dir, command.index_sizes.geometry(), usage.clone())
         .map_err(cannot_read(dir))?;
-    let queues = QueueCheck::open(dir, usage).map_err(cannot_read(dir))?;
+    let queues = QueueCheck::open(dir, usage.clone()).map_err(cannot_read(dir))?;
     let state = StateCheck::read(&command.dir, &mut findings)?;
     let checkpoint = match StoreCheckpoint::read(&command.dir) {
         Ok(checkpoint) => checkpoint,
@@ -60,8 +60,10 @@ pub(crate) fn run(command: &Verify, options: &StoreOptions) -> Outcome {
         opened => {
             // Without a log, there is nothing more to check.
             if let Some(reader) = open::or_empty(opened, dir)? {
+                usage.set_log_files(reader.files());
                 let mut check = Check {
                     command,
+                    usage,
                     reader: &reader,
                     queues,
                     index,
@@ -151,6 +153,7 @@ struct NextOffset {
 
 struct Check<'a> {
     command: &'a Verify,
+    usage: Usage,
     reader: &'a LogReader,
     queues: QueueCheck,
     index: IndexCheck,
@@ -200,7 +203,7 @@ impl Check<'_> {
         let directory = self.command.dir.join("index");
         // Who deletes the directory asks for a new index. The summary counts what that will add.
         let lost = if directory.exists() { self.reader.first_lost_key()? } else { None };
-        let Some(offset) = lost else { return Ok(()) };
+        let Some(offset) = lost.filter(|it| !self.usage.was_removed(*it)) else { return Ok(()) };
         let what = "an index file is missing or empty, and the next opening builds it again; \
                     the first record without its keys is";
         let finding = Finding::new("index_missing", what).path(&directory);

@@ -5,7 +5,7 @@ use std::io;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 
-use cairnlog::{PROPERTY_TAGS, RecordView};
+use cairnlog::{PROPERTY_TAGS, PhysicalOffset, RecordView};
 
 use super::finding::{Finding, Findings};
 use super::usage::Usage;
@@ -25,9 +25,9 @@ struct Checked {
     /// The queue offsets of the records in the log, as ranges. The key is the start, the value the
     /// end.
     claimed: BTreeMap<u64, u64>,
-    /// The first record without a unit, and its finding. It is reported if a later record has a
-    /// unit.
-    lagging: Option<(u64, Finding)>,
+    /// The first record without a unit: its queue offset, its physical offset and its finding. It is
+    /// reported if a later record has a unit.
+    lagging: Option<(u64, PhysicalOffset, Finding)>,
     /// The highest queue offset for which a record and its unit were found.
     newest: Option<u64>,
 }
@@ -149,9 +149,9 @@ impl QueueCheck {
         let Some(unit) = unit else {
             self.lacking += is_late;
             let path = checked.queue.path.clone();
-            checked
-                .lagging
-                .get_or_insert_with(|| (offset, missing(record, "there is no unit").path(&path)));
+            checked.lagging.get_or_insert_with(|| {
+                (offset, record.physical_offset(), missing(record, "there is no unit").path(&path))
+            });
             return Ok(());
         };
         checked.newest = checked.newest.max(Some(offset));
@@ -179,7 +179,7 @@ impl QueueCheck {
         let mut first_behind_end = None;
         for checked in queues {
             files_follow(&checked.queue, findings)?;
-            still_missing(checked, findings)?;
+            still_missing(checked, &self.usage, findings)?;
             for unit in without_record(checked, &log, damaged, units)? {
                 let (path, position) = checked.location(&unit);
                 if u64::try_from(unit.physical_offset).is_ok_and(|start| start >= log.end) {
@@ -214,10 +214,10 @@ impl QueueCheck {
 
 /// Reports the first missing unit of a queue if a later unit exists. A queue that only lags behind
 /// the log has no later units.
-fn still_missing(checked: &mut Checked, findings: &mut Findings) -> Outcome {
+fn still_missing(checked: &mut Checked, usage: &Usage, findings: &mut Findings) -> Outcome {
     match checked.lagging.take() {
-        Some((index, finding)) if checked.newest > Some(index) => {
-            if checked.unit_now(index)?.is_none() {
+        Some((index, record, finding)) if checked.newest > Some(index) => {
+            if checked.unit_now(index)?.is_none() && !usage.was_removed(record) {
                 findings.add(finding)?;
             }
             Ok(())

@@ -1,12 +1,12 @@
-//! Finds out whether another process writes to the store that `verify` checks.
+//! Finds out whether another process writes to the store that `verify` checks, or removes its files.
 
-use std::cell::Cell;
+use std::cell::{Cell, OnceCell};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use cairnlog::RecordView;
+use cairnlog::{LogFile, PhysicalOffset, RecordView};
 
 /// In a store that is in use, a message is in its queue and in the index after this time.
 const DISPATCH_TIME: Duration = Duration::from_secs(10);
@@ -25,6 +25,7 @@ struct Seen {
     /// Messages that were stored before this time should be in queues and index. In milliseconds
     /// since the Unix epoch.
     dispatched_ms: i64,
+    log_files: OnceCell<Vec<LogFile>>,
 }
 
 impl Usage {
@@ -34,7 +35,21 @@ impl Usage {
         let in_use = Cell::new(store.join("abort").exists());
         let before = (SystemTime::now() - DISPATCH_TIME).duration_since(UNIX_EPOCH);
         let dispatched_ms = before.map_or(0, |time| time.as_millis()).try_into().unwrap_or(0);
-        Self(Rc::new(Seen { store: store.to_path_buf(), changed, in_use, dispatched_ms }))
+        let store = store.to_path_buf();
+        Self(Rc::new(Seen { store, changed, in_use, dispatched_ms, log_files: OnceCell::new() }))
+    }
+
+    /// Call this when the log is open.
+    pub(crate) fn set_log_files(&self, files: &[LogFile]) {
+        self.0.log_files.get_or_init(|| files.to_vec());
+    }
+
+    /// Whether retention has removed the file of a record since then. It removes units and index
+    /// entries after that file, so call this after one of them was found to be missing.
+    pub(crate) fn was_removed(&self, offset: PhysicalOffset) -> bool {
+        let files = self.0.log_files.get().map_or(&[][..], Vec::as_slice);
+        let up_to_offset = &files[..files.partition_point(|file| file.start_offset <= offset)];
+        up_to_offset.last().is_some_and(|file| !file.path.exists())
     }
 
     /// Whether queues and index should have a message by now, even if the store is in use.

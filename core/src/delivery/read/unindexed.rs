@@ -82,7 +82,19 @@ impl Follower {
                 start = start.max(index_start(index, log, last_with_key, queues)?);
             }
         }
+        // The checkpoint does not vouch for the keys of the files that retention has removed.
+        let vouching = |notes: Notes| {
+            if self.has_removed_files() { Notes { dispatched_offset: 0, ..notes } } else { notes }
+        };
+        let lost = lost_keys(index, log, notes.map(vouching))?;
         // The index of a copy can be ahead of its log. Other records will get these offsets.
-        Ok(Unindexed { lost: lost_keys(index, log, notes)?, tail: start.min(end)..end, notes })
+        Ok(Unindexed { lost, tail: start.min(end)..end, notes })
+    }
+
+    /// Whether this process still reads a log file that the store has removed. Call this after a
+    /// look at the index, because retention removes its files after those of the log.
+    fn has_removed_files(&self) -> bool {
+        let oldest = self.log.find(self.log.min_offset());
+        oldest.is_some_and(|file| !matches!(self.log.disk().find(file.path()), Ok(Some(_))))
     }
 }
