@@ -83,7 +83,7 @@ fn read(work: &str, directory: &str, count: usize) -> Result<Vec<i64>> {
         }
     };
     if work == "read" {
-        return timed(count, || Ok((next()? == 1).then_some(()).ok_or("a wrong number")?));
+        return timed(count, || Ok((next()? == 1).ok_or("a wrong number")?));
     }
     next()?;
     writeln!(std::io::stdout(), "ready")?;

@@ -1,6 +1,7 @@
 //! Makes calls that can wait. The thread detaches from the interpreter, so that other threads run.
 //! It waits in slices and checks for signals between them, so that Ctrl-C works.
 
+use std::mem::DropGuard;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::task::Wake;
 use std::time::{Duration, Instant};
@@ -122,17 +123,9 @@ pub(crate) fn run_on_thread<T: Send + 'static>(
     py: Python<'_>,
     call: impl FnOnce() -> T + Send + 'static,
 ) -> PyResult<T> {
-    /// Sets the flag also if the call panics.
-    struct Ending(Arc<Flag>);
-
-    impl Drop for Ending {
-        fn drop(&mut self) {
-            self.0.wake_by_ref();
-        }
-    }
-
     let ended = Arc::new(Flag::default());
-    let ending = Ending(Arc::clone(&ended));
+    // Sets the flag also if the call panics.
+    let ending = DropGuard::new(Arc::clone(&ended), Wake::wake);
     let thread = std::thread::Builder::new().name("cairnlog-call".to_owned()).spawn(move || {
         let _ending = ending;
         call()

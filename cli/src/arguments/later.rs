@@ -84,7 +84,7 @@ fn delivery_ms(text: &str, now: &ZonedDateTime) -> Option<i64> {
     if text.is_empty() || is_ambiguous {
         return None;
     }
-    if let Ok(delay) = parse_duration(text.strip_prefix("in ").unwrap_or(text)) {
+    if let Ok(delay) = parse_duration(text.trim_prefix("in ")) {
         return Some(now.timestamp().checked_add(delay).ok()?.as_millisecond());
     }
     let begins_with_time = matches!(text.find(':'), Some(1 | 2));

@@ -69,7 +69,7 @@ pub(super) fn one_line(text: &str) -> String {
         let command: Vec<_> = usage.split_whitespace().take_while(is_name).collect();
         advice.push(format!("see {} --help", command.join(" ")));
     }
-    let cause = cause.strip_prefix("error: ").unwrap_or(&cause);
+    let cause = cause.trim_prefix("error: ");
     match &*advice.join("; ") {
         "" => format!("wrong usage: {cause}"),
         advice => format!("wrong usage: {cause} ({advice})"),

@@ -90,7 +90,7 @@ pub(crate) fn parse_end_time(text: &str) -> Result<i64, String> {
 /// before it, as `--reset-to` needs it before numbers.
 fn milliseconds_of(text: &str) -> Result<(i64, i64), String> {
     let text = text.trim();
-    let text = text.strip_prefix('@').unwrap_or(text);
+    let text = text.trim_prefix('@');
     let found = match text.parse() {
         Ok(number) => number_of(number),
         Err(_) => date_of(text).or_else(|| span_of(text)),
@@ -172,7 +172,7 @@ fn span_of(text: &str) -> Option<(i64, i64)> {
         ((text.parse::<f64>().ok()? * 1000.0) as i64, fraction_unit_ms(text.len() - 11))
     } else {
         // Users ask for messages that are already stored, so "1h" means "1h ago".
-        let distance = parse_duration(text.strip_suffix(" ago").unwrap_or(text)).ok()?;
+        let distance = parse_duration(text.trim_suffix(" ago")).ok()?;
         (Timestamp::now().checked_sub(distance).ok()?.as_millisecond(), 1)
     };
     Some((first, first.saturating_add(unit_ms - 1)))

@@ -37,7 +37,7 @@ pub(crate) fn run(command: &JobResult, options: &StoreOptions) -> Outcome {
 
 /// What a task in Python stores if it cannot store the value that it has returned.
 fn reason_in_place_of(result: &[u8]) -> Option<Cow<'_, str>> {
-    let reason = result.strip_prefix(b"not stored: ")?.strip_suffix(b" [cairnlog.Tasks]")?;
+    let reason = result.strip_circumfix(b"not stored: ", b" [cairnlog.Tasks]")?;
     Some(String::from_utf8_lossy(reason))
 }
 

@@ -459,7 +459,7 @@ impl RemoteQueues for Queues {
         let brokers = all(Request::Brokers)?;
         let tables = || brokers.iter().filter_map(Value::as_object).flat_map(|it| it.values());
         let is_of_broker = |topic: &str| {
-            let name = topic.strip_suffix("_REPLY_TOPIC").unwrap_or(topic);
+            let name = topic.trim_suffix("_REPLY_TOPIC");
             tables().any(|table| table.get(name).is_some())
                 || BROKER_TOPICS.contains(&topic)
                 || is_store_topic(topic)

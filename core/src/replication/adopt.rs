@@ -18,7 +18,7 @@ pub(crate) fn adopt_options(
 ) -> Result<StoreOptions> {
     let mut options = options.clone();
     let answer = match ask(&info_address(&options)?, Request::Configuration, &Value::Null) {
-        Ok(answer) => String::from_utf8_lossy(&answer).into_owned(),
+        Ok(answer) => String::from_utf8_lossy_owned(answer),
         Err(error) if own_file_bytes.is_none() && !options.segment_size_is_set => {
             return Err(error.advise(
                 "a new slave must know the size of its master's log files. If the master runs, its \

@@ -1,8 +1,6 @@
 //! Warns about messages that were removed before a group had consumed them, and about removed dead
 //! letters.
 
-use std::convert::Infallible;
-
 use crate::collections::OrderedMap;
 use crate::delivery::group::{GroupProgress, Groups};
 use crate::indexes::consume_queue::ConsumeQueues;
@@ -16,7 +14,7 @@ pub(super) fn warn_of_missed<T>(
     remove: impl FnOnce() -> T,
 ) -> T {
     let names = groups.names().into_iter().filter(|name| !name.starts_with(SYSTEM_GROUP_PREFIX));
-    let ranges_of = |topic: &str| Ok::<_, Infallible>(queues.ranges_of(topic));
+    let ranges_of = |topic: &str| Ok::<_, !>(queues.ranges_of(topic));
     let before: Vec<(String, Vec<GroupProgress>)> = names
         .map(|name| {
             let Ok(progress) = groups.offsets.progress(&name, 0, ranges_of);

@@ -1,5 +1,6 @@
 //! Jobs that kill their worker or outlast their timeout, and the limits of time of a whole group.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use super::PATIENCE;
@@ -288,7 +289,7 @@ fn a_job_that_outlasts_its_timeout_becomes_a_dead_letter() {
         pass(&scene, 1000);
     }
     let reasons = reasons(&leader, "t");
-    assert!(matches!(&reasons[..], [one] if one.starts_with("the job outlasted")), "{reasons:?}");
+    assert_matches!(&reasons[..], [one] if one.starts_with("the job outlasted"));
 }
 
 #[test]

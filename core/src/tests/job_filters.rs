@@ -1,5 +1,6 @@
 //! The jobs of a filter wait for its worker. `filter_model.rs` has the rules for a new filter.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use super::fault_disk::{Call, Hits};
@@ -88,7 +89,7 @@ fn in_a_log_an_absent_filter_keeps_its_messages_and_their_files() {
     assert_eq!(finish(&store, &mailer).len(), 8);
     let (removed, warnings) = warnings_of(|| store.remove_consumed().unwrap());
     assert_eq!(removed.files, 0);
-    assert!(matches!(&warnings[..], [only] if only.contains("filter=\"sms\"")), "{warnings:?}");
+    assert_matches!(&warnings[..], [only] if only.contains("filter=\"sms\""));
     assert_eq!(finish(&store, &join(&store, "sms")), [sms]);
     assert!(store.remove_consumed().unwrap().files > 0);
 }
@@ -162,7 +163,7 @@ fn the_log_names_a_filter_that_was_narrowed_and_a_consumer_drops_it() {
         let (came, warnings) = warnings_of(|| finish(&store, &mailer));
         assert_eq!(came, [mail]);
         let is_told = |it: &String| it.contains("forget_filter") && it.contains("sms");
-        assert!(matches!(&warnings[..], [only] if is_told(only)), "{warnings:?}");
+        assert_matches!(&warnings[..], [only] if is_told(only));
         assert_eq!(store.backlog("g", "t").unwrap().ready, 1);
 
         let successor = join_with(&store, "mail", "mail || sms");

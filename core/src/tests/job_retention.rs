@@ -1,5 +1,6 @@
 //! The retention rule `jobs`: finished jobs go, and nothing else is lost or doubled.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use cairnlog_log::internals::RECORDS_READ;
@@ -132,7 +133,7 @@ fn no_limit_and_no_full_disk_deletes_a_waiting_job() {
             assert_eq!(store.remove_expired().unwrap().files, 0);
             assert_eq!(store.remove_expired().unwrap().files, 0);
         });
-        assert!(matches!(&warnings[..], [it] if it.contains("max_total_bytes")), "{warnings:?}");
+        assert_matches!(&warnings[..], [it] if it.contains("max_total_bytes"));
         scene.disk.fill_to("", 95);
         assert_eq!(store.cleaner().round(|| false).unwrap().files, 0);
         let refused = store.append(&Message::new("t", b"x")).unwrap_err();

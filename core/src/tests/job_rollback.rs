@@ -1,5 +1,6 @@
 //! A rename can be rolled back and deployed again, and dead letters outlive their group.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use super::job_moves::{finish, move_all};
@@ -83,7 +84,7 @@ fn a_group_that_has_joined_before_gets_the_jobs_that_it_had_skipped() {
         }
         store.pause("old", None).unwrap();
         let (new, warnings) = warnings_of(|| store.consumer("new", replacing("old")).unwrap());
-        assert!(matches!(&warnings[..], [it] if it.contains("pause")), "{warnings:?}");
+        assert_matches!(&warnings[..], [it] if it.contains("pause"));
         assert_eq!(sorted_ids(&store, &new), unfinished, "{skips} {moves}");
         assert!(!store.backlog("old", "t").unwrap().paused);
     }

@@ -1,5 +1,6 @@
 //! When a group leaves a topic, the next one gets its unfinished jobs, and no others.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use super::fault_disk::{Call, Hits};
@@ -139,7 +140,7 @@ fn an_additional_group_gets_finished_jobs_with_a_warning() {
     let ids = append(&store, "t", 2, 10);
     work(&store, "old", "t");
     let (consumer, warnings) = warnings_of(|| store.consumer("new", defaults()).unwrap());
-    assert!(matches!(&warnings[..], [it] if it.contains("has finished")), "{warnings:?}");
+    assert_matches!(&warnings[..], [it] if it.contains("has finished"));
     assert_eq!(finish(&store, &consumer), ids);
     assert!(warnings_of(|| join(&store, "named", "t")).1.is_empty());
 }

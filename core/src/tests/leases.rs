@@ -1,6 +1,7 @@
 //! What becomes of a long job, of one that ends its worker, and of one that blocks an orderly
 //! queue, if the program names no limit.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use super::crashes::{bodies, fill, killed_after, pass, ready, reasons, scene};
@@ -91,7 +92,7 @@ fn a_listener_keeps_its_leases_while_its_other_threads_poll() {
     assert!(ready(calls.consumer()).is_empty());
     assert!(watch(&scene, &store, 14 * MINUTE_MS).is_empty());
     let warnings = watch(&scene, &store, 2 * MINUTE_MS);
-    assert!(matches!(&warnings[..], [one] if one.contains(&id)), "{warnings:?}");
+    assert_matches!(&warnings[..], [one] if one.contains(&id));
     assert!(watch(&scene, &store, 60 * MINUTE_MS).is_empty());
     assert!(store.next_timeout("g", scene.clock.now() - Duration::from_mins(70)).is_none());
     calls.finish(0, ConsumeStatus::Success).unwrap();
@@ -272,7 +273,7 @@ fn an_operator_deletes_a_blocking_message_whether_or_not_it_runs() {
             });
             let listed = store.job_page("g", "t", JobSet::Retrying, None, 9).unwrap().jobs;
             let state = if runs { JobState::Running } else { JobState::Ready };
-            assert!(matches!(&listed[..], [one] if one.state == state), "{listed:?}");
+            assert_matches!(&listed[..], [one] if one.state == state);
             assert_eq!(store.delete_jobs("g", "t", JobSet::Retrying).unwrap(), 1);
             if is_killed {
                 let killed = scene.copy();

@@ -1,5 +1,6 @@
 //! A lost oldest file is damage, and a removed one is not.
 
+use std::assert_matches;
 use std::fs;
 use std::path::Path;
 
@@ -78,7 +79,7 @@ fn the_loss_is_reported_until_it_is_accepted_and_the_store_works() {
         let reader = Store::open_reader(scene.path(), &scene.options).unwrap();
         assert_scans_fail(&reader);
         let (store, warnings) = warnings_of(|| scene.open().unwrap());
-        assert!(matches!(&warnings[..], [it] if it.contains("is lost")), "{warnings:?}");
+        assert_matches!(&warnings[..], [it] if it.contains("is lost"));
         assert!(store.recovery_report().damage.as_ref().unwrap().contains("is lost"));
         assert_eq!(bodies(&store).len(), COUNT - 3);
         fill(&store, 1, BODY_BYTES);
@@ -343,7 +344,7 @@ fn a_backup_keeps_its_copy_of_a_lost_file() {
         let lost = [fs::read(scene.file(0)).unwrap()];
         lose(&scene, 0);
         let (first, warnings) = warnings_of(|| updated.update());
-        assert!(matches!(&warnings[..], [it] if it.contains("is lost")), "{warnings:?}");
+        assert_matches!(&warnings[..], [it] if it.contains("is lost"));
         assert_eq!(first, (0, None));
         assert_eq!(Backup::of(&scene).update(), (1, Some(0)), "a new backup");
         let store = scene.open().unwrap();

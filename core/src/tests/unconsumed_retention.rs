@@ -1,5 +1,6 @@
 //! The retention rule `jobs`: what becomes of the messages of a topic without a group.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use super::job_retention::{append, files, finish_files, join, take, work};
@@ -200,6 +201,6 @@ fn the_log_warns_once_of_each_topic_whose_jobs_wait() {
     };
     assert_eq!(warnings_after(30), [""; 0]);
     let warnings = warnings_after(30);
-    assert!(matches!(&warnings[..], [it] if it.contains(r#"topic="t" count=2"#)), "{warnings:?}");
+    assert_matches!(&warnings[..], [it] if it.contains(r#"topic="t" count=2"#));
     assert_eq!(warnings_after(3600), [""; 0]);
 }

@@ -1,5 +1,6 @@
 //! Reads by queue: outcomes and next offsets, times, waits, rebuilt queues, and stores of RocketMQ.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
@@ -306,7 +307,7 @@ fn a_waiting_reader_is_woken_by_the_message_and_by_the_end() {
         store.close().unwrap();
         // A wait that began after the close returns an error.
         let ended = waiter.join().unwrap().map_err(|error| error.status());
-        assert!(matches!(ended, Ok(false) | Err(Status::StoreClosed)), "{ended:?}");
+        assert_matches!(ended, Ok(false) | Err(Status::StoreClosed));
     });
     let error = store.wait_message("t", 3, QueueOffset::new(0), Duration::ZERO).unwrap_err();
     assert_eq!(error.status(), Status::StoreClosed);

@@ -3,8 +3,10 @@
 //! The test starts itself as a child that writes, kills it, and removes files that the reader uses.
 //! It compares the messages that the reader got with those that must be there.
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader, Write};
+use std::mem::DropGuard;
 use std::os::unix::fs::{FileExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
@@ -111,15 +113,6 @@ impl Drop for Writer {
     }
 }
 
-/// Sets a flag when dropped.
-struct SetAtEnd<'f>(&'f AtomicBool);
-
-impl Drop for SetAtEnd<'_> {
-    fn drop(&mut self) {
-        self.0.store(true, Ordering::Release);
-    }
-}
-
 /// The number of messages in each queue, as soon as the writer has ended for good.
 type Written = OnceLock<BTreeMap<i32, u64>>;
 
@@ -192,7 +185,7 @@ fn a_reader_follows_a_writer_that_is_killed() {
             }
             let scan = scope.spawn(|| follow_log(&readers[0], &done, &written));
             // If an assertion fails, this stops the followers.
-            let ending = SetAtEnd(&done);
+            let ending = DropGuard::new(&done, |done| done.store(true, Ordering::Release));
             // The writer is killed and started again while the readers follow it.
             let write_more = |before: u64| {
                 let more = QueueOffset::new(before + 50);
@@ -435,7 +428,7 @@ fn queues_are_seen_when_they_come() {
         reader.close();
         // A wait that began after the close returns an error.
         let ended = waiter.join().unwrap().map_err(|error| error.status());
-        assert!(matches!(ended, Ok(false) | Err(Status::StoreClosed)), "{ended:?}");
+        assert_matches!(ended, Ok(false) | Err(Status::StoreClosed));
     });
     let error = reader.read(&ReadRequest::new("t", 0, 0)).unwrap_err();
     assert_eq!(error.status(), Status::StoreClosed);
@@ -746,7 +739,7 @@ fn a_file_that_is_removed_while_the_log_is_opened_is_no_error() {
     std::fs::File::create(&aside).unwrap().set_len(64 * 1024).unwrap();
     let done = AtomicBool::new(false);
     std::thread::scope(|scope| {
-        let ending = SetAtEnd(&done);
+        let ending = DropGuard::new(&done, |done| done.store(true, Ordering::Release));
         scope.spawn(|| {
             while !done.load(Ordering::Relaxed) {
                 std::fs::rename(&aside, &there).unwrap();

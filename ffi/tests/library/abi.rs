@@ -87,9 +87,7 @@ fn layout_program(header: &str) -> String {
     );
     let mut current = None;
     for line in header.lines() {
-        if let Some(name) =
-            line.strip_prefix("typedef struct ").and_then(|rest| rest.strip_suffix(" {"))
-        {
+        if let Some(name) = line.strip_circumfix("typedef struct ", " {") {
             let _ = writeln!(program, "printf(\"struct {name} size %zu\\n\", sizeof({name}));");
             current = Some(name);
         } else if line.starts_with('}') {

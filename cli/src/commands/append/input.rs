@@ -162,7 +162,7 @@ impl<'a> Reader<'a> {
             self.progress.bytes.fetch_add(count as u64, Ordering::Relaxed);
             let fresh = bytes.get(kept..).unwrap_or_default();
             let Some(newline) = memchr::memrchr(b'\n', fresh) else {
-                let length = bytes.strip_suffix(b"\r").unwrap_or(&bytes).len();
+                let length = bytes.trim_suffix(b"\r").len();
                 if count > 0 && length <= self.max_line_bytes {
                     continue;
                 }
@@ -205,7 +205,7 @@ impl<'a> Reader<'a> {
             let mut line = rest.get(..newline.unwrap_or(rest.len())).unwrap_or_default();
             let next = start + line.len() + 1;
             if newline.is_some() {
-                line = line.strip_suffix(b"\r").unwrap_or(line);
+                line = line.trim_suffix(b"\r");
             }
             self.check_length(line.len())?;
             self.number += 1;

@@ -193,7 +193,7 @@ pub(crate) struct JsonMessage<'a> {
 impl JsonMessage<'_> {
     pub(crate) fn parse(line: &[u8]) -> Result<JsonMessage<'_>, String> {
         // If files were joined, a line in the middle can begin with a byte-order mark.
-        let line = line.strip_prefix(b"\xEF\xBB\xBF").unwrap_or(line);
+        let line = line.trim_prefix(b"\xEF\xBB\xBF");
         let refused = |why| format!("this is not a message object: {why}");
         fields::check_sizes(line).map_err(|why| refused(cause_of_size(line, &why)))?;
         let message: JsonMessage<'_> =
@@ -374,7 +374,7 @@ fn is_after_end(error: &serde_json::Error) -> bool {
 fn in_plain_words(error: &serde_json::Error) -> String {
     let mut text = error.to_string();
     let location = format!(" at line {} column {}", error.line(), error.column());
-    text.truncate(text.strip_suffix(&location).unwrap_or(&text).len());
+    text.truncate(text.trim_suffix(&location).len());
     if text == "key must be a string" {
         return "expected a name in double quotes".to_owned();
     }

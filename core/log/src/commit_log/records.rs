@@ -9,7 +9,6 @@
 //!   error, which ends the iterator.
 //! * It leaves out what retention has removed, and unmaps the pages that it has passed.
 
-use std::convert::Infallible;
 use std::ops::Range;
 
 use super::damage::record_after_damage;
@@ -34,7 +33,7 @@ pub enum LogItem<R = MessageView> {
 }
 
 /// An item that is no record.
-type Gap = LogItem<Infallible>;
+type Gap = LogItem<!>;
 
 /// Reads a range of the log; see the module.
 #[derive(Debug)]

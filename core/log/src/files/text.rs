@@ -8,17 +8,12 @@ use std::borrow::Cow;
 /// A file without its byte-order mark. Valid UTF-16 after its mark is converted to UTF-8. All other
 /// bytes stay unchanged, so the result need not be UTF-8.
 pub fn decode(bytes: &[u8]) -> Cow<'_, [u8]> {
-    let (text, unit): (_, fn([u8; 2]) -> u16) = match bytes {
-        [0xFF, 0xFE, text @ ..] => (text, u16::from_le_bytes),
-        [0xFE, 0xFF, text @ ..] => (text, u16::from_be_bytes),
+    let decoded = match bytes {
+        [0xFF, 0xFE, text @ ..] => String::from_utf16le(text),
+        [0xFE, 0xFF, text @ ..] => String::from_utf16be(text),
         [0xEF, 0xBB, 0xBF, text @ ..] | text => return Cow::Borrowed(text),
     };
-    let (pairs, rest) = text.as_chunks();
-    let units: Vec<u16> = pairs.iter().copied().map(unit).collect();
-    match String::from_utf16(&units) {
-        Ok(text) if rest.is_empty() => Cow::Owned(text.into_bytes()),
-        _ => Cow::Borrowed(bytes),
-    }
+    decoded.map_or(Cow::Borrowed(bytes), |text| Cow::Owned(text.into_bytes()))
 }
 
 #[cfg(test)]

@@ -341,11 +341,11 @@ fn long(text: &str) -> Evaluated<i64> {
 /// `fFdD` at the end. The only words that it knows are `NaN` and `Infinity`.
 fn double(text: &str) -> Evaluated<f64> {
     let text = text.trim_matches(|character| character <= ' ');
-    let unsigned = text.strip_prefix(['+', '-']).unwrap_or(text);
+    let unsigned = text.trim_prefix(['+', '-']);
     let number = if matches!(unsigned, "NaN" | "Infinity") {
         text
     } else {
-        let number = text.strip_suffix(['f', 'F', 'd', 'D']).unwrap_or(text);
+        let number = text.trim_suffix(['f', 'F', 'd', 'D']);
         let plain = |byte: u8| byte.is_ascii_digit() || b".eE+-".contains(&byte);
         if !number.bytes().all(plain) {
             return Err(Incomparable);

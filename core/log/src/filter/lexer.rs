@@ -200,7 +200,7 @@ fn exponent(text: &str) -> usize {
     let Some(behind) = text.strip_prefix(['e', 'E']) else {
         return 0;
     };
-    let unsigned = behind.strip_prefix(['+', '-']).unwrap_or(behind);
+    let unsigned = behind.trim_prefix(['+', '-']);
     match count(unsigned, |byte| byte.is_ascii_digit()) {
         0 => 0,
         digits => text.len() - unsigned.len() + digits,

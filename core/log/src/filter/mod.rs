@@ -180,7 +180,7 @@ impl Filter {
         let text = identity.trim_end_matches('\n');
         match text.split_once(' ') {
             Some(("sql", condition)) => Self::sql(condition),
-            _ => Self::tags(text.strip_prefix("tags ").unwrap_or(text)),
+            _ => Self::tags(text.trim_prefix("tags ")),
         }
     }
 

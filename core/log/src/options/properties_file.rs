@@ -132,7 +132,7 @@ fn escape(value: &str) -> String {
 /// The properties in the order of the text. If a name occurs several times, Java uses the last one.
 pub(crate) fn parse(text: &str) -> Result<Vec<Property>> {
     // A program that has read a file itself passes the mark on.
-    let text = text.strip_prefix('\u{feff}').unwrap_or(text).replace("\r\n", "\n");
+    let text = text.trim_prefix('\u{feff}').replace("\r\n", "\n");
     if text.contains('\0') {
         let what = "this is not a text file in UTF-8, or in UTF-16 with a byte-order mark";
         return Err(Error::new(Status::InvalidArgument, what));
@@ -186,7 +186,7 @@ fn split(line: &str) -> (&str, &str) {
     });
     let (name, rest) = line.split_at(end.unwrap_or(line.len()));
     let rest = rest.trim_start_matches(BLANK);
-    (name, rest.strip_prefix(['=', ':']).unwrap_or(rest).trim_start_matches(BLANK))
+    (name, rest.trim_prefix(['=', ':']).trim_start_matches(BLANK))
 }
 
 /// Replaces escapes: `\t`, `\n`, `\r`, `\f`, and `\u` with four hexadecimal digits of UTF-16.

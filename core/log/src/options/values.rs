@@ -172,7 +172,7 @@ pub fn durations(text: &str) -> Parsed<Vec<Duration>> {
 
 /// A percentage, with or without the sign.
 pub(crate) fn percent(text: &str) -> Parsed<u32> {
-    let number = text.strip_suffix('%').unwrap_or(text).trim_end();
+    let number = text.trim_suffix('%').trim_end();
     number.parse().map_err(|_| "a number of per cent, as in 75".to_owned())
 }
 
@@ -203,7 +203,7 @@ fn is_comma_of_name(before: &str, behind: &str) -> bool {
     let path = PathBuf::from(format!("{},{name_end}", before.trim_start()));
     let exists = |path: &str| !path.trim().is_empty() && Path::new(path.trim()).exists();
     let can_be_created = || {
-        let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
+        let parent = path.parent().filter(|parent| !parent.is_empty());
         parent.is_some_and(Path::is_dir) && !(exists(before) && exists(behind))
     };
     path.is_dir() || (is_last && !behind.trim().is_empty() && can_be_created())
@@ -225,7 +225,7 @@ pub fn address(text: &str) -> Parsed<SocketAddr> {
 /// Also with RocketMQ's names, such as `SYNC_FLUSH`.
 pub(crate) fn flush_mode(text: &str) -> Parsed<FlushMode> {
     let text = text.to_ascii_lowercase();
-    choice(text.strip_suffix("_flush").unwrap_or(&text))
+    choice(text.trim_suffix("_flush"))
 }
 
 impl Role {

@@ -198,7 +198,7 @@ pub trait Disk: Debug + Send + Sync {
 
     /// Makes the directory entry of a new, renamed or removed file durable.
     fn sync_parent(&self, path: &Path) -> io::Result<()> {
-        let parent = path.parent().filter(|parent| !parent.as_os_str().is_empty());
+        let parent = path.parent().filter(|parent| !parent.is_empty());
         self.sync_directory(parent.unwrap_or(Path::new(".")))
     }
 
@@ -385,7 +385,7 @@ impl dyn DiskFile + '_ {
 /// A directory that is to be created, and then its parents that do not exist yet. Each is durable
 /// only after [`Disk::sync_parent`].
 pub fn missing_directories(directory: &Path) -> Vec<&Path> {
-    let is_missing = |parent: &&Path| !parent.as_os_str().is_empty() && !parent.exists();
+    let is_missing = |parent: &&Path| !parent.is_empty() && !parent.exists();
     let parents = directory.ancestors().skip(1).take_while(is_missing);
     std::iter::once(directory).chain(parents).collect()
 }

@@ -14,7 +14,7 @@ impl BrokerSettings {
     }
 
     pub(super) fn in_answer(answer: Answer) -> Result<Self> {
-        Ok(Self(String::from_utf8_lossy(&answer.accepted()?.take_body()).into_owned()))
+        Ok(Self(String::from_utf8_lossy_owned(answer.accepted()?.take_body())))
     }
 
     fn get(&self, name: &str) -> Option<&str> {

@@ -207,5 +207,5 @@ fn check_processor() -> Result<()> {
         (has_ciphers && has!("bmi1") && has!("bmi2") && has!("adx"), "AES, AVX2, BMI2 and ADX")
     };
     let what = || Error::new(Status::Unsupported, format!("TLS needs a processor with {names}"));
-    has_all.then_some(()).ok_or_else(what)
+    has_all.ok_or_else(what)
 }

@@ -278,7 +278,7 @@ fn encode_properties(source: &PropertySource<'_>) -> Result<String> {
     let mut bytes = Vec::with_capacity(source.length());
     source.encode(&mut bytes);
     check_size(bytes.len(), MAX_BYTES_OF_COPY)?;
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
+    Ok(String::from_utf8_lossy_owned(bytes))
 }
 
 /// Whether a property describes one record, and not its message.

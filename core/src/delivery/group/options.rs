@@ -567,7 +567,7 @@ fn timeout_ms(text: &str) -> Parsed<u64> {
 }
 
 fn jitter(text: &str) -> Parsed<usize> {
-    value::count(text.strip_suffix('%').unwrap_or(text).trim_end())
+    value::count(text.trim_suffix('%').trim_end())
 }
 
 fn out_of_limits(name: &str, limits: &str, found: String) -> Error {

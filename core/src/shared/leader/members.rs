@@ -478,6 +478,8 @@ impl ClientMembers {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
+
     use super::*;
     use crate::StoreOptions;
     use crate::opening::Environment;
@@ -530,7 +532,7 @@ mod tests {
             drop(members);
             connected
         });
-        assert!(matches!(connected, Err(NoAnswer::Unreachable(_))), "{connected:?}");
+        assert_matches!(connected, Err(NoAnswer::Unreachable(_)));
         leader.close(Duration::ZERO).unwrap();
     }
 }

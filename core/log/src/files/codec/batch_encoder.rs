@@ -99,7 +99,7 @@ impl<'a> BatchEncoder<'a> {
 fn differs(field: &str, of_batch: &dyn Debug, own: &dyn Debug) -> Error {
     let shown = |value: &dyn Debug| {
         let text = format!("{value:?}");
-        text.strip_prefix("Some(").and_then(|it| it.strip_suffix(')')).unwrap_or(&text).to_owned()
+        text.strip_circumfix("Some(", ')').unwrap_or(&text).to_owned()
     };
     Error::new(Status::BatchIllegal, format!("a message has another {field} than its batch"))
         .expected(shown(of_batch), shown(own))

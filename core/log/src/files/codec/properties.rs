@@ -13,6 +13,7 @@
 pub mod table;
 
 use std::borrow::Cow;
+use std::fmt::NumBuffer;
 
 use self::table::properties_that_are;
 use super::SECTOR_BYTES;
@@ -464,21 +465,7 @@ fn put_pair(sink: &mut impl Sink, name: &str, value: &[u8]) {
 }
 
 fn put_number(sink: &mut impl Sink, name: &str, number: u64) {
-    let mut digits = [0; 20];
-    put_pair(sink, name, decimal(number, &mut digits));
-}
-
-/// Writes the decimal digits of a number to the end of `buffer` and returns them.
-fn decimal(mut number: u64, buffer: &mut [u8; 20]) -> &[u8] {
-    let mut start = buffer.len();
-    loop {
-        start -= 1;
-        buffer[start] = b'0' + (number % 10) as u8;
-        number /= 10;
-        if number == 0 {
-            return &buffer[start..];
-        }
-    }
+    put_pair(sink, name, number.format_into(&mut NumBuffer::new()).as_bytes());
 }
 
 /// Counts bytes instead of writing them.
@@ -538,7 +525,7 @@ pub(crate) fn appended_record_crc(properties: &[u8]) -> Option<u32> {
     if before.last().is_some_and(|&byte| byte != PROPERTY_SEPARATOR) {
         return None;
     }
-    number_of(last.strip_prefix(RECORD_CRC_NAME)?.strip_suffix(&[PROPERTY_SEPARATOR])?)
+    number_of(last.strip_circumfix(RECORD_CRC_NAME, &[PROPERTY_SEPARATOR])?)
 }
 
 /// Reads the ten digits of a record CRC, of which the least significant comes first.
@@ -615,7 +602,7 @@ pub fn without_record_crc(properties: &[u8]) -> &[u8] {
 /// Encodes properties again with a number added. The number replaces all properties of the same
 /// name. The record CRC is left out.
 pub fn with_number(properties: &[u8], name: &str, number: u32) -> Vec<u8> {
-    with_values(properties, &[(name, Some(decimal(number.into(), &mut [0; 20])))])
+    with_values(properties, &[(name, Some(number.format_into(&mut NumBuffer::new()).as_bytes()))])
 }
 
 /// Like [`with_number`], for several values. A name without a value removes its properties.

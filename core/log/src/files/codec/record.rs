@@ -784,7 +784,7 @@ fn has_damaged_crc(bytes: &[u8], layout: &RecordLayout, properties: &[u8]) -> bo
 /// then well-formed, its digits are not the CRC, and its zeros are not those of a lost sector.
 #[cold]
 fn is_padded_value(bytes: &[u8], layout: &RecordLayout, properties: &[u8]) -> bool {
-    let digits = properties.strip_suffix(&[PROPERTY_SEPARATOR]).unwrap_or(properties);
+    let digits = properties.trim_suffix(&[PROPERTY_SEPARATOR]);
     let mut crc = [0; RECORD_CRC_BYTES];
     fill_record_crc_property(crc_with_separator(bytes, layout), &mut crc);
     let has_crc = digits.last_chunk::<10>() == crc[..RECORD_CRC_BYTES - 1].last_chunk();

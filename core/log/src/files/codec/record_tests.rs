@@ -1,5 +1,7 @@
 //! Tests of a worked example of the format, and of every kind of damage to a record.
 
+use std::assert_matches;
+
 use super::*;
 use crate::files::codec::RecordView;
 use crate::files::codec::properties::record_crc_property;
@@ -115,7 +117,7 @@ fn only_a_pop_retry_may_have_the_crc_of_another_record() {
         parsed(b"orders", &copied, None),
     ];
     for defect in defects {
-        assert!(matches!(&defect, Err(defect) if defect.is_of_crc()), "{defect:?}");
+        assert_matches!(&defect, Err(defect) if defect.is_of_crc());
     }
 }
 

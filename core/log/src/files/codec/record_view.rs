@@ -279,7 +279,7 @@ impl<'a> RecordView<'a> {
     pub fn text(&self) -> Result<Cow<'a, str>> {
         Ok(match self.content()? {
             Cow::Borrowed(content) => String::from_utf8_lossy(content),
-            Cow::Owned(content) => Cow::Owned(String::from_utf8_lossy(&content).into_owned()),
+            Cow::Owned(content) => Cow::Owned(String::from_utf8_lossy_owned(content)),
         })
     }
 

@@ -46,7 +46,7 @@ fn is_record_crc(value: &str) -> bool {
 /// Whether a value of [`PROPERTY_SENDER`] has the form in which a shared store writes it.
 pub fn is_sender(value: &str) -> bool {
     let others = value.bytes().filter(|byte| !byte.is_ascii_hexdigit());
-    others.eq([b'.'])
+    others.eq(*b".")
 }
 
 /// Whether a program passes on all properties of a message that it has read. In the row of an

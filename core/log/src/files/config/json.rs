@@ -133,7 +133,7 @@ fn copy_word(rest: &mut Peekable<Chars<'_>>, first: char, strict: &mut String) {
     }
     if rest.peek() == Some(&':') {
         word = format!("\"{word}\"");
-    } else if let Ok(number) = word.strip_suffix('L').unwrap_or(&word).parse::<i64>() {
+    } else if let Ok(number) = word.trim_suffix('L').parse::<i64>() {
         // Removes the `L` of a Java long, and leading zeros.
         word = number.to_string();
     }

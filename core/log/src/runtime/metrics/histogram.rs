@@ -24,7 +24,7 @@ impl Default for Histogram {
 /// The bucket of a value.
 #[inline]
 pub(super) fn bucket_of(value: u64) -> usize {
-    let digits = u64::BITS - value.leading_zeros();
+    let digits = value.bit_width();
     let bucket = match digits {
         0..=2 => value as usize,
         _ => ((digits - 2) * PARTS) as usize + (value >> (digits - 3) & 3) as usize,

@@ -64,7 +64,7 @@ impl<'a> At<'a> {
     }
 
     pub(super) fn parent(self) -> Self {
-        let parent = self.path.parent().filter(|parent| !parent.as_os_str().is_empty());
+        let parent = self.path.parent().filter(|parent| !parent.is_empty());
         Self { path: parent.unwrap_or(Path::new(".")), ..self }
     }
 

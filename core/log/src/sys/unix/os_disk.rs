@@ -110,7 +110,7 @@ impl Locate for HeldDisk {
         }
         let below = held.directories.iter().enumerate().filter_map(|(index, (directory, _))| {
             let path = path.strip_prefix(directory).ok()?;
-            Some((if path.as_os_str().is_empty() { Path::new(".") } else { path }, index))
+            Some((if path.is_empty() { Path::new(".") } else { path }, index))
         });
         // The log's directory is kept open as well, and may be inside the store's. Uses the
         // innermost one.
@@ -177,7 +177,7 @@ impl<T: Locate> Disk for T {
         let at = path_at.at()?;
         match at.make_directory() {
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                let parent = directory.parent().filter(|parent| !parent.as_os_str().is_empty());
+                let parent = directory.parent().filter(|parent| !parent.is_empty());
                 self.create_directory(parent.ok_or(error)?)?;
                 at.make_directory()?;
             }

@@ -6,7 +6,7 @@
 //! thread itself.
 #![allow(unsafe_code, reason = "signal masks are C calls")]
 
-use std::mem::zeroed;
+use std::mem::{DropGuard, zeroed};
 use std::ptr::{null, null_mut};
 
 use libc::{c_int, sigset_t};
@@ -54,15 +54,6 @@ fn set_mask(how: c_int, signals: &sigset_t) {
     unsafe { libc::pthread_sigmask(how, signals, null_mut()) };
 }
 
-/// Gives the thread its signals back.
-struct Restored(ProgramSignals);
-
-impl Drop for Restored {
-    fn drop(&mut self) {
-        set_mask(libc::SIG_SETMASK, &self.0.0);
-    }
-}
-
 /// Calls `spawn`, which starts threads of the store. A new thread begins with the signals that its
 /// creator blocks, so this thread blocks them for that time.
 pub fn without_signals<T>(spawn: impl FnOnce() -> T) -> T {
@@ -74,7 +65,8 @@ pub fn without_signals<T>(spawn: impl FnOnce() -> T) -> T {
         // SAFETY: as above, and the signal exists.
         unsafe { libc::sigdelset(&raw mut signals, fault) };
     }
-    let _restored = Restored(ProgramSignals::of_this_thread());
+    let before = ProgramSignals::of_this_thread();
+    let _restored = DropGuard::new(before, |before| set_mask(libc::SIG_SETMASK, &before.0));
     set_mask(libc::SIG_BLOCK, &signals);
     spawn()
 }

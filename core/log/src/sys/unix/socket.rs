@@ -193,6 +193,7 @@ pub fn has_socket(directory: &Path) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use std::assert_matches;
     use std::io::{Read, Write};
 
     use super::*;
@@ -216,7 +217,7 @@ mod tests {
         drop(socket);
         for stream in waiting {
             let read = stream.get().unwrap().read(&mut [0]).map_err(|error| error.kind());
-            assert!(matches!(read, Ok(0) | Err(io::ErrorKind::ConnectionReset)), "{read:?}");
+            assert_matches!(read, Ok(0) | Err(io::ErrorKind::ConnectionReset));
         }
         assert!(connect(&path, PATIENCE).is_err());
     }

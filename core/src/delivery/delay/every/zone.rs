@@ -91,7 +91,7 @@ fn system_zone() -> Result<TimeZone> {
 /// Handles a zone whose file is missing. UTC needs no file, under any of its names.
 fn utc_or_unknown(name: &str, origin: &str) -> Result<TimeZone> {
     let name = name.rsplit("zoneinfo/").next().unwrap_or(name);
-    let short = name.strip_prefix("Etc/").unwrap_or(name);
+    let short = name.trim_prefix("Etc/");
     if [UTC, "UCT", "GMT", "Universal", "Zulu"].iter().any(|utc| short.eq_ignore_ascii_case(utc)) {
         return Ok(TimeZone::UTC);
     }

@@ -343,7 +343,7 @@ impl ListenerLoop {
         if status == ConsumeStatus::GiveBack {
             self.pause();
         }
-        retried.or_else(|error| (error.status() == Status::StoreClosed).then_some(()).ok_or(error))
+        retried.or_else(|error| (error.status() == Status::StoreClosed).ok_or(error))
     }
 
     /// Waits until a call outlasts its visibility timeout, and logs that. `None` when all threads
