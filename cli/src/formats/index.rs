@@ -178,8 +178,8 @@ impl IndexFile {
         file.take(body.min(MAX_GUESSED_SLOT_BYTES)).read_to_end(&mut bytes)?;
         let words = body / SLOT_BYTES;
         let mut used = 0;
-        for (slots, slot) in (1..words).zip(bytes.chunks_exact(SLOT_BYTES as usize)) {
-            used += i32::from(slot != [0; SLOT_BYTES as usize]);
+        for (slots, slot) in (1..words).zip(bytes.as_chunks().0) {
+            used += i32::from(*slot != [0; SLOT_BYTES as usize]);
             let items = words - slots;
             let fits = self.header.fits_used_slots(used)
                 && items.is_multiple_of(5)

@@ -76,9 +76,10 @@ fn numbers<'a>(messages: impl Iterator<Item = &'a Stored>) -> Vec<String> {
 
 /// Compares `cat` with a list, for several selections and each way to go through them.
 fn check_combinations(store: &str, all: &[Stored]) {
+    type IsSelected<'a> = &'a dyn Fn(&Stored) -> bool;
     let times = all[75].time..=all[225].time;
     let within = format!("--from-time {} --to-time {}", times.start(), times.end());
-    let selections: [(&str, &dyn Fn(&Stored) -> bool); 6] = [
+    let selections: [(&str, IsSelected<'_>); 6] = [
         ("--durable", &|_| true),
         ("-t rare --tag t1", &|it| it.number.is_multiple_of(5) && it.number % 7 == 1),
         ("--key k1 --tag t2", &|it| it.number % 3 == 1 && it.number % 7 == 2),

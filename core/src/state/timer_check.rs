@@ -141,8 +141,8 @@ impl TimerCheck {
     }
 
     fn put(&mut self, at: usize, numbers: &[u64]) {
-        for (field, number) in self.sector[at..].chunks_exact_mut(8).zip(numbers) {
-            field.copy_from_slice(&number.to_be_bytes());
+        for (field, number) in self.sector[at..].as_chunks_mut().0.iter_mut().zip(numbers) {
+            *field = number.to_be_bytes();
         }
     }
 

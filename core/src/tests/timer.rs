@@ -404,8 +404,8 @@ fn a_store_without_the_files_of_the_timer_gets_them() {
     let mut check = vec![0; 4096];
     check[..8].copy_from_slice(&read_ms.to_be_bytes());
     check[23] = 4;
-    for (at, note) in check[256..].chunks_exact_mut(8).zip(notes) {
-        at.copy_from_slice(&note.to_be_bytes());
+    for (at, note) in check[256..].as_chunks_mut().0.iter_mut().zip(notes) {
+        *at = note.to_be_bytes();
     }
     std::fs::write(scene.path().join("config/timercheck"), check).unwrap();
     for _ in 0..2 {

@@ -282,7 +282,7 @@ mod with_a_long_log {
         };
         let mut excess = Excess::default();
         let mut back_up = |name, from: &Path, to: &Path| {
-            excess.measure(name, || drop(cairnlog::backup(from, to, &options).unwrap()));
+            excess.measure(name, || _ = cairnlog::backup(from, to, &options).unwrap());
         };
 
         append();

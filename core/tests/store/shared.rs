@@ -90,7 +90,7 @@ fn append_until_killed(path: &Path) {
     let store = Store::open(path, &options()).unwrap();
     let id = std::process::id();
     let mut out = std::io::stdout().lock();
-    for number in 0.. {
+    for number in 0..u64::MAX {
         let body = format!("{id} {number}");
         let placed = store.append(&Message::new("t", body.as_bytes())).unwrap();
         // One write, so that a kill leaves whole lines.

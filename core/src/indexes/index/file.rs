@@ -9,7 +9,6 @@ use super::geometry::{self, GeometryMatch};
 use super::keys::Keyed;
 use super::layout::{ENTRY_BYTES, HEADER_BYTES, Header, IndexEntry, IndexSettings, SLOT_BYTES};
 use super::table::SlotTable;
-use crate::files::codec::read_i32;
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::sys::disk::{Access, Disk, DiskFile};
 use crate::sys::sync::{Mutex, RwLock};
@@ -468,13 +467,13 @@ impl IndexFile {
         if values.iter().fold(0, |max, value| u32::from_be_bytes(*value).max(max)) < next {
             return Ok(());
         }
-        for (slot, bytes) in (first..).zip(slots.chunks_exact_mut(SLOT_BYTES)) {
-            let value = read_i32(bytes, 0).unwrap_or_default();
+        for (slot, bytes) in (first..).zip(slots.as_chunks_mut::<SLOT_BYTES>().0) {
+            let value = i32::from_be_bytes(*bytes);
             if u32::try_from(value).is_ok_and(|value| value < next) {
                 continue;
             }
             let number = self.resolve(file, slot, value, next)?.unwrap_or(0);
-            bytes.copy_from_slice(&number.to_be_bytes());
+            *bytes = number.to_be_bytes();
         }
         Ok(())
     }

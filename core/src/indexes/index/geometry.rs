@@ -184,7 +184,8 @@ impl GeometrySearch<'_> {
     fn chained(&self, bytes: &[u8], geometry: IndexSettings) -> bool {
         let mut newest = HashMap::new();
         let mut before = self.header.begin_offset;
-        let mut entries = bytes.chunks_exact(ENTRY_BYTES).map(IndexEntry::decode);
+        let mut entries =
+            bytes.as_chunks::<ENTRY_BYTES>().0.iter().map(|it| IndexEntry::decode(it));
         (1..=self.sampled()).all(|number| {
             let Some(Some(entry)) = entries.next() else {
                 return false;
@@ -218,7 +219,7 @@ impl GeometrySearch<'_> {
         if strictness == Strictness::Sample && !self.chained(first, geometry) {
             return Ok(false);
         }
-        for (entry, number) in first.chunks_exact(ENTRY_BYTES).zip(1..) {
+        for (entry, number) in first.as_chunks::<ENTRY_BYTES>().0.iter().zip(1..) {
             if self.slot_after(entry, geometry)?.is_none_or(|value| value < number) {
                 return Ok(false);
             }

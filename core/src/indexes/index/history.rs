@@ -226,7 +226,8 @@ impl KeyHistory {
             let length = (chained + 1).saturating_sub(first).min(SEARCHED_PER_TURN);
             bytes.resize(length as usize * ENTRY_BYTES, 0);
             file.read(reader, &mut bytes, file.geometry().entry_position(first))?;
-            let entries = bytes.chunks_exact(ENTRY_BYTES).filter_map(IndexEntry::decode);
+            let (entries, _) = bytes.as_chunks::<ENTRY_BYTES>();
+            let entries = entries.iter().filter_map(|it| IndexEntry::decode(it));
             for (entry, number) in entries.zip(first..).filter(|(it, _)| has_key(it)) {
                 in_search += 1;
                 if in_search >= count && is_after(&entry) {

@@ -234,7 +234,7 @@ fn for_each_entry(
         let wanted = (header.next - number) as usize * ENTRY_BYTES;
         bytes.truncate(wanted);
         file.read(handle, &mut bytes, file.geometry().entry_position(number))?;
-        for entry in bytes.chunks_exact(ENTRY_BYTES) {
+        for entry in bytes.as_chunks::<ENTRY_BYTES>().0 {
             if !IndexEntry::decode(entry).is_some_and(|entry| visit(number, &entry)) {
                 return Ok(false);
             }

@@ -99,11 +99,11 @@ impl Run {
         let file = file.ok_or_else(|| damaged(&path))?;
         let mut bytes = vec![0; index_bytes as usize];
         file.read_full_at(&mut bytes, index_at).or_fail("cannot read", &path)?;
-        let item = |bytes| {
+        let item = |bytes: &[u8; INDEX_ITEM_BYTES]| {
             let (first, crc) = take_entry(bytes)?;
             Some((first, u32::from_be_bytes(crc.try_into().ok()?)))
         };
-        let index: Option<_> = bytes.chunks_exact(INDEX_ITEM_BYTES).map(item).collect();
+        let index: Option<_> = bytes.as_chunks().0.iter().map(item).collect();
         let index = if crc::sum(&bytes) == id.index_crc { index } else { None };
         let index = index.ok_or_else(|| damaged(&path))?;
         Ok(Self::new(id, path, file, index))

@@ -233,7 +233,7 @@ fn answers_count_that_were_given_while_no_process_could_lead() {
         leader.close().unwrap();
         assert!(client.flush().is_err());
         assert!(consumer.acknowledge(&done) && given_back.give_back());
-        let consumer = Some(consumer).filter(|_| !closes);
+        let consumer = (!closes).then_some(consumer);
         std::fs::remove_file(damaged).unwrap();
         eventually("a process leads", || client.flush().is_ok());
         let consumer = consumer.unwrap_or_else(|| strict_consumer(&client));

@@ -150,7 +150,7 @@ impl World {
             let mut options = ScanOptions::new().reverse(has(2)).unpack(has(5));
             options.key = has(3).then_some(&key);
             let topic = if has(3) { &other_topic } else { topic };
-            options.topic = Some(topic).filter(|_| options.key.is_none() || !has(3));
+            options.topic = (options.key.is_none() || !has(3)).then_some(topic);
             options.queue_id = (options.topic.is_some() && has(6)).then_some(i32::from(has(2)));
             options.filter = has(3).then_some(tag);
             options.from_time = has(6).then_some(limits[0].stored_ms);

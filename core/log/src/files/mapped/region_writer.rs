@@ -214,7 +214,7 @@ mod tests {
             let first = region.base().as_ptr() as u64 / page as u64;
             let mut words = [0; 8 * 8];
             pagemap.read_exact_at(&mut words, first * 8).unwrap();
-            words.chunks_exact(8).map(|word| word[7] >> 7 == 1).collect::<Vec<_>>()
+            words.as_chunks::<8>().0.iter().map(|word| word[7] >> 7 == 1).collect::<Vec<_>>()
         };
         region.populate(0..8 * page);
         assert_eq!(there(), [true; 8]);

@@ -243,7 +243,7 @@ impl Follower {
             all.iter().filter_map(|queue| Some((queue.last_offset()?, queue.queue_id()))).max();
         match last.filter(|(offset, _)| *offset >= self.log.min_offset()) {
             Some((offset, id)) => {
-                drop(checked_record(&self.log, offset, |it| it.queue_id() == id)?)
+                checked_record(&self.log, offset, |it| it.queue_id() == id)?;
             }
             None if self.log.min_offset() == 0 => return Ok(None),
             None => {}

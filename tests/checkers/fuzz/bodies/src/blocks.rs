@@ -59,7 +59,8 @@ fn range(input: &mut Input<'_>, length: usize) -> Range<usize> {
 
 /// Gives each entry of a node the checksum that links it to the one before it.
 fn seal(node: &mut [u8], mut anchor: [u8; 12]) {
-    for entry in node.chunks_exact_mut(ENTRY_BYTES).filter(|it| it.iter().any(|byte| *byte != 0)) {
+    let (entries, _) = node.as_chunks_mut();
+    for entry in entries.iter_mut().filter(|it| **it != [0; ENTRY_BYTES]) {
         let checksum = crc32fast::hash(&[b"CAIRNBI1", &anchor[..], &entry[..92]].concat());
         entry[92..].copy_from_slice(&checksum.to_be_bytes());
         anchor.copy_from_slice(&entry[80..92]);

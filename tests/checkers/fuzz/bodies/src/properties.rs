@@ -69,7 +69,7 @@ fn encoded(input: &mut Input<'_>) {
     let (keys, rest) = texts.split_at(input.below(texts.len() + 1));
     let keys: Vec<&str> = keys.iter().map(|key| &**key).collect();
     let pairs: Vec<(&str, &str)> =
-        rest.chunks_exact(2).map(|pair| (&*pair[0], &*pair[1])).collect();
+        rest.as_chunks().0.iter().map(|[name, value]| (&**name, &**value)).collect();
     let mut message = Message::new("t", b"b").keys(&keys).properties(&pairs);
     message.tag = tag.as_deref();
     message.wait_store_ok = input.flag();
