@@ -7,7 +7,7 @@
 # Without one, it builds cargo-deny in target/tools, which takes long.
 set -eu
 
-version=0.20.2
+version=0.22.3
 root=$(cd "$(dirname "$0")/../.." && pwd)
 tools=$root/target/tools
 deny=$tools/bin/cargo-deny
