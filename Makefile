@@ -168,7 +168,7 @@ system-calls: python-package
 
 # Opens the stores of the released versions (PIECE=stores). Runs the examples of the last release's
 # manual, and programs with its headers (PIECE=programs). ALL=1 adds the examples that other parts
-# run unchanged, and those for Spring Boot, which needs Java 17, and for replication.
+# run unchanged, and those for Spring Boot and for replication.
 released: python-package
 	$(pytest) $(if $(ALL),,-m 'not long')
 
@@ -213,7 +213,7 @@ python-tool: python-package
 	$(test_module) languages.packages.python_tool $(NAME)
 
 # Tests the starter on Spring Boot 3 and 4, and kills and stops its example application. On Boot 4,
-# the example also gets a full disk and a stopped leader. Needs Java 17.
+# the example also gets a full disk and a stopped leader.
 spring: in_network = $(loopback)
 spring: python-package
 	$(if $(filter boot-4,$(PIECE)),,tests/frameworks/spring/run.sh 3)
@@ -257,9 +257,9 @@ cross:
 		$(CARGO) check $(all) --exclude cairnlog-bench --exclude cairnlog-test-soak \
 		--all-targets $(addprefix --target ,$(other_systems))
 
-# Runs the README's programs and the tests of the log with three JDKs, three CPythons, under
-# systemd's filter, and on aarch64 under QEMU. Variables name the runtimes; tests/README.md lists
-# them. NAME=... runs only the tests whose name contains it.
+# Runs the README's programs and the tests of the log in each way that Java loads a jar, with three
+# CPythons, under systemd's filter, and on aarch64 under QEMU. Variables name the runtimes;
+# tests/README.md lists them. NAME=... runs only the tests whose name contains it.
 hosts: python-package
 	@$(test_module) languages.hosts.runtimes $(PIECE)
 	$(pytest) $(if $(NAME),-k "$(NAME)")

@@ -39,7 +39,7 @@
     <cairnlog.native.dir>${project.basedir}/../target/release</cairnlog.native.dir>
     <cairnlog.native.libc/>
     <cairnlog.native.platform>${native.os}-${native.arch}${cairnlog.native.libc}</cairnlog.native.platform>
-    <junit.version>5.11.4</junit.version>
+    <junit.version>6.1.3</junit.version>
     <!-- The only resource is the native library, which does not belong in the jar of sources. -->
     <maven.source.excludeResources>true</maven.source.excludeResources>
   </properties>
@@ -54,7 +54,7 @@
     <dependency>
       <groupId>org.xerial</groupId>
       <artifactId>sqlite-jdbc</artifactId>
-      <version>3.54.1.0</version>
+      <version>3.55.0.0</version>
       <scope>test</scope>
     </dependency>
     <dependency>
@@ -66,7 +66,7 @@
     <dependency>
       <groupId>org.mariadb.jdbc</groupId>
       <artifactId>mariadb-java-client</artifactId>
-      <version>3.5.11</version>
+      <version>4.0.0</version>
       <scope>test</scope>
     </dependency>
   </dependencies>
@@ -127,12 +127,14 @@
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-enforcer-plugin</artifactId>
-        <version>3.5.0</version>
+        <version>3.8.0</version>
         <executions>
           <execution>
             <goals><goal>enforce</goal></goals>
             <configuration>
               <rules>
+                <requireJavaVersion><version>25</version></requireJavaVersion>
+                <requireMavenVersion><version>3.10</version></requireMavenVersion>
                 <!-- The rule requireFilesExist refuses paths with "..". -->
                 <requireFilesSize>
                   <message>The native library is missing. Build it first: cargo build --release -p cairnlog-jni</message>
@@ -148,23 +150,19 @@
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-resources-plugin</artifactId>
-        <version>3.3.1</version>
-        <configuration>
-          <!-- Otherwise a jar keeps the native library of another build, if that one is newer. -->
-          <overwrite>true</overwrite>
-        </configuration>
+        <version>3.5.0</version>
       </plugin>
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-compiler-plugin</artifactId>
-        <version>3.13.0</version>
+        <version>3.16.0</version>
         <configuration>
-          <release>11</release>
+          <release>25</release>
           <useModulePath>false</useModulePath>
           <showWarnings>true</showWarnings>
           <failOnWarning>true</failOnWarning>
           <compilerArgs>
-            <arg>-Xlint:all,-options</arg>
+            <arg>-Xlint:all</arg>
             <arg>-Xdoclint:all/public,-missing</arg>
           </compilerArgs>
         </configuration>
@@ -172,9 +170,9 @@
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-surefire-plugin</artifactId>
-        <version>3.5.2</version>
+        <version>3.7.0</version>
         <configuration>
-          <argLine>-Xcheck:jni -XX:+AllowUserSignalHandlers -XX:+UseSerialGC -Xmx256m -XX:+HeapDumpOnOutOfMemoryError -XX:HeapDumpPath=${cairnlog.output} -XX:ErrorFile=${cairnlog.output}/hs_err_%p.log</argLine>
+          <argLine>--enable-native-access=ALL-UNNAMED -Xcheck:jni -XX:+AllowUserSignalHandlers -XX:+UseSerialGC -Xmx256m -XX:+HeapDumpOnOutOfMemoryError -XX:HeapDumpPath=${cairnlog.output} -XX:ErrorFile=${cairnlog.output}/hs_err_%p.log</argLine>
           <redirectTestOutputToFile>false</redirectTestOutputToFile>
           <useModulePath>false</useModulePath>
           <trimStackTrace>false</trimStackTrace>
@@ -187,7 +185,7 @@
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-jar-plugin</artifactId>
-        <version>3.4.2</version>
+        <version>3.5.1</version>
         <configuration>
           <archive>
             <manifest>

@@ -31,7 +31,7 @@ mvn --batch-mode --no-transfer-progress --file "$root/java/pom.xml" \
   verify "$@" 2>&1 | tee "$log" || status=$?
 ((status == 0)) || exit "$status"
 
-# From Java 24 on, the JVM wants this line in a jar that is started as a program.
+# The JVM wants this line in a jar that is started as a program.
 mkdir -p "$output/manifest"
 (cd "$output/manifest" && jar xf "$output"/cairnlog-*[0-9].jar META-INF/MANIFEST.MF)
 if ! grep -q '^Enable-Native-Access: ALL-UNNAMED' "$output/manifest/META-INF/MANIFEST.MF"; then

@@ -64,7 +64,7 @@ BINDINGS = {f"{IN_BINDINGS} in Java": "Durable.java"}
 
 # The other stores, and the work that each can do.
 PEERS = {
-    Peer("rocketmq", "RocketMQ 5.3.3", "Java"): ASYNC + WAITERS + INFLIGHT,
+    Peer("rocketmq", "RocketMQ 5.5.1", "Java"): ASYNC + WAITERS + INFLIGHT,
     peers.CHRONICLE: ASYNC + WAITERS[:1],
     Peer("raft-engine", "raft-engine 0.4.2", "Rust"): ASYNC + WAITERS + BURSTS,
     Peer("okaywal", "okaywal 0.3.1", "Rust"): WAITERS + BURSTS,

@@ -58,7 +58,7 @@ class Peer:
         return None if is_built else "missing, because bench/peers/build.sh has not built it"
 
 
-CHRONICLE = Peer("chronicle", "Chronicle Queue 5.27ea11", "Java")
+CHRONICLE = Peer("chronicle", "Chronicle Queue 2026.4", "Java")
 
 
 def pkg_config(library: str, *options: str) -> list[str]:

@@ -19,6 +19,9 @@ from harness.systems import SONAME, shared_library
 CHECKOUT = Path(__file__).resolve().parents[2]
 # A compiler or Maven ends too soon to gain from the optimizing compiler of the JVM.
 QUICK_JVM = ("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC")
+JAVAC = ("javac", *(f"-J{option}" for option in QUICK_JVM), "--release", "25")
+# Without it, the JVM warns when a program on the class path loads a native library.
+NATIVE_ACCESS = "--enable-native-access=ALL-UNNAMED"
 
 
 def built(name: str) -> Path:
@@ -64,11 +67,10 @@ def java_program(source: Path, folder: Path, *flags: str) -> list[str]:
     # Programs in one folder share the classes of the package.
     is_first = not (classes / "io" / "cairnlog").is_dir()
     package = (CHECKOUT / "java" / "src" / "main").rglob("*.java") if is_first else ()
-    command = ["javac", *(f"-J{option}" for option in QUICK_JVM), "--release", "11"]
-    command += ["-encoding", "UTF-8", "-cp", str(classes), "-d", str(classes)]
+    command = [*JAVAC, "-cp", str(classes), "-d", str(classes)]
     subprocess.run([*command, *sorted(package), source], check=True)
     library = f"-Dio.cairnlog.library.path={built(shared_library('cairnlog_jni'))}"
-    return ["java", *flags, library, "-cp", str(classes), source.stem]
+    return ["java", NATIVE_ACCESS, *flags, library, "-cp", str(classes), source.stem]
 
 
 def rust_program(source: Path, folder: Path) -> list[str]:

@@ -11,7 +11,7 @@ import zipfile
 from pathlib import Path
 
 import cairnlog
-from harness.build_outputs import CHECKOUT, QUICK_JVM, built
+from harness.build_outputs import CHECKOUT, JAVAC, built
 
 
 def install(home: Path) -> None:
@@ -28,8 +28,7 @@ def install_jar(home: Path) -> None:
     """Packs classes and native library as Maven does, which takes much longer."""
     classes = home / "classes"
     sources = sorted((CHECKOUT / "java/src/main").rglob("*.java"))
-    javac = ["javac", *(f"-J{option}" for option in QUICK_JVM), "--release", "11"]
-    subprocess.run([*javac, "-d", classes, *sources], check=True)
+    subprocess.run([*JAVAC, "-d", classes, *sources], check=True)
     folder = home / ".m2/repository/io/cairnlog/cairnlog" / cairnlog.__version__
     folder.mkdir(parents=True)
     library = built("libcairnlog_jni.so")

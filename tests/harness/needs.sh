@@ -34,8 +34,8 @@ mariadbd|test-long|databases|mariadb-server-core|mariadb-server|mariadb|the outb
 my_print_defaults|test-long|databases|mariadb-client-core|mariadb|mariadb|the setup of MariaDB
 sqlite3.h|test-long|databases|libsqlite3-dev|sqlite-devel|sqlite|the outbox in C and Rust
 Python.h|test-long|databases|python3-dev|python3-devel|python3|the outbox in uWSGI
-javac|all|java|default-jdk|java-latest-openjdk-devel|openjdk|Java, with a JDK 11 or later
-mvn|check test-long|java|maven|maven|maven|the tests in Java and with stock RocketMQ'
+javac|all|java|openjdk-25-jdk|java-latest-openjdk-devel|openjdk|Java, with a JDK 25 or later
+mvn|check test-long|java|maven|maven|maven|Java and stock RocketMQ, with Maven 3.10 or later'
 
 works() {
     case $1 in
@@ -44,8 +44,8 @@ works() {
     # macOS has these commands even if the programs behind them are not installed.
     cc | c++ | git) "$1" --version ;;
     chromium) command -v "${CHROMIUM:-chromium}" ;;
-    # "javac 17.0.15"; Java 8 says "javac 1.8.0".
-    javac) [ "$(javac -version 2>&1 | sed 's/^javac \([0-9]*\).*/\1/')" -ge 11 ] ;;
+    javac) javac --release 25 -version ;;
+    mvn) mvn --batch-mode --version | grep -E 'Apache Maven (3\.[1-9][0-9]|[4-9])' ;;
     postgres) command -v postgres || ls /usr/lib/postgresql/*/bin/postgres ;;
     mariadbd) command -v mariadbd || ls /usr/sbin/mariadbd ;;
     sqlite3.h) pkg-config --exists sqlite3 ;;

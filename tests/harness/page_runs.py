@@ -85,8 +85,6 @@ def run_first_steps(page: list[Block], directory: Path, home: Path) -> None:
     typed = commands("".join(block.text for block in page if block.language == "console"))
     assert typed
     with open_shell(directory, {**environment_of_examples(), "HOME": str(home)}) as shell:
-        # From Java 24 on, the JVM warns about native libraries, and then prints an empty line.
-        shell.run("""java() { command java "$@" 2>&1 | grep -Ev '^(WARNING: |$)'; }""")
         for command, shown in typed:
             shell.expect(command, shown)
         assert shell.run("jobs -r") == ""

@@ -25,6 +25,7 @@ from pathlib import Path
 from typing import Any, Literal
 
 from harness import loopback
+from harness.build_outputs import NATIVE_ACCESS
 from harness.systems import USES_LINUX
 
 Release = Literal["550", "533", "498"]
@@ -40,8 +41,10 @@ _MAVEN_REPOSITORY = _CHECKOUT / "target" / "m2"
 _MAX_SECONDS = 300
 _MAX_HEAP = "1g"
 
-# With Java 17, RocketMQ needs these packages to unmap files and to use direct buffers.
-_OPEN_PACKAGES = (
+# RocketMQ needs these to unmap files, to use direct buffers and to load native libraries.
+_ACCESS = (
+    NATIVE_ACCESS,
+    "--sun-misc-unsafe-memory-access=allow",
     "--add-opens=java.base/java.nio=ALL-UNNAMED",
     "--add-opens=java.base/sun.nio.ch=ALL-UNNAMED",
     "--add-opens=java.base/java.lang=ALL-UNNAMED",
@@ -215,14 +218,13 @@ def java(release: Release, work: Path, main: str, *options: str) -> list[str]:
         *options,
         f"-Xmx{_MAX_HEAP}",
         f"-XX:MaxDirectMemorySize={_MAX_HEAP}",
-        "-Dfile.encoding=UTF-8",
         # Otherwise a server first searches for the primes of a key, which can take minutes.
         "-Dtls.server.mode=disabled",
         f"-XX:ErrorFile={work}/hs_err_pid%p.log",
         f"-Duser.home={work}",
         f"-Drocketmq.home.dir={work}",
         f"-Djava.io.tmpdir={work}",
-        *_OPEN_PACKAGES,
+        *_ACCESS,
         "-cp",
         f"{output}/classes{release}:{output}/lib{release}/*",
         main,

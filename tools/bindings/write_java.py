@@ -173,10 +173,10 @@ def result_class(record: Record, margin: str) -> str:
   }}
 """
     if record.is_hashable:
-        same = "".join(f"\n        && Objects.equals({it}, (({name}) other).{it})" for it in plain)
+        same = "".join(f"\n        && Objects.equals({it}, that.{it})" for it in plain)
         members = f"""  @Override
   public boolean equals(Object other) {{
-    return other instanceof {name}{same};
+    return other instanceof {name} that{same};
   }}
 
   @Override

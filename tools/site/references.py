@@ -41,7 +41,7 @@ def javadoc(arguments: list[str], output: Path) -> None:
     run(
         "javadoc",
         *("-J-XX:TieredStopAtLevel=1", "-J-XX:+UseSerialGC", "-quiet", "-notimestamp"),
-        *("-encoding", "UTF-8", "-windowtitle", "cairnlog for Java", "-d", output / "html"),
+        *("-windowtitle", "cairnlog for Java", "-d", output / "html"),
         *("-header", '<a href="{@docRoot}/../java.html">cairnlog manual</a>', *arguments),
     )
 

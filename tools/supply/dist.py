@@ -90,11 +90,11 @@ class Platform:
 PYTHON_ABIS = {"abi3": (), "abi3t": ("--features", "abi3t", "--interpreter", "python3.15t")}
 
 STARTER = "cairnlog-spring-boot-starter"
-DEPLOY = "org.apache.maven.plugins:maven-deploy-plugin:3.1.3:deploy-file"
+DEPLOY = "org.apache.maven.plugins:maven-deploy-plugin:3.2.0:deploy-file"
 JAVA_GOALS = (
     "package",
-    "org.apache.maven.plugins:maven-source-plugin:3.3.1:jar-no-fork",
-    "org.apache.maven.plugins:maven-javadoc-plugin:3.11.2:jar",
+    "org.apache.maven.plugins:maven-source-plugin:3.5.0:jar-no-fork",
+    "org.apache.maven.plugins:maven-javadoc-plugin:3.12.0:jar",
     # Otherwise the plugin builds the starter's dependency again, without the native library.
     "-DdetectOfflineLinks=false",
 )

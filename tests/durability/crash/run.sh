@@ -41,12 +41,13 @@ launcher() {
   chmod +x "$hosts/$1"
 }
 
-# macOS has the command even if no JDK is installed.
-if javac -version >/dev/null 2>&1; then
+# This fails with an older JDK, and on macOS without one.
+if javac --release 25 -version >/dev/null 2>&1; then
   find "$root/java/src/main/java" -name '*.java' -print0 |
-    xargs -0 javac -J-XX:TieredStopAtLevel=1 -J-XX:+UseSerialGC --release 11 -encoding UTF-8 \
+    xargs -0 javac -J-XX:TieredStopAtLevel=1 -J-XX:+UseSerialGC --release 25 \
       -d "$work/classes" "$writers/Write.java"
   launcher java "java -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xshare:auto \
+    --enable-native-access=ALL-UNNAMED \
     '-Dio.cairnlog.library.path=$built/$(shared_library cairnlog_jni)' -cp '$work/classes' Write"
 else
   # Without Java, the writer in C replaces the one in Java.

@@ -27,7 +27,6 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Locale;
 import java.util.concurrent.locks.LockSupport;
-import java.util.stream.Collectors;
 
 /** An open store with its consumer. */
 public final class Worker {
@@ -142,7 +141,7 @@ public final class Worker {
   }
 
   private String append(List<String> jobs) {
-    List<Message> messages = jobs.stream().map(Worker::message).collect(Collectors.toList());
+    List<Message> messages = jobs.stream().map(Worker::message).toList();
     List<AppendResult> results =
         messages.size() == 1 ? List.of(store.append(messages.get(0))) : store.appendAll(messages);
     StringBuilder answer = new StringBuilder();

@@ -7,8 +7,8 @@ set -euo pipefail
 
 root=$(cd "$(dirname "${BASH_SOURCE[0]}")/../../.." && pwd)
 case ${1:-} in
-  3) boot=() ;;
-  4) boot=(-Pboot-4 -Dspring-boot.version=4.2.0) ;;
+  3) boot=(-Dspring-boot.version=3.5.16) ;;
+  4) boot=() ;;
   *) echo "tests/frameworks/spring/run.sh: the first argument must be 3 or 4" >&2 && exit 2 ;;
 esac
 output=$root/target/spring-$1

@@ -4,7 +4,7 @@ import org.junit.jupiter.api.extension.ExtensionContext;
 import org.junit.jupiter.api.extension.InvocationInterceptor;
 import org.junit.jupiter.api.extension.ReflectiveInvocationContext;
 
-/** Lets JUnit run each test on a virtual thread, and prints a line for each. Needs Java 21. */
+/** Lets JUnit run each test on a virtual thread, and prints a line for each. */
 public final class OnVirtualThreads implements InvocationInterceptor {
   @Override
   public void interceptTestMethod(

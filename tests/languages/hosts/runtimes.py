@@ -16,7 +16,12 @@ from dataclasses import dataclass
 from pathlib import Path
 
 # The programs that pieces need besides their runtime, and their packages in Debian.
-_FOR_JAVA = {"mvn": "maven", "taskset": "util-linux", "systemd-analyze": "systemd"}
+_FOR_JAVA = {
+    "jlink": "openjdk-25-jdk",
+    "mvn": "maven",
+    "taskset": "util-linux",
+    "systemd-analyze": "systemd",
+}
 _FOR_PYTHON = {"systemd-analyze": "systemd"}
 _FOR_C = {"systemd-analyze": "systemd"}
 _FOR_AARCH64 = {
@@ -48,26 +53,19 @@ class Runtime:
         return Path(shutil.which(value) or value).absolute()
 
 
-def _jdk(version: int) -> Runtime:
-    return Runtime(f"JDK_{version}", f"the directory of a JDK {version}", ("bin/jlink",))
-
-
 def _kernel(variable: str, package: str) -> Runtime:
     meaning = f"a directory with the files of Debian's {package} and busybox-static for arm64"
     return Runtime(variable, meaning, ("boot/vmlinuz-*", "**/bin/busybox"))
 
 
 RUNTIMES = {
-    "java-11": _jdk(11),
-    "java-17": _jdk(17),
-    "java-25": _jdk(25),
     "python-oldest": Runtime("CPYTHON_OLDEST", "the program of CPython 3.11"),
     "python-newest": Runtime("CPYTHON_NEWEST", "the program of the newest CPython"),
     "python-free-threaded": Runtime("CPYTHON_FREE_THREADED", "a free-threaded CPython"),
     "aarch64-4k": _kernel("AARCH64_4K", "linux-image-*-arm64"),
     "aarch64-16k": _kernel("AARCH64_16K", "linux-image-*-arm64-16k"),
 }
-PIECES = (*RUNTIMES, "c")
+PIECES = ("java", *RUNTIMES, "c")
 _PROGRAMS = {"java": _FOR_JAVA, "python": _FOR_PYTHON, "c": _FOR_C, "aarch64": _FOR_AARCH64}
 
 

@@ -23,6 +23,7 @@ import zipfile
 from collections.abc import Iterator
 from pathlib import Path
 
+from harness.build_outputs import JAVAC, NATIVE_ACCESS
 from harness.progress import Progress
 from languages.packages.installed import ROOT, STORED, first_block
 
@@ -30,8 +31,8 @@ DIST = ROOT / "dist"
 WORK = ROOT / "target" / "elsewhere"
 # The names of the processors in packages, and in Debian.
 MACHINES = {"x86_64": "amd64", "aarch64": "arm64"}
-DEBIAN = "bookworm"
-PACKAGES = "python3,python3-pip,openjdk-17-jre-headless,musl"
+DEBIAN = "trixie"
+PACKAGES = "python3,python3-pip,openjdk-25-jre-headless,musl"
 # The wheels for manylinux2014 and the libraries promise to work with it.
 OLDEST_GLIBC = 17
 ZIG = (ROOT / "target" / "dist-venv" / "bin" / "python", "-m", "ziglang")
@@ -133,9 +134,10 @@ def trials(system: System) -> Iterator[tuple[str, str]]:
             if libc == "gnu":
                 (system.trial / "First.java").write_text(first_block("README.md", "java"))
                 (jar,) = system.trial.glob("cairnlog-[0-9]*[0-9].jar")
-                run("javac", "--release", "11", "-cp", jar, "First.java", cwd=system.trial)
-                home = f"/usr/lib/jvm/java-17-openjdk-{MACHINES[machine]}"
-                yield "jar", system.run(f"{home}/bin/java", "-cp", f"{jar.name}:.", "First")
+                run(*JAVAC, "-cp", jar, "First.java", cwd=system.trial)
+                home = f"/usr/lib/jvm/java-25-openjdk-{MACHINES[machine]}"
+                java = (f"{home}/bin/java", NATIVE_ACCESS)
+                yield "jar", system.run(*java, "-cp", f"{jar.name}:.", "First")
 
 
 def shared_libraries() -> Iterator[tuple[str, bytes]]:

@@ -61,7 +61,7 @@ PACKAGES = {
     "java": C_LIBRARY,
 }
 
-CLASSPATH = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:build-classpath"
+CLASSPATH = "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:build-classpath"
 
 
 def run(command: str, directory: Path = CHECKOUT, **variables: str) -> str:
@@ -197,7 +197,7 @@ def java() -> str:
     (directory / "pom.xml").write_text(pom)
     (directory / "First.java").write_text(first_block("README.md", "java"))
     run(f"mvn -q -B {CLASSPATH} -Dmdep.outputFile=classpath", directory)
-    return run('java -cp "$(cat classpath)" First.java', directory)
+    return run('java --enable-native-access=ALL-UNNAMED -cp "$(cat classpath)" First.java', directory)
 
 
 def c() -> str:

@@ -28,7 +28,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests"))
 
-from harness.build_outputs import QUICK_JVM, c_program, java_program  # noqa: E402
+from harness.build_outputs import JAVAC, c_program, java_program  # noqa: E402
 from harness.progress import Progress  # noqa: E402
 from harness.systems import shared_library  # noqa: E402
 
@@ -293,13 +293,12 @@ def first_in_java() -> list[str]:
     # A module has no unnamed package.
     (sources / "First.java").write_text("package first;\n" + from_readme("java"))
     modules = WORK / "modules"
-    javac: list[str | Path] = ["javac", *(f"-J{option}" for option in QUICK_JVM)]
-    javac += ["--release", "11", "-encoding", "UTF-8"]
     library = sorted((ROOT / "java" / "src" / "main").rglob("*.java"))
-    run([*javac, "-d", modules / "io.cairnlog", *library])
-    run([*javac, "-p", modules / "io.cairnlog", "-d", modules / "first", *sources.iterdir()])
+    run([*JAVAC, "-d", modules / "io.cairnlog", *library])
+    run([*JAVAC, "-p", modules / "io.cairnlog", "-d", modules / "first", *sources.iterdir()])
     native = f"-Dio.cairnlog.library.path={DEBUG / shared_library('cairnlog_jni')}"
-    return ["java", native, "--module-path", str(modules), "--module", "first/first.First"]
+    java = ["java", "--enable-native-access=io.cairnlog", native]
+    return [*java, "--module-path", str(modules), "--module", "first/first.First"]
 
 
 def run_first_program(

@@ -13,7 +13,7 @@
 
   <properties>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
-    <spring-boot.version>3.5.16</spring-boot.version>
+    <spring-boot.version>4.2.1</spring-boot.version>
   </properties>
 
   <dependencyManagement>
@@ -49,7 +49,7 @@
     <dependency>
       <groupId>org.xerial</groupId>
       <artifactId>sqlite-jdbc</artifactId>
-      <version>3.54.1.0</version>
+      <version>3.55.0.0</version>
     </dependency>
     <dependency>
       <groupId>com.h2database</groupId>
@@ -79,7 +79,9 @@
 
   <profiles>
     <profile>
+      <!-- run.sh names a version only for Boot 3. -->
       <id>boot-4</id>
+      <activation><property><name>!spring-boot.version</name></property></activation>
       <dependencies>
         <dependency>
           <groupId>org.springframework.boot</groupId>
@@ -95,7 +97,7 @@
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-resources-plugin</artifactId>
-        <version>3.3.1</version>
+        <version>3.5.0</version>
         <configuration>
           <skip>false</skip>
         </configuration>
@@ -103,23 +105,23 @@
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-compiler-plugin</artifactId>
-        <version>3.13.0</version>
+        <version>3.16.0</version>
         <configuration>
           <skip>false</skip>
-          <release>17</release>
+          <release>25</release>
           <parameters>true</parameters>
           <failOnWarning>true</failOnWarning>
-          <compilerArgs><arg>-Xlint:all,-options,-processing,-classfile</arg></compilerArgs>
+          <compilerArgs><arg>-Xlint:all,-processing,-classfile</arg></compilerArgs>
         </configuration>
       </plugin>
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-surefire-plugin</artifactId>
-        <version>3.5.2</version>
+        <version>3.7.0</version>
         <configuration>
           <skip>false</skip>
           <failIfNoTests>true</failIfNoTests>
-          <argLine>-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xmx256m -XX:MaxDirectMemorySize=10m</argLine>
+          <argLine>--enable-native-access=ALL-UNNAMED -XX:TieredStopAtLevel=1 -XX:+UseSerialGC -Xmx256m -XX:MaxDirectMemorySize=10m</argLine>
           <systemPropertyVariables>
             <boot.version>${spring-boot.version}</boot.version>
           </systemPropertyVariables>
@@ -128,7 +130,7 @@
       <plugin>
         <groupId>org.apache.maven.plugins</groupId>
         <artifactId>maven-jar-plugin</artifactId>
-        <version>3.4.2</version>
+        <version>3.5.1</version>
         <configuration>
           <skipIfEmpty>true</skipIfEmpty>
         </configuration>

@@ -10,7 +10,6 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.Comparator;
 import java.util.List;
-import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
 /** Operations on directories. The judge works on copies and never changes the stores themselves. */
@@ -38,7 +37,7 @@ final class Directories {
             return;
         }
         try (Stream<Path> all = Files.walk(root)) {
-            for (Path path : all.sorted(Comparator.reverseOrder()).collect(Collectors.toList())) {
+            for (Path path : all.sorted(Comparator.reverseOrder()).toList()) {
                 Files.delete(path);
             }
         }
@@ -49,7 +48,7 @@ final class Directories {
         try (Stream<Path> all = Files.walk(root)) {
             return all.filter(Files::isRegularFile)
                 .map(path -> root.relativize(path) + " " + path.toFile().length())
-                .sorted().collect(Collectors.toList());
+                .sorted().toList();
         }
     }
 
@@ -59,7 +58,7 @@ final class Directories {
             return 0;
         }
         try (Stream<Path> all = Files.walk(root, depth)) {
-            for (Path path : all.collect(Collectors.toList())) {
+            for (Path path : all.toList()) {
                 String name = path.getFileName().toString();
                 if (Files.isRegularFile(path) && name.matches("[0-9]{20}")) {
                     return Math.toIntExact(Files.size(path));

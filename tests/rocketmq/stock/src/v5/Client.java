@@ -15,7 +15,6 @@ import java.util.concurrent.Semaphore;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.function.Consumer;
-import java.util.stream.Collectors;
 
 import org.apache.rocketmq.client.consumer.DefaultMQPushConsumer;
 import org.apache.rocketmq.client.consumer.listener.ConsumeConcurrentlyStatus;
@@ -165,7 +164,7 @@ public final class Client {
         try {
             return unpack(message).stream()
                 .map(item -> new String(item.getBody(), StandardCharsets.UTF_8))
-                .collect(Collectors.toList());
+                .toList();
         } catch (Exception failure) {
             throw new IllegalStateException(failure);
         }

@@ -58,11 +58,11 @@ public final class Backlog {
 
   @Override
   public boolean equals(Object other) {
-    return other instanceof Backlog
-        && Objects.equals(ready, ((Backlog) other).ready)
-        && Objects.equals(running, ((Backlog) other).running)
-        && Objects.equals(scheduled, ((Backlog) other).scheduled)
-        && Objects.equals(dead, ((Backlog) other).dead);
+    return other instanceof Backlog that
+        && Objects.equals(ready, that.ready)
+        && Objects.equals(running, that.running)
+        && Objects.equals(scheduled, that.scheduled)
+        && Objects.equals(dead, that.dead);
   }
 
   @Override

@@ -144,18 +144,16 @@ public class CairnException extends RuntimeException {
      * this version does not know the status.
      */
     CairnException toException() {
-      switch (Status.fromCode(statusCode)) {
-        case STORE_CLOSED:
-          return new StoreClosedException(this);
-        case STORE_LOCKED:
-          return new StoreLockedException(this);
-        case FENCED:
-          return new StoreFencedException(this);
-        case CONFLICT:
-          return new ConflictException(this);
-        default:
-          break;
-      }
+      return switch (Status.fromCode(statusCode)) {
+        case STORE_CLOSED -> new StoreClosedException(this);
+        case STORE_LOCKED -> new StoreLockedException(this);
+        case FENCED -> new StoreFencedException(this);
+        case CONFLICT -> new ConflictException(this);
+        default -> ofItsRange();
+      };
+    }
+
+    private CairnException ofItsRange() {
       if (statusCode >= 200 && statusCode < 300) {
         return new StorageException(this);
       }

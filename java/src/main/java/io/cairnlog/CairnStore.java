@@ -282,10 +282,10 @@ public final class CairnStore extends ReadableStore {
   /** The name of a zone for the store. The database names whole hours, with the other sign. */
   private static String nameOf(ZoneId zone) {
     ZoneId plain = zone.normalized();
-    if (!(plain instanceof ZoneOffset)) {
+    if (!(plain instanceof ZoneOffset offset)) {
       return zone.getId();
     }
-    int seconds = ((ZoneOffset) plain).getTotalSeconds();
+    int seconds = offset.getTotalSeconds();
     int hours = seconds / 3600;
     if (seconds % 3600 != 0 || hours < -12 || hours > 14) {
       return plain.getId();
@@ -299,7 +299,7 @@ public final class CairnStore extends ReadableStore {
 
   /** Whether this thread is virtual, and an append waits for a sync, slaves or another process. */
   boolean appendBlocksCarrier() {
-    return LentThreads.isVirtual() && callOr(Native::storeAppendsWait, () -> false);
+    return Thread.currentThread().isVirtual() && callOr(Native::storeAppendsWait, () -> false);
   }
 
   /** Closes a consumer. This does not wait for other calls, which a stalled leader can hold up. */

@@ -202,18 +202,16 @@ final class Database {
       if (connection.getAutoCommit()) {
         return false;
       }
-      switch (connection.getMetaData().getDatabaseProductName().toLowerCase(Locale.ROOT)) {
-        case "sqlite":
+      return switch (connection.getMetaData().getDatabaseProductName().toLowerCase(Locale.ROOT)) {
+        case "sqlite" -> {
           isTrue(connection, "PRAGMA wal_checkpoint(PASSIVE)");
-          return false;
-        case "postgresql":
-          return isTrue(connection, "SELECT pg_current_xact_id_if_assigned() IS NOT NULL");
-        case "mariadb":
-        case "mysql":
-          return isTrue(connection, "SELECT @@in_transaction");
-        default:
-          return false;
-      }
+          yield false;
+        }
+        case "postgresql" ->
+            isTrue(connection, "SELECT pg_current_xact_id_if_assigned() IS NOT NULL");
+        case "mariadb", "mysql" -> isTrue(connection, "SELECT @@in_transaction");
+        default -> false;
+      };
     } catch (SQLException refused) {
       // SQLite refuses a transaction that has a lock, and PostgreSQL one that has failed.
       return isOpen(connection);

@@ -1,8 +1,5 @@
 package io.cairnlog;
 
-import java.lang.invoke.MethodHandle;
-import java.lang.invoke.MethodHandles;
-import java.lang.invoke.MethodType;
 import java.lang.ref.WeakReference;
 import java.nio.ByteBuffer;
 
@@ -11,33 +8,7 @@ final class FileBuffers {
   /** Threads can miss each other's entries. They then only make another buffer. */
   private static final Entry[] RECENT = new Entry[16];
 
-  /** {@code ByteBuffer.slice(int, int)}, which exists from Java 13 on. */
-  private static final @Nullable MethodHandle SLICE = findSlice();
-
   private FileBuffers() {}
-
-  private static @Nullable MethodHandle findSlice() {
-    MethodType type = MethodType.methodType(ByteBuffer.class, int.class, int.class);
-    try {
-      return MethodHandles.publicLookup().findVirtual(ByteBuffer.class, "slice", type);
-    } catch (ReflectiveOperationException tooOld) {
-      return null;
-    }
-  }
-
-  /** Returns a buffer over a part of another one, which does not change. */
-  static ByteBuffer slice(ByteBuffer whole, int begin, int size) {
-    if (SLICE == null) {
-      return whole.duplicate().limit(begin + size).position(begin).slice();
-    }
-    try {
-      return (ByteBuffer) SLICE.invokeExact(whole, begin, size);
-    } catch (RuntimeException | Error failure) {
-      throw failure;
-    } catch (Throwable checked) {
-      throw new AssertionError(checked);
-    }
-  }
 
   private static final class Entry extends WeakReference<ByteBuffer> {
     final long file;

@@ -57,13 +57,13 @@ public final class GroupProgress {
 
   @Override
   public boolean equals(Object other) {
-    return other instanceof GroupProgress
-        && Objects.equals(queueId, ((GroupProgress) other).queueId)
-        && Objects.equals(topic, ((GroupProgress) other).topic)
-        && Objects.equals(committed, ((GroupProgress) other).committed)
-        && Objects.equals(minOffset, ((GroupProgress) other).minOffset)
-        && Objects.equals(maxOffset, ((GroupProgress) other).maxOffset)
-        && Objects.equals(lag, ((GroupProgress) other).lag);
+    return other instanceof GroupProgress that
+        && Objects.equals(queueId, that.queueId)
+        && Objects.equals(topic, that.topic)
+        && Objects.equals(committed, that.committed)
+        && Objects.equals(minOffset, that.minOffset)
+        && Objects.equals(maxOffset, that.maxOffset)
+        && Objects.equals(lag, that.lag);
   }
 
   @Override

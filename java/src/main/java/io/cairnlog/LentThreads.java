@@ -1,8 +1,5 @@
 package io.cairnlog;
 
-import java.lang.invoke.MethodHandle;
-import java.lang.invoke.MethodHandles;
-import java.lang.invoke.MethodType;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
@@ -16,36 +13,12 @@ import java.util.function.Supplier;
  * the thread that carries it, and soon no virtual thread could run.
  */
 final class LentThreads {
-  /** {@code Thread.isVirtual}, which Java has from version 21 on; null before. */
-  private static final MethodHandle IS_VIRTUAL = find();
-
   private static final Executor POOL = OwnThreads.newPool("cairnlog-wait");
 
   /** The call that a thread of the pool is making. */
   private static final ThreadLocal<Lent<?>> CURRENT = new ThreadLocal<>();
 
   private LentThreads() {}
-
-  private static MethodHandle find() {
-    try {
-      return MethodHandles.lookup()
-          .findVirtual(Thread.class, "isVirtual", MethodType.methodType(boolean.class));
-    } catch (ReflectiveOperationException older) {
-      return null;
-    }
-  }
-
-  /** Returns whether the current thread is virtual. */
-  static boolean isVirtual() {
-    if (IS_VIRTUAL == null) {
-      return false;
-    }
-    try {
-      return (boolean) IS_VIRTUAL.invokeExact(Thread.currentThread());
-    } catch (Throwable impossible) {
-      throw new IllegalStateException(impossible);
-    }
-  }
 
   /** Like {@link #call(Supplier)}, for a call without a result. */
   static void run(Runnable wait) {
@@ -66,7 +39,7 @@ final class LentThreads {
 
   /** Like {@link #call(Supplier)}, but first waits for one of a limited number of threads. */
   static <T> T call(Supplier<T> wait, Semaphore threads) {
-    if (!isVirtual()) {
+    if (!Thread.currentThread().isVirtual()) {
       return wait.get();
     }
     try {
@@ -85,7 +58,7 @@ final class LentThreads {
 
   /** Makes a call that waits, on a platform thread if the current one is virtual. */
   static <T> T call(Supplier<T> wait) {
-    return isVirtual() ? new Lent<>(wait).result() : wait.get();
+    return Thread.currentThread().isVirtual() ? new Lent<>(wait).result() : wait.get();
   }
 
   /** Runs a callback of the present call on the thread of the program that has made the call. */
@@ -102,8 +75,8 @@ final class LentThreads {
       return result.join();
     } catch (CompletionException failed) {
       Throwable failure = failed.getCause();
-      if (failure instanceof Error) {
-        throw (Error) failure;
+      if (failure instanceof Error error) {
+        throw error;
       }
       if (failure instanceof CairnException) {
         // The stack of the other thread does not show which call of the program has failed.

@@ -7,7 +7,6 @@ import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.TimeUnit;
 import java.util.function.Predicate;
-import java.util.stream.Collectors;
 
 /** The open {@link PushConsumer}s, and the waits for running calls of their listeners. */
 final class Listeners {
@@ -30,8 +29,7 @@ final class Listeners {
 
   /** Waits up to 10 seconds for all listeners, and writes the offsets of their groups to disk. */
   static void atExit() {
-    List<PushConsumer> consumers =
-        OPEN.stream().filter(one -> one.store().hasExitHook()).collect(Collectors.toList());
+    List<PushConsumer> consumers = OPEN.stream().filter(one -> one.store().hasExitHook()).toList();
     await(stop(consumers), LIMIT_NANOS);
     // An interrupted thread does not wait for the stalled leader of a shared store.
     Thread.currentThread().interrupt();
@@ -49,8 +47,7 @@ final class Listeners {
   static void finish(CairnStore store) {
     CLOSERS.put(Thread.currentThread(), store);
     try {
-      List<PushConsumer> consumers =
-          OPEN.stream().filter(one -> one.store() == store).collect(Collectors.toList());
+      List<PushConsumer> consumers = OPEN.stream().filter(one -> one.store() == store).toList();
       await(stop(consumers), LIMIT_NANOS, thread -> CLOSERS.get(thread) == store);
     } finally {
       CLOSERS.remove(Thread.currentThread());
@@ -59,7 +56,7 @@ final class Listeners {
 
   private static List<Thread> stop(List<PushConsumer> consumers) {
     consumers.forEach(PushConsumer::stop);
-    return consumers.stream().flatMap(one -> one.threads().stream()).collect(Collectors.toList());
+    return consumers.stream().flatMap(one -> one.threads().stream()).toList();
   }
 
   /** Waits until threads have ended. An interrupt does not end the wait, and stays. */

@@ -126,13 +126,13 @@ public final class MessageView {
     ByteBuffer whole = FileBuffers.find(file);
     if (whole == null && Records.isUnpacked(records, at)) {
       ByteBuffer all = ByteBuffer.wrap(records).asReadOnlyBuffer();
-      return FileBuffers.slice(all, Records.bodyIndex(records, at), bodySizeBytes());
+      return all.slice(Records.bodyIndex(records, at), bodySizeBytes());
     }
     if (whole == null && (whole = FileBuffers.add(file, pin(file))) == null) {
       return FileBuffers.copyOf(body());
     }
     int begin = intAt(Records.INDEX_IN_FILE) + Records.bodyIndex(records, at) - at - Records.SIZE;
-    return FileBuffers.slice(whole, begin, bodySizeBytes());
+    return whole.slice(begin, bodySizeBytes());
   }
 
   /** Returns a pin for the mapping that had the record, or 0 if that is gone. */

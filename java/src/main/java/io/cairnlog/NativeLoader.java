@@ -15,6 +15,7 @@ import java.nio.file.attribute.PosixFilePermissions;
 import java.security.MessageDigest;
 import java.security.NoSuchAlgorithmException;
 import java.util.ArrayList;
+import java.util.HexFormat;
 import java.util.List;
 import java.util.Locale;
 import java.util.Set;
@@ -95,6 +96,7 @@ final class NativeLoader {
     return loadFile(file, origin, tried) || isTaken(tried) && tryCopy(file, origin, tried);
   }
 
+  @SuppressWarnings("restricted")
   private static boolean loadFile(Path file, String origin, List<String> tried) {
     try {
       System.load(file.toAbsolutePath().toString());
@@ -109,7 +111,7 @@ final class NativeLoader {
 
   /** Returns whether the last try has failed because another class loader has the file. */
   private static boolean isTaken(List<String> tried) {
-    return tried.get(tried.size() - 1).contains("another classloader");
+    return tried.getLast().contains("another classloader");
   }
 
   private static boolean tryCopy(Path file, String origin, List<String> tried) {
@@ -166,6 +168,7 @@ final class NativeLoader {
     }
   }
 
+  @SuppressWarnings("restricted")
   private static boolean tryLibraryPath(List<String> tried) {
     String place = "java.library.path " + System.getProperty("java.library.path");
     try {
@@ -196,7 +199,7 @@ final class NativeLoader {
   private static boolean isMusl() {
     try {
       return Files.readString(Path.of("/proc/self/maps")).contains("/ld-musl-");
-    } catch (IOException | SecurityException unknown) {
+    } catch (IOException unknown) {
       return false;
     }
   }
@@ -288,10 +291,6 @@ final class NativeLoader {
     for (int read = stream.read(piece); read >= 0; read = stream.read(piece)) {
       digest.update(piece, 0, read);
     }
-    StringBuilder text = new StringBuilder();
-    for (byte value : digest.digest()) {
-      text.append(String.format("%02x", value));
-    }
-    return text.toString();
+    return HexFormat.of().formatHex(digest.digest());
   }
 }

@@ -1,7 +1,5 @@
 package io.cairnlog;
 
-import java.security.AccessController;
-import java.security.PrivilegedAction;
 import java.util.concurrent.Executor;
 import java.util.concurrent.SynchronousQueue;
 import java.util.concurrent.ThreadPoolExecutor;
@@ -27,35 +25,20 @@ final class OwnThreads {
         work -> newThread(work, name));
   }
 
-  @SuppressWarnings("removal")
   static Thread newThread(Runnable work, String name) {
-    if (Runtime.version().feature() >= 24) {
-      return newDetached(work, name);
+    ThreadGroup root = Thread.currentThread().getThreadGroup();
+    while (root.getParent() != null) {
+      root = root.getParent();
     }
-    // Otherwise the thread would keep the protection domains of all classes on this stack.
-    return AccessController.doPrivileged((PrivilegedAction<Thread>) () -> newDetached(work, name));
-  }
-
-  private static Thread newDetached(Runnable work, String name) {
-    try {
-      ThreadGroup root = Thread.currentThread().getThreadGroup();
-      while (root.getParent() != null) {
-        root = root.getParent();
-      }
-      Thread thread = newDaemon(root, work, name);
-      thread.setContextClassLoader(ClassLoader.getSystemClassLoader());
-      return thread;
-    } catch (SecurityException forbidden) {
-      // A security manager can keep the thread from leaving the program's group.
-      return newDaemon(null, work, name);
-    }
-  }
-
-  private static Thread newDaemon(@Nullable ThreadGroup group, Runnable work, String name) {
-    boolean inheritsThreadLocals = false;
-    Thread thread = new Thread(group, work, name, 0, inheritsThreadLocals);
-    thread.setDaemon(true);
-    thread.setPriority(Thread.NORM_PRIORITY);
+    Thread thread =
+        Thread.ofPlatform()
+            .group(root)
+            .name(name)
+            .daemon()
+            .priority(Thread.NORM_PRIORITY)
+            .inheritInheritableThreadLocals(false)
+            .unstarted(work);
+    thread.setContextClassLoader(ClassLoader.getSystemClassLoader());
     return thread;
   }
 }

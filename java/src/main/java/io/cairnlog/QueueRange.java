@@ -22,9 +22,7 @@ public final class QueueRange {
 
   @Override
   public boolean equals(Object other) {
-    return other instanceof QueueRange
-        && ((QueueRange) other).first == first
-        && ((QueueRange) other).next == next;
+    return other instanceof QueueRange that && that.first == first && that.next == next;
   }
 
   @Override

@@ -48,7 +48,7 @@ public abstract class ReadableStore extends NativeHandle {
   /** Makes a call that can wait. For a virtual thread, a platform thread makes it. */
   @Override
   final <T> T call(Call<T> call) {
-    return LentThreads.isVirtual()
+    return Thread.currentThread().isVirtual()
         ? LentThreads.call(() -> callHere(call), lentThreads)
         : callHere(call);
   }
@@ -62,7 +62,7 @@ public abstract class ReadableStore extends NativeHandle {
 
   /** Whether this thread is virtual, and the store is a client of a shared store or a cluster. */
   final boolean needsLentThread() {
-    return LentThreads.isVirtual() && callOr(Native::storeIsRemote, () -> false);
+    return Thread.currentThread().isVirtual() && callOr(Native::storeIsRemote, () -> false);
   }
 
   /**

@@ -175,7 +175,7 @@ final class RecordSource {
   }
 
   private boolean continuesSearch() {
-    if (LentThreads.isVirtual()) {
+    if (Thread.currentThread().isVirtual()) {
       // Other virtual threads need the carrier.
       Thread.yield();
     }

@@ -58,10 +58,10 @@ public final class RecoveryProgress {
 
   @Override
   public boolean equals(Object other) {
-    return other instanceof RecoveryProgress
-        && ((RecoveryProgress) other).phase == phase
-        && ((RecoveryProgress) other).bytesDone == bytesDone
-        && ((RecoveryProgress) other).bytesTotal == bytesTotal;
+    return other instanceof RecoveryProgress that
+        && that.phase == phase
+        && that.bytesDone == bytesDone
+        && that.bytesTotal == bytesTotal;
   }
 
   @Override

@@ -29,9 +29,9 @@ public final class RemovedFiles {
 
   @Override
   public boolean equals(Object other) {
-    return other instanceof RemovedFiles
-        && Objects.equals(files, ((RemovedFiles) other).files)
-        && Objects.equals(bytes, ((RemovedFiles) other).bytes);
+    return other instanceof RemovedFiles that
+        && Objects.equals(files, that.files)
+        && Objects.equals(bytes, that.bytes);
   }
 
   @Override

@@ -22,9 +22,9 @@ public final class SkippedRange {
 
   @Override
   public boolean equals(Object other) {
-    return other instanceof SkippedRange
-        && ((SkippedRange) other).beginOffset == beginOffset
-        && ((SkippedRange) other).endOffset == endOffset;
+    return other instanceof SkippedRange that
+        && that.beginOffset == beginOffset
+        && that.endOffset == endOffset;
   }
 
   @Override

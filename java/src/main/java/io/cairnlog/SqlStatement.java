@@ -19,14 +19,11 @@ final class SqlStatement {
   }
 
   private static Object readParameter(ByteBuffer from) {
-    switch (from.getInt()) {
-      case 0:
-        return from.getLong();
-      case 1:
-        return Wire.readOptionalText(from);
-      default:
-        return Wire.readBytes(from);
-    }
+    return switch (from.getInt()) {
+      case 0 -> from.getLong();
+      case 1 -> Wire.readOptionalText(from);
+      default -> Wire.readBytes(from);
+    };
   }
 
   /** Runs the statement, and returns its rows in the format of the engine. */

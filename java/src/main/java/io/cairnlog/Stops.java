@@ -29,9 +29,7 @@ final class Stops {
             cause ->
                 cause instanceof InterruptedException
                     || cause instanceof CancellationException
-                    || cause instanceof ClosedByInterruptException
-                    // By name, because later versions of Java do not have this class.
-                    || cause.getClass().getName().equals("java.lang.ThreadDeath"));
+                    || cause instanceof ClosedByInterruptException);
   }
 
   /** Returns whether the virtual machine is running its shutdown hooks. */

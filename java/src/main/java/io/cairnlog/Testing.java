@@ -139,7 +139,7 @@ public final class Testing {
       throw new IllegalStateException(
           "group " + consumer.group() + " has jobs after " + MAX_ATTEMPTS + " attempts");
     }
-    Delivery job = jobs.get(0);
+    Delivery job = jobs.getFirst();
     ConsumeStatus status = ConsumeStatus.RETRY_LATER;
     try {
       status = listener.consume(jobs);

@@ -22,9 +22,7 @@ public final class TopicQueue {
 
   @Override
   public boolean equals(Object other) {
-    return other instanceof TopicQueue
-        && ((TopicQueue) other).topic.equals(topic)
-        && ((TopicQueue) other).queueId == queueId;
+    return other instanceof TopicQueue that && that.topic.equals(topic) && that.queueId == queueId;
   }
 
   @Override

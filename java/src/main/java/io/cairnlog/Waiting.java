@@ -24,7 +24,7 @@ final class Waiting {
 
   /** Whether a wait of this thread uses {@link Parking} in place of slices. */
   static boolean parks(Duration limit) {
-    return waits(limit) && LentThreads.isVirtual();
+    return waits(limit) && Thread.currentThread().isVirtual();
   }
 
   /**

@@ -2,6 +2,7 @@ package io.cairnlog;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import java.lang.foreign.Arena;
 import java.nio.ByteBuffer;
 import java.nio.ByteOrder;
 import java.util.function.Supplier;
@@ -15,8 +16,8 @@ enum Body {
   DIRECT_PART(() -> inside(ByteBuffer.allocateDirect(64)).order(ByteOrder.LITTLE_ENDIAN)),
   DIRECT_SLICE(() -> inside(ByteBuffer.allocateDirect(64)).slice()),
   DIRECT_READ_ONLY(() -> inside(ByteBuffer.allocateDirect(64)).asReadOnlyBuffer()),
-  /** Only the thread that has made it can read it. Needs Java 21. */
-  CONFINED(() -> inside(confined(64)));
+  /** Only the thread that has made it can read it. */
+  CONFINED(() -> inside(Arena.ofConfined().allocate(64).asByteBuffer()));
 
   static final String TEXT = "20 pears";
 
@@ -33,17 +34,5 @@ enum Body {
   private static ByteBuffer inside(ByteBuffer buffer) {
     buffer.put(("<<<" + TEXT + ">>>").getBytes(UTF_8));
     return buffer.position(3).limit(3 + TEXT.length());
-  }
-
-  private static ByteBuffer confined(long bytes) {
-    try {
-      Class<?> arena = Class.forName("java.lang.foreign.Arena");
-      Object confined = arena.getMethod("ofConfined").invoke(null);
-      Object segment = arena.getMethod("allocate", long.class).invoke(confined, bytes);
-      Class<?> segments = Class.forName("java.lang.foreign.MemorySegment");
-      return (ByteBuffer) segments.getMethod("asByteBuffer").invoke(segment);
-    } catch (ReflectiveOperationException e) {
-      throw new AssertionError(e);
-    }
   }
 }

@@ -236,7 +236,7 @@ class CloseTest extends StoreTestCase {
   @Test
   void aStoreThatIsLeftOpenDoesNotKeepTheProcessAlive() throws Exception {
     Said said = runJvm(0, CHECKED, Leaver.class, directory.toString());
-    assertEquals("done\n", said.output);
+    assertEquals("done\n", said.output());
     try (CairnStore store = openSmall()) {
       assertFalse(store.recoveryReport().cleanStop());
       assertEquals(List.of("left"), bodies(store));

@@ -7,6 +7,7 @@ import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import com.sun.management.ThreadMXBean;
 import java.lang.management.ManagementFactory;
 import java.net.InetSocketAddress;
 import java.nio.ByteBuffer;
@@ -182,7 +183,7 @@ class CursorTest extends StoreTestCase {
   @Test
   void aMessageThatFindsNoMemoryIsNotSkipped() throws Exception {
     List<String> heap = List.of("-Xmx32m", "-XX:+UseSerialGC");
-    assertEquals("0 1\n", runJvm(0, heap, WithAFullHeap.class, "" + directory).output);
+    assertEquals("0 1\n", runJvm(0, heap, WithAFullHeap.class, "" + directory).output());
   }
 
   @Test
@@ -209,11 +210,8 @@ class CursorTest extends StoreTestCase {
     return count;
   }
 
-  private static long allocatedBytes() throws ReflectiveOperationException {
-    Object threads = ManagementFactory.getThreadMXBean();
-    Class<?> counting = Class.forName("com.sun.management.ThreadMXBean");
-    long thread = Thread.currentThread().getId();
-    return (long) counting.getMethod("getThreadAllocatedBytes", long.class).invoke(threads, thread);
+  private static long allocatedBytes() {
+    return ManagementFactory.getPlatformMXBean(ThreadMXBean.class).getCurrentThreadAllocatedBytes();
   }
 
   @Test

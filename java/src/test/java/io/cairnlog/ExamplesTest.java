@@ -17,8 +17,8 @@ class ExamplesTest extends StoreTestCase {
     Said said = runJvm(0, CHECKED, example, directory.toString());
     assertFalse(said.contains("WARNING"), said.toString());
     assertFalse(said.contains("native method"), said.toString());
-    assertFalse(said.errors.contains("SEVERE"), said.toString());
-    return said.output;
+    assertFalse(said.errors().contains("SEVERE"), said.toString());
+    return said.output();
   }
 
   @Test

@@ -14,12 +14,12 @@ class ExitTest extends StoreTestCase {
   @Test
   void aProgramPrintsNothingOfItsOwn() throws Exception {
     Said said = runJvm(0, List.of(), Quiet.class, directory.toString());
-    assertEquals("", said.errors);
+    assertEquals("", said.errors());
   }
 
   @Test
   void anExceptionOfAListenerIsPrinted() throws Exception {
-    String errors = runJvm(0, List.of(), Failing.class, directory.toString()).errors;
+    String errors = runJvm(0, List.of(), Failing.class, directory.toString()).errors();
     assertTrue(errors.contains("a listener of group billing failed"), errors);
     assertTrue(errors.contains("IllegalStateException: no such customer"), errors);
   }
@@ -27,7 +27,7 @@ class ExitTest extends StoreTestCase {
   @Test
   void aRunningCallOfAListenerEndsFirst() throws Exception {
     Said said = runJvm(0, List.of(), Working.class, directory.toString());
-    assertEquals("done\n", said.output);
+    assertEquals("done\n", said.output());
     try (CairnStore store = openSmall()) {
       assertEquals(0, GroupTest.lag(store, "billing"));
     }
@@ -36,14 +36,14 @@ class ExitTest extends StoreTestCase {
   @Test
   void aListenerMayEndTheProgram() throws Exception {
     Said said = runJvm(3, List.of(), Ending.class, directory.toString());
-    assertEquals("", said.errors);
+    assertEquals("", said.errors());
   }
 
   /** A shutdown hook closes everything, also the consumer whose listener waits for this hook. */
   @Test
   void aHookDoesNotWaitForTheListenerThatEndsTheProgram() throws Exception {
     Said said = runJvm(3, List.of(), Hooked.class, directory.toString());
-    assertEquals("closed\n", said.output);
+    assertEquals("closed\n", said.output());
   }
 
   /** Has a listener that ends the program, and a hook that closes the consumer and the store. */

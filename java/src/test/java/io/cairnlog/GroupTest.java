@@ -18,7 +18,6 @@ import java.util.OptionalLong;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
-import java.util.stream.Collectors;
 import org.junit.jupiter.api.Test;
 
 /** Consumers that poll: which member gets a message, and which messages the group gets again. */
@@ -47,7 +46,7 @@ class GroupTest extends StoreTestCase {
   }
 
   private static List<Integer> numbers(List<Delivery> deliveries) {
-    return deliveries.stream().map(GroupTest::number).collect(Collectors.toList());
+    return deliveries.stream().map(GroupTest::number).toList();
   }
 
   /** Polls and acknowledges messages, until there are at least {@code count}. */

@@ -56,7 +56,7 @@ class GuestTest extends StoreTestCase {
   @Test
   void appendsNeedLittleDirectMemory() throws Exception {
     List<String> limit = List.of("-XX:MaxDirectMemorySize=10M", "-XX:+DisableExplicitGC");
-    assertEquals("8388608\n", runJvm(0, limit, Appending.class, "" + directory).output);
+    assertEquals("8388608\n", runJvm(0, limit, Appending.class, "" + directory).output());
   }
 
   /** The test keeps the messages, so the garbage collector cannot be what frees their file. */
@@ -118,7 +118,7 @@ class GuestTest extends StoreTestCase {
   void aScheduleHasTheZoneOfTheVirtualMachine() throws Exception {
     List<String> tokyo = List.of("-Duser.timezone=Asia/Tokyo");
     Said said = runJvm(0, tokyo, Scheduling.class, "" + directory);
-    assertEquals("0 3 * * * Asia/Tokyo\n", said.output);
+    assertEquals("0 3 * * * Asia/Tokyo\n", said.output());
     Map<String, String> names =
         Map.of("Europe/Berlin", "Europe/Berlin", "Z", "UTC", "GMT+09:00", "Etc/GMT-9");
     try (CairnStore store = openSmall()) {
@@ -186,7 +186,7 @@ class GuestTest extends StoreTestCase {
   @Test
   void aNativeMethodThrowsWhenTheHeapIsFull() throws Exception {
     Said said = runJvm(0, List.of("-Xmx8m"), CallingWithAFullHeap.class, "" + directory);
-    assertEquals("0\n", said.output, said.errors);
+    assertEquals("0\n", said.output(), said.errors());
   }
 
   /** Makes the first call that fails on a thread where each look-up of a class fails, too. */
@@ -214,7 +214,7 @@ class GuestTest extends StoreTestCase {
   @Test
   void aNativeMethodThrowsWhenTheLookUpOfAClassFails() throws Exception {
     Said said = runJvm(0, List.of(), FailingWithoutAClassLoader.class, "" + directory);
-    assertEquals("INVALID_ARGUMENT\n", said.output, said.errors);
+    assertEquals("INVALID_ARGUMENT\n", said.output(), said.errors());
   }
 
   /** Some jobs fill the heap, while the other threads of the listener work. */
@@ -269,7 +269,7 @@ class GuestTest extends StoreTestCase {
   @Test
   void aListenerKeepsItsThreadsWhenAJobFillsTheHeap() throws Exception {
     Said said = runJvm(0, List.of("-Xmx24m"), FillingTheHeap.class, "" + directory);
-    assertEquals("4\n", said.output, said.errors);
+    assertEquals("4\n", said.output(), said.errors());
   }
 
   /** Its own hook needs a listener that still works. */
@@ -297,7 +297,7 @@ class GuestTest extends StoreTestCase {
 
   @Test
   void theExitHookCanBeTurnedOff() throws Exception {
-    assertEquals("worked\n", runJvm(0, List.of(), OwnHook.class, "" + directory).output);
+    assertEquals("worked\n", runJvm(0, List.of(), OwnHook.class, "" + directory).output());
   }
 
   /** Opens a store in each of two class loaders. */
@@ -319,7 +319,7 @@ class GuestTest extends StoreTestCase {
     runJvm(0, List.of("-Djava.io.tmpdir=" + directory), TwoLoaders.class, "" + directory);
     List<String> nowhere = List.of("-Djava.io.tmpdir=/nowhere");
     Said said = runJvm(1, nowhere, TwoLoaders.class, "" + directory);
-    assertTrue(said.errors.contains("into a parent class loader"), said.toString());
+    assertTrue(said.errors().contains("into a parent class loader"), said.toString());
   }
 
   /** Loads the classes as {@code my.cairnlog}, as a tool that shades them would write them. */

@@ -8,7 +8,6 @@ import java.nio.file.Path;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Set;
-import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
 /** Finds the threads, open files and memory mappings of stores that this process still has. */
@@ -52,7 +51,7 @@ final class Leftovers {
 
   private static List<Path> entries(Path directory) throws IOException {
     try (Stream<Path> entries = Files.list(directory)) {
-      return entries.collect(Collectors.toList());
+      return entries.toList();
     }
   }
 

@@ -5,7 +5,6 @@ import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.logging.Handler;
 import java.util.logging.LogRecord;
 import java.util.logging.Logger;
-import java.util.stream.Collectors;
 
 /** Collects the failures that the library logs, until it is closed. */
 final class LogCatcher extends Handler implements AutoCloseable {
@@ -19,7 +18,7 @@ final class LogCatcher extends Handler implements AutoCloseable {
 
   /** The records with an exception. The engine logs other events, too. */
   List<LogRecord> failures() {
-    return records.stream().filter(said -> said.getThrown() != null).collect(Collectors.toList());
+    return records.stream().filter(said -> said.getThrown() != null).toList();
   }
 
   @Override

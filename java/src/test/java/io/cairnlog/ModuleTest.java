@@ -19,7 +19,6 @@ import java.util.Set;
 import java.util.TreeMap;
 import java.util.TreeSet;
 import java.util.concurrent.TimeUnit;
-import java.util.stream.Collectors;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.Test;
 
@@ -63,20 +62,21 @@ class ModuleTest extends StoreTestCase {
 
   @Test
   void aProgramRunsOnTheModulePath() throws Exception {
-    runProgram(JAVA.get(0), "--module-path", modulePath(), "--module", MAIN);
+    runProgram(JAVA.get(0), "io.cairnlog", "--module-path", modulePath(), "--module", MAIN);
   }
 
   @Test
   void aProgramRunsInAnImage() throws Exception {
     Path image = directory.resolve("image");
     tool("jlink", "--module-path", modulePath(), "--add-modules", "app", "--output", "" + image);
-    runProgram(image + "/bin/java", "--module", MAIN);
+    runProgram(image + "/bin/java", "io.cairnlog", "--module", MAIN);
   }
 
   @Test
   void aProgramRunsOnTheClassPathWithOnlyTheBaseModule() throws Exception {
     String path = library() + File.pathSeparator + locationOf(Program.class);
-    runProgram(JAVA.get(0), "--limit-modules", "java.base", "-cp", path, Program.class.getName());
+    String main = Program.class.getName();
+    runProgram(JAVA.get(0), "ALL-UNNAMED", "--limit-modules", "java.base", "-cp", path, main);
   }
 
   private static boolean isOfOutbox(String name) {
@@ -84,7 +84,7 @@ class ModuleTest extends StoreTestCase {
   }
 
   private static List<String> classesOutsideTheOutbox() {
-    return NAMED.keySet().stream().filter(name -> !isOfOutbox(name)).collect(Collectors.toList());
+    return NAMED.keySet().stream().filter(name -> !isOfOutbox(name)).toList();
   }
 
   private static String library() throws URISyntaxException {
@@ -109,10 +109,14 @@ class ModuleTest extends StoreTestCase {
     return library() + File.pathSeparator + module;
   }
 
-  /** Runs the program without the path of the native library, so that it takes the module's. */
-  private void runProgram(String java, String... options) throws Exception {
+  /**
+   * Runs the program without the path of the native library, so that it takes the module's. With
+   * native access for one module, the JVM must print no warning.
+   */
+  private void runProgram(String java, String module, String... options) throws Exception {
     List<String> command = new ArrayList<>(QUICK_JAVA);
     command.set(0, java);
+    command.add("--enable-native-access=" + module);
     command.add("-Djava.io.tmpdir=" + directory);
     command.addAll(Arrays.asList(options));
     command.add(directory + "/store");
@@ -133,6 +137,7 @@ class ModuleTest extends StoreTestCase {
       program.destroyForcibly();
     }
     assertEquals(0, program.exitValue(), Files.readString(errors));
+    assertEquals("", Files.readString(errors));
     assertEquals("20 pears\n20 pears\n", Files.readString(output));
   }
 

@@ -11,7 +11,6 @@ import java.nio.file.Path;
 import java.nio.file.attribute.PosixFilePermissions;
 import java.util.ArrayList;
 import java.util.List;
-import java.util.stream.Collectors;
 import java.util.stream.Stream;
 import javax.management.ObjectName;
 import org.junit.jupiter.api.Test;
@@ -93,7 +92,7 @@ class NativeLoaderTest extends StoreTestCase {
 
   private static List<Path> list(Path place) throws Exception {
     try (Stream<Path> files = Files.list(place)) {
-      return files.sorted().collect(Collectors.toList());
+      return files.sorted().toList();
     }
   }
 

@@ -5,7 +5,6 @@ import static org.junit.jupiter.api.Assertions.assertSame;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
 import java.util.List;
-import java.util.stream.Collectors;
 import java.util.stream.IntStream;
 import org.junit.jupiter.api.Test;
 
@@ -15,11 +14,11 @@ class PackTest extends StoreTestCase {
   private static final ScanOptions UNPACK = ScanOptions.defaults().unpack(true);
 
   private static List<String> texts(List<MessageView> messages) {
-    return messages.stream().map(MessageView::text).collect(Collectors.toList());
+    return messages.stream().map(MessageView::text).toList();
   }
 
   private static EncodedBatch batchOf(List<String> texts) {
-    List<Message> items = texts.stream().map(it -> message(it)).collect(Collectors.toList());
+    List<Message> items = texts.stream().map(it -> message(it)).toList();
     return EncodedBatch.of(Message.builder(TOPIC).tag("many").build(), items);
   }
 
@@ -34,9 +33,9 @@ class PackTest extends StoreTestCase {
         store.appendPacked(batchOf(List.of(TEXT, TEXT)), Compression.ZSTD);
         store.flush();
         List<Integer> flags =
-            store.scan().stream().map(MessageView::sysFlag).collect(Collectors.toList());
+            store.scan().stream().map(MessageView::sysFlag).toList();
         assertEquals(List.of(0x101, 0x201, 0x201), flags, kind.name());
-        List<MessageView> unpacked = store.scan(UNPACK).stream().collect(Collectors.toList());
+        List<MessageView> unpacked = store.scan(UNPACK).stream().toList();
         assertEquals(List.of(TEXT, TEXT, TEXT, TEXT), texts(unpacked), kind.name());
       }
     }
@@ -57,7 +56,7 @@ class PackTest extends StoreTestCase {
   void aViewListsTheMessagesInIt() {
     // This pack is so large that its view leaves the body in the log file.
     List<String> texts =
-        IntStream.range(0, 2000).mapToObj(it -> "order " + it).collect(Collectors.toList());
+        IntStream.range(0, 2000).mapToObj(it -> "order " + it).toList();
     try (CairnStore store = openSmall()) {
       AppendResult placed = store.appendPacked(batchOf(texts), Compression.LZ4);
       store.append(message("plain"));

@@ -21,7 +21,6 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.atomic.AtomicInteger;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.logging.LogRecord;
-import java.util.stream.Collectors;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.Test;
 
@@ -46,7 +45,7 @@ class PushConsumerTest extends StoreTestCase {
   }
 
   private static List<Integer> sorted(List<Integer> numbers) {
-    return numbers.stream().sorted().collect(Collectors.toList());
+    return numbers.stream().sorted().toList();
   }
 
   /** Fails in each possible way: with an exception, an error, null, or the status for a retry. */
@@ -54,18 +53,13 @@ class PushConsumerTest extends StoreTestCase {
     if (delivery.reconsumeTimes() > 0) {
       return ConsumeStatus.SUCCESS;
     }
-    switch (GroupTest.number(delivery)) {
-      case 13:
-        throw new Exception("on purpose");
-      case 14:
-        throw new AssertionError("on purpose");
-      case 15:
-        return null;
-      case 16:
-        return ConsumeStatus.RETRY_LATER;
-      default:
-        return ConsumeStatus.SUCCESS;
-    }
+    return switch (GroupTest.number(delivery)) {
+      case 13 -> throw new Exception("on purpose");
+      case 14 -> throw new AssertionError("on purpose");
+      case 15 -> null;
+      case 16 -> ConsumeStatus.RETRY_LATER;
+      default -> ConsumeStatus.SUCCESS;
+    };
   }
 
   @Test

@@ -14,7 +14,6 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.OptionalLong;
-import java.util.stream.Collectors;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.function.Executable;
 
@@ -302,7 +301,7 @@ class QueueReadTest extends StoreTestCase {
             return Native.liveObjectCount() == 1 + kept.size();
           });
       List<String> texts =
-          kept.stream().map(view -> view.text()).collect(Collectors.toList());
+          kept.stream().map(view -> view.text()).toList();
       assertEquals(List.of("0 0", "0 0", "0 0", "0 0"), texts);
     }
   }

@@ -15,7 +15,6 @@ import java.util.Arrays;
 import java.util.Comparator;
 import java.util.List;
 import java.util.logging.LogRecord;
-import java.util.stream.Collectors;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
@@ -36,7 +35,7 @@ class RecoveryProgressTest extends StoreTestCase {
       end = store.maxOffset();
     }
     try (Stream<Path> walked = Files.walk(directory.resolve("consumequeue"))) {
-      for (Path path : walked.sorted(Comparator.reverseOrder()).collect(Collectors.toList())) {
+      for (Path path : walked.sorted(Comparator.reverseOrder()).toList()) {
         Files.delete(path);
       }
     }
@@ -46,9 +45,9 @@ class RecoveryProgressTest extends StoreTestCase {
 
   /** Checks that the phases are in their order, and that each reaches its end. */
   private static void check(List<RecoveryProgress> told, long end, RecoveryPhase... phases) {
-    List<RecoveryPhase> seen = told.stream().map(p -> p.phase()).collect(Collectors.toList());
-    assertEquals(seen.stream().sorted().collect(Collectors.toList()), seen);
-    assertEquals(Arrays.asList(phases), seen.stream().distinct().collect(Collectors.toList()));
+    List<RecoveryPhase> seen = told.stream().map(p -> p.phase()).toList();
+    assertEquals(seen.stream().sorted().toList(), seen);
+    assertEquals(Arrays.asList(phases), seen.stream().distinct().toList());
     for (RecoveryPhase phase : phases) {
       long done = 0;
       boolean complete = false;
@@ -84,7 +83,7 @@ class RecoveryProgressTest extends StoreTestCase {
     }
     check(told, end, RecoveryPhase.LOG, RecoveryPhase.QUEUES);
     assertEquals(
-        List.of(Thread.currentThread()), threads.stream().distinct().collect(Collectors.toList()));
+        List.of(Thread.currentThread()), threads.stream().distinct().toList());
     RecoveryProgress last = told.get(told.size() - 1);
     assertEquals(
         "RecoveryProgress[QUEUES, bytesDone=" + end + ", bytesTotal=" + end + "]",

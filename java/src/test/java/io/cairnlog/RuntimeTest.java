@@ -4,53 +4,21 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertNotSame;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import java.io.IOException;
 import java.lang.reflect.Method;
 import java.net.URL;
 import java.net.URLClassLoader;
-import java.nio.file.Files;
 import java.nio.file.Path;
 import java.util.ArrayList;
-import java.util.Comparator;
 import java.util.List;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
 import java.util.concurrent.Semaphore;
-import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
 
 /** Class loaders, direct memory, and programs that live for their listener. */
 class RuntimeTest extends StoreTestCase {
-  /** Returns the newest JDK beside that of the tests. */
-  static Path newestJdk() throws IOException {
-    Path own = Path.of(System.getProperty("java.home"));
-    try (Stream<Path> beside = Files.list(own.getParent())) {
-      return beside
-          .filter(home -> versionOf(home) > versionOf(own))
-          .max(Comparator.comparingInt(RuntimeTest::versionOf))
-          .orElse(own);
-    }
-  }
-
-  /** Returns the version of a JDK, such as 25; 0 if the directory has none. */
-  static int versionOf(Path home) {
-    // Some distributions leave the file out.
-    if (home.equals(Path.of(System.getProperty("java.home")))) {
-      return Runtime.version().feature();
-    }
-    try (Stream<String> release = Files.lines(home.resolve("release"))) {
-      return release
-          .filter(line -> line.startsWith("JAVA_VERSION="))
-          .mapToInt(line -> Integer.parseInt(line.split("[\".]")[1]))
-          .findFirst()
-          .orElse(0);
-    } catch (IOException none) {
-      return 0;
-    }
-  }
-
   /** As in a server that loads an application anew. */
   @Test
   void aSecondClassLoaderHasAStoreOfItsOwn() throws Exception {

@@ -14,7 +14,6 @@ import java.time.Instant;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.concurrent.ThreadFactory;
-import java.util.stream.Collectors;
 import java.util.stream.IntStream;
 import java.util.stream.Stream;
 import org.junit.jupiter.api.Test;
@@ -27,7 +26,7 @@ class ScanOptionsTest extends StoreTestCase {
   private static final Filter RARE = Filter.sql("rare = '1'");
 
   private static List<String> texts(Stream<MessageView> messages) {
-    return messages.map(MessageView::text).collect(Collectors.toList());
+    return messages.map(MessageView::text).toList();
   }
 
   private CairnStore withThree() {
@@ -111,7 +110,7 @@ class ScanOptionsTest extends StoreTestCase {
 
   static final class DurableWaits {
     public static void main(String[] arguments) throws Exception {
-      run(Path.of(arguments[0]), VirtualThreads.factory());
+      run(Path.of(arguments[0]), Thread.ofVirtual().factory());
     }
 
     static void run(Path path, ThreadFactory threads) throws Exception {
@@ -219,7 +218,7 @@ class ScanOptionsTest extends StoreTestCase {
       List<String> bodies =
           IntStream.range(0, 200)
               .mapToObj(number -> number + "x".repeat(number % 50 == 9 ? 9000 : 100))
-              .collect(Collectors.toList());
+              .toList();
       bodies.forEach(body -> store.append(message(body)));
       List<LogScan> scans = new ArrayList<>();
       for (int index = 0; index < 100; index++) {

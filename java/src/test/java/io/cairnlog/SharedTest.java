@@ -22,7 +22,6 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.Future;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.TimeUnit;
-import java.util.stream.Collectors;
 import java.util.stream.IntStream;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.function.Executable;
@@ -142,9 +141,9 @@ class SharedTest extends StoreTestCase {
         assertTrue(shipping.acknowledge(delivery));
       }
       get(closed);
-      List<Integer> all = IntStream.range(0, count).boxed().collect(Collectors.toList());
+      List<Integer> all = IntStream.range(0, count).boxed().toList();
       eventually("the listener has stopped", () -> heard.size() >= all.size());
-      assertEquals(all, heard.stream().sorted().collect(Collectors.toList()));
+      assertEquals(all, heard.stream().sorted().toList());
       assertFalse(billing.isClosed());
       assertEquals(count, store.nextQueueOffset(TOPIC, 0));
       assertEquals(1, store.nextQueueOffset("slow-done", 0), "the leader's own listener finishes");
@@ -224,7 +223,7 @@ class SharedTest extends StoreTestCase {
     }
   }
 
-  /** Interrupts calls beside a stopped leader, on virtual threads if there are any. */
+  /** Interrupts calls beside a stopped leader, on virtual threads. */
   static final class GivingUp {
     public static void main(String[] arguments) throws Exception {
       CairnStore store = openShared(Path.of(arguments[0]));
@@ -245,11 +244,7 @@ class SharedTest extends StoreTestCase {
               () -> store.groups().backlog("billing", TOPIC));
       System.out.println("ready");
       System.in.read();
-      ExecutorService threads =
-          Runtime.version().feature() < 21
-              ? Executors.newCachedThreadPool()
-              : (ExecutorService)
-                  Executors.class.getMethod("newVirtualThreadPerTaskExecutor").invoke(null);
+      ExecutorService threads = Executors.newVirtualThreadPerTaskExecutor();
       CountDownLatch began = new CountDownLatch(calls.size());
       List<Future<Boolean>> areInterrupted = new ArrayList<>();
       for (Executable call : calls) {
@@ -277,18 +272,10 @@ class SharedTest extends StoreTestCase {
 
   @Test
   void aStoppedLeaderHoldsNoVirtualThreadAndNoExit() throws Exception {
-    Path newest = RuntimeTest.newestJdk();
     List<String> options = new ArrayList<>(CHECKED);
-    if (RuntimeTest.versionOf(newest) < 21) {
-      System.out.println("*** LEFT OUT: virtual threads: there is no JDK 21 or later ***");
-    } else {
-      options.add("--enable-native-access=ALL-UNNAMED");
-      options.add("-Djdk.virtualThreadScheduler.parallelism=1");
-      options.add("-Djdk.virtualThreadScheduler.maxPoolSize=1");
-    }
+    options.addAll(VirtualThreads.ONE_CARRIER);
     try (Leader leader = new Leader(directory)) {
-      List<String> java = List.of(newest + "/bin/java");
-      Process client = startJvm(java, Redirect.INHERIT, options, GivingUp.class, "" + directory);
+      Process client = startJvm(JAVA, Redirect.INHERIT, options, GivingUp.class, "" + directory);
       try {
         BufferedReader output =
             new BufferedReader(new InputStreamReader(client.getInputStream(), UTF_8));

@@ -139,6 +139,7 @@ abstract class StoreTestCase {
       List<String> java, Redirect errors, List<String> options, Class<?> main, String... arguments)
       throws IOException {
     List<String> command = new ArrayList<>(java);
+    command.add("--enable-native-access=ALL-UNNAMED");
     command.addAll(List.of("-Xmx64m", "-cp", System.getProperty("java.class.path")));
     // Without the path, each JVM computes two digests of the library to extract it.
     if (main != NativeLoaderTest.Loader.class) {
@@ -151,15 +152,7 @@ abstract class StoreTestCase {
   }
 
   /** The output and the error output of another JVM. Loggers write to the error output. */
-  static final class Said {
-    final String output;
-    final String errors;
-
-    Said(String output, String errors) {
-      this.output = output;
-      this.errors = errors;
-    }
-
+  record Said(String output, String errors) {
     boolean contains(String part) {
       return output.contains(part);
     }

@@ -10,7 +10,6 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
-import java.util.stream.Collectors;
 import java.util.stream.IntStream;
 import org.junit.jupiter.api.Test;
 
@@ -19,7 +18,7 @@ class TopicTest extends StoreTestCase {
   private static List<Integer> queues(CairnStore store, int count) {
     return IntStream.range(0, count)
         .mapToObj(number -> store.append(Message.of(TOPIC, "x")).queueId())
-        .collect(Collectors.toList());
+        .toList();
   }
 
   @Test

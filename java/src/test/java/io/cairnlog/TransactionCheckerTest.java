@@ -68,16 +68,13 @@ class TransactionCheckerTest extends StoreTestCase {
             if (!asMeant) {
               return TransactionAnswer.UNKNOWN;
             }
-            switch (body(check)) {
-              case "commit":
-                return TransactionAnswer.COMMIT;
-              case "rollback":
-                return TransactionAnswer.ROLLBACK;
-              case "later":
-                return check.times() == 2 ? TransactionAnswer.COMMIT : TransactionAnswer.UNKNOWN;
-              default:
-                return TransactionAnswer.UNKNOWN;
-            }
+            return switch (body(check)) {
+              case "commit" -> TransactionAnswer.COMMIT;
+              case "rollback" -> TransactionAnswer.ROLLBACK;
+              case "later" ->
+                  check.times() == 2 ? TransactionAnswer.COMMIT : TransactionAnswer.UNKNOWN;
+              default -> TransactionAnswer.UNKNOWN;
+            };
           };
       for (String body : List.of("commit", "rollback", "later")) {
         begin(store, body);

@@ -45,7 +45,7 @@ class VirtualCallsTest extends StoreTestCase {
       List<String> expected = get(new VirtualThreads.Running<>(Thread::new, calls));
       assertTrue(expected.get(0).contains("StorageException"), expected.get(0));
       Files.move(store, store.resolveSibling("first"));
-      List<String> found = get(new VirtualThreads.Running<>(VirtualThreads.factory(), calls));
+      List<String> found = get(new VirtualThreads.Running<>(Thread.ofVirtual().factory(), calls));
       assertIterableEquals(expected, found);
     }
   }
@@ -55,7 +55,7 @@ class VirtualCallsTest extends StoreTestCase {
       for (StoreKind kind : StoreKind.values()) {
         List<String> expected = outcomes(kind, Thread::new, Path.of(arguments[0], kind + "-1"));
         List<String> found =
-            outcomes(kind, VirtualThreads.factory(), Path.of(arguments[0], kind + "-2"));
+            outcomes(kind, Thread.ofVirtual().factory(), Path.of(arguments[0], kind + "-2"));
         assertIterableEquals(expected, found, kind.name());
       }
     }
@@ -344,17 +344,15 @@ class VirtualCallsTest extends StoreTestCase {
 
     /** Leaves out sizes and physical offsets, because a client's records have a random mark. */
     private String describe(Object outcome) {
-      if (outcome instanceof List) {
-        return ((List<?>) outcome).stream().map(this::describe).collect(Collectors.joining("; "));
+      if (outcome instanceof List<?> list) {
+        return list.stream().map(this::describe).collect(Collectors.joining("; "));
       }
-      if (outcome instanceof AppendResult) {
-        AppendResult result = (AppendResult) outcome;
+      if (outcome instanceof AppendResult result) {
         return List.of(result.queueId(), result.queueOffset(), result.messageCount())
             + " repeated "
             + result.repeated();
       }
-      if (outcome instanceof CairnException) {
-        CairnException failure = (CairnException) outcome;
+      if (outcome instanceof CairnException failure) {
         boolean showsCaller =
             Arrays.stream(failure.getStackTrace())
                 .anyMatch(frame -> frame.getClassName().equals(Table.class.getName()));

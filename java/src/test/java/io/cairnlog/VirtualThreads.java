@@ -10,14 +10,17 @@ import java.util.concurrent.Callable;
 import java.util.concurrent.FutureTask;
 import java.util.concurrent.ThreadFactory;
 
-/** Virtual threads for tests that are compiled for Java 11. */
+/** Runs programs and calls of the tests on virtual threads. */
 final class VirtualThreads {
+  /** Options for a JVM with one carrier. It hangs if a virtual thread blocks that. */
+  static final List<String> ONE_CARRIER =
+      List.of(
+          "-Djdk.virtualThreadScheduler.parallelism=1",
+          "-Djdk.virtualThreadScheduler.maxPoolSize=1");
+
   private VirtualThreads() {}
 
-  /**
-   * Runs a program that must print nothing, on the newest JDK beside that of the tests. It has one
-   * carrier, so it hangs if a virtual thread blocks that.
-   */
+  /** Runs a program that must print nothing, with {@link #ONE_CARRIER}. */
   static void runProgram(Class<?> main, Path directory) throws IOException, InterruptedException {
     runProgram(List.of(), main, directory);
   }
@@ -25,30 +28,12 @@ final class VirtualThreads {
   /** Like the method above, with the beginning of the command. */
   static void runProgram(List<String> prefix, Class<?> main, Path directory)
       throws IOException, InterruptedException {
-    Path newest = RuntimeTest.newestJdk();
-    if (RuntimeTest.versionOf(newest) < 21) {
-      System.out.println("*** LEFT OUT: virtual threads: there is no JDK 21 or later ***");
-      return;
-    }
-    List<String> java = new ArrayList<>(StoreTestCase.QUICK_JAVA);
-    java.set(0, newest + "/bin/java");
-    java.addAll(0, prefix);
+    List<String> java = new ArrayList<>(prefix);
+    java.addAll(StoreTestCase.QUICK_JAVA);
     List<String> options = new ArrayList<>(StoreTestCase.CHECKED);
-    options.add("-Djdk.virtualThreadScheduler.parallelism=1");
-    options.add("-Djdk.virtualThreadScheduler.maxPoolSize=1");
-    options.add("--enable-native-access=ALL-UNNAMED");
+    options.addAll(ONE_CARRIER);
     StoreTestCase.Said said = StoreTestCase.runJvm(java, 0, options, main, directory.toString());
-    assertEquals("", said.output, said.errors);
-  }
-
-  static ThreadFactory factory() {
-    try {
-      Object builder = Thread.class.getMethod("ofVirtual").invoke(null);
-      return (ThreadFactory)
-          Class.forName("java.lang.Thread$Builder").getMethod("factory").invoke(builder);
-    } catch (ReflectiveOperationException e) {
-      throw new AssertionError(e);
-    }
+    assertEquals("", said.output(), said.errors());
   }
 
   /** A call that runs on a thread of its own. */

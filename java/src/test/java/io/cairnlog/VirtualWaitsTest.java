@@ -68,7 +68,7 @@ class VirtualWaitsTest extends StoreTestCase {
     try (PushConsumer consumer =
         store
             .groups()
-            .pushConsumer(options, push.threadFactory(VirtualThreads.factory()), listener)) {
+            .pushConsumer(options, push.threadFactory(Thread.ofVirtual().factory()), listener)) {
       eventually("no thread waits", () -> consumer.threads().stream().allMatch(Scenario::sleeps));
       eventually("the listener keeps platform threads", () -> lentThreads() == 1);
       for (int number = 0; number < threads; number++) {
@@ -90,7 +90,7 @@ class VirtualWaitsTest extends StoreTestCase {
       store.append(Message.of("forgotten", "x"));
       assertEquals(1, consumer.poll(1, LONG).size());
       Callable<Integer> poll = () -> consumer.poll(1, NEVER).size();
-      assertEquals(1, get(new Running<>(VirtualThreads.factory(), poll)));
+      assertEquals(1, get(new Running<>(Thread.ofVirtual().factory(), poll)));
     }
   }
 
@@ -98,7 +98,7 @@ class VirtualWaitsTest extends StoreTestCase {
     /** How many threads wait in each way. */
     private static final int THREADS = 10;
 
-    private final ThreadFactory virtual = VirtualThreads.factory();
+    private final ThreadFactory virtual = Thread.ofVirtual().factory();
     private final StoreKind kind;
     private final CairnStore writer;
     private final ReadableStore store;

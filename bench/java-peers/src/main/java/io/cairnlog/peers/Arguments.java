@@ -43,26 +43,13 @@ final class Arguments {
         }
         String value = left.next();
         switch (word) {
-            case "--peer":
-                peer = value;
-                break;
-            case "--mode":
-                sync = value.equals("sync");
-                break;
-            case "--size":
-                size = Integer.parseInt(value);
-                break;
-            case "--threads":
-                threads = Integer.parseInt(value);
-                break;
-            case "--inflight":
-                inflight = Integer.parseInt(value);
-                break;
-            case "--seconds":
-                seconds = Double.parseDouble(value);
-                break;
-            default:
-                throw new IllegalArgumentException(USAGE);
+            case "--peer" -> peer = value;
+            case "--mode" -> sync = value.equals("sync");
+            case "--size" -> size = Integer.parseInt(value);
+            case "--threads" -> threads = Integer.parseInt(value);
+            case "--inflight" -> inflight = Integer.parseInt(value);
+            case "--seconds" -> seconds = Double.parseDouble(value);
+            default -> throw new IllegalArgumentException(USAGE);
         }
     }
 }

@@ -6,7 +6,6 @@ import java.nio.file.Files;
 import java.nio.file.Path;
 import java.nio.file.StandardOpenOption;
 import java.util.List;
-import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
 import net.openhft.chronicle.bytes.Bytes;
@@ -78,7 +77,7 @@ final class ChroniclePeer implements Peer {
                 List<Path> files;
                 try (Stream<Path> listed = Files.list(directory)) {
                     files = listed.filter(path -> path.toString().endsWith(".cq4"))
-                        .collect(Collectors.toList());
+                        .toList();
                 }
                 if (files.size() != 1) {
                     throw new IOException("expected one file of the queue: " + files);

@@ -8,7 +8,6 @@ import java.util.Arrays;
 import java.util.Comparator;
 import java.util.List;
 import java.util.Locale;
-import java.util.stream.Collectors;
 import java.util.stream.Stream;
 
 /**
@@ -42,14 +41,11 @@ public final class JavaPeers {
     }
 
     private static Peer open(Arguments arguments, Path directory) throws Exception {
-        switch (arguments.peer) {
-            case "rocketmq":
-                return new RocketmqPeer(directory, arguments.sync);
-            case "chronicle":
-                return new ChroniclePeer(directory, arguments.sync);
-            default:
-                throw new IllegalArgumentException("no store is called " + arguments.peer);
-        }
+        return switch (arguments.peer) {
+            case "rocketmq" -> new RocketmqPeer(directory, arguments.sync);
+            case "chronicle" -> new ChroniclePeer(directory, arguments.sync);
+            default -> throw new IllegalArgumentException("no store is called " + arguments.peer);
+        };
     }
 
     private static String json(Arguments arguments, Load.Total total) {
@@ -60,7 +56,7 @@ public final class JavaPeers {
             + "\"size\":%d,\"threads\":%d,\"inflight\":%d,\"seconds\":%f,\"messages\":%d,"
             + "\"messages_per_second\":%f,\"p50_ns\":%d,\"p99_ns\":%d,\"p999_ns\":%d,"
             + "\"p9999_ns\":%d,\"max_ns\":%d,\"appended\":%d}",
-            rocketmq ? "RocketMQ (Java)" : "Chronicle Queue", rocketmq ? "5.3.3" : "5.27ea11",
+            rocketmq ? "RocketMQ (Java)" : "Chronicle Queue", rocketmq ? "5.5.1" : "2026.4",
             arguments.sync ? "sync" : "async", arguments.size, arguments.threads,
             arguments.inflight, seconds, messages, messages / seconds,
             total.latencies.getValueAtPercentile(50), total.latencies.getValueAtPercentile(99),
@@ -71,7 +67,7 @@ public final class JavaPeers {
     private static void remove(Path directory) throws IOException {
         List<Path> all;
         try (Stream<Path> walked = Files.walk(directory)) {
-            all = walked.sorted(Comparator.reverseOrder()).collect(Collectors.toList());
+            all = walked.sorted(Comparator.reverseOrder()).toList();
         }
         for (Path path : all) {
             Files.deleteIfExists(path);

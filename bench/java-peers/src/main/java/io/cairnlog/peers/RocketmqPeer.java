@@ -17,7 +17,7 @@ import org.apache.rocketmq.store.config.MessageStoreConfig;
 import org.apache.rocketmq.store.stats.BrokerStatsManager;
 
 /**
- * The unchanged store of RocketMQ 5.3.3 with its defaults, which include dispatch to queues and
+ * The unchanged store of RocketMQ 5.5.1 with its defaults, which include dispatch to queues and
  * index. Each thread has its own queue.
  */
 final class RocketmqPeer implements Peer {

@@ -55,7 +55,7 @@ final class GroupRenames {
         abandoned.removeAll(predecessors);
         List<Owner> undecided = successors.stream().filter(this::isUndecided).toList();
         if (!undecided.isEmpty()) {
-          Owner next = undecided.get(0);
+          Owner next = undecided.getFirst();
           choosePredecessor(predecessors, undecided).ifPresent(old -> renames.put(next, old));
         }
       }
@@ -134,7 +134,7 @@ final class GroupRenames {
 
   /** Stops the start if the code has renamed a group, and its jobs cannot be passed on. */
   private Optional<Owner> choosePredecessor(List<Owner> predecessors, List<Owner> successors) {
-    Owner next = successors.get(0);
+    Owner next = successors.getFirst();
     // A placeholder can give each instance a group of its own.
     boolean isByPlaceholder =
         predecessors.stream().anyMatch(one -> one.groupInCode().equals(next.groupInCode()));
@@ -154,7 +154,7 @@ final class GroupRenames {
           "the group %s cannot replace %s, which still has workers: stop them first"
               .formatted(next.group(), working.get().group());
     } else {
-      return Optional.of(candidates.get(0));
+      return Optional.of(candidates.getFirst());
     }
     String message =
         "in the topic %s, %s. For an additional group, set %sstart-from"

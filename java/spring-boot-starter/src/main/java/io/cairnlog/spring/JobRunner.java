@@ -64,7 +64,7 @@ final class JobRunner implements MessageListener {
 
   @Override
   public ConsumeStatus consume(List<Delivery> jobs) {
-    Delivery job = jobs.get(0);
+    Delivery job = jobs.getFirst();
     CURRENT.set(job.message());
     try {
       MdcProperties.restore(job.message());

@@ -138,10 +138,9 @@ final class ListenerLifecycle
   private ThreadFactory threadsOf(ListenerDefinition listener) {
     String prefix = "cairnlog-" + listener.id() + "-";
     boolean isVirtual =
-        Runtime.version().feature() >= 21
-            && context
-                .getEnvironment()
-                .getProperty("spring.threads.virtual.enabled", Boolean.class, false);
+        context
+            .getEnvironment()
+            .getProperty("spring.threads.virtual.enabled", Boolean.class, false);
     ThreadFactory factory =
         isVirtual
             ? new VirtualThreadTaskExecutor(prefix).getVirtualThreadFactory()

@@ -61,7 +61,7 @@ final class ListenerMethod {
     require(
         !AopUtils.isCglibProxy(bean) || !Modifier.isFinal(method.getModifiers()),
         "must not be final, because its bean is a proxy");
-    this.payloadType = payloads.isEmpty() ? null : payloads.get(0);
+    this.payloadType = payloads.isEmpty() ? null : payloads.getFirst();
     this.invocable = AopUtils.selectInvocableMethod(method, bean.getClass());
     ReflectionUtils.makeAccessible(invocable);
   }

@@ -126,13 +126,12 @@ class StartTest extends ApplicationCase {
   }
 
   @Test
-  void threadsAreVirtualOnRequestIfJavaHasThem() throws Exception {
+  void threadsAreVirtualOnRequest() throws Exception {
     start(Two.class, "spring.threads.virtual.enabled=true");
     jobs().append("order-mails", "7");
     Thread thread = next(bean(Two.class).threads);
     assertThat(thread.getName()).startsWith("cairnlog-order-mails-");
-    assertThat(thread.getClass().getName().contains("Virtual"))
-        .isEqualTo(Runtime.version().feature() >= 21);
+    assertThat(thread.isVirtual()).isTrue();
   }
 
   static class Returns {
