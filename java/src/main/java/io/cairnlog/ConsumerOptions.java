@@ -156,10 +156,10 @@ public final class ConsumerOptions {
      * Begins with the first message that was stored at or after a time, if the group has no offset
      * for a queue yet.
      *
-     * @param time the time; the store's times have milliseconds
+     * @param time the time; it includes its millisecond
      */
     public Builder startFrom(Instant time) {
-      return set("start_from", TimeBoundary.LOWER.millisecond(time));
+      return set("start_from", Wire.millisecond(time));
     }
 
     /**

@@ -429,10 +429,11 @@ public final class Message {
      *
      * <p>The time follows the machine's clock, also if the clock is set.
      *
-     * @param time the time, in milliseconds. A time in the past means at once, which is the default
+     * @param time the time, rounded down to milliseconds. A time in the past means at once, which
+     *     is the default
      */
     public Builder deliverAt(Instant time) {
-      this.deliverAtMs = TimeBoundary.LOWER.millisecond(time);
+      this.deliverAtMs = Wire.millisecond(time);
       return this;
     }
 

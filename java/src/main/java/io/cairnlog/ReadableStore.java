@@ -278,8 +278,8 @@ public abstract class ReadableStore extends NativeHandle {
    * Finds the newest messages of a topic with a key. The key is one of the message's keys, or the
    * unique key that a RocketMQ client gave it.
    *
-   * @param from the earliest time at which the messages were stored
-   * @param until the latest time at which the messages were stored
+   * @param from the earliest time at which the messages were stored; it includes its millisecond
+   * @param until the latest time at which the messages were stored; it includes its millisecond
    * @param maxMessages the largest number of messages, at least 0
    * @return the messages in the order of the log
    * @throws CairnException {@link Status#INVALID_ARGUMENT} in a store without queues or without key
@@ -289,8 +289,8 @@ public abstract class ReadableStore extends NativeHandle {
   public final MessageBatch queryKey(
       String topic, String key, Instant from, Instant until, int maxMessages) {
     Wire.Writer request = new Wire.Writer().putText(topic).putText(key);
-    request.putLong(TimeBoundary.LOWER.millisecond(from));
-    request.putLong(TimeBoundary.UPPER.millisecond(until)).putInt(maxMessages);
+    request.putLong(Wire.millisecond(from));
+    request.putLong(Wire.millisecond(until)).putInt(maxMessages);
     return call(store -> MessageBatch.take(Native.storeQueryKey(store, request.toBytes())));
   }
 
@@ -372,7 +372,7 @@ public abstract class ReadableStore extends NativeHandle {
    * <p>After the clock was set back, new messages get the store time of the newest message, until
    * the clock has reached it. A search finds such a message for each time since its born time.
    *
-   * @param time the time; the store's times have milliseconds
+   * @param time the time; it includes its millisecond
    * @param boundary whether to find the first message from this time on, or the last one up to it
    * @return its queue offset; empty if the queue has never had a message
    * @throws CairnException as {@link #read}
@@ -380,8 +380,8 @@ public abstract class ReadableStore extends NativeHandle {
   public final OptionalLong offsetAtTime(
       String topic, int queueId, Instant time, TimeBoundary boundary) {
     byte[] topicBytes = Wire.utf8(topic);
-    long timeMs = boundary.millisecond(time);
-    boolean upper = boundary == TimeBoundary.UPPER;
+    long timeMs = Wire.millisecond(time);
+    boolean upper = Objects.requireNonNull(boundary, "boundary") == TimeBoundary.UPPER;
     long index =
         call(store -> Native.storeOffsetAtTime(store, topicBytes, queueId, timeMs, upper));
     return index < 0 ? OptionalLong.empty() : OptionalLong.of(index);

@@ -198,11 +198,10 @@ public final class ScanOptions {
     return writer.toBytes();
   }
 
-  /** Both limits are rounded down, like the store time of a message. */
   private static void putTime(Wire.Writer writer, @Nullable Instant time) {
     writer.putInt(time == null ? 0 : 1);
     if (time != null) {
-      writer.putLong(TimeBoundary.UPPER.millisecond(time));
+      writer.putLong(Wire.millisecond(time));
     }
   }
 

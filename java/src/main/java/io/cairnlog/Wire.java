@@ -72,6 +72,18 @@ final class Wire {
     return timeMs < 0 ? Optional.empty() : Optional.of(Instant.ofEpochMilli(timeMs));
   }
 
+  /**
+   * Returns the millisecond of a time. It rounds down, like the store time of a message. A time
+   * outside the range of a {@code long} becomes its smallest or largest value.
+   */
+  static long millisecond(Instant time) {
+    try {
+      return time.toEpochMilli();
+    } catch (ArithmeticException outside) {
+      return time.isBefore(Instant.EPOCH) ? Long.MIN_VALUE : Long.MAX_VALUE;
+    }
+  }
+
   static boolean readFlag(ByteBuffer from) {
     return from.getInt() != 0;
   }

@@ -184,6 +184,20 @@ class GroupTest extends StoreTestCase {
   }
 
   @Test
+  void aStartTimeIncludesItsMillisecond() {
+    try (CairnStore store = openSmall()) {
+      Instant stored = Instant.ofEpochMilli(store.append(message("first")).storeTimestampMs());
+      ConsumerOptions.Builder timed =
+          ConsumerOptions.builder("timed").subscribe(TOPIC).startFrom(stored.plusNanos(999_999));
+      assertTrue(store.waitMessage(TOPIC, 0, 0, LONG));
+      try (Consumer consumer = store.groups().consumer(timed.build())) {
+        store.append(message("second"));
+        assertEquals("first", consumer.poll(1, LONG).getFirst().message().text());
+      }
+    }
+  }
+
+  @Test
   void wrongUseIsRefused() {
     try (CairnStore store = openSmall()) {
       fill(store, 1, 0, 2);

@@ -165,7 +165,8 @@ class QueueReadTest extends StoreTestCase {
       queried(store, "all", first, last, 100, List.of("m0", "m1", "m2", "m3", "m4"));
       queried(store, "all", Instant.MIN, Instant.MAX, 2, List.of("m3", "m4"));
       queried(store, "other", first, last, 9, List.of());
-      queried(store, "all", last.plusNanos(1), Instant.MAX, 9, List.of());
+      queried(store, "k4", last.plusNanos(999_999), last, 9, List.of("m4"));
+      queried(store, "all", last.plusMillis(1), Instant.MAX, 9, List.of());
       queried(store, "all", Instant.MIN, first.minusNanos(1), 9, List.of());
       assertEquals(
           Status.INVALID_ARGUMENT,
@@ -221,7 +222,8 @@ class QueueReadTest extends StoreTestCase {
           Map.of(
               Instant.MIN, List.of(0L, 0L),
               time.minusNanos(1), List.of(3L, 2L),
-              time.plusNanos(1), List.of(4L, 3L),
+              time.plusNanos(999_999), List.of(3L, 3L),
+              time.plusMillis(1), List.of(4L, 3L),
               Instant.MAX, List.of(4L, 3L));
       expected.forEach(
           (at, indexes) -> {

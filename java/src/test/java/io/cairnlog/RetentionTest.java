@@ -65,7 +65,7 @@ class RetentionTest extends StoreTestCase {
       Instant next = Instant.parse("2100-01-01T00:00:00.000000001Z");
       AppendResult placed = store.append(Message.builder(TOPIC, "2100").deliverAt(next).build());
       try (MessageBatch batch = store.readAt(placed.physicalOffset())) {
-        assertEquals(Optional.of("4102444800001"), batch.get(0).property("TIMER_DELIVER_MS"));
+        assertEquals(Optional.of("4102444800000"), batch.get(0).property("TIMER_DELIVER_MS"));
       }
       Message.Builder wrong = Message.builder(TOPIC, "never").delay(Duration.ofMillis(-1));
       refused(Status.INVALID_ARGUMENT, () -> store.append(wrong.build()));
