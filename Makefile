@@ -257,7 +257,7 @@ cross:
 		$(CARGO) check $(all) --exclude cairnlog-bench --exclude cairnlog-test-soak \
 		--all-targets $(addprefix --target ,$(other_systems))
 
-# Runs the README's programs and the tests of the log in each way that Java loads a jar, with three
+# Runs the README's programs and the tests of the log in each way that Java loads a jar, with two
 # CPythons, under systemd's filter, and on aarch64 under QEMU. Variables name the runtimes;
 # tests/README.md lists them. NAME=... runs only the tests whose name contains it.
 hosts: python-package

@@ -5,8 +5,6 @@ Each of the two has its own settings and its own module `conftest`, so each need
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path

@@ -10,8 +10,6 @@ relay runs in the worker's process. Each figure is the median of rounds that are
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import asyncio
 import multiprocessing
 import statistics

@@ -7,8 +7,6 @@ Both machines are processes on this one, connected by the loopback interface.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import json
 import statistics
 import subprocess

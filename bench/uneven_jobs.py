@@ -10,8 +10,6 @@ because some workers idle while the last jobs run.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import heapq
 import multiprocessing
 import random

@@ -33,8 +33,8 @@ esac
 # The environment is complete when it holds a copy of the requirements it was made from.
 if ! cmp -s "$requirements" "$venv/cairnlog-requirements.txt"; then
     python=${PYTHON:-python3}
-    "$python" -c 'import sys; sys.exit(sys.version_info < (3, 11))' || {
-        echo "cairnlog needs Python 3.11 or later; PYTHON=... names one" >&2
+    "$python" -c 'import sys; sys.exit(sys.version_info < (3, 15))' || {
+        echo "cairnlog needs Python 3.15 or later; PYTHON=... names one" >&2
         exit 1
     }
     [ -x "$venv/bin/python" ] || "$python" -m venv "$venv"

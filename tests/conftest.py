@@ -7,8 +7,6 @@ The marker `part` names the part. Without the marker, the name of the file decid
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import importlib
 from collections.abc import Sequence
 from pathlib import Path

@@ -13,8 +13,6 @@ The transport in memory does not cross processes. So its worker does step 3 itse
 without a prefetch limit.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import json

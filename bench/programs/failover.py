@@ -6,21 +6,16 @@ grows with the number of kills.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import statistics
 import tempfile
 import time
 from collections.abc import Callable
 from pathlib import Path
-from typing import TypeVar
 
 from processes import Process, appender, go, results, start
 
 TARGET = Path(__file__).resolve().parents[2] / "target"
 KILLS = 100
-
-Figure = TypeVar("Figure")
 
 
 def start_appender(directory: str, seconds: float) -> Process:
@@ -52,7 +47,7 @@ def openings_after_kills(directory: str) -> list[float]:
     return took
 
 
-def in_new_directory(measure: Callable[[str], Figure]) -> Figure:
+def in_new_directory[Figure](measure: Callable[[str], Figure]) -> Figure:
     with tempfile.TemporaryDirectory(dir=TARGET) as directory:
         return measure(directory)
 

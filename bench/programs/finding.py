@@ -6,8 +6,6 @@ It fills a store with orders. With `--sqlite`, it puts the same orders into a ta
 for topic, key and time. Then the two take turns with each work. The times are in microseconds.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import dataclasses

@@ -5,8 +5,6 @@ All paths are relative to the directory of the round. A class imports its packag
 queue, because the package may be missing.
 """
 
-from __future__ import annotations
-
 import abc
 import asyncio
 import importlib

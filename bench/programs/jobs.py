@@ -12,8 +12,6 @@ A job only writes the time to shared memory, so that the measurement does not us
 round fails unless every job has run.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import json

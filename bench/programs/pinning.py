@@ -10,8 +10,6 @@ As a program, this runs COMMAND and pins its oldest thread with the name THREAD.
 finds none.
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import pathlib

@@ -9,8 +9,6 @@
 * `reader`: the time from an append until a reader in another process has the message.
 """
 
-from __future__ import annotations
-
 import argparse
 import importlib
 import json

@@ -8,8 +8,6 @@ It needs as much disk space as the machine has memory, and 8 GiB more.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import os
 import statistics
 import tempfile

@@ -6,8 +6,6 @@ No worker runs. First one thread enqueues empty tasks, and then 64 tasks of `asy
 `durable` has the defaults of `Tasks`, and `async` names that flush mode.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import json

@@ -6,8 +6,6 @@ One process is the worker, and this one enqueues one empty task after another. B
 of their library.
 """
 
-from __future__ import annotations
-
 import argparse
 import importlib
 import json

@@ -1,7 +1,5 @@
 """Measures the build of another checkout with the same cases, in the same rounds."""
 
-from __future__ import annotations
-
 import dataclasses
 import pathlib
 import types

@@ -1,8 +1,6 @@
 """Measures appends of threads: with `cairnlog bench`, which measures their baseline in turn with
 them, and with the same work for other stores."""
 
-from __future__ import annotations
-
 import dataclasses
 import functools
 import re

@@ -1,8 +1,6 @@
 """Measures reading, tails and groups with `cairnlog-bench`. That program takes several turns with
 its baseline. Their median is the figure of one round here."""
 
-from __future__ import annotations
-
 import json
 import subprocess
 from functools import partial

@@ -1,7 +1,5 @@
 """Cases, and the rounds in which they are measured."""
 
-from __future__ import annotations
-
 import contextlib
 import dataclasses
 import mmap

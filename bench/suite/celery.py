@@ -1,7 +1,5 @@
 """Measures Celery on cairnlog and on Redis. `bench/programs/celery_tasks.py` describes a round."""
 
-from __future__ import annotations
-
 import functools
 
 from . import figures, peers

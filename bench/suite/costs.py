@@ -3,8 +3,6 @@
 The rate of appends alone would hide the work that they leave to the dispatcher.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import functools
 

@@ -1,7 +1,5 @@
 """Counts the bytes that the kernel writes to the device of a directory, for all processes."""
 
-from __future__ import annotations
-
 import os
 import pathlib
 import subprocess

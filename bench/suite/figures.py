@@ -1,7 +1,5 @@
 """Rows of the report, and the statistics in them."""
 
-from __future__ import annotations
-
 import statistics
 from collections.abc import Sequence
 from typing import Any

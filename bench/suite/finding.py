@@ -4,8 +4,6 @@ A search should cost what it returns. So with `--large-stores`, the searches als
 differ from the usual one in one way. Their floor is the same search in the usual store.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import functools
 

@@ -3,8 +3,6 @@
 The floor is the same program with `flush_mode=sync`. The other stores always run from C.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import functools
 

@@ -4,8 +4,6 @@ The programs are in `bench/languages`. They write into memory that the store pre
 Otherwise the benchmark would also measure the kernel and the host of a virtual machine.
 """
 
-from __future__ import annotations
-
 import functools
 import os
 import pathlib

@@ -11,8 +11,6 @@ Between the steps, it waits for an empty line or the end of its input. The progr
 Java flush each message on one thread, so they read only the size, the options and the durations.
 """
 
-from __future__ import annotations
-
 import contextlib
 import dataclasses
 import json

@@ -1,7 +1,5 @@
 """Measures packs of 1,000 messages from C, beside single messages."""
 
-from __future__ import annotations
-
 import functools
 import json
 import pathlib

@@ -4,8 +4,6 @@
 is missing or fails, a remark in the report says so.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import functools
 import pathlib

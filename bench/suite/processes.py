@@ -3,8 +3,6 @@
 The floor of their durable appends is the same number of threads in one process.
 """
 
-from __future__ import annotations
-
 import functools
 
 from . import figures, peers

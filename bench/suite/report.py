@@ -1,7 +1,5 @@
 """Formats the rows as Markdown tables."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from typing import Any
 

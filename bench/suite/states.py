@@ -4,8 +4,6 @@
 module observes the process from outside. Then it closes the store.
 """
 
-from __future__ import annotations
-
 import functools
 import json
 import os

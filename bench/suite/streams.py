@@ -2,8 +2,6 @@
 delay between the two. `bench/languages/stream.rs` describes the programs.
 """
 
-from __future__ import annotations
-
 import functools
 import re
 import subprocess

@@ -6,8 +6,6 @@
 run.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import json
 import os
@@ -127,7 +125,7 @@ def works(way: Counter, directory: pathlib.Path) -> bool:
     try:
         with tempfile.NamedTemporaryFile(dir=directory) as file:
             return way.run([*program, file.name])[1] == 1
-    except (OSError, subprocess.CalledProcessError, ValueError):
+    except OSError, subprocess.CalledProcessError, ValueError:
         return False
 
 

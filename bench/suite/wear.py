@@ -1,7 +1,5 @@
 """Measures the bytes that a store writes when it has little or nothing to do."""
 
-from __future__ import annotations
-
 import contextlib
 import dataclasses
 import functools

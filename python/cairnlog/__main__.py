@@ -1,7 +1,5 @@
 """The tool, as the script ``cairnlog`` and as ``python -m cairnlog``."""
 
-from __future__ import annotations
-
 import os
 import sys
 from contextlib import suppress

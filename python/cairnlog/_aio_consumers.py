@@ -1,21 +1,17 @@
 """Members of consumer groups for ``asyncio``."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from concurrent.futures import Future
 from contextlib import suppress
 from functools import partial
-from typing import TYPE_CHECKING, Self
+from typing import Self
 
+from ._arguments import Seconds
 from ._delegation import in_thread
 from ._native import Consumer, Delivery, ListenerState, Wait
 from ._waits import LockOfLoop, end_of, woken
 from .push import PushConsumer
-
-if TYPE_CHECKING:
-    from ._arguments import Seconds
 
 __all__ = ["AsyncConsumer", "AsyncPushConsumer"]
 

@@ -1,24 +1,19 @@
 """The outbox for asyncio."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import aclosing, suppress
-from typing import TYPE_CHECKING, Any, Self, Unpack
+from typing import Any, Self, Unpack
 from weakref import WeakSet
 
 from . import _sessions
+from ._arguments import Body, MessageFields
 from ._connections import AsyncClient, BackgroundClient, Pool
 from ._databases import check_async, dialect_of, execute_async, ignoring_unreadable_table
 from ._delegation import ask
 from ._native import Message, OutboxMetrics, OutboxTable, RelayStop, Store
 from ._waits import LockOfLoop, running_loop
 from .outbox import SHORTEST_PAUSE, TABLE, BaseOutbox
-
-if TYPE_CHECKING:
-    from ._arguments import MessageFields
-    from ._native import _Body
 
 
 class AsyncOutbox(BaseOutbox):
@@ -65,7 +60,7 @@ class AsyncOutbox(BaseOutbox):
                     await client.commit((sql, ()))
 
     async def append(
-        self, connection: Any, topic: str, body: _Body, **fields: Unpack[MessageFields]
+        self, connection: Any, topic: str, body: Body, **fields: Unpack[MessageFields]
     ) -> str:
         """Inserts a job in a transaction, as :meth:`cairnlog.Outbox.append` does."""
         message = Message(topic, body, **fields)

@@ -5,18 +5,16 @@ overtake an ``append_many`` that the maker has given to a task, and that call ma
 earlier task for ``send``.
 """
 
-from __future__ import annotations
-
 import asyncio
 import weakref
 from collections.abc import Coroutine
 from dataclasses import dataclass, field
-from typing import Any, TypeAlias
+from typing import Any
 
 from ._append_request import AppendRequest, ManyRequest
 from ._waits import running_loop
 
-_Caller: TypeAlias = asyncio.Task[Any] | None
+type _Caller = asyncio.Task[Any] | None
 
 
 @dataclass

@@ -4,19 +4,15 @@ A call takes all its messages in one step of its loop, because an iterator may r
 change, or belong to the loop's thread. One thread writes what is long or waits for another process.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import weakref
 from collections.abc import Callable, Coroutine
 from concurrent.futures import Future, ThreadPoolExecutor
-from typing import Any, TypeVar
+from typing import Any
 
 from ._append_calls import UnstartedCalls
 from ._append_request import AppendRequest
-
-_T = TypeVar("_T")
 
 
 class AppendOrder:
@@ -44,7 +40,7 @@ class AppendOrder:
         if self._unstarted.has_many():
             await asyncio.sleep(0)
 
-    async def write(self, request: AppendRequest[_T]) -> _T:
+    async def write[T](self, request: AppendRequest[T]) -> T:
         """Writes the messages of a request, after those of all earlier ones.
 
         After a cancellation, all of them are still written, or none if they wait for another

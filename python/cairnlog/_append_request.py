@@ -1,20 +1,16 @@
 """One call of ``AsyncStore`` that appends, from its arguments until its messages are in the log."""
 
-from __future__ import annotations
-
 import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from concurrent.futures import Future
 from contextlib import contextmanager
-from typing import Generic, TypeAlias, TypeVar
 
 from ._native import AppendResult, Message, PendingAppends, Store
 from ._waits import results_in_loop
 from .errors import Error
 
-_T = TypeVar("_T")
-_Sent: TypeAlias = asyncio.Future[AppendResult]
+type _Sent = asyncio.Future[AppendResult]
 
 # The loop's own thread writes up to so many messages and bytes, in about a millisecond.
 _SHORT_MESSAGES = 256
@@ -23,11 +19,11 @@ _SHORT_BYTES = 1 << 20
 _HELD_BYTES = 16 << 20
 
 
-class AppendRequest(ABC, Generic[_T]):
+class AppendRequest[T](ABC):
     """Takes the messages of a call on the thread of its loop, and writes them on any thread."""
 
     def __init__(self) -> None:
-        self.outcome: Future[_T] = Future()
+        self.outcome: Future[T] = Future()
         self.has_begun = False
         self._taken: list[Message] = []
 
@@ -36,7 +32,7 @@ class AppendRequest(ABC, Generic[_T]):
         """Gets the messages from the arguments, which the program may change afterwards."""
 
     @abstractmethod
-    def _write(self) -> _T:
+    def _write(self) -> T:
         """Writes the messages that were taken."""
 
     @property

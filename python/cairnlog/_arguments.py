@@ -1,25 +1,26 @@
 """The types of arguments that several methods have in common, for type checkers."""
 
-from __future__ import annotations
-
 import os
-from collections.abc import Callable, Coroutine, Iterable, Mapping, Sequence
+from collections.abc import Buffer, Callable, Coroutine, Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
-from typing import Any, Literal, TypeAlias, TypedDict
+from typing import Any, Literal, TypedDict
 
 from ._native import Filter, RecoveryProgress, TransactionCheck
 from .transaction import TransactionAnswer
 
-Size: TypeAlias = int | str
-Seconds: TypeAlias = float | str | timedelta
-Moment: TypeAlias = int | datetime
-StorePath: TypeAlias = str | os.PathLike[str]
-StorePaths: TypeAlias = StorePath | Sequence[StorePath]
-ProgressListener: TypeAlias = Callable[[RecoveryProgress], object] | None
-FilterOrTags: TypeAlias = Filter | str | None
-Topics: TypeAlias = str | Iterable[str] | Mapping[str, Filter] | Mapping[str, FilterOrTags]
-Answer: TypeAlias = TransactionAnswer | None
-TransactionChecker: TypeAlias = Callable[[TransactionCheck], Answer | Coroutine[Any, Any, Answer]]
+# A TypedDict is a mapping for type checkers, and no dict.
+type Body = Buffer | str | Mapping[str, Any] | list[Any]
+type Sql = tuple[str, tuple[int | str | bytes, ...]]
+type Size = int | str
+type Seconds = float | str | timedelta
+type Moment = int | datetime
+type StorePath = str | os.PathLike[str]
+type StorePaths = StorePath | Sequence[StorePath]
+type ProgressListener = Callable[[RecoveryProgress], object] | None
+type FilterOrTags = Filter | str | None
+type Topics = str | Iterable[str] | Mapping[str, Filter] | Mapping[str, FilterOrTags]
+type Answer = TransactionAnswer | None
+type TransactionChecker = Callable[[TransactionCheck], Answer | Coroutine[Any, Any, Answer]]
 
 
 class RareFieldsOfPack(TypedDict, total=False):

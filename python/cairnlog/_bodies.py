@@ -1,14 +1,11 @@
 """The bytes of a body that is neither text nor plain bytes."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any, final
+from typing import Any, final
 
-if TYPE_CHECKING:
-    from ._native import Message
+lazy from ._native import Message
 
 # The format of a buffer has the name of each field between colons.
 _FIELD_NAME = re.compile(":[^:]*:")
@@ -69,7 +66,7 @@ def _as_buffer(body: Any) -> Any:
         return memoryview(body)
     except TypeError:
         return None
-    except (ValueError, BufferError):
+    except ValueError, BufferError:
         # The formats of buffers have no letter for numpy's dates.
         return body if hasattr(body, "dtype") and hasattr(body, "tobytes") else None
 

@@ -5,8 +5,6 @@ relay is idle, or syncs the store. Any other connection stays open until its cli
 `_sharing` has the rules for a connection that the program uses, too.
 """
 
-from __future__ import annotations
-
 import inspect
 import sys
 from collections.abc import AsyncIterator, Callable, Iterator
@@ -19,16 +17,14 @@ from contextlib import (
     suppress,
 )
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 from . import _sharing, _uwsgi
+from ._arguments import Sql
 from ._databases import Rows, commit, commit_async, dialect_of, psycopg_pool_of
 from ._sessions import is_session
 from ._sqlite import commit_in_greenlet, commit_in_one_step
 from ._threads import has_greenlets
-
-if TYPE_CHECKING:
-    from ._native import _Sql
 
 _MAX_IDLE_MS = 30_000
 """After this time, a relay whose loop has stopped loses its locks on rows."""
@@ -123,7 +119,7 @@ class Client:
         with self._connection() as connection:
             return self._source.note_driver(connection)
 
-    def commit(self, statement: _Sql) -> Rows:
+    def commit(self, statement: Sql) -> Rows:
         """Runs a statement as a transaction of its own."""
         with self._connection() as connection, _sharing.turn(connection):
             self._source.sharing.check(connection, self._is_background)
@@ -192,7 +188,7 @@ class AsyncClient:
         async with self._connection() as connection:
             return self._source.note_driver(connection)
 
-    async def commit(self, statement: _Sql) -> Rows:
+    async def commit(self, statement: Sql) -> Rows:
         async with self._connection() as connection:
             self._source.sharing.check(connection, self._is_background)
             # On a shared connection, another task could begin a transaction between two steps.

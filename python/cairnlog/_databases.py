@@ -1,16 +1,13 @@
 """Runs the statements of an outbox on the connections of several drivers, and imports none."""
 
-from __future__ import annotations
-
 import inspect
 import itertools
 import re
 from collections.abc import Iterable, Iterator, Mapping
 from contextlib import closing, contextmanager
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-if TYPE_CHECKING:
-    from ._native import _Sql
+from ._arguments import Sql
 
 Rows = list[Iterable[Any]]
 
@@ -92,7 +89,7 @@ def dialect_of(connection: Any) -> str:
     return _driver_of(connection)[0]
 
 
-def _for_driver(connection: Any, statement: _Sql) -> _Sql:
+def _for_driver(connection: Any, statement: Sql) -> Sql:
     (sql, parameters), style = statement, _driver_of(connection)[1]
     if style == "numeric_dollar":
         numbers = itertools.count(1)
@@ -114,7 +111,7 @@ def check_async(connection: Any) -> None:
         raise TypeError("this connection would block the event loop: use cairnlog.Outbox")
 
 
-def execute(connection: Any, statement: _Sql) -> Rows:
+def execute(connection: Any, statement: Sql) -> Rows:
     """Runs a statement in the present transaction, and returns its rows."""
     statement = _for_driver(connection, statement)
     check_blocking(connection)
@@ -140,7 +137,7 @@ def ignoring_unreadable_table() -> Iterator[None]:
             raise
 
 
-def _preludes(connection: Any) -> list[_Sql]:
+def _preludes(connection: Any) -> list[Sql]:
     """The isolation level of the program could show rows that are rolled back later, or let the
     relay lock and abort the program's transactions. This changes it for one transaction."""
     dialect = dialect_of(connection)
@@ -154,7 +151,7 @@ def _preludes(connection: Any) -> list[_Sql]:
     return [("SET TRANSACTION ISOLATION LEVEL READ COMMITTED", ())] if has_levels else []
 
 
-def commit(connection: Any, statement: _Sql) -> Rows:
+def commit(connection: Any, statement: Sql) -> Rows:
     """Like `execute`, as a transaction of its own."""
     for prelude in _preludes(connection):
         execute(connection, prelude)
@@ -163,7 +160,7 @@ def commit(connection: Any, statement: _Sql) -> Rows:
     return rows
 
 
-async def execute_async(connection: Any, statement: _Sql) -> Rows:
+async def execute_async(connection: Any, statement: Sql) -> Rows:
     """Like `execute`."""
     converted = _for_driver(connection, statement)
     check_async(connection)
@@ -175,7 +172,7 @@ async def execute_async(connection: Any, statement: _Sql) -> Rows:
         return rows_of(await cursor.fetchall()) if cursor.description else []
 
 
-async def commit_async(connection: Any, statement: _Sql, max_idle_ms: int | None = None) -> Rows:
+async def commit_async(connection: Any, statement: Sql, max_idle_ms: int | None = None) -> Rows:
     """Like `commit`. PostgreSQL ends a change whose commit does not follow within `max_idle_ms`."""
     preludes = _preludes(connection)
     keeps_locks = bool(preludes) and statement[0].startswith(("INSERT", "UPDATE", "DELETE"))

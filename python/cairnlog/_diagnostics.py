@@ -7,8 +7,6 @@ child starts its own thread with its first store, or when it first uses one that
 The master of uWSGI must have no such thread. Its lines go to the standard error output.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import threading
@@ -65,10 +63,9 @@ def start() -> None:
             try:
                 thread.start()
                 _thread = thread
-            except RuntimeError:
-                # From Python 3.12 on, no thread can start at the exit. `stop` logs the lines.
-                if threading.main_thread().is_alive():
-                    raise
+            except PythonFinalizationError:
+                # No thread can start at the end of the exit. `stop` logs the lines.
+                pass
             finally:
                 signal.pthread_sigmask(signal.SIG_SETMASK, before)
 

@@ -4,8 +4,6 @@ The store keeps its asynchronous flush, because results and acknowledgements nee
 callers that wait at the same time share one sync.
 """
 
-from __future__ import annotations
-
 import select
 import selectors
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """Runs the coroutines of a listener that is an ``async def`` function."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import inspect

@@ -13,13 +13,13 @@ middle of another one. So step 1 puts a handler for the steps 2 and 3 into the l
 ``logging.shutdown`` goes through. Before the exit, ``dictConfig`` would close that handler.
 """
 
-from __future__ import annotations
-
 import atexit
 import io
 import logging
+import os
+import sys
 import weakref
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from typing import Any
 
@@ -100,6 +100,18 @@ def _begin(kept: list[_StoreCloser]) -> None:
     kept.append(_StoreCloser(may_use_store))
 
 
+def _add_hook(hook: Callable[[list[_StoreCloser]], None]) -> None:
+    atexit.unregister(hook)
+    atexit.register(hook, [])
+
+
+def _after_fork_in_child() -> None:
+    """A child of multiprocessing is about to drop the hooks of `atexit` that it has inherited."""
+    if util := sys.modules.get("multiprocessing.util"):
+        util.register_after_fork(_begin, _add_hook)
+
+
 def register() -> None:
     """Lets the exit of Python close the stores."""
-    atexit.register(_begin, [])
+    _add_hook(_begin)
+    os.register_at_fork(after_in_child=_after_fork_in_child)

@@ -1,7 +1,5 @@
 """Interrupts a call of a listener that has outlasted its visibility timeout."""
 
-from __future__ import annotations
-
 import _thread
 import time
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Logs to the logger ``cairnlog``."""
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import sys

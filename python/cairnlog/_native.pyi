@@ -1,15 +1,12 @@
 import builtins
-import sys
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Buffer, Callable, Iterable, Iterator, Mapping, Sequence
 from concurrent.futures import Future
 from datetime import datetime, timedelta
 from pathlib import Path
 from types import TracebackType
-from typing import Any, ClassVar, Literal, NoReturn, Self, TypeAlias, Unpack, final, overload
+from typing import Any, ClassVar, Literal, NoReturn, Self, Unpack, disjoint_base, final, overload
 
-from _typeshed import ReadableBuffer
-from typing_extensions import disjoint_base
-
+from ._arguments import Body as _Body
 from ._arguments import ConsumerOptions as _ConsumerOptions
 from ._arguments import FilterOrTags as _Filter
 from ._arguments import Moment as _Moment
@@ -18,6 +15,7 @@ from ._arguments import RareFields as _RareFields
 from ._arguments import RareFieldsOfPack as _RareFieldsOfPack
 from ._arguments import Seconds as _Seconds
 from ._arguments import Size as _Size
+from ._arguments import Sql as _Sql
 from ._arguments import StorePath as _Path
 from ._arguments import StorePaths as _Paths
 from ._arguments import Topics as _Topics
@@ -31,12 +29,9 @@ from .outcome import ReadOutcome
 from .progress import RecoveryPhase
 from .push import PushConsumer
 
-# A TypedDict is a mapping for type checkers, and no dict.
-_Body: TypeAlias = ReadableBuffer | str | Mapping[str, Any] | list[Any]
-_Sql: TypeAlias = tuple[str, tuple[int | str | bytes, ...]]
-_Type: TypeAlias = type[BaseException] | None
-_Raised: TypeAlias = BaseException | None
-_Trace: TypeAlias = TracebackType | None
+type _Type = type[BaseException] | None
+type _Raised = BaseException | None
+type _Trace = TracebackType | None
 
 __all__ = [
     "OPTION_NAMES", "READ_OUTCOMES", "RECOVERY_PHASES", "RESTORED", "STATUSES", "VERSION",
@@ -182,9 +177,7 @@ class MappedBytes:
     file stays mapped, also after the batch and the store are closed.
     """
 
-    if sys.version_info >= (3, 12):
-        def __buffer__(self, flags: int, /) -> memoryview: ...
-
+    def __buffer__(self, flags: int, /) -> memoryview: ...
     def __len__(self) -> int: ...
 
 @final
@@ -2428,7 +2421,7 @@ class Store(ReadableStore):
     def append_batch_if(
         self,
         topic: str,
-        items: ReadableBuffer | Iterable[Message],
+        items: Buffer | Iterable[Message],
         queue_offset: int,
         *,
         queue_id: int | None = None,
@@ -2444,7 +2437,7 @@ class Store(ReadableStore):
     def append_batch(
         self,
         topic: str,
-        items: ReadableBuffer | Iterable[Message],
+        items: Buffer | Iterable[Message],
         *,
         queue_id: int | None = None,
         tag: str | None = None,
@@ -2472,7 +2465,7 @@ class Store(ReadableStore):
     def append_packed(
         self,
         topic: str,
-        items: ReadableBuffer | Iterable[_Body | Message],
+        items: Buffer | Iterable[_Body | Message],
         *,
         compression: Literal["lz4", "zstd"] | None = "zstd",
         queue_id: int | None = None,
@@ -2496,7 +2489,7 @@ class Store(ReadableStore):
     def append_inner_batch(
         self,
         topic: str,
-        items: ReadableBuffer | Iterable[Message],
+        items: Buffer | Iterable[Message],
         *,
         queue_id: int | None = None,
         tag: str | None = None,

@@ -1,15 +1,13 @@
 """The options of a store, for type checkers."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Sequence
 from datetime import timedelta
-from typing import Literal, TypeAlias, TypedDict
+from typing import Literal, TypedDict
 
-Size: TypeAlias = int | str
-Span: TypeAlias = int | str | timedelta
-StorePaths: TypeAlias = str | os.PathLike[str] | Sequence[str | os.PathLike[str]]
+type Size = int | str
+type Span = int | str | timedelta
+type StorePaths = str | os.PathLike[str] | Sequence[str | os.PathLike[str]]
 
 
 class RocketMqOptions(TypedDict, total=False):

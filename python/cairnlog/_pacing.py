@@ -4,8 +4,6 @@ The group gives a job to any thread that polls. So only one thread of a process 
 and only when the others have had their turn.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, MutableSequence
 from contextlib import suppress

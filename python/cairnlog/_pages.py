@@ -1,7 +1,5 @@
 """Iterators over the jobs of all pages."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Iterator
 from itertools import chain

@@ -4,8 +4,6 @@ Each worker stores its schedules when it starts, also an old one that restarts i
 that changes a series, it writes its process id into a file.
 """
 
-from __future__ import annotations
-
 import math
 import os
 import time

@@ -4,8 +4,6 @@ A worker that ends a series leaves an empty file as a mark, and one that stores 
 a series that is missing without a mark was ended by an operator.
 """
 
-from __future__ import annotations
-
 import hashlib
 import stat
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """Finds the connection through which a session of SQLAlchemy reaches the table of an outbox."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Callable
 from typing import Any

@@ -13,8 +13,6 @@ The *driver's connection* is the DB-API object inside a connection of SQLAlchemy
 connection with the attribute `dialect` is one of SQLAlchemy.
 """
 
-from __future__ import annotations
-
 import sys
 import threading
 from collections.abc import Iterator

@@ -4,23 +4,19 @@ SQLite has one lock for all writers. The relay must neither stop the thread whil
 that lock, nor keep the lock when its event loop stops.
 """
 
-from __future__ import annotations
-
 import time
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
+from ._arguments import Sql
 from ._databases import Rows, check_async, commit, commit_async, driver_connection, rows_of
 from ._sharing import refusal
-
-if TYPE_CHECKING:
-    from ._native import _Sql
 
 _BUSY = 5
 _PRIMARY_CODE_MASK = 0xFF
 _PAUSE_SECONDS = 0.01
 
 
-def commit_in_greenlet(connection: Any, statement: _Sql) -> Rows:
+def commit_in_greenlet(connection: Any, statement: Sql) -> Rows:
     """Like `commit`, but other greenlets run during the busy timeout."""
     native = driver_connection(connection)
     ((timeout_ms,),) = rows_of(native.execute("PRAGMA busy_timeout"))
@@ -41,7 +37,7 @@ def commit_in_greenlet(connection: Any, statement: _Sql) -> Rows:
         native.execute(f"PRAGMA busy_timeout = {timeout_ms}").close()
 
 
-async def commit_in_one_step(connection: Any, statement: _Sql) -> Rows:
+async def commit_in_one_step(connection: Any, statement: Sql) -> Rows:
     """Like `commit_async`, but the thread of aiosqlite ends the transaction without the loop."""
     check_async(connection)
     driver = driver_connection(connection)
@@ -52,7 +48,7 @@ async def commit_in_one_step(connection: Any, statement: _Sql) -> Rows:
     return rows
 
 
-def _commit_or_roll_back(native: Any, statement: _Sql) -> Rows:
+def _commit_or_roll_back(native: Any, statement: Sql) -> Rows:
     if native.in_transaction and getattr(native, "autocommit", None) is not False:
         # Another task has begun it on a connection that it shares with the outbox.
         raise refusal()

@@ -1,7 +1,5 @@
 """The parts that the adapters for task frameworks share: stores, queues and results."""
 
-from __future__ import annotations
-
 import logging
 import math
 import os
@@ -11,7 +9,7 @@ import time
 import uuid
 from collections.abc import Callable, Mapping
 from datetime import timedelta
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import unquote
 
 from ._native import Consumer, Message, MessageView, Store
@@ -47,7 +45,6 @@ _TRANSIENT = (
     WaitTimeoutError,
 )
 _MAX_BACKOFF_SECONDS = 1.0
-_Value = TypeVar("_Value")
 _log = logging.getLogger("cairnlog")
 _stores: dict[str, Store] = {}
 _lock = threading.Lock()
@@ -80,7 +77,7 @@ def open_store(path: str | os.PathLike[str], options: Mapping[str, Any]) -> Stor
         return _stores[name]
 
 
-def with_retries(call: Callable[[], _Value], gives_up: Callable[[], bool] = bool) -> _Value:
+def with_retries[Value](call: Callable[[], Value], gives_up: Callable[[], bool] = bool) -> Value:
     """Repeats a call while the store refuses it for a reason that can pass, such as a full disk.
 
     Raises the last error as soon as `gives_up` returns True.

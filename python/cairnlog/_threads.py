@@ -4,8 +4,6 @@ Their patches make a greenlet of each ``threading.Thread``. All greenlets share 
 that waits for the store would stop the program.
 """
 
-from __future__ import annotations
-
 import _thread
 import sys
 import threading

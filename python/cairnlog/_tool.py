@@ -1,7 +1,5 @@
 """Gives this process the start of a program in Rust, and runs the command line tool in it."""
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

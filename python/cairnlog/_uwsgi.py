@@ -4,8 +4,6 @@ uWSGI loads the application in its master, and forks in C at any later time. It 
 a fork, so a thread cannot release its locks or close its connections first.
 """
 
-from __future__ import annotations
-
 import os
 import re
 import sys

@@ -1,7 +1,5 @@
 """Decides whether a listener of the master of uWSGI moves to the workers, or stays."""
 
-from __future__ import annotations
-
 import threading
 
 from . import _uwsgi

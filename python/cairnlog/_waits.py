@@ -4,19 +4,14 @@ The event loop watches one socket. To wake tasks, a thread of the store records 
 makes the socket readable. So the loop wakes up once, even for many tasks.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
-from typing import TYPE_CHECKING
 from weakref import WeakKeyDictionary
 
+from ._arguments import Seconds
 from ._native import AppendResult, PendingAppends, Store, Wait, Wakeups, seconds, timeout_seconds
 from .errors import WaitTimeoutError
 from .status import Status
-
-if TYPE_CHECKING:
-    from ._arguments import Seconds
 
 # How often a task that waits for a sync looks whether the time limit of its append is over.
 _LOOK_SECONDS = 0.1

@@ -8,9 +8,8 @@
 b'20 pears'
 """
 
-from __future__ import annotations
-
 import asyncio
+import inspect
 import itertools
 import os
 from collections import defaultdict
@@ -18,14 +17,15 @@ from collections.abc import AsyncIterator, Callable, Coroutine, Generator, Itera
 from concurrent.futures import Future, ThreadPoolExecutor
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Concatenate, ParamSpec, Self, TypeVar, Unpack
+from typing import Any, Concatenate, Self, Unpack
 from weakref import WeakSet
 
 from ._aio_consumers import AsyncConsumer, AsyncPushConsumer
 from ._aio_outbox import AsyncOutbox, stop_relays_of
 from ._append_order import AppendOrder
 from ._append_request import ManyRequest, SendRequest
-from ._delegation import ask, in_thread, like, returns_coroutine
+from ._arguments import Body, ProgressListener, Seconds
+from ._delegation import ask, in_thread, like
 from ._event_loop import ListenerInLoop
 from ._native import (
     AppendResult,
@@ -47,15 +47,10 @@ from ._native import (
     Wait,
     timeout_seconds,
 )
+from ._options import StoreOptions
 from ._pages import all_jobs_in_loop
 from ._waits import end_of, result_in_loop, running_loop, woken
-from .errors import CorruptionError, InvalidArgumentError
-
-if TYPE_CHECKING:
-    from ._arguments import ProgressListener, Seconds
-    from ._native import _Body
-    from ._options import StoreOptions
-    from .errors import Error
+from .errors import CorruptionError, Error, InvalidArgumentError
 
 __all__ = [
     "AsyncConsumer",
@@ -75,9 +70,6 @@ _LOST_QUEUE_PAUSE_SECONDS = 0.05
 _Group = list[tuple[int, AppendResult | BaseException]]
 # The result of an append. Only an append outside any event loop has the second kind of future.
 _Outcome = asyncio.Future[AppendResult] | Future[AppendResult]
-_F = TypeVar("_F", bound=_Outcome)
-_P = ParamSpec("_P")
-_T = TypeVar("_T")
 
 
 def _checked(timeout: Seconds | None) -> float | None:
@@ -85,9 +77,9 @@ def _checked(timeout: Seconds | None) -> float | None:
     return None if timeout is None else timeout_seconds(timeout)
 
 
-def _queue_iterator(
-    method: Callable[Concatenate[Any, _P], Tail],
-) -> Callable[Concatenate[Any, _P], AsyncTail]:
+def _queue_iterator[**P](
+    method: Callable[Concatenate[Any, P], Tail],
+) -> Callable[Concatenate[Any, P], AsyncTail]:
     """Returns a method that opens the tail of a queue as ``method`` does, but waits in the loop."""
 
     def call(self: Any, /, *arguments: Any, **named: Any) -> AsyncTail:
@@ -103,9 +95,9 @@ def _queue_iterator(
     return like(method, call)
 
 
-def _log_iterator(
-    method: Callable[Concatenate[Any, _P], Scan], *, waits: bool
-) -> Callable[Concatenate[Any, _P], AsyncScan]:
+def _log_iterator[**P](
+    method: Callable[Concatenate[Any, P], Scan], *, waits: bool
+) -> Callable[Concatenate[Any, P], AsyncScan]:
     """The same for an iterator over the log."""
 
     def call(self: Any, /, *arguments: Any, **named: Any) -> AsyncScan:
@@ -337,7 +329,7 @@ class AsyncStore(AsyncReadableStore):
     def append(
         self,
         topic: str,
-        body: _Body,
+        body: Body,
         *,
         queue_id: int | None = None,
         tag: str | None = None,
@@ -378,7 +370,7 @@ class AsyncStore(AsyncReadableStore):
         future.set_running_or_notify_cancel()
         return _Appended(self._begin_append(message, future))
 
-    def _begin_append(self, message: Message, future: _F) -> _F:
+    def _begin_append[F: _Outcome](self, message: Message, future: F) -> F:
         token = next(self._tokens)
         self._waiting[token] = future
         try:
@@ -388,8 +380,8 @@ class AsyncStore(AsyncReadableStore):
             raise
         return future
 
-    @returns_coroutine
-    def send(self, topic: str, body: _Body, **fields: Any) -> Coroutine[Any, Any, AppendResult]:
+    @inspect.markcoroutinefunction
+    def send(self, topic: str, body: Body, **fields: Any) -> Coroutine[Any, Any, AppendResult]:
         """Appends one message like :meth:`append`, but never blocks the loop.
 
         Nothing is appended before you await it or give it to a task. Messages get to the log in the
@@ -408,7 +400,7 @@ class AsyncStore(AsyncReadableStore):
         sent = await self._order.write(request)
         return await sent
 
-    @returns_coroutine
+    @inspect.markcoroutinefunction
     def append_many(self, messages: Iterable[Message]) -> Coroutine[Any, Any, list[AppendResult]]:
         """Appends messages in order and awaits all of them. Other tasks run while it writes a list.
 
@@ -775,7 +767,7 @@ class AsyncScan(AsyncTail):
             raise StopAsyncIteration
         return found
 
-    async def _wait_for(self, take: Callable[[], _T | None], timeout: Seconds | None) -> _T | None:
+    async def _wait_for[T](self, take: Callable[[], T | None], timeout: Seconds | None) -> T | None:
         """Reads ahead and waits until ``take`` has something. Only ``take`` moves the offset, so a
         cancellation loses nothing."""
         end = end_of(timeout)

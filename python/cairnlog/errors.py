@@ -1,16 +1,11 @@
 """The exceptions of cairnlog. All of them derive from :class:`Error`."""
 
-from __future__ import annotations
-
 import errno as _errno
-from typing import TYPE_CHECKING, Any
+from collections.abc import Sequence
+from typing import Any
 
 from .status import Status
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from ._native import AppendResult
+lazy from ._native import AppendResult
 
 __all__ = [
     "BusyError",

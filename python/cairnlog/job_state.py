@@ -1,7 +1,5 @@
 """The states of a job, from :meth:`cairnlog.Store.job_state`."""
 
-from __future__ import annotations
-
 from enum import StrEnum
 
 

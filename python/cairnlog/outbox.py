@@ -11,8 +11,6 @@
 (1, 'SCHEDULED')
 """
 
-from __future__ import annotations
-
 import atexit
 import os
 import sys
@@ -20,18 +18,15 @@ import threading
 from collections.abc import Callable
 from contextlib import closing
 from functools import cache
-from typing import TYPE_CHECKING, Any, Self, Unpack
+from typing import Any, Self, Unpack
 
 from . import _sessions, _uwsgi
+from ._arguments import Body, MessageFields, Sql
 from ._connections import Client, Pool, Source
 from ._databases import Rows, check_blocking, dialect_of, execute, ignoring_unreadable_table
 from ._log import logger
 from ._native import Message, OutboxMetrics, OutboxTable, RelayPass, RelayStop, Store
 from ._tasks import is_cluster
-
-if TYPE_CHECKING:
-    from ._arguments import MessageFields
-    from ._native import _Body, _Sql
 
 __all__ = ["Outbox"]
 
@@ -133,7 +128,7 @@ class Outbox(BaseOutbox):
                     client.commit((sql, ()))
 
     def append(
-        self, connection: Any, topic: str, body: _Body, **fields: Unpack[MessageFields]
+        self, connection: Any, topic: str, body: Body, **fields: Unpack[MessageFields]
     ) -> str:
         """Checks a job, and inserts it in the transaction of a connection or a session.
 
@@ -186,7 +181,7 @@ class Outbox(BaseOutbox):
     def _relay(
         self,
         dialect: str,
-        commit: Callable[[_Sql], Rows],
+        commit: Callable[[Sql], Rows],
         continues: Callable[[RelayPass], bool] = lambda _: True,
         stop: RelayStop | None = None,
         advance: Callable[[RelayPass, Rows], None] = RelayPass.advance,
@@ -347,7 +342,7 @@ def _stop_relays_of(store: Store) -> None:
 
 
 def _stop_at_end_of_child() -> None:
-    """A child of these packages ends without the handlers of `atexit`."""
+    """A child of these packages runs no handler of `atexit` that it has inherited."""
     if os.getpid() in _with_finalizer:
         return
     _with_finalizer.add(os.getpid())

@@ -1,15 +1,10 @@
 """Reports the progress of opening a store."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from enum import IntEnum
-from typing import TYPE_CHECKING
 
 from ._log import logger
-
-if TYPE_CHECKING:
-    from ._native import RecoveryProgress
+lazy from ._native import RecoveryProgress
 
 
 class RecoveryPhase(IntEnum):

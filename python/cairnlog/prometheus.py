@@ -3,19 +3,16 @@
 ``prometheus_client.REGISTRY.register(StoreCollector(store, "orders"))`` is all that it takes.
 """
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Iterable
-from typing import TYPE_CHECKING
+
+lazy from prometheus_client import Metric
+lazy from prometheus_client.parser import text_string_to_metric_families
 
 from ._log import logger
 from ._native import Store, StoreReader
 from .errors import ClosedError, Error, InvalidArgumentError
 from .outbox import Outbox
-
-if TYPE_CHECKING:
-    from prometheus_client import Metric
 
 __all__ = ["StoreCollector"]
 
@@ -65,8 +62,6 @@ class StoreCollector:
         return merged.values()
 
     def _families(self) -> Iterable[Metric]:
-        from prometheus_client.parser import text_string_to_metric_families
-
         metrics = None if self._store.closed else self._store.metrics()
         text = metrics.to_prometheus(self._name) + self._backlogs() if metrics else ""
         return text_string_to_metric_families(text + self._outbox_rows())
@@ -81,7 +76,7 @@ class StoreCollector:
     def _backlogs(self) -> str:
         try:
             return self._store._backlogs_to_prometheus(self._name)
-        except (ClosedError, InvalidArgumentError):
+        except ClosedError, InvalidArgumentError:
             # The store was closed meanwhile, or has no queues.
             return ""
         except Error:

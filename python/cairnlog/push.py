@@ -1,7 +1,5 @@
 """The consumer that calls a function of yours, from :meth:`cairnlog.Store.subscribe`."""
 
-from __future__ import annotations
-
 import inspect
 import os
 import sys
@@ -11,22 +9,19 @@ from collections.abc import Callable
 from concurrent.futures import CancelledError, Future
 from contextvars import ContextVar
 from functools import partial
-from typing import TYPE_CHECKING, Any, Self
+from typing import Any, Self
 
 from . import _uwsgi
+from ._arguments import Seconds
 from ._event_loop import EventLoop, ListenerInLoop, is_in_event_loop
 from ._interruption import Interruption
 from ._log import logger
-from ._native import Consumer, Delivery, ListenerLoop, ListenerState
+from ._native import Consumer, Delivery, ListenerLoop, ListenerState, Store
 from ._pacing import PacedListener
 from ._threads import Thread, new_lock, new_thread, unpatched
 from ._uwsgi_listeners import moves_to_workers
 from ._waits import seconds_of
 from .errors import Error
-
-if TYPE_CHECKING:
-    from ._arguments import Seconds
-    from ._native import Store
 
 __all__ = ["PushConsumer"]
 
@@ -461,7 +456,7 @@ def _close_all() -> None:
     """Ends all consumers of this process when Python exits."""
     with _lock:
         pools = list(_pools)
-    has_failed = isinstance(getattr(sys, "last_value", None), Exception)
+    has_failed = isinstance(getattr(sys, "last_exc", None), Exception)
     for pool in pools:
         pool.stop(is_explicit=not has_failed)
     for pool, end in [(pool, pool.limit()) for pool in pools]:

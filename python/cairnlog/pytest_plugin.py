@@ -1,7 +1,5 @@
 """The fixture ``cairnlog_store``. pytest finds it when cairnlog is installed."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 
 import pytest

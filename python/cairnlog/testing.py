@@ -10,8 +10,6 @@
 (3, 2)
 """
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 from collections.abc import Awaitable, Callable, Iterable, Mapping

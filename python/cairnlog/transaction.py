@@ -1,15 +1,11 @@
 """Calls the transaction checker, which decides about transactions that stay open."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Coroutine
 from enum import IntEnum
-from typing import TYPE_CHECKING
+lazy import asyncio
 
 from ._log import logger
-
-if TYPE_CHECKING:
-    from ._native import TransactionCheck
+lazy from ._native import TransactionCheck
 
 
 class TransactionAnswer(IntEnum):
@@ -32,9 +28,6 @@ def _ask(checker: Callable[[TransactionCheck], object], check: TransactionCheck)
     try:
         answer = checker(check)
         if isinstance(answer, Coroutine):
-            # Imported here because most programs that use this package do not need asyncio.
-            import asyncio
-
             answer = asyncio.run(answer)
     except Exception:
         logger.exception("the transaction checker failed for %r", check)

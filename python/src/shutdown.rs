@@ -151,7 +151,7 @@ pub(crate) fn abandon_consumers(py: Python<'_>, store: Option<&cairnlog::Store>)
 /// so that no thread of a store outlives the interpreter.
 #[pyfunction]
 pub(crate) fn close_all(py: Python<'_>) {
-    let uncaught = py.import("sys").and_then(|sys| sys.getattr("last_value"));
+    let uncaught = py.import("sys").and_then(|sys| sys.getattr("last_exc"));
     if uncaught.is_ok_and(|exception| exception.is_instance_of::<PyException>()) {
         abandon_consumers(py, None);
     }

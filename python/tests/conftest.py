@@ -1,7 +1,5 @@
 """Helpers for all tests: stores that are closed after the test, and a check for leaks."""
 
-from __future__ import annotations
-
 import gc
 import logging
 import os
@@ -69,7 +67,7 @@ def open_files(directory: Path) -> list[str]:
 def engine_threads() -> list[str]:
     """The names of the engine's threads in this process. Empty on other systems than Linux."""
     names = []
-    # From 3.14 on, Python gives the system the names of its threads. This one runs until the exit.
+    # Python gives the system the names of its threads. This one runs until the exit.
     logging_thread = "cairnlog-diagnostics"[:15]
     for task in TASKS.iterdir() if USES_LINUX else ():
         try:

@@ -1,7 +1,5 @@
 """Other processes that open a test's store, and run the code that the test sends them."""
 
-from __future__ import annotations
-
 import json
 import os
 import select

@@ -1,7 +1,5 @@
 """Appends, reads and tails of the store for asyncio."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import gc

@@ -1,7 +1,5 @@
 """The classes for asyncio have the calls of the others."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 from pathlib import Path

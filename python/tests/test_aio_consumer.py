@@ -1,7 +1,5 @@
 """Consumer groups with asyncio."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import functools

@@ -1,13 +1,11 @@
 """An asynchronous object works in one event loop after another, as in an application's tests."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Coroutine, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import pytest
 
@@ -15,10 +13,8 @@ import cairnlog
 from cairnlog.aio import AsyncStore, AsyncStoreReader
 from conftest import LONG, SHARED
 
-_T = TypeVar("_T")
 
-
-def in_new_loop(call: Coroutine[Any, Any, _T]) -> _T:
+def in_new_loop[T](call: Coroutine[Any, Any, T]) -> T:
     return asyncio.run(asyncio.wait_for(call, LONG))
 
 

@@ -1,7 +1,5 @@
 """`AsyncStore.append_many` leaves the loop free, and no later call overtakes it."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 import threading

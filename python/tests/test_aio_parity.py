@@ -1,7 +1,5 @@
 """One table of calls gives the same results and errors with `Store` and with `AsyncStore`."""
 
-from __future__ import annotations
-
 import asyncio
 import enum
 import inspect

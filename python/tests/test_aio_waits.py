@@ -1,7 +1,5 @@
 """Tasks that wait for a store need no thread."""
 
-from __future__ import annotations
-
 import asyncio
 import contextlib
 import gc

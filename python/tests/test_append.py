@@ -1,7 +1,5 @@
 """Appends: every form of body and field is stored as given, and each refusal has its own status."""
 
-from __future__ import annotations
-
 import array
 import collections
 import copy
@@ -9,7 +7,7 @@ import pickle
 import socket
 import struct
 import zlib
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from types import MappingProxyType
 from typing import Any
@@ -147,8 +145,12 @@ def test_keyword_arguments_are_checked(store: Store) -> None:
         Store()
 
 
-def test_properties_are_any_mapping_and_keys_any_iterable(store: Store) -> None:
-    properties = collections.ChainMap({"a": "1"}, {"b": "2"})
+@pytest.mark.parametrize(
+    "properties", [collections.ChainMap({"a": "1"}, {"b": "2"}), frozendict(a="1", b="2")]
+)
+def test_properties_are_any_mapping_and_keys_any_iterable(
+    store: Store, properties: Mapping[str, str]
+) -> None:
     placed = store.append("orders", b"x", properties=properties, keys=iter(("k", "l")))
     message = store.read_at(placed.physical_offset)
     assert {"a": "1", "b": "2"}.items() <= message.properties.items()
@@ -269,7 +271,7 @@ def test_a_batch_has_no_flag(store: Store) -> None:
 
 def test_a_mapping_is_no_list_of_messages(store: Store) -> None:
     message = Message("orders", b"a")
-    for mapping in {message: 1}, MappingProxyType({message: 1}):
+    for mapping in {message: 1}, MappingProxyType({message: 1}), frozendict({message: 1}):
         for append in store.append_batch, store.append_inner_batch:
             with pytest.raises(TypeError, match="must be a list of messages"):
                 append("orders", mapping)

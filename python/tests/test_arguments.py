@@ -1,7 +1,5 @@
 """The error for an argument of a wrong type names it, in every method."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Iterator
 from typing import Any

@@ -1,13 +1,10 @@
 """A buffer is stored as its bytes, and a mapping as JSON, by each call that takes a body."""
 
-from __future__ import annotations
-
 import asyncio
 import ctypes
 import io
 import pickle
 import sqlite3
-import sys
 from collections import ChainMap
 from collections.abc import Callable
 from contextlib import closing
@@ -69,6 +66,7 @@ ARRAYS: dict[str, Any] = {
 STORED: dict[str, tuple[Any, bytes]] = {
     **{name: (array, array.tobytes()) for name, array in ARRAYS.items()},
     "a mapping": (MappingProxyType({"a": 1}), b'{"a":1}'),
+    "a frozendict": (frozendict(b=frozendict(), a=[1]), b'{"b":{},"a":[1]}'),
     "mappings inside": ([{"a": ChainMap({"b": MappingProxyType({})})}], b'[{"a":{"b":{}}}]'),
 }
 WITH_OBJECTS: dict[str, Any] = {
@@ -97,9 +95,8 @@ class Wrapper:
         return memoryview(self.inner)
 
 
-if sys.version_info >= (3, 12):
-    STORED["a class of the program"] = (Wrapper(numpy.ones(1, [("Open", "u1")])), b"\x01")
-    WITH_OBJECTS["a class of the program"] = Wrapper(ROWS)
+STORED["a class of the program"] = (Wrapper(numpy.ones(1, [("Open", "u1")])), b"\x01")
+WITH_OBJECTS["a class of the program"] = Wrapper(ROWS)
 
 
 def through_result(store: Store, body: Any) -> bytes | None:
@@ -193,7 +190,7 @@ def test_two_keys_with_one_name_in_json_are_refused(store: Store, key: object, n
     deep: Any = both
     for _ in range(50):
         deep = [deep]
-    for body in both, {"inner": (both,)}, MappingProxyType(both), deep:
+    for body in both, {"inner": (both,)}, MappingProxyType(both), frozendict(both), deep:
         for take in store.append, Message, lambda topic, it: store.append_packed(topic, [it]):
             with pytest.raises(ValueError, match=f"both become '{name}'"):
                 take("readings", body)

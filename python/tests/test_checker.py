@@ -1,7 +1,5 @@
 """The transaction checker, which decides about transactions that stay open."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import threading

@@ -1,7 +1,5 @@
 """Appends that name their queue offset, and batches that are a list of messages."""
 
-from __future__ import annotations
-
 import itertools
 import pickle
 import threading

@@ -1,7 +1,5 @@
 """Consumer groups: which member gets a message, retries and dead letters, and how polls end."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import logging

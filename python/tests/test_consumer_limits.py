@@ -1,7 +1,5 @@
 """What the program decides for a consumer: retry delays, more time, limits, and priorities."""
 
-from __future__ import annotations
-
 import time
 from datetime import timedelta
 from typing import Any

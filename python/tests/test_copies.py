@@ -1,7 +1,5 @@
 """Results, messages and filters can be copied, and sent to other processes."""
 
-from __future__ import annotations
-
 import copy
 import inspect
 import multiprocessing

@@ -1,7 +1,5 @@
 """The engine's diagnostics reach Python's logging."""
 
-from __future__ import annotations
-
 import logging
 import threading
 from pathlib import Path

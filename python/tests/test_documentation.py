@@ -1,7 +1,5 @@
 """The examples in docstrings and in the directory `examples` run and print what they show."""
 
-from __future__ import annotations
-
 import asyncio
 import doctest
 import queue

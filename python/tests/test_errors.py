@@ -1,7 +1,5 @@
 """The exceptions: their common base, their status numbers, and the classes for unknown numbers."""
 
-from __future__ import annotations
-
 import errno
 import inspect
 import pickle

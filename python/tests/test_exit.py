@@ -1,7 +1,5 @@
 """Programs that exit while stores, readers and waits are open, and their output."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from pathlib import Path
@@ -80,6 +78,38 @@ began.wait()
 def test_a_running_call_of_a_listener_ends_first(open_store: OpenStore, directory: Path) -> None:
     ended = run(LEFT_OPEN, directory)
     assert (ended.returncode, ended.stdout, ended.stderr) == (0, "the last\n", "")
+    store = open_store()
+    assert store.recovery_report.clean_stop
+    assert lag(store, "billing") == 0
+
+
+IN_A_CHILD = """
+import multiprocessing, sys
+import cairnlog
+
+def work(path):
+    global store, consumer
+    store = cairnlog.Store.open(path, segment_size_bytes="1M")
+    store.append("orders", b"the last")
+    consumer = store.consumer("billing", "orders", start_from="first")
+    next(consumer).acknowledge()
+
+if __name__ == "__main__":
+    child = multiprocessing.get_context(sys.argv[1]).Process(target=work, args=sys.argv[2:])
+    child.start()
+    child.join()
+    sys.exit(child.exitcode)
+"""
+
+
+@pytest.mark.parametrize("method", ["fork", "forkserver", "spawn"])
+def test_a_child_of_multiprocessing_closes_its_store(
+    open_store: OpenStore, directory: Path, tmp_path: Path, method: str
+) -> None:
+    (tmp_path / "program.py").write_text(IN_A_CHILD)
+    command = [sys.executable, tmp_path / "program.py", method, directory]
+    ended = subprocess.run(command, capture_output=True, text=True, check=False, timeout=LONG)
+    assert (ended.returncode, ended.stderr) == (0, "")
     store = open_store()
     assert store.recovery_report.clean_stop
     assert lag(store, "billing") == 0

@@ -1,7 +1,5 @@
 """Handlers of `logging` use a store until the exit has flushed and closed them."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """The package reads each field of the stores that RocketMQ wrote, as their manifests have it."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import shutil

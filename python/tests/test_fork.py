@@ -1,7 +1,5 @@
 """A child made by fork() can still use a shared store. It cannot use others, nor damage them."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

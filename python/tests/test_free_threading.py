@@ -1,7 +1,5 @@
 """Threads share a store and its arguments. On free-threaded CPython, they run at the same time."""
 
-from __future__ import annotations
-
 import sysconfig
 import threading
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Appends that return a future."""
 
-from __future__ import annotations
-
 import concurrent.futures
 import threading
 from collections.abc import Iterator

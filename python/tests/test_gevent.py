@@ -1,7 +1,5 @@
 """Programs in which gevent turns threads into greenlets, such as `gunicorn -k gevent`."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from conftest import LONG, run_program

@@ -1,7 +1,5 @@
 """Tools that freeze a program, such as PyInstaller, find only the imports of Python code."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """A program ends the polls of a consumer, or waits for its descriptor."""
 
-from __future__ import annotations
-
 import asyncio
 import queue
 import select

@@ -1,7 +1,5 @@
 """The calls of a job queue: the preset, attempts, counts, keys, and withdrawn jobs."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import pickle

@@ -1,7 +1,5 @@
 """Opening and closing a store: locks, recovery, use after close, and exit."""
 
-from __future__ import annotations
-
 import contextlib
 import gc
 import itertools

@@ -1,7 +1,5 @@
 """Stores with many files under the limits of a process."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -1,7 +1,5 @@
 """An input that is too large is refused while it is read."""
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import json

@@ -145,7 +145,14 @@ def test_a_task_packs_and_unpacks(directory):
 
 
 @pytest.mark.parametrize(
-    "items", ["one line", {"order": 1}, MappingProxyType({"order": 1}), UserDict(order=1)]
+    "items",
+    [
+        "one line",
+        {"order": 1},
+        frozendict(order=1),
+        MappingProxyType({"order": 1}),
+        UserDict(order=1),
+    ],
 )
 def test_one_body_is_no_list_of_bodies(store, items):
     with pytest.raises(TypeError, match="must be a list of bodies"):

@@ -1,7 +1,5 @@
 """Reads that return less than everything, because of a limit or because a part is missing."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Stores whose files or directories were moved, replaced or never written."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import struct

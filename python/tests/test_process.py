@@ -1,7 +1,5 @@
 """A store in a process where other parts close files, or wait for signals."""
 
-from __future__ import annotations
-
 import os
 import signal
 from pathlib import Path

@@ -1,7 +1,5 @@
 """The progress that a store reports while it is opened."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import logging

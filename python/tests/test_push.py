@@ -1,7 +1,5 @@
 """Push consumers: calls of the listener, its failures, and closing."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import itertools

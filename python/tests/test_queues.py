@@ -1,7 +1,5 @@
 """Reads by queue, time and key: outcomes, filters and batches."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Sequence
 from typing import Any

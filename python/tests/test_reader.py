@@ -1,7 +1,5 @@
 """A store that is open for reading only, beside the store that writes it."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 from concurrent.futures import ThreadPoolExecutor

@@ -1,8 +1,6 @@
 """Small and full disks, and removal of old files: when other programs fill the disk, and before a
 group has read them."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys
@@ -103,7 +101,7 @@ print(cairnlog.Store.open_reader("store").backlog("g", "mails").scheduled)
 
 
 MOSTLY_FAILING = """
-import shutil, time
+import contextlib, shutil, time
 import cairnlog
 
 def left(jobs):
@@ -117,9 +115,12 @@ options = dict(preset="jobs", segment_size_bytes="512K", max_message_size_bytes=
 with cairnlog.Store.open("store", **options) as store:
     store.consumer("g", "mails").close()
     count = 0
-    while shutil.disk_usage(".").free > 2_200_000:
-        store.append("mails", bytes([count % 10]) * 7000)
-        count += 1
+    # The store can refuse first, because other threads also take space.
+    with contextlib.suppress(cairnlog.BusyError):
+        while shutil.disk_usage(".").free > 2_200_000:
+            store.append("mails", bytes([count % 10]) * 7000)
+            count += 1
+    assert count * 7000 > 10 << 20, count
     with store.subscribe("g", "mails", work, retry_delays=[1], max_reconsume_times=1):
         # A slow machine gets more time, as long as jobs end.
         fewest = count

@@ -1,7 +1,5 @@
 """Replication without other machines; tests/rocketmq/replication has pairs of them."""
 
-from __future__ import annotations
-
 import pytest
 
 import cairnlog

@@ -1,7 +1,5 @@
 """By default, a master serves only the users of its machine who may read the store."""
 
-from __future__ import annotations
-
 import errno
 import os
 import struct

@@ -1,7 +1,5 @@
 """Delayed messages, and the removal of old files."""
 
-from __future__ import annotations
-
 import pickle
 from datetime import UTC, datetime, timedelta, timezone
 from time import sleep

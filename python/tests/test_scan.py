@@ -1,7 +1,5 @@
 """Iterates over the log to its end, and follows it."""
 
-from __future__ import annotations
-
 import threading
 import time
 import zlib

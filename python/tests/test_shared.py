@@ -1,7 +1,5 @@
 """A client of a shared store gets the same answers as its leader, from the same directory."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """The processes of a shared store fail over when their leader closes it or dies."""
 
-from __future__ import annotations
-
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """A forked child opens a shared store when it uses it, and keeps nothing of its parent."""
 
-from __future__ import annotations
-
 import pytest
 
 from conftest import LONG, SHARED, OpenStore

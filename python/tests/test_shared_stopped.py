@@ -1,7 +1,5 @@
 """A stopped process of a shared store defeats no time limit, no Ctrl-C and no `close`."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from concurrent.futures import ThreadPoolExecutor

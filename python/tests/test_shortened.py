@@ -1,7 +1,5 @@
 """If another program shortens a mapped log file, the interpreter does not crash."""
 
-from __future__ import annotations
-
 import signal
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Lists, pauses, retries and cancels jobs, and works them off in a test."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import pickle

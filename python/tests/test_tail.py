@@ -1,7 +1,5 @@
 """Tails of a queue: iteration, several threads, and closing."""
 
-from __future__ import annotations
-
 import contextlib
 import gc
 import shutil

@@ -50,6 +50,9 @@ BOUND_TO = {
     "decorator": lambda value: without_wraps(closure(value)),
     "partial": lambda value: without_wraps(functools.partial(str, value)),
     "object": lambda value: without_wraps(functools.partial(dict.get, {1: value}, 1)),
+    "frozendict": lambda value: without_wraps(
+        functools.partial(frozendict.get, frozendict({1: value}), 1)
+    ),
     "method": lambda value: Account(value).get,
 }
 
@@ -177,7 +180,7 @@ class Page(pydantic.BaseModel):
 
 class Tree(pydantic.BaseModel):
     format: Format | str
-    parts: list["Tree"] = []
+    parts: list[Tree] = []
 
 
 class Size(NamedTuple):

@@ -13,14 +13,13 @@ from decimal import Decimal
 from http import HTTPStatus
 from ipaddress import IPv4Address
 from pathlib import Path
-from typing import Annotated, Any, Literal, NamedTuple, NotRequired
+from typing import Annotated, Any, Literal, NamedTuple, NotRequired, TypedDict
 from uuid import UUID, uuid4
 
 import dateutil.tz
 import numpy
 import pydantic
 import pytest
-from typing_extensions import TypedDict
 
 import cairnlog
 import test_tasks
@@ -41,6 +40,10 @@ class Safe(str):
 
 
 class Moment(datetime):
+    pass
+
+
+class Settings(frozendict):
     pass
 
 
@@ -131,10 +134,13 @@ CONVERTED = {
     deque[int]: [deque([1]), deque([1], maxlen=2)],
     Mapping[str, int]: [Counter("aab"), OrderedDict(b=1, a=2), defaultdict(int)],
     defaultdict[str, int]: [defaultdict(int, a=1), defaultdict(None)],
-    tuple[Any, ...]: [((1,), {2}, date.min, Decimal(1), {"a": (REPEATED,)})],
+    frozendict[str, int]: [frozendict(b=1, a=Level.LOW), Settings(a=1)],
+    frozendict[str, int] | dict[str, int]: [frozendict(a=1), {"a": 1}],
+    tuple[Any, ...]: [((1,), {2}, date.min, Decimal(1), {"a": (REPEATED,)}), (frozendict(a=(1,)),)],
     Patch: [
         *(Patch(), Patch(name=None), Patch(share=1.0, hidden=0), Patch(more=(1,))),
         having(Patch(), _note=Color.BLUE),
+        having(Patch(), _note=frozendict({1: REPEATED})),
         having(Patch(), _note={1: [REPEATED, b"\xff", None], "a": {Decimal("1.0")}}),
     ],
     Order: [Order(1), having(Order(1), lines=[1.0], seen=date.max)],
@@ -152,7 +158,7 @@ def shown(value):
     """All that a function can find out about a value."""
     if isinstance(value, enum.Enum):
         return repr(value)
-    if isinstance(value, dict):
+    if isinstance(value, dict | frozendict):
         content = [[shown(key), shown(item)] for key, item in value.items()]
     elif isinstance(value, set | frozenset):
         content = sorted(repr(shown(it)) for it in value)
@@ -193,6 +199,9 @@ def sample(chance, depth, is_plain):
     record = dataclasses.make_dataclass("Record", [("it", kind)], slots=chance.random() < 0.5)
     root = pydantic.RootModel[list[kind]]
 
+    type Alias = kind
+    type Several[T] = list[T]
+
     class Entry(NamedTuple):
         it: kind
 
@@ -207,6 +216,9 @@ def sample(chance, depth, is_plain):
             (Sequence[kind], [some, tuple(some)]),
             (tuple[kind, set[key_kind]], [(some[0], set(keys))]),
             (dict[key_kind, kind], [dict(zip(keys, some, strict=False))]),
+            (frozendict[key_kind, kind], [frozendict(zip(keys, some, strict=False))]),
+            (Alias, some),
+            (Several[kind], [some]),
             (record, list(map(record, some))),
             (Entry, list(map(Entry, some))),
             (model, [model(it=some[0]), model(it=some[1], other=0)]),
@@ -403,7 +415,7 @@ def test_an_excluded_field_is_not_stored(tasks):
 
 
 class Tree(pydantic.BaseModel):
-    parts: list["Tree"] = []
+    parts: list[Tree] = []
     _parent: Any = None
     _lock: Any = pydantic.PrivateAttr(default_factory=threading.Lock)
 

@@ -66,6 +66,7 @@ def sample(chance, depth, leaves=LEAVES):
             (tuple[kind, ...], (value,)),
             (tuple[kind, set[key_kind], frozenset[key_kind]], (value, {key}, frozenset([key]))),
             (dict[key_kind, kind], {key: value}),
+            (frozendict[key_kind, kind], frozendict({key: value})),
             (kind | None, value),
             (list[kind] | bool, [value]),
             (record, record(value)),
@@ -98,11 +99,8 @@ def test_a_value_arrives_equal(echo, seed):
     for _ in range(40):
         kind, value = sample(chance, chance.randrange(4))
         if chance.random() < 0.3:
-
-            class Options(TypedDict):
-                it: kind
-
-            kind = make_dataclass("Holder", [("options", Options)])
+            options = TypedDict("Options", {"it": kind})  # noqa: UP013
+            kind = make_dataclass("Holder", [("options", options)])
             value = kind({"it": value})
         assert echo(kind, value) == value, kind
         converter = converter_for(kind)
@@ -155,3 +153,5 @@ def test_a_key_that_would_not_arrive_is_refused(echo):
 
     with pytest.raises(TypeError, match="has no key 'more'"):
         echo(Options, {"day": date.min, "more": 1})
+    with pytest.raises(TypeError, match="has no key 'more'"):
+        echo(frozendict[str, Options], frozendict(a={"day": date.min, "more": 1}))

@@ -1,7 +1,5 @@
 """Times and durations: numbers, `datetime` and `timedelta`."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from datetime import UTC, datetime, timedelta, timezone

@@ -1,7 +1,5 @@
 """Topics with several queues, bodies that are text or JSON, and work with dead letters."""
 
-from __future__ import annotations
-
 import asyncio
 
 import pytest

@@ -1,7 +1,5 @@
 """Transactions: when consumers see their messages, and which transactions stay open."""
 
-from __future__ import annotations
-
 import asyncio
 import resource
 import threading

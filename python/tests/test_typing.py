@@ -1,6 +1,9 @@
 """Type checkers know the options, and the arguments and results of tasks."""
 
 import ast
+import importlib
+import inspect
+import pkgutil
 import subprocess
 import sys
 from collections.abc import Iterable
@@ -20,9 +23,11 @@ CALLS = [
     ("number: int = add.enqueue(1).result()", 'expression has type "str"'),
     ("data: bytes = fetch.enqueue(url='a').result()", ""),
     ("fetch.using(priority=1).enqueue(uri='a')", 'argument "uri"'),
+    ("handle: TaskHandle[object] = add.enqueue(1)", ""),
     ("called: bytes = fetch('a')", 'expression has type "Coroutine'),
 ]
 BEGINNING = """from cairnlog import Store, Tasks, aio
+from cairnlog.tasks import TaskHandle
 tasks = Tasks("data")
 @tasks.task
 def add(number: int) -> str: return ""
@@ -69,3 +74,22 @@ def test_no_method_hides_a_name_of_its_class() -> None:
             ]
             used |= names_in([*method.decorator_list, method.returns, *arguments])
         assert used.isdisjoint(method.name for method in methods), kind.name
+
+
+def test_each_annotation_exists_at_run_time() -> None:
+    """Otherwise `inspect.signature` raises NameError. The adapters need their frameworks set up."""
+    modules = [
+        importlib.import_module(f"{package.__name__}.{module.name}")
+        for package in (cairnlog, cairnlog.tasks)
+        for module in pkgutil.iter_modules(package.__path__)
+        if not module.ispkg
+    ]
+    own = [
+        member
+        for module in modules
+        for _, member in inspect.getmembers(module, callable)
+        if getattr(member, "__module__", None) == module.__name__
+    ]
+    methods = [it for kind in filter(inspect.isclass, own) for it in vars(kind).values()]
+    annotated = [*own, *filter(inspect.isfunction, methods)]
+    assert "body" in {name for it in annotated for name in inspect.get_annotations(it)}

@@ -1,7 +1,5 @@
 """Messages are read as read-only memoryviews. They copy nothing and keep their file mapped."""
 
-from __future__ import annotations
-
 import gc
 from collections.abc import Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Waits let other Python threads run, and signals end them."""
 
-from __future__ import annotations
-
 import signal
 import threading
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """The store warns if it may have missed messages, cannot keep its limit, or copies damage."""
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """mypy checks these calls, and nothing runs them. It also reports each needless `ignore`."""
 
-from __future__ import annotations
-
 from typing import Any, NotRequired, TypedDict
 
 from cairnlog import Delivery, Message, Outbox, Store

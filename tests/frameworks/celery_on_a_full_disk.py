@@ -26,7 +26,7 @@ def fill():
 def refuses():
     try:
         app.send_task("probe", queue="probe", retry=False)
-    except (OperationalError, cairnlog.Error):
+    except OperationalError, cairnlog.Error:
         return True
     return False
 

@@ -9,8 +9,6 @@ traces there. Other arguments go to pytest. The output of each run is in target/
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

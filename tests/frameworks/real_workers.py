@@ -1,7 +1,5 @@
 """Starts the workers of a framework in a test's directory, and waits for what they do."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal

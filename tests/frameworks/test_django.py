@@ -11,12 +11,12 @@ import pytest
 from django.conf import settings
 from django.core.management import call_command
 from django.db import connection, transaction
+from django.tasks.exceptions import InvalidTask, TaskResultDoesNotExist
 from django.test import override_settings
 from django.utils import timezone
 
 import django_project
 from cairnlog.django import WorkerDiedError
-from cairnlog.django._interface import InvalidTask, exceptions
 from django_project import (
     SMALL_FILES,
     Worker,
@@ -48,7 +48,7 @@ def test_results_have_values_errors_and_times(project, monkeypatch):
     assert notes() == [begun, "finished SUCCESSFUL", begun, "finished FAILED"]
     assert backlog() == (0, 0, 0, 1)
     for unknown in ("", "no such id", "0" * 32):
-        with pytest.raises(exceptions.TaskResultDoesNotExist):
+        with pytest.raises(TaskResultDoesNotExist):
             tasks.add.get_result(unknown)
 
 
@@ -67,7 +67,7 @@ def test_with_a_database_a_task_commits_with_its_transaction(project):
     project.run_ready_tasks()
     assert (refreshed(kept).return_value, refreshed(alone).return_value) == (3, 11)
     assert tasks.length.get_result(refreshed(chain).return_value).return_value == 4
-    with pytest.raises(exceptions.TaskResultDoesNotExist):
+    with pytest.raises(TaskResultDoesNotExist):
         undone.refresh()
 
 
@@ -356,7 +356,7 @@ def test_retention_keeps_tasks_without_a_worker_and_deletes_old_results(project)
         store().append("other", b"x" * 10_000)
     until(lambda: store().remove_expired() and store().min_offset > 0)
 
-    with pytest.raises(exceptions.TaskResultDoesNotExist):
+    with pytest.raises(TaskResultDoesNotExist):
         first.refresh()
     assert refreshed(scheduled).status == "READY"
     project.run_ready_tasks()
@@ -377,7 +377,7 @@ def test_a_result_expires_after_its_task_has_finished(project):
     project.configure(result_ttl=0.001)
     result = tasks.add.enqueue(1, 1)
     project.run_ready_tasks()
-    with pytest.raises(exceptions.TaskResultDoesNotExist):
+    with pytest.raises(TaskResultDoesNotExist):
         result.refresh()
 
 
@@ -439,7 +439,7 @@ def test_a_backend_for_tests_takes_every_task_and_opens_no_store(project, name, 
         for result in (later.enqueue(1, 2), asyncio.run(tasks.echo.aenqueue("x"))):
             assert result.status == status
         assert refreshed(declared.enqueue(1, 2)).status == status
-        with pytest.raises(exceptions.TaskResultDoesNotExist):
+        with pytest.raises(TaskResultDoesNotExist):
             declared.get_result("unknown")
         for wrong in ({"time_limit": "soon"}, {"retry_delays": [float("inf")]}):
             with pytest.raises(InvalidTask, match=next(iter(wrong))):

@@ -12,7 +12,7 @@ from real_workers import MAX_SECONDS, Processes
 
 SETTINGS = """
 SECRET_KEY = "test"
-INSTALLED_APPS = ["django_tasks", "cairnlog.django", "cairnlog.django.outbox"]
+INSTALLED_APPS = ["cairnlog.django", "cairnlog.django.outbox"]
 DATABASES = {{"default": {{
     "ENGINE": "django.db.backends.sqlite3",
     "NAME": "real.db",
@@ -24,7 +24,7 @@ TASKS = {{"default": {{"BACKEND": "cairnlog.django.TaskBackend", "OPTIONS": OPTI
 """
 JOBS = """
 from django.db import connection
-from django_tasks import task
+from django.tasks import task
 
 @task
 def database():

@@ -29,7 +29,7 @@ import django, django.conf
 backend = {"BACKEND": "cairnlog.django.TaskBackend", "OPTIONS": {"path": "data", "store": options}}
 django.conf.settings.configure(TASKS={"default": backend})
 django.setup()
-from django_tasks import task
+from django.tasks import task
 @task
 def add(): pass
 later = datetime.datetime.now(datetime.UTC) + datetime.timedelta(hours=1)

@@ -6,8 +6,6 @@ them into target/debug of this checkout.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

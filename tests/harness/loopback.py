@@ -9,8 +9,6 @@ can do this inside a user namespace if the system allows it.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import ctypes
 import fcntl
 import os

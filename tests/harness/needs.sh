@@ -14,9 +14,9 @@ python=${PYTHON:-python3}
 # program | acts | part that is left out without it, or - | Debian | Fedora | macOS | what for
 table='cargo|all|-|-|-|-|Rust, for everything
 cc|all|-|build-essential|gcc|-|a C compiler, for everything
-python3|all|-|python3|python3|python3|Python 3.11 or later, for everything
+python3|all|-|python3.15|python3.15|python@3.15|Python 3.15 or later, for everything
 c++|tiers|-|build-essential|gcc-c++|-|the tests in C++
-venv|tiers|-|python3-venv|python3|python3|the tests in Python
+venv|tiers|-|python3.15-venv|python3.15|python@3.15|the tests in Python
 git|tiers|-|git|git|git|the tests that look through all files
 cmake|check test-long|-|cmake|cmake|cmake|the tests of the installed C library
 pkg-config|check test-long|-|pkg-config|pkgconf-pkg-config|pkgconf|the installed C library
@@ -33,13 +33,13 @@ postgres|test-long|databases|postgresql|postgresql-server|postgresql|the outbox 
 mariadbd|test-long|databases|mariadb-server-core|mariadb-server|mariadb|the outbox with MariaDB
 my_print_defaults|test-long|databases|mariadb-client-core|mariadb|mariadb|the setup of MariaDB
 sqlite3.h|test-long|databases|libsqlite3-dev|sqlite-devel|sqlite|the outbox in C and Rust
-Python.h|test-long|databases|python3-dev|python3-devel|python3|the outbox in uWSGI
+Python.h|test-long|databases|python3.15-dev|python3.15-devel|python@3.15|the outbox in uWSGI
 javac|all|java|openjdk-25-jdk|java-latest-openjdk-devel|openjdk|Java, with a JDK 25 or later
 mvn|check test-long|java|maven|maven|maven|Java and stock RocketMQ, with Maven 3.10 or later'
 
 works() {
     case $1 in
-    python3) "$python" -c 'import sys; sys.exit(sys.version_info < (3, 11))' ;;
+    python3) "$python" -c 'import sys; sys.exit(sys.version_info < (3, 15))' ;;
     venv) "$python" -c 'import ensurepip, venv' ;;
     # macOS has these commands even if the programs behind them are not installed.
     cc | c++ | git) "$1" --version ;;

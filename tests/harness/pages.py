@@ -14,8 +14,6 @@ The language of a code block decides what a test does with it:
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from pathlib import Path

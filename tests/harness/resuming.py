@@ -6,8 +6,6 @@ again when it has passed. So a failure, Ctrl-C and a kill all leave an attempt t
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os
@@ -27,7 +25,7 @@ def _files(root: Path) -> dict[str, os.stat_result]:
     for name in sorted(filter(None, names)):
         try:
             files[name] = (root / name).lstat()
-        except (FileNotFoundError, NotADirectoryError):
+        except FileNotFoundError, NotADirectoryError:
             continue
     return files
 
@@ -144,7 +142,7 @@ class Record:
     def _read(self, part: str) -> Attempt | None:
         try:
             return Attempt(**json.loads((self._directory / f"{part}.json").read_text("utf-8")))
-        except (FileNotFoundError, TypeError, ValueError):
+        except FileNotFoundError, TypeError, ValueError:
             # A power failure can leave a damaged file. The part then runs again.
             return None
 

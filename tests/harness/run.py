@@ -12,8 +12,6 @@ unless each part that was asked for has passed on this tree, in this run or in a
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import re

@@ -14,8 +14,6 @@ A test is marked where it stands, so that `cargo test` leaves it out, too:
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os
@@ -147,7 +145,7 @@ def known_seconds(report: Path) -> dict[str, float]:
     """Returns the time of each test in the last run, if there was one."""
     try:
         return dict(json.loads(report.read_text("utf-8"))["seconds_of_tests"])
-    except (OSError, ValueError, KeyError):
+    except OSError, ValueError, KeyError:
         return {}
 
 

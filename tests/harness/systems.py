@@ -14,8 +14,6 @@ macOS. The tests in Rust follow their build, and the names of libraries the real
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import os
 import sys
 

@@ -6,8 +6,6 @@ forgotten.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from languages.hosts import runtimes

@@ -5,8 +5,6 @@ Arguments, input and output are those of write.c.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import os
 import sys
 import threading

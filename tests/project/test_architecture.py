@@ -1,7 +1,5 @@
 """Engine modules use only those above them in the table of docs/internals/architecture.md."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from pathlib import Path

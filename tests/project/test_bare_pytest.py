@@ -1,7 +1,5 @@
 """A `pytest` without arguments works, or names the command that it needs first."""
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

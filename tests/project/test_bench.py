@@ -1,7 +1,5 @@
 """The benchmarks run and report their results. These tests do not judge the speeds."""
 
-from __future__ import annotations
-
 import dataclasses
 import itertools
 import json

@@ -3,8 +3,6 @@
 So each file can be understood after those that it uses.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from pathlib import Path

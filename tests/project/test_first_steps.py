@@ -6,8 +6,6 @@ where the README's commands install them. `make installed` runs those commands.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import shutil
 from collections.abc import Iterator
 from pathlib import Path

@@ -5,8 +5,6 @@ The tests run the real runner on a small repository with a Makefile of its own.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """Checks the width of lines, ASCII, leftovers and packed statements in all code files."""
 
-from __future__ import annotations
-
 import itertools
 import re
 import subprocess

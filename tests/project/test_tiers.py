@@ -5,8 +5,6 @@ conftest.py checks the same for the tests of this directory.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import json
 import re
 import signal

@@ -5,8 +5,6 @@ With CAIRNLOG_TEST_INSTALLED=1, it uses the `python` and the `cairnlog` of PATH.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

@@ -4,8 +4,6 @@ Most of the time of a check would go into starting Python and importing cairnlog
 that once, with ../fixtures/moment.c loaded, and forks for each check.
 """
 
-from __future__ import annotations
-
 import multiprocessing
 import multiprocessing.forkserver
 import os

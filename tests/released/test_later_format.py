@@ -5,8 +5,6 @@ docs/internals/formats.md has the steps that rely on this.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import signal
@@ -52,7 +50,7 @@ def is_locked(store: Path, byte: int) -> bool:
     with (store / "lock").open("r+b") as file:
         try:
             fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB, 1, byte)
-        except (BlockingIOError, PermissionError):
+        except BlockingIOError, PermissionError:
             return True
         return False
 

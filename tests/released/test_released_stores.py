@@ -3,8 +3,6 @@
 The stores and their manifests are in fixtures/format-*. fixtures/write_stores.py wrote them.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

@@ -5,8 +5,6 @@ fixtures/write_stuck_stores.py wrote the stores.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import json
 import subprocess
 import sys

@@ -7,8 +7,6 @@ or after some minutes at the latest.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

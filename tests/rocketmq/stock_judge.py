@@ -9,8 +9,6 @@ this checkout.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import fcntl
 import hashlib
 import json

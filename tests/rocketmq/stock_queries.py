@@ -10,8 +10,6 @@ Every difference names the seed of its questions. Set CAIRNLOG_SEED to it to rep
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import hashlib
 import random
 import shutil

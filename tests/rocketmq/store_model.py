@@ -14,8 +14,6 @@ A question is a dict with ``op`` and these fields:
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Callable, Sequence

@@ -11,8 +11,6 @@ directories, and both run at the same time.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 from collections.abc import Mapping

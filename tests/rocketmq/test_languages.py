@@ -6,8 +6,6 @@ messages, each into its own store. C, Python and Java write a part of it as batc
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import os

@@ -9,8 +9,6 @@ transaction is decided and a later copy of it is open. The tests accept this at 
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import itertools
 import multiprocessing
 import time

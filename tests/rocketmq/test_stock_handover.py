@@ -6,8 +6,6 @@ repetitions, because a broker reads the first messages before it begins to deliv
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import os
 from collections import Counter
 from pathlib import Path

@@ -6,8 +6,6 @@ the compatibility tests rely. Each release reads all directories in one process.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 from functools import cache

@@ -11,8 +11,6 @@ reads the queues and the index that cairnlog wrote.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import json
 import multiprocessing
 import os

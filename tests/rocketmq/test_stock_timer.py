@@ -6,8 +6,6 @@ has the store when it is due.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import os
 import time
 from collections import Counter

@@ -5,8 +5,6 @@ In a template, `{0}` is the name of an argument, or the expression of a value.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, field, replace
 

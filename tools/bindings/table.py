@@ -7,8 +7,6 @@ value.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 from kinds import (
     COUNT,
     FOUND,

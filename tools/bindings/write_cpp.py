@@ -3,8 +3,6 @@
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 from kinds import OPTIONAL_ERROR, Call, Field, Record, fill
 from layout import Files, comment, fitting, paragraphs, replace_part, wrap
 from records import RECORDS

@@ -10,8 +10,6 @@ Zig compiles for glibc 2.17 and later, for musl, for macOS, and for the other pr
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import html
@@ -85,8 +83,8 @@ class Platform:
         return WORK / ("static" if static else "shared") / self.target / "release"
 
 
-# The arguments of maturin for each stable ABI. `abi3` is for CPython 3.11 and later with the global
-# lock, and `abi3t` for CPython 3.15 and later, also without it. The interpreter need not exist.
+# The arguments of maturin for each stable ABI. `abi3t` also runs on free-threaded CPython, but it
+# calls the interpreter to find the data of an object. The interpreter need not exist.
 PYTHON_ABIS = {"abi3": (), "abi3t": ("--features", "abi3t", "--interpreter", "python3.15t")}
 
 STARTER = "cairnlog-spring-boot-starter"

@@ -10,8 +10,6 @@ marked as excluded. The same commit gives the same bytes.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import json
 import re
 import subprocess

@@ -1,7 +1,5 @@
 """What a child inherits from its worker, and how it learns that it is one."""
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

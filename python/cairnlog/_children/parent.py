@@ -1,7 +1,5 @@
 """The worker, as its child sees it."""
 
-from __future__ import annotations
-
 import contextlib
 import os
 import signal
@@ -36,7 +34,7 @@ class Parent:
         """Returns None when the worker has closed the connection, and in a forked process."""
         try:
             return self._connection.recv() if os.getpid() == self._process_id else None
-        except (EOFError, ConnectionError):
+        except EOFError, ConnectionError:
             return None
 
 

@@ -1,7 +1,5 @@
 """One child, as its worker sees it."""
 
-from __future__ import annotations
-
 import contextlib
 import math
 import os
@@ -137,7 +135,7 @@ class ChildProcess:
     def _message(self) -> Any:
         try:
             return self._connection.recv()
-        except (EOFError, OSError):
+        except EOFError, OSError:
             raise self._death() from None
 
     def suspend(self) -> set[int]:

@@ -1,7 +1,5 @@
 """Keeps a process that a task forks from acting as a part of the worker."""
 
-from __future__ import annotations
-
 import os
 import signal
 from collections.abc import Callable, Collection

@@ -3,15 +3,12 @@
 Their `subprocess` works only on the main thread, and they remove what that of Python needs.
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess
 import sys
 import time
 from contextlib import suppress
-from typing import TYPE_CHECKING, TypeAlias
 
 from .._threads import has_greenlets, unpatched
 from .environment import environment_with
@@ -63,9 +60,7 @@ class _Spawned:
                 os.kill(self.pid, number)
 
 
-if TYPE_CHECKING:
-    # gevent replaces this class with one that takes no parameter.
-    _Process: TypeAlias = _Spawned | subprocess.Popen[bytes]
+type _Process = _Spawned | subprocess.Popen[bytes]
 
 
 def start_leader(arguments: list[str], input: int) -> _Process:

@@ -1,7 +1,5 @@
 """Finds the processes that a task has started, and those that these have started."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

@@ -1,7 +1,5 @@
 """The result backend."""
 
-from __future__ import annotations
-
 import logging
 import math
 import sys
@@ -9,7 +7,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import closing
 from contextvars import ContextVar
-from typing import Any, TypeAlias
+from typing import Any
 
 from celery.backends.base import KeyValueStoreBackend
 from celery.canvas import maybe_signature
@@ -27,7 +25,7 @@ from ._chords import Chord
 from ._environment import is_under_gevent, store_of
 from ._worker import persistently
 
-Meta: TypeAlias = dict[str, Any]
+type Meta = dict[str, Any]
 
 _log = logging.getLogger("cairnlog.celery")
 _TOPIC = "celery_results"

@@ -4,8 +4,6 @@ Each is a job that is never due, because no retention deletes a scheduled job. T
 numbers from 1 on, as unique keys. So exactly one part has the last number, and ends the chord.
 """
 
-from __future__ import annotations
-
 import time
 
 from .._native import DelayedMessage, Message, MessageView

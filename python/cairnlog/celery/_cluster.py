@@ -4,8 +4,6 @@ A cluster has no broadcasts, and cannot keep bindings. So each process routes by
 `task_queues`, and there are no commands and no events.
 """
 
-from __future__ import annotations
-
 from typing import Any, NoReturn
 
 from amqp.protocol import queue_declare_ok_t

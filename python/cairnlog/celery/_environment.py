@@ -1,7 +1,5 @@
 """The store of a URL, and whether the process runs under gevent."""
 
-from __future__ import annotations
-
 import os
 import re
 import sys

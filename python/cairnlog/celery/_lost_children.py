@@ -5,8 +5,6 @@ because the main process has the delivery. So each death ends the delivery as a 
 Nothing else does, so `reconsume_times` is the number of earlier deaths.
 """
 
-from __future__ import annotations
-
 import logging
 import weakref
 from functools import partial

@@ -1,7 +1,5 @@
 """Warns of the options of Celery and kombu that cairnlog does not follow."""
 
-from __future__ import annotations
-
 import warnings
 from collections.abc import Iterable
 

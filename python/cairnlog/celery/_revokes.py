@@ -7,8 +7,6 @@ A task can wait for longer than Celery's revokes last. So further records stay f
 keys stand for the ids and stamps, and a worker looks them up only for such an old task.
 """
 
-from __future__ import annotations
-
 import hashlib
 import os
 import time

@@ -1,7 +1,5 @@
 """The exchanges of AMQP, across processes: bindings of durable queues, and broadcasts."""
 
-from __future__ import annotations
-
 import fcntl
 import hashlib
 import json

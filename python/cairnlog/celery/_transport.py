@@ -4,8 +4,6 @@ A durable queue is a topic with ten priorities, and a group of the same name. A 
 as for commands, replies and events, is a subscription to its exchange.
 """
 
-from __future__ import annotations
-
 import itertools
 import selectors
 import time
@@ -14,7 +12,7 @@ from collections.abc import Callable
 from datetime import datetime, timedelta
 from functools import lru_cache, partial
 from queue import Empty
-from typing import Any, TypeAlias
+from typing import Any
 
 from kombu.transport import virtual
 from kombu.transport.base import to_rabbitmq_queue_arguments
@@ -27,7 +25,7 @@ from . import _options, _revokes, _routing, _worker
 from ._environment import is_under_gevent, store_of, unclear_character
 from ._worker import persistently
 
-Payload: TypeAlias = dict[str, Any]
+type Payload = dict[str, Any]
 
 _PRIORITIES = 10
 _STRATEGIES = "round_robin", "priority", "sorted"
@@ -376,7 +374,7 @@ def _delivery_time(eta: object) -> datetime | None:
     """Returns when a task with an ETA leaves the store, or None for at once."""
     try:
         due = datetime.fromisoformat(str(eta)) - _ETA_LEAD
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
     # Only the worker knows the time zone of a naive time.
     return due if due.tzinfo and due.timestamp() > time.time() else None

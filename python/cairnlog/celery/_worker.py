@@ -1,10 +1,8 @@
 """Hooks into Celery's worker: it waits for a store that refuses a call, and says when a task
 begins and when it stops."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 
 from celery import signals
 
@@ -14,7 +12,6 @@ from .._tasks import FINISHES, with_retries
 from ..errors import FlushTimeoutError
 from ._lost_children import count_deaths
 
-_Value = TypeVar("_Value")
 _is_worker = False
 _consumers: list[Consumer] = []
 
@@ -29,7 +26,7 @@ def reserve() -> dict[str, str]:
     return FINISHES if _is_worker else {}
 
 
-def persistently(call: Callable[[], _Value]) -> _Value:
+def persistently[Value](call: Callable[[], Value]) -> Value:
     """Makes a call of the store. A worker repeats it until the store accepts it, because Celery
     acknowledges a task also after such an error."""
     return with_retries(call) if _is_worker else call()

@@ -4,8 +4,6 @@ The worker ends the delivery only afterwards. A crash in between causes a redeli
 the result.
 """
 
-from __future__ import annotations
-
 import logging
 import math
 from collections.abc import Callable
@@ -14,11 +12,12 @@ from datetime import timedelta
 from typing import Any
 
 from django.db import close_old_connections
+from django.tasks import TaskContext, signals
 from django.utils import timezone
+from django.utils.json import normalize_json
 
 from .._native import seconds
 from ._backend import TaskBackend
-from ._interface import base, normalize_json, signals
 from ._record import Record, TimeLimitError
 from ._waiting import Stopped, Waiter
 
@@ -137,7 +136,7 @@ class Attempt:
         close_old_connections()
         task, result = self._task, self._record.result(self._task)
         signals.task_started.send(type(self._backend), task_result=result)
-        context = [base.TaskContext(task_result=result)] if task.takes_context else []
+        context = [TaskContext(task_result=result)] if task.takes_context else []
         return normalize_json(task.call(*context, *result.args, **result.kwargs))
 
     def _fail(self, error: BaseException) -> Failure:

@@ -4,8 +4,6 @@ A queue is a topic with a priority for each of Django's. The body of a job has t
 a worker never depends on a result that may have expired.
 """
 
-from __future__ import annotations
-
 import os
 import uuid
 import warnings
@@ -13,14 +11,19 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import timedelta
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
 from django.core import checks
 from django.core.exceptions import ImproperlyConfigured
 from django.db import connections, transaction
+from django.tasks import base, signals
+from django.tasks.backends.base import BaseTaskBackend
+from django.tasks.exceptions import InvalidTask, TaskResultDoesNotExist
 from django.utils import timezone
+from django.utils.json import normalize_json
 from django.utils.module_loading import import_string
 
+from .._arguments import Sql
 from .._durable import make_durable, sync_awaited
 from .._native import Message, Store
 from .._series_keeper import SeriesKeeper
@@ -38,13 +41,9 @@ from ..errors import Error
 from ..status import Status
 from . import _settings, _test_runs, _waiting
 from ._brief import NoAnswerError, calls_of
-from ._interface import InvalidTask, backends, base, exceptions, normalize_json, signals
 from ._outbox import TaskOutbox, insert_rows, leads, outbox_of, unchecked_insert
 from ._record import Record
 from ._results import TOPIC_PREFIX, NoResults, TaskResults, first_state, topic_of
-
-if TYPE_CHECKING:
-    from .._native import _Sql
 
 _PRIORITIES = base.TASK_MAX_PRIORITY - base.TASK_MIN_PRIORITY + 1
 _RECURRING = "django_recurring"
@@ -59,8 +58,8 @@ _declared_on_clusters: set[_Declaration] = set()
 class Task(base.Task):
     """A task with options of its own: ``@task(retry_delays=[10, 60], time_limit=30)``.
 
-    These options need the package django-tasks, or Django 6.1, which is not tested. Django's own
-    backends refuse them, so use :class:`ImmediateBackend` or :class:`DummyBackend` in tests.
+    Django's own backends refuse these options, so use :class:`ImmediateBackend` or
+    :class:`DummyBackend` in tests.
     """
 
     retry_delays: Sequence[float | str | timedelta] | None = None
@@ -77,7 +76,7 @@ def validate_options(task: Any) -> None:
         raise InvalidTask(problem)
 
 
-class TaskBackend(backends.BaseTaskBackend):
+class TaskBackend(BaseTaskBackend):
     """Keeps tasks and their results in a store. ``manage.py cairnlog_worker`` runs the tasks.
 
     These are its ``OPTIONS``. A time is a number of seconds or a timedelta.
@@ -289,7 +288,7 @@ class TaskBackend(backends.BaseTaskBackend):
             raise NotImplementedError("On a cluster, tasks have no stored results.")
         record = self._find(str(result_id))
         if record is None:
-            raise exceptions.TaskResultDoesNotExist(result_id)
+            raise TaskResultDoesNotExist(result_id)
         return record.result(record.import_task(self.alias))
 
     def schedule_recurring(self) -> None:
@@ -397,7 +396,7 @@ class TaskBackend(backends.BaseTaskBackend):
         alias, messages = self.options["database"], self._messages(record, task)
         dialect = connections[alias].vendor
 
-        def checked() -> list[_Sql]:
+        def checked() -> list[Sql]:
             outbox = self._open_outbox()
             if not self._is_on_cluster:
                 self.topic(task.queue_name)

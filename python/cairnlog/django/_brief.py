@@ -5,14 +5,11 @@ becomes *late* if its caller stops waiting. It still runs to its end. Until then
 begins, so that neither waits nor threads add up. Such a call must not use the database.
 """
 
-from __future__ import annotations
-
 import _thread
 import logging
 import os
 import time
 from collections.abc import Callable
-from typing import Generic, TypeVar
 
 from .. import _uwsgi
 from .._tasks import is_cluster
@@ -28,18 +25,17 @@ _REST_SECONDS = 30.0
 """A call to a silent broker ends with an error. For this time after it, no other one begins."""
 
 _log = logging.getLogger("cairnlog.django")
-_Value = TypeVar("_Value")
 
 
 class NoAnswerError(Exception):
     """The store has not answered this call in time, or an earlier one is still late."""
 
 
-class _Call(Generic[_Value]):
-    def __init__(self, function: Callable[[], _Value]) -> None:
+class _Call[Value]:
+    def __init__(self, function: Callable[[], Value]) -> None:
         self._function = function
         self._running = new_lock()
-        self._value: _Value
+        self._value: Value
         self.error: BaseException | None = None
         self.has_ended = False
         self.began_at = self.ended_at = time.monotonic()
@@ -61,7 +57,7 @@ class _Call(Generic[_Value]):
             self._running.release()
         return self.has_ended
 
-    def result(self) -> _Value:
+    def result(self) -> Value:
         if self.error is not None:
             raise self.error
         return self._value
@@ -105,7 +101,7 @@ class BriefCalls:
         self._rest_ends_at = 0.0
         self._threads = _Threads()
 
-    def call(self, function: Callable[[], _Value], further_seconds: float = 0.0) -> _Value:
+    def call[Value](self, function: Callable[[], Value], further_seconds: float = 0.0) -> Value:
         """Returns the result of a function, or raises its error or NoAnswerError."""
         if _uwsgi.is_master():
             # It serves no request, and can fork at any time.
@@ -116,7 +112,7 @@ class BriefCalls:
         try:
             self._threads.begin(call)
         except RuntimeError:
-            # From Python 3.12 on, a handler of `atexit` cannot start a thread.
+            # No thread can start, as at the end of Python's exit.
             return function()
         if not call.ends_within(WAIT_SECONDS + further_seconds):
             self._mark_late(call)

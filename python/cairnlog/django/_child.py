@@ -1,7 +1,5 @@
 """Runs the attempts of Django's tasks in a child process, one at a time."""
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import sys
@@ -10,13 +8,14 @@ from collections.abc import Callable, Iterator
 from dataclasses import replace
 from enum import Enum
 
+from django.tasks import task_backends
+
 from .._children.environment import inherit_path, take_descriptor
 from .._children.parent import Parent, flush_output
 from .._children.process import ChildProcess, ChildStartError, KilledAtStartError
 from ._attempt import Attempt, Failure, Job
 from ._child_command import ChildCommand
 from ._child_settings import Description, describe_settings, missing_in
-from ._interface import tasks
 from ._waiting import Stopped, Waiter
 
 _log = logging.getLogger("cairnlog.django")
@@ -150,8 +149,8 @@ class _Process(ChildProcess):
             job = replace(job, must_import=False)
         self.send_job(job, limit_seconds)
         while True:
-            message: _Event | Failure | None
-            message = self.receive(pass_on_stop, is_timed=not self._store_calls)
+            is_timed = not self._store_calls
+            message: _Event | Failure | None = self.receive(pass_on_stop, is_timed=is_timed)
             if not isinstance(message, _Event):
                 return message
             if message is _Event.STOPPED:
@@ -189,7 +188,7 @@ def _serve(descriptor: int) -> None:
     alias: str = parent.receive()
     with waiter.installed():
         while job := parent.receive():
-            attempt = Attempt(tasks.task_backends[alias], waiter, job)
+            attempt = Attempt(task_backends[alias], waiter, job)
             if job.must_import and attempt.import_error is not None:
                 parent.send(_Event.CANNOT_IMPORT)
                 return

@@ -1,7 +1,5 @@
 """The command lines that start a child of the worker."""
 
-from __future__ import annotations
-
 import json
 import os
 import sys

@@ -3,8 +3,6 @@
 Most values are not compared, because settings can differ in each process, as a random key does.
 """
 
-from __future__ import annotations
-
 import sys
 
 from django.conf import global_settings, settings

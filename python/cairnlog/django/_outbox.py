@@ -1,7 +1,5 @@
 """Makes `enqueue` a part of the transactions of a database."""
 
-from __future__ import annotations
-
 import contextlib
 import json
 import logging
@@ -10,13 +8,14 @@ import sys
 from collections.abc import Iterable
 from datetime import timedelta
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import Any
 from weakref import WeakKeyDictionary
 
 from django.core.signals import request_started
 from django.db import DatabaseError, connections, transaction
 
 from .. import _uwsgi
+from .._arguments import Sql
 from .._connections import Client
 from .._databases import Rows, commit, execute
 from .._native import Message, RelayPass, Store
@@ -25,9 +24,6 @@ from ..errors import Error, InvalidArgumentError
 from ..outbox import PACKAGES_OF_CHILDREN, TABLE, Outbox
 from . import _waiting
 from ._brief import NoAnswerError, calls_of
-
-if TYPE_CHECKING:
-    from .._native import _Sql
 
 _log = logging.getLogger("cairnlog.django")
 _MAX_ROWS = 500
@@ -69,7 +65,7 @@ def leads(store: Store) -> bool:
     return not store.closed and not is_cluster(store.path) and store._is_written_here()
 
 
-def unchecked_insert(message: Message) -> _Sql:
+def unchecked_insert(message: Message) -> Sql:
     """Inserts a message of `enqueue` without the store, as any program with SQL can."""
     (topic, body), fields = message.__getnewargs_ex__()
     options = {name: fields[name] for name in ("queue_id", "keys", "properties", "priority")}
@@ -79,7 +75,7 @@ def unchecked_insert(message: Message) -> _Sql:
     return sql, (topic, body, json.dumps(given))
 
 
-def insert_rows(alias: str, inserts: Iterable[_Sql], outbox: TaskOutbox | None) -> None:
+def insert_rows(alias: str, inserts: Iterable[Sql], outbox: TaskOutbox | None) -> None:
     """Inserts all rows or none. Without an outbox, because the store is not open yet, the commit
     relays nothing."""
     connection = connections[alias]
@@ -104,7 +100,7 @@ class TaskOutbox(Outbox):
         inserts = self._checked_inserts(connections[self._alias].vendor, messages)
         insert_rows(self._alias, inserts, self)
 
-    def _checked_inserts(self, dialect: str, messages: Iterable[Message]) -> list[_Sql]:
+    def _checked_inserts(self, dialect: str, messages: Iterable[Message]) -> list[Sql]:
         """Can wait for the leader, and does not use the database."""
         return [self._table(dialect).insert(self._store, message)[1] for message in messages]
 

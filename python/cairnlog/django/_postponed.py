@@ -4,8 +4,6 @@ Their deliveries stay unacknowledged and not started. A retry would count as a f
 delivery that is given back at once would precede the other tasks again.
 """
 
-from __future__ import annotations
-
 import time
 
 from .._native import Delivery

@@ -1,17 +1,14 @@
 """The stored form of a task and its result."""
 
-from __future__ import annotations
-
 import json
 import traceback
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Any
 
+from django.tasks import base
 from django.utils import timezone
 from django.utils.module_loading import import_string
-
-from ._interface import base
 
 _TIMES = ("enqueued_at", "started_at", "last_attempted_at", "finished_at")
 _SHORT_TRACEBACK_CHARS = 1000

@@ -1,7 +1,5 @@
 """Lists the rows of the outbox that the store has refused, for the admin."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
@@ -34,7 +32,7 @@ class RefusedRow:
         body = self.body.encode() if isinstance(self.body, str) else bytes(self.body)
         try:
             record = Record.decode(body)
-        except (ValueError, TypeError):
+        except ValueError, TypeError:
             return body.decode(errors="replace")
         return f"{record.task}({arguments_of(record)})"
 

@@ -8,8 +8,6 @@ No worker stores a state when the tool cancels a job, or when the store makes it
 `find` takes the status of a task from its job.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 

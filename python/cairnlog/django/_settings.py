@@ -1,7 +1,5 @@
 """The `OPTIONS` of a backend, and their system checks."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Mapping
 from datetime import timedelta
@@ -10,12 +8,12 @@ from typing import Any
 from django.apps import apps
 from django.conf import settings
 from django.db import connections
+from django.tasks import base
 from django.utils.module_loading import import_string
 
 from .._native import Store, seconds
 from .._tasks import is_cluster
 from ..errors import Error, InvalidArgumentError, StoreNotFoundError
-from ._interface import base
 
 DEFAULTS: dict[str, Any] = {
     "path": None,

@@ -1,8 +1,6 @@
 """Lists and changes the tasks of a queue for the admin. It imports no task, so it also shows those
 whose code is gone."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 from datetime import datetime
@@ -149,7 +147,7 @@ def arguments_of(record: Record) -> str:
 def _record_in(job: JobInfo) -> Record | None:
     try:
         record = Record.decode(job.message.content())
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return None
     record.id = record.id or job.id
     return record

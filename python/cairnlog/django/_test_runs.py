@@ -1,7 +1,5 @@
 """Replaces the stores of the settings while tests run, as Django replaces its databases."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import sys
@@ -44,7 +42,7 @@ class _TemporaryStore:
     def __init__(self) -> None:
         self._directory = tempfile.mkdtemp(prefix="cairnlog-tests-")
         self._opened: set[Store] = set()
-        # A process of `--parallel` runs no hook of `atexit`.
+        # This also runs at the end of a process of `--parallel`.
         Finalize(None, self._remove, exitpriority=0)
 
     def open(self, options: Mapping[str, Any]) -> Store:

@@ -1,13 +1,13 @@
 """Backends for the tests of an application. They take every task that `TaskBackend` takes, ignore
 its `OPTIONS`, and open no store."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 
+from django.tasks.backends import dummy, immediate
+from django.tasks.exceptions import TaskResultDoesNotExist
+
 from ._backend import Task, validate_options
-from ._interface import dummy, exceptions, immediate
 
 
 class DummyBackend(dummy.DummyBackend):
@@ -52,5 +52,5 @@ class ImmediateBackend(immediate.ImmediateBackend):
     def get_result(self, result_id: str) -> Any:
         """Returns the result of a task that this thread has enqueued."""
         if result_id not in self._results:
-            raise exceptions.TaskResultDoesNotExist(result_id)
+            raise TaskResultDoesNotExist(result_id)
         return self._results[result_id]

@@ -1,14 +1,9 @@
 """Lets a worker wait while the store refuses its calls, as on a full disk."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, contextmanager, nullcontext
-from typing import TypeVar
 
 from .._tasks import with_retries
-
-_Value = TypeVar("_Value")
 
 
 class Stopped(BaseException):
@@ -24,7 +19,7 @@ class Waiter:
         self.is_stopping = False
         self._around_calls = around_calls
 
-    def call(self, call: Callable[[], _Value]) -> _Value:
+    def call[Value](self, call: Callable[[], Value]) -> Value:
         with self._around_calls():
             return with_retries(call, self.raise_if_stopping)
 

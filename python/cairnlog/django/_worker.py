@@ -3,8 +3,6 @@
 A thread runs a task itself, or in its child process. It waits while the store refuses a call.
 """
 
-from __future__ import annotations
-
 import contextlib
 import logging
 import math
@@ -82,7 +80,7 @@ class Worker:
         try:
             # Any other error, such as a missing permission, must end the command.
             self._update_series()
-        except (BusyError, DiskFullError):
+        except BusyError, DiskFullError:
             # A full disk refuses a new series. The tasks that free it must not wait for that.
             self._start_thread("schedules", self._waiter.call, self._update_series)
         with contextlib.suppress(Stopped), self._waiter.installed():

@@ -1,7 +1,5 @@
 """The pages in Django's admin. For a site of your own: ``site.register(Task, TaskAdmin)``."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import timedelta
 from typing import Any
@@ -10,13 +8,13 @@ from django.apps import apps
 from django.contrib import admin, messages
 from django.core.exceptions import BadRequest, ImproperlyConfigured, PermissionDenied
 from django.http import Http404, HttpResponse, HttpResponseRedirect
+from django.tasks import task_backends
 from django.template.loader import render_to_string
 from django.urls import path
 from django.views.decorators.http import require_http_methods
 
 from ..errors import Error
 from ._backend import TaskBackend
-from ._interface import tasks
 from ._refused import refused_page
 from ._steering import STATES, Entry, Queue, queues_of
 from .models import Task
@@ -101,7 +99,7 @@ def _change(form: Any) -> tuple[int, str]:
 
 
 def _backends() -> dict[str, TaskBackend]:
-    every = {alias: tasks.task_backends[alias] for alias in tasks.task_backends.settings}
+    every = {alias: task_backends[alias] for alias in task_backends.settings}
     return {alias: one for alias, one in every.items() if isinstance(one, TaskBackend)}
 
 

@@ -1,7 +1,5 @@
 """A model without a table. The admin and Django's permissions know only models."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from django.db import models

@@ -1,7 +1,5 @@
 """Calls the function of a job inside the hooks, in a worker or in its child process."""
 
-from __future__ import annotations
-
 import asyncio
 import inspect
 from collections.abc import Callable, Coroutine, Generator
@@ -36,7 +34,7 @@ def current_job() -> Delivery | None:
 
 
 @contextmanager
-def loop_on_this_thread() -> Generator[Await, None, None]:
+def loop_on_this_thread() -> Generator[Await]:
     """One event loop, which runs only while it is awaited."""
     with closing(asyncio.Runner()) as runner:
         yield lambda coroutine: runner.run(coroutine, context=copy_context())
@@ -97,7 +95,7 @@ def _in_hooks(
     try:
         with hooks.around(attempt):
             return call(attempt)
-    except (KeyboardInterrupt, Abandoned):
+    except KeyboardInterrupt, Abandoned:
         raise
     except Snooze as snooze:
         return Snoozed(snooze.seconds)

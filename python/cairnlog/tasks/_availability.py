@@ -3,8 +3,6 @@
 Such jobs then stay ready. So other workers can take them, and the alarms for a backlog see them.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Callable, Collection
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The program of a child process: it imports the tasks, and runs their attempts."""
 
-from __future__ import annotations
-
 import importlib
 import io
 import logging

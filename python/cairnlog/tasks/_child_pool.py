@@ -1,7 +1,5 @@
 """The child processes of one worker. Each runs one attempt at a time."""
 
-from __future__ import annotations
-
 import math
 import os
 import sys
@@ -144,7 +142,7 @@ class ChildPool:
         """Starts a child on trial. Returns whether it has all tasks."""
         try:
             child, missing = self._start()
-        except (ChildStartError, _attempt.Abandoned):
+        except ChildStartError, _attempt.Abandoned:
             return False
         child.close()
         self._cannot_start, self._missing = False, frozenset(missing)

@@ -1,7 +1,5 @@
 """Names the class of a value, and finds it again without importing a module of the program."""
 
-from __future__ import annotations
-
 import dataclasses
 import importlib
 from collections import OrderedDict, defaultdict, deque
@@ -14,14 +12,15 @@ from pathlib import PosixPath, PurePosixPath
 from typing import Any
 from uuid import UUID
 
-from ._schemas import Schema, classes_in
+from ._schemas import MAPPINGS, Schema, classes_in
 
 SETS = (set, frozenset)
 ARRAYS = (list, tuple, deque, *SETS)
 _MUTABLE = (list, deque, set, dict, OrderedDict, defaultdict)
 _MADE_OF_TEXT = (UUID, PosixPath, PurePosixPath)
 _TIMES = (datetime, date, time, timedelta)
-_BASES = {*ARRAYS, *_MUTABLE, *_MADE_OF_TEXT, *_TIMES, bool, int, float, Decimal, str, bytes}
+_NUMBERS = (bool, int, float, Decimal)
+_BASES = {*ARRAYS, *MAPPINGS, *_MUTABLE, *_MADE_OF_TEXT, *_TIMES, *_NUMBERS, str, bytes}
 _LIBRARIES = (
     *("builtins", "collections", "datetime", "decimal", "fractions", "ipaddress", "pathlib"),
     *("uuid", "zoneinfo", "pydantic"),

@@ -1,7 +1,5 @@
 """``python -m cairnlog worker app:tasks`` runs the tasks of a program."""
 
-from __future__ import annotations
-
 import argparse
 import sys
 from functools import partial

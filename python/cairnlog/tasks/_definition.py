@@ -1,21 +1,17 @@
 """The function and the options of a task."""
 
-from __future__ import annotations
-
 import inspect
 import re
 from collections.abc import Callable, Mapping, Sequence
-from typing import TYPE_CHECKING, Any, TypedDict
+from typing import Any, TypedDict
 
+from .._arguments import Seconds
 from .._native import Message, seconds
 from .._tasks import escape
 from ..errors import InvalidArgumentError
 from ..status import Status
 from ._identity import Identity
-from ._signature import Call, Signature
-
-if TYPE_CHECKING:
-    from .._arguments import Seconds
+from ._signature import Call, Signature, signature_of
 
 PRIORITIES = 10
 _RETRY_DELAYS = ("10s", "30s", "1m", "5m", "30m", "1h")
@@ -106,8 +102,8 @@ class Definition:
 
 def _accepts(function: Callable[..., object], arguments: Any, named: Any) -> bool:
     try:
-        inspect.signature(function).bind(*arguments, **named)
-    except (TypeError, ValueError):
+        signature_of(function).bind(*arguments, **named)
+    except TypeError, ValueError:
         return False
     return True
 

@@ -1,10 +1,8 @@
 """Finds what the JSON of a value does not show, as the steps that restore it."""
 
-from __future__ import annotations
-
 import math
 from collections import defaultdict, deque
-from collections.abc import Generator, Iterable
+from collections.abc import Generator, Iterable, Mapping
 from contextlib import contextmanager, suppress
 from datetime import datetime, time, timedelta, timezone
 from decimal import Decimal
@@ -25,6 +23,7 @@ from ._classes import (
     is_record,
     name_of,
 )
+from ._schemas import MAPPINGS
 from ._steps import Restorer, Steps, is_alike, items_of, keys_of, runs_of
 
 _SIMPLE = frozenset([NoneType, bool, int, str, bytes])
@@ -112,8 +111,8 @@ class Differences:
         """What the steps for the class will make."""
         # A class of the program can raise anything.
         with suppress(Exception):
-            if isinstance(given, (dict, *ARRAYS)):
-                plain = dict(given.items()) if isinstance(given, dict) else list(given)
+            if isinstance(given, (*MAPPINGS, *ARRAYS)):
+                plain = dict(given.items()) if isinstance(given, MAPPINGS) else list(given)
             else:
                 plain = Restorer(self._classes).restored(arrived, content)
             made = instance_of(type(given), plain)
@@ -125,7 +124,7 @@ class Differences:
         """Returns None if they are different values."""
         if isinstance(given, ARRAYS):
             return self._of_items(given, arrived)
-        if isinstance(given, dict):
+        if isinstance(given, MAPPINGS):
             return self._of_entries(given, arrived)
         if isinstance(given, datetime | time):
             return self._of_time(given, arrived)
@@ -151,10 +150,10 @@ class Differences:
                 return None
             arrived = items_of(arrived)
             given = _matched(items_of(given), arrived)
-        each = list(map(self.between, given, arrived))
+        each = list(map(self.between, given, arrived, strict=True))
         return [["items", runs_of(each)]] if any(each) else []
 
-    def _of_entries(self, given: dict[Any, Any], arrived: dict[Any, Any]) -> Steps | None:
+    def _of_entries(self, given: Mapping[Any, Any], arrived: Mapping[Any, Any]) -> Steps | None:
         entries = list(given.items())
         if self._is_validation and given.keys() > arrived.keys():
             entries = [entry for entry in entries if entry[0] in arrived]
@@ -235,7 +234,7 @@ class Differences:
         return replacement or []
 
     @contextmanager
-    def _in_attribute(self) -> Generator[None, None, None]:
+    def _in_attribute(self) -> Generator[None]:
         """For an attribute that is no field, or a value that no JSON has."""
         before = self._may_replace, self._is_in_attribute, self._is_validation
         self._may_replace, self._is_in_attribute, self._is_validation = True, True, False
@@ -259,7 +258,7 @@ class Differences:
         """The JSON of a value, in which None stands for parts that need their own steps."""
         if isinstance(given, ARRAYS):
             return [it if _is_json(it) else None for it in given]
-        if isinstance(given, dict):
+        if isinstance(given, MAPPINGS):
             has_names = all(type(key) is str for key in given)
             keys = given if has_names else map(str, range(len(given)))
             return dict(zip(keys, self._outline_of(list(given.values())), strict=True))

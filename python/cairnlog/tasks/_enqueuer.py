@@ -1,10 +1,9 @@
 """Appends the jobs of a task."""
 
-from __future__ import annotations
-
 import asyncio
-from typing import TYPE_CHECKING, Any, Generic, Literal, ParamSpec, TypedDict, TypeVar, Unpack
+from typing import Any, Literal, TypedDict, Unpack
 
+from .._arguments import Moment, Seconds
 from .._durable import make_durable, sync_awaited
 from .._native import Store
 from .._tasks import declared_by_relay, refuse_on_cluster
@@ -15,13 +14,7 @@ from ._definition import PRIORITIES, check_names, invalid
 from ._handle import TaskHandle
 from ._hooks import NewJob
 from ._registry import MARK, Registered
-
-if TYPE_CHECKING:
-    from .._arguments import Moment, Seconds
-    from ..aio import AsyncOutbox
-
-_P = ParamSpec("_P")
-_R_co = TypeVar("_R_co", covariant=True)
+lazy from ..aio import AsyncOutbox
 
 
 class JobOptions(TypedDict, total=False):
@@ -38,14 +31,14 @@ class JobOptions(TypedDict, total=False):
     connection: Any
 
 
-class Enqueuer(Generic[_P, _R_co]):
+class Enqueuer[**P, R]:
     """A task with options for its jobs, from :meth:`Task.using`."""
 
     def __init__(self, task: Registered, options: JobOptions) -> None:
         self._task = task
         self._options = options
 
-    def using(self, **options: Unpack[JobOptions]) -> Enqueuer[_P, _R_co]:
+    def using(self, **options: Unpack[JobOptions]) -> Enqueuer[P, R]:
         """Returns an object that enqueues jobs with these options. This one stays as it is.
 
         priority: from 0 to 9. Workers take higher ones first; default 0
@@ -64,7 +57,7 @@ class Enqueuer(Generic[_P, _R_co]):
             raise invalid(f"priority must be 0 to {PRIORITIES - 1}: found {merged['priority']!r}")
         return Enqueuer(self._task, merged)
 
-    def enqueue(self, /, *arguments: _P.args, **named: _P.kwargs) -> TaskHandle[_R_co]:
+    def enqueue(self, /, *arguments: P.args, **named: P.kwargs) -> TaskHandle[R]:
         """Appends a job that calls the function with these arguments.
 
         The job is durable when this returns, unless the store was opened with
@@ -78,7 +71,7 @@ class Enqueuer(Generic[_P, _R_co]):
             job.id = handle.id
         return handle
 
-    async def aenqueue(self, /, *arguments: _P.args, **named: _P.kwargs) -> TaskHandle[_R_co]:
+    async def aenqueue(self, /, *arguments: P.args, **named: P.kwargs) -> TaskHandle[R]:
         """Like :meth:`enqueue`, but never blocks the event loop. An outbox must be asynchronous."""
         body, keys, job = self._job(arguments, named)
         with self._task._registry._enqueue_hooks.around(job):
@@ -86,7 +79,7 @@ class Enqueuer(Generic[_P, _R_co]):
             job.id = handle.id
         return handle
 
-    async def _append_in_loop(self, body: bytes, fields: Any) -> TaskHandle[_R_co]:
+    async def _append_in_loop(self, body: bytes, fields: Any) -> TaskHandle[R]:
         outbox = self._options.get("outbox")
         if outbox is None:
             async with sync_awaited():
@@ -135,7 +128,7 @@ class Enqueuer(Generic[_P, _R_co]):
             raise invalid(f"the outbox belongs to {outbox._store.path}, not to {store.path}")
         return store
 
-    def _append(self, body: bytes, fields: Any) -> TaskHandle[_R_co]:
+    def _append(self, body: bytes, fields: Any) -> TaskHandle[R]:
         task = self._task
         store = self._store()
         outbox = self._options.get("outbox")

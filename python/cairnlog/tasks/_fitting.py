@@ -1,7 +1,5 @@
 """Gives the arguments of a job the names that they have in the worker's version of its function."""
 
-from __future__ import annotations
-
 from inspect import Parameter
 from typing import Any, Protocol
 
@@ -69,7 +67,7 @@ def _shift(sent: Sent, form: Form, function: Function) -> None:
         shift: names[shift : shift + count]
         for shift in range(len(unfilled) + 1)
         if can_be_first(names[:shift])
-        and all(map(function.takes, names[shift : shift + count], values))
+        and all(map(function.takes, names[shift : shift + count], values, strict=False))
     }
     if not readings:
         return

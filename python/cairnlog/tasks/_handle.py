@@ -1,30 +1,24 @@
 """Waits for the result of an enqueued task."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 import time
 from collections.abc import Generator
-from typing import TYPE_CHECKING, Any, Generic, TypeVar, cast
+from typing import Any, cast
 
+from .._arguments import Seconds
 from .._waits import result_in_loop, seconds_of
 from ..errors import JobUnknownError
+from ..job_state import JobState
 from ..status import Status
-
-if TYPE_CHECKING:
-    from .._arguments import Seconds
-    from ..job_state import JobState
-    from ._registry import Registered
-
-_R_co = TypeVar("_R_co", covariant=True)
+lazy from ._registry import Registered
 
 # The store does not know a job of an outbox until the relay has appended it.
 _RELAY_SECONDS = 30.0
 _RELAY_PAUSE_SECONDS = 0.02
 
 
-class TaskHandle(Generic[_R_co]):
+class TaskHandle[R]:
     """One job of a task. ``await handle`` waits for its result without a time limit."""
 
     id: str
@@ -47,7 +41,7 @@ class TaskHandle(Generic[_R_co]):
         self._tasks = task._registry
         self._is_in_outbox = is_in_outbox
 
-    def result(self, timeout: Seconds | None = None) -> _R_co:
+    def result(self, timeout: Seconds | None = None) -> R:
         """Waits until the job is finished, and returns what its function has returned.
 
         Raises the errors of :meth:`cairnlog.Store.result`, such as WaitTimeoutError, and
@@ -63,7 +57,7 @@ class TaskHandle(Generic[_R_co]):
                     raise
             time.sleep(_RELAY_PAUSE_SECONDS)
 
-    async def aresult(self, timeout: Seconds | None = None) -> _R_co:
+    async def aresult(self, timeout: Seconds | None = None) -> R:
         """Like :meth:`result`, for ``asyncio``. The wait uses no thread."""
         wait = _Wait(timeout, self._is_in_outbox)
         store = await self._tasks._store_in_loop()
@@ -76,11 +70,11 @@ class TaskHandle(Generic[_R_co]):
                     raise
             await asyncio.sleep(_RELAY_PAUSE_SECONDS)
 
-    def _value(self, result: bytes | None) -> _R_co:
+    def _value(self, result: bytes | None) -> R:
         if result is None and self._task._signature.has_result:
             text = f"job {self.id} has finished without the result of task {self._task.name}"
             raise JobUnknownError(text, status=Status.JOB_UNKNOWN)
-        return cast("_R_co", self._task._signature.value_in(result))
+        return cast("R", self._task._signature.value_in(result))
 
     def state(self) -> JobState:
         """The state of the job, from :meth:`cairnlog.Store.job_state`."""
@@ -90,7 +84,7 @@ class TaskHandle(Generic[_R_co]):
         """Cancels the job, as :meth:`cairnlog.Store.cancel_job` does."""
         return self._tasks.store.cancel_job(self.id)
 
-    def __await__(self) -> Generator[Any, None, _R_co]:
+    def __await__(self) -> Generator[Any, None, R]:
         return self.aresult().__await__()
 
     def __repr__(self) -> str:

@@ -1,19 +1,16 @@
 """The functions of a program that run around each enqueue and each attempt."""
 
-from __future__ import annotations
-
 import inspect
 import logging
 from collections.abc import Callable, Generator, Iterator, Mapping
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from dataclasses import dataclass
-from typing import Any, Generic, TypeAlias, TypeVar
+from typing import Any
 
 from ._identity import Identity
 
 logger = logging.getLogger("cairnlog.tasks")
-_Subject = TypeVar("_Subject")
-Hook: TypeAlias = Callable[[_Subject], Iterator[object] | AbstractContextManager[object]]
+type Hook[Subject] = Callable[[Subject], Iterator[object] | AbstractContextManager[object]]
 
 
 @dataclass
@@ -44,7 +41,7 @@ class Attempt:
     """Whether a failure makes the job a dead letter. After ``GiveUp``, this is True, too."""
 
 
-class Hooks(Generic[_Subject]):
+class Hooks[Subject]:
     """The first one is the outermost."""
 
     def __init__(self) -> None:
@@ -53,7 +50,7 @@ class Hooks(Generic[_Subject]):
     def __len__(self) -> int:
         return len(self._hooks)
 
-    def add(self, hook: Hook[_Subject]) -> None:
+    def add(self, hook: Hook[Subject]) -> None:
         """A module that runs again replaces its hook."""
         inner = inspect.unwrap(hook)
         is_async = inspect.iscoroutinefunction(inner) or inspect.isasyncgenfunction(inner)
@@ -67,12 +64,12 @@ class Hooks(Generic[_Subject]):
                 return
         self._hooks.append((new, manager))
 
-    def around(self, subject: _Subject) -> AbstractContextManager[None]:
+    def around(self, subject: Subject) -> AbstractContextManager[None]:
         """Once the block has begun, no hook changes its outcome."""
         return self._around(subject) if self._hooks else nullcontext()
 
     @contextmanager
-    def _around(self, subject: _Subject) -> Generator[None, None, None]:
+    def _around(self, subject: Subject) -> Generator[None]:
         with ExitStack() as stack:
             for _, hook in self._hooks:
                 stack.enter_context(_Observer(hook(subject)))

@@ -5,8 +5,6 @@ a default, a method's object or a `partial`. If their module has run again, as i
 import of a running script, code and values are new. Then the names of the functions must agree.
 """
 
-from __future__ import annotations
-
 import inspect
 import os
 import sys
@@ -18,6 +16,8 @@ from functools import partial
 from itertools import islice
 from types import CodeType, FrameType, FunctionType, MethodType
 from typing import Any
+
+from ._schemas import MAPPINGS
 
 _CONSTANTS = (str, bytes, int, float, bool, type(None))
 # How much of a bound object counts for a mark.
@@ -71,7 +71,7 @@ class Identity:
 
     def is_same(self, other: Identity) -> bool:
         own, others = self._parts, other._parts
-        return len(own) == len(others) and all(map(_is_same_part, own, others))
+        return len(own) == len(others) and all(map(_is_same_part, own, others, strict=True))
 
     def is_of_another_run(self, other: Identity) -> bool:
         if not (self.run and other.run and self.run.repeats(other.run)):
@@ -129,8 +129,8 @@ def _text_of(value: Any, depth: int) -> str:
         return ascii(value.co_qualname)
     if kind is FunctionType or issubclass(kind, type):
         return ascii(value.__qualname__)
-    inner = value if kind in (dict, list, tuple) else ()
+    inner = value if kind in (*MAPPINGS, list, tuple) else ()
     with suppress(AttributeError):
         inner = object.__getattribute__(value, "__dict__")
-    first = list(islice(inner.values() if type(inner) is dict else inner, _MARK_WIDTH))
+    first = list(islice(inner.values() if type(inner) in MAPPINGS else inner, _MARK_WIDTH))
     return " ".join([ascii(kind.__qualname__), *(_text_of(it, depth - 1) for it in first if depth)])

@@ -1,11 +1,8 @@
 """Decides whether and where a job runs, and gives the group its answer."""
 
-from __future__ import annotations
-
 import random
 import time
 from contextlib import suppress
-from typing import TYPE_CHECKING
 
 from .._native import Delivery
 from ..errors import ClosedError, InvalidMessageError
@@ -15,9 +12,7 @@ from ._hooks import logger
 from ._outcome import Failed, Outcome, Snoozed, answer
 from ._registry import Registry
 from ._sent import Sent
-
-if TYPE_CHECKING:
-    from ._child_pool import ChildPool
+lazy from ._child_pool import ChildPool
 
 _UNKNOWN_TASK_SECONDS = 30
 _UNKNOWN_NAME_SECONDS = 60

@@ -1,7 +1,5 @@
 """Keeps a child process from repeating the work of the program whose tasks it imports."""
 
-from __future__ import annotations
-
 module: str | None = None
 """The module that this child is importing."""
 

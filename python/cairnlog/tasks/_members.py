@@ -3,8 +3,6 @@
 In a union such as `Format | str`, a member and its value have the same JSON.
 """
 
-from __future__ import annotations
-
 import dataclasses
 from collections import Counter, deque
 from collections.abc import Callable, Iterable, Iterator

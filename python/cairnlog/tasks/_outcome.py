@@ -1,20 +1,16 @@
 """How an attempt can end, and the answer that the group gets for it."""
 
-from __future__ import annotations
-
 import logging
 from datetime import timedelta
 from functools import partial
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
 
+from .._arguments import Seconds
 from .._native import Delivery, seconds
 from .._tasks import with_retries
 from ..errors import InvalidMessageError
 from ._definition import UNLIMITED_RETRIES, Definition
 from ._hooks import logger
-
-if TYPE_CHECKING:
-    from .._arguments import Seconds
 
 
 class Snooze(Exception):

@@ -4,8 +4,6 @@ A result has no properties, and those of a job are limited. But blanks may follo
 can hold the steps, with a space for each bit 0 and a tab for each bit 1.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import zlib
@@ -32,7 +30,7 @@ def unpacked(text: str) -> Any:
         if text.startswith(_COMPRESSED):
             return json.loads(zlib.decompress(base64.b64decode(text[1:], validate=True)))
         return json.loads(text)
-    except (ValueError, zlib.error):
+    except ValueError, zlib.error:
         return None
 
 

@@ -1,7 +1,5 @@
 """Runs the worker of `python -m cairnlog worker`, in one process or in several."""
 
-from __future__ import annotations
-
 import fcntl
 import importlib
 import logging

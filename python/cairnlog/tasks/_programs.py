@@ -1,7 +1,5 @@
 """Knows which subprocesses belong to running jobs, so that they can end with the worker."""
 
-from __future__ import annotations
-
 import functools
 import os
 import subprocess

@@ -1,7 +1,5 @@
 """Which function has which name, and the store and the hooks that all of them share."""
 
-from __future__ import annotations
-
 import asyncio
 import weakref
 from collections.abc import Iterable

@@ -1,7 +1,5 @@
 """Reads and extends the core schemas of pydantic."""
 
-from __future__ import annotations
-
 import json
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator
@@ -14,9 +12,11 @@ from itertools import chain, repeat
 from typing import Any
 
 Schema = dict[str, Any]
+MAPPINGS = (dict, frozendict)
 # Marks a name in quotes, in which pydantic cannot replace a lone surrogate.
 _QUOTED = "\0quoted\0"
 _RECORDS = ("model-fields", "dataclass-args", "typed-dict")
+_DICTS = ("dict", "frozendict")
 _ARRAYS = ("list", "set", "frozenset", "deque", "generator", "tuple")
 _SEQUENCES = (list, tuple, deque)
 _FIELDS = ("model-field", "dataclass-field", "typed-dict-field")
@@ -60,7 +60,7 @@ class KnownFields:
         kind = schema.get("type")
         if kind == "literal":
             return value not in [getattr(it, "value", it) for it in schema["expected"]], set()
-        if not isinstance(value, (dict, *_SEQUENCES)) or kind == "any":
+        if not isinstance(value, (*MAPPINGS, *_SEQUENCES)) or kind == "any":
             return 0, set()
         if kind == "definition-ref":
             return self._compare(self._definitions[schema["schema_ref"]], value)
@@ -80,13 +80,15 @@ class KnownFields:
                 return self._compare(schema[name], value, extra)
         if kind in _RECORDS and isinstance(value, dict):
             return self._compare_record(schema, value, extra)
-        if "values_schema" in schema and isinstance(value, dict):
+        if "values_schema" in schema and isinstance(value, MAPPINGS):
             return _sum([self._compare(schema["values_schema"], it) for it in value.values()])
         items = schema.get("items_schema") or schema.get("arguments_schema") or schema.get("fields")
         if items and kind not in _RECORDS and isinstance(value, _SEQUENCES):
             items = items if isinstance(items, list) else [items]
-            return _sum(list(map(self._compare, chain(items, repeat(items[-1])), value)))
-        return kind not in ("dict", *_ARRAYS), set()
+            return _sum(
+                list(map(self._compare, chain(items, repeat(items[-1])), value, strict=False))
+            )
+        return kind not in (*_DICTS, *_ARRAYS), set()
 
     def _compare_record(self, schema: Schema, value: Any, extra: bool) -> tuple[int, set[str]]:
         fields = schema["fields"]
@@ -215,7 +217,7 @@ def extended(schema: Any) -> Any:
         return _converted(schema, _reader_of(of), lambda value, _: of.isoformat(value))
     elif kind == "enum" and any(type(it.value) not in (int, str) for it in schema["members"]):
         return _by_name(schema)
-    elif kind == "dict" and key_kind not in (None, "any"):
+    elif kind in _DICTS and key_kind not in (None, "any"):
         return _with_json_keys(schema, key_kind)
     return schema
 
@@ -268,7 +270,8 @@ def _with_json_keys(schema: Schema, key_kind: str) -> Schema:
     mark = _QUOTED if is_text else ""
 
     def write(value: Any, usual: Callable[[Any], Any]) -> Any:
-        return {mark + json.dumps(key): one for key, one in usual(list(dict.items(value)))}
+        entries = frozendict.items(value) if isinstance(value, frozendict) else dict.items(value)
+        return {mark + json.dumps(key): one for key, one in usual(list(entries))}
 
     keys = _before(items[0], lambda key: json.loads(key) if isinstance(key, str) else key)
     writer = {"type": "function-wrap", "function": write, "schema": pairs}

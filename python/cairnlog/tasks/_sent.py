@@ -4,8 +4,6 @@ This is in three properties. A job of another language has none. One of 0.5.0 ha
 and one of 0.6.0 the first two.
 """
 
-from __future__ import annotations
-
 import json
 from contextlib import suppress
 from dataclasses import dataclass, field

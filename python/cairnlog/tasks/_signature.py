@@ -1,9 +1,8 @@
 """The body of a job is a JSON object with the arguments of its function, by their names."""
 
-from __future__ import annotations
-
 import inspect
 import json
+from annotationlib import Format, get_annotations
 from collections import OrderedDict
 from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Iterator
 from concurrent.futures import Future
@@ -51,6 +50,14 @@ class Call(NamedTuple):
         return self.bound.args, self.bound.kwargs
 
 
+def signature_of(
+    function: Callable[..., object], *, follow_wrapped: bool = True
+) -> inspect.Signature:
+    """The annotations can name classes that do not exist yet."""
+    lenient = Format.FORWARDREF
+    return inspect.signature(function, follow_wrapped=follow_wrapped, annotation_format=lenient)
+
+
 def _is_unfinished(value: object) -> bool:
     """Whether a returned value stands for work that may never be done. A job will be done."""
     module = type(value).__module__
@@ -67,19 +74,23 @@ class Signature:
         self._task = task
         self._function = function
         self.is_decorated = hasattr(function, "__wrapped__")
-        self._outer = inspect.signature(function, follow_wrapped=False)
-        self._signature = inspect.signature(function)
+        self._outer = signature_of(function, follow_wrapped=False)
+        self._signature = signature_of(function)
         self.parameters = dict(self._signature.parameters)
         self._rest = name_of_kind(self, Parameter.VAR_POSITIONAL)
         self._keywords = name_of_kind(self, Parameter.VAR_KEYWORD)
         self._converters: dict[str, Converter] = {}
 
+    def _annotations(self) -> dict[str, Any]:
+        """They can name a class that is defined after the function, or only for type checkers."""
+        return get_annotations(self._function, format=Format.FORWARDREF)
+
     def _annotation(self, name: str, default: object) -> Any:
-        """It can name a class that is defined after the function."""
-        if name not in self._function.__annotations__:
+        annotations = self._annotations()
+        if name not in annotations:
             return default
         alone = SimpleNamespace(
-            __annotations__={name: self._function.__annotations__[name]},
+            __annotations__={name: annotations[name]},
             __type_params__=getattr(self._function, "__type_params__", ()),
             __wrapped__=self._function,
         )
@@ -331,7 +342,7 @@ class Signature:
 
     def _reason_for(self, error: Exception) -> bytes:
         """Raises the error if the function has promised its result by an annotation."""
-        if _RESULT in self._function.__annotations__:
+        if _RESULT in self._annotations():
             raise error
         reason = str(error).encode(errors="replace")[:_MAX_REASON_BYTES]
         return _NOT_STORED + reason + _END_OF_REASON

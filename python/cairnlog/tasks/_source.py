@@ -1,16 +1,11 @@
 """The store of the tasks."""
 
-from __future__ import annotations
-
 import os
-from typing import TYPE_CHECKING
 
+from .._arguments import StorePath
 from .._native import Store
+from .._options import StoreOptions
 from .._tasks import is_cluster, open_store
-
-if TYPE_CHECKING:
-    from .._arguments import StorePath
-    from .._options import StoreOptions
 
 
 class Source:

@@ -4,10 +4,8 @@ A step is a list with its name and its arguments. Jobs and results store steps, 
 fixed. A step changes nothing if it finds another kind of value, as with another version of a task.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
 from copy import deepcopy
 from datetime import datetime, time, timezone
@@ -27,6 +25,7 @@ from ._classes import (
     is_record,
     set_attribute,
 )
+from ._schemas import MAPPINGS
 
 Steps = list[list[Any]]
 Runs = list[list[Any]]
@@ -44,7 +43,7 @@ def items_of(array: Iterable[Any]) -> list[Any]:
     return sorted(array, key=_place_of) if isinstance(array, SETS) else list(array)
 
 
-def keys_of(mapping: dict[Any, Any]) -> list[Any]:
+def keys_of(mapping: Mapping[Any, Any]) -> list[Any]:
     """In an order that does not depend on that of the fields of a TypedDict."""
     return sorted(mapping) if all(type(key) is str for key in mapping) else list(mapping)
 
@@ -59,7 +58,7 @@ def _place_of(value: Any) -> str:
 
 def is_alike(kind: type, value: Any) -> bool:
     """Whether a collection of this class can take the parts of the value."""
-    return any(issubclass(kind, it) and isinstance(value, it) for it in (ARRAYS, dict))
+    return any(issubclass(kind, it) and isinstance(value, it) for it in (ARRAYS, MAPPINGS))
 
 
 class Restorer:
@@ -81,7 +80,7 @@ class Restorer:
         if sum(count for count, _ in runs) != len(parts):
             return iter(parts)
         each = chain.from_iterable(repeat(steps, count) for count, steps in runs)
-        return map(self.restored, parts, each)
+        return map(self.restored, parts, each, strict=True)
 
     def _is_step(self, value: Any, new: Any) -> Any:
         # A run gives its steps to several parts.
@@ -120,14 +119,17 @@ class Restorer:
 
     def _entries_step(self, value: Any, of_keys: Runs, of_values: Runs, order: list[int]) -> Any:
         """`order` is empty if the keys have arrived in the right one."""
-        if not isinstance(value, dict):
+        if not isinstance(value, MAPPINGS):
             return value
         keys = keys_of(value)
         values = self._each([value[key] for key in keys], of_values)
         entries = dict(zip(keys, zip(self._each(keys, of_keys), values, strict=True), strict=True))
         ordered = [keys[it] for it in order] if order and len(order) == len(keys) else list(value)
+        pairs = [entries[key] for key in ordered]
+        if isinstance(value, frozendict):
+            return instance_of(type(value), pairs)
         value.clear()
-        for key, item in map(entries.__getitem__, ordered):
+        for key, item in pairs:
             value[key] = item
         return value
 

@@ -1,15 +1,15 @@
 """The tasks of a program."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Coroutine, Iterable, Iterator
 from contextlib import contextmanager
 from functools import partial, update_wrapper
-from typing import TYPE_CHECKING, Any, Generic, ParamSpec, Protocol, TypeVar, Unpack, cast, overload
+from typing import Any, Protocol, Unpack, cast, overload
 
+from .._arguments import ConsumerOptions, Seconds, StorePath
 from .._event_loop import is_in_event_loop
 from .._native import Delivery, Store
+from .._options import StoreOptions
 from .._pacing import Loads, PacedListener
 from .._series_keeper import SeriesKeeper
 from .._series_update import SeriesUpdate
@@ -27,18 +27,8 @@ from ._registry import Registered, Registry
 from ._source import Source
 from ._worker import Loops, Worker
 
-if TYPE_CHECKING:
-    from .._arguments import ConsumerOptions, Seconds, StorePath
-    from .._options import StoreOptions
-    from ._child_pool import ChildPool
-
-_P = ParamSpec("_P")
-_R = TypeVar("_R")
-_R_co = TypeVar("_R_co", covariant=True)
-_Call_co = TypeVar("_Call_co", covariant=True)
-_EnqueueHook = TypeVar("_EnqueueHook", bound=Hook[NewJob])
-_Keeper = TypeVar("_Keeper", bound=SeriesKeeper)
-_AttemptHook = TypeVar("_AttemptHook", bound=Hook[Attempt])
+# `import cairnlog` is faster without this.
+lazy from ._child_pool import ChildPool
 
 THREADS = 8
 _SERIES_KEY = "periodic"
@@ -58,34 +48,32 @@ _OF_TASKS = (
 
 class _Decorator(Protocol):
     @overload
-    def __call__(
-        self, function: Callable[_P, Coroutine[Any, Any, _R]], /
-    ) -> Task[_P, _R, Coroutine[Any, Any, _R]]: ...
+    def __call__[**P, R](
+        self, function: Callable[P, Coroutine[Any, Any, R]], /
+    ) -> Task[P, R, Coroutine[Any, Any, R]]: ...
     @overload
-    def __call__(self, function: Callable[_P, _R], /) -> Task[_P, _R, _R]: ...
+    def __call__[**P, R](self, function: Callable[P, R], /) -> Task[P, R, R]: ...
 
 
-class Task(Registered, Enqueuer[_P, _R_co], Generic[_P, _R_co, _Call_co]):
+class Task[**P, R, Called](Registered, Enqueuer[P, R]):
     """A function of :meth:`Tasks.task`. If you call it, it runs at once, as any function does."""
 
     tasks: Tasks
     """The object that it belongs to."""
 
-    def __init__(
-        self, tasks: Tasks, function: Callable[_P, _Call_co], options: TaskOptions
-    ) -> None:
+    def __init__(self, tasks: Tasks, function: Callable[P, Called], options: TaskOptions) -> None:
         """Use :meth:`Tasks.task` instead."""
         Registered.__init__(self, function, options)
         Enqueuer.__init__(self, self, {})
         update_wrapper(self, function, updated=())
         self.tasks = self._registry = tasks
 
-    def handle(self, id: str) -> TaskHandle[_R_co]:
+    def handle(self, id: str) -> TaskHandle[R]:
         """Returns the handle of an earlier job of this task."""
         return TaskHandle(self, id)
 
-    def __call__(self, /, *arguments: _P.args, **named: _P.kwargs) -> _Call_co:
-        return cast("_Call_co", self._function(*arguments, **named))
+    def __call__(self, /, *arguments: P.args, **named: P.kwargs) -> Called:
+        return cast("Called", self._function(*arguments, **named))
 
     def __reduce__(self) -> str:
         """Like a function, a task is pickled by its name."""
@@ -121,13 +109,13 @@ class Tasks(Registry):
         self._schedules: dict[str, tuple[Seconds, bool]] = {}
 
     @overload
-    def task(
-        self, function: Callable[_P, Coroutine[Any, Any, _R]], /, **options: Unpack[TaskOptions]
-    ) -> Task[_P, _R, Coroutine[Any, Any, _R]]: ...
+    def task[**P, R](
+        self, function: Callable[P, Coroutine[Any, Any, R]], /, **options: Unpack[TaskOptions]
+    ) -> Task[P, R, Coroutine[Any, Any, R]]: ...
     @overload
-    def task(
-        self, function: Callable[_P, _R], /, **options: Unpack[TaskOptions]
-    ) -> Task[_P, _R, _R]: ...
+    def task[**P, R](
+        self, function: Callable[P, R], /, **options: Unpack[TaskOptions]
+    ) -> Task[P, R, R]: ...
     @overload
     def task(self, function: None = None, /, **options: Unpack[TaskOptions]) -> _Decorator: ...
     def task(self, function: Any = None, /, **options: Unpack[TaskOptions]) -> Any:
@@ -173,7 +161,7 @@ class Tasks(Registry):
 
         return decorate
 
-    def around_enqueue(self, hook: _EnqueueHook) -> _EnqueueHook:
+    def around_enqueue[H: Hook[NewJob]](self, hook: H) -> H:
         """A decorator for a function that runs around each enqueue.
 
         It gets a :class:`NewJob`, and has one ``yield`` or returns a context manager. An error
@@ -183,7 +171,7 @@ class Tasks(Registry):
         self._modules_of_hooks.append(ModuleRun.of_caller())
         return hook
 
-    def around_attempt(self, hook: _AttemptHook) -> _AttemptHook:
+    def around_attempt[H: Hook[Attempt]](self, hook: H) -> H:
         """Like :meth:`around_enqueue`, for each :class:`Attempt`.
 
         The ``yield`` raises the error of a failed attempt. The task sees the context variables that
@@ -232,9 +220,6 @@ class Tasks(Registry):
         in_children = [task for task in tasks if task._time_limit or max_tasks]
         if not in_children:
             return None
-        # `import cairnlog` is faster without this.
-        from ._child_pool import ChildPool
-
         return ChildPool(self, in_children, max_tasks, module, log_level)
 
     def _start(
@@ -317,7 +302,9 @@ class Tasks(Registry):
             ),
         }
 
-    def _update_series(self, tasks: list[Definition], kind: type[_Keeper]) -> _Keeper:
+    def _update_series[Keeper: SeriesKeeper](
+        self, tasks: list[Definition], kind: type[Keeper]
+    ) -> Keeper:
         store = self.store
 
         def store_all(update: SeriesUpdate) -> None:

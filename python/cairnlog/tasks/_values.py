@@ -1,25 +1,22 @@
 """Converts values to JSON and back, by their annotations."""
 
-from __future__ import annotations
-
 import dataclasses
 import json
 import math
 import re
 import reprlib
 import sys
-import threading
 from collections import deque
 from contextlib import suppress
 from datetime import datetime, timezone
 from functools import cached_property, lru_cache
-from types import NoneType, UnionType
-from typing import Any, Literal, NamedTuple, Protocol, Union, get_args, get_origin
+from types import NoneType
+from typing import Any, Literal, NamedTuple, Protocol, TypeAliasType, Union, get_args, get_origin
 
 from ._classes import Classes
 from ._differences import Differences
 from ._members import Members
-from ._schemas import KnownFields, extended, unquoted
+from ._schemas import MAPPINGS, KnownFields, extended, unquoted
 from ._steps import Restorer, Steps
 
 _PLAIN = (Any, object, NoneType, bool, int, float, str, list, dict)
@@ -31,7 +28,6 @@ _SHORT_INT_BITS = 2000
 _REFUSALS = (ValueError, TypeError, OverflowError, RecursionError)
 _ENCODER = json.JSONEncoder(ensure_ascii=False, allow_nan=False, separators=(",", ":"))
 _CACHED_CONVERTERS = 256
-_typed_dict_lock = threading.RLock()
 
 
 class Written(NamedTuple):
@@ -68,7 +64,11 @@ class Converter(Protocol):
 
 def converter_for(annotation: Any) -> Converter:
     """Raises TypeError if the annotation has no form in JSON, or needs the missing pydantic."""
-    return _Plain(annotation) if _is_plain(annotation) else _Pydantic(annotation)
+    try:
+        return _Plain(annotation) if _is_plain(annotation) else _Pydantic(annotation)
+    except NameError as error:
+        # Python evaluates an alias at its first use.
+        raise TypeError(f"must have types that exist at run time: {error}") from None
 
 
 def steps_for(value: Any, written: Written, converter: Converter, *, may_lose: bool) -> Steps:
@@ -117,15 +117,17 @@ def _name(annotation: Any) -> str:
     return annotation.__name__ if isinstance(annotation, type) else str(annotation)
 
 
-def _is_plain(annotation: Any) -> bool:
-    """Whether JSON has the values of an annotation as they are."""
+def _is_plain(annotation: Any, outer: tuple[TypeAliasType, ...] = ()) -> bool:
+    """Whether JSON has the values of an annotation as they are. It is inside these aliases."""
+    if isinstance(annotation, TypeAliasType):
+        return annotation in outer or _is_plain(annotation.__value__, (*outer, annotation))
     origin, arguments = get_origin(annotation), get_args(annotation)
     if origin is Literal:
         return all(type(value) in _PLAIN for value in arguments)
     if origin is dict and arguments and arguments[0] is not str:
         return False
-    if origin in (list, dict, Union, UnionType):
-        return all(map(_is_plain, arguments))
+    if origin in (list, dict, Union):
+        return all(_is_plain(one, outer) for one in arguments)
     return annotation in _PLAIN
 
 
@@ -136,13 +138,15 @@ def _fits(annotation: Any, value: Any, is_exact: bool) -> bool:
     if type(annotation) is type:
         # The functions of `typing` would take most of the time.
         kind, arguments = annotation, ()
+    elif isinstance(annotation, TypeAliasType):
+        return _fits(annotation.__value__, value, is_exact)
     else:
         kind, arguments = get_origin(annotation) or annotation, get_args(annotation)
     if kind in (Any, object):
         # A tuple would arrive as a list, and a member of an enum as its value.
         kind = type(value)
         return kind in _PLAIN and kind is not object and _fits(kind, value, is_exact)
-    if kind in (Union, UnionType):
+    if kind is Union:
         return any(_fits(one, value, is_exact) for one in arguments)
     if is_exact and type(value) not in _PLAIN:
         return False
@@ -211,24 +215,6 @@ class _Plain:
         return []
 
 
-def _adapter_for(annotation: Any) -> Any:
-    import pydantic
-
-    try:
-        return pydantic.TypeAdapter(annotation)
-    except pydantic.PydanticUserError as error:
-        if error.code != "typed-dict-version":
-            raise
-    # pydantic refuses the TypedDict of Python 3.11, which cannot inherit a configuration.
-    generator: Any = sys.modules["pydantic._internal._generate_schema"]
-    with _typed_dict_lock:
-        generator._SUPPORTS_TYPEDDICT = True
-        try:
-            return pydantic.TypeAdapter(annotation)
-        finally:
-            generator._SUPPORTS_TYPEDDICT = False
-
-
 class _Pydantic:
     """Writes the JSON of pydantic. Only a value that would not arrive gets the extended form."""
 
@@ -242,7 +228,7 @@ class _Pydantic:
             advice = "install pydantic, which converts it"
             raise TypeError(f"must have a type of JSON, not {self._name}, or {advice}") from None
         try:
-            self._adapter: Any = _adapter_for(annotation)
+            self._adapter: Any = pydantic.TypeAdapter(annotation)
         except pydantic.PydanticUserError as error:
             raise TypeError(f"must have a type that JSON can hold, not {self._name}") from error
 
@@ -315,7 +301,7 @@ class _Pydantic:
             # A validator can take them, as after a field was renamed.
             names = KnownFields(self._adapter.core_schema, runs_validators=True).unknown_in(value)
         with suppress(Exception):
-            # This runs all kinds of validators, but needs pydantic 2.12.
+            # This runs all kinds of validators.
             self._adapter.validate_json(json.dumps(value), extra="forbid")
             return []
         with suppress(Exception):
@@ -356,12 +342,8 @@ class _Pydantic:
         return self._extended(SchemaValidator)
 
     def _extended(self, build: Any) -> Any:
-        schema = extended(dict(self._adapter.core_schema))
-        try:
-            # Otherwise a model keeps its own schema.
-            return build(schema, _use_prebuilt=False)
-        except TypeError:
-            return build(schema)
+        # With what is prebuilt, a model would keep its own schema.
+        return build(extended(dict(self._adapter.core_schema)), _use_prebuilt=False)
 
     def _refusal(self, value: Any, error: Any) -> TypeError:
         # Only the errors of a validation have a list.
@@ -386,8 +368,8 @@ _DECODER = json.JSONDecoder(parse_constant=_refuse_constant)
 def _is_same(given: Any, arrived: Any) -> bool:
     """Like ``==``, also for dataclasses without it. A `Sequence` can arrive as a list."""
     if isinstance(given, list | tuple | deque) and isinstance(arrived, list | tuple | deque):
-        return len(given) == len(arrived) and all(map(_is_same, given, arrived))
-    if isinstance(given, dict) and isinstance(arrived, dict):
+        return len(given) == len(arrived) and all(map(_is_same, given, arrived, strict=True))
+    if isinstance(given, MAPPINGS) and isinstance(arrived, MAPPINGS):
         same = (_is_same(value, arrived[key]) for key, value in given.items())
         return given.keys() == arrived.keys() and all(same)
     if dataclasses.is_dataclass(given) or hasattr(given, "__pydantic_fields_set__"):

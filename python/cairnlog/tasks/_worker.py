@@ -1,20 +1,16 @@
 """The worker inside a program, and the event loop of its async tasks."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 import weakref
 from collections.abc import Callable, Coroutine
-from typing import TYPE_CHECKING, Any, Self
+from typing import Any, Self
 
+from .._arguments import Seconds
 from .._event_loop import TaskOutcome
 from .._waits import running_loop
 from ..push import PushConsumer, _Pool
 from ._attempt import Abandoned
-
-if TYPE_CHECKING:
-    from .._arguments import Seconds
 
 _CHOICE_SECONDS = 1.0
 """A program that blocks its loop for so long after `worker()` has no `async with` there."""

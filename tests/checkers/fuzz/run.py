@@ -8,8 +8,6 @@ Seeds, executions and coverage are printed and written to `target/fuzz.json`. Wi
 `--seconds 0`, the targets run only the inputs that they have.
 """
 
-from __future__ import annotations
-
 import argparse
 import datetime
 import json

@@ -9,8 +9,6 @@ the same way. Only the search for files works on other systems than Linux.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import os
 import re
 import shutil

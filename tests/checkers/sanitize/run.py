@@ -11,8 +11,6 @@ piece. The reports of all processes go to `target/sanitize/<sanitizer>/<part>`, 
 failure. The results are printed, and written to `target/sanitize/<piece>.json`.
 """
 
-from __future__ import annotations
-
 import argparse
 import dataclasses
 import json

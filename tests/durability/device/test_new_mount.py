@@ -7,8 +7,6 @@ also holds in a container that is started again, although it has new mounts.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import os
 import shlex
 import signal

@@ -10,8 +10,6 @@ the store is opened again without the failure, and must have every acknowledged 
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import argparse
 import ctypes
 import errno

@@ -6,8 +6,6 @@ calls are made. This test records them, with harness/calls.c.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 from pathlib import Path

@@ -3,8 +3,6 @@
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import mmap
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager

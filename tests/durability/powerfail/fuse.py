@@ -6,8 +6,6 @@ its cache into fsync. A loop device has no FUA, so the kernel sends a flush for 
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import ctypes
 import errno
 import itertools

@@ -5,8 +5,6 @@ The process needs a mount namespace of its own, so that no other one sees its fa
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import subprocess
 import uuid
 from collections.abc import Iterator

@@ -9,8 +9,6 @@ each. The next life begins at one of these cuts, so recovery is cut, too.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import json
 import math
 import sys

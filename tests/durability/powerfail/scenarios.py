@@ -3,8 +3,6 @@
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from durability.powerfail.machine import FILE_SYSTEMS, FileSystem

@@ -5,8 +5,6 @@
 The samples go to target/soak.json. The store is removed afterwards.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

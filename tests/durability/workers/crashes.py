@@ -11,8 +11,6 @@ outcome. The scenarios `failover` and `full-disk` have kills during a retry.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import itertools

@@ -7,8 +7,6 @@ charged for again.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import os

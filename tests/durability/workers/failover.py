@@ -7,8 +7,6 @@ fail.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import itertools

@@ -15,8 +15,6 @@ a flood, the next leader may be unable to open the store, so each call may fail.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import errno

@@ -6,8 +6,6 @@ kill, a job can be in several states. A pause ends this doubt: then each job has
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import itertools
 import time
 from collections import Counter

@@ -17,8 +17,6 @@ loopback interface. worker.py describes the workers, and judge.py has the rules.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import shutil

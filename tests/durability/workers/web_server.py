@@ -3,8 +3,6 @@
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import http.client
 import itertools
 import os
@@ -75,7 +73,7 @@ class WebServer:
                 connection.request("POST", "/", order)
                 if connection.getresponse().status == 201:
                     self.answered.append(order)
-            except (OSError, http.client.HTTPException):
+            except OSError, http.client.HTTPException:
                 # The server does not run at the moment, or has not stored the order.
                 continue
             finally:

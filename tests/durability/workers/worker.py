@@ -41,8 +41,6 @@ without the fields in brackets. Its `open` includes `work 0` and
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import os
 import signal
 import sys

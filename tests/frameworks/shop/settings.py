@@ -3,12 +3,9 @@
 import json
 import os
 
-import django
-
 SECRET_KEY = "test"
 USE_TZ = True
-INSTALLED_APPS = ["cairnlog.django", *(["django_tasks"] if django.VERSION < (6, 0) else [])]
-INSTALLED_APPS += ["cairnlog.django.outbox"]
+INSTALLED_APPS = ["cairnlog.django", "cairnlog.django.outbox"]
 DATABASES = {
     "default": {
         "ENGINE": "django.db.backends.sqlite3",

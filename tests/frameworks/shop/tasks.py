@@ -13,12 +13,7 @@ import sys
 import time
 from pathlib import Path
 
-import django
-
-if django.VERSION < (6, 0):
-    from django_tasks import signals, task
-else:
-    from django.tasks import signals, task
+from django.tasks import signals, task
 
 if "SHOP_NEEDS" in os.environ:
     importlib.import_module(os.environ["SHOP_NEEDS"])
@@ -111,7 +106,7 @@ def hang_with_a_limit():
 
 @task(time_limit=3600)
 def fail_and_hang_in_the_log():
-    for name in ("cairnlog.django", "django.tasks", "django_tasks"):
+    for name in ("cairnlog.django", "django.tasks"):
         logging.getLogger(name).addFilter(lambda _: hang.call())
     raise ValueError("in time")
 

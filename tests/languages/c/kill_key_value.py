@@ -9,8 +9,6 @@ DIRECTORY must not exist. After a failure it stays.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import contextlib
 import os
 import random

@@ -8,8 +8,6 @@ to NULL. A function that returns a value has to return a neutral one. In another
 are NULL, also the one for the error.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from pathlib import Path

@@ -8,8 +8,6 @@ installed, prints where the threads of the killed processes were.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import signal

@@ -8,8 +8,6 @@ FILTER has calls and sets of calls, with commas between them. `~` before one tak
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import ctypes
 import os
 import signal

@@ -6,8 +6,6 @@ is a disk with ext4. A shell on its serial console runs the commands.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import lzma
 import re
 import shlex

@@ -7,8 +7,6 @@ As a program, it fails if something is missing for that piece or for any, and sa
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import sys
@@ -59,13 +57,11 @@ def _kernel(variable: str, package: str) -> Runtime:
 
 
 RUNTIMES = {
-    "python-oldest": Runtime("CPYTHON_OLDEST", "the program of CPython 3.11"),
-    "python-newest": Runtime("CPYTHON_NEWEST", "the program of the newest CPython"),
-    "python-free-threaded": Runtime("CPYTHON_FREE_THREADED", "a free-threaded CPython"),
+    "python-free-threaded": Runtime("CPYTHON_FREE_THREADED", "a free-threaded CPython 3.15"),
     "aarch64-4k": _kernel("AARCH64_4K", "linux-image-*-arm64"),
     "aarch64-16k": _kernel("AARCH64_16K", "linux-image-*-arm64-16k"),
 }
-PIECES = ("java", *RUNTIMES, "c")
+PIECES = ("java", "python", *RUNTIMES, "c")
 _PROGRAMS = {"java": _FOR_JAVA, "python": _FOR_PYTHON, "c": _FOR_C, "aarch64": _FOR_AARCH64}
 
 

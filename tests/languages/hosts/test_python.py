@@ -1,12 +1,11 @@
-"""The README's program and the tests of the log pass on each CPython: plain, with asyncio and with
-threads.
+"""The README's program and the tests of the log pass on CPython with and without the global lock:
+plain, with asyncio and with threads.
 
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import os
+import sys
 from pathlib import Path
 
 import pytest
@@ -19,8 +18,7 @@ from languages.hosts.runtimes import RUNTIMES
 PACKAGE = CHECKOUT / "python"
 # What must be true in each interpreter, after it has imported the package.
 CONDITIONS = {
-    "python-oldest": "sys.version_info[:2] == (3, 11)",
-    "python-newest": "sys.version_info >= (3, 15) and sys._is_gil_enabled()",
+    "python": "sys._is_gil_enabled()",
     "python-free-threaded": "not sys._is_gil_enabled()",
 }
 # The files test_NAME.py in python/tests.
@@ -79,7 +77,7 @@ def use_built_package(python: Path) -> None:
 @pytest.fixture(scope="module")
 def python(piece: str) -> Path:
     """The interpreter of a virtual environment with the package."""
-    interpreter = RUNTIMES[piece].path()
+    interpreter = RUNTIMES[piece].path() if piece in RUNTIMES else Path(sys.executable)
     # Another version of the interpreter gets another environment.
     tag = run(interpreter, "-c", "import sysconfig; print(sysconfig.get_config_var('SOABI'))")
     venv = WORK / tag.strip()

@@ -9,8 +9,6 @@ package of it.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import io
 import os
 import platform

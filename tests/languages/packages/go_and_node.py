@@ -8,8 +8,6 @@ of the example. Packages and caches are in target/go-and-node.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -11,8 +11,6 @@ target/release. Leaves out packages that were not built for this machine.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import os
 import platform
 import re

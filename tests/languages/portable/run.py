@@ -9,8 +9,6 @@ of the simulation.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import resource

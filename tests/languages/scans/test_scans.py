@@ -13,8 +13,6 @@ because a limit includes its whole millisecond.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import itertools
 import subprocess
 import sys

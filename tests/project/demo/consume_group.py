@@ -4,8 +4,6 @@ delayed message. The last line of the output is JSON.
     python consume_group.py STORE TOPIC COUNT
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import threading

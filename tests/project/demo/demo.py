@@ -8,8 +8,6 @@ Java, and consumes it in a group that loses a member. Also runs the first progra
 in each language. `make demo` runs this program.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import hashlib

@@ -5,8 +5,6 @@ An example that is the same today is marked `long` if `make test` or `make check
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -5,8 +5,6 @@ A page whose code blocks are all the same today is marked `long`, because other 
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

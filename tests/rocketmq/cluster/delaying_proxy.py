@@ -7,8 +7,6 @@ broker.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import itertools
 import os
 import random

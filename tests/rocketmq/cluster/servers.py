@@ -6,8 +6,6 @@ it.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import base64
 import hmac
 import itertools
@@ -20,13 +18,10 @@ import subprocess
 import time
 from collections.abc import Callable, Mapping
 from pathlib import Path
-from typing import TypeVar
 
 import cairnlog
 from rocketmq.stock_broker import BrokerRelease
 from rocketmq.stock_judge import java
-
-T = TypeVar("T")
 
 # Whatever takes longer hangs.
 LIMIT_SECONDS = 180
@@ -77,7 +72,7 @@ def write_settings(path: Path, settings: Mapping[str, object], mode: str = "w") 
     return path
 
 
-def wait_for(find: Callable[[], T]) -> T:
+def wait_for[T](find: Callable[[], T]) -> T:
     """Returns the first result that is true."""
     deadline = time.monotonic() + LIMIT_SECONDS
     while not (found := find()):

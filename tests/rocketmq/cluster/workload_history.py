@@ -5,8 +5,6 @@ A history has only facts that do not depend on timing.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import dataclass, field, fields, replace
 from typing import NamedTuple

@@ -14,8 +14,6 @@ So the plan alone decides in which round each attempt happens, and how it ends.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 import random

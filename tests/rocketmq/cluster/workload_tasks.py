@@ -7,8 +7,6 @@ call waits for the first version that has its task, so the plan decides where ea
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 import sqlite3
@@ -61,7 +59,7 @@ def draw_versions(seed: int) -> list[Version]:
     schedules.insert(chance.randint(0, 2), chance.random() < 0.5)
     tasks = [chance.sample(TASKS, 1), chance.sample(TASKS, 2), list(TASKS)]
     calls = [[_draw_call(chance, f"call{it}-{n}") for n in range(10)] for it in range(3)]
-    return list(map(Version, tasks, schedules, calls))
+    return list(map(Version, tasks, schedules, calls, strict=True))
 
 
 def _draw_call(chance: random.Random, name: str) -> Call:

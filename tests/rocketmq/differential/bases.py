@@ -6,8 +6,6 @@ stores during the test. Its own model of the format lists their records.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import json
 import shutil
 import zlib

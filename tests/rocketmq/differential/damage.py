@@ -6,8 +6,6 @@ Nothing here depends on how RocketMQ or cairnlog reads the store.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import shutil
 import struct
 from collections.abc import Callable, Sequence

@@ -9,8 +9,6 @@ one store of a seed and prints both results. The counts go to target/differentia
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import shutil

@@ -6,8 +6,6 @@ A model says what it must have.
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import time

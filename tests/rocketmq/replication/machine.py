@@ -7,8 +7,6 @@ Each input line is a call, and gets one line of JSON as its answer. The process 
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import json
 import sys
 import threading

@@ -8,8 +8,6 @@ Runs the pieces or scenarios with these names, or all. Each prints ``ok`` or wha
 SPDX-License-Identifier: Apache-2.0
 """
 
-from __future__ import annotations
-
 import ast
 import json
 import os

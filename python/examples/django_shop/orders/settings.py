@@ -2,8 +2,6 @@
 
 from pathlib import Path
 
-import django
-
 DATA = Path.cwd()
 INVOICES = DATA / "invoices"
 
@@ -33,7 +31,6 @@ INSTALLED_APPS = [
     "django.contrib.messages",
     "django.contrib.sessions",
     "django.contrib.staticfiles",
-    *(["django_tasks"] if django.VERSION < (6, 0) else []),
     "cairnlog.django",
     "cairnlog.django.outbox",
     "orders",

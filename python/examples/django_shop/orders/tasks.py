@@ -1,13 +1,7 @@
 from django.conf import settings
-
-import django
+from django.tasks import task
 
 from .models import Order
-
-if django.VERSION < (6, 0):
-    from django_tasks import task
-else:
-    from django.tasks import task
 
 
 @task

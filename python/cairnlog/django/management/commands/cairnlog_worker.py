@@ -1,7 +1,5 @@
 """The command `manage.py cairnlog_worker`."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess
@@ -12,6 +10,7 @@ from typing import Any
 
 from django.conf import settings
 from django.core.management.base import BaseCommand, CommandError
+from django.tasks import task_backends
 from django.utils import autoreload
 
 from ...._children.process import ChildStartError
@@ -20,7 +19,6 @@ from ....errors import Error
 from ..._backend import TaskBackend
 from ..._child import serve_if_child
 from ..._child_command import ChildCommand
-from ..._interface import tasks
 from ..._worker import Worker
 
 _RELOAD_STATUS = 3
@@ -133,7 +131,7 @@ class Command(BaseCommand):
 
 
 def _backend_of(alias: str) -> TaskBackend:
-    backend = tasks.task_backends[alias] if alias in tasks.task_backends.settings else None
+    backend = task_backends[alias] if alias in task_backends.settings else None
     if not isinstance(backend, TaskBackend):
         raise CommandError(f"TASKS[{alias!r}] needs the BACKEND 'cairnlog.django.TaskBackend'.")
     return backend

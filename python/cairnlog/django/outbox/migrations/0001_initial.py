@@ -1,7 +1,5 @@
 """Creates the tables of the outbox."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from django.db import migrations
