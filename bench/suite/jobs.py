@@ -4,8 +4,6 @@ A row compares cairnlog with the queues that survive the same failures: either a
 only the kill of a process.
 """
 
-from __future__ import annotations
-
 import dataclasses
 import functools
 
@@ -43,8 +41,8 @@ OURS = {
     "durable": Queue("preset-sync", is_durable=True),
 }
 PEERS = {
-    Peer("huey", "huey 3.5.5 without `fsync`", "Python"): Queue("huey", False, acknowledges=False),
-    Peer("huey", "huey 3.5.5", "Python"): Queue("huey-sync", True, acknowledges=False),
+    Peer("huey", "huey 3.6.3 without `fsync`", "Python"): Queue("huey", False, acknowledges=False),
+    Peer("huey", "huey 3.6.3", "Python"): Queue("huey-sync", True, acknowledges=False),
     Peer("honker", "honker 0.2.4", "Python"): Queue("honker", False),
     redis("list"): Queue("redis-list", False, acknowledges=False),
     redis("stream"): Queue("redis-stream", False),

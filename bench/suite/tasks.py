@@ -3,8 +3,6 @@
 `task_enqueues.py`, `task_results.py` and `jobs.py` in `bench/programs/` describe the rounds.
 """
 
-from __future__ import annotations
-
 import functools
 
 from . import figures, jobs, peers
@@ -13,7 +11,7 @@ from .peers import Peer
 from .syncs import Result
 
 GROUP = "tasks"
-HUEY = Peer("huey", "huey 3.5.5 with its consumer", "Python")
+HUEY = Peer("huey", "huey 3.6.3 with its consumer", "Python")
 PEERS = [HUEY]
 OURS = f"{GROUP}: cairnlog"
 LIMITED, FLOOR = f"{GROUP}: a limit for each key", "the same jobs without a limit"
