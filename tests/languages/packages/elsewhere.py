@@ -29,8 +29,9 @@ DIST = ROOT / "dist"
 WORK = ROOT / "target" / "elsewhere"
 # The names of the processors in packages, and in Debian.
 MACHINES = {"x86_64": "amd64", "aarch64": "arm64"}
-DEBIAN = "trixie"
-PACKAGES = "python3,python3-pip,openjdk-25-jre-headless,musl"
+DEBIAN = "forky"
+PACKAGES = "python3.15,python3-pip,openjdk-25-jre-headless,musl"
+PYTHON = "/usr/bin/python3.15"
 # The wheels for manylinux2014 and the libraries promise to work with it.
 OLDEST_GLIBC = 17
 ZIG = (ROOT / "target" / "dist-venv" / "bin" / "python", "-m", "ziglang")
@@ -115,9 +116,9 @@ def trials(system: System) -> Iterator[tuple[str, str]]:
     machine = system.machine
     if list(DIST.glob(f"*manylinux*_{machine}.whl")):
         options = ("--no-index", "--find-links", ".", "--target", "site", "--no-cache-dir")
-        system.run("/usr/bin/python3", "-m", "pip", "install", "-q", *options, "cairnlog")
+        system.run(PYTHON, "-m", "pip", "install", "-q", *options, "cairnlog")
         (system.trial / "main.py").write_text(first_block("README.md", "python"))
-        yield "wheel", system.run("/usr/bin/python3", "main.py", PYTHONPATH="site")
+        yield "wheel", system.run(PYTHON, "main.py", PYTHONPATH="site")
     for tool in DIST.glob(f"cairnlog-[0-9]*-linux-{machine}.tar.gz"):
         run("tar", "xzf", tool, "-C", system.trial, "--strip-components", "1")
         system.run("bin/cairnlog", "append", "tool", "-t", "orders", typed=f"{STORED}\n")

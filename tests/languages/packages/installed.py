@@ -195,7 +195,9 @@ def java() -> str:
     (directory / "pom.xml").write_text(pom)
     (directory / "First.java").write_text(first_block("README.md", "java"))
     run(f"mvn -q -B {CLASSPATH} -Dmdep.outputFile=classpath", directory)
-    return run('java --enable-native-access=ALL-UNNAMED -cp "$(cat classpath)" First.java', directory)
+    return run(
+        'java --enable-native-access=ALL-UNNAMED -cp "$(cat classpath)" First.java', directory
+    )
 
 
 def c() -> str:
