@@ -120,9 +120,9 @@ languages: python-package
 
 # --- Parts of `make check` ------------------------------------------------------------------------
 
-# Runs the tests and examples of both C libraries. ALL=1 also runs them as C17 under
-# AddressSanitizer, and tries the static library and clang. The example of a key-value store is
-# killed KILLS=20 times, and with ALL=1 1000 times.
+# Runs the tests and examples of both C libraries. ALL=1 also runs them under AddressSanitizer, and
+# tries the static library and clang. The example of a key-value store is killed KILLS=20 times, and
+# with ALL=1 1000 times.
 c: programs
 	KILLS=$(or $(KILLS),$(if $(ALL),1000,20)) BUILD_DIR=$(debug) tests/languages/c/run.sh
 	$(if $(ALL),BUILD_DIR=$(debug) tests/languages/c/run.sh variants)
@@ -393,7 +393,7 @@ leaks: programs
 # Runs the tests in Rust, C and Python under AddressSanitizer and ThreadSanitizer, with an
 # instrumented engine. ALL=1 adds the tests in Rust that are marked as slow. NAME=...
 # runs the tests whose name contains it. Writes target/sanitize/PIECE.json. Needs
-# rustup, and clang with the LLVM version of rustc.
+# rustup, and clang with the LLVM version of rustc, which is 23. CLANG=... names it.
 sanitize: venv
 	$(test_module) checkers.sanitize.run $(if $(ALL),--all) \
 		$(if $(NAME),--only $(NAME)) $(PIECE)
@@ -444,7 +444,7 @@ sbom: python-package
 # --- Tests outside the tiers ----------------------------------------------------------------------
 
 # Checks the code with raw memory under miri. Memory of the process replaces the mappings. Needs a
-# nightly compiler with miri and rust-src. TESTS=... runs other tests.
+# nightly compiler of Rust 1.100 or later, with miri and rust-src. TESTS=... runs other tests.
 miri = CARGO_TARGET_DIR=$(CARGO_TARGET_DIR)/miri PROPTEST_CASES=4 \
 	MIRIFLAGS=-Zmiri-disable-isolation $(CARGO) +nightly miri test --locked -p cairnlog-log --lib --
 miri:

@@ -1,10 +1,10 @@
-// cairnlog for C++17: the functions of cairnlog.h as classes. They free what they hold, and throw
-// cairnlog::Error where a C function returns a status.
+// cairnlog for C++17 and later: the functions of cairnlog.h as classes. They free what they hold,
+// and throw cairnlog::Error where a C function returns a status.
 //
 //     cairnlog::Store store("data", {{"flush_mode", "sync"}});
 //     store.append("orders", "20 pears");  // returns when the message is on disk
 //     for (const auto &message : store.messages()) {
-//         std::cout << message.topic() << ": " << message.body() << '\n';
+//         std::println("{}: {}", message.topic(), message.body());
 //     }
 //
 // The methods have the names of the C functions: cairn_store_backlog is Store::backlog. The comment
@@ -662,7 +662,7 @@ struct SkippedRange {
 //
 //     auto cursor = store.cursor();
 //     while (cursor.next()) {
-//         std::cout << cursor.body() << '\n';
+//         std::println("{}", cursor.body());
 //     }
 class Cursor {
 public:

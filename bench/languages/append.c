@@ -8,7 +8,7 @@
 
 #include "cairnlog.h"
 
-enum { BEFORE = 100000 };
+constexpr int BEFORE = 100000;
 
 // Ends the program if a call failed.
 static void must(cairn_status status, const cairn_error *error) {
@@ -18,7 +18,7 @@ static void must(cairn_status status, const cairn_error *error) {
     }
 }
 
-static double processor(void) {
+static double processor() {
     struct timespec time;
     clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time);
     return (double)time.tv_sec + (double)time.tv_nsec / 1e9;
@@ -26,7 +26,7 @@ static double processor(void) {
 
 static void append(cairn_queue *queue, long messages) {
     static const uint8_t body[100] = {'x'};
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_message message = CAIRN_MESSAGE_INIT;
     cairn_append_result result = CAIRN_APPEND_RESULT_INIT;
     message.topic = CAIRN_STR("bench");
@@ -37,9 +37,9 @@ static void append(cairn_queue *queue, long messages) {
 }
 
 int main(int argc, char **argv) {
-    cairn_error *error = NULL;
-    cairn_store *store = NULL;
-    cairn_queue *queue = NULL;
+    cairn_error *error = nullptr;
+    cairn_store *store = nullptr;
+    cairn_queue *queue = nullptr;
     cairn_options *options = cairn_options_new();
     for (int number = 4; number < argc; number++) {
         const char *value = strchr(argv[number], '=');

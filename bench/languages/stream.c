@@ -21,13 +21,13 @@ static void must(cairn_status status) {
     }
 }
 
-static int64_t now_ns(void) {
+static int64_t now_ns() {
     struct timespec time;
     clock_gettime(CLOCK_MONOTONIC, &time);
     return (int64_t)time.tv_sec * 1000000000 + time.tv_nsec;
 }
 
-static void say_ready(void) {
+static void say_ready() {
     puts("ready");
     fflush(stdout);
 }
@@ -37,7 +37,7 @@ static void append(cairn_queue *queue, int64_t number) {
     cairn_message message = CAIRN_MESSAGE_INIT;
     memcpy(body, &number, sizeof number);
     message.body = (cairn_bytes){body, sizeof body};
-    must(cairn_queue_append(queue, &message, NULL, &error));
+    must(cairn_queue_append(queue, &message, nullptr, &error));
 }
 
 static void append_all(cairn_queue *queue) {
@@ -105,14 +105,14 @@ int main(int argc, char **argv) {
     count = atol(argv[4]);
     times = calloc((size_t)count, sizeof *times);
     if (strcmp(work, "append") == 0 || strcmp(work, "send") == 0) {
-        cairn_queue *queue = NULL;
-        must(cairn_store_open(cairn_str_from(argv[3]), NULL, &store, &error));
+        cairn_queue *queue = nullptr;
+        must(cairn_store_open(cairn_str_from(argv[3]), nullptr, &store, &error));
         must(cairn_queue_open(store, CAIRN_STR("t"), 0, &queue, &error));
         is_timed ? append_all(queue) : send_all(queue, atol(argv[5]));
         cairn_queue_free(queue);
     } else {
-        cairn_cursor *cursor = NULL;
-        must(cairn_store_open_reader(cairn_str_from(argv[3]), NULL, &store, &error));
+        cairn_cursor *cursor = nullptr;
+        must(cairn_store_open_reader(cairn_str_from(argv[3]), nullptr, &store, &error));
         must(cairn_cursor_open(store, 0, &cursor, &error));
         is_timed ? read_all(cursor) : receive_all(cursor);
         cairn_cursor_free(cursor);

@@ -4,7 +4,7 @@
 #include "cairnlog.h"
 #include "store.h"
 
-enum { KEY_LENGTH = 16 };
+constexpr int KEY_LENGTH = 16;
 
 static cairn_store *store;
 static bool is_each_append_durable;
@@ -25,7 +25,7 @@ static void write_key(uint64_t number, char key[KEY_LENGTH]) {
 }
 
 void store_open(const char *path, const char *options) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_str directory = cairn_str_from(path);
     must(cairn_store_open_with(directory, cairn_str_from(options), &store, &error), &error);
     is_each_append_durable = strcmp(options, "flush_mode=sync") == 0;
@@ -48,15 +48,15 @@ void store_append(const struct message *message, bool flushes) {
         appended.properties = &property;
         appended.property_count = 1;
     }
-    cairn_error *error = NULL;
-    must(cairn_store_append(store, &appended, NULL, &error), &error);
+    cairn_error *error = nullptr;
+    must(cairn_store_append(store, &appended, nullptr, &error), &error);
     if (flushes && !is_each_append_durable) {
         must(cairn_store_flush(store, &error), &error);
     }
 }
 
-void store_close(void) {
-    cairn_error *error = NULL;
+void store_close() {
+    cairn_error *error = nullptr;
     must(cairn_store_close(store, &error), &error);
     cairn_store_free(store);
 }

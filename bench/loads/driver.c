@@ -13,7 +13,9 @@
 
 #include "store.h"
 
-enum { EARLIER_MESSAGES = 500, EARLIER_SIZE = 64000, MAX_LATENCIES = 1 << 22 };
+constexpr int EARLIER_MESSAGES = 500;
+constexpr int EARLIER_SIZE = 64000;
+constexpr int MAX_LATENCIES = 1 << 22;
 
 struct load {
     long size;
@@ -40,14 +42,14 @@ static char (*topics)[32];
 static atomic_ulong next_number;
 static double latencies[MAX_LATENCIES];
 
-_Noreturn void fail(const char *reason) {
+[[noreturn]] void fail(const char *reason) {
     fprintf(stderr, "%s\n", reason);
     _Exit(1);
 }
 
 static void *allocate(size_t count, size_t size) {
     void *memory = calloc(count, size);
-    if (memory == NULL) {
+    if (memory == nullptr) {
         fail("out of memory");
     }
     return memory;
@@ -55,7 +57,7 @@ static void *allocate(size_t count, size_t size) {
 
 static const char *setting(char **words, const char *name) {
     size_t length = strlen(name);
-    for (; *words != NULL; words++) {
+    for (; *words != nullptr; words++) {
         if (strncmp(*words, name, length) == 0 && (*words)[length] == '=') {
             return *words + length + 1;
         }
@@ -83,7 +85,7 @@ static double seconds_of(clockid_t clock) {
     return (double)time.tv_sec + (double)time.tv_nsec / 1e9;
 }
 
-static double now(void) {
+static double now() {
     return seconds_of(CLOCK_MONOTONIC);
 }
 
@@ -92,7 +94,7 @@ static void sleep_until(double moment) {
     if (seconds > 0) {
         struct timespec time = {.tv_sec = (time_t)seconds};
         time.tv_nsec = (long)((seconds - (double)time.tv_sec) * 1e9);
-        nanosleep(&time, NULL);
+        nanosleep(&time, nullptr);
     }
 }
 
@@ -102,7 +104,7 @@ static void pause_at(const char *step) {
     getchar();
 }
 
-static void make_body_and_topics(void) {
+static void make_body_and_topics() {
     long size = load.size > EARLIER_SIZE ? load.size : EARLIER_SIZE;
     body = allocate(size, 1);
     for (long at = 0; at < size; at++) {
@@ -158,7 +160,7 @@ static void *produce(void *argument) {
         }
     }
     phase->messages += count;
-    return NULL;
+    return nullptr;
 }
 
 // Returns the elapsed seconds. The main thread is the first producer.
@@ -166,13 +168,13 @@ static double run(struct phase *phase) {
     pthread_t *threads = allocate(load.threads, sizeof *threads);
     phase->start = now();
     for (long number = 1; number < load.threads; number++) {
-        if (pthread_create(&threads[number], NULL, produce, phase) != 0) {
+        if (pthread_create(&threads[number], nullptr, produce, phase) != 0) {
             fail("cannot start a thread");
         }
     }
     produce(phase);
     for (long number = 1; number < load.threads; number++) {
-        pthread_join(threads[number], NULL);
+        pthread_join(threads[number], nullptr);
     }
     free(threads);
     return now() - phase->start;

@@ -16,8 +16,7 @@ static ssize_t must(ssize_t result) {
     return result;
 }
 
-void store_open(const char *path, const char *options) {
-    (void)options;
+void store_open(const char *path, const char *) {
     file = (int)must(open(path, O_WRONLY | O_CREAT | O_APPEND, 0600));
 }
 
@@ -30,6 +29,6 @@ void store_append(const struct message *message, bool flushes) {
     }
 }
 
-void store_close(void) {
+void store_close() {
     must(close(file));
 }

@@ -11,7 +11,8 @@
 
 #include "cairnlog.h"
 
-enum { PACK_MESSAGES = 1000, CURSOR_MESSAGES = 64 };
+constexpr int PACK_MESSAGES = 1000;
+constexpr int CURSOR_MESSAGES = 64;
 
 static cairn_error *error;
 static cairn_store *store;
@@ -33,7 +34,7 @@ static void require(bool condition, const char *failure) {
     }
 }
 
-static double now(void) {
+static double now() {
     struct timespec time;
     clock_gettime(CLOCK_MONOTONIC, &time);
     return (double)time.tv_sec + (double)time.tv_nsec / 1e9;
@@ -42,13 +43,13 @@ static double now(void) {
 // Reads the lines that are not empty. They stay next to each other in memory.
 static void read_lines(const char *path) {
     FILE *file = fopen(path, "r");
-    char *text = NULL;
+    char *text = nullptr;
     size_t capacity = 0;
-    require(file != NULL && getdelim(&text, &capacity, '\0', file) > 0, "cannot read the lines");
+    require(file != nullptr && getdelim(&text, &capacity, '\0', file) > 0, "cannot read the lines");
     fclose(file);
     lines = calloc(strlen(text) / 2 + 1, sizeof *lines);
-    require(lines != NULL, "no memory for the lines");
-    for (char *line = strtok(text, "\r\n"); line != NULL; line = strtok(NULL, "\r\n")) {
+    require(lines != nullptr, "no memory for the lines");
+    for (char *line = strtok(text, "\r\n"); line != nullptr; line = strtok(nullptr, "\r\n")) {
         lines[line_count++] = (cairn_bytes){(const uint8_t *)line, strlen(line)};
     }
     require(line_count >= PACK_MESSAGES, "the file has fewer lines than a pack");
@@ -58,7 +59,7 @@ static void append_single(size_t count) {
     cairn_message message = CAIRN_MESSAGE("orders", "");
     for (size_t number = 0; number < count; number++) {
         message.body = lines[number % line_count];
-        must(cairn_store_append(store, &message, NULL, &error));
+        must(cairn_store_append(store, &message, nullptr, &error));
     }
 }
 
@@ -71,7 +72,7 @@ static void append_packs(size_t count, cairn_compression compression) {
             must(cairn_batch_items_add(items, 0, body, CAIRN_BYTES(""), &error));
         }
         cairn_bytes all = cairn_batch_items_bytes(items);
-        must(cairn_store_append_packed(store, &pack, all, compression, NULL, &error));
+        must(cairn_store_append_packed(store, &pack, all, compression, nullptr, &error));
         cairn_batch_items_free(items);
     }
 }
@@ -80,7 +81,7 @@ static void append_packs(size_t count, cairn_compression compression) {
 static size_t replay(bool unpack) {
     cairn_scan_options options = CAIRN_SCAN_OPTIONS_INIT;
     options.unpack = unpack;
-    cairn_cursor *cursor = NULL;
+    cairn_cursor *cursor = nullptr;
     must(cairn_cursor_open_with(store, &options, &cursor, &error));
     cairn_cursor_message messages[CURSOR_MESSAGES];
     size_t total = 0;
@@ -96,11 +97,11 @@ static size_t replay(bool unpack) {
 int main(int argc, char **argv) {
     require(argc == 5, "usage: packs STORE LINES MESSAGES single|lz4|zstd");
     read_lines(argv[2]);
-    size_t count = strtoul(argv[3], NULL, 10);
+    size_t count = strtoul(argv[3], nullptr, 10);
     bool is_single = strcmp(argv[4], "single") == 0;
     bool is_lz4 = strcmp(argv[4], "lz4") == 0;
 
-    must(cairn_store_open(cairn_str_from(argv[1]), NULL, &store, &error));
+    must(cairn_store_open(cairn_str_from(argv[1]), nullptr, &store, &error));
     double began = now();
     if (is_single) {
         append_single(count);
@@ -112,7 +113,7 @@ int main(int argc, char **argv) {
     must(cairn_store_close(store, &error));
     cairn_store_free(store);
 
-    must(cairn_store_open_reader(cairn_str_from(argv[1]), NULL, &store, &error));
+    must(cairn_store_open_reader(cairn_str_from(argv[1]), nullptr, &store, &error));
     began = now();
     require(replay(!is_single) == count, "the replay has another number of messages");
     double replaying = now() - began;

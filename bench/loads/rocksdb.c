@@ -7,14 +7,13 @@ static rocksdb_t *database;
 static rocksdb_writeoptions_t *with_sync;
 static rocksdb_writeoptions_t *without_sync;
 
-void store_open(const char *path, const char *options) {
-    (void)options;
+void store_open(const char *path, const char *) {
     rocksdb_options_t *settings = rocksdb_options_create();
     rocksdb_options_set_create_if_missing(settings, true);
     rocksdb_options_set_compression(settings, rocksdb_no_compression);
-    char *error = NULL;
+    char *error = nullptr;
     database = rocksdb_open(settings, path, &error);
-    if (error != NULL) {
+    if (error != nullptr) {
         fail(error);
     }
     rocksdb_options_destroy(settings);
@@ -26,15 +25,15 @@ void store_open(const char *path, const char *options) {
 void store_append(const struct message *message, bool flushes) {
     // Big-endian, so that the keys ascend.
     uint64_t key = __builtin_bswap64(message->number);
-    char *error = NULL;
+    char *error = nullptr;
     rocksdb_put(database, flushes ? with_sync : without_sync, (const char *)&key, sizeof key,
                 (const char *)message->body, message->size, &error);
-    if (error != NULL) {
+    if (error != nullptr) {
         fail(error);
     }
 }
 
-void store_close(void) {
+void store_close() {
     rocksdb_close(database);
     rocksdb_writeoptions_destroy(with_sync);
     rocksdb_writeoptions_destroy(without_sync);

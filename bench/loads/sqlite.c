@@ -16,16 +16,15 @@ static void must(int status) {
 }
 
 static void execute(const char *statement) {
-    must(sqlite3_exec(database, statement, NULL, NULL, NULL));
+    must(sqlite3_exec(database, statement, nullptr, nullptr, nullptr));
 }
 
-void store_open(const char *path, const char *options) {
-    (void)options;
+void store_open(const char *path, const char *) {
     must(sqlite3_open(path, &database));
     execute("pragma journal_mode=wal");
     execute("pragma synchronous=full");
     execute("create table log(id integer primary key, body blob)");
-    must(sqlite3_prepare_v2(database, "insert into log(body) values (?)", -1, &insert, NULL));
+    must(sqlite3_prepare_v2(database, "insert into log(body) values (?)", -1, &insert, nullptr));
 }
 
 void store_append(const struct message *message, bool flushes) {
@@ -43,7 +42,7 @@ void store_append(const struct message *message, bool flushes) {
     pthread_mutex_unlock(&lock);
 }
 
-void store_close(void) {
+void store_close() {
     must(sqlite3_finalize(insert));
     must(sqlite3_close(database));
 }

@@ -2,7 +2,6 @@
 #ifndef STORE_H
 #define STORE_H
 
-#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -23,9 +22,9 @@ void store_open(const char *path, const char *options);
 // Appends a message, from any thread. With `flushes`, all messages so far are then durable.
 void store_append(const struct message *message, bool flushes);
 
-void store_close(void);
+void store_close();
 
 // Prints the reason, and ends the program.
-_Noreturn void fail(const char *reason);
+[[noreturn]] void fail(const char *reason);
 
 #endif

@@ -1,7 +1,7 @@
 # FetchContent of a packed C library gives the same targets as find_package: @NAME@::cairnlog
 # (shared) and @NAME@::static.
 
-cmake_minimum_required(VERSION 3.16)
+cmake_minimum_required(VERSION 4.4)
 
 set(_cairnlog_targets @NAME@::cairnlog @NAME@::static)
 if(NOT TARGET Threads::Threads)

@@ -22,12 +22,12 @@ static cairn_bytes bytes_of(const char *text) {
 }
 
 static cairn_store *open_and_append(cairn_str directory) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
 
-    cairn_store *store = NULL;
+    cairn_store *store = nullptr;
     must(cairn_store_open_with(directory, CAIRN_STR("flush_mode=sync"), &store, &error), &error);
     cairn_message order = CAIRN_MESSAGE("orders", "20 pears");
-    must(cairn_store_append(store, &order, NULL, &error), &error);
+    must(cairn_store_append(store, &order, nullptr, &error), &error);
 
     cairn_append_result result = CAIRN_APPEND_RESULT_INIT;
     order.tag = CAIRN_STR("new");
@@ -37,25 +37,24 @@ static cairn_store *open_and_append(cairn_str directory) {
 }
 
 static void append_several(cairn_store *store) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     size_t appended = 0;
     cairn_message orders[] = {CAIRN_MESSAGE_INIT, CAIRN_MESSAGE_INIT};
     orders[0].topic = orders[1].topic = CAIRN_STR("orders");
     orders[0].body = bytes_of("3 plums");
     orders[1].body = bytes_of("1 fig");
-    must(cairn_store_append_many(store, orders, 2, NULL, &appended, &error), &error);
+    must(cairn_store_append_many(store, orders, 2, nullptr, &appended, &error), &error);
     printf("%zu at once\n", appended);
 }
 
 // Runs once for each message, on a thread of the store.
-static void count_durable(cairn_status status, const cairn_append_result *result,
-                          const cairn_error *error, void *user_data) {
-    (void)result, (void)error;
+static void count_durable(cairn_status status, const cairn_append_result *, const cairn_error *,
+                          void *user_data) {
     atomic_fetch_add((atomic_int *)user_data, status == CAIRN_STATUS_OK);
 }
 
 static void append_without_waiting(cairn_store *store, atomic_int *durable) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_message order = CAIRN_MESSAGE_INIT;
     order.topic = CAIRN_STR("orders");
     for (int number = 0; number < 1000; number++) {
@@ -72,7 +71,7 @@ int main(int argc, char **argv) {
         return 2;
     }
     atomic_int durable = 0;
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_store *store = open_and_append(cairn_str_from(argv[1]));
     append_several(store);
     append_without_waiting(store, &durable);

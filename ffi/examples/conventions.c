@@ -13,7 +13,7 @@ static cairn_status append_durably(cairn_store *store, const cairn_message *mess
         // The message is in the log, so it must not be appended again.
         status = cairn_error_appended(*error, result);
         cairn_error_free(*error);
-        *error = NULL;
+        *error = nullptr;
         if (status == CAIRN_STATUS_OK) {
             status = cairn_store_wait_durable(store, result->end_offset, 60000, error);
         }
@@ -26,7 +26,7 @@ static cairn_status print_queue(const cairn_store *store, cairn_str topic, cairn
     cairn_read_request request = CAIRN_READ_REQUEST_INIT;
     request.topic = topic;
     for (;;) {
-        cairn_batch *batch = NULL;
+        cairn_batch *batch = nullptr;
         cairn_status status = cairn_store_read(store, &request, &batch, error);
         if (status != CAIRN_STATUS_OK) {
             return status;
@@ -63,8 +63,8 @@ int main(int argc, char **argv) {
         fprintf(stderr, "usage: %s DIRECTORY\n", argv[0]);
         return 2;
     }
-    cairn_error *error = NULL;
-    cairn_store *store = NULL;
+    cairn_error *error = nullptr;
+    cairn_store *store = nullptr;
     cairn_options *options = cairn_options_new();
     cairn_status status =
         cairn_options_set(options, CAIRN_STR("segment_size_bytes"), CAIRN_STR("64M"), &error);

@@ -18,16 +18,16 @@ int main(int argc, char **argv) {
         fprintf(stderr, "usage: %s DIRECTORY\n", argv[0]);
         return 2;
     }
-    cairn_error *error = NULL;
-    cairn_store *store = NULL;
+    cairn_error *error = nullptr;
+    cairn_store *store = nullptr;
     cairn_str options = CAIRN_STR("segment_size_bytes=64M");
     must(cairn_store_open_with(cairn_str_from(argv[1]), options, &store, &error), &error);
     cairn_message pears = CAIRN_MESSAGE("orders", "20 pears");
     cairn_message fig = CAIRN_MESSAGE("orders", "1 fig");
-    must(cairn_store_append(store, &pears, NULL, &error), &error);
-    must(cairn_store_append(store, &fig, NULL, &error), &error);
+    must(cairn_store_append(store, &pears, nullptr, &error), &error);
+    must(cairn_store_append(store, &fig, nullptr, &error), &error);
 
-    cairn_cursor *cursor = NULL;
+    cairn_cursor *cursor = nullptr;
     must(cairn_cursor_open(store, 0, &cursor, &error), &error); // from the oldest message on
     cairn_cursor_message messages[64];
     size_t count = 0;

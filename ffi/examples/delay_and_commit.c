@@ -22,8 +22,8 @@ static cairn_message order_of(cairn_str body) {
 }
 
 static void print_next(const cairn_tail *tail) {
-    cairn_error *error = NULL;
-    cairn_batch *batch = NULL;
+    cairn_error *error = nullptr;
+    cairn_batch *batch = nullptr;
     cairn_message_view message = CAIRN_MESSAGE_VIEW_INIT;
     must(cairn_tail_next(tail, 1, 60000, &batch, &error), &error);
     must(cairn_batch_get(batch, 0, &message), &error);
@@ -32,17 +32,17 @@ static void print_next(const cairn_tail *tail) {
 }
 
 // Stands for the work that the message tells of.
-static bool charge(void) {
+static bool charge() {
     return true;
 }
 
 static void pay(cairn_store *store) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_message paid = order_of(CAIRN_STR("20 pears, paid"));
     cairn_append_result half = CAIRN_APPEND_RESULT_INIT;
     must(cairn_store_begin_transaction(store, &paid, &half, &error), &error);
     if (charge()) { // now consumers see the message
-        must(cairn_store_commit_transaction(store, half.physical_offset, NULL, &error), &error);
+        must(cairn_store_commit_transaction(store, half.physical_offset, nullptr, &error), &error);
     } else { // they never do
         must(cairn_store_rollback_transaction(store, half.physical_offset, &error), &error);
     }
@@ -52,8 +52,7 @@ static bool is_paid(cairn_str id) {
     return id.length == 7;
 }
 
-static int32_t check(const cairn_transaction_check *asked, void *user_data) {
-    (void)user_data;
+static int32_t check(const cairn_transaction_check *asked, void *) {
     return is_paid(asked->id) ? CAIRN_TRANSACTION_ANSWER_COMMIT : CAIRN_TRANSACTION_ANSWER_UNKNOWN;
 }
 
@@ -62,20 +61,20 @@ int main(int argc, char **argv) {
         fprintf(stderr, "usage: %s DIRECTORY\n", argv[0]);
         return 2;
     }
-    cairn_error *error = NULL;
-    cairn_store *store = NULL;
-    cairn_tail *tail = NULL;
+    cairn_error *error = nullptr;
+    cairn_store *store = nullptr;
+    cairn_tail *tail = nullptr;
     cairn_options *options = cairn_options_new();
     // Asks about open transactions after 100 ms. The default is 6 seconds.
     must(cairn_options_set(options, CAIRN_STR("transaction_timeout_ms"), CAIRN_STR("100"), &error),
          &error);
     must(cairn_store_open(cairn_str_from(argv[1]), options, &store, &error), &error);
     cairn_options_free(options);
-    must(cairn_tail_open(store, CAIRN_STR("orders"), 0, 0, NULL, &tail, &error), &error);
+    must(cairn_tail_open(store, CAIRN_STR("orders"), 0, 0, nullptr, &tail, &error), &error);
 
     cairn_message reminder = order_of(CAIRN_STR("remind me"));
     reminder.delay_ms = 1000; // seen after 1 second
-    must(cairn_store_append(store, &reminder, NULL, &error), &error);
+    must(cairn_store_append(store, &reminder, nullptr, &error), &error);
     print_next(tail);
 
     pay(store);
@@ -87,7 +86,7 @@ int main(int argc, char **argv) {
     order.properties = &id;
     order.property_count = 1;
     must(cairn_store_begin_transaction(store, &order, &half, &error), &error);
-    must(cairn_store_set_transaction_checker(store, check, NULL, NULL, &error), &error);
+    must(cairn_store_set_transaction_checker(store, check, nullptr, nullptr, &error), &error);
     print_next(tail);
 
     cairn_tail_free(tail);

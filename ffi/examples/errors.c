@@ -8,8 +8,7 @@
 #include "cairnlog.h"
 
 // Diagnostics of the library go where the program wants them.
-static void print_line(int32_t level, cairn_str target, cairn_str message, void *user_data) {
-    (void)user_data;
+static void print_line(int32_t level, cairn_str target, cairn_str message, void *) {
     fprintf(stderr, "[%d] %.*s: %.*s\n", (int)level, (int)target.length, target.data,
             (int)message.length, message.data);
 }
@@ -39,7 +38,7 @@ static void explain(const char *what, cairn_error *error) {
 // Shows a call that must fail. Returns 1 if it went well all the same.
 #define EXPECT(expected, what, call) \
     do { \
-        cairn_error *error = NULL; \
+        cairn_error *error = nullptr; \
         cairn_status status = (call); \
         if (status != (expected)) { \
             fprintf(stderr, "%s gave %s\n", what, cairn_status_name(status)); \
@@ -50,31 +49,31 @@ static void explain(const char *what, cairn_error *error) {
     } while (0)
 
 static int show(cairn_store *store, cairn_str path) {
-    cairn_store *second = NULL;
-    cairn_batch *batch = NULL;
+    cairn_store *second = nullptr;
+    cairn_batch *batch = nullptr;
     cairn_message message = CAIRN_MESSAGE_INIT;
     message.topic = CAIRN_STR("no such topic");
     message.body = (cairn_bytes){(const uint8_t *)"body", 4};
     EXPECT(CAIRN_STATUS_STORE_LOCKED, "open a store twice",
-           cairn_store_open(path, NULL, &second, &error));
+           cairn_store_open(path, nullptr, &second, &error));
     EXPECT(CAIRN_STATUS_TOPIC_ILLEGAL, "append to a topic with spaces",
-           cairn_store_append(store, &message, NULL, &error));
+           cairn_store_append(store, &message, nullptr, &error));
     message.topic = CAIRN_STR("orders");
     message.body.length = 0;
     EXPECT(CAIRN_STATUS_BODY_EMPTY, "append nothing",
-           cairn_store_append(store, &message, NULL, &error));
+           cairn_store_append(store, &message, nullptr, &error));
     EXPECT(CAIRN_STATUS_OFFSET_OUT_OF_RANGE, "read beyond the end",
            cairn_store_read_at(store, INT64_MAX, &batch, &error));
     EXPECT(CAIRN_STATUS_INVALID_ARGUMENT, "pass NULL",
-           cairn_store_append(store, NULL, NULL, &error));
-    cairn_error *close_error = NULL;
+           cairn_store_append(store, nullptr, nullptr, &error));
+    cairn_error *close_error = nullptr;
     if (cairn_store_close(store, &close_error) != CAIRN_STATUS_OK) {
         explain("close the store", close_error);
         return 1;
     }
     message.body.length = 4;
     EXPECT(CAIRN_STATUS_STORE_CLOSED, "append to a closed store",
-           cairn_store_append(store, &message, NULL, &error));
+           cairn_store_append(store, &message, nullptr, &error));
     return 0;
 }
 
@@ -83,13 +82,13 @@ int main(int argc, char **argv) {
         fprintf(stderr, "usage: %s DIRECTORY\n", argv[0]);
         return 2;
     }
-    if (cairn_set_log_callback(print_line, NULL, CAIRN_LOG_LEVEL_WARN) != CAIRN_STATUS_OK) {
+    if (cairn_set_log_callback(print_line, nullptr, CAIRN_LOG_LEVEL_WARN) != CAIRN_STATUS_OK) {
         return 1;
     }
-    cairn_error *error = NULL;
-    cairn_store *store = NULL;
+    cairn_error *error = nullptr;
+    cairn_store *store = nullptr;
     cairn_str path = cairn_str_from(argv[1]);
-    if (cairn_store_open(path, NULL, &store, &error) != CAIRN_STATUS_OK) {
+    if (cairn_store_open(path, nullptr, &store, &error) != CAIRN_STATUS_OK) {
         explain("open the store", error);
         return 1;
     }

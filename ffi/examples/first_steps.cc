@@ -1,13 +1,13 @@
 // Appends a message in C++ and reads all back.
 //
 //     first_steps DIRECTORY
-#include <iostream>
+#include <print>
 
 #include "cairnlog.hpp"
 
 int main(int argc, char **argv) {
     if (argc != 2) {
-        std::cerr << "usage: " << argv[0] << " DIRECTORY\n";
+        std::println(stderr, "usage: {} DIRECTORY", argv[0]);
         return 2;
     }
     const char *directory = argv[1];
@@ -15,11 +15,11 @@ int main(int argc, char **argv) {
         cairnlog::Store store(directory, {{"flush_mode", "sync"}});
         store.append("orders", "20 pears"); // returns when the message is on disk
         for (const auto &message : store.messages()) {
-            std::cout << message.topic() << ": " << message.body() << '\n';
+            std::println("{}: {}", message.topic(), message.body());
         }
         store.close();
     } catch (const cairnlog::Error &error) {
-        std::cerr << error.what() << '\n';
+        std::println(stderr, "{}", error.what());
         return 1;
     }
     return 0;

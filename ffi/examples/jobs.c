@@ -16,8 +16,8 @@ static void must(cairn_status status, cairn_error **error) {
     }
 }
 
-static int64_t tomorrow_at_nine(void) {
-    time_t now = time(NULL);
+static int64_t tomorrow_at_nine() {
+    time_t now = time(nullptr);
     struct tm nine;
     localtime_r(&now, &nine);
     nine.tm_mday++;
@@ -28,9 +28,9 @@ static int64_t tomorrow_at_nine(void) {
 }
 
 static void list(cairn_store *store) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
 
-    cairn_delays *waiting = NULL;
+    cairn_delays *waiting = nullptr;
     cairn_delay delay = CAIRN_DELAY_INIT;
     cairn_message_view job = CAIRN_MESSAGE_VIEW_INIT;
     must(cairn_store_delays(store, CAIRN_STR("mails"), CAIRN_STR(""), 100, &waiting, &error),
@@ -44,7 +44,7 @@ static void list(cairn_store *store) {
 }
 
 static void append_once(cairn_store *store) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
 
     cairn_append_result placed = CAIRN_APPEND_RESULT_INIT;
     cairn_message invoice = CAIRN_MESSAGE("mails", "invoice 42");
@@ -54,14 +54,14 @@ static void append_once(cairn_store *store) {
 }
 
 static void append_urgent(cairn_store *store) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
 
     must(cairn_store_create_priority_topic(store, CAIRN_STR("tasks"), 3, &error), &error);
     cairn_message clean = CAIRN_MESSAGE("tasks", "clean up");
-    must(cairn_store_append(store, &clean, NULL, &error), &error);
+    must(cairn_store_append(store, &clean, nullptr, &error), &error);
     cairn_message call = CAIRN_MESSAGE("tasks", "call Ada back");
     call.priority = 2;
-    must(cairn_store_append(store, &call, NULL, &error), &error);
+    must(cairn_store_append(store, &call, nullptr, &error), &error);
 }
 
 int main(int argc, char **argv) {
@@ -69,8 +69,8 @@ int main(int argc, char **argv) {
         fprintf(stderr, "usage: %s DIRECTORY\n", argv[0]);
         return 2;
     }
-    cairn_error *error = NULL;
-    cairn_store *store = NULL;
+    cairn_error *error = nullptr;
+    cairn_store *store = nullptr;
     cairn_str options = CAIRN_STR("preset=jobs");
     must(cairn_store_open_with(cairn_str_from(argv[1]), options, &store, &error), &error);
 
@@ -79,18 +79,18 @@ int main(int argc, char **argv) {
     soon.keys = &ada;
     soon.key_count = 1;
     soon.delay_ms = 90 * 1000;
-    must(cairn_store_append(store, &soon, NULL, &error), &error);
+    must(cairn_store_append(store, &soon, nullptr, &error), &error);
 
     cairn_str bob = CAIRN_STR("bob");
     cairn_message later = CAIRN_MESSAGE("mails", "remind Bob");
     later.keys = &bob;
     later.key_count = 1;
     later.deliver_at_ms = tomorrow_at_nine();
-    must(cairn_store_append(store, &later, NULL, &error), &error);
+    must(cairn_store_append(store, &later, nullptr, &error), &error);
 
     cairn_str monday = CAIRN_STR("0 9 * * mon Europe/Berlin");
     cairn_message report = CAIRN_MESSAGE("reports", "weekly report");
-    must(cairn_store_every(store, monday, CAIRN_STR("weekly"), &report, NULL, &error), &error);
+    must(cairn_store_every(store, monday, CAIRN_STR("weekly"), &report, nullptr, &error), &error);
 
     list(store);
 
@@ -104,7 +104,7 @@ int main(int argc, char **argv) {
 
     cairn_message code = CAIRN_MESSAGE("mails", "code 1234");
     code.expires_ms = 600 * 1000;
-    must(cairn_store_append(store, &code, NULL, &error), &error);
+    must(cairn_store_append(store, &code, nullptr, &error), &error);
 
     append_urgent(store);
 

@@ -19,9 +19,9 @@
 #include "cairnlog.h"
 
 // A snapshot is due when the log has grown by this number of bytes.
-#define SNAPSHOT_BYTES (1 << 20)
-#define MAX_KEYS 4096
-#define MAX_PAIR_BYTES 127
+constexpr int SNAPSHOT_BYTES = 1 << 20;
+constexpr int MAX_KEYS = 4096;
+constexpr int MAX_PAIR_BYTES = 127;
 
 // A hash table of texts such as "ada=70". A free slot is empty.
 static char table[MAX_KEYS][MAX_PAIR_BYTES + 1];
@@ -49,7 +49,7 @@ static void must(cairn_status status) {
 // Sets a key in memory. `pair` is "key=value", without a terminator.
 static void set(const char *pair, size_t length) {
     const char *equals = memchr(pair, '=', length);
-    require(equals != NULL && length <= MAX_PAIR_BYTES, "expected a short key=value");
+    require(equals != nullptr && length <= MAX_PAIR_BYTES, "expected a short key=value");
     size_t key_length = (size_t)(equals - pair);
     size_t hash = 0;
     for (size_t index = 0; index < key_length; index++) {
@@ -77,9 +77,9 @@ static void print_table(FILE *file) {
 // ---- Snapshots ----
 
 // Replaces the snapshot in one step, so that a crash leaves the old one or the new one.
-static void write_snapshot(void) {
+static void write_snapshot() {
     FILE *file = fopen("snapshot.new", "w");
-    require(file != NULL, "cannot create the snapshot");
+    require(file != nullptr, "cannot create the snapshot");
     fprintf(file, "%" PRId64 "\n", table_offset);
     print_table(file);
     require(fflush(file) == 0 && !ferror(file), "cannot write the snapshot");
@@ -89,24 +89,24 @@ static void write_snapshot(void) {
     require(fsync(directory) == 0 && close(directory) == 0, "cannot sync the directory");
 }
 
-static void save_snapshot(void) {
+static void save_snapshot() {
     write_snapshot(); // durable, with table_offset in it
-    must(cairn_store_remove_before(store, table_offset, NULL, NULL, &error));
+    must(cairn_store_remove_before(store, table_offset, nullptr, nullptr, &error));
     snapshot_offset = table_offset;
 }
 
 // Fills the table. Returns the offset of the snapshot, or 0 if there is none.
-static int64_t load_snapshot(void) {
+static int64_t load_snapshot() {
     memset(table, 0, sizeof table);
     FILE *file = fopen("snapshot", "r");
-    if (file == NULL) {
+    if (file == nullptr) {
         require(errno == ENOENT, "cannot open the snapshot");
         return 0;
     }
     int64_t offset = 0;
     require(fscanf(file, "%" SCNd64, &offset) == 1 && fgetc(file) == '\n', "no offset");
     char line[MAX_PAIR_BYTES + 2];
-    while (fgets(line, sizeof line, file) != NULL) {
+    while (fgets(line, sizeof line, file) != nullptr) {
         set(line, strcspn(line, "\n"));
     }
     require(!ferror(file) && fclose(file) == 0, "cannot read the snapshot");
@@ -122,7 +122,7 @@ static bool replay(const cairn_message_view *message, void *offset) {
 }
 
 // Without these checks, the table would lack old changes, or lose the next ones at a restart.
-static void check_that_snapshot_fits_log(void) {
+static void check_that_snapshot_fits_log() {
     cairn_positions log = CAIRN_POSITIONS_INIT;
     must(cairn_store_positions(store, &log, &error));
     require(snapshot_offset > 0 || log.min_offset == 0,
@@ -133,7 +133,7 @@ static void check_that_snapshot_fits_log(void) {
             "restore a log that was copied after the snapshot");
 }
 
-static void recover(void) {
+static void recover() {
     cairn_str options = CAIRN_STR("# Only whole files are deleted, so keep them small.\n"
                                   "segment_size_bytes=1M\n"
                                   "# A scan needs no queues.\n"
@@ -149,7 +149,7 @@ static void recover(void) {
 // Makes a change, and returns when it is durable. Overwrites `line`.
 static void change(char *line) {
     cairn_batch_items *items = cairn_batch_items_new();
-    for (char *pair = strtok(line, " \n"); pair != NULL; pair = strtok(NULL, " \n")) {
+    for (char *pair = strtok(line, " \n"); pair != nullptr; pair = strtok(nullptr, " \n")) {
         set(pair, strlen(pair));
         must(cairn_batch_items_add(items, 0, cairn_bytes_from(pair), CAIRN_BYTES(""), &error));
     }
@@ -164,32 +164,32 @@ static void change(char *line) {
     }
 }
 
-static void shut_down(void) {
+static void shut_down() {
     must(cairn_store_close(store, &error));
     cairn_store_free(store);
 }
 
 // ---- The two ways to run ----
 
-static void say_ok(void) {
+static void say_ok() {
     require(puts("ok") >= 0 && fflush(stdout) == 0, "cannot write to standard output");
 }
 
 // Prints "ok" after the table, and after each change.
-static void serve(void) {
+static void serve() {
     print_table(stdout);
     say_ok();
-    char *line = NULL;
+    char *line = nullptr;
     size_t capacity = 0;
     // A last line without its end is only a part of a change.
-    while (getline(&line, &capacity, stdin) > 0 && strchr(line, '\n') != NULL) {
+    while (getline(&line, &capacity, stdin) > 0 && strchr(line, '\n') != nullptr) {
         change(line);
         say_ok();
     }
     free(line);
 }
 
-static void demonstrate(void) {
+static void demonstrate() {
     char opening[] = "ada=100 bob=0 eve=5";
     char transfer[] = "ada=70 bob=30";
     change(opening);

@@ -1,7 +1,7 @@
 // Uses a log in C++: appends a batch, replays it, and reads beside the writer.
 //
 //     log_steps DIRECTORY
-#include <iostream>
+#include <print>
 
 #include "cairnlog.hpp"
 
@@ -11,7 +11,7 @@ static void read_beside_the_writer(const std::string &directory) {
     const auto reader = cairnlog::Store::open_reader(directory);
     auto tail = reader.tail("orders", 0, 1); // queue 0, from queue offset 1 on
     if (const auto message = tail.next(60s)) {
-        std::cout << message->body() << ", resume at " << tail.offset() << '\n';
+        std::println("{}, resume at {}", message->body(), tail.offset());
     }
 
     std::size_t bytes = 0;
@@ -19,13 +19,13 @@ static void read_beside_the_writer(const std::string &directory) {
     while (cursor.next()) {        // next(1s) waits for a message
         bytes += cursor.body().size();
     }
-    std::cout << bytes << " bytes of bodies\n";
+    std::println("{} bytes of bodies", bytes);
 
     cairnlog::ScanOptions newest_first;
     newest_first.topic = "orders";
     newest_first.reverse = true;
     if (auto newest = reader.cursor(newest_first); newest.next()) {
-        std::cout << "the last order: " << newest.body() << '\n';
+        std::println("the last order: {}", newest.body());
     }
 
     cairnlog::ScanOptions history;
@@ -34,7 +34,7 @@ static void read_beside_the_writer(const std::string &directory) {
     history.from_time = std::chrono::system_clock::now() - 1h;
     auto page = reader.cursor(history);
     for (int count = 0; count < 50 && page.next(); count++) {
-        std::cout << "for ada: " << page.body() << '\n';
+        std::println("for ada: {}", page.body());
     }
     history.from_offset = page.offset(); // the next page begins here, also in reverse
 }
@@ -45,7 +45,7 @@ static void pack_and_unpack(cairnlog::Store &store) {
     one_by_one.topic = "readings";
     one_by_one.unpack = true;
     for (auto cursor = store.cursor(one_by_one); cursor.next();) {
-        std::cout << cursor.body() << '\n';
+        std::println("{}", cursor.body());
     }
 }
 
@@ -55,7 +55,7 @@ static void write_and_replay(const std::string &directory) {
     store.append_batch("orders", {"3 plums", "1 fig"});                      // both or none
     store.flush();
     for (const auto &message : store.messages_from(first.end_offset)) {
-        std::cout << message.body() << '\n';
+        std::println("{}", message.body());
     }
     read_beside_the_writer(directory);
     pack_and_unpack(store);
@@ -64,13 +64,13 @@ static void write_and_replay(const std::string &directory) {
 
 int main(int argc, char **argv) {
     if (argc != 2) {
-        std::cerr << "usage: " << argv[0] << " DIRECTORY\n";
+        std::println(stderr, "usage: {} DIRECTORY", argv[0]);
         return 2;
     }
     try {
         write_and_replay(argv[1]);
     } catch (const cairnlog::Error &error) {
-        std::cerr << error.what() << '\n';
+        std::println(stderr, "{}", error.what());
         return 1;
     }
     return 0;

@@ -23,8 +23,8 @@ int main(int argc, char **argv) {
         fprintf(stderr, "usage: %s DIRECTORY\n", argv[0]);
         return 2;
     }
-    cairn_error *error = NULL;
-    cairn_store *store = NULL;
+    cairn_error *error = nullptr;
+    cairn_store *store = nullptr;
     cairn_str small = CAIRN_STR("segment_size_bytes=64M");
     must(cairn_store_open_with(cairn_str_from(argv[1]), small, &store, &error), &error);
 
@@ -34,12 +34,12 @@ int main(int argc, char **argv) {
     cairn_message pack = CAIRN_MESSAGE("orders", "");
     cairn_bytes all = cairn_batch_items_bytes(items);
     cairn_compression zstd = CAIRN_COMPRESSION_ZSTD;
-    must(cairn_store_append_packed(store, &pack, all, zstd, NULL, &error), &error);
+    must(cairn_store_append_packed(store, &pack, all, zstd, nullptr, &error), &error);
     cairn_batch_items_free(items);
 
     cairn_scan_options options = CAIRN_SCAN_OPTIONS_INIT;
     options.unpack = true;
-    must(cairn_store_scan_with(store, &options, 0, print, NULL, stdout, &error), &error);
+    must(cairn_store_scan_with(store, &options, 0, print, nullptr, stdout, &error), &error);
 
     must(cairn_store_close(store, &error), &error);
     cairn_store_free(store);

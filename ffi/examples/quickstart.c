@@ -14,7 +14,7 @@ static int failed(const char *what, cairn_error *error) {
 }
 
 static int append_orders(cairn_store *store) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_str keys[] = {CAIRN_STR("42")};
     cairn_property properties[] = {{CAIRN_STR("region"), CAIRN_STR("eu")}};
     cairn_message message = CAIRN_MESSAGE_INIT;
@@ -37,8 +37,8 @@ static int append_orders(cairn_store *store) {
 }
 
 static int print_all(cairn_store *store) {
-    cairn_error *error = NULL;
-    cairn_batch *batch = NULL;
+    cairn_error *error = nullptr;
+    cairn_batch *batch = nullptr;
     if (cairn_store_read_log(store, 0, 100, 1 << 20, 0, &batch, &error) != CAIRN_STATUS_OK) {
         return failed("read", error);
     }
@@ -63,8 +63,8 @@ int main(int argc, char **argv) {
         fprintf(stderr, "usage: %s DIRECTORY\n", argv[0]);
         return 2;
     }
-    cairn_error *error = NULL;
-    cairn_store *store = NULL;
+    cairn_error *error = nullptr;
+    cairn_store *store = nullptr;
     cairn_options *options = cairn_options_new();
     // Acknowledge a message only once it survives a power failure.
     cairn_status status = cairn_options_set_flush_mode(options, CAIRN_FLUSH_MODE_SYNC);

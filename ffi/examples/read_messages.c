@@ -16,7 +16,7 @@ static void must(cairn_status status, cairn_error **error) {
 }
 
 static void append(cairn_store *store, cairn_str body, cairn_str key, cairn_str price) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_property properties[] = {{CAIRN_STR("price"), price},
                                    {CAIRN_STR("region"), CAIRN_STR("north")}};
     cairn_message order = CAIRN_MESSAGE_INIT;
@@ -27,12 +27,12 @@ static void append(cairn_store *store, cairn_str body, cairn_str key, cairn_str 
     order.key_count = 1;
     order.properties = properties;
     order.property_count = 2;
-    must(cairn_store_append(store, &order, NULL, &error), &error);
+    must(cairn_store_append(store, &order, nullptr, &error), &error);
 }
 
 // Stands for your own work.
 static void handle(const cairn_batch *batch) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     for (size_t index = 0; index < cairn_batch_len(batch); index++) {
         cairn_message_view message = CAIRN_MESSAGE_VIEW_INIT;
         must(cairn_batch_get(batch, index, &message), &error);
@@ -48,7 +48,7 @@ static bool print(const cairn_message_view *message, void *next) {
 }
 
 static int64_t read_all(const cairn_store *store) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
 
     int64_t next = 0;
     must(cairn_store_scan(store, CAIRN_STR(""), next, 0, print, &next, &error), &error);
@@ -59,22 +59,22 @@ static int64_t read_all(const cairn_store *store) {
 }
 
 static void follow(const cairn_store *store, int64_t next) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
 
     // until no message arrives for 1000 ms
     must(cairn_store_scan(store, CAIRN_STR("orders"), next, 1000, print, &next, &error), &error);
 }
 
 static void read_queue(cairn_store *store) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_str orders = CAIRN_STR("orders");
     cairn_str report = CAIRN_STR("report");
 
     int64_t saved = 0;
-    cairn_tail *tail = NULL;
-    cairn_batch *batch = NULL;
+    cairn_tail *tail = nullptr;
+    cairn_batch *batch = nullptr;
     must(cairn_store_consumer_offset(store, report, orders, 0, &saved, &error), &error);
-    must(cairn_tail_open(store, orders, 0, saved < 0 ? 0 : saved, NULL, &tail, &error), &error);
+    must(cairn_tail_open(store, orders, 0, saved < 0 ? 0 : saved, nullptr, &tail, &error), &error);
     must(cairn_tail_next(tail, 1000, 0, &batch, &error), &error); // again, until it is empty
     handle(batch);
     saved = cairn_tail_offset(tail); // resume here next time
@@ -86,9 +86,9 @@ static void read_queue(cairn_store *store) {
 }
 
 static void read_beside(cairn_str directory) {
-    cairn_error *error = NULL;
-    cairn_store *reader = NULL;
-    must(cairn_store_open_reader(directory, NULL, &reader, &error), &error);
+    cairn_error *error = nullptr;
+    cairn_store *reader = nullptr;
+    must(cairn_store_open_reader(directory, nullptr, &reader, &error), &error);
 
     read_all(reader);
     cairn_store_free(reader);
@@ -96,8 +96,8 @@ static void read_beside(cairn_str directory) {
 
 static void find(cairn_store *store, int64_t an_hour_ago) {
     int64_t first = 0;
-    cairn_error *error = NULL;
-    cairn_batch *found = NULL;
+    cairn_error *error = nullptr;
+    cairn_batch *found = nullptr;
     cairn_str topic = CAIRN_STR("orders");
 
     cairn_str key = CAIRN_STR("order-1");
@@ -118,9 +118,9 @@ static void find(cairn_store *store, int64_t an_hour_ago) {
 }
 
 static void read_filtered(cairn_store *store) {
-    cairn_error *error = NULL;
-    cairn_batch *batch = NULL;
-    cairn_filter *cheap = NULL;
+    cairn_error *error = nullptr;
+    cairn_batch *batch = nullptr;
+    cairn_filter *cheap = nullptr;
     cairn_read_request request = CAIRN_READ_REQUEST_INIT;
     request.topic = CAIRN_STR("orders");
 
@@ -139,9 +139,9 @@ int main(int argc, char **argv) {
         fprintf(stderr, "usage: %s DIRECTORY\n", argv[0]);
         return 2;
     }
-    cairn_error *error = NULL;
-    cairn_store *store = NULL;
-    must(cairn_store_open(cairn_str_from(argv[1]), NULL, &store, &error), &error);
+    cairn_error *error = nullptr;
+    cairn_store *store = nullptr;
+    must(cairn_store_open(cairn_str_from(argv[1]), nullptr, &store, &error), &error);
     append(store, CAIRN_STR("20 pears"), CAIRN_STR("order-0"), CAIRN_STR("0"));
     append(store, CAIRN_STR("3 plums"), CAIRN_STR("order-1"), CAIRN_STR("10"));
     append(store, CAIRN_STR("1 fig"), CAIRN_STR("order-2"), CAIRN_STR("20"));

@@ -26,14 +26,14 @@ int main(int argc, char **argv) {
     }
     const char *directory = argv[1];
 
-    cairn_error *error = NULL;
-    cairn_store *store = NULL;
+    cairn_error *error = nullptr;
+    cairn_store *store = nullptr;
     cairn_str options = CAIRN_STR("segment_size_bytes=64M");
     must(cairn_store_open_with(cairn_str_from(directory), options, &store, &error), &error);
 
     cairn_message order = CAIRN_MESSAGE("orders", "20 pears");
-    must(cairn_store_append(store, &order, NULL, &error), &error); // now it survives a crash
-    must(cairn_store_flush(store, &error), &error);                // and now a power failure
+    must(cairn_store_append(store, &order, nullptr, &error), &error); // now it survives a crash
+    must(cairn_store_flush(store, &error), &error);                   // and now a power failure
 
     int64_t next = 0; // the oldest message
     must(cairn_store_scan(store, CAIRN_STR("orders"), next, 0, apply, &next, &error), &error);

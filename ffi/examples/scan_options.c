@@ -30,8 +30,8 @@ int main(int argc, char **argv) {
         fprintf(stderr, "usage: %s DIRECTORY\n", argv[0]);
         return 2;
     }
-    cairn_error *error = NULL;
-    cairn_store *store = NULL;
+    cairn_error *error = nullptr;
+    cairn_store *store = nullptr;
     cairn_str small = CAIRN_STR("segment_size_bytes=64M");
     must(cairn_store_open_with(cairn_str_from(argv[1]), small, &store, &error), &error);
     cairn_message pears = CAIRN_MESSAGE("orders", "20 pears");
@@ -40,9 +40,9 @@ int main(int argc, char **argv) {
     const cairn_str customer = CAIRN_STR("ada");
     pears.keys = &customer;
     pears.key_count = 1;
-    must(cairn_store_append(store, &pears, NULL, &error), &error);
-    must(cairn_store_append(store, &visit, NULL, &error), &error);
-    must(cairn_store_append(store, &fig, NULL, &error), &error);
+    must(cairn_store_append(store, &pears, nullptr, &error), &error);
+    must(cairn_store_append(store, &visit, nullptr, &error), &error);
+    must(cairn_store_append(store, &fig, nullptr, &error), &error);
 
     cairn_scan_options options = CAIRN_SCAN_OPTIONS_INIT;
     options.topic = CAIRN_STR("orders");
@@ -50,12 +50,12 @@ int main(int argc, char **argv) {
     options.on_damage = CAIRN_ON_DAMAGE_SKIP;
     must(cairn_store_scan_with(store, &options, 0, print, report, stdout, &error), &error);
 
-    const int64_t an_hour_ago_ms = ((int64_t)time(NULL) - 3600) * 1000;
+    const int64_t an_hour_ago_ms = ((int64_t)time(nullptr) - 3600) * 1000;
     cairn_scan_options recent = CAIRN_SCAN_OPTIONS_INIT;
     recent.topic = CAIRN_STR("orders");
     recent.key = CAIRN_STR("ada");
     recent.from_time = &an_hour_ago_ms;
-    must(cairn_store_scan_with(store, &recent, 0, print, NULL, stdout, &error), &error);
+    must(cairn_store_scan_with(store, &recent, 0, print, nullptr, stdout, &error), &error);
 
     must(cairn_store_close(store, &error), &error);
     cairn_store_free(store);

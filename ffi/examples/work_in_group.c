@@ -33,37 +33,36 @@ static bool charge(cairn_bytes order) {
     return true;
 }
 
-static int32_t charge_one(const cairn_batch *batch, void *user_data) {
-    (void)user_data;
+static int32_t charge_one(const cairn_batch *batch, void *) {
     cairn_message_view order = CAIRN_MESSAGE_VIEW_INIT;
     bool done = cairn_batch_get(batch, 0, &order) == CAIRN_STATUS_OK && charge(order.body);
     return done ? CAIRN_CONSUME_STATUS_SUCCESS : CAIRN_CONSUME_STATUS_RETRY_LATER;
 }
 
-static void wait_until_done(void) {
+static void wait_until_done() {
     while (atomic_load(&charged) < 3) {
         struct timespec pause = {0, 1000 * 1000};
-        nanosleep(&pause, NULL);
+        nanosleep(&pause, nullptr);
     }
 }
 
 static void work(cairn_store *store) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
 
-    cairn_push_consumer *worker = NULL;
+    cairn_push_consumer *worker = nullptr;
     cairn_consumer_options *options = cairn_consumer_options_new();
-    must(cairn_consumer_options_subscribe(options, CAIRN_STR("orders"), NULL, &error), &error);
+    must(cairn_consumer_options_subscribe(options, CAIRN_STR("orders"), nullptr, &error), &error);
     must(cairn_consumer_options_set_start_from(options, CAIRN_START_FROM_FIRST, 0), &error);
     // 1 thread, 1 message for each call
     cairn_status started = cairn_push_consumer_start(store, CAIRN_STR("billing"), options,
-                                                     charge_one, NULL, 1, 1, &worker, &error);
+                                                     charge_one, nullptr, 1, 1, &worker, &error);
     must(started, &error);
     cairn_consumer_options_free(options);
 
     wait_until_done();
     cairn_push_consumer_free(worker); // waits for the calls that are running
 
-    cairn_group_progress *progress = NULL;
+    cairn_group_progress *progress = nullptr;
     must(cairn_store_group_progress(store, CAIRN_STR("billing"), &progress, &error), &error);
     uint64_t waiting = cairn_group_progress_lag(progress);
     cairn_group_progress_free(progress);
@@ -71,14 +70,14 @@ static void work(cairn_store *store) {
 }
 
 static void work_in_order(cairn_store *store) {
-    cairn_error *error = NULL;
-    cairn_push_consumer *worker = NULL;
+    cairn_error *error = nullptr;
+    cairn_push_consumer *worker = nullptr;
     cairn_consumer_options *options = cairn_consumer_options_new();
-    must(cairn_consumer_options_subscribe(options, CAIRN_STR("orders"), NULL, &error), &error);
+    must(cairn_consumer_options_subscribe(options, CAIRN_STR("orders"), nullptr, &error), &error);
     must(cairn_consumer_options_set_start_from(options, CAIRN_START_FROM_FIRST, 0), &error);
     must(cairn_consumer_options_set_order(options, CAIRN_CONSUME_ORDER_ORDERLY), &error);
     cairn_status started = cairn_push_consumer_start(store, CAIRN_STR("accounting"), options,
-                                                     charge_one, NULL, 4, 1, &worker, &error);
+                                                     charge_one, nullptr, 4, 1, &worker, &error);
     must(started, &error);
     cairn_consumer_options_free(options);
     wait_until_done();
@@ -90,8 +89,8 @@ int main(int argc, char **argv) {
         fprintf(stderr, "usage: %s DIRECTORY\n", argv[0]);
         return 2;
     }
-    cairn_error *error = NULL;
-    cairn_store *store = NULL;
+    cairn_error *error = nullptr;
+    cairn_store *store = nullptr;
     cairn_options *options = cairn_options_new();
     // Retries have no delay here. By default the first retry is due after 10 seconds.
     cairn_str delays = CAIRN_STR("0s 0s 0s");
@@ -103,7 +102,7 @@ int main(int argc, char **argv) {
         cairn_message order = CAIRN_MESSAGE_INIT;
         order.topic = CAIRN_STR("orders");
         order.body = (cairn_bytes){(const uint8_t *)orders[number], strlen(orders[number])};
-        must(cairn_store_append(store, &order, NULL, &error), &error);
+        must(cairn_store_append(store, &order, nullptr, &error), &error);
     }
 
     work(store);

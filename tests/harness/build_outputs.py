@@ -33,8 +33,8 @@ def built(name: str) -> Path:
 def calls_library(library: Path) -> Path:
     """Compiles calls.c, which records, fails or delays the calls of a program."""
     source = CHECKOUT / "tests" / "harness" / "calls.c"
-    compiler = os.environ.get("CC", "cc")
-    subprocess.run([compiler, "-shared", "-fPIC", "-O1", source, "-o", library], check=True)
+    compiler = (os.environ.get("CC", "cc"), "-std=gnu23")
+    subprocess.run([*compiler, "-shared", "-fPIC", "-O1", source, "-o", library], check=True)
     return library
 
 
@@ -52,7 +52,7 @@ def c_program(
         (folder / name).unlink(missing_ok=True)
         shutil.copy(file, folder / name)
     program = folder / source.stem
-    compiler = ["c++", "-std=c++17"] if source.suffix == ".cc" else ["cc", "-std=c11"]
+    compiler = ["c++", "-std=c++23"] if source.suffix == ".cc" else ["cc", "-std=c23"]
     command = [*compiler, "-O2", "-Wall", "-Wextra", "-Werror", f"-I{headers}"]
     command += ["-o", str(program), str(source), f"-L{folder}", f"-l{library}", "-pthread"]
     subprocess.run([*command, *flags, f"-Wl,-rpath,{folder}"], check=True)

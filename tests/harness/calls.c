@@ -30,7 +30,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#define PATH_BYTES (2 * PATH_MAX)
+constexpr int PATH_BYTES = 2 * PATH_MAX;
 
 static int log_file = -1;
 static const char *failing;
@@ -38,35 +38,35 @@ static const char *stopping;
 static int delays;
 static useconds_t sync_us;
 
-__attribute__((constructor)) static void begin(void) {
+[[gnu::constructor]] static void begin() {
     const char *log = getenv("CALLS_LOG");
-    if (log != NULL) log_file = open(log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
+    if (log != nullptr) log_file = open(log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
     failing = getenv("CALLS_FAIL");
     stopping = getenv("CALLS_STOP");
-    delays = getenv("CALLS_DELAY") != NULL;
+    delays = getenv("CALLS_DELAY") != nullptr;
     const char *slow = getenv("CALLS_SYNC_US");
-    if (slow != NULL) sync_us = (useconds_t)atoi(slow);
+    if (slow != nullptr) sync_us = (useconds_t)atoi(slow);
 }
 
 /* A random number. Each thread has its own sequence. */
-static uint32_t number(void) {
-    static _Thread_local uint64_t state;
+static uint32_t number() {
+    static thread_local uint64_t state;
     state = (state + (uintptr_t)&state) * UINT64_C(6364136223846793005) + 1442695040888963407;
     return (uint32_t)(state >> 33);
 }
 
-static void pause_shortly(void) {
+static void pause_shortly() {
     int error = errno;
     struct timespec time = {0, 20000 + number() % 400000};
-    nanosleep(&time, NULL);
+    nanosleep(&time, nullptr);
     errno = error;
 }
 
 static int begins_with(const char *line, const char *text) {
-    return text != NULL && strncmp(line, text, strlen(text)) == 0;
+    return text != nullptr && strncmp(line, text, strlen(text)) == 0;
 }
 
-static void stop_once(void) {
+static void stop_once() {
     static atomic_flag has_stopped = ATOMIC_FLAG_INIT;
     if (atomic_flag_test_and_set(&has_stopped)) return;
     if (log_file >= 0) dprintf(log_file, "stopping\n");
@@ -94,12 +94,12 @@ static const char *mapped(const void *address, char *path) {
     char line[PATH_BYTES];
     unsigned long start, end;
     FILE *maps = fopen("/proc/self/maps", "re");
-    while (maps != NULL && fgets(line, sizeof line, maps) != NULL) {
+    while (maps != nullptr && fgets(line, sizeof line, maps) != nullptr) {
         *path = '\0';
         sscanf(line, "%lx-%lx %*s %*s %*s %*s %[^\n]", &start, &end, path);
         if ((uintptr_t)address >= start && (uintptr_t)address < end) break;
     }
-    if (maps != NULL) fclose(maps);
+    if (maps != nullptr) fclose(maps);
     return path;
 }
 
@@ -114,9 +114,9 @@ static const char *written(int file, const char *bytes, size_t size, char *path)
 #define CALL(type, name, parameters, arguments, path) \
     type name parameters { \
         static type(*real) parameters; \
-        if (real == NULL) *(void **)&real = dlsym(RTLD_NEXT, #name); \
+        if (real == nullptr) *(void **)&real = dlsym(RTLD_NEXT, #name); \
         char room[PATH_BYTES] = "", line[PATH_BYTES + 16] = ""; \
-        int needs_line = log_file >= 0 || failing != NULL || stopping != NULL; \
+        int needs_line = log_file >= 0 || failing != nullptr || stopping != nullptr; \
         if (needs_line) snprintf(line, sizeof line, "%s %s", #name, path); \
         if (begins_with(line, stopping)) stop_once(); \
         if (begins_with(line, failing)) { \
@@ -125,7 +125,7 @@ static const char *written(int file, const char *bytes, size_t size, char *path)
         } \
         int delayed = delays && strcmp(#name, "write") != 0 && number() % 4 == 0; \
         if (delayed) pause_shortly(); \
-        if (sync_us > 0 && strstr(#name, "sync") != NULL) usleep(sync_us); \
+        if (sync_us > 0 && strstr(#name, "sync") != nullptr) usleep(sync_us); \
         type result = real arguments; \
         if (log_file >= 0 && result >= 0) dprintf(log_file, "%s\n", line); \
         if (delayed) pause_shortly(); \

@@ -12,23 +12,23 @@ root=$(cd "$(dirname "$0")/../.." && pwd)
 python=${PYTHON:-python3}
 
 # program | acts | part that is left out without it, or - | Debian | Fedora | macOS | what for
-table='cargo|all|-|-|-|-|Rust, for everything
-cc|all|-|build-essential|gcc|-|a C compiler, for everything
+table='cargo|all|-|-|-|-|Rust 1.100 or later, for everything
+cc|all|-|build-essential|gcc|-|GCC 16 or another compiler of C23, for everything
 python3|all|-|python3.15|python3.15|python@3.15|Python 3.15 or later, for everything
-c++|tiers|-|build-essential|gcc-c++|-|the tests in C++
+c++|tiers|-|build-essential|gcc-c++|-|GCC 16 or another compiler of C++23, for the tests
 venv|tiers|-|python3.15-venv|python3.15|python@3.15|the tests in Python
 git|tiers|-|git|git|git|the tests that look through all files
-cmake|check test-long|-|cmake|cmake|cmake|the tests of the installed C library
+cmake|check test-long|-|cmake|cmake|cmake|CMake 4.4 or later, for the installed C library
 pkg-config|check test-long|-|pkg-config|pkgconf-pkg-config|pkgconf|the installed C library
 rustup|check test-long|-|-|-|-|more components of the compiler
-npm|check|-|npm|nodejs-npm|node|the lints of JavaScript
+npm|check|-|npm|nodejs-npm|node|the lints of JavaScript, with Node.js 26 or later
 strace|check|strace|strace|strace|-|the trace of system calls
 systemd-analyze|check|strace|systemd|systemd|-|the system calls that a service may make
 valgrind|test-long|valgrind|valgrind|valgrind|valgrind|the counts of instructions
-npm|test-long|node|npm|nodejs-npm|node|the example in Node.js
+npm|test-long|node|npm|nodejs-npm|node|the example in Node.js 26 or later
 chromium|test-long|chromium|chromium|chromium|chromium|the web page and site; CHROMIUM=... names one
 doxygen|test-long|doxygen|doxygen|doxygen|doxygen|the reference of C and C++ in the site
-go|check test-long|go|golang-go|golang|go|the example in Go and its lints, with Go 1.21 or later
+go|check test-long|go|golang-go|golang|go|the example in Go and its lints, with Go 1.27 or later
 postgres|test-long|databases|postgresql|postgresql-server|postgresql|the outbox with PostgreSQL
 mariadbd|test-long|databases|mariadb-server-core|mariadb-server|mariadb|the outbox with MariaDB
 my_print_defaults|test-long|databases|mariadb-client-core|mariadb|mariadb|the setup of MariaDB
@@ -41,8 +41,12 @@ works() {
     case $1 in
     python3) "$python" -c 'import sys; sys.exit(sys.version_info < (3, 15))' ;;
     venv) "$python" -c 'import ensurepip, venv' ;;
-    # macOS has these commands even if the programs behind them are not installed.
-    cc | c++ | git) "$1" --version ;;
+    cc) echo 'constexpr int one = 1;' | cc -xc -std=c23 -fsyntax-only - ;;
+    c++) echo '#include <print>' | c++ -xc++ -std=c++23 -E - ;;
+    # macOS has this command even if the program behind it is not installed.
+    git) git --version ;;
+    cmake) cmake --version | grep -E 'version (4\.([4-9]|[1-9][0-9])|[5-9])' ;;
+    npm) command -v npm && node --version | grep -E '^v(2[6-9]|[3-9][0-9])' ;;
     chromium) command -v "${CHROMIUM:-chromium}" ;;
     javac) javac --release 25 -version ;;
     mvn) mvn --batch-mode --version | grep -E 'Apache Maven (3\.[1-9][0-9]|[4-9])' ;;
@@ -52,7 +56,7 @@ works() {
     Python.h)
         ls "$("$python" -c 'import sysconfig; print(sysconfig.get_path("include"))')/Python.h"
         ;;
-    go) go version | grep -E 'go1\.(2[1-9]|[3-9][0-9])' ;;
+    go) go version | grep -E 'go1\.(2[7-9]|[3-9][0-9])' ;;
     *) command -v "$1" ;;
     esac >/dev/null 2>&1
 }

@@ -30,7 +30,8 @@
 
 #include "cairnlog.h"
 
-enum { MAX_LINES = 16, MAX_INPUTS = 16 };
+constexpr int MAX_LINES = 16;
+constexpr int MAX_INPUTS = 16;
 enum field {
     ID,
     CALL,
@@ -68,13 +69,13 @@ static void must(cairn_status status, const char *what, const cairn_error *error
 
 static void say(const char *line) {
     if (write(STDOUT_FILENO, line, strlen(line)) != (ssize_t)strlen(line)) {
-        must(CAIRN_STATUS_IO, "write a line", NULL);
+        must(CAIRN_STATUS_IO, "write a line", nullptr);
     }
 }
 
 static void print_result(const char *id, const cairn_append_result *placed) {
     char line[512];
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_positions at = CAIRN_POSITIONS_INIT;
     cairn_status status = cairn_store_positions(store, &at, &error);
     if (status == CAIRN_STATUS_STORE_CLOSED) {
@@ -104,7 +105,7 @@ static bool read_line(FILE *input, struct line *line) {
         line->fields[number] = strsep(&rest, "\t");
     }
     must(line->fields[BODY] ? CAIRN_STATUS_OK : CAIRN_STATUS_INVALID_ARGUMENT, "split a line",
-         NULL);
+         nullptr);
     return true;
 }
 
@@ -147,7 +148,7 @@ static void put(char *properties, size_t capacity, const char *name, const char 
 }
 
 static void append_batch(struct line *lines, size_t count) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_batch_items *items = cairn_batch_items_new();
     for (size_t number = 0; number < count; number++) {
         char **fields = lines[number].fields;
@@ -161,7 +162,7 @@ static void append_batch(struct line *lines, size_t count) {
     }
     cairn_append_result placed = CAIRN_APPEND_RESULT_INIT;
     cairn_message shared = message_of(lines);
-    shared.tag = (cairn_str){NULL, 0};
+    shared.tag = (cairn_str){nullptr, 0};
     shared.key_count = shared.property_count = 0;
     must(cairn_store_append_batch(store, &shared, cairn_batch_items_bytes(items), &placed, &error),
          "append a batch", error);
@@ -170,7 +171,7 @@ static void append_batch(struct line *lines, size_t count) {
 }
 
 static void append(struct line *lines, size_t count) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_message messages[MAX_LINES];
     cairn_append_result placed[MAX_LINES];
     const char *call = lines->fields[CALL];
@@ -202,11 +203,11 @@ static void append(struct line *lines, size_t count) {
 }
 
 static void *append_input(void *path) {
-    static _Thread_local struct line lines[MAX_LINES];
+    static thread_local struct line lines[MAX_LINES];
     FILE *input = fopen(path, "r");
-    must(input ? CAIRN_STATUS_OK : CAIRN_STATUS_IO, "open an input", NULL);
+    must(input ? CAIRN_STATUS_OK : CAIRN_STATUS_IO, "open an input", nullptr);
     while (read_line(input, lines)) {
-        size_t count = strtoul(lines->fields[LINES], NULL, 10);
+        size_t count = strtoul(lines->fields[LINES], nullptr, 10);
         for (size_t number = 1; number < count && number < MAX_LINES; number++) {
             read_line(input, &lines[number]);
         }
@@ -216,24 +217,23 @@ static void *append_input(void *path) {
         free(lines[number].text);
     }
     fclose(input);
-    return NULL;
+    return nullptr;
 }
 
-static bool print_body(const cairn_message_view *message, void *user_data) {
-    (void)user_data;
+static bool print_body(const cairn_message_view *message, void *) {
     fwrite(message->body.data, 1, message->body.length, stdout);
     return putchar('\n') != EOF;
 }
 
 int main(int argc, char **argv) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_options *options = cairn_options_new();
     pthread_t threads[MAX_INPUTS];
     char *inputs[MAX_INPUTS];
     int count = 0;
     for (int number = 2; number < argc && count < MAX_INPUTS; number++) {
         char *value = strchr(argv[number], '=');
-        if (value == NULL) {
+        if (value == nullptr) {
             inputs[count++] = argv[number];
             continue;
         }
@@ -248,16 +248,17 @@ int main(int argc, char **argv) {
          error);
     cairn_options_free(options);
     if (count == 0) {
-        must(cairn_store_scan(store, CAIRN_STR(""), 0, 0, print_body, NULL, &error), "read", error);
+        must(cairn_store_scan(store, CAIRN_STR(""), 0, 0, print_body, nullptr, &error), "read",
+             error);
         cairn_store_free(store);
         return 0;
     }
     say("open\n");
     for (int number = 0; number < count; number++) {
-        pthread_create(&threads[number], NULL, append_input, inputs[number]);
+        pthread_create(&threads[number], nullptr, append_input, inputs[number]);
     }
     for (int number = 0; number < count; number++) {
-        pthread_join(threads[number], NULL);
+        pthread_join(threads[number], nullptr);
     }
     say("closing\n");
     must(cairn_store_close(store, &error), "close the store", error);

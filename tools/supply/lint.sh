@@ -4,8 +4,8 @@
 #     tools/supply/lint.sh           changes nothing, and stops at the first problem
 #     tools/supply/lint.sh format    formats the code
 #
-# The tools are in target/lint-venv and target/lint-node. This needs Node.js, and installs nothing
-# outside the checkout.
+# The tools are in target/lint-venv and target/lint-node. This needs Node.js 26, and installs
+# nothing outside the checkout.
 set -eu
 
 cd "$(dirname "$0")/../.."
@@ -24,8 +24,8 @@ biome_check() {
 }
 
 has_go() {
-    go version 2>/dev/null | grep -qE 'go1\.(2[1-9]|[3-9][0-9])' && return
-    echo "LEFT OUT: the lints of Go: they need Go 1.21 or later"
+    go version 2>/dev/null | grep -qE 'go1\.(2[7-9]|[3-9][0-9])' && return
+    echo "LEFT OUT: the lints of Go: they need Go 1.27 or later"
     return 1
 }
 

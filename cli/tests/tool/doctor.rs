@@ -113,7 +113,9 @@ mod faults {
             let mut compiler = Command::new(std::env::var_os("CC").unwrap_or("cc".into()));
             // The assembler crashes under LeakSanitizer.
             compiler.env_remove("LD_PRELOAD");
-            compiler.args(["-shared", "-fPIC", "-o"]).arg(library.path().join("calls.so"));
+            compiler
+                .args(["-std=gnu23", "-shared", "-fPIC", "-o"])
+                .arg(library.path().join("calls.so"));
             assert!(compiler.arg(source).status().unwrap().success());
             Self { directory: tempfile::tempdir().unwrap(), library }
         }

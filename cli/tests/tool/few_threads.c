@@ -17,6 +17,6 @@ int pthread_create(pthread_t *thread, const pthread_attr_t *attributes, void *(*
         close(open(getenv("REFUSED_THREAD"), O_WRONLY | O_CREAT | O_CLOEXEC, 0600));
         return EAGAIN;
     }
-    __typeof__(pthread_create) *create = dlsym(RTLD_NEXT, "pthread_create");
+    typeof(pthread_create) *create = dlsym(RTLD_NEXT, "pthread_create");
     return create(thread, attributes, run, argument);
 }

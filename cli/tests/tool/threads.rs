@@ -20,7 +20,9 @@ impl FewThreads {
         let mut compiler = Command::new("cc");
         // The assembler crashes under LeakSanitizer.
         compiler.env_remove("LD_PRELOAD");
-        compiler.args(["-shared", "-fPIC", source, "-ldl", "-o"]).arg(limit.file("library.so"));
+        compiler
+            .args(["-std=gnu23", "-shared", "-fPIC", source, "-ldl", "-o"])
+            .arg(limit.file("library.so"));
         assert!(compiler.status().unwrap().success());
         limit
     }

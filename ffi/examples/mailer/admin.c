@@ -3,15 +3,16 @@
 
 #include "must.h"
 
-int main(void) {
-    cairn_error *error = NULL;
-    cairn_store *store = NULL;
+int main() {
+    cairn_error *error = nullptr;
+    cairn_store *store = nullptr;
     cairn_str data = CAIRN_STR("data");
     must(cairn_store_open_with(data, CAIRN_STR("preset=jobs"), &store, &error), &error);
 
     cairn_str at_three = CAIRN_STR("0 3 * * * Europe/Berlin");
     cairn_message report = CAIRN_MESSAGE("mails", "reports@example.com");
-    must(cairn_store_every(store, at_three, CAIRN_STR("nightly"), &report, NULL, &error), &error);
+    must(cairn_store_every(store, at_three, CAIRN_STR("nightly"), &report, nullptr, &error),
+         &error);
 
     cairn_backlog jobs = CAIRN_BACKLOG_INIT;
     must(cairn_store_backlog(store, CAIRN_STR("senders"), report.topic, &jobs, &error), &error);
@@ -19,7 +20,7 @@ int main(void) {
            jobs.running, jobs.scheduled);
 
     // Also while programs use the store.
-    must(cairn_backup(data, CAIRN_STR("backup"), NULL, NULL, NULL, &error), &error);
+    must(cairn_backup(data, CAIRN_STR("backup"), nullptr, nullptr, nullptr, &error), &error);
 
     must(cairn_store_close(store, &error), &error);
     cairn_store_free(store);

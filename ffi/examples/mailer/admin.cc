@@ -1,5 +1,5 @@
 // Schedules a nightly job, counts the jobs, and backs up the store.
-#include <iostream>
+#include <print>
 
 #include "cairnlog.hpp"
 
@@ -8,8 +8,7 @@ int main() {
     store.every("0 3 * * * Europe/Berlin", "nightly", {"mails", "reports@example.com"});
 
     const auto jobs = store.backlog("senders", "mails");
-    std::cout << jobs.ready << " ready, " << jobs.running << " running, " << jobs.scheduled
-              << " scheduled\n";
+    std::println("{} ready, {} running, {} scheduled", jobs.ready, jobs.running, jobs.scheduled);
 
     cairnlog::backup("data", "backup"); // also while programs use the store
     store.close();

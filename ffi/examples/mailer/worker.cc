@@ -1,16 +1,19 @@
 // Works on jobs until SIGTERM or Ctrl-C, and retries failed ones with a backoff.
 #include <csignal>
-#include <iostream>
+#include <cstdio>
+#include <format>
+#include <print>
 
 #include "cairnlog.hpp"
 
 static volatile std::sig_atomic_t stopping = 0;
 
-static void send_mail(const std::string &address) {
-    if (address.find('@') == std::string::npos) {
-        throw std::invalid_argument(address + " is no address");
+static void send_mail(std::string_view address) {
+    if (!address.contains('@')) {
+        throw std::invalid_argument(std::format("{} is no address", address));
     }
-    std::cout << "sent to " << address << std::endl;
+    std::println("sent to {}", address);
+    std::fflush(stdout);
 }
 
 int main() {

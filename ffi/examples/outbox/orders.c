@@ -6,8 +6,9 @@
 
 // Runs a statement of the outbox. Outside a transaction, SQLite commits it.
 static bool run(cairn_statement *statement, void *database) {
-    sqlite3_stmt *prepared = NULL;
-    int status = sqlite3_prepare_v2(database, cairn_statement_sql(statement), -1, &prepared, NULL);
+    sqlite3_stmt *prepared = nullptr;
+    int status =
+        sqlite3_prepare_v2(database, cairn_statement_sql(statement), -1, &prepared, nullptr);
     for (size_t at = 0; status == SQLITE_OK && at < cairn_statement_parameter_count(statement);
          at++) {
         cairn_bytes value = cairn_statement_parameter(statement, at);
@@ -24,7 +25,8 @@ static bool run(cairn_statement *statement, void *database) {
             columns[count].data = sqlite3_column_blob(prepared, at);
             columns[count++].length = (size_t)sqlite3_column_bytes(prepared, at);
         }
-        bool is_added = cairn_statement_add_row(statement, columns, count, NULL) == CAIRN_STATUS_OK;
+        bool is_added =
+            cairn_statement_add_row(statement, columns, count, nullptr) == CAIRN_STATUS_OK;
         status = is_added ? SQLITE_OK : SQLITE_ERROR;
     }
     if (status != SQLITE_DONE) {
@@ -35,24 +37,23 @@ static bool run(cairn_statement *statement, void *database) {
 }
 
 static void execute(sqlite3 *database, const char *sql) {
-    if (sqlite3_exec(database, sql, NULL, NULL, NULL) != SQLITE_OK) {
+    if (sqlite3_exec(database, sql, nullptr, nullptr, nullptr) != SQLITE_OK) {
         fprintf(stderr, "%s\n", sqlite3_errmsg(database));
         exit(1);
     }
 }
 
-static bool print(const cairn_message_view *message, void *user_data) {
-    (void)user_data;
+static bool print(const cairn_message_view *message, void *) {
     printf("%.*s\n", (int)message->body.length, (const char *)message->body.data);
     return false;
 }
 
 int main(int argc, char **argv) {
     char path[4096];
-    cairn_error *error = NULL;
-    cairn_store *store = NULL;
-    cairn_outbox *outbox = NULL;
-    sqlite3 *database = NULL;
+    cairn_error *error = nullptr;
+    cairn_store *store = nullptr;
+    cairn_outbox *outbox = nullptr;
+    sqlite3 *database = nullptr;
     snprintf(path, sizeof path, "%s/shop.db", argc > 1 ? argv[1] : ".");
     sqlite3_open(path, &database);
     sqlite3_busy_timeout(database, 5000);
@@ -69,12 +70,12 @@ int main(int argc, char **argv) {
     job.topic = CAIRN_STR("mails");
     job.body = CAIRN_BYTES("mail for order 7");
     execute(database, "BEGIN IMMEDIATE; INSERT INTO orders VALUES (7)");
-    must(cairn_outbox_append(outbox, store, &job, run, database, NULL, &error), &error);
+    must(cairn_outbox_append(outbox, store, &job, run, database, nullptr, &error), &error);
     execute(database, "COMMIT");
 
     job.body = CAIRN_BYTES("mail for order 8");
     execute(database, "BEGIN IMMEDIATE; INSERT INTO orders VALUES (8)");
-    must(cairn_outbox_append(outbox, store, &job, run, database, NULL, &error), &error);
+    must(cairn_outbox_append(outbox, store, &job, run, database, nullptr, &error), &error);
     execute(database, "ROLLBACK");
 
     // A server repeats this on a thread with its own connection, after each cairn_outbox_pause_ms.
@@ -82,7 +83,7 @@ int main(int argc, char **argv) {
     must(cairn_outbox_relay(outbox, store, run, database, &count, &error), &error);
     printf("relayed: %llu\n", (unsigned long long)count);
 
-    must(cairn_store_scan(store, job.topic, 0, 60000, print, NULL, &error), &error);
+    must(cairn_store_scan(store, job.topic, 0, 60000, print, nullptr, &error), &error);
     must(cairn_store_close(store, &error), &error);
     cairn_store_free(store);
     cairn_outbox_free(outbox);

@@ -83,7 +83,7 @@ fn layout_program(header: &str) -> String {
         "#include <stdio.h>\n#include \"cairnlog.h\"\n\
          #define FIELD(type, name) printf(\"  %s at %zu size %zu\\n\", #name, \
          offsetof(type, name), sizeof(((type *)0)->name))\n\
-         int main(void) {\n",
+         int main() {\n",
     );
     let mut current = None;
     for line in header.lines() {
@@ -113,7 +113,7 @@ fn layout() -> String {
     let program = directory.path().join("layout");
     std::fs::write(&source, layout_program(&committed_header())).unwrap();
     run(Command::new("cc")
-        .args(["-std=c11", "-Wall", "-Wextra", "-Werror", "-I"])
+        .args(["-std=c23", "-Wall", "-Wextra", "-Werror", "-I"])
         .arg(root_directory().join("include"))
         .arg(&source)
         .arg("-o")

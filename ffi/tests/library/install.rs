@@ -12,15 +12,15 @@ const PROGRAM: &str = r#"
 #include <string.h>
 #include <cairnlog.h>
 
-int main(void) {
+int main() {
     cairn_message message = CAIRN_MESSAGE_INIT;
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     if (cairn_abi_check(CAIRN_ABI_VERSION) != CAIRN_STATUS_OK ||
         cairn_version_number() != CAIRN_VERSION_NUMBER ||
         strcmp(cairn_version_string(), CAIRN_VERSION_STRING) != 0) {
         return 1;
     }
-    if (cairn_store_append(NULL, &message, NULL, &error) != CAIRN_STATUS_INVALID_ARGUMENT) {
+    if (cairn_store_append(nullptr, &message, nullptr, &error) != CAIRN_STATUS_INVALID_ARGUMENT) {
         return 2;
     }
     printf("%s\n", cairn_error_message(error));
@@ -63,6 +63,7 @@ impl Installation {
             .arg(self.directory.path())
             .arg("-B")
             .arg(&build)
+            .arg("-DCMAKE_C_STANDARD=23")
             .arg(format!("-DCMAKE_PREFIX_PATH={}", self.prefix().display())));
         run(Command::new("cmake").arg("--build").arg(&build));
         build
@@ -77,6 +78,12 @@ impl Installation {
         let text = String::from_utf8(output.stdout).unwrap();
         text.split_whitespace().map(str::to_owned).collect()
     }
+}
+
+fn cc() -> Command {
+    let mut compiler = Command::new("cc");
+    compiler.arg("-std=c23");
+    compiler
 }
 
 fn expect_greeting(program: &Path, library_path: Option<PathBuf>) {
@@ -99,7 +106,7 @@ fn pkg_config_compiles_links_and_runs() {
     let version = installation.pkg_config(&["--modversion"]);
     assert_eq!(version, [env!("CARGO_PKG_VERSION")]);
     let shared = installation.file("shared");
-    run(Command::new("cc")
+    run(cc()
         .arg(installation.file("program.c"))
         .args(installation.pkg_config(&["--cflags", "--libs"]))
         .arg("-o")
@@ -112,16 +119,12 @@ fn pkg_config_compiles_links_and_runs() {
         .pkg_config(&["--cflags", "--libs", "--static"])
         .into_iter()
         .map(|word| if word == "-lcairnlog" { "-l:libcairnlog.a".to_owned() } else { word });
-    run(Command::new("cc")
-        .arg(installation.file("program.c"))
-        .args(libraries)
-        .arg("-o")
-        .arg(&fixed));
+    run(cc().arg(installation.file("program.c")).args(libraries).arg("-o").arg(&fixed));
     expect_greeting(&fixed, None);
 
     // A program that needs no shared library at all.
     let whole = installation.file("whole");
-    run(Command::new("cc")
+    run(cc()
         .args(["-static", "-o"])
         .args([&whole, &installation.file("program.c")])
         .args(installation.pkg_config(&["--cflags", "--libs", "--static"])));
@@ -141,7 +144,7 @@ fn the_flag_of_the_manual_hides_the_static_library_in_a_plugin() {
     assert!(manual.contains(HIDING_FLAG));
     let installation = Installation::new();
     let plugin = installation.file("plugin.so");
-    run(Command::new("cc")
+    run(cc()
         .args(["-shared", "-fPIC", "-Dmain=greet", HIDING_FLAG, "-o"])
         .args([&plugin, &installation.file("program.c")])
         .args(installation.pkg_config(&["--cflags"]))
@@ -157,8 +160,8 @@ fn the_flag_of_the_manual_hides_the_static_library_in_a_plugin() {
 
     let source = installation.file("host.c");
     let host = installation.file("host");
-    std::fs::write(&source, "int greet(void);\nint main(void) { return greet(); }\n").unwrap();
-    run(Command::new("cc").arg("-o").args([&host, &source, &plugin]));
+    std::fs::write(&source, "int greet();\nint main() { return greet(); }\n").unwrap();
+    run(cc().arg("-o").args([&host, &source, &plugin]));
     expect_greeting(&host, None);
 }
 
@@ -167,7 +170,7 @@ fn find_package_compiles_links_and_runs() {
     let installation = Installation::new();
     std::fs::write(
         installation.file("CMakeLists.txt"),
-        "cmake_minimum_required(VERSION 3.16)\n\
+        "cmake_minimum_required(VERSION 4.4)\n\
          project(program C)\n\
          find_package(cairnlog 0.1 REQUIRED)\n\
          add_executable(shared program.c)\n\
@@ -190,7 +193,7 @@ fn the_small_library_stands_beside_the_full_one() {
         .arg("cairnlog-lite"));
     std::fs::write(
         installation.file("CMakeLists.txt"),
-        "cmake_minimum_required(VERSION 3.16)\n\
+        "cmake_minimum_required(VERSION 4.4)\n\
          project(program C)\n\
          find_package(cairnlog REQUIRED)\n\
          find_package(cairnlog-lite 0.5 REQUIRED)\n\
@@ -220,7 +223,7 @@ fn find_package_refuses_a_version_that_does_not_fit() {
         std::fs::write(
             installation.file("CMakeLists.txt"),
             format!(
-                "cmake_minimum_required(VERSION 3.16)\n\
+                "cmake_minimum_required(VERSION 4.4)\n\
                  project(program C)\n\
                  find_package(cairnlog {wanted} REQUIRED)\n"
             ),

@@ -91,7 +91,7 @@ class LeakChecker:
 
     def _compile(self, name: str, source: str, *options: str) -> Path:
         built = self.work / name
-        words = [os.environ.get("CC", "cc"), "-std=gnu11", "-O1", "-Wall", "-Wextra", "-Werror"]
+        words = [os.environ.get("CC", "cc"), "-std=gnu23", "-O1", "-Wall", "-Wextra", "-Werror"]
         words += [*options, "-pthread", "-o", str(built), str(HERE / source)]
         subprocess.run(words, check=True)
         return built

@@ -15,7 +15,6 @@
 #include <limits.h>
 #include <pthread.h>
 #include <signal.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,7 +23,9 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { MAX_DESCRIPTORS = 4096, MAX_MAPPINGS = 65536, POLL_MS = 5 };
+constexpr int MAX_DESCRIPTORS = 4096;
+constexpr int MAX_MAPPINGS = 65536;
+constexpr int POLL_MS = 5;
 
 typedef struct {
     uintptr_t begin, end;
@@ -42,11 +43,11 @@ static pthread_mutex_t mappings_lock = PTHREAD_MUTEX_INITIALIZER;
 
 // --- Mappings of the program. libc maps stacks and the heap without calling these functions. ---
 
-static void lock_mappings(void) {
+static void lock_mappings() {
     pthread_mutex_lock(&mappings_lock);
 }
 
-static void unlock_mappings(void) {
+static void unlock_mappings() {
     pthread_mutex_unlock(&mappings_lock);
 }
 
@@ -127,7 +128,7 @@ static bool name_of_thread(int number, char *name, int size) {
     char path[64];
     snprintf(path, sizeof path, "/proc/self/task/%d/comm", number);
     FILE *file = fopen(path, "r");
-    bool read = file && fgets(name, size, file) != NULL;
+    bool read = file && fgets(name, size, file) != nullptr;
     if (file) fclose(file);
     if (read) name[strcspn(name, "\n")] = 0;
     return read;
@@ -199,36 +200,34 @@ static int look(FILE *report) {
 
 // Part of LeakSanitizer. Returns whether there are objects without a pointer to them, and writes
 // its own report of them.
-__attribute__((weak)) int __lsan_do_recoverable_leak_check(void);
+[[gnu::weak]] int __lsan_do_recoverable_leak_check();
 
 // --- The beginning and the end ------------------------------------------------------------------
 
-static int note_descriptor(int number, FILE *report) {
-    (void)report;
+static int note_descriptor(int number, FILE *) {
     if (number < MAX_DESCRIPTORS) open_at_begin[number] = true;
     return 0;
 }
 
 // Rust's standard library keeps the signal stack of the main thread, with its guard page, until
 // the process ends.
-static void forget_signal_stack(void) {
+static void forget_signal_stack() {
     stack_t stack;
-    if (sigaltstack(NULL, &stack) != 0 || stack.ss_flags & SS_DISABLE) return;
+    if (sigaltstack(nullptr, &stack) != 0 || stack.ss_flags & SS_DISABLE) return;
     uintptr_t guard = (uintptr_t)stack.ss_sp - (uintptr_t)sysconf(_SC_PAGESIZE);
     lock_mappings();
     forget_mappings(guard, page_end(stack.ss_sp, stack.ss_size));
     unlock_mappings();
 }
 
-static void end(int status, void *nothing) {
-    (void)nothing;
+static void end(int status, void *) {
     // A forked child ends here too, but is not the process to check.
     if (status != 0 || getpid() != process) return;
     forget_signal_stack();
     const char *wait = getenv("LEAKS_WAIT_MS");
     struct timespec pause = {0, POLL_MS * 1000000L};
-    for (long left = wait ? atol(wait) : 5000; left > 0 && look(NULL) > 0; left -= POLL_MS)
-        nanosleep(&pause, NULL);
+    for (long left = wait ? atol(wait) : 5000; left > 0 && look(nullptr) > 0; left -= POLL_MS)
+        nanosleep(&pause, nullptr);
     FILE *report = fopen(getenv("LEAKS_REPORT"), "a");
     if (!report) abort();
     fprintf(report, "looked %s\n", program);
@@ -239,7 +238,7 @@ static void end(int status, void *nothing) {
     fclose(report);
 }
 
-__attribute__((constructor)) static void begin(void) {
+[[gnu::constructor]] static void begin() {
     // LeakSanitizer starts with the first allocation. A shell sets up its signals before that,
     // which would fail with a warning.
     void *volatile first_allocation = malloc(1);
@@ -254,6 +253,6 @@ __attribute__((constructor)) static void begin(void) {
     setenv("LEAKS_FIRST", "seen", 1);
     if (!getenv("LEAKS_TOOL")) unsetenv("LD_PRELOAD");
     process = getpid();
-    each_number("/proc/self/fd", note_descriptor, NULL);
-    on_exit(end, NULL);
+    each_number("/proc/self/fd", note_descriptor, nullptr);
+    on_exit(end, nullptr);
 }

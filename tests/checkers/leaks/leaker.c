@@ -5,7 +5,6 @@
 #include <fcntl.h>
 #include <pthread.h>
 #include <stdatomic.h>
-#include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,7 +13,9 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-enum { BYTES = 100000, FORKS = 50, MAX_SECONDS = 120 };
+constexpr int BYTES = 100000;
+constexpr int FORKS = 50;
+constexpr int MAX_SECONDS = 120;
 
 static void *volatile object;
 static atomic_bool is_over;
@@ -25,7 +26,7 @@ static const char *below_temporary(char *path, size_t size, const char *name) {
     return path;
 }
 
-static int open_file(void) {
+static int open_file() {
     char path[4096];
     int file = open(below_temporary(path, sizeof path, "log"), O_CREAT | O_RDWR, 0600);
     if (file < 0 || ftruncate(file, BYTES) != 0) abort();
@@ -36,19 +37,19 @@ static int open_file(void) {
 
 static void *map(int file) {
     int flags = file < 0 ? MAP_PRIVATE | MAP_ANONYMOUS : MAP_SHARED;
-    void *mapped = mmap(NULL, BYTES, PROT_READ | PROT_WRITE, flags, file, 0);
+    void *mapped = mmap(nullptr, BYTES, PROT_READ | PROT_WRITE, flags, file, 0);
     if (mapped == MAP_FAILED) abort();
     return mapped;
 }
 
 static void *sleep_ms(void *milliseconds) {
     usleep(1000 * (useconds_t)(size_t)milliseconds);
-    return NULL;
+    return nullptr;
 }
 
 static void start_thread(size_t milliseconds) {
     pthread_t thread;
-    if (pthread_create(&thread, NULL, sleep_ms, (void *)milliseconds) != 0) abort();
+    if (pthread_create(&thread, nullptr, sleep_ms, (void *)milliseconds) != 0) abort();
     pthread_detach(thread);
 }
 
@@ -58,9 +59,9 @@ static void *keep_mapping(void *unused) {
 }
 
 // Each child maps memory, although another thread may have been in that call during the fork.
-static void fork_while_mapping(void) {
+static void fork_while_mapping() {
     pthread_t thread;
-    if (pthread_create(&thread, NULL, keep_mapping, NULL) != 0) abort();
+    if (pthread_create(&thread, nullptr, keep_mapping, nullptr) != 0) abort();
     for (int left = FORKS; left > 0; left--) {
         pid_t child = fork();
         if (child == 0) {
@@ -72,12 +73,12 @@ static void fork_while_mapping(void) {
         if (child < 0 || waitpid(child, &status, 0) != child || status != 0) abort();
     }
     is_over = true;
-    pthread_join(thread, NULL);
+    pthread_join(thread, nullptr);
 }
 
 #ifdef __linux__
 // It is null unless LeakSanitizer is loaded.
-__attribute__((weak)) void __lsan_disable(void);
+[[gnu::weak]] void __lsan_disable();
 #else
 // The linker of macOS refuses a weak symbol that no library defines.
 static void (*__lsan_disable)(void);

@@ -8,9 +8,9 @@ uint64_t defect(int32_t kind);
 
 static uint64_t shared;
 
-static uint64_t use_after_free(void) {
+static uint64_t use_after_free() {
     uint64_t *volatile freed = malloc(sizeof *freed);
-    if (freed == NULL) {
+    if (freed == nullptr) {
         return 0;
     }
     *freed = 7;
@@ -18,21 +18,20 @@ static uint64_t use_after_free(void) {
     return *freed;
 }
 
-static void *write_shared(void *unused) {
-    (void)unused;
+static void *write_shared(void *) {
     for (int round = 0; round < 1000; round++) {
         *(volatile uint64_t *)&shared += 1;
     }
-    return NULL;
+    return nullptr;
 }
 
-static uint64_t race(void) {
+static uint64_t race() {
     pthread_t other;
-    if (pthread_create(&other, NULL, write_shared, NULL) != 0) {
+    if (pthread_create(&other, nullptr, write_shared, nullptr) != 0) {
         return 0;
     }
-    write_shared(NULL);
-    pthread_join(other, NULL);
+    write_shared(nullptr);
+    pthread_join(other, nullptr);
     return shared;
 }
 

@@ -53,7 +53,8 @@ EXPECTED = {
 
 MISSING = (
     "the sanitizers: they need Linux, and clang {0} with its runtimes and llvm-symbolizer: "
-    "sudo apt-get install clang-{0} libclang-rt-{0}-dev llvm-{0}"
+    "Debian's clang-{0}, libclang-rt-{0}-dev and llvm-{0}, or conda-forge's clang, compiler-rt "
+    "and llvm-tools; CLANG=... names the program"
 )
 
 Command = Sequence[str | Path]
@@ -206,7 +207,7 @@ def check_that_defects_are_reported(tools: Tools, part: str) -> None:
         library = work / "libdefect.so"
         build([*rustc, "--crate-type=cdylib", "-o", library], work / "build.log", environment)
     if part == "c":
-        program = [tools.clang, f"-fsanitize={tools.sanitizer}", "-g", "-pthread"]
+        program = [tools.clang, "-std=gnu23", f"-fsanitize={tools.sanitizer}", "-g", "-pthread"]
         program += [HERE / "defect.c", library, f"-Wl,-rpath,{work}", "-o", work / "defect"]
         build(program, work / "build-c.log", environment)
         ways = [[work / "defect", "c"], [work / "defect", "rust"]]

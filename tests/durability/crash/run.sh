@@ -22,13 +22,13 @@ rm -rf "$work"
 mkdir -p "$hosts/lib" "$work/classes"
 
 link_c_library "$built" "$hosts/lib"
-"${CC:-cc}" -std=c11 -O1 -g -Wall -Wextra -Wpedantic -Werror "-I$root/include" -pthread \
+"${CC:-cc}" -std=c23 -O1 -g -Wall -Wextra -Wpedantic -Werror "-I$root/include" -pthread \
   -o "$hosts/c" "$writers/write.c" "-L$hosts/lib" -lcairnlog "-Wl,-rpath,$hosts/lib"
 
 ln -s "$cargo_target/debug/cairnlog-test-write" "$hosts/rust"
 
 if uses_linux; then
-  "${CC:-cc}" -shared -fPIC -O1 -o "$hosts/calls.so" "$root/tests/harness/calls.c"
+  "${CC:-cc}" -std=gnu23 -shared -fPIC -O1 -o "$hosts/calls.so" "$root/tests/harness/calls.c"
 else
   echo "LEFT OUT: slow writes and syncs during the kills: they need Linux, for LD_PRELOAD"
   # An empty library, because Linux warns about a missing one.

@@ -17,10 +17,10 @@
 
 #define GROUP "workers"
 #define TOPIC "jobs"
-#define MAX_APPENDED 64
-#define MAX_KEPT 65536
+constexpr int MAX_APPENDED = 64;
+constexpr int MAX_KEPT = 65536;
 
-static _Thread_local cairn_error *error;
+static thread_local cairn_error *error;
 static cairn_store *store;
 static cairn_consumer *consumer;
 static cairn_push_consumer *listener;
@@ -66,12 +66,12 @@ static void add(const char *format, ...) {
 }
 
 // The next word of the command, or NULL.
-static char *word(void) {
-    return strtok(NULL, " \n");
+static char *word() {
+    return strtok(nullptr, " \n");
 }
 
-static uint64_t number(void) {
-    return strtoull(word(), NULL, 10);
+static uint64_t number() {
+    return strtoull(word(), nullptr, 10);
 }
 
 // Returns the text before the separator, and moves `rest` behind it.
@@ -110,7 +110,7 @@ static bool fails(job one) {
 
 static void sleep_ms(long ms) {
     if (ms > 0) {
-        nanosleep(&(struct timespec){0, ms * 1000 * 1000}, NULL);
+        nanosleep(&(struct timespec){0, ms * 1000 * 1000}, nullptr);
     }
 }
 
@@ -144,7 +144,7 @@ static void *work(void *unused) {
     static polled kept[MAX_KEPT];
     size_t count = 0;
     while (atomic_load(&is_working) && count < MAX_KEPT) {
-        cairn_batch *batch = NULL;
+        cairn_batch *batch = nullptr;
         cairn_status status = cairn_consumer_poll(consumer, 8, 100, &batch, &error);
         if (lacks_room(status)) {
             printf("waits poll %s\n", cairn_status_name(status));
@@ -167,8 +167,7 @@ static void *work(void *unused) {
     return unused;
 }
 
-static int32_t listen_to(const cairn_batch *batch, void *unused) {
-    (void)unused;
+static int32_t listen_to(const cairn_batch *batch, void *) {
     job one = job_at(batch, 0);
     report("begins", one);
     sleep_ms(work_ms);
@@ -178,7 +177,7 @@ static int32_t listen_to(const cairn_batch *batch, void *unused) {
 
 static void open_store(const char *directory) {
     cairn_options *options = cairn_options_new();
-    for (char *rest = word(); rest != NULL; rest = word()) {
+    for (char *rest = word(); rest != nullptr; rest = word()) {
         cairn_str name = cairn_str_from(cut(&rest, "="));
         must(cairn_options_set(options, name, cairn_str_from(rest), &error));
     }
@@ -186,29 +185,29 @@ static void open_store(const char *directory) {
     cairn_options_free(options);
 }
 
-static void close_store(void) {
+static void close_store() {
     if (atomic_exchange(&is_working, false)) {
-        pthread_join(thread, NULL);
+        pthread_join(thread, nullptr);
     }
     cairn_push_consumer_free(listener); // waits for the running job
     fits(cairn_store_close(store, &error));
     cairn_consumer_free(consumer);
     cairn_store_free(store);
-    listener = NULL;
-    consumer = NULL;
+    listener = nullptr;
+    consumer = nullptr;
 }
 
-static void append(void) {
+static void append() {
     static char bodies[MAX_APPENDED][1 << 16];
     cairn_message messages[MAX_APPENDED];
     cairn_append_result results[MAX_APPENDED];
     cairn_str keys[MAX_APPENDED];
     size_t count = 0;
-    for (char *rest = word(); rest != NULL && count < MAX_APPENDED; rest = word(), count++) {
+    for (char *rest = word(); rest != nullptr && count < MAX_APPENDED; rest = word(), count++) {
         cairn_message message = CAIRN_MESSAGE(TOPIC, "");
         const char *name = cut(&rest, ",");
         message.queue_id = CAIRN_ANY_QUEUE;
-        message.delay_ms = strtoull(cut(&rest, ","), NULL, 10);
+        message.delay_ms = strtoull(cut(&rest, ","), nullptr, 10);
         keys[count] = cairn_str_from(cut(&rest, ","));
         message.keys = &keys[count];
         message.key_count = keys[count].length > 0;
@@ -232,14 +231,14 @@ static void append(void) {
     }
 }
 
-static void cancel(void) {
+static void cancel() {
     uint64_t count = 0;
     if (fits(cairn_store_cancel(store, CAIRN_STR(TOPIC), cairn_str_from(word()), &count, &error))) {
         add(" %" PRIu64, count);
     }
 }
 
-static void count_jobs(void) {
+static void count_jobs() {
     cairn_backlog all = CAIRN_BACKLOG_INIT;
     if (fits(cairn_store_backlog(store, CAIRN_STR(GROUP), CAIRN_STR(TOPIC), &all, &error))) {
         add(" %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64, all.ready, all.running, all.scheduled,
@@ -247,7 +246,7 @@ static void count_jobs(void) {
     }
 }
 
-static void find_state(void) {
+static void find_state() {
     int32_t state;
     must(cairn_store_job_state(store, CAIRN_STR(GROUP), cairn_str_from(word()), &state, &error));
     add(" ");
@@ -259,28 +258,28 @@ static void find_state(void) {
 // Takes the options from the rest of the command.
 static void subscribe(const char *group, const char *topic, bool is_listener) {
     cairn_consumer_options *options = cairn_consumer_options_new();
-    must(cairn_consumer_options_subscribe(options, cairn_str_from(topic), NULL, &error));
-    for (char *rest = word(); rest != NULL; rest = word()) {
+    must(cairn_consumer_options_subscribe(options, cairn_str_from(topic), nullptr, &error));
+    for (char *rest = word(); rest != nullptr; rest = word()) {
         cairn_str name = cairn_str_from(cut(&rest, "="));
         must(cairn_consumer_options_set(options, name, cairn_str_from(rest), &error));
     }
     cairn_str name = cairn_str_from(group);
-    fits(is_listener ? cairn_push_consumer_start(store, name, options, listen_to, NULL, 1, 1,
+    fits(is_listener ? cairn_push_consumer_start(store, name, options, listen_to, nullptr, 1, 1,
                                                  &listener, &error)
                      : cairn_consumer_open(store, name, options, &consumer, &error));
     cairn_consumer_options_free(options);
 }
 
-static void join(void) {
-    cairn_assigned_queues *queues = NULL;
+static void join() {
+    cairn_assigned_queues *queues = nullptr;
     must(cairn_consumer_assigned(consumer, &queues, &error));
     cairn_assigned_queues_free(queues);
 }
 
-static void take_job(void) {
+static void take_job() {
     cairn_batch **slot = &slots[number()];
     cairn_batch_free(*slot);
-    *slot = NULL;
+    *slot = nullptr;
     if (fits(cairn_consumer_poll(consumer, 32, number(), slot, &error)) &&
         cairn_batch_len(*slot) > 0) {
         job one = job_at(*slot, 0);
@@ -330,8 +329,8 @@ static void obey(const char *command, const char *directory) {
     } else if (strcmp(command, "work") == 0) {
         work_ms = (long)number();
         atomic_store(&is_working, true);
-        must(pthread_create(&thread, NULL, work, NULL) == 0 ? CAIRN_STATUS_OK
-                                                            : CAIRN_STATUS_OUT_OF_MEMORY);
+        must(pthread_create(&thread, nullptr, work, nullptr) == 0 ? CAIRN_STATUS_OK
+                                                                  : CAIRN_STATUS_OUT_OF_MEMORY);
     } else if (strcmp(command, "listen") == 0) {
         work_ms = (long)number();
         const char *group = word();
@@ -349,11 +348,11 @@ int main(int argc, char **argv) {
     sigemptyset(&stops);
     sigaddset(&stops, SIGTERM);
     sigaddset(&stops, SIGHUP);
-    pthread_sigmask(SIG_BLOCK, &stops, NULL);
-    setvbuf(stdout, NULL, _IOLBF, 0);
+    pthread_sigmask(SIG_BLOCK, &stops, nullptr);
+    setvbuf(stdout, nullptr, _IOLBF, 0);
     puts("ok");
     char line[8192];
-    while (argc == 2 && fgets(line, sizeof line, stdin) != NULL) {
+    while (argc == 2 && fgets(line, sizeof line, stdin) != nullptr) {
         const char *command = strtok(line, " \n");
         strcpy(answer, "ok");
         if (strcmp(command, "wait") == 0) {

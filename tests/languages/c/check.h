@@ -16,7 +16,7 @@
 #include "cairnlog.h"
 
 // The limit of each wait that must end. It only guards against a hang.
-enum { LONG_MS = 60000 };
+constexpr int LONG_MS = 60000;
 
 #define CHECK(condition) check_true((condition), #condition, __FILE__, __LINE__)
 
@@ -32,7 +32,7 @@ static inline void check_true(bool holds, const char *text, const char *file, in
 
 static inline void check_ok(cairn_status status, cairn_error **error, const char *text,
                             const char *file, int line) {
-    if (status != CAIRN_STATUS_OK || *error != NULL) {
+    if (status != CAIRN_STATUS_OK || *error != nullptr) {
         fprintf(stderr, "%s:%d: %s gave %s: %s\n", file, line, text, cairn_status_name(status),
                 cairn_error_message(*error));
         exit(1);
@@ -53,7 +53,7 @@ static inline void check_fails(cairn_status expected, cairn_status status, cairn
         exit(1);
     }
     cairn_error_free(*error);
-    *error = NULL;
+    *error = nullptr;
 }
 
 // Requires this status from a call that has no error object.
@@ -73,7 +73,7 @@ static inline void check_status(cairn_status expected, cairn_status status, cons
 
 static inline void sleep_ms(long ms) {
     struct timespec pause = {ms / 1000, ms % 1000 * 1000 * 1000};
-    nanosleep(&pause, NULL);
+    nanosleep(&pause, nullptr);
 }
 
 // Waits until another thread has made the condition true, for at least `LONG_MS`.
@@ -84,14 +84,6 @@ static inline void sleep_ms(long ms) {
             sleep_ms(1); \
         } \
     } while (0)
-
-// Whether a child of a process with several threads may allocate. The AddressSanitizer of GCC 14
-// and older does not lock its allocator for fork(), so the child can wait for ever for a lock.
-#if defined(__SANITIZE_ADDRESS__) && !defined(__clang__) && __GNUC__ < 15
-#define CAN_FORK_BESIDE_THREADS false
-#else
-#define CAN_FORK_BESIDE_THREADS true
-#endif
 
 // Waits for a child process, which must end with success.
 static inline void check_child(pid_t child) {
@@ -120,15 +112,15 @@ static inline cairn_message message_of(const char *topic, const char *body) {
 }
 
 static inline void set_option(cairn_options *options, const char *name, const char *value) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     CHECK_OK(cairn_options_set(options, cairn_str_from(name), cairn_str_from(value), &error));
 }
 
 // Options for small files, so that tests fill several log files and use little disk. With them
 // an append does not fail because the machine is slow.
-static inline cairn_options *small_options(void) {
+static inline cairn_options *small_options() {
     cairn_options *options = cairn_options_new();
-    CHECK(options != NULL);
+    CHECK(options != nullptr);
     CHECK_STATUS(CAIRN_STATUS_OK, cairn_options_set_segment_size_bytes(options, 64 * 1024));
     CHECK_STATUS(CAIRN_STATUS_OK, cairn_options_set_reserve_ahead_bytes(options, 1 << 20));
     CHECK_STATUS(CAIRN_STATUS_OK, cairn_options_set_sync_flush_timeout_ms(options, LONG_MS));
@@ -140,11 +132,11 @@ static inline cairn_options *small_options(void) {
 static inline cairn_store *open_with(const char *directory, const char *name,
                                      const cairn_options *options) {
     char path[4096];
-    cairn_error *error = NULL;
-    cairn_store *store = NULL;
+    cairn_error *error = nullptr;
+    cairn_store *store = nullptr;
     snprintf(path, sizeof path, "%s/%s", directory, name);
     CHECK_OK(cairn_store_open(cairn_str_from(path), options, &store, &error));
-    CHECK(store != NULL);
+    CHECK(store != nullptr);
     return store;
 }
 
@@ -152,7 +144,7 @@ static inline cairn_store *open_with(const char *directory, const char *name,
 static inline cairn_store *open_set(const char *directory, const char *name, const char *option,
                                     const char *value) {
     cairn_options *options = small_options();
-    if (option != NULL) {
+    if (option != nullptr) {
         set_option(options, option, value);
     }
     cairn_store *store = open_with(directory, name, options);
@@ -161,7 +153,7 @@ static inline cairn_store *open_set(const char *directory, const char *name, con
 }
 
 static inline cairn_store *open_store(const char *directory, const char *name) {
-    return open_set(directory, name, NULL, NULL);
+    return open_set(directory, name, nullptr, nullptr);
 }
 
 // Opens a store that delivers retries without a delay.
@@ -174,7 +166,7 @@ static inline cairn_store *open_quick(const char *directory, const char *name) {
 static inline int64_t append_number(cairn_store *store, const char *topic, int32_t queue_id,
                                     int number) {
     char body[16];
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_append_result result = CAIRN_APPEND_RESULT_INIT;
     snprintf(body, sizeof body, "%d", number);
     cairn_message message = message_of(topic, body);
@@ -192,7 +184,7 @@ static inline cairn_message_view view_at(const cairn_batch *batch, size_t index)
 
 // Returns the number in the body of a message.
 static inline int number_at(const cairn_batch *batch, size_t index) {
-    char body[16] = {0};
+    char body[16] = {};
     cairn_message_view view = view_at(batch, index);
     CHECK(view.body.length < sizeof body);
     memcpy(body, view.body.data, view.body.length);
@@ -201,17 +193,17 @@ static inline int number_at(const cairn_batch *batch, size_t index) {
 
 // Options of a consumer that begins at the first message of a topic.
 static inline cairn_consumer_options *from_first(const char *topic) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_consumer_options *options = cairn_consumer_options_new();
-    CHECK_OK(cairn_consumer_options_subscribe(options, cairn_str_from(topic), NULL, &error));
+    CHECK_OK(cairn_consumer_options_subscribe(options, cairn_str_from(topic), nullptr, &error));
     CHECK_STATUS(CAIRN_STATUS_OK,
                  cairn_consumer_options_set_start_from(options, CAIRN_START_FROM_FIRST, 0));
     return options;
 }
 
 static inline cairn_store_stats totals_of(const cairn_store *store) {
-    cairn_error *error = NULL;
-    cairn_stats *stats = NULL;
+    cairn_error *error = nullptr;
+    cairn_stats *stats = nullptr;
     cairn_store_stats totals = CAIRN_STORE_STATS_INIT;
     CHECK_OK(cairn_store_take_stats(store, &stats, &error));
     CHECK_STATUS(CAIRN_STATUS_OK, cairn_stats_totals(stats, &totals));
@@ -220,7 +212,7 @@ static inline cairn_store_stats totals_of(const cairn_store *store) {
 }
 
 static inline void close_store(cairn_store *store) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     CHECK_OK(cairn_store_close(store, &error));
     cairn_store_free(store);
 }

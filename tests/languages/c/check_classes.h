@@ -4,6 +4,7 @@
 
 #include <cstdlib>
 #include <iostream>
+#include <source_location>
 
 #include "cairnlog.hpp"
 
@@ -12,16 +13,17 @@ using namespace std::chrono_literals;
 // The limit of each wait that must end. It only guards against a hang.
 constexpr auto LONG = 60s;
 
-inline void check(bool holds, const char *text, const char *file, int line) {
+inline void check(bool holds, const char *text,
+                  std::source_location at = std::source_location::current()) {
     if (!holds) {
-        std::cerr << file << ':' << line << ": does not hold: " << text << '\n';
+        std::cerr << at.file_name() << ':' << at.line() << ": does not hold: " << text << '\n';
         std::exit(1);
     }
 }
-#define CHECK(condition) check((condition), #condition, __FILE__, __LINE__)
+#define CHECK(condition) check((condition), #condition)
 
 // The status of the error that a call throws.
-template <typename Call> cairn_status status_of(Call call) {
+cairn_status status_of(auto call) {
     try {
         call();
     } catch (const cairnlog::Error &error) {

@@ -145,7 +145,7 @@ int main(int argc, char **argv) {
         store.append(timed);
         CHECK(false);
     } catch (const cairnlog::Error &error) {
-        CHECK(std::string(error.what()).find("deliver_at_ms") != std::string::npos);
+        CHECK(std::string_view(error.what()).contains("deliver_at_ms"));
     }
     timed.delay = {};
     const auto waits = store.append(timed).physical_offset;

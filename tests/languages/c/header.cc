@@ -1,4 +1,5 @@
-// Uses the header from C++17: every INIT macro and the inline functions must compile, link and run.
+// Uses the header of C from C++: every INIT macro and the inline functions must compile, link and
+// run. This is C++17, the oldest standard of the headers.
 #include <cstdio>
 #include <cstring>
 
@@ -6,6 +7,7 @@
 extern "C" {
 #include "cairnlog.h"
 }
+#include "cairnlog.hpp"
 
 static_assert(sizeof(cairn_status) == 4, "statuses have 32 bits");
 static_assert(CAIRN_STATUS_INTERNAL == 900, "numbers never change");

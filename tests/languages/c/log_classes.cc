@@ -12,7 +12,7 @@ static Store open_small(const std::string &path) {
 }
 
 // The bodies, each followed by a space.
-template <typename Range> static std::string bodies_of(const Range &messages) {
+static std::string bodies_of(const auto &messages) {
     std::string bodies;
     for (const auto &message : messages) {
         bodies.append(message.body()).append(" ");

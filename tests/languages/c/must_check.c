@@ -1,7 +1,7 @@
 // This must not compile with -Werror, because it ignores the returned status.
 #include "cairnlog.h"
 
-int main(void) {
-    cairn_store_flush(NULL, NULL);
+int main() {
+    cairn_store_flush(nullptr, nullptr);
     return 0;
 }

@@ -65,28 +65,22 @@ NEUTRAL = {
 PROGRAM = """\
 #include "check.h"
 
-static void done(cairn_status status, const cairn_append_result *result, const cairn_error *error,
-                 void *user_data) {
-    (void)status, (void)result, (void)error, (void)user_data;
+static void done(cairn_status, const cairn_append_result *, const cairn_error *, void *) {
 }
 
-static bool seen(const cairn_message_view *message, void *user_data) {
-    (void)message, (void)user_data;
+static bool seen(const cairn_message_view *, void *) {
     return true;
 }
 
-static int32_t consumed(const cairn_batch *batch, void *user_data) {
-    (void)batch, (void)user_data;
+static int32_t consumed(const cairn_batch *, void *) {
     return CAIRN_CONSUME_STATUS_SUCCESS;
 }
 
-static int32_t checked(const cairn_transaction_check *check, void *user_data) {
-    (void)check, (void)user_data;
+static int32_t checked(const cairn_transaction_check *, void *) {
     return CAIRN_TRANSACTION_ANSWER_UNKNOWN;
 }
 
-static bool ran(cairn_statement *statement, void *user_data) {
-    (void)statement, (void)user_data;
+static bool ran(cairn_statement *, void *) {
     return false;
 }
 
@@ -94,17 +88,17 @@ static bool ran(cairn_statement *statement, void *user_data) {
 #define CHECK_NULL(name, call) \\
     do { \\
         cairn_status status = (call); \\
-        CHECK(strstr(cairn_error_message(error), name) != NULL); \\
+        CHECK(strstr(cairn_error_message(error), name) != nullptr); \\
         CHECK_FAILS(CAIRN_STATUS_INVALID_ARGUMENT, status); \\
     } while (0)
 
 int main(int argc, char **argv) {
     const char *directory = directory_argument(argc, argv);
-    const cairn_str text = CAIRN_STR("text"), no_text = {NULL, 4};
-    const cairn_bytes bytes = CAIRN_BYTES("bytes"), no_bytes = {NULL, 4};
+    const cairn_str text = CAIRN_STR("text"), no_text = {nullptr, 4};
+    const cairn_bytes bytes = CAIRN_BYTES("bytes"), no_bytes = {nullptr, 4};
     char stale = 0, buffer[64];
-    cairn_error *error = NULL, *failed = NULL;
-    CHECK_STATUS(CAIRN_STATUS_INVALID_ARGUMENT, cairn_store_flush(NULL, &failed));
+    cairn_error *error = nullptr, *failed = nullptr;
+    CHECK_STATUS(CAIRN_STATUS_INVALID_ARGUMENT, cairn_store_flush(nullptr, &failed));
     cairn_options *options = cairn_options_new();
     cairn_store *store = open_store(directory, "store");
     cairn_message message = message_of("text", "body");
@@ -113,35 +107,35 @@ int main(int argc, char **argv) {
     read_request.topic = text;
     cairn_scan_options scan_options = CAIRN_SCAN_OPTIONS_INIT;
     cairn_message_view message_view = CAIRN_MESSAGE_VIEW_INIT;
-    cairn_queue *queue = NULL;
-    cairn_batch *batch = NULL;
-    cairn_tail *tail = NULL;
-    cairn_cursor *cursor = NULL;
+    cairn_queue *queue = nullptr;
+    cairn_batch *batch = nullptr;
+    cairn_tail *tail = nullptr;
+    cairn_cursor *cursor = nullptr;
     cairn_batch_items *batch_items = cairn_batch_items_new();
     cairn_consumer_options *consumer_options = cairn_consumer_options_new();
-    cairn_consumer *consumer = NULL;
-    cairn_push_consumer *push_consumer = NULL;
-    cairn_assigned_queues *assigned_queues = NULL;
-    cairn_group_progress *group_progress = NULL;
-    cairn_delays *delays = NULL;
-    cairn_replication *replication = NULL;
-    cairn_stats *stats = NULL;
-    cairn_metrics *metrics = NULL;
-    cairn_outbox *outbox = NULL;
-    cairn_job_list *job_list = NULL;
-    cairn_series_list *series_list = NULL;
-    cairn_worker_list *worker_list = NULL;
+    cairn_consumer *consumer = nullptr;
+    cairn_push_consumer *push_consumer = nullptr;
+    cairn_assigned_queues *assigned_queues = nullptr;
+    cairn_group_progress *group_progress = nullptr;
+    cairn_delays *delays = nullptr;
+    cairn_replication *replication = nullptr;
+    cairn_stats *stats = nullptr;
+    cairn_metrics *metrics = nullptr;
+    cairn_outbox *outbox = nullptr;
+    cairn_job_list *job_list = nullptr;
+    cairn_series_list *series_list = nullptr;
+    cairn_worker_list *worker_list = nullptr;
     const cairn_recovery *recovery = cairn_store_recovery(store);
     CHECK_OK(cairn_store_append(store, &message, &append_result, &error));
     CHECK_OK(cairn_queue_open(store, text, 0, &queue, &error));
     CHECK_OK(cairn_store_read_at(store, 0, &batch, &error));
     CHECK_STATUS(CAIRN_STATUS_OK, cairn_batch_get(batch, 0, &message_view));
-    CHECK_OK(cairn_tail_open(store, text, 0, 0, NULL, &tail, &error));
+    CHECK_OK(cairn_tail_open(store, text, 0, 0, nullptr, &tail, &error));
     CHECK_OK(cairn_cursor_open(store, 0, &cursor, &error));
-    CHECK_OK(cairn_consumer_options_subscribe(consumer_options, text, NULL, &error));
+    CHECK_OK(cairn_consumer_options_subscribe(consumer_options, text, nullptr, &error));
     CHECK_OK(cairn_consumer_open(store, text, consumer_options, &consumer, &error));
-    CHECK_OK(cairn_push_consumer_start(store, CAIRN_STR("pushed"), consumer_options, consumed, NULL,
-                                       1, 1, &push_consumer, &error));
+    CHECK_OK(cairn_push_consumer_start(store, CAIRN_STR("pushed"), consumer_options, consumed,
+                                       nullptr, 1, 1, &push_consumer, &error));
     CHECK_OK(cairn_consumer_assigned(consumer, &assigned_queues, &error));
     CHECK_OK(cairn_store_group_progress(store, text, &group_progress, &error));
     CHECK_OK(cairn_store_delays(store, text, text, 1, &delays, &error));
@@ -191,7 +185,7 @@ RIGHT = {
     "cairn_sql_callback": "ran",
     "cairn_transaction_callback": "checked",
 }
-RIGHT_BY_NAME = {"state": "CAIRN_JOB_SET_READY", "columns": "&bytes", "statement": "NULL"}
+RIGHT_BY_NAME = {"state": "CAIRN_JOB_SET_READY", "columns": "&bytes", "statement": "nullptr"}
 
 
 class Parameter(NamedTuple):
@@ -208,14 +202,14 @@ class Parameter(NamedTuple):
         """The argument that is missing. None if it is a number."""
         absent = {"cairn_str": "no_text", "cairn_bytes": "no_bytes"}
         is_pointer = self.stars or self.kind.endswith("_callback")
-        return "NULL" if is_pointer else absent.get(self.kind)
+        return "nullptr" if is_pointer else absent.get(self.kind)
 
     def right(self) -> str:
         """An argument that is right."""
         if self.name == "out_error":
             return "&error"
         if self.is_optional():
-            return "NULL"
+            return "nullptr"
         if self.stars == "**":
             return f"&{self.name}"
         if self.name in ("capacity", "out_text"):
@@ -252,7 +246,7 @@ def returned(kind: str, name: str, call: str) -> str:
         return f"CHECK({call}.length == 0);"
     if kind == "char*":
         return f'CHECK(strcmp({call}, "") == 0);'
-    neutral = NEUTRAL.get(name, "NULL" if kind.endswith("*") else "0")
+    neutral = NEUTRAL.get(name, "nullptr" if kind.endswith("*") else "0")
     return f"CHECK({call} == {neutral});"
 
 
@@ -275,7 +269,7 @@ def calls(kind: str, name: str, parameters: list[Parameter]) -> Iterator[str]:
             others = [one for one in made if one is not missing]
             stale = [f"{one.kind} *{one.name} = ({one.kind} *)&stale;" for one in others]
             check = f'CHECK_NULL("{missing.name}", {call});'
-            cleared = [f"CHECK({one.name} == NULL);" for one in others]
+            cleared = [f"CHECK({one.name} == nullptr);" for one in others]
             yield " ".join(["{", *stale, check, *cleared, "}"])
 
 

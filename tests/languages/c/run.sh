@@ -1,18 +1,19 @@
 #!/bin/sh
-# Compiles the tests and examples as C11 or C++17, with every warning an error, and runs them with
+# Compiles the tests and examples as C23 or C++23, with every warning an error, and runs them with
 # the shared library. A program may leave allocated memory when it ends, but no thread, descriptor
 # or mapping. Only Linux can check this. All output goes to target/c, or to a directory beside it.
 # Each run starts with an empty directory.
 #
 #     BUILD_DIR=target/release tests/languages/c/run.sh [variants]
 #
-# With `variants`, the programs in C are compiled as C17 and run under the address and undefined
-# behaviour sanitizers. The quick start also runs with the static library, and clang checks the
-# headers.
+# With `variants`, the programs in C run under the address and undefined behaviour sanitizers. The
+# quick start also runs with the static library, and clang checks the headers. CLANG=... names one
+# that knows C23.
 #
-# Without it, the example key_value.c is killed KILLS=20 times, and some programs run under
-# ThreadSanitizer with the library as it is. Those in lite.txt need only the log. They also run with
-# the small library, for which ONLY_LOG is defined.
+# Without it, the headers are also compiled in their other standards, the example key_value.c is
+# killed KILLS=20 times, and some programs run under ThreadSanitizer with the library as it is.
+# Those in lite.txt need only the log. They also run with the small library, for which ONLY_LOG is
+# defined.
 #
 # BUILD_DIR holds the shared and the static library. The default is target/release, or target/debug
 # if there is no release build.
@@ -129,7 +130,7 @@ compile_and_run() {
 
 # Runs the tests with instrumented libraries.
 instrumented() {
-    options="-std=c17 $posix -g -fsanitize=$sanitizer -fno-omit-frame-pointer"
+    options="-std=c23 $posix -g -fsanitize=$sanitizer -fno-omit-frame-pointer"
     for source in "$pointers" tests/languages/c/test_*.c ffi/examples/*.c; do
         case $source in
         *"${ONLY:-}"*) ;;
@@ -154,9 +155,9 @@ prepare_hook() {
         return
     fi
     hook=$work/hook.so
-    step compile-hook cc -std=gnu11 -O1 -shared -fPIC -pthread -o "$hook" \
+    step compile-hook cc -std=gnu23 -O1 -shared -fPIC -pthread -o "$hook" \
         tests/checkers/leaks/hook.c
-    step compile-leaker cc -std=gnu11 -pthread -o "$work/leaker" tests/checkers/leaks/leaker.c
+    step compile-leaker cc -std=gnu23 -pthread -o "$work/leaker" tests/checkers/leaks/leaker.c
     for left in nothing thread descriptor mapping; do
         report=$work/logs/left-leaker-$left
         step "leave-$left" limited env TMPDIR="$work" LD_PRELOAD="$hook" LEAKS_WAIT_MS=100 \
@@ -205,9 +206,9 @@ races() {
         echo "LEFT OUT: C and C++ under ThreadSanitizer: it needs Linux, setarch and its runtime"
         return
     fi
-    step compile-races-callbacks cc -std=c11 $posix $flags tests/languages/c/races/callbacks.c \
+    step compile-races-callbacks cc -std=c23 $posix $flags tests/languages/c/races/callbacks.c \
         $shared -o "$work/races-callbacks"
-    step compile-races-classes c++ -std=c++17 $flags tests/languages/c/races/classes.cc $shared \
+    step compile-races-classes c++ -std=c++23 $flags tests/languages/c/races/classes.cc $shared \
         -o "$work/races-classes"
     store=$work/stores/races
     mkdir -p "$store"
@@ -221,23 +222,38 @@ races() {
     rm -rf "$store"
 }
 
+# Other programs include the headers, so no compiler may warn about them in any of their standards.
+# The options must be split into words.
+# shellcheck disable=SC2086
+headers() {
+    for standard in c11 c17 c23; do
+        compile_and_run tests/languages/c/header.c "$standard" \
+            "$1" -std=$standard $warnings $include tests/languages/c/header.c $shared
+    done
+    for standard in c++17 c++20 c++26; do
+        step "header-$standard" \
+            "$1" -x c++ -std=$standard -fsyntax-only $warnings $include tests/languages/c/header.cc
+    done
+}
+
 # The options must be split into words.
 # shellcheck disable=SC2086
 plain() {
     prepare_hook
     for source in "$pointers" tests/languages/c/test_*.c ffi/examples/*.c; do
-        compile_and_run "$source" c11 cc -std=c11 $posix -g $warnings $include "$source" $shared
+        compile_and_run "$source" c23 cc -std=c23 $posix -g $warnings $include "$source" $shared
     done
     for source in tests/languages/c/*.cc ffi/examples/*.cc; do
-        compile_and_run "$source" cpp17 c++ -std=c++17 $warnings $include "$source" $shared
+        compile_and_run "$source" cpp23 c++ -std=c++23 $warnings $include "$source" $shared
     done
+    headers cc
     # Ignoring a returned status must be a compile error.
-    step status-must-be-checked sh -c "! cc -std=c11 $warnings $include \
+    step status-must-be-checked sh -c "! cc -std=c23 $warnings $include \
         -c tests/languages/c/must_check.c -o $work/must_check.o &&
         grep -q unused-result '$work/logs/status-must-be-checked.log'"
     step every-function-is-called calls_every_function
     races
-    step kill-key_value "$python" tests/languages/c/kill_key_value.py "$work/key_value-c11" \
+    step kill-key_value "$python" tests/languages/c/kill_key_value.py "$work/key_value-c23" \
         "$work/stores/kills" "${KILLS:-20}"
 }
 
@@ -250,11 +266,11 @@ lite() {
     small="-L$work/lite/lib -lcairnlog-lite -Wl,-rpath,$work/lite/lib -pthread"
     programs=$(cat tests/languages/c/lite.txt)
     for source in $programs; do
-        compile_and_run "$source" lite cc -std=c11 $posix $flags "$source" $small
+        compile_and_run "$source" lite cc -std=c23 $posix $flags "$source" $small
     done
     source=tests/languages/c/log_classes.cc
-    compile_and_run $source lite c++ -std=c++17 $flags $source $small
-    step jobs-do-not-link sh -c "cc -std=c11 $posix $flags ffi/examples/first_job.c $small \
+    compile_and_run $source lite c++ -std=c++23 $flags $source $small
+    step jobs-do-not-link sh -c "cc -std=c23 $posix $flags ffi/examples/first_job.c $small \
         -o $work/first_job-lite 2>&1 | grep cairn_push_consumer_start"
     step kill-key_value-lite "$python" tests/languages/c/kill_key_value.py "$work/key_value-lite" \
         "$work/stores/kills" "${KILLS:-20}"
@@ -266,17 +282,22 @@ variants() {
     prepare_hook
     for source in "$pointers" tests/languages/c/test_*.c ffi/examples/*.c; do
         compile_and_run "$source" sanitized \
-            cc -std=c17 $posix -g $sanitize $warnings $include "$source" $shared
+            cc -std=c23 $posix -g $sanitize $warnings $include "$source" $shared
     done
     source=ffi/examples/quickstart.c
-    compile_and_run $source static cc -std=c11 $posix -g $warnings $include $source $static
-    # Other programs include the headers, so no compiler may warn about them.
-    command -v clang >"$work/logs/clang" || return 0
+    compile_and_run $source static cc -std=c23 $posix -g $warnings $include $source $static
+    clang=${CLANG:-clang}
+    if ! echo 'constexpr int one = 1;' |
+        "$clang" -xc -std=c23 -fsyntax-only - >"$work/logs/clang.log" 2>&1; then
+        echo "LEFT OUT: the headers in clang: they need one that knows C23; CLANG=... names it"
+        return
+    fi
+    headers "$clang"
     for source in ffi/examples/*.c tests/languages/c/*.cc; do
-        language="c -std=c11 $posix"
-        [ "${source%.cc}" = "$source" ] || language="c++ -std=c++17"
+        language="c -std=c23 $posix"
+        [ "${source%.cc}" = "$source" ] || language="c++ -std=c++23"
         step "clang-$(basename "$source")" \
-            clang -x $language -fsyntax-only $warnings $include "$source"
+            "$clang" -x $language -fsyntax-only $warnings $include "$source"
     done
 }
 

@@ -5,7 +5,8 @@
 
 #include "check.h"
 
-enum { THREADS = 4, PER_THREAD = 500 };
+constexpr int THREADS = 4;
+constexpr int PER_THREAD = 500;
 
 // The outcome of one append.
 typedef struct ticket {
@@ -17,9 +18,9 @@ typedef struct ticket {
 static void completed(cairn_status status, const cairn_append_result *result,
                       const cairn_error *error, void *user_data) {
     ticket *own = user_data;
-    CHECK((status == CAIRN_STATUS_OK) == (error == NULL));
-    CHECK(error == NULL || cairn_error_status(error) == status);
-    if (result != NULL) {
+    CHECK((status == CAIRN_STATUS_OK) == (error == nullptr));
+    CHECK(error == nullptr || cairn_error_status(error) == status);
+    if (result != nullptr) {
         CHECK(result->struct_size == sizeof *result);
         atomic_store(&own->physical_offset, result->physical_offset);
     }
@@ -28,7 +29,7 @@ static void completed(cairn_status status, const cairn_append_result *result,
 }
 
 static void start(pthread_t *thread, void *(*run)(void *), void *argument) {
-    CHECK(pthread_create(thread, NULL, run, argument) == 0);
+    CHECK(pthread_create(thread, nullptr, run, argument) == 0);
 }
 
 typedef struct appender {
@@ -40,7 +41,7 @@ typedef struct appender {
 
 static void *append_without_waiting(void *argument) {
     appender *own = argument;
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     for (int number = 0; number < PER_THREAD; number++) {
         cairn_message message = message_of("async", "body");
         ticket *mine = &own->tickets[number];
@@ -57,7 +58,7 @@ static void *append_without_waiting(void *argument) {
             atomic_store(&mine->status, -1);
         }
     }
-    return NULL;
+    return nullptr;
 }
 
 static cairn_store *open_sync_store(const char *directory, const char *name) {
@@ -66,13 +67,13 @@ static cairn_store *open_sync_store(const char *directory, const char *name) {
 
 // With `close_early`, closes the store while the threads still append.
 static void callbacks_run_exactly_once(const char *directory, const char *name, bool close_early) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_store *store = open_sync_store(directory, name);
-    cairn_queue *queue = NULL;
+    cairn_queue *queue = nullptr;
     pthread_t threads[THREADS];
     appender appenders[THREADS];
     ticket *tickets = calloc(THREADS * PER_THREAD, sizeof *tickets);
-    CHECK(tickets != NULL);
+    CHECK(tickets != nullptr);
     CHECK_OK(cairn_queue_open(store, CAIRN_STR("async"), 0, &queue, &error));
     for (int index = 0; index < THREADS; index++) {
         appenders[index] = (appender){store, queue, tickets + index * PER_THREAD, 0};
@@ -83,7 +84,7 @@ static void callbacks_run_exactly_once(const char *directory, const char *name, 
     }
     int accepted = 0;
     for (int index = 0; index < THREADS; index++) {
-        CHECK(pthread_join(threads[index], NULL) == 0);
+        CHECK(pthread_join(threads[index], nullptr) == 0);
         accepted += appenders[index].accepted;
     }
     if (!close_early) {
@@ -109,7 +110,7 @@ static void callbacks_run_exactly_once(const char *directory, const char *name, 
 
 // Acknowledged messages are there after the store is opened again.
 static void acknowledged_messages_are_there(const char *directory) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_store *store = open_sync_store(directory, "once");
     int64_t next = 0;
     CHECK_OK(cairn_store_next_queue_offset(store, CAIRN_STR("async"), 0, &next, &error));
@@ -119,8 +120,8 @@ static void acknowledged_messages_are_there(const char *directory) {
 
 static void *wait_for_ever(void *argument) {
     cairn_store *store = argument;
-    cairn_error *error = NULL;
-    cairn_batch *batch = NULL;
+    cairn_error *error = nullptr;
+    cairn_batch *batch = nullptr;
     cairn_status status = cairn_store_read_log(store, 0, 1, 1, CAIRN_WAIT_FOREVER, &batch, &error);
     if (status == CAIRN_STATUS_OK) {
         CHECK(cairn_batch_outcome(batch) == CAIRN_READ_OUTCOME_END_OF_LOG);
@@ -129,16 +130,16 @@ static void *wait_for_ever(void *argument) {
     }
     cairn_batch_free(batch);
     cairn_error_free(error);
-    return NULL;
+    return nullptr;
 }
 
 static void closing_ends_a_wait(const char *directory) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_store *store = open_store(directory, "waiting");
     pthread_t thread;
     start(&thread, wait_for_ever, store);
     CHECK_OK(cairn_store_close(store, &error));
-    CHECK(pthread_join(thread, NULL) == 0);
+    CHECK(pthread_join(thread, nullptr) == 0);
     cairn_store_free(store);
 }
 
@@ -151,7 +152,8 @@ static void take_line(int32_t level, cairn_str target, cairn_str message, void *
     log_book *book = user_data;
     CHECK(level >= CAIRN_LOG_LEVEL_ERROR && level <= CAIRN_LOG_LEVEL_TRACE);
     CHECK(target.length > 0 && message.length > 0);
-    if (cairn_set_log_callback(NULL, NULL, CAIRN_LOG_LEVEL_OFF) == CAIRN_STATUS_INVALID_ARGUMENT) {
+    if (cairn_set_log_callback(nullptr, nullptr, CAIRN_LOG_LEVEL_OFF) ==
+        CAIRN_STATUS_INVALID_ARGUMENT) {
         atomic_fetch_add(&book->nested_refusals, 1);
     }
     atomic_fetch_add(&book->lines, 1);
@@ -162,19 +164,19 @@ static void take_line(int32_t level, cairn_str target, cairn_str message, void *
 // aside.
 static void open_torn_store(const char *directory) {
     char path[4096];
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_store *store = open_store(directory, "torn");
     cairn_message message = message_of("torn", "body");
     cairn_positions positions = CAIRN_POSITIONS_INIT;
-    CHECK_OK(cairn_store_append(store, &message, NULL, &error));
+    CHECK_OK(cairn_store_append(store, &message, nullptr, &error));
     CHECK_OK(cairn_store_positions(store, &positions, &error));
     close_store(store);
     snprintf(path, sizeof path, "%s/torn/abort", directory);
     FILE *file = fopen(path, "w");
-    CHECK(file != NULL && fclose(file) == 0);
+    CHECK(file != nullptr && fclose(file) == 0);
     snprintf(path, sizeof path, "%s/torn/commitlog/00000000000000000000", directory);
     file = fopen(path, "r+");
-    CHECK(file != NULL && fseek(file, (long)positions.max_offset + 100, SEEK_SET) == 0);
+    CHECK(file != nullptr && fseek(file, (long)positions.max_offset + 100, SEEK_SET) == 0);
     CHECK(fputs("torn", file) >= 0 && fclose(file) == 0);
 
     store = open_store(directory, "torn");
@@ -185,7 +187,7 @@ static void open_torn_store(const char *directory) {
     memcpy(path, report.set_aside.data, report.set_aside.length);
     path[report.set_aside.length] = '\0';
     file = fopen(path, "r");
-    CHECK(file != NULL && fclose(file) == 0);
+    CHECK(file != nullptr && fclose(file) == 0);
     close_store(store);
 }
 
@@ -207,7 +209,7 @@ static void log_lines_arrive(const char *directory) {
     open_torn_store(directory);
     CHECK_STATUS(CAIRN_STATUS_OK, cairn_set_log_callback(take_line, &second, CAIRN_LOG_LEVEL_OFF));
     open_torn_store(directory);
-    CHECK_STATUS(CAIRN_STATUS_OK, cairn_set_log_callback(NULL, NULL, CAIRN_LOG_LEVEL_TRACE));
+    CHECK_STATUS(CAIRN_STATUS_OK, cairn_set_log_callback(nullptr, nullptr, CAIRN_LOG_LEVEL_TRACE));
     open_torn_store(directory);
     CHECK(atomic_load(&second.lines) == lines);
 }

@@ -15,14 +15,14 @@ static void *work(void *user_data) {
     own->store = open_set(own->directory, "store", "flush_mode", "sync");
     append_number(own->store, "t", 0, 0);
     pthread_testcancel();
-    return NULL;
+    return nullptr;
 }
 
 int main(int argc, char **argv) {
-    job own = {directory_argument(argc, argv), NULL};
+    job own = {directory_argument(argc, argv), nullptr};
     pthread_t thread;
-    void *result = NULL;
-    CHECK(pthread_create(&thread, NULL, work, &own) == 0 && pthread_join(thread, &result) == 0);
+    void *result = nullptr;
+    CHECK(pthread_create(&thread, nullptr, work, &own) == 0 && pthread_join(thread, &result) == 0);
     CHECK(result == PTHREAD_CANCELED);
     append_number(own.store, "t", 0, 1);
     CHECK(totals_of(own.store).messages == 2);

@@ -5,7 +5,7 @@
 
 #include "check.h"
 
-enum { MAX_CHECKS = 3 };
+constexpr int MAX_CHECKS = 3;
 
 typedef struct application {
     cairn_store *store;
@@ -33,7 +33,7 @@ static cairn_store *open_checked(const char *directory, const char *name) {
 // Returns the offset of the half message.
 static int64_t begin(cairn_store *store, const char *body) {
     cairn_property id = {CAIRN_STR("UNIQ_KEY"), CAIRN_STR("id-7")};
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_message message = message_of("orders", body);
     cairn_append_result half = CAIRN_APPEND_RESULT_INIT;
     message.queue_id = 2;
@@ -46,8 +46,8 @@ static int64_t begin(cairn_store *store, const char *body) {
 // Waits until a queue has `count` messages, and returns the first letter of each body.
 static const char *letters(cairn_store *store, const char *topic, int32_t queue, int64_t count) {
     static char found[16];
-    cairn_error *error = NULL;
-    cairn_batch *batch = NULL;
+    cairn_error *error = nullptr;
+    cairn_batch *batch = nullptr;
     cairn_read_request request = CAIRN_READ_REQUEST_INIT;
     request.topic = cairn_str_from(topic);
     request.queue_id = queue;
@@ -66,8 +66,8 @@ static const char *letters(cairn_store *store, const char *topic, int32_t queue,
 }
 
 static size_t open_count(cairn_store *store) {
-    cairn_error *error = NULL;
-    cairn_open_transactions *open = NULL;
+    cairn_error *error = nullptr;
+    cairn_open_transactions *open = nullptr;
     CHECK_OK(cairn_store_open_transactions(store, &open, &error));
     size_t count = cairn_open_transactions_len(open);
     cairn_open_transactions_free(open);
@@ -77,7 +77,7 @@ static size_t open_count(cairn_store *store) {
 // Answers by the first letter of the body.
 static int32_t by_letter(const cairn_transaction_check *check, void *user_data) {
     application *own = user_data;
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_append_result placed = CAIRN_APPEND_RESULT_INIT;
     CHECK(check->struct_size == sizeof *check && check->reserved == 0);
     CHECK(same_text(check->topic, "orders") && check->queue_id == 2);
@@ -105,10 +105,9 @@ static int32_t by_letter(const cairn_transaction_check *check, void *user_data) 
 }
 
 // Counts the log lines about wrong answers.
-static void on_log(int32_t level, cairn_str target, cairn_str message, void *user_data) {
+static void on_log(int32_t level, cairn_str, cairn_str message, void *user_data) {
     static const char report[] = "a transaction checker gave a wrong answer";
     atomic_int *wrong = user_data;
-    (void)target;
     if (level == CAIRN_LOG_LEVEL_ERROR && message.length >= strlen(report) &&
         memcmp(message.data, report, strlen(report)) == 0) {
         atomic_fetch_add(wrong, 1);
@@ -116,7 +115,7 @@ static void on_log(int32_t level, cairn_str target, cairn_str message, void *use
 }
 
 static void answers(const char *directory) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     atomic_int wrong = 0;
     CHECK_STATUS(CAIRN_STATUS_OK, cairn_set_log_callback(on_log, &wrong, CAIRN_LOG_LEVEL_ERROR));
     application own = {.store = open_checked(directory, "answers")};
@@ -137,12 +136,12 @@ static void answers(const char *directory) {
     CHECK(strcmp(letters(own.store, "orders", 2, 4), "colc") == 0);
     close_store(own.store);
     CHECK(atomic_load(&own.released) == 1);
-    CHECK_STATUS(CAIRN_STATUS_OK, cairn_set_log_callback(NULL, NULL, CAIRN_LOG_LEVEL_OFF));
+    CHECK_STATUS(CAIRN_STATUS_OK, cairn_set_log_callback(nullptr, nullptr, CAIRN_LOG_LEVEL_OFF));
     CHECK(atomic_load(&wrong) == 1);
 }
 
 static void another_takes_the_place(const char *directory) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     application first = {.store = open_checked(directory, "replaced")};
     application second = {.store = first.store};
     CHECK_OK(cairn_store_set_transaction_checker(first.store, by_letter, released, &first, &error));
@@ -163,9 +162,8 @@ static void another_takes_the_place(const char *directory) {
     CHECK(atomic_load(&second.released) == 1);
 }
 
-static int32_t slow(const cairn_transaction_check *check, void *user_data) {
+static int32_t slow(const cairn_transaction_check *, void *user_data) {
     application *own = user_data;
-    (void)check;
     atomic_fetch_add(&own->asked, 1);
     WAIT_UNTIL(atomic_load(&own->may_answer));
     // The store is already closed for new calls, but closing waits for this answer.
@@ -175,29 +173,29 @@ static int32_t slow(const cairn_transaction_check *check, void *user_data) {
 
 static void *close_other(void *user_data) {
     application *own = user_data;
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     CHECK_OK(cairn_store_close(own->store, &error));
-    return NULL;
+    return nullptr;
 }
 
 // Closing waits for the checker, but its answer comes too late: the transaction stays open. The
 // first offset of the half message still commits it, although the message was appended again.
 static void closing_waits_for_a_check(const char *directory) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     pthread_t closing;
     application own = {.store = open_checked(directory, "closing")};
     int64_t half = begin(own.store, "commit");
     CHECK_OK(cairn_store_set_transaction_checker(own.store, slow, released, &own, &error));
     WAIT_UNTIL(atomic_load(&own.asked) != 0);
-    CHECK(pthread_create(&closing, NULL, close_other, &own) == 0);
+    CHECK(pthread_create(&closing, nullptr, close_other, &own) == 0);
     WAIT_UNTIL(cairn_store_is_closed(own.store));
     atomic_store(&own.may_answer, true);
-    CHECK(pthread_join(closing, NULL) == 0);
+    CHECK(pthread_join(closing, nullptr) == 0);
     CHECK(atomic_load(&own.asked) == 1 && atomic_load(&own.released) == 1);
     cairn_store_free(own.store);
     cairn_store *store = open_checked(directory, "closing");
     CHECK(open_count(store) == 1 && strcmp(letters(store, "orders", 2, 0), "") == 0);
-    CHECK_OK(cairn_store_commit_transaction(store, half, NULL, &error));
+    CHECK_OK(cairn_store_commit_transaction(store, half, nullptr, &error));
     CHECK(open_count(store) == 0 && strcmp(letters(store, "orders", 2, 1), "c") == 0);
     close_store(store);
 }
@@ -214,10 +212,10 @@ static int32_t stopped(const cairn_transaction_check *check, void *user_data) {
 }
 
 static void a_stop_does_not_count(const char *directory) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     application own = {.store = open_checked(directory, "stopped")};
     begin(own.store, "commit");
-    CHECK_OK(cairn_store_set_transaction_checker(own.store, stopped, NULL, &own, &error));
+    CHECK_OK(cairn_store_set_transaction_checker(own.store, stopped, nullptr, &own, &error));
     CHECK(strcmp(letters(own.store, "orders", 2, 1), "c") == 0);
     CHECK(atomic_load(&own.asked) == MAX_CHECKS + 2);
     close_store(own.store);

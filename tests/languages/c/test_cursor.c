@@ -6,13 +6,15 @@
 #include "check.h"
 
 // The messages fill several log files. ROOM does not divide their number.
-enum { MESSAGES = 1500, ROOM = 64, KEPT_BYTES = 16384 };
+constexpr int MESSAGES = 1500;
+constexpr int ROOM = 64;
+constexpr int KEPT_BYTES = 16384;
 
 typedef enum { OF_LOG, OF_TOPIC, OF_QUEUE } kind;
 #ifdef ONLY_LOG
-#define KINDS 1
+constexpr int KINDS = 1;
 #else
-#define KINDS 3
+constexpr int KINDS = 3;
 #endif
 
 static const char *directory;
@@ -40,9 +42,8 @@ static const char *first_file(const char *name) {
 }
 
 static cairn_cursor *open_cursor(const cairn_store *store, kind of, int64_t from,
-                                 const cairn_filter *filter) {
-    cairn_cursor *cursor = NULL;
-    (void)filter;
+                                 [[maybe_unused]] const cairn_filter *filter) {
+    cairn_cursor *cursor = nullptr;
     if (of == OF_LOG) {
         CHECK_OK(cairn_cursor_open(store, from, &cursor, &error));
 #ifndef ONLY_LOG
@@ -71,7 +72,7 @@ static void next_fails(cairn_cursor *cursor, uint64_t timeout_ms, cairn_status e
 }
 
 static int number_of(const cairn_cursor_message *message) {
-    char body[16] = {0};
+    char body[16] = {};
     CHECK(message->body.length < sizeof body);
     memcpy(body, message->body.data, message->body.length);
     return atoi(body);
@@ -83,7 +84,7 @@ static void expect(cairn_cursor *cursor, int from, int to, int step) {
         const size_t count = next(cursor, ROOM, LONG_MS);
         CHECK(count > 0);
         for (size_t index = 0; index < count; index++, from += step) {
-            cairn_str tag = {NULL, 0};
+            cairn_str tag = {nullptr, 0};
             cairn_message_view view = CAIRN_MESSAGE_VIEW_INIT;
             CHECK(from < to && number_of(&messages[index]) == from);
             CHECK(messages[index].queue_offset == from && same_text(messages[index].topic, "t"));
@@ -95,14 +96,14 @@ static void expect(cairn_cursor *cursor, int from, int to, int step) {
     }
 }
 
-static void reads_across_files_and_resumes(void) {
-    cairn_filter *odd = NULL;
+static void reads_across_files_and_resumes() {
+    cairn_filter *odd = nullptr;
     cairn_store *store = filled("all");
 #ifndef ONLY_LOG
     CHECK_OK(cairn_filter_from_tags(CAIRN_STR("odd"), &odd, &error));
 #endif
     for (kind of = OF_LOG; of < KINDS; of++) {
-        cairn_cursor *cursor = open_cursor(store, of, 0, NULL);
+        cairn_cursor *cursor = open_cursor(store, of, 0, nullptr);
         CHECK(next(cursor, 3, 0) == 3);
         const int64_t offset = cairn_cursor_offset(cursor);
         CHECK(offset == (of == OF_QUEUE ? 3 : ends[2]));
@@ -119,8 +120,8 @@ static void reads_across_files_and_resumes(void) {
     close_store(store);
 }
 
-static void fields_are_those_of_a_batch(void) {
-    cairn_batch *batch = NULL;
+static void fields_are_those_of_a_batch() {
+    cairn_batch *batch = nullptr;
     cairn_store *store = open_store(directory, "fields");
     cairn_message message = message_of("other", "body");
     const cairn_str keys[] = {CAIRN_STR("a"), CAIRN_STR("b")};
@@ -129,8 +130,8 @@ static void fields_are_those_of_a_batch(void) {
     message.queue_id = 2;
     message.sys_flag = 1;
     const int64_t first_end = append_number(store, "other", 0, 0);
-    CHECK_OK(cairn_store_append(store, &message, NULL, &error));
-    cairn_cursor *cursor = open_cursor(store, OF_LOG, first_end, NULL);
+    CHECK_OK(cairn_store_append(store, &message, nullptr, &error));
+    cairn_cursor *cursor = open_cursor(store, OF_LOG, first_end, nullptr);
     size_t count = 0;
     INVALID(cairn_cursor_next(cursor, 0, 0, messages, &count, &error));
     CHECK(next(cursor, ROOM, 0) == 1);
@@ -148,22 +149,22 @@ static void fields_are_those_of_a_batch(void) {
     cairn_batch_free(batch);
     cairn_cursor_free(cursor);
 #ifndef ONLY_LOG
-    cursor = open_cursor(store, OF_TOPIC, 0, NULL);
+    cursor = open_cursor(store, OF_TOPIC, 0, nullptr);
     CHECK(next(cursor, ROOM, 0) == 0);
     cairn_cursor_free(cursor);
 #endif
     close_store(store);
 }
 
-static void damage_comes_after_the_good_messages(void) {
-    enum { DAMAGED = ROOM + 7 };
+static void damage_comes_after_the_good_messages() {
+    constexpr int DAMAGED = ROOM + 7;
     cairn_store *store = filled("damage");
     const int file = open(first_file("damage"), O_WRONLY);
     // The body begins 88 bytes into the record.
     CHECK(pwrite(file, "x", 1, ends[DAMAGED - 1] + 88) == 1 && close(file) == 0);
     for (kind of = OF_LOG; of < KINDS; of++) {
         size_t count = 0;
-        cairn_cursor *cursor = open_cursor(store, of, 0, NULL);
+        cairn_cursor *cursor = open_cursor(store, of, 0, nullptr);
         expect(cursor, 0, DAMAGED, 1);
         next_fails(cursor, LONG_MS, CAIRN_STATUS_CORRUPTION);
         CHECK_STATUS(CAIRN_STATUS_CORRUPTION,
@@ -176,7 +177,7 @@ static void damage_comes_after_the_good_messages(void) {
     cairn_store_free(store);
 }
 
-static void a_shortened_file_ends_after_its_last_whole_record(void) {
+static void a_shortened_file_ends_after_its_last_whole_record() {
     int whole = 0;
     cairn_store *store = filled("shortened");
     while (ends[whole] <= KEPT_BYTES) {
@@ -184,7 +185,7 @@ static void a_shortened_file_ends_after_its_last_whole_record(void) {
     }
     CHECK(truncate(first_file("shortened"), KEPT_BYTES) == 0);
     for (kind of = OF_LOG; of < KINDS; of++) {
-        cairn_cursor *cursor = open_cursor(store, of, 0, NULL);
+        cairn_cursor *cursor = open_cursor(store, of, 0, nullptr);
         expect(cursor, 0, whole, 1);
         next_fails(cursor, 0, CAIRN_STATUS_WRONG_FILE_SIZE);
         cairn_cursor_free(cursor);
@@ -192,8 +193,8 @@ static void a_shortened_file_ends_after_its_last_whole_record(void) {
     cairn_store_free(store);
 }
 
-static void retention_leaves_what_was_read(void) {
-    cairn_cursor *late = NULL;
+static void retention_leaves_what_was_read() {
+    cairn_cursor *late = nullptr;
     cairn_store *store = filled("retention");
     const int64_t file_bytes = (int64_t)cairn_store_segment_size_bytes(store);
     int in_one_file = 0;
@@ -204,16 +205,16 @@ static void retention_leaves_what_was_read(void) {
     }
     cairn_cursor *continuing[KINDS];
     for (kind of = OF_LOG; of < KINDS; of++) {
-        continuing[of] = open_cursor(store, of, 0, NULL);
+        continuing[of] = open_cursor(store, of, 0, nullptr);
     }
     cairn_cursor *of_log = continuing[OF_LOG];
     CHECK(next(of_log, 2, 0) == 2);
-    CHECK_OK(cairn_store_remove_before(store, 2 * file_bytes, NULL, NULL, &error));
+    CHECK_OK(cairn_store_remove_before(store, 2 * file_bytes, nullptr, nullptr, &error));
     CHECK(access(first_file("retention"), F_OK) != 0 && number_of(&messages[1]) == 1);
     expect(of_log, 2, in_one_file, 1);
     next_fails(of_log, 0, CAIRN_STATUS_OFFSET_OUT_OF_RANGE);
     CHECK_FAILS(CAIRN_STATUS_OFFSET_OUT_OF_RANGE, cairn_cursor_open(store, ends[0], &late, &error));
-    continuing[OF_LOG] = open_cursor(store, OF_LOG, 0, NULL);
+    continuing[OF_LOG] = open_cursor(store, OF_LOG, 0, nullptr);
     for (size_t index = 0; index < KINDS; index++) {
         expect(continuing[index], in_two_files, MESSAGES, 1);
         cairn_cursor_free(continuing[index]);
@@ -223,23 +224,23 @@ static void retention_leaves_what_was_read(void) {
 }
 
 static void *close_it(void *store) {
-    CHECK_STATUS(CAIRN_STATUS_OK, cairn_store_close(store, NULL));
-    return NULL;
+    CHECK_STATUS(CAIRN_STATUS_OK, cairn_store_close(store, nullptr));
+    return nullptr;
 }
 
-static void closing_ends_reads_and_waits(void) {
+static void closing_ends_reads_and_waits() {
     for (kind of = OF_LOG; of < KINDS; of++) {
         pthread_t closer;
         char name[] = {'c', (char)('0' + of), 0};
         cairn_store *store = filled(name);
-        cairn_cursor *waiting = open_cursor(store, of, 0, NULL);
-        cairn_cursor *reading = open_cursor(store, of, 0, NULL);
+        cairn_cursor *waiting = open_cursor(store, of, 0, nullptr);
+        cairn_cursor *reading = open_cursor(store, of, 0, nullptr);
         expect(waiting, 0, MESSAGES, 1);
         CHECK(next(reading, 2, 0) == 2);
         const cairn_cursor_message kept = messages[1];
-        CHECK(pthread_create(&closer, NULL, close_it, store) == 0);
+        CHECK(pthread_create(&closer, nullptr, close_it, store) == 0);
         next_fails(waiting, LONG_MS, CAIRN_STATUS_STORE_CLOSED);
-        CHECK(pthread_join(closer, NULL) == 0);
+        CHECK(pthread_join(closer, nullptr) == 0);
         cairn_store_free(store);
         CHECK(number_of(&kept) == 1);
         next_fails(reading, 0, CAIRN_STATUS_STORE_CLOSED);
@@ -258,36 +259,36 @@ static void append_batch(cairn_store *store, int from, int count) {
         const char *tag = number % 2 == 0 ? "TAGS\001even\002" : "TAGS\001odd\002";
         CHECK_OK(cairn_batch_items_add(items, 0, bytes_of(body), bytes_of(tag), &error));
     }
-    CHECK_OK(cairn_store_append_batch(store, &shared, cairn_batch_items_bytes(items), NULL,
+    CHECK_OK(cairn_store_append_batch(store, &shared, cairn_batch_items_bytes(items), nullptr,
                                       &error));
     cairn_batch_items_free(items);
 }
 
 // A child reads while its parent appends batches: as a client of the shared store, and as a reader.
-static void another_process_follows(void) {
-    enum { BATCH = 4 };
+static void another_process_follows() {
+    constexpr int BATCH = 4;
     char path[4096];
     cairn_store *store = open_set(directory, "shared", "shared", "true");
     snprintf(path, sizeof path, "%s/shared", directory);
     append_batch(store, 0, BATCH);
-    cairn_cursor *inherited = open_cursor(store, OF_LOG, 0, NULL);
+    cairn_cursor *inherited = open_cursor(store, OF_LOG, 0, nullptr);
     const pid_t child = fork();
     if (child == 0) {
-        cairn_store *reader = NULL;
+        cairn_store *reader = nullptr;
         // Without this, the child would spin for ever if its parent failed.
         alarm(2 * LONG_MS / 1000);
         next_fails(inherited, 0, CAIRN_STATUS_FORKED);
         cairn_cursor_free(inherited);
-        CHECK_OK(cairn_store_open_reader(cairn_str_from(path), NULL, &reader, &error));
-        cairn_cursor *cursor = open_cursor(reader, OF_LOG, 0, NULL);
+        CHECK_OK(cairn_store_open_reader(cairn_str_from(path), nullptr, &reader, &error));
+        cairn_cursor *cursor = open_cursor(reader, OF_LOG, 0, nullptr);
         // A read that does not wait never ends inside a batch.
         for (size_t seen = 0; seen < MESSAGES;) {
             seen += next(cursor, ROOM, 0);
             CHECK(seen % BATCH == 0);
         }
         for (kind of = OF_LOG; of < KINDS; of++) {
-            expect(open_cursor(reader, of, 0, NULL), 0, MESSAGES, 1);
-            expect(open_cursor(store, of, 0, NULL), 0, MESSAGES, 1);
+            expect(open_cursor(reader, of, 0, nullptr), 0, MESSAGES, 1);
+            expect(open_cursor(store, of, 0, nullptr), 0, MESSAGES, 1);
         }
         _exit(0);
     }
@@ -310,9 +311,7 @@ int main(int argc, char **argv) {
     retention_leaves_what_was_read();
     closing_ends_reads_and_waits();
 #ifndef ONLY_LOG
-    if (CAN_FORK_BESIDE_THREADS) {
-        another_process_follows();
-    }
+    another_process_follows();
 #endif
     return 0;
 }

@@ -7,10 +7,11 @@
 
 #include "check.h"
 
-enum { QUEUES = 4, COUNT = 40 };
+constexpr int QUEUES = 4;
+constexpr int COUNT = 40;
 
 static void fill(cairn_store *store, const char *topic, int begin, int end) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     int64_t end_offset = 0;
     for (int number = begin; number < end; number++) {
         end_offset = append_number(store, topic, number % QUEUES, number);
@@ -19,16 +20,16 @@ static void fill(cairn_store *store, const char *topic, int begin, int end) {
 }
 
 static cairn_consumer *join(cairn_store *store, cairn_consumer_options *options) {
-    cairn_error *error = NULL;
-    cairn_consumer *consumer = NULL;
+    cairn_error *error = nullptr;
+    cairn_consumer *consumer = nullptr;
     CHECK_OK(cairn_consumer_open(store, CAIRN_STR("g"), options, &consumer, &error));
     cairn_consumer_options_free(options);
     return consumer;
 }
 
 static cairn_batch *poll(const cairn_consumer *consumer, size_t max_messages, uint64_t timeout_ms) {
-    cairn_error *error = NULL;
-    cairn_batch *batch = NULL;
+    cairn_error *error = nullptr;
+    cairn_batch *batch = nullptr;
     CHECK_OK(cairn_consumer_poll(consumer, max_messages, timeout_ms, &batch, &error));
     CHECK(cairn_batch_len(batch) <= max_messages && cairn_batch_next_offset(batch) == -1);
     CHECK((cairn_batch_outcome(batch) == CAIRN_READ_OUTCOME_FOUND) == (cairn_batch_len(batch) > 0));
@@ -37,7 +38,7 @@ static cairn_batch *poll(const cairn_consumer *consumer, size_t max_messages, ui
 
 // Takes and acknowledges `count` messages, and counts each.
 static void take(const cairn_consumer *consumer, int count, int *seen) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     while (count > 0) {
         cairn_batch *batch = poll(consumer, (size_t)count, LONG_MS);
         size_t length = cairn_batch_len(batch);
@@ -57,8 +58,8 @@ static void take(const cairn_consumer *consumer, int count, int *seen) {
 }
 
 static size_t assigned(const cairn_consumer *consumer) {
-    cairn_error *error = NULL;
-    cairn_assigned_queues *queues = NULL;
+    cairn_error *error = nullptr;
+    cairn_assigned_queues *queues = nullptr;
     CHECK_OK(cairn_consumer_assigned(consumer, &queues, &error));
     size_t length = cairn_assigned_queues_len(queues);
     cairn_assigned_queue queue = CAIRN_ASSIGNED_QUEUE_INIT;
@@ -79,15 +80,15 @@ static void a_member_takes_over_what_another_dropped(const char *directory) {
     cairn_consumer *one = join(store, from_first("t"));
     cairn_consumer *two = join(store, from_first("t"));
     CHECK(assigned(one) == QUEUES / 2 && assigned(two) == QUEUES / 2);
-    int seen[COUNT] = {0};
+    int seen[COUNT] = {};
     take(one, COUNT / 2, seen);
     cairn_batch *dropped = poll(two, 10, LONG_MS);
     CHECK(cairn_batch_len(dropped) > 0);
     // Only the consumer that got a message can acknowledge it.
-    cairn_error *error = NULL;
-    INVALID(cairn_delivery_acknowledge(one, dropped, 0, NULL, &error));
-    INVALID(cairn_delivery_retry_later(one, dropped, 0, NULL, &error));
-    INVALID(cairn_delivery_acknowledge(two, dropped, cairn_batch_len(dropped), NULL, &error));
+    cairn_error *error = nullptr;
+    INVALID(cairn_delivery_acknowledge(one, dropped, 0, nullptr, &error));
+    INVALID(cairn_delivery_retry_later(one, dropped, 0, nullptr, &error));
+    INVALID(cairn_delivery_acknowledge(two, dropped, cairn_batch_len(dropped), nullptr, &error));
     cairn_consumer_free(two);
     CHECK(assigned(one) == QUEUES);
     CHECK(number_at(dropped, 0) % QUEUES >= QUEUES / 2);
@@ -100,8 +101,9 @@ static void a_member_takes_over_what_another_dropped(const char *directory) {
     cairn_batch_free(none);
     // A batch that does not come from a consumer has no deliveries.
     CHECK_OK(cairn_store_read_at(store, 0, &none, &error));
-    CHECK(cairn_delivery_topic(none, 0).data == NULL && cairn_delivery_id(none, 0).data == NULL);
-    INVALID(cairn_delivery_acknowledge(one, none, 0, NULL, &error));
+    CHECK(cairn_delivery_topic(none, 0).data == nullptr &&
+          cairn_delivery_id(none, 0).data == nullptr);
+    INVALID(cairn_delivery_acknowledge(one, none, 0, nullptr, &error));
     cairn_batch_free(none);
     cairn_batch_free(dropped);
     cairn_consumer_free(one);
@@ -109,7 +111,7 @@ static void a_member_takes_over_what_another_dropped(const char *directory) {
 }
 
 static void a_failing_message_comes_again(const char *directory) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_store *store = open_quick(directory, "retried");
     fill(store, "t", 0, 1);
     cairn_consumer_options *options = from_first("t");
@@ -141,7 +143,7 @@ static void a_failing_message_comes_again(const char *directory) {
 }
 
 static void a_stop_is_no_failed_try(const char *directory) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_store *store = open_quick(directory, "stopped");
     fill(store, "t", 0, 1);
     cairn_consumer_options *options = from_first("t");
@@ -163,8 +165,8 @@ static void a_stop_is_no_failed_try(const char *directory) {
 }
 
 static void a_start_in_seconds_is_refused(const char *directory) {
-    cairn_error *error = NULL;
-    cairn_consumer *consumer = NULL;
+    cairn_error *error = nullptr;
+    cairn_consumer *consumer = nullptr;
     cairn_store *store = open_quick(directory, "seconds");
     cairn_consumer_options *options = from_first("t");
     CHECK_STATUS(CAIRN_STATUS_OK,
@@ -176,7 +178,7 @@ static void a_start_in_seconds_is_refused(const char *directory) {
 }
 
 static void tries_of_an_orderly_queue_are_counted(const char *directory) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_store *store = open_quick(directory, "counted");
     fill(store, "t", 0, 1);
     cairn_consumer_options *options = from_first("t");
@@ -188,7 +190,7 @@ static void tries_of_an_orderly_queue_are_counted(const char *directory) {
         cairn_batch *batch = poll(consumer, 5, LONG_MS);
         cairn_message_view view = view_at(batch, 0);
         CHECK(view.reconsume_times == attempt && same_text(view.topic, "t"));
-        CHECK_OK(cairn_delivery_retry_later(consumer, batch, 0, NULL, &error));
+        CHECK_OK(cairn_delivery_retry_later(consumer, batch, 0, nullptr, &error));
         cairn_batch_free(batch);
     }
     cairn_consumer_free(consumer);
@@ -196,12 +198,12 @@ static void tries_of_an_orderly_queue_are_counted(const char *directory) {
 }
 
 static void offsets_are_told_set_and_kept(const char *directory) {
-    cairn_error *error = NULL;
-    cairn_groups *groups = NULL;
-    cairn_group_progress *progress = NULL;
+    cairn_error *error = nullptr;
+    cairn_groups *groups = nullptr;
+    cairn_group_progress *progress = nullptr;
     int64_t offset = 0;
     bool moved = false;
-    int seen[COUNT] = {0};
+    int seen[COUNT] = {};
     cairn_store *store = open_quick(directory, "offsets");
     fill(store, "t", 0, COUNT);
     CHECK_OK(cairn_store_groups(store, &groups, &error));
@@ -256,9 +258,9 @@ static void offsets_are_told_set_and_kept(const char *directory) {
 }
 
 static void options_are_kept_and_checked(const char *directory) {
-    cairn_error *error = NULL;
-    cairn_filter *filter = NULL;
-    cairn_consumer *consumer = NULL;
+    cairn_error *error = nullptr;
+    cairn_filter *filter = nullptr;
+    cairn_consumer *consumer = nullptr;
     cairn_store *store = open_quick(directory, "options");
     cairn_consumer_options *options = cairn_consumer_options_new();
     const int32_t wrong[] = {-1, 3, INT32_MIN, INT32_MAX};
@@ -275,7 +277,7 @@ static void options_are_kept_and_checked(const char *directory) {
     cairn_filter_free(filter);
     CHECK_FAILS(CAIRN_STATUS_GROUP_ILLEGAL,
                 cairn_consumer_open(store, CAIRN_STR(""), options, &consumer, &error));
-    CHECK(consumer == NULL);
+    CHECK(consumer == nullptr);
     // The longest times are valid.
     CHECK_STATUS(CAIRN_STATUS_OK,
                  cairn_consumer_options_set_mode(options, CAIRN_CONSUME_MODE_BROADCASTING));
@@ -292,14 +294,14 @@ static void options_are_kept_and_checked(const char *directory) {
     consumer = join(store, options);
     cairn_batch *first = poll(consumer, 9, LONG_MS);
     CHECK(cairn_batch_len(first) == 1);
-    CHECK_OK(cairn_delivery_retry_later(consumer, first, 0, NULL, &error));
+    CHECK_OK(cairn_delivery_retry_later(consumer, first, 0, nullptr, &error));
     cairn_batch_free(first);
     cairn_consumer_free(consumer);
     close_store(store);
 }
 
 static void the_program_sets_times_and_limits(const char *directory) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_store *store = open_quick(directory, "limits");
     cairn_consumer_options *options = from_first("t");
     CHECK_STATUS(CAIRN_STATUS_OK, cairn_consumer_options_add_retry_delay_ms(options, 1));
@@ -318,10 +320,10 @@ static void the_program_sets_times_and_limits(const char *directory) {
     cairn_batch *none = poll(consumer, 9, 20);
     CHECK(cairn_batch_len(none) == 0);
     cairn_batch_free(none);
-    CHECK_OK(cairn_delivery_acknowledge(consumer, got[0], 0, NULL, &error));
+    CHECK_OK(cairn_delivery_acknowledge(consumer, got[0], 0, nullptr, &error));
     CHECK_OK(cairn_delivery_note_error(got[1], 0, CAIRN_STR("no card"), &error));
     INVALID(cairn_delivery_note_error(got[1], 1, CAIRN_STR("no card"), &error));
-    CHECK_OK(cairn_delivery_retry_later(consumer, got[1], 0, NULL, &error));
+    CHECK_OK(cairn_delivery_retry_later(consumer, got[1], 0, nullptr, &error));
     CHECK_OK(cairn_delivery_extend(got[1], 0, 1, &done, &error));
     CHECK(!done);
     // The first retry is due at once, the second one in an hour.
@@ -333,15 +335,15 @@ static void the_program_sets_times_and_limits(const char *directory) {
         CHECK(view.reconsume_times == 0 ||
               (why.length == 7 && memcmp(why.data, "no card", 7) == 0));
         CHECK_OK(view.reconsume_times == 1
-                     ? cairn_delivery_retry_later(consumer, next, 0, NULL, &error)
-                     : cairn_delivery_acknowledge(consumer, next, 0, NULL, &error));
+                     ? cairn_delivery_retry_later(consumer, next, 0, nullptr, &error)
+                     : cairn_delivery_acknowledge(consumer, next, 0, nullptr, &error));
         cairn_batch_free(next);
         cairn_batch_free(got[index]);
     }
     none = poll(consumer, 9, 20);
     CHECK(cairn_batch_len(none) == 0);
     cairn_batch_free(none);
-    cairn_group_progress *progress = NULL;
+    cairn_group_progress *progress = nullptr;
     CHECK_OK(cairn_store_group_progress(store, CAIRN_STR("g"), &progress, &error));
     CHECK(cairn_group_progress_lag(progress) == 1);
     cairn_group_progress_free(progress);
@@ -350,7 +352,7 @@ static void the_program_sets_times_and_limits(const char *directory) {
 }
 
 static void options_are_set_by_name(const char *directory) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_store *store = open_quick(directory, "named");
     fill(store, "t", 0, 1);
     fill(store, "t", QUEUES, QUEUES + 1);
@@ -372,7 +374,7 @@ static void options_are_set_by_name(const char *directory) {
 }
 
 static void a_rate_and_a_shorter_visibility_timeout(const char *directory) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     bool done = false;
     cairn_store *store = open_quick(directory, "rate");
     fill(store, "t", 0, 1);
@@ -405,30 +407,30 @@ typedef struct waiter {
 static void *poll_until_closed(void *argument) {
     waiter *own = argument;
     for (;;) {
-        cairn_error *error = NULL;
-        cairn_batch *batch = NULL;
+        cairn_error *error = nullptr;
+        cairn_batch *batch = nullptr;
         atomic_store(&own->waiting, true);
         cairn_status status =
             cairn_consumer_poll(own->consumer, 1, CAIRN_WAIT_FOREVER, &batch, &error);
         if (status != CAIRN_STATUS_OK) {
             check_fails(CAIRN_STATUS_STORE_CLOSED, status, &error, "poll", __FILE__, __LINE__);
-            return NULL;
+            return nullptr;
         }
         bool closed = cairn_consumer_is_closed(own->consumer);
         CHECK(closed || cairn_batch_len(batch) == 0);
         cairn_batch_free(batch);
         if (closed) {
-            return NULL;
+            return nullptr;
         }
     }
 }
 
 static void closing_ends_a_poll(const char *directory, bool close_the_store) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_store *store = open_quick(directory, "ended");
     waiter own = {join(store, from_first("none")), false};
     pthread_t thread;
-    CHECK(pthread_create(&thread, NULL, poll_until_closed, &own) == 0);
+    CHECK(pthread_create(&thread, nullptr, poll_until_closed, &own) == 0);
     WAIT_UNTIL(atomic_load(&own.waiting));
     sleep_ms(20);
     if (close_the_store) {
@@ -437,12 +439,12 @@ static void closing_ends_a_poll(const char *directory, bool close_the_store) {
         CHECK_OK(cairn_consumer_close(own.consumer, &error));
         CHECK_OK(cairn_consumer_close(own.consumer, &error));
     }
-    CHECK(pthread_join(thread, NULL) == 0);
+    CHECK(pthread_join(thread, nullptr) == 0);
     if (close_the_store) {
         // The consumer of a closed store must not touch its files, which another process may own by
         // now.
         bool moved = false;
-        cairn_assigned_queues *queues = NULL;
+        cairn_assigned_queues *queues = nullptr;
         const cairn_consumer *left = own.consumer;
         CHECK_FAILS(CAIRN_STATUS_STORE_CLOSED, cairn_consumer_commit(left, &error));
         CHECK_FAILS(CAIRN_STATUS_STORE_CLOSED, cairn_consumer_assigned(left, &queues, &error));
@@ -456,26 +458,26 @@ static void closing_ends_a_poll(const char *directory, bool close_the_store) {
 }
 
 static void *wait_for_dispatch(void *store) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     CHECK_FAILS(CAIRN_STATUS_STORE_CLOSED,
                 cairn_store_wait_dispatched(store, 1 << 20, CAIRN_WAIT_FOREVER, &error));
-    return NULL;
+    return nullptr;
 }
 
 static void closing_ends_a_wait_for_dispatch(const char *directory) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_store *store = open_quick(directory, "dispatch");
     pthread_t thread;
-    CHECK(pthread_create(&thread, NULL, wait_for_dispatch, store) == 0);
+    CHECK(pthread_create(&thread, nullptr, wait_for_dispatch, store) == 0);
     sleep_ms(20);
     CHECK_OK(cairn_store_close(store, &error));
-    CHECK(pthread_join(thread, NULL) == 0);
+    CHECK(pthread_join(thread, nullptr) == 0);
     cairn_store_free(store);
 }
 
 static void a_forked_child_has_no_consumer(const char *directory) {
-    cairn_error *error = NULL;
-    cairn_batch *batch = NULL;
+    cairn_error *error = nullptr;
+    cairn_batch *batch = nullptr;
     cairn_store *store = open_quick(directory, "forked");
     cairn_consumer *consumer = join(store, from_first("t"));
     pid_t child = fork();
@@ -489,7 +491,7 @@ static void a_forked_child_has_no_consumer(const char *directory) {
         _exit(0);
     }
     check_child(child);
-    int seen[1] = {0};
+    int seen[1] = {};
     fill(store, "t", 0, 1);
     take(consumer, 1, seen);
     cairn_consumer_free(consumer);
@@ -511,8 +513,6 @@ int main(int argc, char **argv) {
     closing_ends_a_poll(directory, false);
     closing_ends_a_poll(directory, true);
     closing_ends_a_wait_for_dispatch(directory);
-    if (CAN_FORK_BESIDE_THREADS) {
-        a_forked_child_has_no_consumer(directory);
-    }
+    a_forked_child_has_no_consumer(directory);
     return 0;
 }

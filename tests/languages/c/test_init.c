@@ -2,12 +2,13 @@
 // caller's struct has. Empty results are safe for other languages.
 #include "check.h"
 
-enum { STALE = 0xAB, LARGEST = 4096 };
+constexpr int STALE = 0xAB;
+constexpr int LARGEST = 4096;
 
 static unsigned char memory[LARGEST + 16];
 
 // Fills the memory with bytes that a call must overwrite or keep. The result is not aligned.
-static void *stale(void) {
+static void *stale() {
     return (unsigned char *)memset(memory, STALE, sizeof memory) + 1;
 }
 
@@ -23,8 +24,8 @@ static bool is_stale_from(size_t from) {
     return memory[0] == STALE && all_are(STALE, from, sizeof memory - 1);
 }
 
-static void structs(void) {
-    cairn_error *error = NULL;
+static void structs() {
+    cairn_error *error = nullptr;
     const size_t sizes[] = {4, sizeof(cairn_backlog), sizeof(cairn_message), LARGEST};
     for (size_t index = 0; index < sizeof sizes / sizeof sizes[0]; index++) {
         const uint32_t size = (uint32_t)sizes[index];
@@ -35,14 +36,14 @@ static void structs(void) {
     const size_t wrong[] = {0, 3, LARGEST + 1, SIZE_MAX, (size_t)UINT32_MAX + 9};
     for (size_t index = 0; index < sizeof wrong / sizeof wrong[0]; index++) {
         const cairn_status status = cairn_struct_init(stale(), wrong[index], &error);
-        CHECK(strstr(cairn_error_message(error), "4 to 4096") != NULL && is_stale_from(0));
+        CHECK(strstr(cairn_error_message(error), "4 to 4096") != nullptr && is_stale_from(0));
         CHECK_FAILS(CAIRN_STATUS_INVALID_ARGUMENT, status);
     }
 }
 
 // Messages of an older, the same and a newer header.
 static void messages(cairn_store *store) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_message expected = CAIRN_MESSAGE("mails", "body");
     const size_t least = offsetof(cairn_message, tag);
     const size_t sizes[] = {least, sizeof expected, sizeof expected + 8};
@@ -53,7 +54,7 @@ static void messages(cairn_store *store) {
         expected.struct_size = (uint32_t)size;
         CHECK(memcmp(message, &expected, least) == 0);
         CHECK(all_are(0, least, size) && is_stale_from(size));
-        CHECK_OK(cairn_store_append(store, message, NULL, &error));
+        CHECK_OK(cairn_store_append(store, message, nullptr, &error));
     }
     const size_t wrong[] = {0, sizeof(void *), least - 1, LARGEST + 1};
     for (size_t index = 0; index < sizeof wrong / sizeof wrong[0]; index++) {
@@ -64,16 +65,16 @@ static void messages(cairn_store *store) {
     }
 }
 
-static void bytes(void) {
+static void bytes() {
     const char *text = "20 pears";
     const cairn_bytes body = cairn_bytes_from(text);
     CHECK(body.data == (const uint8_t *)text && body.length == 8);
-    CHECK(cairn_bytes_from("").length == 0 && cairn_bytes_from(NULL).data == NULL);
+    CHECK(cairn_bytes_from("").length == 0 && cairn_bytes_from(nullptr).data == nullptr);
 }
 
 // Go's runtime ends the process if it finds a pointer into the first page on a stack.
 static void empty_results_have_a_real_address(cairn_store *store) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_batch_items *items = cairn_batch_items_new();
     const cairn_bytes none = cairn_batch_items_bytes(items);
     CHECK(none.length == 0 && (uintptr_t)none.data >= 4096);
@@ -84,7 +85,7 @@ static void empty_results_have_a_real_address(cairn_store *store) {
     later.delay_ms = 3600 * 1000;
     CHECK_OK(cairn_store_append(store, &later, &result, &error));
     CHECK_OK(cairn_store_wait_dispatched(store, result.end_offset, LONG_MS, &error));
-    cairn_delays *delays = NULL;
+    cairn_delays *delays = nullptr;
     cairn_delay delay = CAIRN_DELAY_INIT;
     cairn_message_view view = CAIRN_MESSAGE_VIEW_INIT;
     CHECK_OK(cairn_store_delays(store, CAIRN_STR(""), CAIRN_STR(""), 1, &delays, &error));

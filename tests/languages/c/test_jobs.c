@@ -8,13 +8,13 @@
 #define GROUP CAIRN_STR("senders")
 #define TOPIC CAIRN_STR("mails")
 
-enum { HOUR_MS = 3600 * 1000 };
+constexpr int HOUR_MS = 3600 * 1000;
 
 typedef struct job_id {
     char text[64];
 } job_id;
 
-static cairn_error *error = NULL;
+static cairn_error *error = nullptr;
 
 static cairn_store *open_jobs(const char *directory, const char *name) {
     cairn_options *options = small_options();
@@ -25,15 +25,15 @@ static cairn_store *open_jobs(const char *directory, const char *name) {
     return store;
 }
 
-static cairn_consumer_options *of_mails(void) {
+static cairn_consumer_options *of_mails() {
     cairn_consumer_options *options = cairn_consumer_options_new();
-    CHECK_OK(cairn_consumer_options_subscribe(options, TOPIC, NULL, &error));
+    CHECK_OK(cairn_consumer_options_subscribe(options, TOPIC, nullptr, &error));
     return options;
 }
 
 // Joins a group, and frees the options.
 static cairn_consumer *join(cairn_store *store, cairn_str group, cairn_consumer_options *options) {
-    cairn_consumer *consumer = NULL;
+    cairn_consumer *consumer = nullptr;
     CHECK_OK(cairn_consumer_open(store, group, options, &consumer, &error));
     cairn_consumer_options_free(options);
     return consumer;
@@ -57,7 +57,7 @@ static job_id append_mail(cairn_store *store, const char *body) {
 
 // Polls for several jobs, and requires one.
 static cairn_batch *take(const cairn_consumer *consumer, const char *body) {
-    cairn_batch *batch = NULL;
+    cairn_batch *batch = nullptr;
     CHECK_OK(cairn_consumer_poll(consumer, 8, LONG_MS, &batch, &error));
     CHECK(cairn_batch_len(batch) == 1 && same_bytes(view_at(batch, 0).body, body));
     return batch;
@@ -65,7 +65,7 @@ static cairn_batch *take(const cairn_consumer *consumer, const char *body) {
 
 static void finish(const cairn_consumer *consumer, const char *body) {
     cairn_batch *batch = take(consumer, body);
-    CHECK_OK(cairn_delivery_acknowledge(consumer, batch, 0, NULL, &error));
+    CHECK_OK(cairn_delivery_acknowledge(consumer, batch, 0, nullptr, &error));
     cairn_batch_free(batch);
 }
 
@@ -96,7 +96,7 @@ static void the_preset_sets_only_what_is_not_named(const char *directory) {
     CHECK_OK(cairn_consumer_options_set(options, CAIRN_STR("max_per_poll"), CAIRN_STR("0"),
                                         &error));
     cairn_consumer *greedy = join(store, CAIRN_STR("greedy"), options);
-    cairn_batch *batch = NULL;
+    cairn_batch *batch = nullptr;
     CHECK_OK(cairn_consumer_poll(greedy, 8, LONG_MS, &batch, &error));
     CHECK(cairn_batch_len(batch) == 2);
     cairn_batch_free(batch);
@@ -128,7 +128,7 @@ static void attempts_and_dead_letters(const char *directory) {
     cairn_batch *batch = take(worker, "mail");
     CHECK(!cairn_delivery_is_redelivery(batch, 0) && !cairn_delivery_is_redelivery(batch, 1));
     CHECK(counts_are(store, 0, 1, 0, 0) && is_in(store, id, CAIRN_JOB_STATE_RUNNING));
-    INVALID(cairn_delivery_give_back(NULL, batch, 0, &done, &error));
+    INVALID(cairn_delivery_give_back(nullptr, batch, 0, &done, &error));
     INVALID(cairn_delivery_give_up(batch, 1, &done, &error));
     INVALID(cairn_delivery_retry_after(batch, 0, (uint64_t)-1, &done, &error));
     CHECK_OK(cairn_delivery_retry_after(batch, 0, 1, &done, &error));
@@ -147,7 +147,7 @@ static void attempts_and_dead_letters(const char *directory) {
     CHECK(done);
 
     batch = take(worker, "mail");
-    CHECK_OK(cairn_delivery_give_up(batch, 0, NULL, &error));
+    CHECK_OK(cairn_delivery_give_up(batch, 0, nullptr, &error));
     WAIT_UNTIL(counts_are(store, 0, 0, 0, 1));
     CHECK_OK(cairn_store_delete_dead_letter(store, GROUP, text, &done, &error));
     CHECK(done && counts_are(store, 0, 0, 0, 0) && is_in(store, id, CAIRN_JOB_STATE_FINISHED));
@@ -170,9 +170,9 @@ static void snoozes_and_results(const char *directory) {
     const job_id id = append_mail(store, "mail");
     const cairn_str text = cairn_str_from(id.text);
     cairn_consumer *worker = join(store, GROUP, of_mails());
-    cairn_bytes result = {NULL, 0};
+    cairn_bytes result = {nullptr, 0};
     bool done = false;
-    CHECK(cairn_store_result(store, GROUP, text, 1, &result, NULL) == CAIRN_STATUS_WAIT_TIMEOUT);
+    CHECK(cairn_store_result(store, GROUP, text, 1, &result, nullptr) == CAIRN_STATUS_WAIT_TIMEOUT);
 
     cairn_batch *batch = take(worker, "mail");
     INVALID(cairn_delivery_snooze(batch, 0, (uint64_t)-1, &done, &error));
@@ -182,8 +182,8 @@ static void snoozes_and_results(const char *directory) {
 
     batch = take(worker, "mail");
     CHECK(view_at(batch, 0).reconsume_times == 0);
-    const cairn_bytes missing = {NULL, 1};
-    INVALID(cairn_delivery_acknowledge_with_result(batch, 0, missing, NULL, &error));
+    const cairn_bytes missing = {nullptr, 1};
+    INVALID(cairn_delivery_acknowledge_with_result(batch, 0, missing, nullptr, &error));
     CHECK_OK(cairn_delivery_acknowledge_with_result(batch, 0, CAIRN_BYTES("sent"), &done, &error));
     CHECK(done);
     cairn_batch_free(batch);
@@ -194,7 +194,7 @@ static void snoozes_and_results(const char *directory) {
     const job_id plain = append_mail(store, "plain");
     finish(worker, "plain");
     CHECK_OK(cairn_store_result(store, GROUP, cairn_str_from(plain.text), 0, &result, &error));
-    CHECK(result.data == NULL);
+    CHECK(result.data == nullptr);
     cairn_consumer_free(worker);
     close_store(store);
 }
@@ -204,9 +204,10 @@ static int32_t end_attempt(const cairn_batch *batch, void *user_data) {
     bool done = false;
     const int call = atomic_fetch_add((atomic_int *)user_data, 1);
     CHECK(call < 3 && view_at(batch, 0).reconsume_times == call / 2);
-    const cairn_status status = call == 0   ? cairn_delivery_give_back(NULL, batch, 0, &done, NULL)
-                                : call == 1 ? cairn_delivery_retry_after(batch, 0, 1, &done, NULL)
-                                            : cairn_delivery_give_up(batch, 0, &done, NULL);
+    const cairn_status status =
+        call == 0   ? cairn_delivery_give_back(nullptr, batch, 0, &done, nullptr)
+        : call == 1 ? cairn_delivery_retry_after(batch, 0, 1, &done, nullptr)
+                    : cairn_delivery_give_up(batch, 0, &done, nullptr);
     CHECK(status == CAIRN_STATUS_OK && done);
     return call == 2 ? CAIRN_CONSUME_STATUS_RETRY_LATER : CAIRN_CONSUME_STATUS_SUCCESS;
 }
@@ -215,7 +216,7 @@ static void a_callback_ends_attempts(const char *directory) {
     cairn_store *store = open_jobs(directory, "callback");
     const job_id id = append_mail(store, "mail");
     cairn_consumer_options *options = of_mails();
-    cairn_push_consumer *push = NULL;
+    cairn_push_consumer *push = nullptr;
     atomic_int calls = 0;
     CHECK_OK(cairn_push_consumer_start(store, GROUP, options, end_attempt, &calls, 1, 1, &push,
                                        &error));
@@ -243,14 +244,14 @@ static void keys(const char *directory) {
 
     job = message_of("mails", "invoice");
     job.unique_until_finished = 1;
-    INVALID(cairn_store_append(store, &job, NULL, &error));
+    INVALID(cairn_store_append(store, &job, nullptr, &error));
     job.unique_key = CAIRN_STR("invoice-42");
     cairn_message wrong[] = {job, job, job};
     wrong[0].debounce_key = CAIRN_STR("ada");
     wrong[1].no_overlap = 1;
     wrong[2].unique_until_finished = 2;
     for (size_t index = 0; index < 3; index++) {
-        INVALID(cairn_store_append(store, &wrong[index], NULL, &error));
+        INVALID(cairn_store_append(store, &wrong[index], nullptr, &error));
     }
     append_job(store, &job);
     CHECK_OK(cairn_store_append(store, &job, &result, &error));
@@ -276,12 +277,13 @@ static void a_reader_counts(const char *directory) {
     close_store(store);
     char text[4096];
     snprintf(text, sizeof text, "%s/counts", directory);
-    CHECK_OK(cairn_store_open_reader(cairn_str_from(text), NULL, &store, &error));
+    CHECK_OK(cairn_store_open_reader(cairn_str_from(text), nullptr, &store, &error));
     CHECK(counts_are(store, 1, 0, 0, 0));
-    cairn_bytes lines = {NULL, 0};
+    cairn_bytes lines = {nullptr, 0};
     CHECK_OK(cairn_store_backlogs_text(store, CAIRN_STR("shop"), &lines, &error));
     snprintf(text, sizeof text, "%.*s", (int)lines.length, (const char *)lines.data);
-    CHECK(strstr(text, "store=\"shop\"") != NULL && strstr(text, "state=\"ready\"} 1\n") != NULL);
+    CHECK(strstr(text, "store=\"shop\"") != nullptr &&
+          strstr(text, "state=\"ready\"} 1\n") != nullptr);
     cairn_bytes_free(lines);
     close_store(store);
 }
@@ -307,26 +309,26 @@ static void withdrawals(const char *directory) {
 }
 
 static void *poll_until_interrupted(void *consumer) {
-    cairn_batch *batch = NULL;
+    cairn_batch *batch = nullptr;
     CHECK_STATUS(CAIRN_STATUS_INTERRUPTED,
-                 cairn_consumer_poll(consumer, 1, CAIRN_WAIT_FOREVER, &batch, NULL));
-    CHECK(batch == NULL);
-    return NULL;
+                 cairn_consumer_poll(consumer, 1, CAIRN_WAIT_FOREVER, &batch, nullptr));
+    CHECK(batch == nullptr);
+    return nullptr;
 }
 
 static void interrupt_and_descriptor(const char *directory) {
     cairn_store *store = open_jobs(directory, "loop");
     cairn_consumer *worker = join(store, GROUP, of_mails());
     pthread_t thread;
-    CHECK(pthread_create(&thread, NULL, poll_until_interrupted, worker) == 0);
+    CHECK(pthread_create(&thread, nullptr, poll_until_interrupted, worker) == 0);
     CHECK_OK(cairn_consumer_interrupt(worker, &error));
-    CHECK(pthread_join(thread, NULL) == 0);
+    CHECK(pthread_join(thread, nullptr) == 0);
 
     struct pollfd watched = {.fd = -1, .events = POLLIN};
     CHECK_OK(cairn_consumer_descriptor(worker, &watched.fd, &error));
     append_mail(store, "mail");
     for (size_t found = 0; found == 0;) {
-        cairn_batch *batch = NULL;
+        cairn_batch *batch = nullptr;
         CHECK(poll(&watched, 1, LONG_MS) == 1 && watched.revents == POLLIN);
         CHECK_OK(cairn_consumer_poll(worker, 1, 0, &batch, &error));
         found = cairn_batch_len(batch);
@@ -339,8 +341,8 @@ static void interrupt_and_descriptor(const char *directory) {
 static void lists_and_steering(const char *directory) {
     cairn_store *store = open_jobs(directory, "steering");
     const job_id first = append_mail(store, "first"), second = append_mail(store, "second");
-    const cairn_str none = {NULL, 0};
-    cairn_job_list *page = NULL, *next = NULL;
+    const cairn_str none = {nullptr, 0};
+    cairn_job_list *page = nullptr, *next = nullptr;
     cairn_job job = CAIRN_JOB_INIT;
     CHECK_OK(cairn_store_job_page(store, GROUP, TOPIC, CAIRN_JOB_SET_READY, none, 1, &page,
                                   &error));
@@ -358,7 +360,7 @@ static void lists_and_steering(const char *directory) {
     cairn_consumer *worker = join(store, GROUP, of_mails());
     cairn_batch *batch = take(worker, "first");
     CHECK_OK(cairn_delivery_note_error(batch, 0, CAIRN_STR("refused"), &error));
-    CHECK_OK(cairn_delivery_retry_after(batch, 0, HOUR_MS, NULL, &error));
+    CHECK_OK(cairn_delivery_retry_after(batch, 0, HOUR_MS, nullptr, &error));
     cairn_batch_free(batch);
     CHECK_OK(cairn_store_pause(store, GROUP, none, &error));
     cairn_backlog counts = CAIRN_BACKLOG_INIT;

@@ -3,10 +3,11 @@
 
 #include "check.h"
 
-enum { HOUR_MS = 3600 * 1000, SEGMENT = 64 * 1024 };
+constexpr int HOUR_MS = 3600 * 1000;
+constexpr int SEGMENT = 64 * 1024;
 
 static int64_t queue_end(cairn_store *store, const char *topic) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     int64_t first = -1;
     int64_t next = -1;
     CHECK_OK(cairn_store_queue_range(store, cairn_str_from(topic), 0, &first, &next, &error));
@@ -14,7 +15,7 @@ static int64_t queue_end(cairn_store *store, const char *topic) {
 }
 
 static void a_delayed_message_arrives(const char *directory) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_store *store = open_set(directory, "delayed", "message_delay_level", "0s");
     cairn_message message = message_of("t", "late");
     cairn_append_result result = CAIRN_APPEND_RESULT_INIT;
@@ -24,7 +25,7 @@ static void a_delayed_message_arrives(const char *directory) {
     CHECK_OK(cairn_store_wait_dispatched(store, result.end_offset, LONG_MS, &error));
     CHECK(queue_end(store, "SCHEDULE_TOPIC_XXXX") == 1);
     CHECK_OK(cairn_store_wait_message(store, CAIRN_STR("t"), 0, 0, LONG_MS, &error));
-    cairn_batch *batch = NULL;
+    cairn_batch *batch = nullptr;
     cairn_read_request request = CAIRN_READ_REQUEST_INIT;
     request.topic = CAIRN_STR("t");
     CHECK_OK(cairn_store_read(store, &request, &batch, &error));
@@ -37,7 +38,7 @@ static void a_delayed_message_arrives(const char *directory) {
     while (cairn_message_view_next_property(&view, &cursor, &property)) {
         CHECK(!same_text(property.name, "DELAY"));
     }
-    cairn_str level = {NULL, 0};
+    cairn_str level = {nullptr, 0};
     CHECK(cursor > 0 && cairn_message_view_property(&view, CAIRN_STR("DELAY"), &level));
     CHECK(same_text(level, "1"));
     cairn_batch_items *items = cairn_batch_items_new();
@@ -61,7 +62,7 @@ static void a_delayed_message_arrives(const char *directory) {
     close_store(store);
 }
 
-static int64_t now_ms(void) {
+static int64_t now_ms() {
     struct timespec now;
     CHECK(clock_gettime(CLOCK_REALTIME, &now) == 0);
     return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
@@ -69,23 +70,23 @@ static int64_t now_ms(void) {
 
 // Appends the message, and returns the time for which it waits. 0 if it does not wait.
 static int64_t append_due_ms(cairn_store *store, const cairn_message *message) {
-    cairn_error *error = NULL;
-    cairn_batch *batch = NULL;
+    cairn_error *error = nullptr;
+    cairn_batch *batch = nullptr;
     cairn_append_result result = CAIRN_APPEND_RESULT_INIT;
     CHECK_OK(cairn_store_append(store, message, &result, &error));
     CHECK_OK(cairn_store_read_at(store, result.physical_offset, &batch, &error));
     cairn_message_view view = view_at(batch, 0);
-    cairn_str due = {NULL, 0};
+    cairn_str due = {nullptr, 0};
     int64_t due_ms = 0;
     if (cairn_message_view_property(&view, CAIRN_STR("TIMER_DELIVER_MS"), &due)) {
-        due_ms = strtoll(due.data, NULL, 10);
+        due_ms = strtoll(due.data, nullptr, 10);
     }
     cairn_batch_free(batch);
     return due_ms;
 }
 
 static void a_message_waits_as_long_as_its_producer_likes(const char *directory) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_store *store = open_store(directory, "timed");
     cairn_message message = message_of("t", "soon");
     message.delay_ms = HOUR_MS;
@@ -101,28 +102,28 @@ static void a_message_waits_as_long_as_its_producer_likes(const char *directory)
     CHECK_OK(cairn_store_wait_message(store, CAIRN_STR("t"), 0, 0, LONG_MS, &error));
     // Seconds since 1970, and negative numbers.
     message.deliver_at_ms = 1798000000;
-    INVALID(cairn_store_append(store, &message, NULL, &error));
+    INVALID(cairn_store_append(store, &message, nullptr, &error));
     message.deliver_at_ms = -1;
-    INVALID(cairn_store_append(store, &message, NULL, &error));
+    INVALID(cairn_store_append(store, &message, nullptr, &error));
     message.deliver_at_ms = 0;
     message.delay_ms = UINT64_MAX;
-    INVALID(cairn_store_append(store, &message, NULL, &error));
+    INVALID(cairn_store_append(store, &message, nullptr, &error));
     // Only one of the three fields, and none for a transaction.
     message.delay_ms = 1;
     cairn_append_result half = CAIRN_APPEND_RESULT_INIT;
     INVALID(cairn_store_begin_transaction(store, &message, &half, &error));
     message.delay_level = 1;
-    INVALID(cairn_store_append(store, &message, NULL, &error));
+    INVALID(cairn_store_append(store, &message, nullptr, &error));
     message.delay_level = 0;
     message.deliver_at_ms = 4102444800123;
-    INVALID(cairn_store_append(store, &message, NULL, &error));
+    INVALID(cairn_store_append(store, &message, nullptr, &error));
     CHECK(queue_end(store, "t") == 1);
     close_store(store);
 }
 
 static void waiting_messages_are_listed_and_cancelled(const char *directory) {
-    cairn_error *error = NULL;
-    cairn_delays *delays = NULL;
+    cairn_error *error = nullptr;
+    cairn_delays *delays = nullptr;
     cairn_delay delay = CAIRN_DELAY_INIT;
     cairn_message_view view = CAIRN_MESSAGE_VIEW_INIT;
     cairn_store *store = open_store(directory, "listed");
@@ -132,11 +133,11 @@ static void waiting_messages_are_listed_and_cancelled(const char *directory) {
     message.keys = &key;
     message.key_count = 1;
     message.deliver_at_ms = 4102444800123;
-    CHECK_OK(cairn_store_append(store, &message, NULL, &error));
+    CHECK_OK(cairn_store_append(store, &message, nullptr, &error));
     message = message_of("t", "sooner");
     message.delay_level = 18;
-    CHECK_OK(cairn_store_append(store, &message, NULL, &error));
-    cairn_str all = {NULL, 0};
+    CHECK_OK(cairn_store_append(store, &message, nullptr, &error));
+    cairn_str all = {nullptr, 0};
     CHECK_OK(cairn_store_delays(store, all, all, 1, &delays, &error));
     CHECK(cairn_delays_count(delays) == 2 && cairn_delays_len(delays) == 1);
     CHECK_STATUS(CAIRN_STATUS_OK, cairn_delays_get(delays, 0, &delay, &view));
@@ -153,7 +154,7 @@ static void waiting_messages_are_listed_and_cancelled(const char *directory) {
     CHECK(count == 0);
     CHECK_OK(cairn_store_cancel(store, CAIRN_STR("t"), key, &count, &error));
     CHECK(count == 1);
-    CHECK_OK(cairn_store_cancel(store, CAIRN_STR("t"), key, NULL, &error));
+    CHECK_OK(cairn_store_cancel(store, CAIRN_STR("t"), key, nullptr, &error));
     cairn_delays_free(delays);
     CHECK_OK(cairn_store_delays(store, CAIRN_STR("t"), key, 9, &delays, &error));
     CHECK(cairn_delays_count(delays) == 0);
@@ -162,7 +163,7 @@ static void waiting_messages_are_listed_and_cancelled(const char *directory) {
 }
 
 static void a_message_can_come_again_and_again(const char *directory) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_store *store = open_set(directory, "series", "dedup_window_ms", "1h");
     cairn_append_result first = CAIRN_APPEND_RESULT_INIT;
     cairn_append_result again = CAIRN_APPEND_RESULT_INIT;
@@ -173,8 +174,8 @@ static void a_message_can_come_again_and_again(const char *directory) {
     CHECK_OK(cairn_store_every(store, daily, key, &message, &again, &error));
     CHECK(first.repeated == 0 && again.repeated == 1);
     CHECK(again.physical_offset == first.physical_offset);
-    INVALID(cairn_store_every(store, CAIRN_STR("soon"), key, &message, NULL, &error));
-    cairn_delays *waiting = NULL;
+    INVALID(cairn_store_every(store, CAIRN_STR("soon"), key, &message, nullptr, &error));
+    cairn_delays *waiting = nullptr;
     cairn_delay delay = CAIRN_DELAY_INIT;
     cairn_message_view view = CAIRN_MESSAGE_VIEW_INIT;
     CHECK_OK(cairn_store_delays(store, CAIRN_STR("jobs"), key, 9, &waiting, &error));
@@ -189,7 +190,7 @@ static void a_message_can_come_again_and_again(const char *directory) {
 }
 
 static void a_message_can_have_a_unique_key_and_an_end(const char *directory) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_store *store = open_set(directory, "once", "dedup_window_ms", "1h");
     cairn_append_result first = CAIRN_APPEND_RESULT_INIT;
     cairn_append_result again = CAIRN_APPEND_RESULT_INIT;
@@ -202,28 +203,28 @@ static void a_message_can_have_a_unique_key_and_an_end(const char *directory) {
     // A batch and a transaction have no such key, and the error names it.
     cairn_status status = cairn_store_begin_transaction(store, &message, &again, &error);
     CHECK_STATUS(CAIRN_STATUS_INVALID_ARGUMENT, status);
-    CHECK(strstr(cairn_error_message(error), "unique_key") != NULL);
+    CHECK(strstr(cairn_error_message(error), "unique_key") != nullptr);
     cairn_error_free(error);
     message = message_of("t", "news");
     message.expires_ms = 1;
     CHECK_OK(cairn_store_append(store, &message, &first, &error));
     message.expires_ms = HOUR_MS;
     message.body = bytes_of("order");
-    CHECK_OK(cairn_store_append(store, &message, NULL, &error));
+    CHECK_OK(cairn_store_append(store, &message, nullptr, &error));
     message.expires_ms = UINT64_MAX;
-    INVALID(cairn_store_append(store, &message, NULL, &error));
+    INVALID(cairn_store_append(store, &message, nullptr, &error));
     cairn_consumer_options *options = from_first("t");
-    cairn_consumer *consumer = NULL;
+    cairn_consumer *consumer = nullptr;
     CHECK_OK(cairn_consumer_open(store, CAIRN_STR("g"), options, &consumer, &error));
     cairn_consumer_options_free(options);
     const char *expected[] = {"once", "order"};
     sleep_ms(5);
     for (size_t index = 0; index < 2; index++) {
-        cairn_batch *batch = NULL;
+        cairn_batch *batch = nullptr;
         CHECK_OK(cairn_consumer_poll(consumer, 1, LONG_MS, &batch, &error));
         cairn_message_view view = view_at(batch, 0);
         CHECK(same_bytes(view.body, expected[index]));
-        CHECK_OK(cairn_delivery_acknowledge(consumer, batch, 0, NULL, &error));
+        CHECK_OK(cairn_delivery_acknowledge(consumer, batch, 0, nullptr, &error));
         cairn_batch_free(batch);
     }
     CHECK(totals_of(store).expired == 1);
@@ -232,8 +233,8 @@ static void a_message_can_have_a_unique_key_and_an_end(const char *directory) {
 }
 
 static size_t open_transactions(const cairn_store *store, int64_t first) {
-    cairn_error *error = NULL;
-    cairn_open_transactions *open = NULL;
+    cairn_error *error = nullptr;
+    cairn_open_transactions *open = nullptr;
     CHECK_OK(cairn_store_open_transactions(store, &open, &error));
     size_t length = cairn_open_transactions_len(open);
     CHECK(length == 0 || cairn_open_transactions_get(open, 0) == first);
@@ -243,7 +244,7 @@ static size_t open_transactions(const cairn_store *store, int64_t first) {
 }
 
 static void transactions_are_committed_or_not(const char *directory) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_store *store = open_store(directory, "transactions");
     cairn_message message = message_of("t", "paid");
     cairn_append_result one = CAIRN_APPEND_RESULT_INIT;
@@ -258,10 +259,10 @@ static void transactions_are_committed_or_not(const char *directory) {
     CHECK_OK(cairn_store_rollback_transaction(store, two.physical_offset, &error));
     CHECK(open_transactions(store, 0) == 0);
     CHECK_FAILS(CAIRN_STATUS_NO_SUCH_TRANSACTION,
-                cairn_store_commit_transaction(store, one.physical_offset, NULL, &error));
+                cairn_store_commit_transaction(store, one.physical_offset, nullptr, &error));
     CHECK_FAILS(CAIRN_STATUS_NO_SUCH_TRANSACTION,
                 cairn_store_rollback_transaction(store, two.physical_offset, &error));
-    INVALID(cairn_store_commit_transaction(store, -1, NULL, &error));
+    INVALID(cairn_store_commit_transaction(store, -1, nullptr, &error));
     INVALID(cairn_store_rollback_transaction(store, -1, &error));
     // The queue has only the committed message.
     CHECK_OK(cairn_store_append(store, &message, &placed, &error));
@@ -270,7 +271,7 @@ static void transactions_are_committed_or_not(const char *directory) {
 }
 
 static void files_are_removed(const char *directory) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_store *store = open_store(directory, "removed");
     static char body[1001];
     memset(body, 'x', sizeof body - 1);
@@ -288,15 +289,15 @@ static void files_are_removed(const char *directory) {
     store = open_set(directory, "removed", "file_reserved_time_hours", "72");
     CHECK_OK(cairn_store_remove_expired(store, &files, &bytes, &error));
     CHECK(files == 0 && bytes == 0);
-    cairn_batch *kept = NULL;
+    cairn_batch *kept = nullptr;
     CHECK_OK(cairn_store_read_at(store, 0, &kept, &error));
     CHECK_OK(cairn_store_remove_before(store, 2 * SEGMENT + 1, &files, &bytes, &error));
     CHECK(files == 2 && bytes == 2 * SEGMENT);
-    cairn_tail *tail = NULL;
+    cairn_tail *tail = nullptr;
     cairn_str topic = message.topic;
     CHECK_FAILS(CAIRN_STATUS_OFFSET_OUT_OF_RANGE,
-                cairn_tail_open_topic(store, topic, SEGMENT, NULL, &tail, &error));
-    CHECK_OK(cairn_tail_open_topic(store, topic, 0, NULL, &tail, &error));
+                cairn_tail_open_topic(store, topic, SEGMENT, nullptr, &tail, &error));
+    CHECK_OK(cairn_tail_open_topic(store, topic, 0, nullptr, &tail, &error));
     cairn_tail_free(tail);
     CHECK_FAILS(CAIRN_STATUS_OFFSET_OUT_OF_RANGE,
                 cairn_store_remove_before(store, INT64_MAX, &files, &bytes, &error));
@@ -307,7 +308,8 @@ static void files_are_removed(const char *directory) {
     CHECK(same_bytes(view.body, body));
     cairn_batch_free(kept);
     CHECK_OK(cairn_store_close(store, &error));
-    CHECK_FAILS(CAIRN_STATUS_STORE_CLOSED, cairn_store_remove_expired(store, NULL, NULL, &error));
+    CHECK_FAILS(CAIRN_STATUS_STORE_CLOSED,
+                cairn_store_remove_expired(store, nullptr, nullptr, &error));
     cairn_store_free(store);
 }
 

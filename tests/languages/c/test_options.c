@@ -7,18 +7,18 @@
 
 static void is_refused(cairn_options *options, const char *name, const char *value,
                        const char *part) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_status status =
         cairn_options_set(options, cairn_str_from(name), cairn_str_from(value), &error);
     CHECK(status == CAIRN_STATUS_INVALID_ARGUMENT);
-    CHECK(strstr(cairn_error_message(error), name) != NULL);
-    CHECK(strstr(cairn_error_message(error), part) != NULL);
+    CHECK(strstr(cairn_error_message(error), name) != nullptr);
+    CHECK(strstr(cairn_error_message(error), part) != nullptr);
     cairn_error_free(error);
 }
 
 static void options_in_a_text(const char *directory) {
-    cairn_error *error = NULL;
-    cairn_store *store = NULL;
+    cairn_error *error = nullptr;
+    cairn_store *store = nullptr;
     char text[4096];
     snprintf(text, sizeof text, "%s/text", directory);
     cairn_str path = cairn_str_from(text);
@@ -33,19 +33,19 @@ static void options_in_a_text(const char *directory) {
     CHECK(positions.durable_offset == result.end_offset);
     close_store(store);
 
-    store = NULL;
+    store = nullptr;
     const char *wrong[] = {"flush=sync", "flush_mode sync", "flush_mode=always"};
     for (size_t index = 0; index < 3; index++) {
         options = cairn_str_from(wrong[index]);
         CHECK_FAILS(CAIRN_STATUS_INVALID_ARGUMENT,
                     cairn_store_open_with(path, options, &store, &error));
-        CHECK(store == NULL);
+        CHECK(store == nullptr);
     }
 }
 
 static void comments_in_a_text(const char *directory) {
-    cairn_error *error = NULL;
-    cairn_store *store = NULL;
+    cairn_error *error = nullptr;
+    cairn_store *store = nullptr;
     char path[4096], log[4096], options[8192];
     snprintf(path, sizeof path, "%s/comments", directory);
     snprintf(log, sizeof log, "%s/log #1", directory);
@@ -64,8 +64,8 @@ static void comments_in_a_text(const char *directory) {
 
 int main(int argc, char **argv) {
     const char *directory = directory_argument(argc, argv);
-    cairn_error *error = NULL;
-    cairn_store *store = NULL;
+    cairn_error *error = nullptr;
+    cairn_store *store = nullptr;
     cairn_options *options = cairn_options_new();
     is_refused(options, "segment_size", "64K", "do you mean segment_size_bytes?");
     is_refused(options, "mappedFileSizeCommitLog", "100", "64 KiB");
@@ -88,11 +88,11 @@ int main(int argc, char **argv) {
     OK(cairn_options_set_read_uncommitted(options, 1));
     CHECK_OK(cairn_store_open(cairn_str_from(directory), options, &store, &error));
     CHECK(cairn_store_segment_size_bytes(store) == 65536);
-    char body[102] = {0};
+    char body[102] = {};
     memset(body, 'x', sizeof body - 1);
     cairn_message message = message_of("t", body);
-    CHECK_FAILS(CAIRN_STATUS_BODY_TOO_LARGE, cairn_store_append(store, &message, NULL, &error));
-    cairn_topics *topics = NULL;
+    CHECK_FAILS(CAIRN_STATUS_BODY_TOO_LARGE, cairn_store_append(store, &message, nullptr, &error));
+    cairn_topics *topics = nullptr;
     CHECK_FAILS(CAIRN_STATUS_INVALID_ARGUMENT, cairn_store_topics(store, &topics, &error));
     close_store(store);
     cairn_options_free(options);

@@ -15,7 +15,7 @@ static void keep(char *to, size_t capacity, cairn_bytes from) {
 }
 
 static void add_row(cairn_statement *statement, const char **texts, size_t count) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_bytes columns[5];
     for (size_t at = 0; at < count; at++) {
         columns[at] = (cairn_bytes){(const uint8_t *)texts[at], strlen(texts[at])};
@@ -48,27 +48,27 @@ static bool run(cairn_statement *statement, void *user_data) {
         char (*row)[200] = it->columns;
         add_row(statement, (const char *[]){"7", row[0], row[1], row[2], row[3]}, 5);
     } else {
-        CHECK(strstr(sql, "DELETE") != NULL);
+        CHECK(strstr(sql, "DELETE") != nullptr);
         it->has_row = false;
     }
     return true;
 }
 
 int main(int argc, char **argv) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_store *store = open_store(directory_argument(argc, argv), "store");
-    cairn_outbox *outbox = NULL;
+    cairn_outbox *outbox = nullptr;
     CHECK_FAILS(CAIRN_STATUS_INVALID_ARGUMENT,
                 cairn_outbox_new(CAIRN_STR("sqlite"), CAIRN_STR("a;b"), &outbox, &error));
     CHECK_OK(cairn_outbox_new(CAIRN_STR("sqlite"), CAIRN_STR("jobs"), &outbox, &error));
-    table it = {0};
+    table it = {};
     CHECK_OK(cairn_outbox_create_tables(outbox, run, &it, &error));
     CHECK(it.tables == 2);
 
     char id[CAIRN_OUTBOX_ID_SIZE];
     cairn_message wrong = message_of("no topic", "Ada"), job = message_of("mails", "Ada");
     CHECK_FAILS(CAIRN_STATUS_TOPIC_ILLEGAL,
-                cairn_outbox_append(outbox, store, &wrong, run, &it, NULL, &error));
+                cairn_outbox_append(outbox, store, &wrong, run, &it, nullptr, &error));
     CHECK_OK(cairn_outbox_append(outbox, store, &job, run, &it, id, &error));
     CHECK(strcmp(id, it.columns[0]) == 0 && cairn_outbox_pause_ms(outbox) >= 5);
     uint64_t count = 0, waiting = 0, refused = 0, age_ms = 0;
@@ -76,7 +76,7 @@ int main(int argc, char **argv) {
     CHECK(waiting == 1 && refused == 2 && age_ms == 3);
 
     it.is_down = true;
-    CHECK_FAILS(CAIRN_STATUS_IO, cairn_outbox_relay(outbox, store, run, &it, NULL, &error));
+    CHECK_FAILS(CAIRN_STATUS_IO, cairn_outbox_relay(outbox, store, run, &it, nullptr, &error));
     it.is_down = false;
     CHECK_OK(cairn_outbox_relay(outbox, store, run, &it, &count, &error));
     int32_t state = CAIRN_JOB_STATE_UNKNOWN;

@@ -8,7 +8,7 @@ static const char TEXT[] = "20 pears, 20 pears, 20 pears, 20 pears, 20 pears, 20
 
 // Checks the stored record, and the messages in it, which all have TEXT.
 static void expect(cairn_store *store, cairn_append_result placed, int32_t sys_flag, size_t count) {
-    cairn_batch *stored = NULL, *messages = NULL;
+    cairn_batch *stored = nullptr, *messages = nullptr;
     CHECK_OK(cairn_store_read_at(store, placed.physical_offset, &stored, &error));
     const cairn_message_view view = view_at(stored, 0);
     CHECK(view.sys_flag == sys_flag);
@@ -40,10 +40,10 @@ static void test_messages_have_one_topic_and_queue(cairn_store *store) {
                 cairn_store_add_to_batch(store, items, &message, &error));
     const cairn_bytes all = cairn_batch_items_bytes(items);
     CHECK_FAILS(CAIRN_STATUS_BATCH_ILLEGAL,
-                cairn_store_append_batch(store, &message, all, NULL, &error));
+                cairn_store_append_batch(store, &message, all, nullptr, &error));
     message = message_of("t", TEXT);
     CHECK_FAILS(CAIRN_STATUS_BATCH_ILLEGAL,
-                cairn_store_append_packed(store, &message, all, 0, NULL, &error));
+                cairn_store_append_packed(store, &message, all, 0, nullptr, &error));
     cairn_batch_items_free(items);
 }
 
@@ -67,13 +67,13 @@ int main(int argc, char **argv) {
         expect(store, placed, stored_flags[compression], 3);
     }
     CHECK_FAILS(CAIRN_STATUS_BATCH_ILLEGAL,
-                cairn_store_append_batch(store, &message, all, NULL, &error));
-    INVALID(cairn_store_append_packed(store, &shared, all, 3, NULL, &error));
+                cairn_store_append_batch(store, &message, all, nullptr, &error));
+    INVALID(cairn_store_append_packed(store, &shared, all, 3, nullptr, &error));
     message.compression = -1;
-    INVALID(cairn_store_append(store, &message, NULL, &error));
+    INVALID(cairn_store_append(store, &message, nullptr, &error));
     message.compression = 0;
     message.reserved_2 = 1;
-    INVALID(cairn_store_append(store, &message, NULL, &error));
+    INVALID(cairn_store_append(store, &message, nullptr, &error));
     cairn_batch_items_free(items);
     test_messages_have_one_topic_and_queue(store);
     close_store(store);

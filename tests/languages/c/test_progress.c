@@ -4,7 +4,8 @@
 
 #include "check.h"
 
-enum { MESSAGES = 200, PHASES = 2 };
+constexpr int MESSAGES = 200;
+constexpr int PHASES = 2;
 
 typedef struct listener {
     // For each phase: the number of calls, the number of calls that reported its end, and the last
@@ -53,7 +54,7 @@ static void forget_queues(const char *path) {
 }
 
 static uint64_t end_of(cairn_store *store) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_positions positions = CAIRN_POSITIONS_INIT;
     CHECK_OK(cairn_store_positions(store, &positions, &error));
     return (uint64_t)positions.max_offset;
@@ -61,12 +62,12 @@ static uint64_t end_of(cairn_store *store) {
 
 static void a_store_without_queues(const char *directory) {
     char path[4096];
-    cairn_error *error = NULL;
-    cairn_recovery *plan = NULL;
+    cairn_error *error = nullptr;
+    cairn_recovery *plan = nullptr;
     cairn_store *store = open_store(directory, "filled");
     cairn_message message = message_of("orders", "body");
     for (int number = 0; number < MESSAGES; number++) {
-        CHECK_OK(cairn_store_append(store, &message, NULL, &error));
+        CHECK_OK(cairn_store_append(store, &message, nullptr, &error));
     }
     close_store(store);
     snprintf(path, sizeof path, "%s/filled", directory);
@@ -120,7 +121,7 @@ static void another_takes_the_place(const char *directory) {
     listener nobody = {.released = 0};
     before = second.told[0];
     CHECK_STATUS(CAIRN_STATUS_OK,
-                 cairn_options_set_recovery_progress(options, NULL, release, &nobody));
+                 cairn_options_set_recovery_progress(options, nullptr, release, &nobody));
     CHECK(second.released == 1);
     close_store(open_with(directory, "replaced", options));
     CHECK(second.told[0] == before && second.released == 1 && nobody.released == 0);
@@ -128,14 +129,15 @@ static void another_takes_the_place(const char *directory) {
     CHECK(first.released == 1 && second.released == 1 && nobody.released == 0);
 }
 
-static void what_is_refused_stays_with_the_caller(void) {
+static void what_is_refused_stays_with_the_caller() {
     listener own = {.released = 0};
     CHECK_STATUS(CAIRN_STATUS_INVALID_ARGUMENT,
-                 cairn_options_set_recovery_progress(NULL, tell, release, &own));
+                 cairn_options_set_recovery_progress(nullptr, tell, release, &own));
     CHECK(own.released == 0);
     // The release function may be NULL.
     cairn_options *options = cairn_options_new();
-    CHECK_STATUS(CAIRN_STATUS_OK, cairn_options_set_recovery_progress(options, tell, NULL, &own));
+    CHECK_STATUS(CAIRN_STATUS_OK,
+                 cairn_options_set_recovery_progress(options, tell, nullptr, &own));
     cairn_options_free(options);
     CHECK(own.released == 0);
 }

@@ -7,7 +7,7 @@
 
 #include "check.h"
 
-enum { COUNT = 50 };
+constexpr int COUNT = 50;
 
 typedef struct listener {
     cairn_store *store;
@@ -22,14 +22,14 @@ typedef struct listener {
 // it tries to close its own consumer, which must be refused.
 static int32_t process(const cairn_batch *batch, void *user_data) {
     listener *own = user_data;
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     CHECK(!atomic_load(&own->ended));
     atomic_fetch_add(&own->calls, 1);
     CHECK(cairn_batch_len(batch) == 1);
     cairn_message_view view = view_at(batch, 0);
     int number = number_at(batch, 0);
     CHECK(same_text(cairn_delivery_topic(batch, 0), "t"));
-    WAIT_UNTIL(atomic_load(&own->push) != NULL);
+    WAIT_UNTIL(atomic_load(&own->push) != nullptr);
     INVALID(cairn_push_consumer_close(atomic_load(&own->push), &error));
     if (view.reconsume_times == 0) {
         // Every number other than success is a failure.
@@ -42,25 +42,25 @@ static int32_t process(const cairn_batch *batch, void *user_data) {
 }
 
 static void start_push(listener *own, size_t threads) {
-    cairn_error *error = NULL;
-    cairn_push_consumer *push = NULL;
+    cairn_error *error = nullptr;
+    cairn_push_consumer *push = nullptr;
     cairn_consumer_options *options = from_first("t");
     CHECK_OK(cairn_push_consumer_start(own->store, CAIRN_STR("g"), options, process, own, threads,
                                        0, &push, &error));
     atomic_store(&own->push, push);
     INVALID(cairn_push_consumer_start(own->store, CAIRN_STR("g"), options, process, own, 1025, 1,
                                       &push, &error));
-    CHECK(push == NULL);
-    INVALID(cairn_push_consumer_start(own->store, CAIRN_STR("g"), options, NULL, own, 1, 1, &push,
-                                      &error));
+    CHECK(push == nullptr);
+    INVALID(cairn_push_consumer_start(own->store, CAIRN_STR("g"), options, nullptr, own, 1, 1,
+                                      &push, &error));
     cairn_consumer_options_free(options);
 }
 
 static void what_fails_comes_again(const char *directory, size_t threads) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_store *store = open_quick(directory, threads == 1 ? "one" : "several");
     listener *own = calloc(1, sizeof *own);
-    CHECK(own != NULL);
+    CHECK(own != nullptr);
     own->store = store;
     start_push(own, threads);
     for (int number = 0; number < COUNT; number++) {
@@ -83,23 +83,21 @@ static void what_fails_comes_again(const char *directory, size_t threads) {
 // The store may be closed before the consumer is freed. A forked child, which has none of the
 // consumer's threads, can free the consumer too.
 static void the_store_may_end_first(const char *directory) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     listener *own = calloc(1, sizeof *own);
-    CHECK(own != NULL);
+    CHECK(own != nullptr);
     own->store = open_quick(directory, "ended");
     start_push(own, 3);
-    if (CAN_FORK_BESIDE_THREADS) {
-        pid_t child = fork();
-        CHECK(child >= 0);
-        if (child == 0) {
-            CHECK_FAILS(CAIRN_STATUS_FORKED,
-                        cairn_push_consumer_close(atomic_load(&own->push), &error));
-            cairn_push_consumer_free(atomic_load(&own->push));
-            cairn_store_free(own->store);
-            _exit(0);
-        }
-        check_child(child);
+    pid_t child = fork();
+    CHECK(child >= 0);
+    if (child == 0) {
+        CHECK_FAILS(CAIRN_STATUS_FORKED,
+                    cairn_push_consumer_close(atomic_load(&own->push), &error));
+        cairn_push_consumer_free(atomic_load(&own->push));
+        cairn_store_free(own->store);
+        _exit(0);
     }
+    check_child(child);
     close_store(own->store);
     cairn_push_consumer_free(atomic_load(&own->push));
     CHECK(atomic_load(&own->calls) == 0);
@@ -128,9 +126,9 @@ static int32_t take_long(const cairn_batch *batch, void *user_data) {
 // A callback that hangs keeps one thread and not its message. Closing the store waits for a
 // callback that works.
 static void a_callback_may_take_long(const char *directory) {
-    cairn_error *error = NULL;
-    cairn_push_consumer *push = NULL;
-    worker own = {0};
+    cairn_error *error = nullptr;
+    cairn_push_consumer *push = nullptr;
+    worker own = {};
     int64_t committed = -1;
     cairn_store *store = open_quick(directory, "long");
     cairn_consumer_options *options = from_first("t");
@@ -172,8 +170,8 @@ static int32_t give_back(const cairn_batch *batch, void *user_data) {
 }
 
 static void a_stop_is_no_failed_try(const char *directory) {
-    cairn_error *error = NULL;
-    cairn_push_consumer *push = NULL;
+    cairn_error *error = nullptr;
+    cairn_push_consumer *push = nullptr;
     atomic_int calls = 0;
     cairn_store *store = open_quick(directory, "stopped");
     cairn_consumer_options *options = from_first("t");
@@ -201,8 +199,8 @@ static int32_t hang(const cairn_batch *batch, void *user_data) {
 }
 
 static void a_server_stops_in_time(const char *directory) {
-    cairn_error *error = NULL;
-    cairn_push_consumer *push = NULL;
+    cairn_error *error = nullptr;
+    cairn_push_consumer *push = nullptr;
     cairn_listener_state state = CAIRN_LISTENER_STATE_INIT;
     atomic_int step = 0;
     cairn_store *store = open_quick(directory, "server");

@@ -3,13 +3,13 @@
 #include "check.h"
 
 static void append(cairn_store *store, cairn_message message, cairn_append_result *result) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     CHECK_OK(cairn_store_append(store, &message, result, &error));
 }
 
 // Waits until everything appended is in the queues.
 static void settle(cairn_store *store) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_positions positions = CAIRN_POSITIONS_INIT;
     CHECK_OK(cairn_store_positions(store, &positions, &error));
     CHECK_OK(cairn_store_wait_dispatched(store, positions.max_offset, LONG_MS, &error));
@@ -34,10 +34,10 @@ static cairn_read_request request_of(const char *topic, int32_t queue_id, int64_
 }
 
 static cairn_batch *read_batch(const cairn_store *store, cairn_read_request request) {
-    cairn_error *error = NULL;
-    cairn_batch *batch = NULL;
+    cairn_error *error = nullptr;
+    cairn_batch *batch = nullptr;
     CHECK_OK(cairn_store_read(store, &request, &batch, &error));
-    CHECK(batch != NULL);
+    CHECK(batch != nullptr);
     return batch;
 }
 
@@ -82,15 +82,15 @@ static void outcomes(const char *directory) {
 }
 
 static cairn_filter *tags_filter(const char *expression) {
-    cairn_error *error = NULL;
-    cairn_filter *filter = NULL;
+    cairn_error *error = nullptr;
+    cairn_filter *filter = nullptr;
     CHECK_OK(cairn_filter_from_tags(cairn_str_from(expression), &filter, &error));
     return filter;
 }
 
 static cairn_filter *sql_filter(const char *expression) {
-    cairn_error *error = NULL;
-    cairn_filter *filter = NULL;
+    cairn_error *error = nullptr;
+    cairn_filter *filter = nullptr;
     CHECK_OK(cairn_filter_from_sql(cairn_str_from(expression), &filter, &error));
     return filter;
 }
@@ -100,8 +100,8 @@ static void expect_bodies(cairn_store *store, cairn_filter *filter, const char *
     cairn_read_request request = request_of("f", 0, 0);
     request.filter = filter;
     cairn_batch *batch = read_batch(store, request);
-    cairn_batch *all = NULL;
-    cairn_error *error = NULL;
+    cairn_batch *all = nullptr;
+    cairn_error *error = nullptr;
     CHECK(cairn_batch_len(batch) == strlen(bodies) && cairn_batch_next_offset(batch) == 4);
     CHECK(cairn_batch_outcome(batch) ==
           (*bodies == '\0' ? CAIRN_READ_OUTCOME_NO_MATCHED_MESSAGE : CAIRN_READ_OUTCOME_FOUND));
@@ -126,7 +126,7 @@ static void expect_bodies(cairn_store *store, cairn_filter *filter, const char *
 }
 
 static void filters(const char *directory) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_store *store = open_store(directory, "filters");
     const char *tags[] = {"Aa", "BB", "c", ""};
     const char *bodies[] = {"0", "1", "2", "3"};
@@ -137,10 +137,10 @@ static void filters(const char *directory) {
         message.tag = cairn_str_from(tags[index]);
         message.properties = &property;
         message.property_count = 1;
-        append(store, message, NULL);
+        append(store, message, nullptr);
     }
     settle(store);
-    expect_bodies(store, NULL, "0123");
+    expect_bodies(store, nullptr, "0123");
     expect_bodies(store, tags_filter(""), "0123");
     expect_bodies(store, tags_filter("c || Aa"), "02");
     expect_bodies(store, tags_filter("none"), "");
@@ -149,28 +149,28 @@ static void filters(const char *directory) {
     cairn_filter *filter = (cairn_filter *)store;
     CHECK_FAILS(CAIRN_STATUS_FILTER_ILLEGAL,
                 cairn_filter_from_tags(CAIRN_STR(" || "), &filter, &error));
-    CHECK(filter == NULL);
+    CHECK(filter == nullptr);
     const char *malformed[] = {"", "price >", "\xff"};
     for (size_t index = 0; index < sizeof malformed / sizeof malformed[0]; index++) {
         filter = (cairn_filter *)store;
         CHECK_FAILS(CAIRN_STATUS_FILTER_ILLEGAL,
                     cairn_filter_from_sql(cairn_str_from(malformed[index]), &filter, &error));
-        CHECK(filter == NULL);
+        CHECK(filter == nullptr);
     }
     CHECK(cairn_filter_from_sql(CAIRN_STR("a = 1 b"), &filter, &error) ==
           CAIRN_STATUS_FILTER_ILLEGAL);
     CHECK(cairn_error_offset(error) == 6);
     cairn_error_free(error);
-    error = NULL;
+    error = nullptr;
     close_store(store);
 }
 
 static void keys_and_ids(const char *directory) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_store *store = open_store(directory, "keys");
     cairn_str keys[] = {CAIRN_STR("k1"), CAIRN_STR("k2")};
     cairn_append_result result = CAIRN_APPEND_RESULT_INIT;
-    cairn_batch *batch = NULL;
+    cairn_batch *batch = nullptr;
     for (int number = 0; number < 3; number++) {
         const char *bodies[] = {"0", "1", "2"};
         cairn_message message = message_of("k", bodies[number]);
@@ -198,7 +198,7 @@ static void keys_and_ids(const char *directory) {
     CHECK(cairn_batch_len(batch) == 1);
     cairn_message_view view = view_at(batch, 0);
     CHECK(view.physical_offset == result.physical_offset && same_bytes(view.body, "2"));
-    cairn_batch *none = NULL;
+    cairn_batch *none = nullptr;
     CHECK_OK(cairn_store_find_by_message_id(store, CAIRN_STR("k"), CAIRN_STR(""), &none, &error));
     CHECK(cairn_batch_outcome(none) == CAIRN_READ_OUTCOME_NO_MATCHED_MESSAGE);
     cairn_batch_free(none);
@@ -208,14 +208,14 @@ static void keys_and_ids(const char *directory) {
 }
 
 static void ranges_times_and_lists(const char *directory) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_store *store = open_store(directory, "ranges");
-    cairn_topics *topics = NULL;
-    cairn_queue_ids *queues = NULL;
+    cairn_topics *topics = nullptr;
+    cairn_queue_ids *queues = nullptr;
     int64_t first = 7;
     int64_t next = 7;
     CHECK_OK(cairn_store_topics(store, &topics, &error));
-    CHECK(cairn_topics_len(topics) == 0 && cairn_topics_get(topics, 0).data == NULL);
+    CHECK(cairn_topics_len(topics) == 0 && cairn_topics_get(topics, 0).data == nullptr);
     cairn_topics_free(topics);
     fill(store, "b", 3, 5);
     fill(store, "a", 0, 1);
@@ -255,9 +255,9 @@ static void ranges_times_and_lists(const char *directory) {
 }
 
 static void older_and_newer_requests(const char *directory) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_store *store = open_store(directory, "requests");
-    cairn_batch *batch = NULL;
+    cairn_batch *batch = nullptr;
     struct {
         cairn_read_request known;
         uint64_t unknown;
@@ -270,7 +270,7 @@ static void older_and_newer_requests(const char *directory) {
     cairn_batch_free(batch);
     newer.unknown = 1;
     INVALID(cairn_store_read(store, &newer.known, &batch, &error));
-    CHECK(batch == NULL);
+    CHECK(batch == nullptr);
     // The library does not read beyond the stated size of the struct.
     cairn_read_request older = request_of("r", 0, 0);
     older.max_messages = 1;
@@ -295,7 +295,7 @@ static void older_and_newer_requests(const char *directory) {
 }
 
 static void waits(const char *directory) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_store *store = open_store(directory, "waits");
     CHECK_FAILS(CAIRN_STATUS_WAIT_TIMEOUT,
                 cairn_store_wait_message(store, CAIRN_STR("w"), 0, 0, 20, &error));
@@ -309,7 +309,7 @@ static void waits(const char *directory) {
     CHECK_FAILS(CAIRN_STATUS_QUEUE_ID_ILLEGAL,
                 cairn_store_wait_message(store, CAIRN_STR("w"), -1, 0, 0, &error));
     cairn_read_request request = request_of("\xff", 0, 0);
-    cairn_batch *batch = NULL;
+    cairn_batch *batch = nullptr;
     CHECK_FAILS(CAIRN_STATUS_TOPIC_ILLEGAL, cairn_store_read(store, &request, &batch, &error));
     CHECK(strcmp(cairn_read_outcome_name(CAIRN_READ_OUTCOME_FOUND), "FOUND") == 0);
     CHECK(strcmp(cairn_read_outcome_name(-7), "UNKNOWN") == 0);

@@ -6,57 +6,55 @@
 #define READ_ONLY(call) CHECK_FAILS(CAIRN_STATUS_READ_ONLY, call)
 
 static void append(cairn_store *store, const char *body) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_message message = message_of("t", body);
     cairn_str key = CAIRN_STR("k");
     message.keys = &key;
     message.key_count = 1;
-    CHECK_OK(cairn_store_append(store, &message, NULL, &error));
+    CHECK_OK(cairn_store_append(store, &message, nullptr, &error));
 }
 
 static void follow(cairn_tail *tail, const char *body) {
-    cairn_error *error = NULL;
-    cairn_batch *batch = NULL;
+    cairn_error *error = nullptr;
+    cairn_batch *batch = nullptr;
     CHECK_OK(cairn_tail_next(tail, 100, LONG_MS, &batch, &error));
     cairn_message_view view = view_at(batch, 0);
     CHECK(cairn_batch_len(batch) == 1 && same_bytes(view.body, body));
     cairn_batch_free(batch);
 }
 
-static int32_t unsure(const cairn_transaction_check *check, void *user_data) {
-    (void)check;
-    (void)user_data;
+static int32_t unsure(const cairn_transaction_check *, void *) {
     return CAIRN_TRANSACTION_ANSWER_UNKNOWN;
 }
 
 static void what_writes_is_refused(cairn_store *reader) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_message message = message_of("t", "refused");
     cairn_append_result result = CAIRN_APPEND_RESULT_INIT;
-    cairn_queue *queue = NULL;
-    cairn_groups *groups = NULL;
-    cairn_stats *stats = NULL;
+    cairn_queue *queue = nullptr;
+    cairn_groups *groups = nullptr;
+    cairn_stats *stats = nullptr;
     size_t appended = 7;
     int64_t index;
     READ_ONLY(cairn_store_append(reader, &message, &result, &error));
     READ_ONLY(cairn_store_append_many(reader, &message, 1, &result, &appended, &error));
     CHECK(appended == 0);
     READ_ONLY(cairn_store_begin_transaction(reader, &message, &result, &error));
-    READ_ONLY(cairn_store_set_transaction_checker(reader, unsure, NULL, NULL, &error));
+    READ_ONLY(cairn_store_set_transaction_checker(reader, unsure, nullptr, nullptr, &error));
     READ_ONLY(cairn_store_flush(reader, &error));
     READ_ONLY(cairn_store_wait_durable(reader, 0, 0, &error));
     READ_ONLY(cairn_store_next_queue_offset(reader, CAIRN_STR("t"), 0, &index, &error));
-    READ_ONLY(cairn_store_remove_expired(reader, NULL, NULL, &error));
+    READ_ONLY(cairn_store_remove_expired(reader, nullptr, nullptr, &error));
     READ_ONLY(cairn_queue_open(reader, CAIRN_STR("t"), 0, &queue, &error));
     READ_ONLY(cairn_store_groups(reader, &groups, &error));
     READ_ONLY(cairn_store_take_stats(reader, &stats, &error));
-    CHECK(queue == NULL && groups == NULL && stats == NULL);
+    CHECK(queue == nullptr && groups == nullptr && stats == nullptr);
 }
 
 static void all_is_read(cairn_store *reader) {
-    cairn_error *error = NULL;
-    cairn_batch *batch = NULL;
-    cairn_topics *topics = NULL;
+    cairn_error *error = nullptr;
+    cairn_batch *batch = nullptr;
+    cairn_topics *topics = nullptr;
     cairn_positions positions = CAIRN_POSITIONS_INIT;
     cairn_read_request request = CAIRN_READ_REQUEST_INIT;
     int64_t first = -1, next = -1;
@@ -86,23 +84,23 @@ static void all_is_read(cairn_store *reader) {
 int main(int argc, char **argv) {
     char path[4096];
     const char *directory = directory_argument(argc, argv);
-    cairn_error *error = NULL;
-    cairn_store *reader = NULL;
-    cairn_tail *tail = NULL;
-    cairn_batch *batch = NULL;
+    cairn_error *error = nullptr;
+    cairn_store *reader = nullptr;
+    cairn_tail *tail = nullptr;
+    cairn_batch *batch = nullptr;
     snprintf(path, sizeof path, "%s/store", directory);
     CHECK_FAILS(CAIRN_STATUS_STORE_NOT_FOUND,
-                cairn_store_open_reader(cairn_str_from(path), NULL, &reader, &error));
-    CHECK(reader == NULL && access(path, F_OK) != 0);
+                cairn_store_open_reader(cairn_str_from(path), nullptr, &reader, &error));
+    CHECK(reader == nullptr && access(path, F_OK) != 0);
 
     cairn_store *store = open_store(directory, "store");
     append(store, "one");
-    CHECK_OK(cairn_store_open_reader(cairn_str_from(path), NULL, &reader, &error));
+    CHECK_OK(cairn_store_open_reader(cairn_str_from(path), nullptr, &reader, &error));
     CHECK(cairn_store_is_reader(reader) && !cairn_store_is_closed(reader));
     CHECK(cairn_store_segment_size_bytes(reader) == 64 * 1024);
-    CHECK(cairn_store_recovery(reader) == NULL && same_text(cairn_store_path(reader), path));
+    CHECK(cairn_store_recovery(reader) == nullptr && same_text(cairn_store_path(reader), path));
     what_writes_is_refused(reader);
-    CHECK_OK(cairn_tail_open(reader, CAIRN_STR("t"), 0, 0, NULL, &tail, &error));
+    CHECK_OK(cairn_tail_open(reader, CAIRN_STR("t"), 0, 0, nullptr, &tail, &error));
     follow(tail, "one");
     append(store, "two");
     follow(tail, "two");

@@ -7,15 +7,14 @@
 static const char *directory;
 static cairn_error *error;
 
-static bool count(const cairn_message_view *message, void *counted) {
-    (void)message;
+static bool count(const cairn_message_view *, void *counted) {
     ++*(int *)counted;
     return true;
 }
 
 static int scanned(const cairn_store *store, const cairn_scan_options *options, uint64_t wait_ms) {
     int counted = 0;
-    CHECK_OK(cairn_store_scan_with(store, options, wait_ms, count, NULL, &counted, &error));
+    CHECK_OK(cairn_store_scan_with(store, options, wait_ms, count, nullptr, &counted, &error));
     return counted;
 }
 
@@ -26,14 +25,14 @@ static size_t next(cairn_cursor *cursor, uint64_t timeout_ms) {
     return found;
 }
 
-static void until_ends_a_wait(void) {
+static void until_ends_a_wait() {
     cairn_store *store = open_store(directory, "until");
     const int64_t until = append_number(store, "t", 0, 0);
     append_number(store, "t", 0, 1);
     cairn_scan_options options = CAIRN_SCAN_OPTIONS_INIT;
     options.until = &until;
     CHECK(scanned(store, &options, CAIRN_WAIT_FOREVER) == 1);
-    cairn_cursor *cursor = NULL;
+    cairn_cursor *cursor = nullptr;
     CHECK_OK(cairn_cursor_open_with(store, &options, &cursor, &error));
     CHECK(next(cursor, CAIRN_WAIT_FOREVER) == 1 && next(cursor, CAIRN_WAIT_FOREVER) == 0);
     cairn_cursor_free(cursor);
@@ -41,27 +40,27 @@ static void until_ends_a_wait(void) {
 }
 
 static void *flush(void *store) {
-    CHECK_STATUS(CAIRN_STATUS_OK, cairn_store_flush(store, NULL));
-    return NULL;
+    CHECK_STATUS(CAIRN_STATUS_OK, cairn_store_flush(store, nullptr));
+    return nullptr;
 }
 
-static void a_sync_ends_a_durable_wait(void) {
+static void a_sync_ends_a_durable_wait() {
     cairn_store *store = open_set(directory, "durable", "flush_interval_ms", "1h");
     cairn_scan_options options = CAIRN_SCAN_OPTIONS_INIT;
     options.durable = true;
-    cairn_cursor *cursor = NULL;
+    cairn_cursor *cursor = nullptr;
     CHECK_OK(cairn_cursor_open_with(store, &options, &cursor, &error));
     append_number(store, "t", 0, 0);
     CHECK(scanned(store, &options, 20) == 0 && next(cursor, 20) == 0);
     pthread_t flusher;
-    CHECK(pthread_create(&flusher, NULL, flush, store) == 0);
+    CHECK(pthread_create(&flusher, nullptr, flush, store) == 0);
     CHECK(next(cursor, LONG_MS) == 1 && scanned(store, &options, 0) == 1);
-    CHECK(pthread_join(flusher, NULL) == 0);
+    CHECK(pthread_join(flusher, nullptr) == 0);
     cairn_cursor_free(cursor);
     close_store(store);
 }
 
-static void a_struct_without_times_and_key_has_no_such_limits(void) {
+static void a_struct_without_times_and_key_has_no_such_limits() {
     cairn_store *store = open_store(directory, "shorter");
     append_number(store, "t", 0, 0);
     const int64_t epoch = 0;
@@ -75,18 +74,18 @@ static void a_struct_without_times_and_key_has_no_such_limits(void) {
     close_store(store);
 }
 
-static void what_has_no_meaning_is_refused(void) {
+static void what_has_no_meaning_is_refused() {
     cairn_store *store = open_store(directory, "refused");
     const int64_t first = append_number(store, "t", 0, 0);
     const int64_t second = append_number(store, "t", 0, 1);
     const int64_t negative = -1;
     int counted = 0;
-    cairn_cursor *cursor = NULL;
+    cairn_cursor *cursor = nullptr;
     const cairn_scan_options defaults = CAIRN_SCAN_OPTIONS_INIT;
 
     cairn_scan_options reverse = defaults;
     reverse.reverse = true;
-    INVALID(cairn_store_scan_with(store, &reverse, 1, count, NULL, &counted, &error));
+    INVALID(cairn_store_scan_with(store, &reverse, 1, count, nullptr, &counted, &error));
     CHECK_OK(cairn_cursor_open_with(store, &reverse, &cursor, &error));
     cairn_cursor_message message;
     size_t found = 1;
@@ -106,8 +105,9 @@ static void what_has_no_meaning_is_refused(void) {
     wrong[6].key.length = 3;
     wrong[7].key = CAIRN_STR("two keys");
     for (size_t index = 0; index < sizeof wrong / sizeof wrong[0]; index++) {
-        CHECK(cairn_store_scan_with(store, &wrong[index], 0, count, NULL, &counted, NULL) != 0);
-        CHECK(cairn_cursor_open_with(store, &wrong[index], &cursor, NULL) != 0);
+        CHECK(cairn_store_scan_with(store, &wrong[index], 0, count, nullptr, &counted, nullptr) !=
+              0);
+        CHECK(cairn_cursor_open_with(store, &wrong[index], &cursor, nullptr) != 0);
     }
     CHECK(counted == 0);
     close_store(store);

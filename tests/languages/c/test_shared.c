@@ -5,7 +5,8 @@
 
 #include "check.h"
 
-enum { BEFORE = 20, AFTER = 50 };
+constexpr int BEFORE = 20;
+constexpr int AFTER = 50;
 
 static cairn_store *open_shared(const char *directory, const char *name) {
     return open_set(directory, name, "shared", "true");
@@ -27,19 +28,19 @@ static void *append_all(void *argument) {
     }
     atomic_store(&work->total, number + 1);
     append_number(work->store, "orders", 0, number);
-    return NULL;
+    return nullptr;
 }
 
 // Requires each message once, and in order.
 static void *consume_all(void *argument) {
     workload *work = argument;
-    cairn_error *error = NULL;
-    cairn_consumer *consumer = NULL;
+    cairn_error *error = nullptr;
+    cairn_consumer *consumer = nullptr;
     cairn_consumer_options *options = from_first("orders");
     CHECK_OK(cairn_consumer_open(work->store, CAIRN_STR("g"), options, &consumer, &error));
     cairn_consumer_options_free(options);
     do {
-        cairn_batch *batch = NULL;
+        cairn_batch *batch = nullptr;
         bool done = false;
         CHECK_OK(cairn_consumer_poll(consumer, 1, LONG_MS, &batch, &error));
         CHECK(cairn_batch_len(batch) == 1);
@@ -49,7 +50,7 @@ static void *consume_all(void *argument) {
         cairn_batch_free(batch);
     } while (atomic_load(&work->consumed) != atomic_load(&work->total));
     cairn_consumer_free(consumer);
-    return NULL;
+    return nullptr;
 }
 
 // Starts a process that leads, and closes the store when `*order` is closed.
@@ -81,15 +82,15 @@ static void the_leader_closes_while_others_work(const char *directory) {
     workload work = {open_shared(directory, "failover"), false, 0, 0};
     pthread_t producer;
     pthread_t worker;
-    CHECK(pthread_create(&producer, NULL, append_all, &work) == 0);
-    CHECK(pthread_create(&worker, NULL, consume_all, &work) == 0);
+    CHECK(pthread_create(&producer, nullptr, append_all, &work) == 0);
+    CHECK(pthread_create(&worker, nullptr, consume_all, &work) == 0);
     WAIT_UNTIL(atomic_load(&work.consumed) >= BEFORE);
     close(order);
     check_child(leader);
     atomic_store(&work.leader_has_closed, true);
-    CHECK(pthread_join(producer, NULL) == 0 && pthread_join(worker, NULL) == 0);
+    CHECK(pthread_join(producer, nullptr) == 0 && pthread_join(worker, nullptr) == 0);
 
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     int64_t next = -1;
     CHECK_OK(cairn_store_next_queue_offset(work.store, CAIRN_STR("orders"), 0, &next, &error));
     CHECK(next == atomic_load(&work.total));
@@ -111,10 +112,10 @@ static void a_default_value_that_is_set_becomes_a_setting(const char *directory)
     cairn_options_free(options);
 
     char path[4096];
-    char text[4096] = {0};
+    char text[4096] = {};
     snprintf(path, sizeof path, "%s/settings/config/settings.json", directory);
     FILE *file = fopen(path, "r");
-    CHECK(file != NULL && fread(text, 1, sizeof text - 1, file) > 0 && fclose(file) == 0);
+    CHECK(file != nullptr && fread(text, 1, sizeof text - 1, file) > 0 && fclose(file) == 0);
     CHECK(strstr(text, "\"max_message_size_bytes\": \"4194304\""));
     CHECK(strstr(text, "\"append_record_crc\": \"true\""));
     CHECK(strstr(text, "\"consume_queue_enable\": \"true\""));

@@ -5,13 +5,15 @@
 #include "check.h"
 
 // The file keeps whole pages, which have 16 KiB on some systems.
-enum { MESSAGES = 30, BODY_BYTES = 1000, KEPT_BYTES = 16384 };
+constexpr int MESSAGES = 30;
+constexpr int BODY_BYTES = 1000;
+constexpr int KEPT_BYTES = 16384;
 
 static char file[4096];
 
 static cairn_store *filled(const char *directory, const char *name, int64_t *offsets) {
     static uint8_t body[BODY_BYTES];
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_store *store = open_store(directory, name);
     memset(body, 'x', sizeof body);
     for (int at = 0; at < MESSAGES; at++) {
@@ -30,8 +32,8 @@ static cairn_store *filled(const char *directory, const char *name, int64_t *off
 
 static void views_read_as_zeros_and_reads_fail(const char *directory) {
     int64_t offsets[MESSAGES];
-    cairn_error *error = NULL;
-    cairn_batch *batch = NULL;
+    cairn_error *error = nullptr;
+    cairn_batch *batch = nullptr;
     cairn_store *store = filled(directory, "read", offsets);
     CHECK_OK(cairn_store_read_at(store, offsets[MESSAGES - 1], &batch, &error));
     cairn_message_view view = view_at(batch, 0);
@@ -41,7 +43,7 @@ static void views_read_as_zeros_and_reads_fail(const char *directory) {
         CHECK(view.body.data[at] == 0);
     }
     cairn_batch_free(batch);
-    batch = NULL;
+    batch = nullptr;
     CHECK_FAILS(CAIRN_STATUS_WRONG_FILE_SIZE,
                 cairn_store_read_at(store, offsets[MESSAGES - 1], &batch, &error));
     CHECK_OK(cairn_store_read_at(store, offsets[0], &batch, &error));
@@ -51,14 +53,14 @@ static void views_read_as_zeros_and_reads_fail(const char *directory) {
 
 static void appends_fail(const char *directory) {
     int64_t offsets[MESSAGES];
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_message message = message_of("t", "late");
     cairn_store *store = filled(directory, "append", offsets);
     CHECK_OK(cairn_store_failure(store, &error));
     CHECK(truncate(file, KEPT_BYTES) == 0);
-    CHECK_FAILS(CAIRN_STATUS_WRONG_FILE_SIZE, cairn_store_append(store, &message, NULL, &error));
+    CHECK_FAILS(CAIRN_STATUS_WRONG_FILE_SIZE, cairn_store_append(store, &message, nullptr, &error));
     CHECK_FAILS(CAIRN_STATUS_WRONG_FILE_SIZE, cairn_store_failure(store, &error));
-    CHECK_FAILS(CAIRN_STATUS_FENCED, cairn_store_append(store, &message, NULL, &error));
+    CHECK_FAILS(CAIRN_STATUS_FENCED, cairn_store_append(store, &message, nullptr, &error));
     cairn_store_free(store);
 }
 

@@ -5,7 +5,7 @@
 #include "check.h"
 
 static void every_field_comes_back(const char *directory) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_store *store = open_store(directory, "fields");
     cairn_str keys[] = {CAIRN_STR("k1"), CAIRN_STR("k2")};
     cairn_property properties[] = {{CAIRN_STR("a"), CAIRN_STR("1")},
@@ -31,7 +31,7 @@ static void every_field_comes_back(const char *directory) {
     CHECK(result.message_count == 1 && result.end_offset == result.size_bytes);
     CHECK(result.store_host.address_length == 4 && result.store_host.port == 10911);
 
-    cairn_batch *batch = NULL;
+    cairn_batch *batch = nullptr;
     CHECK_OK(cairn_store_read_at(store, 0, &batch, &error));
     CHECK(cairn_batch_outcome(batch) == CAIRN_READ_OUTCOME_FOUND && cairn_batch_len(batch) == 1);
     CHECK(cairn_batch_next_offset(batch) == result.end_offset);
@@ -75,32 +75,35 @@ static void every_field_comes_back(const char *directory) {
 
 // Each cause has its own status, and the log stays unchanged.
 static void refusals(const char *directory) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_store *store = open_store(directory, "refusals");
     cairn_message message = message_of("", "body");
-    CHECK_FAILS(CAIRN_STATUS_TOPIC_EMPTY, cairn_store_append(store, &message, NULL, &error));
+    CHECK_FAILS(CAIRN_STATUS_TOPIC_EMPTY, cairn_store_append(store, &message, nullptr, &error));
     message = message_of("\xff\xfe", "body");
-    CHECK_FAILS(CAIRN_STATUS_TOPIC_ILLEGAL, cairn_store_append(store, &message, NULL, &error));
+    CHECK_FAILS(CAIRN_STATUS_TOPIC_ILLEGAL, cairn_store_append(store, &message, nullptr, &error));
     message = message_of("topic", "body");
     message.queue_id = -2;
-    CHECK_FAILS(CAIRN_STATUS_QUEUE_ID_ILLEGAL, cairn_store_append(store, &message, NULL, &error));
+    CHECK_FAILS(CAIRN_STATUS_QUEUE_ID_ILLEGAL,
+                cairn_store_append(store, &message, nullptr, &error));
     message.queue_id = 0;
     cairn_property property = {CAIRN_STR("a\x01"), CAIRN_STR("b")};
     message.properties = &property;
     message.property_count = 1;
-    CHECK_FAILS(CAIRN_STATUS_PROPERTIES_ILLEGAL, cairn_store_append(store, &message, NULL, &error));
+    CHECK_FAILS(CAIRN_STATUS_PROPERTIES_ILLEGAL,
+                cairn_store_append(store, &message, nullptr, &error));
     property.name = CAIRN_STR("\xc3");
-    CHECK_FAILS(CAIRN_STATUS_PROPERTIES_ILLEGAL, cairn_store_append(store, &message, NULL, &error));
+    CHECK_FAILS(CAIRN_STATUS_PROPERTIES_ILLEGAL,
+                cairn_store_append(store, &message, nullptr, &error));
     cairn_positions positions = CAIRN_POSITIONS_INIT;
     CHECK_OK(cairn_store_positions(store, &positions, &error));
     CHECK(positions.min_offset == 0 && positions.max_offset == 0);
 
-    cairn_batch *batch = NULL;
+    cairn_batch *batch = nullptr;
     CHECK_FAILS(CAIRN_STATUS_OFFSET_OUT_OF_RANGE,
                 cairn_store_read_at(store, 1000000, &batch, &error));
-    CHECK(batch == NULL);
+    CHECK(batch == nullptr);
     message = message_of("topic", "body");
-    CHECK_OK(cairn_store_append(store, &message, NULL, &error));
+    CHECK_OK(cairn_store_append(store, &message, nullptr, &error));
     CHECK_FAILS(CAIRN_STATUS_NOT_A_RECORD, cairn_store_read_at(store, 1, &batch, &error));
     CHECK_FAILS(CAIRN_STATUS_OFFSET_OUT_OF_RANGE,
                 cairn_store_wait_durable(store, 1000000, 0, &error));
@@ -108,7 +111,7 @@ static void refusals(const char *directory) {
 }
 
 static void many_and_batches(const char *directory) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_store *store = open_store(directory, "many");
     cairn_message messages[3] = {message_of("many", "0"), message_of("many", "1"),
                                  message_of("many", "")};
@@ -127,7 +130,7 @@ static void many_and_batches(const char *directory) {
     CHECK_OK(cairn_store_append_batch(store, &shared, cairn_batch_items_bytes(items), &result,
                                       &error));
     CHECK(result.message_count == 2 && result.queue_offset == 2);
-    cairn_batch *batch = NULL;
+    cairn_batch *batch = nullptr;
     CHECK_OK(cairn_store_read_log(store, result.physical_offset, 10, 1 << 20, 0, &batch, &error));
     CHECK(cairn_batch_len(batch) == 2);
     cairn_message_view view = view_at(batch, 1);
@@ -142,7 +145,7 @@ static void many_and_batches(const char *directory) {
     CHECK(cairn_batch_len(batch) == 1);
     cairn_batch_free(batch);
     CHECK_FAILS(CAIRN_STATUS_BATCH_ILLEGAL,
-                cairn_store_append_batch(store, &shared, bytes_of("no batch"), NULL, &error));
+                cairn_store_append_batch(store, &shared, bytes_of("no batch"), nullptr, &error));
     cairn_batch_items_free(items);
 
     int64_t next = -1;
@@ -151,7 +154,7 @@ static void many_and_batches(const char *directory) {
     CHECK_OK(cairn_store_next_queue_offset(store, CAIRN_STR("unknown"), 0, &next, &error));
     CHECK(next == 0);
 
-    cairn_stats *stats = NULL;
+    cairn_stats *stats = nullptr;
     cairn_store_stats totals = CAIRN_STORE_STATS_INIT;
     CHECK_OK(cairn_store_take_stats(store, &stats, &error));
     CHECK_STATUS(CAIRN_STATUS_OK, cairn_stats_totals(stats, &totals));
@@ -170,7 +173,7 @@ static void many_and_batches(const char *directory) {
     CHECK(seen);
     cairn_stats_free(stats);
 
-    cairn_metrics *metrics = NULL;
+    cairn_metrics *metrics = nullptr;
     cairn_distribution appends = CAIRN_DISTRIBUTION_INIT;
     CHECK_OK(cairn_store_take_metrics(store, CAIRN_STR("shop"), &metrics, &error));
     CHECK_STATUS(CAIRN_STATUS_OK,
@@ -184,14 +187,14 @@ static void many_and_batches(const char *directory) {
 // Calls on a closed store return STORE_CLOSED. Batches that were read before stay readable, even
 // when the store is freed.
 static void after_closing(const char *directory) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_store *store = open_store(directory, "closing");
     cairn_message message = message_of("closing", "it stays");
     cairn_append_result result = CAIRN_APPEND_RESULT_INIT;
-    cairn_batch *batch = NULL;
-    cairn_batch *none = NULL;
-    cairn_queue *queue = NULL;
-    cairn_queue *no_queue = NULL;
+    cairn_batch *batch = nullptr;
+    cairn_batch *none = nullptr;
+    cairn_queue *queue = nullptr;
+    cairn_queue *no_queue = nullptr;
     size_t appended = 0;
     CHECK_OK(cairn_queue_open(store, CAIRN_STR("closing"), 0, &queue, &error));
     CHECK_OK(cairn_queue_append(queue, &message, &result, &error));
@@ -200,19 +203,19 @@ static void after_closing(const char *directory) {
     CHECK_OK(cairn_store_close(store, &error));
     CHECK(cairn_store_is_closed(store));
     CHECK_OK(cairn_store_close(store, &error));
-    CHECK_FAILS(CAIRN_STATUS_STORE_CLOSED, cairn_store_append(store, &message, NULL, &error));
+    CHECK_FAILS(CAIRN_STATUS_STORE_CLOSED, cairn_store_append(store, &message, nullptr, &error));
     CHECK_FAILS(CAIRN_STATUS_STORE_CLOSED,
-                cairn_store_append_many(store, &message, 1, NULL, &appended, &error));
+                cairn_store_append_many(store, &message, 1, nullptr, &appended, &error));
     CHECK_FAILS(CAIRN_STATUS_STORE_CLOSED, cairn_store_flush(store, &error));
     CHECK_FAILS(CAIRN_STATUS_STORE_CLOSED, cairn_store_wait_durable(store, 0, 0, &error));
     CHECK_FAILS(CAIRN_STATUS_STORE_CLOSED, cairn_store_read_at(store, 0, &none, &error));
     CHECK_FAILS(CAIRN_STATUS_STORE_CLOSED, cairn_store_read_log(store, 0, 1, 1, 0, &none, &error));
     CHECK_FAILS(CAIRN_STATUS_STORE_CLOSED,
                 cairn_queue_open(store, CAIRN_STR("closing"), 0, &no_queue, &error));
-    CHECK_FAILS(CAIRN_STATUS_STORE_CLOSED, cairn_queue_append(queue, &message, NULL, &error));
-    CHECK(none == NULL && no_queue == NULL);
+    CHECK_FAILS(CAIRN_STATUS_STORE_CLOSED, cairn_queue_append(queue, &message, nullptr, &error));
+    CHECK(none == nullptr && no_queue == nullptr);
     cairn_store_free(store);
-    CHECK_FAILS(CAIRN_STATUS_STORE_CLOSED, cairn_queue_append(queue, &message, NULL, &error));
+    CHECK_FAILS(CAIRN_STATUS_STORE_CLOSED, cairn_queue_append(queue, &message, nullptr, &error));
     cairn_queue_free(queue);
     cairn_message_view view = view_at(batch, 0);
     CHECK(same_bytes(view.body, "it stays"));
@@ -220,14 +223,14 @@ static void after_closing(const char *directory) {
 }
 
 static void reopening(const char *directory) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_store *store = open_store(directory, "reopening");
     cairn_message message = message_of("reopening", "body");
-    CHECK_OK(cairn_store_append(store, &message, NULL, &error));
-    cairn_store *second = NULL;
+    CHECK_OK(cairn_store_append(store, &message, nullptr, &error));
+    cairn_store *second = nullptr;
     CHECK_FAILS(CAIRN_STATUS_STORE_LOCKED,
-                cairn_store_open(cairn_store_path(store), NULL, &second, &error));
-    CHECK(second == NULL);
+                cairn_store_open(cairn_store_path(store), nullptr, &second, &error));
+    CHECK(second == nullptr);
     CHECK_OK(cairn_store_flush(store, &error));
     cairn_positions positions = CAIRN_POSITIONS_INIT;
     CHECK_OK(cairn_store_positions(store, &positions, &error));
@@ -242,25 +245,25 @@ static void reopening(const char *directory) {
     CHECK_STATUS(CAIRN_STATUS_OK, cairn_recovery_get(cairn_store_recovery(store), &report));
     CHECK(report.created == 0 && report.clean_stop == 1 && report.files == 1);
     CHECK(report.end_offset == positions.max_offset && report.bytes_set_aside == 0);
-    CHECK(report.set_aside.data == NULL && report.damage.data == NULL);
+    CHECK(report.set_aside.data == nullptr && report.damage.data == nullptr);
     CHECK(cairn_store_segment_size_bytes(store) == 64 * 1024);
     CHECK(cairn_store_path(store).length > strlen(directory));
     close_store(store);
 }
 
 static void plans_and_options(const char *directory) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     char path[4096];
-    cairn_recovery *recovery = NULL;
+    cairn_recovery *recovery = nullptr;
     cairn_recovery_report report = CAIRN_RECOVERY_REPORT_INIT;
     snprintf(path, sizeof path, "%s/reopening", directory);
-    CHECK_OK(cairn_plan_recovery(cairn_str_from(path), NULL, &recovery, &error));
+    CHECK_OK(cairn_plan_recovery(cairn_str_from(path), nullptr, &recovery, &error));
     CHECK_STATUS(CAIRN_STATUS_OK, cairn_recovery_get(recovery, &report));
     CHECK(report.clean_stop == 1 && report.end_offset > 0);
     cairn_recovery_free(recovery);
 
-    cairn_options *options = NULL;
-    cairn_store *store = NULL;
+    cairn_options *options = nullptr;
+    cairn_store *store = nullptr;
     CHECK_OK(cairn_options_from_properties(
         CAIRN_STR("# a broker's file\nbrokerName = b\nflushDiskType = SYNC_FLUSH\n"
                   "syncFlushTimeout=60000\nmappedFileSizeCommitLog=131072\nnamesrvAddr=x\n"),
@@ -278,49 +281,49 @@ static void plans_and_options(const char *directory) {
     // A synchronous append is durable when it returns.
     cairn_message message = message_of("sync", "body");
     cairn_positions positions = CAIRN_POSITIONS_INIT;
-    CHECK_OK(cairn_store_append(store, &message, NULL, &error));
+    CHECK_OK(cairn_store_append(store, &message, nullptr, &error));
     CHECK_OK(cairn_store_positions(store, &positions, &error));
     CHECK(positions.max_offset > 0 && positions.durable_offset == positions.max_offset);
     cairn_options_free(options);
     close_store(store);
     CHECK_FAILS(CAIRN_STATUS_INVALID_ARGUMENT,
                 cairn_options_from_properties(CAIRN_STR("flushDiskType=NEVER"), &options, &error));
-    CHECK(options == NULL);
+    CHECK(options == nullptr);
 }
 
 // The error names the file and has the error code of the operating system.
 static void errors_say_where(const char *directory) {
-    cairn_error *error = NULL;
-    cairn_store *store = NULL;
+    cairn_error *error = nullptr;
+    cairn_store *store = nullptr;
     char path[4096];
     snprintf(path, sizeof path, "%s/a-file", directory);
     FILE *file = fopen(path, "w");
-    CHECK(file != NULL && fclose(file) == 0);
-    CHECK(cairn_store_open(cairn_str_from(path), NULL, &store, &error) != CAIRN_STATUS_OK);
-    CHECK(store == NULL && strstr(cairn_error_message(error), "a-file") != NULL);
+    CHECK(file != nullptr && fclose(file) == 0);
+    CHECK(cairn_store_open(cairn_str_from(path), nullptr, &store, &error) != CAIRN_STATUS_OK);
+    CHECK(store == nullptr && strstr(cairn_error_message(error), "a-file") != nullptr);
     cairn_str named = cairn_error_path(error);
     CHECK(named.length >= strlen(path) && memcmp(named.data, path, strlen(path)) == 0);
     CHECK(cairn_error_os_code(error) != 0);
     cairn_error_free(error);
-    CHECK(cairn_store_open(cairn_str_from(path), NULL, &store, NULL) != CAIRN_STATUS_OK);
+    CHECK(cairn_store_open(cairn_str_from(path), nullptr, &store, nullptr) != CAIRN_STATUS_OK);
 }
 
 // A child made by fork() has copies of the handles, but only the parent may use the store.
 static void a_forked_child_cannot_write(const char *directory) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_store *store = open_store(directory, "forked");
     cairn_message message = message_of("forked", "of the parent");
-    CHECK_OK(cairn_store_append(store, &message, NULL, &error));
+    CHECK_OK(cairn_store_append(store, &message, nullptr, &error));
     pid_t child = fork();
     CHECK(child >= 0);
     if (child == 0) {
-        CHECK_FAILS(CAIRN_STATUS_FORKED, cairn_store_append(store, &message, NULL, &error));
+        CHECK_FAILS(CAIRN_STATUS_FORKED, cairn_store_append(store, &message, nullptr, &error));
         CHECK_FAILS(CAIRN_STATUS_FORKED, cairn_store_close(store, &error));
         cairn_store_free(store);
         _exit(0);
     }
     check_child(child);
-    CHECK_OK(cairn_store_append(store, &message, NULL, &error));
+    CHECK_OK(cairn_store_append(store, &message, nullptr, &error));
     int64_t next = 0;
     CHECK_OK(cairn_store_next_queue_offset(store, CAIRN_STR("forked"), 0, &next, &error));
     CHECK(next == 2);
@@ -336,8 +339,6 @@ int main(int argc, char **argv) {
     reopening(directory);
     plans_and_options(directory);
     errors_say_where(directory);
-    if (CAN_FORK_BESIDE_THREADS) {
-        a_forked_child_cannot_write(directory);
-    }
+    a_forked_child_cannot_write(directory);
     return 0;
 }

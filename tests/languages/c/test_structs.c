@@ -14,9 +14,9 @@ typedef struct newer_result {
 } newer_result;
 
 static void older_message(cairn_store *store) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_message message = message_of("older", "body");
-    cairn_batch *batch = NULL;
+    cairn_batch *batch = nullptr;
     // The library does not read beyond the stated size. The tag there has an invalid address.
     message.struct_size = (uint32_t)offsetof(cairn_message, tag);
     message.tag.data = (const char *)(uintptr_t)8;
@@ -26,7 +26,7 @@ static void older_message(cairn_store *store) {
     CHECK_OK(cairn_store_read_at(store, result.physical_offset, &batch, &error));
     cairn_message_view view = view_at(batch, 0);
     CHECK(same_bytes(view.body, "body"));
-    CHECK(view.tag.data == NULL && view.tag.length == 0);
+    CHECK(view.tag.data == nullptr && view.tag.length == 0);
     cairn_batch_free(batch);
     // A smaller struct lacks required fields. A size of zero means that the program did not set it.
     for (uint32_t size = 0; size < offsetof(cairn_message, tag); size++) {
@@ -38,17 +38,17 @@ static void older_message(cairn_store *store) {
 }
 
 static void newer_message_alone(cairn_store *store) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     newer_message message = {.known = message_of("newer", "body"), .unknown = 0};
     message.known.struct_size = (uint32_t)sizeof message;
-    CHECK_OK(cairn_store_append(store, &message.known, NULL, &error));
+    CHECK_OK(cairn_store_append(store, &message.known, nullptr, &error));
     // The library must refuse a request that it does not know, not ignore it.
     message.unknown = 1;
-    INVALID(cairn_store_append(store, &message.known, NULL, &error));
+    INVALID(cairn_store_append(store, &message.known, nullptr, &error));
 }
 
 static void results(cairn_store *store) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_message message = message_of("results", "body");
     // A shorter struct: the library does not write beyond the stated size.
     cairn_append_result older;
@@ -77,7 +77,7 @@ static void results(cairn_store *store) {
 }
 
 static void arrays(cairn_store *store) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     newer_message messages[3];
     newer_result placed[3];
     const char *bodies[] = {"zero", "one", "two"};
@@ -93,7 +93,7 @@ static void arrays(cairn_store *store) {
                                      &error));
     CHECK(appended == 3);
     for (size_t index = 0; index < 3; index++) {
-        cairn_batch *batch = NULL;
+        cairn_batch *batch = nullptr;
         CHECK(placed[index].known.queue_offset == (int64_t)index);
         CHECK_OK(cairn_store_read_at(store, placed[index].known.physical_offset, &batch, &error));
         cairn_message_view view = view_at(batch, 0);
@@ -119,8 +119,8 @@ static void arrays(cairn_store *store) {
 }
 
 static void views_of_an_older_program(cairn_store *store) {
-    cairn_error *error = NULL;
-    cairn_batch *batch = NULL;
+    cairn_error *error = nullptr;
+    cairn_batch *batch = nullptr;
     cairn_property property = {CAIRN_STR("name"), CAIRN_STR("value")};
     cairn_message message = message_of("views", "body");
     cairn_append_result result = CAIRN_APPEND_RESULT_INIT;
@@ -133,7 +133,7 @@ static void views_of_an_older_program(cairn_store *store) {
     INVALID_STATUS(cairn_batch_get(batch, 0, &view));
     view.struct_size = (uint32_t)offsetof(cairn_message_view, record_data);
     CHECK_STATUS(CAIRN_STATUS_OK, cairn_batch_get(batch, 0, &view));
-    CHECK(view.body.data == NULL);
+    CHECK(view.body.data == nullptr);
     // The shorter view still finds properties.
     cairn_str value;
     CHECK(cairn_message_view_property(&view, CAIRN_STR("name"), &value));
@@ -142,7 +142,7 @@ static void views_of_an_older_program(cairn_store *store) {
 }
 
 static void wrong_enumerations(cairn_store *store) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_options *options = small_options();
     const int32_t wrong[] = {-1, 3, 99, INT32_MIN, INT32_MAX};
     for (size_t index = 0; index < sizeof wrong / sizeof wrong[0]; index++) {
@@ -158,13 +158,13 @@ static void wrong_enumerations(cairn_store *store) {
         INVALID_STATUS(cairn_options_set_read_uncommitted(options, wrong[index]));
         cairn_message message = message_of("enumerations", "body");
         message.wait_mode = wrong[index];
-        INVALID(cairn_store_append(store, &message, NULL, &error));
+        INVALID(cairn_store_append(store, &message, nullptr, &error));
         message.wait_mode = CAIRN_WAIT_MODE_NONE;
         message.born_host.address_length = (uint32_t)wrong[index];
-        INVALID(cairn_store_append(store, &message, NULL, &error));
+        INVALID(cairn_store_append(store, &message, nullptr, &error));
     }
-    INVALID_STATUS(cairn_set_log_callback(NULL, NULL, CAIRN_LOG_LEVEL_TRACE + 1));
-    INVALID_STATUS(cairn_set_log_callback(NULL, NULL, -1));
+    INVALID_STATUS(cairn_set_log_callback(nullptr, nullptr, CAIRN_LOG_LEVEL_TRACE + 1));
+    INVALID_STATUS(cairn_set_log_callback(nullptr, nullptr, -1));
     // The setters refuse values outside the limits.
     INVALID_STATUS(cairn_options_set_segment_size_bytes(options, 65535));
     INVALID_STATUS(cairn_options_set_segment_size_bytes(options, 65536 + 1));

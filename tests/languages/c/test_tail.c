@@ -7,13 +7,14 @@
 
 #include "check.h"
 
-enum { COUNT = 2000, THREADS = 3 };
+constexpr int COUNT = 2000;
+constexpr int THREADS = 3;
 
 static void start(pthread_t *thread, void *(*run)(void *), void *argument) {
-    CHECK(pthread_create(thread, NULL, run, argument) == 0);
+    CHECK(pthread_create(thread, nullptr, run, argument) == 0);
 }
 
-static int64_t now_ms(void) {
+static int64_t now_ms() {
     struct timespec now;
     CHECK(clock_gettime(CLOCK_MONOTONIC, &now) == 0);
     return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
@@ -21,15 +22,15 @@ static int64_t now_ms(void) {
 
 static cairn_tail *open_tail(const cairn_store *store, const char *topic, int64_t from,
                              const cairn_filter *filter) {
-    cairn_error *error = NULL;
-    cairn_tail *tail = NULL;
+    cairn_error *error = nullptr;
+    cairn_tail *tail = nullptr;
     CHECK_OK(cairn_tail_open(store, cairn_str_from(topic), 0, from, filter, &tail, &error));
     return tail;
 }
 
 static cairn_batch *next_batch(const cairn_tail *tail, size_t max_messages, uint64_t timeout_ms) {
-    cairn_error *error = NULL;
-    cairn_batch *batch = NULL;
+    cairn_error *error = nullptr;
+    cairn_batch *batch = nullptr;
     CHECK_OK(cairn_tail_next(tail, max_messages, timeout_ms, &batch, &error));
     return batch;
 }
@@ -46,7 +47,7 @@ static void *append_all(void *argument) {
     for (int number = 0; number < COUNT; number++) {
         append_number(argument, "shared", 0, number);
     }
-    return NULL;
+    return nullptr;
 }
 
 typedef struct sharer {
@@ -73,15 +74,15 @@ static void *read_shared(void *argument) {
         atomic_fetch_add(own->total, (int)length);
         cairn_batch_free(batch);
     }
-    return NULL;
+    return nullptr;
 }
 
 static void a_shared_tail_gives_each_message_once(const char *directory) {
     cairn_store *store = open_store(directory, "shared");
-    cairn_tail *tail = open_tail(store, "shared", 0, NULL);
+    cairn_tail *tail = open_tail(store, "shared", 0, nullptr);
     atomic_int *seen = calloc(COUNT, sizeof *seen);
     atomic_int total = 0;
-    CHECK(seen != NULL);
+    CHECK(seen != nullptr);
     sharer shared = {tail, seen, &total};
     pthread_t writer;
     pthread_t readers[THREADS];
@@ -89,9 +90,9 @@ static void a_shared_tail_gives_each_message_once(const char *directory) {
         start(&readers[index], read_shared, &shared);
     }
     start(&writer, append_all, store);
-    CHECK(pthread_join(writer, NULL) == 0);
+    CHECK(pthread_join(writer, nullptr) == 0);
     for (int index = 0; index < THREADS; index++) {
-        CHECK(pthread_join(readers[index], NULL) == 0);
+        CHECK(pthread_join(readers[index], nullptr) == 0);
     }
     for (int number = 0; number < COUNT; number++) {
         CHECK(atomic_load(&seen[number]) == 1);
@@ -103,9 +104,9 @@ static void a_shared_tail_gives_each_message_once(const char *directory) {
 }
 
 static void filters_offsets_and_limits(const char *directory) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_store *store = open_store(directory, "filtered");
-    cairn_filter *filter = NULL;
+    cairn_filter *filter = nullptr;
     CHECK_OK(cairn_filter_from_tags(CAIRN_STR("even"), &filter, &error));
     cairn_tail *tail = open_tail(store, "filtered", 1, filter);
     // The tail does not need the filter object after opening.
@@ -128,18 +129,18 @@ static void filters_offsets_and_limits(const char *directory) {
     int64_t begin = now_ms();
     expect_nothing(tail, 60);
     CHECK(now_ms() - begin >= 55);
-    cairn_tail *last = open_tail(store, "filtered", INT64_MAX, NULL);
+    cairn_tail *last = open_tail(store, "filtered", INT64_MAX, nullptr);
     expect_nothing(last, 1);
     cairn_tail_free(last);
 
-    tail = (cairn_tail_free(tail), NULL);
-    INVALID(cairn_tail_open(store, CAIRN_STR("t"), 0, -1, NULL, &tail, &error));
-    INVALID(cairn_tail_open(store, CAIRN_STR("t"), 0, INT64_MIN, NULL, &tail, &error));
+    tail = (cairn_tail_free(tail), nullptr);
+    INVALID(cairn_tail_open(store, CAIRN_STR("t"), 0, -1, nullptr, &tail, &error));
+    INVALID(cairn_tail_open(store, CAIRN_STR("t"), 0, INT64_MIN, nullptr, &tail, &error));
     CHECK_FAILS(CAIRN_STATUS_QUEUE_ID_ILLEGAL,
-                cairn_tail_open(store, CAIRN_STR("t"), -1, 0, NULL, &tail, &error));
+                cairn_tail_open(store, CAIRN_STR("t"), -1, 0, nullptr, &tail, &error));
     CHECK_FAILS(CAIRN_STATUS_TOPIC_ILLEGAL,
-                cairn_tail_open(store, CAIRN_STR("a b"), 0, 0, NULL, &tail, &error));
-    CHECK(tail == NULL);
+                cairn_tail_open(store, CAIRN_STR("a b"), 0, 0, nullptr, &tail, &error));
+    CHECK(tail == nullptr);
     // Batches outlive tail and store.
     cairn_store_free(store);
     CHECK(same_bytes(view.body, "2") && same_text(view.tag, "even"));
@@ -158,14 +159,14 @@ typedef struct waiter {
 static void *read_until_closed(void *argument) {
     waiter *own = argument;
     for (;;) {
-        cairn_error *error = NULL;
-        cairn_batch *batch = NULL;
+        cairn_error *error = nullptr;
+        cairn_batch *batch = nullptr;
         atomic_store(&own->waiting, true);
         cairn_status status = cairn_tail_next(own->tail, 3, CAIRN_WAIT_FOREVER, &batch, &error);
         if (status != CAIRN_STATUS_OK) {
-            CHECK(batch == NULL);
+            CHECK(batch == nullptr);
             check_fails(CAIRN_STATUS_STORE_CLOSED, status, &error, "next", __FILE__, __LINE__);
-            return NULL;
+            return nullptr;
         }
         cairn_batch_free(batch);
     }
@@ -174,9 +175,9 @@ static void *read_until_closed(void *argument) {
 // Closing the store ends the waits and releases the lock, even while threads read. So does freeing
 // it without closing.
 static void the_end_of_the_store_ends_a_wait(const char *directory, bool close_first, bool busy) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_store *store = open_store(directory, "ended");
-    cairn_tail *tail = open_tail(store, "ended", 0, NULL);
+    cairn_tail *tail = open_tail(store, "ended", 0, nullptr);
     pthread_t threads[THREADS];
     waiter waiters[THREADS];
     for (int number = 0; busy && number < 300; number++) {
@@ -197,38 +198,38 @@ static void the_end_of_the_store_ends_a_wait(const char *directory, bool close_f
     // The lock is free at once, even if the waiting threads have not ended yet.
     store = open_store(directory, "ended");
     for (int index = 0; index < THREADS; index++) {
-        CHECK(pthread_join(threads[index], NULL) == 0);
+        CHECK(pthread_join(threads[index], nullptr) == 0);
     }
-    cairn_batch *batch = NULL;
+    cairn_batch *batch = nullptr;
     CHECK_FAILS(CAIRN_STATUS_STORE_CLOSED, cairn_tail_next(tail, 1, 0, &batch, &error));
-    CHECK(batch == NULL);
+    CHECK(batch == nullptr);
     cairn_tail_free(tail);
     close_store(store);
 }
 
 static void *wait_for_a_message(void *store) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     CHECK_FAILS(CAIRN_STATUS_STORE_CLOSED, cairn_store_wait_message(store, CAIRN_STR("none"), 0, 0,
                                                                     CAIRN_WAIT_FOREVER, &error));
-    return NULL;
+    return nullptr;
 }
 
 static void closing_ends_a_wait_for_a_message(const char *directory) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_store *store = open_store(directory, "message");
     pthread_t thread;
     start(&thread, wait_for_a_message, store);
     sleep_ms(30);
     CHECK_OK(cairn_store_close(store, &error));
-    CHECK(pthread_join(thread, NULL) == 0);
+    CHECK(pthread_join(thread, nullptr) == 0);
     cairn_store_free(store);
 }
 
 static void a_forked_child_cannot_follow(const char *directory) {
-    cairn_error *error = NULL;
-    cairn_batch *batch = NULL;
+    cairn_error *error = nullptr;
+    cairn_batch *batch = nullptr;
     cairn_store *store = open_store(directory, "forked");
-    cairn_tail *tail = open_tail(store, "forked", 0, NULL);
+    cairn_tail *tail = open_tail(store, "forked", 0, nullptr);
     append_number(store, "forked", 0, 0);
     pid_t child = fork();
     CHECK(child >= 0);
@@ -250,7 +251,7 @@ static void a_forked_child_cannot_follow(const char *directory) {
 static void *build_queue_again(void *directory) {
     sleep_ms(200);
     close_store(open_quick(directory, "lost"));
-    return NULL;
+    return nullptr;
 }
 
 static void a_tail_waits_for_its_lost_queue(char *directory) {
@@ -261,18 +262,18 @@ static void a_tail_waits_for_its_lost_queue(char *directory) {
     snprintf(path, sizeof path, "%s/lost/consumequeue/t/0/%020d", directory, 0);
     CHECK(unlink(path) == 0);
 
-    cairn_error *error = NULL;
-    cairn_store *reader = NULL;
+    cairn_error *error = nullptr;
+    cairn_store *reader = nullptr;
     snprintf(path, sizeof path, "%s/lost", directory);
-    CHECK_OK(cairn_store_open_reader(cairn_str_from(path), NULL, &reader, &error));
-    cairn_tail *tail = open_tail(reader, "t", 0, NULL);
-    cairn_batch *batch = NULL;
+    CHECK_OK(cairn_store_open_reader(cairn_str_from(path), nullptr, &reader, &error));
+    cairn_tail *tail = open_tail(reader, "t", 0, nullptr);
+    cairn_batch *batch = nullptr;
     CHECK_FAILS(CAIRN_STATUS_CORRUPTION, cairn_tail_next(tail, 1, 20, &batch, &error));
     pthread_t writer;
     start(&writer, build_queue_again, directory);
     batch = next_batch(tail, 1, LONG_MS);
     CHECK(number_at(batch, 0) == 7);
-    CHECK(pthread_join(writer, NULL) == 0);
+    CHECK(pthread_join(writer, nullptr) == 0);
     cairn_batch_free(batch);
     cairn_tail_free(tail);
     close_store(reader);
@@ -287,8 +288,6 @@ int main(int argc, char **argv) {
         the_end_of_the_store_ends_a_wait(directory, round % 2 == 0, round >= 4);
     }
     closing_ends_a_wait_for_a_message(directory);
-    if (CAN_FORK_BESIDE_THREADS) {
-        a_forked_child_cannot_follow(directory);
-    }
+    a_forked_child_cannot_follow(directory);
     return 0;
 }

@@ -3,7 +3,7 @@
 #include "check.h"
 
 static int32_t append_any(cairn_store *store, const char *topic) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_append_result result = CAIRN_APPEND_RESULT_INIT;
     cairn_message message = message_of(topic, "x");
     message.queue_id = CAIRN_ANY_QUEUE;
@@ -12,7 +12,7 @@ static int32_t append_any(cairn_store *store, const char *topic) {
 }
 
 static void test_queues(cairn_store *store) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     CHECK(append_any(store, "orders") == 0 && append_any(store, "orders") == 0);
     CHECK_OK(cairn_store_create_topic(store, CAIRN_STR("orders"), 3, &error));
     for (int32_t turn = 0; turn < 6; turn++) {
@@ -23,9 +23,9 @@ static void test_queues(cairn_store *store) {
 
     // The tail gets them in the order of the appends, and nothing of other topics.
     CHECK(append_any(store, "others") == 0);
-    cairn_tail *tail = NULL;
-    cairn_batch *batch = NULL;
-    CHECK_OK(cairn_tail_open_topic(store, CAIRN_STR("orders"), 0, NULL, &tail, &error));
+    cairn_tail *tail = nullptr;
+    cairn_batch *batch = nullptr;
+    CHECK_OK(cairn_tail_open_topic(store, CAIRN_STR("orders"), 0, nullptr, &tail, &error));
     CHECK_OK(cairn_tail_next(tail, 100, LONG_MS, &batch, &error));
     CHECK(cairn_batch_len(batch) == 8);
     int64_t last = -1;
@@ -40,17 +40,17 @@ static void test_queues(cairn_store *store) {
 }
 
 static void test_priorities(cairn_store *store) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_message urgent = message_of("jobs", "urgent");
     urgent.priority = 2;
-    CHECK_FAILS(CAIRN_STATUS_INVALID_ARGUMENT, cairn_store_append(store, &urgent, NULL, &error));
+    CHECK_FAILS(CAIRN_STATUS_INVALID_ARGUMENT, cairn_store_append(store, &urgent, nullptr, &error));
     CHECK_OK(cairn_store_create_priority_topic(store, CAIRN_STR("jobs"), 3, &error));
     CHECK(append_any(store, "jobs") == 0);
     cairn_append_result result = CAIRN_APPEND_RESULT_INIT;
     CHECK_OK(cairn_store_append(store, &urgent, &result, &error));
     CHECK(result.queue_id == 2);
     urgent.priority = (uint64_t)-1;
-    CHECK_FAILS(CAIRN_STATUS_INVALID_ARGUMENT, cairn_store_append(store, &urgent, NULL, &error));
+    CHECK_FAILS(CAIRN_STATUS_INVALID_ARGUMENT, cairn_store_append(store, &urgent, nullptr, &error));
 }
 
 typedef struct seen {
@@ -64,8 +64,8 @@ static bool see(const cairn_message_view *message, void *user_data) {
     seen *own = user_data;
     CHECK(message->struct_size == sizeof *message && message->physical_offset >= own->next);
     own->next = message->end_offset;
-    if (own->to_close != NULL) {
-        cairn_error *error = NULL;
+    if (own->to_close != nullptr) {
+        cairn_error *error = nullptr;
         CHECK_OK(cairn_store_close(own->to_close, &error));
     }
     return ++own->count < own->most;
@@ -73,12 +73,12 @@ static bool see(const cairn_message_view *message, void *user_data) {
 
 // There are 8 messages of the topic `orders`, and 1 after them.
 static void test_scan(cairn_store *store) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_str orders = CAIRN_STR("orders");
-    seen all = {0, 1000, 0, NULL};
+    seen all = {0, 1000, 0, nullptr};
     CHECK_OK(cairn_store_scan(store, orders, 0, 0, see, &all, &error));
     CHECK(all.count == 8);
-    seen some = {0, 3, 0, NULL};
+    seen some = {0, 3, 0, nullptr};
     CHECK_OK(cairn_store_scan(store, orders, 0, CAIRN_WAIT_FOREVER, see, &some, &error));
     CHECK(some.count == 3);
     some.most = 1000;
@@ -89,7 +89,7 @@ static void test_scan(cairn_store *store) {
 }
 
 static void closing_ends_a_scan(cairn_store *store) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     seen closing = {0, 1000, 0, store};
     CHECK_FAILS(CAIRN_STATUS_STORE_CLOSED,
                 cairn_store_scan(store, CAIRN_STR("others"), 0, CAIRN_WAIT_FOREVER, see, &closing,
@@ -102,13 +102,13 @@ static void test_content(cairn_store *store) {
     static const uint8_t packed[] = {0x78, 0x5E, 0x33, 0x32, 0x50, 0x28, 0x48,
                                      0x4D, 0x2C, 0x2A, 0xD6, 0x51, 0x30, 0x1A,
                                      0xD2, 0x2C, 0x00, 0xD2, 0x9E, 0x3A, 0x35};
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_append_result result = CAIRN_APPEND_RESULT_INIT;
     cairn_message message = message_of("packed", "x");
     message.body = (cairn_bytes){packed, sizeof packed};
     message.sys_flag = 1;
     CHECK_OK(cairn_store_append(store, &message, &result, &error));
-    cairn_batch *batch = NULL;
+    cairn_batch *batch = nullptr;
     CHECK_OK(cairn_store_read_at(store, result.physical_offset, &batch, &error));
     cairn_message_view view = view_at(batch, 0);
     CHECK(view.body.length == sizeof packed);
@@ -120,7 +120,7 @@ static void test_content(cairn_store *store) {
 }
 
 static void test_groups(cairn_store *store) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     uint64_t count = 7;
     uint64_t bytes = 7;
     cairn_str group = CAIRN_STR("billing");

@@ -13,14 +13,17 @@
 
 #include "../c/check.h"
 
-enum { THREADS = 16, SMALL_BYTES = 100, LARGE_BYTES = 20000, AT_ONCE = 64 };
+constexpr int THREADS = 16;
+constexpr int SMALL_BYTES = 100;
+constexpr int LARGE_BYTES = 20000;
+constexpr int AT_ONCE = 64;
 
 #define TOPIC CAIRN_STR("orders")
 
 static cairn_str path;
 static cairn_str options;
 static cairn_store *store;
-static _Thread_local cairn_error *error;
+static thread_local cairn_error *error;
 
 // The messages that the threads have flushed, and the end of each thread's last one.
 static atomic_long flushed;
@@ -40,7 +43,7 @@ static int64_t next_offset(int32_t queue_id) {
 // The message is valid until the thread calls this again.
 static cairn_message message_at(int32_t queue_id, int64_t queue_offset, size_t bytes) {
     static const cairn_str key = {"pears", 5};
-    static _Thread_local uint8_t body[LARGE_BYTES];
+    static thread_local uint8_t body[LARGE_BYTES];
     for (size_t index = 0; index < bytes; index++) body[index] = byte_of(queue_offset, index);
     cairn_message message = CAIRN_MESSAGE_INIT;
     message.topic = TOPIC;
@@ -72,7 +75,7 @@ static void flush_groups(long groups, long messages, long pause_ms) {
 
 static void count_result(cairn_status status, const cairn_append_result *result,
                          const cairn_error *failure, void *count) {
-    CHECK(status == CAIRN_STATUS_OK && result != NULL && failure == NULL);
+    CHECK(status == CAIRN_STATUS_OK && result != nullptr && failure == nullptr);
     ++*(atomic_long *)count;
 }
 
@@ -94,13 +97,13 @@ static void *flush_in_thread(void *number) {
         flushed_ends[queue_id] = end;
         flushed++;
     }
-    return NULL;
+    return nullptr;
 }
 
 static void start_threads(pthread_t *threads, long flushes) {
     flushes_of_thread = flushes;
     for (intptr_t number = 0; number < THREADS; number++) {
-        CHECK(pthread_create(&threads[number], NULL, flush_in_thread, (void *)number) == 0);
+        CHECK(pthread_create(&threads[number], nullptr, flush_in_thread, (void *)number) == 0);
     }
 }
 
@@ -108,7 +111,7 @@ static void flush_in_threads(long flushes) {
     pthread_t threads[THREADS];
     start_threads(threads, flushes);
     for (int number = 0; number < THREADS; number++) {
-        CHECK(pthread_join(threads[number], NULL) == 0);
+        CHECK(pthread_join(threads[number], nullptr) == 0);
     }
 }
 
@@ -142,8 +145,8 @@ typedef struct progress {
 // Checks all messages of the log. Waits for more until there are `awaited`.
 static progress read_log(long awaited) {
     progress read = {0, 0};
-    int64_t next[THREADS] = {0};
-    cairn_cursor *cursor = NULL;
+    int64_t next[THREADS] = {};
+    cairn_cursor *cursor = nullptr;
     CHECK_OK(cairn_cursor_open(store, 0, &cursor, &error));
     size_t count = 0;
     do {
@@ -175,29 +178,29 @@ static void scan(long expected) {
     CHECK(count == expected);
 }
 
-static cairn_positions positions(void) {
+static cairn_positions positions() {
     cairn_positions at = CAIRN_POSITIONS_INIT;
     CHECK_OK(cairn_store_positions(store, &at, &error));
     return at;
 }
 
-static void remove_old_files(void) {
-    CHECK_OK(cairn_store_remove_before(store, positions().max_offset, NULL, NULL, &error));
+static void remove_old_files() {
+    CHECK_OK(cairn_store_remove_before(store, positions().max_offset, nullptr, nullptr, &error));
     CHECK(positions().min_offset > 0);
 }
 
 // Tells another process that this one has come so far.
-static void announce(void) {
+static void announce() {
     puts("ready");
     fflush(stdout);
 }
 
 #ifndef ONLY_LOG
 static void tail_queue(long awaited) {
-    cairn_tail *tail = NULL;
-    CHECK_OK(cairn_tail_open(store, TOPIC, 0, 0, NULL, &tail, &error));
+    cairn_tail *tail = nullptr;
+    CHECK_OK(cairn_tail_open(store, TOPIC, 0, 0, nullptr, &tail, &error));
     while (cairn_tail_offset(tail) < awaited) {
-        cairn_batch *batch = NULL;
+        cairn_batch *batch = nullptr;
         CHECK_OK(cairn_tail_next(tail, AT_ONCE, 10 * LONG_MS, &batch, &error));
         for (size_t index = 0; index < cairn_batch_len(batch); index++) {
             cairn_message_view message = view_at(batch, index);
@@ -208,8 +211,8 @@ static void tail_queue(long awaited) {
     cairn_tail_free(tail);
 }
 
-static void back_up(void) {
-    CHECK_OK(cairn_backup(path, CAIRN_STR("backup"), NULL, NULL, NULL, &error));
+static void back_up() {
+    CHECK_OK(cairn_backup(path, CAIRN_STR("backup"), nullptr, nullptr, nullptr, &error));
 }
 #endif
 
@@ -220,7 +223,7 @@ static void take_step(const char *step, long number) {
         return; \
     }
     STEP("open", CHECK_OK(cairn_store_open_with(path, options, &store, &error)))
-    STEP("open_reader", CHECK_OK(cairn_store_open_reader(path, NULL, &store, &error)))
+    STEP("open_reader", CHECK_OK(cairn_store_open_reader(path, nullptr, &store, &error)))
     STEP("close", close_store(store))
     STEP("append", append(0, number, SMALL_BYTES))
     STEP("import", append(0, number, LARGE_BYTES))
@@ -256,8 +259,8 @@ int main(int argc, char **argv) {
     options = cairn_str_from(argv[2]);
     for (int index = 3; index < argc; index++) {
         const char *step = strtok(argv[index], "=");
-        const char *number = strtok(NULL, "=");
-        take_step(step, number == NULL ? 0 : atol(number));
+        const char *number = strtok(nullptr, "=");
+        take_step(step, number == nullptr ? 0 : atol(number));
     }
     return 0;
 }

@@ -35,6 +35,12 @@ BUILDS = {
     GLIBC: ("-p", "cairnlog-log", "--tests", "-p", SMALL, "--lib"),
     "aarch64-unknown-linux-musl": ("-p", "cairnlog-log", "--tests"),
 }
+# Debian's cross compiler is too old for C23, so it only links the programs in Rust. Without the
+# last flag, zig adds a sanitizer.
+ZIG_CC = (
+    CHECKOUT / "target/dist-venv/bin/python",
+    *("-m", "ziglang", "cc", "-target", "aarch64-linux-gnu", "-fno-sanitize=undefined"),
+)
 PAGE_BYTES = {"aarch64-4k": 4 << 10, "aarch64-16k": 16 << 10}
 # Each case of this property test takes half a minute in the emulator.
 SLOW_TEST = "scans::model"
@@ -62,9 +68,10 @@ def programs(tmp_path_factory: pytest.TempPathFactory) -> Path:
             shutil.copy(program, folder / target)
     library = folder / "libcairnlog-lite.so.0"
     shutil.copy(BUILD / GLIBC / "debug" / "libcairnlog_lite.so", library)
-    flags = ["-std=c11", *C_FLAGS[SMALL], f"-I{CHECKOUT / 'include'}", "-pthread"]
+    run("tools/supply/venv.sh", "dist-venv", "requirements-dist.txt")
+    flags = ["-std=c23", *C_FLAGS[SMALL], f"-I{CHECKOUT / 'include'}", "-pthread"]
     for source in (save_first_program("c", folder), HERE / "load.c", *C_TESTS[SMALL]):
-        run(COMPILER, *flags, source, library, f"-Wl,-rpath,{folder}", "-o", folder / source.stem)
+        run(*ZIG_CC, *flags, source, library, f"-Wl,-rpath,{folder}", "-o", folder / source.stem)
     return folder
 
 

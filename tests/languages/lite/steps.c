@@ -12,7 +12,8 @@
 
 #include "../c/check.h"
 
-enum { BODY_BYTES = 4000, BATCH_SIZE = 5 };
+constexpr int BODY_BYTES = 4000;
+constexpr int BATCH_SIZE = 5;
 
 static cairn_store *store;
 static cairn_error *error;
@@ -31,10 +32,10 @@ int msync(void *address, size_t length, int flags) {
 }
 #endif
 
-static int64_t next_offset(void) {
+static int64_t next_offset() {
     int64_t next = -1;
     cairn_str name = cairn_str_from(topic);
-    return cairn_store_next_queue_offset(store, name, 0, &next, NULL) == 0 ? next : -1;
+    return cairn_store_next_queue_offset(store, name, 0, &next, nullptr) == 0 ? next : -1;
 }
 
 static cairn_message numbered(int64_t number) {
@@ -43,12 +44,12 @@ static cairn_message numbered(int64_t number) {
     return message_of(topic, body);
 }
 
-static cairn_status append(void) {
+static cairn_status append() {
     cairn_message message = numbered(next_offset());
-    return cairn_store_append(store, &message, NULL, &error);
+    return cairn_store_append(store, &message, nullptr, &error);
 }
 
-static cairn_status append_batch(void) {
+static cairn_status append_batch() {
     cairn_batch_items *items = cairn_batch_items_new();
     for (int index = 0; index < BATCH_SIZE; index++) {
         cairn_bytes body = numbered(next_offset() + index).body;
@@ -56,7 +57,7 @@ static cairn_status append_batch(void) {
     }
     cairn_message shared = message_of(topic, "");
     cairn_status status =
-        cairn_store_append_batch(store, &shared, cairn_batch_items_bytes(items), NULL, &error);
+        cairn_store_append_batch(store, &shared, cairn_batch_items_bytes(items), nullptr, &error);
     cairn_batch_items_free(items);
     return status;
 }
@@ -84,26 +85,26 @@ static cairn_status scan(const cairn_store *from) {
     return status;
 }
 
-static cairn_status scan_in_reader(void) {
-    cairn_store *reader = NULL;
-    CHECK_OK(cairn_store_open_reader(cairn_store_path(store), NULL, &reader, &error));
+static cairn_status scan_in_reader() {
+    cairn_store *reader = nullptr;
+    CHECK_OK(cairn_store_open_reader(cairn_store_path(store), nullptr, &reader, &error));
     CHECK_FAILS(CAIRN_STATUS_READ_ONLY, cairn_store_flush(reader, &error));
     cairn_status status = scan(reader);
     close_store(reader);
     return status;
 }
 
-static cairn_status remove_all(void) {
+static cairn_status remove_all() {
     cairn_positions at = CAIRN_POSITIONS_INIT;
     CHECK_OK(cairn_store_positions(store, &at, &error));
-    cairn_status status = cairn_store_remove_before(store, at.max_offset, NULL, NULL, &error);
-    CHECK_STATUS(CAIRN_STATUS_OK, cairn_store_positions(store, &at, NULL));
+    cairn_status status = cairn_store_remove_before(store, at.max_offset, nullptr, nullptr, &error);
+    CHECK_STATUS(CAIRN_STATUS_OK, cairn_store_positions(store, &at, nullptr));
     printf(" min=%" PRId64 " durable=%" PRId64 " dispatched=%" PRId64, at.min_offset,
            at.durable_offset, at.dispatched_offset);
     return status;
 }
 
-static cairn_status use_in_child(void) {
+static cairn_status use_in_child() {
     pid_t child = fork();
     if (child == 0) {
         CHECK_FAILS(CAIRN_STATUS_FORKED, append());
@@ -122,7 +123,7 @@ static cairn_status append_job(long kind) {
     job.delay_ms = kind == 1;
     job.priority = kind == 2;
     if (kind == 3) job.unique_key = CAIRN_STR("once");
-    return cairn_store_append(store, &job, NULL, &error);
+    return cairn_store_append(store, &job, nullptr, &error);
 }
 
 static cairn_status choose_topic(const char *name) {
@@ -135,7 +136,7 @@ static cairn_status choose_topic(const char *name) {
 static cairn_status fill_disk(long mib) {
     static char zeros[1 << 20];
     FILE *file = fopen("fill", "w");
-    CHECK(file != NULL);
+    CHECK(file != nullptr);
     while (mib > 0 && fwrite(zeros, sizeof zeros, 1, file) == 1) mib--;
     fclose(file);
     return mib > 0 ? CAIRN_STATUS_DISK_FULL : CAIRN_STATUS_OK;
@@ -161,13 +162,13 @@ static cairn_status take_step(const char *step, long number) {
 
 static void end_line(cairn_status status) {
     printf(" status=%s\n", cairn_status_name(status));
-    if (error != NULL) fprintf(stderr, "%s\n", cairn_error_message(error));
+    if (error != nullptr) fprintf(stderr, "%s\n", cairn_error_message(error));
     cairn_error_free(error);
-    error = NULL;
+    error = nullptr;
 }
 
 int main(int argc, char **argv) {
-    setvbuf(stdout, NULL, _IONBF, 0);
+    setvbuf(stdout, nullptr, _IONBF, 0);
     cairn_status opened =
         cairn_store_open_with(cairn_str_from(argv[1]), cairn_str_from(argv[2]), &store, &error);
     if (opened == CAIRN_STATUS_OK) {
@@ -176,10 +177,10 @@ int main(int argc, char **argv) {
         printf("checked=%" PRIu64 " next=%" PRId64, report.records, next_offset());
     }
     end_line(opened);
-    for (int index = 3; store != NULL && index < argc; index++) {
+    for (int index = 3; store != nullptr && index < argc; index++) {
         const char *step = strtok(argv[index], "=");
-        const char *number = strtok(NULL, "=");
-        end_line(take_step(step, number == NULL ? 1 : atol(number)));
+        const char *number = strtok(nullptr, "=");
+        end_line(take_step(step, number == nullptr ? 1 : atol(number)));
     }
     cairn_store_free(store);
     return 0;

@@ -104,7 +104,7 @@ def compile_c(system: System, archive: Path, libc: str, static: bool) -> str:
     source = ROOT / "ffi" / "examples" / "quickstart.c"
     places = ("-I", prefix / "include", "-L", prefix / "lib", "-o", system.trial / name)
     # Without -O2, zig adds its own sanitizer, which needs a newer musl.
-    run(*ZIG, "cc", "-O2", "-target", target, "-dynamic", source, *places, *library)
+    run(*ZIG, "cc", "-std=c23", "-O2", "-target", target, "-dynamic", source, *places, *library)
     return name
 
 

@@ -105,7 +105,12 @@ def check_node(folder: Path) -> None:
 
 def has_go() -> bool:
     version = shutil.which("go") and re.search(r"go1\.(\d+)", run("go", "version"))
-    return bool(version and int(version[1]) >= 21)
+    return bool(version and int(version[1]) >= 27)
+
+
+def has_node() -> bool:
+    version = shutil.which("npm") and re.match(r"v(\d+)", run("node", "--version"))
+    return bool(version and int(version[1]) >= 26)
 
 
 def main() -> None:
@@ -126,11 +131,11 @@ def main() -> None:
         if has_go():
             check_go(folder / "go")
         else:
-            print("LEFT OUT: the example in Go: it needs Go 1.21 or later")
-        if shutil.which("npm"):
+            print("LEFT OUT: the example in Go: it needs Go 1.27 or later")
+        if has_node():
             check_node(folder / "node")
         else:
-            print("LEFT OUT: the example in Node.js: it needs npm")
+            print("LEFT OUT: the example in Node.js: it needs npm, and Node.js 26 or later")
 
 
 if __name__ == "__main__":

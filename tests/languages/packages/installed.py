@@ -204,7 +204,7 @@ def c() -> str:
     install, flags = commands("C, C++")
     run(install)
     source = ROOT / "ffi" / "examples" / "quickstart.c"
-    run(f"cc {source} -o c-program $({flags})", WORK)
+    run(f"cc -std=c23 {source} -o c-program $({flags})", WORK)
     return run("./c-program c-store", WORK, LD_LIBRARY_PATH=str(HOME / "cairnlog" / "lib"))
 
 
@@ -213,8 +213,9 @@ def cmake() -> str:
     shutil.copy(ROOT / "ffi" / "examples" / "quickstart.c", directory)
     # The page shows the shared library. The second program uses the static one.
     lines = (
-        "cmake_minimum_required(VERSION 3.16)",
+        "cmake_minimum_required(VERSION 4.4)",
         "project(project C)",
+        "set(CMAKE_C_STANDARD 23)",
         "add_executable(program quickstart.c)",
         snippet("cmake"),
         "add_executable(static quickstart.c)",

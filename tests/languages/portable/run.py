@@ -40,7 +40,8 @@ def build() -> list[Test]:
     shutil.rmtree(package, ignore_errors=True)
     shutil.copytree(ROOT / "python" / "cairnlog", package, ignore=shutil.ignore_patterns("*.so"))
     shutil.copy(TARGET / "debug" / "lib_native.so", package / "_native.abi3.so")
-    compiler = [os.environ.get("CC", "cc"), "-shared", "-fPIC", "-O1", "-Wall", "-Wextra"]
+    compiler = [os.environ.get("CC", "cc"), "-std=gnu23", "-shared", "-fPIC", "-O1"]
+    compiler += ["-Wall", "-Wextra"]
     subprocess.run([*compiler, HERE / "xnu.c", "-o", TARGET / "xnu.so", "-ldl"], check=True)
     return tests
 

@@ -25,23 +25,23 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#define MAX_ADDRESS_BYTES 103
-#define SOCKET_BUFFER_BYTES 8192
+constexpr int MAX_ADDRESS_BYTES = 103;
+constexpr int SOCKET_BUFFER_BYTES = 8192;
 
 /* The function of the C library that has this name. */
-#define REAL(name) (__extension__(__typeof__(&name)) dlsym(RTLD_NEXT, #name))
+#define REAL(name) (__extension__(typeof(&name)) dlsym(RTLD_NEXT, #name))
 /* The same, looked up only once. */
 #define CACHED(name) \
-    static __typeof__(&name) real; \
-    if (real == NULL) real = REAL(name)
+    static typeof(&name) real; \
+    if (real == nullptr) real = REAL(name)
 
 static int log_file = -1;
 static int full_sync_error;
 
-__attribute__((constructor)) static void begin(void) {
+[[gnu::constructor]] static void begin() {
     const char *log = getenv("XNU_LOG"), *error = getenv("XNU_FULLFSYNC");
-    if (log != NULL) log_file = open(log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
-    if (error != NULL) full_sync_error = strcmp(error, "EIO") == 0 ? EIO : ENOTSUP;
+    if (log != nullptr) log_file = open(log, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
+    if (error != nullptr) full_sync_error = strcmp(error, "EIO") == 0 ? EIO : ENOTSUP;
 }
 
 static int fail(int error) {
@@ -197,6 +197,7 @@ int sigwait(const sigset_t *signals, int *number) {
     int error;
     do {
         error = REAL(sigwait)(signals, number);
-    } while (error == 0 && sigaction(*number, NULL, &action) == 0 && action.sa_handler == SIG_IGN);
+    } while (error == 0 && sigaction(*number, nullptr, &action) == 0 &&
+             action.sa_handler == SIG_IGN);
     return error;
 }

@@ -30,13 +30,13 @@ static bool print_message(const cairn_message_view *message, void *user_data) {
 
 static cairn_status with_cursor(cairn_store *store, const cairn_scan_options *options,
                                 progress *done) {
-    cairn_cursor *cursor = NULL;
-    cairn_status status = cairn_cursor_open_with(store, options, &cursor, NULL);
+    cairn_cursor *cursor = nullptr;
+    cairn_status status = cairn_cursor_open_with(store, options, &cursor, nullptr);
     cairn_cursor_message messages[64];
     size_t count = 1;
     while (status == CAIRN_STATUS_OK && count > 0 && done->messages_left > 0) {
         size_t most = done->messages_left < 64 ? done->messages_left : 64;
-        status = cairn_cursor_next(cursor, most, 0, messages, &count, NULL);
+        status = cairn_cursor_next(cursor, most, 0, messages, &count, nullptr);
         for (size_t index = 0; index < count; index++) {
             const cairn_cursor_message *message = &messages[index];
             printf("message %" PRId64 " %zu ", message->physical_offset, message->body.length);
@@ -53,9 +53,9 @@ static cairn_status with_cursor(cairn_store *store, const cairn_scan_options *op
 }
 
 int main(int argc, char **argv) {
-    cairn_store *store = NULL;
-    if (argc != 3 ||
-        cairn_store_open_reader(cairn_str_from(argv[2]), NULL, &store, NULL) != CAIRN_STATUS_OK) {
+    cairn_store *store = nullptr;
+    if (argc != 3 || cairn_store_open_reader(cairn_str_from(argv[2]), nullptr, &store, nullptr) !=
+                         CAIRN_STATUS_OK) {
         return 1;
     }
     char from_text[32], until_text[32], topic[32], tags[32];
@@ -69,23 +69,23 @@ int main(int argc, char **argv) {
                  until_time_text) == 12) {
         int64_t from_time = atoll(from_time_text), until_time = atoll(until_time_text);
         int64_t from = atoll(from_text), until = atoll(until_text);
-        cairn_filter *filter = NULL;
+        cairn_filter *filter = nullptr;
         if (tags[0] != '-' &&
-            cairn_filter_from_tags(cairn_str_from(tags), &filter, NULL) != CAIRN_STATUS_OK) {
+            cairn_filter_from_tags(cairn_str_from(tags), &filter, nullptr) != CAIRN_STATUS_OK) {
             return 1;
         }
-        options.from_offset = from_text[0] == '-' ? NULL : &from;
-        options.until = until_text[0] == '-' ? NULL : &until;
+        options.from_offset = from_text[0] == '-' ? nullptr : &from;
+        options.until = until_text[0] == '-' ? nullptr : &until;
         options.topic = cairn_str_from(topic[0] == '-' ? "" : topic);
         options.filter = filter;
         options.key = cairn_str_from(key[0] == '-' ? "" : key);
-        options.from_time = from_time_text[0] == '-' ? NULL : &from_time;
-        options.until_time = until_time_text[0] == '-' ? NULL : &until_time;
+        options.from_time = from_time_text[0] == '-' ? nullptr : &from_time;
+        options.until_time = until_time_text[0] == '-' ? nullptr : &until_time;
         progress done = {.messages_left = count, .offset = -1};
         cairn_status status = strcmp(argv[1], "cursor") == 0
                                   ? with_cursor(store, &options, &done)
                                   : cairn_store_scan_with(store, &options, 0, print_message,
-                                                          add_skipped, &done, NULL);
+                                                          add_skipped, &done, nullptr);
         if (status == CAIRN_STATUS_OK) {
             printf("%soffset %" PRId64 "\n", done.skipped, done.offset);
         } else {

@@ -9,9 +9,13 @@ from pathlib import Path
 
 from harness.output import output_of
 
-# C++ compiles much sooner without optimization.
-C_FLAGS = ("-D_POSIX_C_SOURCE=200809L", "-O0")
 OUTPUTS = tomllib.loads(Path(__file__).with_name("outputs.toml").read_text())
+
+
+def c_flags(source: Path) -> list[str]:
+    """The standards are those of the release. C++ compiles much sooner without optimization."""
+    standard = "c++17" if source.suffix == ".cc" else "c11"
+    return [f"-std={standard}", "-D_POSIX_C_SOURCE=200809L", "-O0"]
 
 
 def run_example(command: list[str], source: Path, folder: Path) -> None:

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 import release
-from example import C_FLAGS, OUTPUTS, run_example
+from example import OUTPUTS, c_flags, run_example
 from harness.build_outputs import (
     CHECKOUT,
     QUICK_JVM,
@@ -50,7 +50,7 @@ def test_python(name: str, old: Path, tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("name", cases("ffi/examples/*.c*", "ffi/examples/mailer/must.h"))
 def test_c_and_cpp(name: str, old: Path, tmp_path: Path) -> None:
-    run_example(c_program(old / name, tmp_path, *C_FLAGS), old / name, tmp_path)
+    run_example(c_program(old / name, tmp_path, *c_flags(old / name)), old / name, tmp_path)
 
 
 @pytest.mark.parametrize(

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 import release
-from example import C_FLAGS, run_example
+from example import c_flags, run_example
 from harness.build_outputs import CHECKOUT, built, c_program
 from harness.home import install_c
 from harness.output import output_of
@@ -32,7 +32,7 @@ PROGRAMS = [
 @pytest.mark.parametrize(("name", "library"), PROGRAMS)
 def test_a_program_links_and_works(name: str, library: str, old: Path, tmp_path: Path) -> None:
     source = old / name
-    flags = (*C_FLAGS, "-DONLY_LOG") if library == "cairnlog-lite" else C_FLAGS
+    flags = c_flags(source) + (["-DONLY_LOG"] if library == "cairnlog-lite" else [])
     program = c_program(source, tmp_path, *flags, library=library, headers=old / "include")
     run_example(program, source, tmp_path)
 

@@ -58,7 +58,7 @@ uint64_t check_message(const cairn_message_view *message, struct head *head) {
     if (!cairn_message_view_property(message, CAIRN_STR("CAIRN_PACK"), &mark)) {
         return check_body(message, head);
     }
-    cairn_batch *copies = NULL;
+    cairn_batch *copies = nullptr;
     MUST(cairn_message_view_unpack(message, &copies, &error));
     if (cairn_batch_len(copies) != PACKED_COPIES) {
         FAULT("the pack at %" PRId64 " has a wrong number of messages", message->physical_offset);

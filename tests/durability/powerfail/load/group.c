@@ -6,7 +6,7 @@
 
 #define GROUP CAIRN_STR("billing")
 
-enum { MAX_POLLED = 200 };
+constexpr int MAX_POLLED = 200;
 
 static cairn_consumer *consumer;
 // The queue offset after the last message that this process has acknowledged.
@@ -31,14 +31,14 @@ static void check_offset(int32_t queue_id) {
     }
 }
 
-void join_group(void) {
+void join_group() {
     for (int32_t queue_id = 0; queue_id < QUEUES; queue_id++) {
         forget_lost_messages(queue_id);
         check_offset(queue_id);
     }
     MUST(cairn_store_create_topic(store, TOPIC, QUEUES, &error));
     cairn_consumer_options *options = cairn_consumer_options_new();
-    MUST(cairn_consumer_options_subscribe(options, TOPIC, NULL, &error));
+    MUST(cairn_consumer_options_subscribe(options, TOPIC, nullptr, &error));
     MUST(cairn_consumer_options_set_start_from(options, CAIRN_START_FROM_FIRST, 0));
     MUST(cairn_consumer_options_set(options, CAIRN_STR("max_crashes"), CAIRN_STR("0"), &error));
     MUST(cairn_consumer_open(store, GROUP, options, &consumer, &error));
@@ -47,7 +47,7 @@ void join_group(void) {
 
 // Checks the messages of a batch, which are from one queue. Returns the head of the last one.
 static struct head check_deliveries(const cairn_batch *batch) {
-    struct head head = {0};
+    struct head head = {};
     int64_t after_previous = 0;
     for (size_t index = 0; index < cairn_batch_len(batch); index++) {
         cairn_message_view message = CAIRN_MESSAGE_VIEW_INIT;
@@ -75,14 +75,14 @@ static void acknowledge(const cairn_batch *batch, struct head last) {
     // The mark is first, because the store can write an acknowledgement to the disk at once.
     if (position > marks.acknowledged[last.queue_id]) MARK(acknowledged[last.queue_id], position);
     for (size_t index = 0; index < cairn_batch_len(batch); index++) {
-        MUST(cairn_delivery_acknowledge(consumer, batch, index, NULL, &error));
+        MUST(cairn_delivery_acknowledge(consumer, batch, index, nullptr, &error));
     }
     positions[last.queue_id] = position;
 }
 
 // Returns whether there were messages.
 static bool consume(uint64_t timeout_ms) {
-    cairn_batch *batch = NULL;
+    cairn_batch *batch = nullptr;
     MUST(cairn_consumer_poll(consumer, MAX_POLLED, timeout_ms, &batch, &error));
     bool has_messages = cairn_batch_len(batch) > 0;
     if (has_messages) acknowledge(batch, check_deliveries(batch));
@@ -90,7 +90,7 @@ static bool consume(uint64_t timeout_ms) {
     return has_messages;
 }
 
-static void commit(void) {
+static void commit() {
     MUST(cairn_consumer_commit(consumer, &error));
     for (int queue_id = 0; queue_id < QUEUES; queue_id++) {
         if (positions[queue_id] > marks.committed[queue_id]) {
@@ -105,7 +105,7 @@ void consume_some(uint64_t *random) {
     if (between(random, 0, 2) == 0) commit();
 }
 
-void consume_all(void) {
+void consume_all() {
     for (int queue_id = 0; queue_id < QUEUES; queue_id++) {
         while (marks.acknowledged[queue_id] < writers[queue_id].end.next_offset) {
             if (!consume(LONG_MS)) {
@@ -116,8 +116,8 @@ void consume_all(void) {
     }
 }
 
-void consume_without_acknowledging(void) {
-    cairn_batch *batch = NULL;
+void consume_without_acknowledging() {
+    cairn_batch *batch = nullptr;
     MUST(cairn_consumer_poll(consumer, MAX_POLLED, 5, &batch, &error));
     check_deliveries(batch);
     cairn_batch_free(batch);

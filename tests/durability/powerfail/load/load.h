@@ -11,17 +11,20 @@
 
 #define TOPIC CAIRN_STR("orders")
 
-enum { QUEUES = 4, MAX_BODY_BYTES = 3 << 20, MAX_KEY_BYTES = 32 };
+constexpr int QUEUES = 4;
+constexpr int MAX_BODY_BYTES = 3 << 20;
+constexpr int MAX_KEY_BYTES = 32;
 // The limit of each wait that must end. It only guards against a hang.
-enum { LONG_MS = 300000 };
+constexpr int LONG_MS = 300000;
 // The exit statuses of a fault. The second is for a confirmed message that the log does not have.
-enum { EXIT_FAULT = 1, EXIT_LOST = 3 };
+constexpr int EXIT_FAULT = 1;
+constexpr int EXIT_LOST = 3;
 
 #define FAIL(status, ...) (printf(__VA_ARGS__), puts(""), fflush(stdout), _Exit(status))
 #define FAULT(...) FAIL(EXIT_FAULT, __VA_ARGS__)
 #define MUST(call) \
     do { \
-        cairn_error *error = NULL; \
+        cairn_error *error = nullptr; \
         cairn_status status = (call); \
         if (status != CAIRN_STATUS_OK) { \
             FAULT("%s:%d: %s: %s", __func__, __LINE__, cairn_status_name(status), \
@@ -126,8 +129,8 @@ struct writer {
 
 // With PACKS, each message is a pack that has its body PACKED_COPIES times, so that it shrinks.
 enum way { ONE_BY_ONE, MANY, BATCH, PACKS };
-enum { PACKED_COPIES = 3 };
-enum { MAX_AT_ONCE = 64 };
+constexpr int PACKED_COPIES = 3;
+constexpr int MAX_AT_ONCE = 64;
 
 extern struct writer writers[QUEUES];
 
@@ -139,13 +142,13 @@ void confirm(struct writer *writer);
 // --- group.c ---
 
 // Checks the offsets of the group, and joins it. Call this before the first append.
-void join_group(void);
+void join_group();
 // Polls a few times, acknowledges the messages, and sometimes commits.
 void consume_some(uint64_t *random);
 // Consumes until the group has acknowledged each message. No writer may append meanwhile.
-void consume_all(void);
+void consume_all();
 // Takes messages, and leaves them unacknowledged.
-void consume_without_acknowledging(void);
+void consume_without_acknowledging();
 
 // --- writeback.c ---
 
@@ -155,6 +158,6 @@ void write_back_some_pages(uint64_t *random);
 // --- steps.c ---
 
 // Uses the store in random ways. Ends with messages that are not flushed.
-void take_steps(void);
+void take_steps();
 
 #endif

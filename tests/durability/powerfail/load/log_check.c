@@ -11,11 +11,11 @@ struct scan {
 };
 
 static void keep_offset(struct found_queue *queue, int64_t physical_offset) {
-    enum { GROWTH = 4096 };
+    constexpr int GROWTH = 4096;
     if (queue->kept_count % GROWTH == 0) {
         size_t size = (size_t)(queue->kept_count + GROWTH) * sizeof(int64_t);
         queue->physical_offsets = realloc(queue->physical_offsets, size);
-        if (queue->physical_offsets == NULL) abort();
+        if (queue->physical_offsets == nullptr) abort();
     }
     queue->physical_offsets[queue->kept_count++] = physical_offset;
 }

@@ -38,7 +38,7 @@ static bool open_and_compare(const char *options) {
     return report.damage.length > 0;
 }
 
-static void continue_each_queue(void) {
+static void continue_each_queue() {
     for (int index = 0; index < QUEUES; index++) append(&writers[index], ONE_BY_ONE, 1, 100);
 #ifndef ONLY_LOG
     consume_all();
@@ -68,7 +68,7 @@ int main(int argc, char **argv) {
 #ifndef ONLY_LOG
     settings.has_keys = true;
 #endif
-    settings.is_sync = strstr(options, "flush_mode=sync") != NULL;
+    settings.is_sync = strstr(options, "flush_mode=sync") != nullptr;
     settings.omits_flush = strcmp(argv[4], "without-flush") == 0;
 
     open_marks(argv[3]);
@@ -77,7 +77,7 @@ int main(int argc, char **argv) {
         continue_each_queue();
         if (is_repaired) puts("repaired");
     } else {
-        write_and_end(strtoull(argv[5], NULL, 10));
+        write_and_end(strtoull(argv[5], nullptr, 10));
     }
     return 0;
 }

@@ -24,7 +24,7 @@ static size_t check_entries(int32_t queue_id, int64_t queue_offset, const int64_
     request.queue_id = queue_id;
     request.offset = queue_offset;
     request.max_messages = 500;
-    cairn_batch *batch = NULL;
+    cairn_batch *batch = nullptr;
     MUST(cairn_store_read(store, &request, &batch, &error));
     size_t count = cairn_batch_len(batch);
     if (count == 0) FAULT("queue %d has no message at %" PRId64, (int)queue_id, queue_offset);
@@ -42,7 +42,7 @@ static size_t check_entries(int32_t queue_id, int64_t queue_offset, const int64_
 static void check_key(int32_t queue_id, int64_t queue_offset, int64_t physical_offset) {
     char text[MAX_KEY_BYTES];
     cairn_str key = write_key(text, queue_id, queue_offset);
-    cairn_batch *batch = NULL;
+    cairn_batch *batch = nullptr;
     MUST(cairn_store_query_key(store, TOPIC, key, 0, INT64_MAX, 2, &batch, &error));
     if (cairn_batch_len(batch) != 1 || physical_offset_in(batch, 0) != physical_offset) {
         FAULT("the key %s gives %zu messages, and not exactly the one at %" PRId64, text,

@@ -6,9 +6,10 @@
 
 #include "load.h"
 
-enum { STEPS = 10, SMALL_BYTES = 100 };
+constexpr int STEPS = 10;
+constexpr int SMALL_BYTES = 100;
 // More than 16 MiB stay, so that recovery can begin at the offset in `topicqueuetable`.
-enum { KEPT_BYTES = 20 << 20 };
+constexpr int KEPT_BYTES = 20 << 20;
 
 static struct writer *const first = &writers[0];
 
@@ -17,7 +18,7 @@ static size_t draw(size_t least, size_t most) {
 }
 
 // With flush_mode=sync, single appends would each wait for a sync.
-static enum way way_for_several(void) {
+static enum way way_for_several() {
     return settings.is_sync ? MANY : ONE_BY_ONE;
 }
 
@@ -30,20 +31,20 @@ static void import(size_t bytes) {
     }
 }
 
-static void flush_single_messages(void) {
+static void flush_single_messages() {
     for (size_t left = draw(1, 30); left > 0; left--) {
         append(first, ONE_BY_ONE, 1, SMALL_BYTES);
         confirm(first);
     }
 }
 
-static void import_and_flush_single_messages(void) {
+static void import_and_flush_single_messages() {
     import(draw(1 << 20, 5 << 20));
     confirm(first);
     flush_single_messages();
 }
 
-static void flush_several_messages(void) {
+static void flush_several_messages() {
     for (size_t left = draw(10, 50); left > 0; left--) {
         size_t count = draw(2, 60);
         append(first, way_for_several(), count, draw(50, 600));
@@ -52,7 +53,7 @@ static void flush_several_messages(void) {
 }
 
 // Some of them are larger than the buffer for a write.
-static void flush_large_messages(void) {
+static void flush_large_messages() {
     for (size_t left = draw(1, 4); left > 0; left--) {
         size_t most = draw(0, 3) == 0 ? 1500000 : 200000;
         append(first, ONE_BY_ONE, 1, draw(5000, most));
@@ -60,7 +61,7 @@ static void flush_large_messages(void) {
     }
 }
 
-static void flush_batches(void) {
+static void flush_batches() {
     for (size_t left = draw(1, 10); left > 0; left--) {
         size_t count = draw(2, 40);
         append(first, BATCH, count, draw(50, 3000));
@@ -68,7 +69,7 @@ static void flush_batches(void) {
     }
 }
 
-static void flush_packs(void) {
+static void flush_packs() {
     for (size_t left = draw(1, 10); left > 0; left--) {
         size_t count = draw(1, 4);
         append(first, PACKS, count, draw(50, 20000));
@@ -77,7 +78,7 @@ static void flush_packs(void) {
 }
 
 // Only the timer flushes these messages. The pause gives time to the checkpoint and to zeros ahead.
-static void import_and_pause(void) {
+static void import_and_pause() {
     import(draw(20000, 2 << 20));
 #ifndef ONLY_LOG
     // The offsets of the group can then reach the disk before their messages.
@@ -87,7 +88,7 @@ static void import_and_pause(void) {
 }
 
 // The other files can then be newer on the disk than the log.
-static void import_and_write_back(void) {
+static void import_and_write_back() {
     import(draw(20000, 1 << 20));
 #ifndef ONLY_LOG
     consume_all();
@@ -105,24 +106,25 @@ static void *flush_in_thread(void *argument) {
         append(writer, way, count, between(random, 50, most));
         confirm(writer);
     }
-    return NULL;
+    return nullptr;
 }
 
-static void flush_in_threads(void) {
+static void flush_in_threads() {
 #ifndef ONLY_LOG
     uint64_t random_of_group = draw(0, UINT32_MAX);
 #endif
     pthread_t threads[QUEUES];
     for (int index = 0; index < QUEUES; index++) {
-        if (pthread_create(&threads[index], NULL, flush_in_thread, &writers[index]) != 0) abort();
+        if (pthread_create(&threads[index], nullptr, flush_in_thread, &writers[index]) != 0)
+            abort();
     }
 #ifndef ONLY_LOG
     consume_some(&random_of_group);
 #endif
-    for (int index = 0; index < QUEUES; index++) pthread_join(threads[index], NULL);
+    for (int index = 0; index < QUEUES; index++) pthread_join(threads[index], nullptr);
 }
 
-static void remove_old_files(void) {
+static void remove_old_files() {
     // The last confirmed message of each queue must stay, because the check looks for it.
     for (int index = 0; index < QUEUES; index++) {
         append(&writers[index], ONE_BY_ONE, 1, SMALL_BYTES);
@@ -135,7 +137,7 @@ static void remove_old_files(void) {
     consume_all();
 #endif
     MARK(kept_offset, offset);
-    MUST(cairn_store_remove_before(store, offset, NULL, NULL, &error));
+    MUST(cairn_store_remove_before(store, offset, nullptr, nullptr, &error));
 }
 
 static void (*const steps[])(void) = {
@@ -154,7 +156,7 @@ static void (*const steps[])(void) = {
     remove_old_files,
 };
 
-void take_steps(void) {
+void take_steps() {
     for (int done = 0; done < STEPS; done++) {
         steps[draw(0, sizeof steps / sizeof *steps - 1)]();
 #ifndef ONLY_LOG

@@ -8,7 +8,7 @@
 
 #include "load.h"
 
-enum { MAX_OPEN_DIRECTORIES = 16 };
+constexpr int MAX_OPEN_DIRECTORIES = 16;
 
 // `nftw` passes no argument of the caller.
 static uint64_t *random_state;
@@ -19,8 +19,7 @@ static void write_random_part(int file, off_t size) {
     sync_file_range(file, start, length, SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER);
 }
 
-static int visit(const char *path, const struct stat *status, int kind, struct FTW *place) {
-    (void)place;
+static int visit(const char *path, const struct stat *status, int kind, struct FTW *) {
     // The store may have deleted the file meanwhile.
     int file = kind == FTW_F ? open(path, O_RDONLY) : -1;
     if (file < 0) return 0;

@@ -97,7 +97,7 @@ static cairn_append_result append_packs(const struct prepared *prepared) {
 }
 
 void append(struct writer *writer, enum way way, size_t count, size_t size) {
-    struct prepared prepared = {0};
+    struct prepared prepared = {};
     for (size_t left = count; left > 0; left--) {
         prepare(writer, &prepared, size, way == BATCH ? left - 1 : 0);
     }

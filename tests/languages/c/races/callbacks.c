@@ -10,12 +10,12 @@
 
 #include "check.h"
 
-#define COUNT 50
+constexpr int COUNT = 50;
 
 int unguarded;
 static atomic_int calls;
 
-static void count_call(void) {
+static void count_call() {
     atomic_fetch_add_explicit(&calls, 1, memory_order_relaxed);
 }
 
@@ -25,13 +25,13 @@ static void wait_for_calls(int count) {
 
 static void increment(cairn_status status, const cairn_append_result *result,
                       const cairn_error *error, void *number) {
-    CHECK(status == CAIRN_STATUS_OK && result->end_offset > 0 && error == NULL);
+    CHECK(status == CAIRN_STATUS_OK && result->end_offset > 0 && error == nullptr);
     ++*(int *)number;
     count_call();
 }
 
 static void append(cairn_store *store) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_message message = message_of("t", "x");
     int numbers[COUNT];
     for (int index = 0; index < COUNT; index++) {
@@ -46,11 +46,11 @@ static void append(cairn_store *store) {
 
 // The program uses the variable of a callback without waiting for it.
 static void wrong_append(cairn_store *store) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     cairn_message message = message_of("t", "x");
     CHECK_OK(cairn_store_append_async(store, &message, increment, &unguarded, &error));
     wait_for_calls(1);
-    CHECK_OK(cairn_store_append(store, &message, NULL, &error));
+    CHECK_OK(cairn_store_append(store, &message, nullptr, &error));
     CHECK_OK(cairn_store_flush(store, &error));
     unguarded++;
     close_store(store);
@@ -69,8 +69,8 @@ static int32_t add(const cairn_batch *batch, void *user_data) {
 }
 
 static void push(cairn_store *store) {
-    cairn_error *error = NULL;
-    cairn_push_consumer *consumer = NULL;
+    cairn_error *error = nullptr;
+    cairn_push_consumer *consumer = nullptr;
     cairn_consumer_options *options = from_first("t");
     CHECK_STATUS(CAIRN_STATUS_OK,
                  cairn_consumer_options_set_order(options, CAIRN_CONSUME_ORDER_ORDERLY));
@@ -100,7 +100,7 @@ static void forget(void *decision) {
 }
 
 static void checker(cairn_store *store) {
-    cairn_error *error = NULL;
+    cairn_error *error = nullptr;
     int decision = CAIRN_TRANSACTION_ANSWER_ROLLBACK;
     CHECK_OK(cairn_store_set_transaction_checker(store, answer, forget, &decision, &error));
     decision = CAIRN_TRANSACTION_ANSWER_COMMIT;
@@ -122,20 +122,20 @@ static atomic_bool may_close;
 static void *close_later(void *store) {
     WAIT_UNTIL(atomic_load_explicit(&may_close, memory_order_relaxed));
     close_store(store);
-    return NULL;
+    return nullptr;
 }
 
 // The thread that logs is older than the callback, and lives longer.
 static void log_callback(cairn_store *store) {
     pthread_t thread;
-    CHECK(pthread_create(&thread, NULL, close_later, store) == 0);
+    CHECK(pthread_create(&thread, nullptr, close_later, store) == 0);
     int max_level = CAIRN_LOG_LEVEL_INFO;
     CHECK_STATUS(CAIRN_STATUS_OK, cairn_set_log_callback(read_level, &max_level, max_level));
     atomic_store_explicit(&may_close, true, memory_order_relaxed);
     wait_for_calls(1);
-    CHECK_STATUS(CAIRN_STATUS_OK, cairn_set_log_callback(NULL, NULL, CAIRN_LOG_LEVEL_OFF));
+    CHECK_STATUS(CAIRN_STATUS_OK, cairn_set_log_callback(nullptr, nullptr, CAIRN_LOG_LEVEL_OFF));
     max_level = CAIRN_LOG_LEVEL_OFF;
-    CHECK(pthread_join(thread, NULL) == 0);
+    CHECK(pthread_join(thread, nullptr) == 0);
 }
 
 int main(int argc, char **argv) {

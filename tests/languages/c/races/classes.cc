@@ -24,7 +24,7 @@ static Store open_sync(const std::string &path) {
 }
 
 // Runs `step` for each number below `count`, in this order, on two threads that take turns.
-template <typename Step> static void take_turns(std::size_t count, Step step) {
+static void take_turns(std::size_t count, auto step) {
     std::atomic<std::size_t> turn{0};
     const auto run = [&](std::size_t first) {
         for (std::size_t number = first; number < count; number += 2) {
@@ -35,9 +35,8 @@ template <typename Step> static void take_turns(std::size_t count, Step step) {
             turn.store(number + 1, std::memory_order_relaxed);
         }
     };
-    std::thread other(run, 1);
+    const std::jthread other(run, 1);
     run(0);
-    other.join();
 }
 
 static void futures(const std::string &path) {
