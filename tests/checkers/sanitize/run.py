@@ -52,9 +52,9 @@ EXPECTED = {
 }
 
 MISSING = (
-    "the sanitizers: they need Linux, and clang {0} with its runtimes and llvm-symbolizer: "
-    "Debian's clang-{0}, libclang-rt-{0}-dev and llvm-{0}, or conda-forge's clang, compiler-rt "
-    "and llvm-tools; CLANG=... names the program"
+    "the sanitizers: they need Linux, llvm-symbolizer, and clang {0} with its runtimes, such as "
+    "Debian's clang-{0} and libclang-rt-{0}-dev, or conda-forge's clang and compiler-rt; "
+    "CLANG=... names it"
 )
 
 Command = Sequence[str | Path]
@@ -82,8 +82,6 @@ class Tools:
         """The flags for rustc. Rust and C share one runtime, that of clang."""
         flags = [f"-Zsanitizer={self.sanitizer}", "-Zexternal-clangrt", f"-Clinker={self.clang}"]
         flags += [f"-Clink-arg=-fsanitize={self.sanitizer}"]
-        # thread.supp has names in this form.
-        flags += ["-Csymbol-mangling-version=v0"]
         return flags + ["--cfg=cairnlog_sanitizer", f"--cfg=cairnlog_{self.sanitizer}_sanitizer"]
 
     @property
