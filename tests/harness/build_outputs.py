@@ -52,8 +52,9 @@ def c_program(
         (folder / name).unlink(missing_ok=True)
         shutil.copy(file, folder / name)
     program = folder / source.stem
-    compiler = ["c++", "-std=c++23"] if source.suffix == ".cc" else ["cc", "-std=c23"]
-    command = [*compiler, "-O2", "-Wall", "-Wextra", "-Werror", f"-I{headers}"]
+    # C++ compiles much sooner without optimization.
+    compiler = ["c++", "-std=c++23"] if source.suffix == ".cc" else ["cc", "-std=c23", "-O2"]
+    command = [*compiler, "-Wall", "-Wextra", "-Werror", f"-I{headers}"]
     command += ["-o", str(program), str(source), f"-L{folder}", f"-l{library}", "-pthread"]
     subprocess.run([*command, *flags, f"-Wl,-rpath,{folder}"], check=True)
     return [str(program)]
