@@ -3,6 +3,8 @@
 //! A record does not tell where the one before it begins, and a search backwards could find the
 //! bytes of a record inside a body. So these functions read forwards from a known border.
 
+use std::ops::Range;
+
 use super::block_index::BlockIndex;
 use super::message_view::MessageView;
 use super::records::{LogItem, Records};
@@ -49,13 +51,28 @@ pub fn layout_at(
 /// Where the record, blank or damaged range begins that has the byte before a physical offset.
 /// Checks no CRC. Returns the offset itself if the readable log lacks that byte.
 pub fn border_before(log: &MappedFileQueue, offset: u64) -> Result<u64> {
-    let Some(mut pin) = offset.checked_sub(1).and_then(|at| log.pin(at)) else { return Ok(offset) };
+    part_before(log, offset).map(|part| part.start)
+}
+
+/// The first border at or after a physical offset. In damage, that is the offset itself.
+pub(super) fn border_from(log: &MappedFileQueue, offset: u64) -> Result<u64> {
+    if is_border(log, offset) {
+        return Ok(offset);
+    }
+    part_before(log, offset).map(|part| part.end.max(offset))
+}
+
+/// The range of what has the byte before a physical offset. Damage ends with that byte.
+fn part_before(log: &MappedFileQueue, offset: u64) -> Result<Range<u64>> {
+    let Some(mut pin) = offset.checked_sub(1).and_then(|at| log.pin(at)) else {
+        return Ok(offset..offset);
+    };
     let start = BlockIndex::of(log).near_border_before(&mut pin, offset)?;
     let mut records = Records::new(log, start..offset, CrcCheck::Skip);
     loop {
         let border = records.offset();
         if records.visit(|_| ())?.is_none() || records.offset() >= offset {
-            return Ok(border);
+            return Ok(border..records.offset());
         }
     }
 }

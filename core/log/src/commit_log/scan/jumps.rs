@@ -12,7 +12,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use super::Scan;
 use super::locator::{Direction, Locator};
 use crate::collections::Sort;
-use crate::commit_log::lookup::is_border;
+use crate::commit_log::lookup::{border_from, is_border};
 use crate::files::mapped::Progress;
 
 /// A stride is as long as all that was read since the last jump, within these limits.
@@ -188,15 +188,19 @@ impl Scan {
         }
         jumps.stop_at(position);
         let part = jumps.next_part(range, direction);
-        let target = match direction {
+        let mut target = match direction {
             Direction::Forwards => part.range.start,
             Direction::Backwards => part.range.end,
         };
+        if target == self.until {
+            // It can be inside a record, and the offset of a scan is a border also at its end.
+            target = border_from(&self.queue, target).ok()?;
+        }
         if target != position {
             // Retention removes the entries of a file after the file.
             let is_removed = position < self.queue.min_offset();
             // A follower takes its limit from a file that can be damaged.
-            let is_at_limit = part.range.is_empty() && target != self.until;
+            let is_at_limit = part.range.is_empty() && target < self.until;
             if is_removed || is_at_limit && target > position && !is_border(&self.queue, target) {
                 return None;
             }

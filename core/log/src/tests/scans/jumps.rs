@@ -119,6 +119,22 @@ fn a_jump_ends_with_the_durable_log_and_continues_with_it() {
 }
 
 #[test]
+fn a_jump_to_an_until_inside_a_record_ends_where_a_walk_does() {
+    let log = Scene::new(FlushMode::Async).open().unwrap();
+    let rare = fill_with_rare(&log, 4);
+    let nothing = Parts::default();
+    for until in [rare[1].end + 1, rare[1].end + 20_001, rare[2].start - 1, SEGMENT - 1] {
+        for options in [ScanOptions::new(), reversed()].map(|it| it.until(at(until))) {
+            let mut walking = log.scan_with(&options).unwrap();
+            starts(&mut walking);
+            let mut jumping = scan_of_rare(&log, &options, &nothing);
+            assert_eq!(starts(&mut jumping), [0; 0]);
+            assert_eq!(jumping.offset(), walking.offset(), "{options:?}");
+        }
+    }
+}
+
+#[test]
 fn no_jump_passes_a_removed_file() {
     let log = Scene::new(FlushMode::Async).open().unwrap();
     let rare = fill_with_rare(&log, 12);
