@@ -518,7 +518,8 @@ impl ReadableStore {
     ///
     /// If the key index lacks a part of the log, because it is missing, damaged or behind, a
     /// [`StoreReader`] searches that part. This takes longer. It reads the end of the log
-    /// backwards until it has enough messages, and remembers the newest keys for the next call.
+    /// backwards until it has enough messages, and remembers the newest keys for the next call. A
+    /// store searches the log for the messages that it cannot dispatch at present.
     ///
     /// # Errors
     ///

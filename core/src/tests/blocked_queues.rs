@@ -49,6 +49,22 @@ fn assert_blocked(error: &Error) {
 }
 
 #[test]
+fn a_key_is_found_while_it_cannot_come_to_the_index() {
+    let (_scene, store) = scene_with_one();
+    let order = Message::new("orders", b"20 pears").keys(&["ada"]);
+    let indexed = store.append(&order).unwrap();
+    assert!(store.wait_dispatched(indexed.end_offset(), PATIENCE).unwrap());
+    block(&store);
+    let waiting = store.append(&order).unwrap();
+    let newest = |count| -> Vec<_> {
+        let found = store.query_key("orders", "ada", 0, i64::MAX, count).unwrap();
+        found.iter().map(|message| message.physical_offset()).collect()
+    };
+    assert_eq!(newest(9), [indexed.physical_offset, waiting.physical_offset]);
+    assert_eq!(newest(1), [waiting.physical_offset]);
+}
+
+#[test]
 fn a_read_fails_while_the_message_cannot_come_to_its_queue() {
     let (scene, store) = scene_with_one();
     block(&store);

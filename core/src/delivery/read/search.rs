@@ -45,7 +45,12 @@ impl Search<'_> {
         }
         let mut found = Found::new();
         let lacking = match &reading.source {
-            Source::Dispatcher(_) => self.search_topics(reading, index, &mut found)?,
+            Source::Dispatcher(dispatcher) => {
+                let blocked = dispatcher.blocked().map(|_| dispatcher.dispatched().get()..u64::MAX);
+                let mut lacking = self.search_topics(reading, index, &mut found)?;
+                lacking.extend(blocked);
+                lacking
+            }
             Source::Follower(follower) => {
                 match self.search_followed(reading, follower, index, &mut found) {
                     Ok(lacking) if lacking.is_empty() => lacking,
