@@ -121,7 +121,7 @@ impl ConsumeQueues {
     }
 
     /// The ids of a topic's known queues, and of those that have a directory. Opens no queue.
-    pub(crate) fn listed_ids(&self, topic: &str) -> Result<OrderedSet<i32>> {
+    fn listed_ids(&self, topic: &str) -> Result<OrderedSet<i32>> {
         let mut ids: OrderedSet<_> = self.numbers(topic).into_iter().collect();
         for kind in QueueKind::ALL.into_iter().filter(|_| names_a_directory(topic)) {
             let path = self.store_path.join(kind.directory()).join(topic);

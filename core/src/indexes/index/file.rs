@@ -254,6 +254,22 @@ impl IndexFile {
         Ok(IndexEntry::decode(&bytes))
     }
 
+    /// An entry, and whether zeros can have overwritten its end, which has its link. They then also
+    /// cover the hash of the next one.
+    fn linked_entry(
+        &self,
+        file: &dyn DiskFile,
+        header: &Header,
+        number: u32,
+    ) -> Result<Option<(IndexEntry, bool)>> {
+        let mut bytes = [0; 2 * ENTRY_BYTES];
+        let length = if number + 1 < header.next { bytes.len() } else { ENTRY_BYTES };
+        self.read(file, &mut bytes[..length], self.geometry.entry_position(number))?;
+        let next = IndexEntry::decode(&bytes[ENTRY_BYTES..length]);
+        let is_before_zeros = next.is_some_and(|next| next.hash == 0);
+        Ok(IndexEntry::decode(&bytes).map(|entry| (entry, entry.previous == 0 && is_before_zeros)))
+    }
+
     /// Whether the first and last entry match the header, and the last one's slot refers to it.
     /// Always true for an empty file.
     pub(super) fn is_whole(&self, disk: &dyn Disk) -> Result<bool> {
@@ -380,7 +396,7 @@ impl IndexFile {
         let slot = self.geometry.slot_of(wanted.hash);
         let mut newer_offset = u64::MAX;
         while number > 0 {
-            let Some(entry) = self.entry(file, number)? else {
+            let Some((entry, has_lost_link)) = self.linked_entry(file, &header, number)? else {
                 break;
             };
             let offset = u64::try_from(entry.offset).unwrap_or(u64::MAX);
@@ -390,6 +406,7 @@ impl IndexFile {
             let is_zeroed = offset == 0 && hash == Some(0);
             wanted.is_broken |= !is_in_file
                 || is_zeroed
+                || has_lost_link
                 || offset > std::mem::replace(&mut newer_offset, offset)
                 || previous.is_none()
                 || hash.is_none_or(|hash| self.geometry.slot_of(hash) != slot);

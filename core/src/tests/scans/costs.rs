@@ -1,6 +1,6 @@
 //! A scan reads what it returns, and little more. Each block of these logs has 70 records.
 
-use super::{append_orders, counted, offsets, open_reader, scene, spread};
+use super::{append_orders, counted, offsets, open_reader, scene, spread, write_checkpoint};
 use crate::tests::fault_disk::Call;
 use crate::tests::scene::{OpenShared, wait_for_queues};
 use crate::{Filter, Message, PhysicalOffset, ReadableStore, ScanOptions};
@@ -20,6 +20,11 @@ fn assert_jumps(store: &ReadableStore, options: &ScanOptions<'_>, expected: &[Ph
     }
 }
 
+/// A process that does not write first reads as much as a check of the queues costs.
+fn pay_for_check(store: &ReadableStore, options: &ScanOptions<'_>) {
+    (0..3).for_each(|_| drop(offsets(store, options)));
+}
+
 #[test]
 fn each_role_jumps_to_a_rare_topic_queue_and_key() {
     let scene = scene();
@@ -29,10 +34,10 @@ fn each_role_jumps_to_a_rare_topic_queue_and_key() {
     let in_queue = spread(&store, &Message::new("alarms", b"flood").queue_id(1), 2);
     let with_key = spread(&store, &Message::new("orders", b"20 pears").keys(&["ada"]), 6);
     let all_alarms = [alarms, in_queue.clone()].concat();
+    write_checkpoint(&store);
     let check = |store: &ReadableStore| {
         let of_alarms = ScanOptions::new().topic("alarms");
-        // A reader without a writer first reads as much as a check of the queues costs.
-        (0..3).for_each(|_| drop(offsets(store, &of_alarms)));
+        pay_for_check(store, &of_alarms);
         assert_jumps(store, &of_alarms, &all_alarms);
         let mut of_queue = of_alarms.clone();
         of_queue.queue_id = Some(1);
@@ -73,15 +78,20 @@ fn the_queues_lead_again_after_retention() {
     store.remove_before(alarms[5]).unwrap();
     alarms.retain(|offset| *offset >= store.min_offset());
     assert!(alarms.len() < 12);
-    assert_jumps(&store, &ScanOptions::new().topic("alarms"), &alarms);
-    assert_jumps(&open_reader(&scene), &ScanOptions::new().topic("alarms"), &alarms);
+    write_checkpoint(&store);
+    let of_alarms = ScanOptions::new().topic("alarms");
+    assert_jumps(&store, &of_alarms, &alarms);
+    let reader = open_reader(&scene);
+    pay_for_check(&reader, &of_alarms);
+    assert_jumps(&reader, &of_alarms, &alarms);
 }
 
 #[test]
-fn a_common_topic_opens_no_queue_and_a_rare_one_only_its_own() {
+fn a_reader_keeps_no_queue_for_a_common_topic_and_for_a_rare_one_only_its_own() {
     let scene = scene();
     let store = scene.open().unwrap();
     spread(&store, &Message::new("alarms", b"fire"), 3);
+    write_checkpoint(&store);
     let reader = open_reader(&scene);
     let known_topics = || reader.reading_now().unwrap().queues.topics();
     for reverse in [false, true] {

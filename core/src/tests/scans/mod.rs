@@ -10,7 +10,7 @@ use cairnlog_log::internals::RECORDS_READ;
 use super::scene::{Scene, wait_for_queues};
 use crate::{FlushMode, Message, PhysicalOffset, ReadableStore, ScanOptions, Store, StoreReader};
 
-/// A scene whose writer counts as live for readers.
+/// A scene whose writer has the same boot as its readers.
 fn scene() -> Scene {
     let mut scene = Scene::new(FlushMode::Async);
     scene.boot_id = crate::sys::boot_id().unwrap_or(0);
@@ -39,6 +39,14 @@ fn spread(store: &Store, message: &Message<'_>, count: usize) -> Vec<PhysicalOff
     append_orders(store, 300);
     wait_for_queues(store);
     placed
+}
+
+/// Lets the checkpoint describe the queues as they are, so that readers can rely on them.
+fn write_checkpoint(store: &Store) {
+    store.flush().unwrap();
+    wait_for_queues(store);
+    // The first call may only save a state that has waited for the sync of the log.
+    (0..2).for_each(|_| store.flush_queues().unwrap());
 }
 
 /// The physical offsets of the messages of a scan.

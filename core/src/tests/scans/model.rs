@@ -5,7 +5,7 @@ use std::fs;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
-use super::{open_reader, scene};
+use super::{open_reader, scene, write_checkpoint};
 use crate::tests::scene::{OpenShared, Random, Scene, eventually, wait_for_queues};
 use crate::types::names::{BLOCK_INDEX_DIRECTORY, SCHEDULE_TOPIC};
 use crate::{
@@ -266,7 +266,9 @@ fn each_role_has_the_messages_of_a_list() {
     let store = world.scene.open().unwrap();
     let reader = open_reader(&world.scene);
     for round in 0..3 {
-        world.append(&store, 700);
+        world.append(&store, 600);
+        write_checkpoint(&store);
+        world.append(&store, 100);
         if round == 1 {
             store.remove_before(world.stored[500].offset).unwrap();
             world.list(&store);
@@ -318,6 +320,7 @@ fn harmed_queues_and_index_files_change_no_answer() {
         let store = copy.open().unwrap();
         harm_both(&mut world, &copy);
         world.check(&store, 15, "t2", &format!("open during {what}"));
+        world.check(&open_reader(&copy), 10, "t2", &format!("reader beside {what}"));
     }
 }
 

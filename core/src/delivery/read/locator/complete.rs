@@ -1,8 +1,9 @@
 //! Finds out for which part of the log the queues and the key index have all records.
 //!
-//! A lost queue must not look empty. A writer has checked its queues when it opened the store. So
-//! another process trusts them while that writer lives. Otherwise it compares them with the
-//! checkpoint. That loads every queue, so it waits until its scans have wasted as much time.
+//! A lost queue must not look empty. A writer has checked its queues when it opened the store, and
+//! knows their ends. Another process compares them with the checkpoint, also beside a writer,
+//! because files can be lost at any time. That loads every queue, so it waits until its scans have
+//! wasted as much time.
 //!
 //! Each position is read before the queues are listed, so that they have all that it says.
 
@@ -15,11 +16,11 @@ use super::recent::RecentQueues;
 use crate::collections::OrderedMap;
 use crate::delivery::read::unindexed::Unindexed;
 use crate::delivery::read::{Follower, Reading, Source};
-use crate::files::lock::{AbortMarker, is_locked};
+use crate::files::mapped::MappedFileQueue;
 use crate::indexes::consume_queue::ConsumeQueue;
 use crate::indexes::index::Index;
 use crate::runtime::error::{Error, Result};
-use crate::sys::sync::Mutex;
+use crate::sys::sync::{Mutex, MutexGuard};
 use crate::types::status::Status;
 
 /// What it costs to load a queue file, as bytes that a scan reads in that time.
@@ -31,14 +32,14 @@ struct CheckedQueues {
     dispatched: u64,
     /// The ids and the ends of the queues of each topic.
     ends: OrderedMap<String, Vec<(i32, u64)>>,
+    /// The physical offset and the store time of their last record, unless that was removed.
+    last: Option<(u64, i64)>,
+    recent: RecentQueues,
 }
 
 /// What a follower has found out about its queues.
 #[derive(Debug, Default)]
-pub(in crate::delivery::read) struct QueueCheck {
-    state: Mutex<CheckState>,
-    recent: RecentQueues,
-}
+pub(in crate::delivery::read) struct QueueCheck(Mutex<CheckState>);
 
 /// The last comparison with the checkpoint.
 #[derive(Debug, Default)]
@@ -65,13 +66,7 @@ impl Reading {
                 self.checked(Complete { part: self.queues.complete_from()..dispatched, sources })
             );
         };
-        let known = &follower.queue_check.recent;
-        let mut found = known.find(topic, queue_id, self.log.committed().get());
-        if found.is_none() {
-            self.refresh();
-            found = follower.complete_queues(topic, queue_id, credit_bytes)?;
-            found.iter().for_each(|complete| known.add(topic, queue_id, complete));
-        }
+        let found = follower.complete_queues(topic, queue_id, credit_bytes)?;
         Ok(found.and_then(|complete| self.checked(complete)))
     }
 
@@ -126,8 +121,13 @@ impl Reading {
         if let Source::Follower(follower) = &self.source {
             follower.look();
         }
-        checked_record(&self.log, offset, |it| it.store_timestamp_ms() == stored_ms).map(drop)
+        check_has_record(&self.log, offset, stored_ms)
     }
+}
+
+/// Fails unless the record at a physical offset has a store time.
+fn check_has_record(log: &MappedFileQueue, offset: u64, stored_ms: i64) -> Result<()> {
+    checked_record(log, offset, |it| it.store_timestamp_ms() == stored_ms).map(drop)
 }
 
 impl Follower {
@@ -137,13 +137,13 @@ impl Follower {
         queue_id: Option<i32>,
         credit_bytes: &mut u64,
     ) -> Result<Option<Complete<Arc<ConsumeQueue>>>> {
+        let kept = self.check_state().checked.clone();
+        let log_end = self.log.committed().get();
+        if let Some(found) = kept.and_then(|it| it.recent.find(topic, queue_id, log_end)) {
+            return Ok(Some(found));
+        }
         let is_wanted = |id: i32| queue_id.is_none_or(|wanted| wanted == id);
         let Some(notes) = self.notes()? else { return Ok(None) };
-        if let Some(dispatched) = self.dispatched_by_writer(notes)?
-            && let Some(sources) = self.queues_of_writer(topic, &is_wanted, dispatched)?
-        {
-            return Ok(Some(Complete { part: notes.complete_from..dispatched, sources }));
-        }
         let Some(checked) = self.checked_queues(notes, credit_bytes)? else { return Ok(None) };
         let shorter = || Error::new(Status::Corruption, "a queue has become shorter");
         let ends = checked.ends.get(topic).into_iter().flatten();
@@ -152,7 +152,17 @@ impl Follower {
             let queue = self.queue(topic, *id)?.filter(|queue| queue.range().end >= *end);
             sources.push(queue.ok_or_else(shorter)?);
         }
-        Ok(Some(Complete { part: notes.complete_from..checked.dispatched, sources }))
+        let complete = Complete { part: notes.complete_from..checked.dispatched, sources };
+        checked.recent.add(topic, queue_id, &complete);
+        Ok(Some(complete))
+    }
+
+    /// Forgets the last comparison if the log was cut and written again since.
+    fn check_state(&self) -> MutexGuard<'_, CheckState> {
+        let mut state = self.queue_check.0.lock();
+        let is_lost = |(offset, stored_ms)| check_has_record(&self.log, offset, stored_ms).is_err();
+        state.checked.take_if(|checked| checked.last.is_some_and(is_lost));
+        state
     }
 
     fn notes(&self) -> Result<Option<Notes>> {
@@ -160,48 +170,8 @@ impl Follower {
         Ok(known.and_then(|known| known.notes))
     }
 
-    /// How far a live writer has dispatched the log. `None` if there is none.
-    ///
-    /// While a writer recovers the store, the file `metrics` is still that of the last one. The
-    /// checkpoint and the marker tell this after a reboot and after a clean shutdown.
-    fn dispatched_by_writer(&self, notes: Notes) -> Result<Option<u64>> {
-        let path = &self.store_path;
-        let dispatched = match self.leader() {
-            Some(leader) => leader.dispatched(),
-            None if self.boot_id.is_some_and(|id| id != notes.boot_id) => 0,
-            None if !is_locked(path) || !AbortMarker::exists(self.log.disk(), path)? => 0,
-            None => self.dispatched().offset(),
-        };
-        self.look();
-        Ok(Some(dispatched).filter(|it| (1..=self.log.committed().get()).contains(it)))
-    }
-
-    /// The wanted queues of a topic, with all that their writer has written. `None` if there is
-    /// none, or one without units, because files may have been deleted while the writer lives.
-    fn queues_of_writer(
-        &self,
-        topic: &str,
-        is_wanted: &dyn Fn(i32) -> bool,
-        dispatched: u64,
-    ) -> Result<Option<Vec<Arc<ConsumeQueue>>>> {
-        let mut queues = Vec::new();
-        for queue_id in self.queues.listed_ids(topic)?.into_iter().filter(|id| is_wanted(*id)) {
-            match self.queue(topic, queue_id)? {
-                Some(queue) if queue.has_all_before(dispatched)? => queues.push(queue),
-                Some(_) | None => return Ok(None),
-            }
-        }
-        Ok(Some(queues).filter(|queues| !queues.is_empty()))
-    }
-
     fn all_topics(&self, credit_bytes: &mut u64) -> Result<Option<Complete<String>>> {
         let Some(notes) = self.notes()? else { return Ok(None) };
-        if let Some(dispatched) = self.dispatched_by_writer(notes)? {
-            let sources = self.queues.listed_topics()?;
-            if !sources.is_empty() {
-                return Ok(Some(Complete { part: 0..dispatched, sources }));
-            }
-        }
         let Some(checked) = self.checked_queues(notes, credit_bytes)? else { return Ok(None) };
         let sources = checked.ends.keys().cloned().collect();
         Ok(Some(Complete { part: 0..checked.dispatched, sources }))
@@ -215,10 +185,10 @@ impl Follower {
         credit_bytes: &mut u64,
     ) -> Result<Option<Arc<CheckedQueues>>> {
         let dispatched = notes.dispatched_offset;
-        let mut state = self.queue_check.state.lock();
-        let is_newer = state.checked.as_ref().is_none_or(|it| it.dispatched < dispatched);
+        let mut state = self.check_state();
+        let checked_to = state.checked.as_ref().map_or(0, |it| it.dispatched);
         self.look();
-        if is_newer && dispatched <= self.log.committed().get() {
+        if checked_to < dispatched && dispatched <= self.log.committed().get() {
             let price_bytes = notes.queues.files.saturating_mul(CHECK_BYTES_PER_FILE);
             let payment = price_bytes.saturating_sub(state.paid_bytes).min(*credit_bytes);
             *credit_bytes -= payment;
@@ -241,18 +211,23 @@ impl Follower {
         // The checkpoint can have come from another log together with the queues.
         let last =
             all.iter().filter_map(|queue| Some((queue.last_offset()?, queue.queue_id()))).max();
-        match last.filter(|(offset, _)| *offset >= self.log.min_offset()) {
+        let last = match last.filter(|(offset, _)| *offset >= self.log.min_offset()) {
             Some((offset, id)) => {
-                checked_record(&self.log, offset, |it| it.queue_id() == id)?;
+                let mut stored_ms = 0;
+                checked_record(&self.log, offset, |record| {
+                    stored_ms = record.store_timestamp_ms();
+                    record.queue_id() == id
+                })?;
+                Some((offset, stored_ms))
             }
             None if self.log.min_offset() == 0 => return Ok(None),
-            None => {}
-        }
+            None => None,
+        };
         let mut ends = OrderedMap::<String, Vec<_>>::new();
         for queue in all {
             let of_topic = ends.entry(queue.topic().to_owned()).or_default();
             of_topic.push((queue.queue_id(), queue.range().end));
         }
-        Ok(Some(CheckedQueues { dispatched, ends }))
+        Ok(Some(CheckedQueues { dispatched, ends, last, recent: RecentQueues::default() }))
     }
 }

@@ -127,21 +127,6 @@ impl ConsumeQueue {
         Ok(self.files.unit(first)?.passes(|unit| unit.physical_offset >= log_min))
     }
 
-    /// Whether the files have no further unit of a record before a physical offset. Zeros in their
-    /// middle can have looked like the end. So this also reads units at growing distances.
-    pub(crate) fn has_all_before(&self, physical_offset: u64) -> Result<bool> {
-        let end = self.end.load(Ordering::Acquire);
-        let is_earlier = |unit: Unit| unit.physical_offset < physical_offset;
-        let near = self.files.read_new(end, UNITS_AT_ONCE)?;
-        let mut has_more = near.iter().any(|(_, decoded)| decoded.passes(is_earlier));
-        let mut distance = UNITS_AT_ONCE;
-        while !has_more && end + distance < self.files.end_beside(end) {
-            has_more = self.files.unit(end + distance)?.passes(is_earlier);
-            distance *= 2;
-        }
-        Ok(!has_more)
-    }
-
     /// Whether an index can be read now.
     pub(crate) fn has(&self, index: u64) -> Result<bool> {
         let is_there = |unit: Unit| unit.index <= index;
