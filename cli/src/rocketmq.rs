@@ -1,5 +1,7 @@
 //! RocketMQ's names and flags in records and topics.
 
+use std::path::Path;
+
 use cairnlog::{PROPERTY_INNER_NUM, RecordView};
 
 /// The bits of the transaction type in the system flags, and the type of committed messages. Queues
@@ -38,4 +40,9 @@ pub(crate) fn message_count(record: &RecordView<'_>) -> u64 {
     }
     let count = record.property(PROPERTY_INNER_NUM).and_then(|count| count.parse::<u32>().ok());
     u64::from(count.unwrap_or(1).max(1))
+}
+
+/// RocketMQ writes four bytes to `lock`, and cairnlog fewer.
+pub(crate) fn was_opened_last_by_broker(store: &Path) -> bool {
+    store.join("lock").metadata().is_ok_and(|lock| lock.len() >= 4)
 }

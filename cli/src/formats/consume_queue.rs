@@ -333,6 +333,12 @@ impl ConsumeQueue {
         first..end
     }
 
+    /// Whether its newest file has room for another unit, so that no later file can have existed.
+    pub(crate) fn has_room(&mut self) -> io::Result<bool> {
+        let Some(last) = self.numbers().next_back() else { return Ok(false) };
+        Ok(self.unit(last)?.is_some_and(|unit| unit.size == 0))
+    }
+
     /// Calls `look` for each unit from the first file on. Stops at the first unit that is neither a
     /// message nor a filler, and returns its position. Passes what retention removes meanwhile.
     pub(crate) fn walk(&mut self, mut look: impl FnMut(&Unit)) -> io::Result<QueueEnd> {

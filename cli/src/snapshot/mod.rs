@@ -2,8 +2,8 @@
 //! in use, crashed or damaged, and its log may lack files.
 //!
 //! The library's scan finds the messages. `wanted.rs` gives it its options, and `search.rs` runs it
-//! in each part of the log. `queue.rs` looks up what a scan does not know: queue offsets, and light
-//! queues.
+//! in each part of the log. `queue.rs` looks up what a scan does not know: queue offsets, light
+//! queues, and the queues of a broker.
 
 mod queue;
 mod search;

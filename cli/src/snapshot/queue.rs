@@ -6,6 +6,7 @@ use std::ops::Range;
 use cairnlog::{MessageView, ReadOutcome, ReadRequest};
 
 use super::{Part, Wanted};
+use crate::formats::consume_queue::ConsumeQueues;
 use crate::queues::{message_in_files, range_in_files};
 
 pub(super) struct QueueFiles<'a> {
@@ -59,7 +60,11 @@ impl<'a> QueueFiles<'a> {
         } else {
             queue.has_its_beginning().then_some(part.files.start)?
         };
-        let end = if next < queue.range.end { queue.start_of(next)? } else { dispatched };
+        let end = if next < queue.range.end {
+            queue.start_of(next)?
+        } else {
+            queue.has_its_end().then_some(dispatched)?
+        };
         Some(start..end.min(dispatched))
     }
 
@@ -71,6 +76,13 @@ impl<'a> QueueFiles<'a> {
             if self.start_of(middle)? < position { start = middle + 1 } else { end = middle }
         }
         Some(start)
+    }
+
+    /// False if the newest files can be lost. The checkpoint of a broker would not show that.
+    fn has_its_end(&self) -> bool {
+        let all = ConsumeQueues::of_topic(self.part.reader.path(), self.topic).unwrap_or_default();
+        let queue = all.queues.into_iter().find(|queue| queue.queue_id == self.id);
+        queue.is_some_and(|mut queue| queue.has_room().unwrap_or(false))
     }
 
     /// False if the oldest files are lost, and the log still has their messages.

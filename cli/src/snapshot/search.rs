@@ -10,6 +10,7 @@ use cairnlog::{
 use super::queue::QueueFiles;
 use super::{Part, Snapshot, Wanted};
 use crate::failure::{Failure, Outcome};
+use crate::rocketmq::was_opened_last_by_broker;
 use crate::sys::interrupt;
 
 /// After so many bytes of messages that fail its test, a search returns [`Found::Nothing`].
@@ -34,6 +35,10 @@ pub(crate) struct Search<'a> {
     /// That of the last [`Step::Scan`] that has begun.
     scan: Option<Scan>,
     is_scanning: bool,
+    /// Whether it jumps through the files of a queue that a scan does not use.
+    jumps: bool,
+    /// Whether its last jump was so long that it tries another one after the next message.
+    has_jumped_far: bool,
 }
 
 enum Step<'a> {
@@ -49,7 +54,18 @@ impl<'a> Search<'a> {
             steps.reverse();
         }
         let test = Box::new(wanted.test());
-        Ok(Self { wanted, test, steps: steps.into(), scan: None, is_scanning: false })
+        let jumps = wanted.is_light_queue()
+            || wanted.queue().is_some() && was_opened_last_by_broker(&log.dir);
+        let steps = steps.into();
+        Ok(Self {
+            wanted,
+            test,
+            steps,
+            scan: None,
+            is_scanning: false,
+            jumps,
+            has_jumped_far: false,
+        })
     }
 
     /// The physical offset at which the search continues. `None` if it has read nothing.
@@ -81,7 +97,8 @@ impl<'a> Search<'a> {
         let found = look(scan, &*self.test)?;
         let damage = scan.take_damage();
         match found {
-            Some(Found::Nothing) => self.jump(part, range)?,
+            Some(Found::Nothing) if self.jumps => self.jump(part, range)?,
+            Some(Found::Message(_)) if self.has_jumped_far => self.jump(part, range)?,
             Some(_) => {}
             None => {
                 self.steps.pop_front();
@@ -105,20 +122,20 @@ impl<'a> Search<'a> {
         Ok(())
     }
 
-    /// Continues at the next message of a light queue.
+    /// Continues at the next message of the wanted queue, if its files show where that is.
     fn jump(&mut self, part: &'a Part, range: Range<u64>) -> Outcome {
-        let Some(at) = self.offset().filter(|_| self.wanted.is_light_queue()) else {
-            return Ok(());
-        };
-        match QueueFiles::gap_around(part, self.wanted, at) {
+        self.has_jumped_far = false;
+        let Some(at) = self.offset() else { return Ok(()) };
+        let rest = match QueueFiles::gap_around(part, self.wanted, at) {
             Some(gap) if self.wanted.reverse && gap.start < at => {
-                self.begin_scan(part, &(range.start..gap.start.max(range.start)))
+                range.start..gap.start.max(range.start)
             }
-            Some(gap) if !self.wanted.reverse && gap.end > at => {
-                self.begin_scan(part, &(gap.end.min(range.end)..range.end))
-            }
-            _ => Ok(()),
-        }
+            Some(gap) if !self.wanted.reverse && gap.end > at => gap.end.min(range.end)..range.end,
+            _ => return Ok(()),
+        };
+        let target = if self.wanted.reverse { rest.end } else { rest.start };
+        self.has_jumped_far = at.abs_diff(target) >= TESTED_BYTES as u64;
+        self.begin_scan(part, &rest)
     }
 }
 

@@ -392,6 +392,42 @@ fn a_light_queue_is_read_with_and_without_its_files() {
     }
 }
 
+/// The damage shows what the command reads. Each queue file has two units.
+#[test]
+fn a_queue_of_a_broker_is_read_with_jumps_as_far_as_its_files_are_whole() {
+    let (_directory, path) = new_store();
+    let mut options = StoreOptions::default();
+    options.segment_size_bytes = 1 << 20;
+    options.consume_queue_file_size_bytes = 40;
+    let store = Store::open(&path, &options).unwrap();
+    let mut damaged = Vec::new();
+    for (body, megabytes) in [("0", 6), ("1", 1), ("2", 1), ("3", 1), ("4", 6)] {
+        store.append(&Message::new("T", body.as_bytes())).unwrap();
+        let filler = vec![0; 250_000];
+        for _ in 0..4 * megabytes {
+            let placed = store.append(&Message::new("other", &filler)).unwrap();
+            damaged.extend((megabytes == 1).then_some(placed.physical_offset.get() + 1000));
+        }
+    }
+    store.close().unwrap();
+    // A broker has neither of these marks of cairnlog.
+    fs::write(Path::new(&path).join("lock"), "lock").unwrap();
+    let checkpoint = fs::File::options().write(true).open(Path::new(&path).join("checkpoint"));
+    checkpoint.unwrap().write_all_at(&[0; 4056], 40).unwrap();
+    let flip_all = || {
+        damaged.iter().for_each(|at| flip(&log_file(&path, at >> 20 << 20), at % (1 << 20), 1));
+    };
+    let queue = |way: &[&str]| cat(&path, &[&["-t", "T", "-q", "0"], way].concat()).concat();
+    flip_all();
+    assert_eq!(
+        [queue(&[]), queue(&["--reverse"]), queue(&["--unpack"])],
+        ["01234", "43210", "01234"]
+    );
+    flip_all();
+    fs::remove_file(Path::new(&path).join(format!("consumequeue/T/0/{:020}", 80))).unwrap();
+    assert_eq!([queue(&[]), queue(&["--reverse"])], ["01234", "43210"]);
+}
+
 #[test]
 fn a_filter_without_a_topic_also_finds_what_consumers_do_not_see() {
     let store = fixture_store("v533-features");

@@ -11,9 +11,7 @@ use cairnlog::RecordView;
 use super::finding::{Finding, Findings};
 use crate::failure::Outcome;
 use crate::formats::block_index::{Anchor, Entry, path_of, read_blocks};
-
-/// RocketMQ writes so many bytes to `lock`. No block index counts then.
-const ROCKETMQ_LOCK_BYTES: u64 = 4;
+use crate::rocketmq::was_opened_last_by_broker;
 
 pub(super) struct BlockCheck<'a> {
     store: &'a Path,
@@ -34,11 +32,10 @@ pub(super) struct BlockCheck<'a> {
 
 impl<'a> BlockCheck<'a> {
     pub(super) fn new(store: &'a Path, file_bytes: u64) -> Self {
-        let lock_bytes = store.join("lock").metadata().map_or(0, |lock| lock.len());
         Self {
             store,
             file_bytes,
-            is_trusted: lock_bytes < ROCKETMQ_LOCK_BYTES,
+            is_trusted: !was_opened_last_by_broker(store),
             file: None,
             blocks: VecDeque::new(),
             hidden: None,
