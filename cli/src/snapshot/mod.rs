@@ -38,6 +38,7 @@ struct Part {
     /// The end of its last intact record.
     end: u64,
     damage_at_end: Vec<Error>,
+    hole: Option<u64>,
     /// The end of its last durable record. It is read once, so that all searches agree.
     durable_end: OnceCell<u64>,
     /// The physical offset up to which the queues have all messages, if it could be read.
@@ -55,7 +56,7 @@ impl Snapshot {
         for log in logs {
             let Some(last) = log.files().last() else { continue };
             let files = log.min_offset().get()..last.start_offset.get() + last.size_bytes;
-            let LogSnapshot { reader, end, damage_at_end } = log.snapshot(&options)?;
+            let LogSnapshot { reader, end, damage_at_end, hole } = log.snapshot(&options)?;
             reader.accept_lost_queues();
             parts.push(Part {
                 log,
@@ -63,6 +64,7 @@ impl Snapshot {
                 files,
                 end: end.get(),
                 damage_at_end,
+                hole: hole.map(PhysicalOffset::get),
                 durable_end: OnceCell::new(),
                 dispatched: OnceCell::new(),
             });
@@ -92,6 +94,12 @@ impl Snapshot {
     /// What is wrong after the last intact record.
     pub(crate) fn damage_at_end(&self) -> &[Error] {
         self.parts.last().map_or(&[], |part| &part.damage_at_end)
+    }
+
+    /// Where the next writer continues, if a crash has left intact records after a hole. No writer
+    /// opens a log that lacks files in the middle.
+    pub(crate) fn hole(&self) -> Option<u64> {
+        self.whole()?.hole
     }
 
     /// The end of the intact record that begins at a physical offset.

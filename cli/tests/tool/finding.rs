@@ -7,6 +7,7 @@ use std::path::Path;
 
 use cairnlog::{Message, Store, StoreOptions};
 use serde_json::Value;
+use tempfile::TempDir;
 
 use crate::common::*;
 
@@ -260,8 +261,8 @@ fn a_page_that_is_wholly_in_a_lost_oldest_file_is_reported() {
     assert!(cat(&store, &older).is_empty());
 }
 
-#[test]
-fn intact_records_after_a_hole_that_a_power_failure_has_left_are_found() {
+/// A store that a power failure has left with the messages `one` and `three`, and a hole between.
+fn store_with_hole() -> (TempDir, String) {
     let (directory, store) = new_store();
     let open = held(&store);
     // This is the checkpoint of a copy that knows of no sync.
@@ -274,6 +275,23 @@ fn intact_records_after_a_hole_that_a_power_failure_has_left_are_found() {
     copy_tree(&Path::new(&store).join("commitlog"), &Path::new(&copy).join("commitlog"));
     let log = fs::File::options().write(true).open(log_file(&copy, 0)).unwrap();
     log.write_all_at(&vec![0; (placed[2] - placed[1]) as usize], placed[1]).unwrap();
+    (directory, copy)
+}
+
+#[test]
+fn new_messages_are_followed_after_recovery_has_cut_the_log_at_a_hole() {
+    let (_directory, store) = store_with_hole();
+    let mut following = spawn_piped(&["cat", &store, "--follow", "--max", "3"]);
+    let mut lines = BufReader::new(following.stdout.take().unwrap()).lines().map(Result::unwrap);
+    assert_eq!([lines.next().unwrap(), lines.next().unwrap()], ["one", "three"]);
+    append_lines(&store, "T", &format!("new\n{}", "later\n".repeat(10)));
+    assert_eq!(lines.next().as_deref(), Some("new"));
+    assert_fails(&following.wait_with_output().unwrap(), 1, &["missing"]);
+}
+
+#[test]
+fn intact_records_after_a_hole_that_a_power_failure_has_left_are_found() {
+    let (_directory, copy) = store_with_hole();
     for (command, expected) in [
         (&["cat"][..], ["one", "three"]),
         (&["cat", "--reverse"], ["three", "one"]),

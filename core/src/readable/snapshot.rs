@@ -22,6 +22,8 @@ pub struct LogSnapshot {
     pub end: PhysicalOffset,
     /// What is wrong after that: a damaged record, or durable records that are missing.
     pub damage_at_end: Vec<Error>,
+    /// Where the next writer continues, if a crash has left intact records after a hole.
+    pub hole: Option<PhysicalOffset>,
 }
 
 impl LogReader {
@@ -37,34 +39,38 @@ impl LogReader {
         let follower = LogFollower::of_fixed_files(log, path, options, self.before)?;
         let disk = Arc::clone(log.shared_disk());
         let reader = StoreReader::of_follower(disk, Arc::clone(&follower), options);
-        let (end, damage_at_end) = self.check_end(&reader);
+        let LogSnapshot { reader, end, damage_at_end, hole } = self.check_end(reader);
         follower.pass_holes_to(end.get());
-        Ok(LogSnapshot { reader: reader.with_queues_of(options), end, damage_at_end })
+        Ok(LogSnapshot { reader: reader.with_queues_of(options), end, damage_at_end, hole })
     }
 
     /// Finds the end of the last intact record, and the damage after it. That can be before or
     /// after the end that a reader has found.
-    fn check_end(&self, reader: &StoreReader) -> (PhysicalOffset, Vec<Error>) {
+    fn check_end(&self, reader: StoreReader) -> LogSnapshot {
         let readable_end = PhysicalOffset::new(reader.log.committed().get());
-        let mut end = match self.last_message_before(reader, readable_end) {
+        let mut damage_at_end = Vec::new();
+        let mut hole = None;
+        let mut end = match self.last_message_before(&reader, readable_end) {
             // The writer has recovered the log, so only its new records can follow.
             Some(last) if last.end_offset() == readable_end && is_locked(reader.path()) => {
-                return (readable_end, Vec::new());
+                return LogSnapshot { reader, end: readable_end, damage_at_end, hole };
             }
             Some(last) => last.physical_offset(),
             None => self.min_offset(),
         };
-        let mut damage = Vec::new();
         let mut entries = self.entries(end);
         while let Some(entry) = entries.next() {
             if let Err(error) = entry {
-                damage.push(error);
-            } else {
-                damage.clear();
-                end = entries.offset();
+                damage_at_end.push(error);
+                continue;
             }
+            if !damage_at_end.is_empty() && end >= readable_end {
+                hole.get_or_insert(end);
+            }
+            damage_at_end.clear();
+            end = entries.offset();
         }
-        (end, damage)
+        LogSnapshot { reader, end, damage_at_end, hole }
     }
 
     /// The last intact message before a physical offset, which can be in a file that is lost.

@@ -36,6 +36,9 @@ pub(crate) fn run(command: &Cat, options: &StoreOptions) -> Outcome {
         names::check_topic(&command.dir, options, topic, command.queue)?;
     }
     if command.follow {
+        if let Some(hole) = log.hole() {
+            wanted.from_offset = wanted.from_offset.min(Some(hole)).max(start);
+        }
         // It would keep the files that retention removes.
         drop(log);
         follow::run(&mut printer, &command.dir, options, wanted)?;
