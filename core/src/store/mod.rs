@@ -51,7 +51,6 @@ use crate::shared::{self, Opener, SharedHandle};
 use crate::sys::remove_socket;
 use crate::types::offset::{PhysicalOffset, QueueOffset};
 use crate::types::stats::StoreStats;
-#[cfg(doc)]
 use crate::types::status::Status;
 
 /// How long `close` waits for listeners to finish their messages.
@@ -347,7 +346,7 @@ impl Store {
     pub fn complete_block_index(&self) -> Result<()> {
         let Kind::Exclusive(engine) = &self.kind else {
             let what = "only an exclusive store builds its block index on request";
-            return Err(Error::new(crate::Status::Unsupported, what));
+            return Err(Error::new(Status::Unsupported, what));
         };
         engine.writer.log.complete_block_index()
     }
