@@ -1,8 +1,8 @@
 """Calls the transaction checker, which decides about transactions that stay open."""
 
+import asyncio
 from collections.abc import Callable, Coroutine
 from enum import IntEnum
-lazy import asyncio
 
 from ._log import logger
 lazy from ._native import TransactionCheck

@@ -9,7 +9,7 @@ from conftest import LONG, run_program
 
 
 def test_the_import_leaves_the_lock_of_the_interpreter_as_it_is() -> None:
-    program = "import sys, cairnlog.aio; print(getattr(sys, '_is_gil_enabled', lambda: True)())"
+    program = "import sys, cairnlog.aio; print(sys._is_gil_enabled())"
     has_lock = not sysconfig.get_config_var("Py_GIL_DISABLED")
     ended = run_program(program)
     assert (ended.stdout, ended.stderr) == (f"{has_lock}\n", "")

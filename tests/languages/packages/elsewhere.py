@@ -29,7 +29,8 @@ DIST = ROOT / "dist"
 WORK = ROOT / "target" / "elsewhere"
 # The names of the processors in packages, and in Debian.
 MACHINES = {"x86_64": "amd64", "aarch64": "arm64"}
-DEBIAN = "forky"
+# Debian 13 has no Python 3.15.
+DEBIAN = "testing"
 PACKAGES = "python3.15,python3-pip,openjdk-25-jre-headless,musl"
 PYTHON = "/usr/bin/python3.15"
 # The wheels for manylinux2014 and the libraries promise to work with it.

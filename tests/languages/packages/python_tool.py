@@ -25,7 +25,7 @@ def interpreter() -> str:
     folders = Path(sys.executable).resolve().parents
     if os.geteuid() != 0 or all(folder.stat().st_mode & 0o001 for folder in folders):
         return sys.executable
-    of_system = shutil.which("python3", path=os.defpath)
+    of_system = shutil.which(f"python3.{sys.version_info.minor}", path=os.defpath)
     return of_system or sys.exit("python-tool: set PYTHON to a Python that every user can run")
 
 
