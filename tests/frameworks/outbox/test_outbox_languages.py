@@ -28,6 +28,9 @@ def test_an_example(tmp_path, language):
 @pytest.mark.parametrize("kind", PORTS, indirect=True)
 def test_java(kind, database):
     url = f"jdbc:{kind}://127.0.0.1:{PORTS[kind]}/{database.name}?user=root"
+    if kind == "mariadb":
+        # Its driver demands TLS by default, and the server of the tests has none.
+        url += "&sslMode=disable"
     command = [CHECKOUT / "java/run-tests.sh", "--offline", "-Dtest=OutboxTest"]
     subprocess.run(command, env={**os.environ, "CAIRNLOG_JDBC_URL": url}, check=True)
     assert database.run("SELECT COUNT(*) FROM cairnlog_outbox_store") == [(1,)]
