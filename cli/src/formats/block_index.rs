@@ -79,7 +79,8 @@ impl Entry {
             has(4 + tag.choice % 2, tag.mask)
                 && has(6 + (topic.choice ^ tag.choice) % 2, tag.mask.rotate_left(topic.rotation))
         };
-        let (mut tag, mut is_pack) = (None, false);
+        let mut tag = None;
+        let mut is_pack = false;
         for (name, value) in PropertyIter::new(record.own_properties_raw()) {
             if name == b"TAGS" {
                 tag = Some(value);

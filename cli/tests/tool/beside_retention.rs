@@ -1,7 +1,7 @@
 //! Commands that only read give right answers while retention removes the files that they read.
 //!
-//! Each command first prints more than its buffer and the pipe take. So it waits for the test, which
-//! removes the files before it reads on.
+//! Each command first prints more than its buffer and the pipe take. So it waits for the test,
+//! which removes the files before it reads on.
 
 use std::fs;
 use std::io::{BufRead, BufReader};

@@ -1,7 +1,7 @@
 //! Compares the block index with the records.
 //!
-//! Entries that are missing, damaged or stale are no finding, because scans read the log there. Only
-//! an entry that counts and hides a record is one.
+//! Entries that are missing, damaged or stale are no finding, because scans read the log there.
+//! Only an entry that counts and hides a record is one.
 
 use std::collections::VecDeque;
 use std::path::Path;

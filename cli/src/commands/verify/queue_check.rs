@@ -25,8 +25,8 @@ struct Checked {
     /// The queue offsets of the records in the log, as ranges. The key is the start, the value the
     /// end.
     claimed: BTreeMap<u64, u64>,
-    /// The first record without a unit: its queue offset, its physical offset and its finding. It is
-    /// reported if a later record has a unit.
+    /// The first record without a unit: its queue offset, its physical offset and its finding. It
+    /// is reported if a later record has a unit.
     lagging: Option<(u64, PhysicalOffset, Finding)>,
     /// The highest queue offset for which a record and its unit were found.
     newest: Option<u64>,

@@ -1,4 +1,4 @@
-//! Finds out whether another process writes to the store that `verify` checks, or removes its files.
+//! Finds out whether another process writes to the store that `verify` checks, or removes files.
 
 use std::cell::{Cell, OnceCell};
 use std::fs;
