@@ -32,7 +32,7 @@ go|check test-long|go|golang-go|golang|go|the example in Go and its lints, with 
 postgres|test-long|databases|postgresql|postgresql-server|postgresql|the outbox with PostgreSQL
 mariadbd|test-long|databases|mariadb-server-core|mariadb-server|mariadb|the outbox with MariaDB
 my_print_defaults|test-long|databases|mariadb-client-core|mariadb|mariadb|the setup of MariaDB
-sqlite3.h|test-long|databases|libsqlite3-dev|sqlite-devel|sqlite|the outbox in C and Rust
+sqlite3.h|test-long|databases|libsqlite3-dev|sqlite-devel|sqlite|the outbox in C
 Python.h|test-long|databases|python3.15-dev|python3.15-devel|python@3.15|the outbox in uWSGI
 javac|all|java|openjdk-25-jdk|java-latest-openjdk-devel|openjdk|Java, with a JDK 25 or later
 mvn|check test-long|java|maven|maven|maven|Java and stock RocketMQ, with Maven 3.10 or later'
