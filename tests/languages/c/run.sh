@@ -8,7 +8,7 @@
 #
 # With `variants`, the programs in C run under the address and undefined behaviour sanitizers. The
 # quick start also runs with the static library, and clang checks the headers. CLANG=... names one
-# that knows C23.
+# with C23 and C++23.
 #
 # Without it, the headers are also compiled in their other standards, the example key_value.c is
 # killed KILLS=20 times, and some programs run under ThreadSanitizer with the library as it is.
@@ -287,9 +287,11 @@ variants() {
     source=ffi/examples/quickstart.c
     compile_and_run $source static cc -std=c23 $posix -g $warnings $include $source $static
     clang=${CLANG:-clang}
-    if ! echo 'constexpr int one = 1;' |
-        "$clang" -xc -std=c23 -fsyntax-only - >"$work/logs/clang.log" 2>&1; then
-        echo "LEFT OUT: the headers in clang: they need one that knows C23; CLANG=... names it"
+    if ! {
+        echo 'constexpr int one = 1;' | "$clang" -xc -std=c23 -fsyntax-only - &&
+            echo '#include <print>' | "$clang" -xc++ -std=c++23 -E -o /dev/null -
+    } >"$work/logs/clang.log" 2>&1; then
+        echo "LEFT OUT: the headers in clang: they need one with C23 and C++23; CLANG=... names it"
         return
     fi
     headers "$clang"
