@@ -3,7 +3,7 @@
 use std::ffi::c_void;
 use std::time::Duration;
 
-use engine::{Error, FirstMessage, Result, Scan, Sink, Status};
+use engine::{Error, FirstMessage, Result, Scan, ScanOptions, Sink, Status};
 
 use crate::arguments::{null_argument, physical_offset, wait_limit};
 use crate::error::cairn_error;
@@ -64,7 +64,7 @@ pub unsafe extern "C" fn cairn_store_scan(
         let _inside = store.fence.enter();
         let scan = match topic {
             "" => store.opened.scan_from(from)?,
-            topic => store.opened.scan_topic(topic, from)?,
+            topic => store.opened.scan_with(&ScanOptions::new().topic(topic).from_offset(from))?,
         };
         // SAFETY: the caller guarantees that the function may be called with this data.
         unsafe {

@@ -102,6 +102,17 @@ impl Snapshot {
         self.whole()?.hole
     }
 
+    /// The physical offsets of the records in each part of the log.
+    pub(crate) fn ranges(&self) -> impl Iterator<Item = Range<u64>> {
+        self.parts.iter().map(|part| part.files.start..part.end)
+    }
+
+    /// The intact message whose record begins at a physical offset, and is in no body.
+    pub(crate) fn message_at(&self, offset: u64) -> Option<MessageView> {
+        let part = self.part_with(offset)?;
+        part.reader.read_at(part.log.first_record_in(offset..offset + 1)?).ok()
+    }
+
     /// The end of the intact record that begins at a physical offset.
     pub(crate) fn end_of_record(&self, offset: u64) -> Option<u64> {
         let message = self.part_with(offset)?.reader.read_at(PhysicalOffset::new(offset)).ok()?;

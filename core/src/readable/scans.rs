@@ -11,7 +11,6 @@ use crate::collections::Sort;
 use crate::jobs::Identity;
 use crate::runtime::error::Result;
 use crate::types::names::TIMER_TOPIC;
-use crate::types::offset::PhysicalOffset;
 #[cfg(doc)]
 use crate::types::status::Status;
 
@@ -54,12 +53,6 @@ impl ReadableStore {
             scan = scan.including(&stand_ins).including(&search.damaged);
         }
         self.select(scan, selection)
-    }
-
-    /// Like [`Self::scan_from`], for the messages that consumers of a topic see.
-    #[doc(hidden)]
-    pub fn scan_topic(&self, topic: &str, from: PhysicalOffset) -> Result<Scan> {
-        self.scan_with(&ScanOptions::new().topic(topic).from_offset(from))
     }
 
     /// Makes a new scan return only the selected messages, and jump to them.

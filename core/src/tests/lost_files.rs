@@ -59,7 +59,7 @@ fn assert_scans_fail(store: &ReadableStore) {
     let scans = [
         store.scan(zero),
         store.scan(inside),
-        store.scan_topic("t", zero),
+        store.scan_with(&ScanOptions::new().topic("t").from_offset(zero)),
         store.scan_with(&ScanOptions::new()),
         store.scan_with(&ScanOptions::new().reverse(true)),
         store.follow("t", zero, Filter::all()),

@@ -80,7 +80,8 @@ impl Event {
 pub(super) fn asked_for(site: &Site, asked: &Asked) -> Result<MessageView, Failure> {
     let offset = asked.number("offset")?.unwrap_or(u64::MAX);
     let why = "no good message begins there. Its file may have been deleted";
-    site.message_at(offset)?
+    site.log()?
+        .message_at(offset)
         .ok_or_else(|| Failure::failed(format!("physical offset {offset}"), why))
 }
 
@@ -106,7 +107,7 @@ pub(super) fn with_history(site: &Site, message: &MessageView, group: Option<&st
 
 struct Life<'a> {
     site: &'a Site,
-    /// The first search opens it.
+    /// Its first use opens it.
     log: OnceCell<Snapshot>,
     events: Vec<Event>,
     deadline: Instant,
@@ -114,7 +115,7 @@ struct Life<'a> {
 
 impl Life<'_> {
     fn tell(&mut self, message: &MessageView, only: Option<&str>) -> Outcome {
-        let first = first_try(message).map(|offset| self.site.message_at(offset)).transpose()?;
+        let first = first_try(message).map(|offset| self.message_at(offset)).transpose()?;
         let oldest = first.flatten().unwrap_or_else(|| message.clone());
         // If retention has deleted the first record, the oldest one belongs to a group.
         let delivered = match first_try(&oldest) {
@@ -171,7 +172,7 @@ impl Life<'_> {
     /// The record in which a message has waited for its time, if the log still has it.
     fn waited_as(&self, message: &MessageView) -> Result<Option<MessageView>, Failure> {
         let offset = message.record().prepared_transaction_offset().cast_unsigned();
-        Ok(self.site.message_at(offset)?.filter(|waited| is_delivery_of(waited, message)))
+        Ok(self.message_at(offset)?.filter(|waited| is_delivery_of(waited, message)))
     }
 
     /// Why a group has appended a retry or a dead letter, and when. A retry that has waited is
@@ -249,16 +250,22 @@ impl Life<'_> {
         from_ms: i64,
         is_wanted: &dyn Fn(&MessageView) -> bool,
     ) -> Result<(Vec<MessageView>, bool), Failure> {
-        let log = if let Some(log) = self.log.get() {
-            log
-        } else {
-            let opened = Snapshot::open(&self.site.dir, &self.site.options)?;
-            self.log.get_or_init(|| opened)
-        };
         let wanted = Wanted { topic: Some(topic), from_time: Some(from_ms), ..Wanted::default() };
         let limits = Limits { messages: MAX_ROWS, deadline: self.deadline };
-        let page = search::newest(log, wanted, is_wanted, limits)?;
+        let page = search::newest(self.log()?, wanted, is_wanted, limits)?;
         Ok((page.messages, page.before.is_some()))
+    }
+
+    fn message_at(&self, offset: u64) -> Result<Option<MessageView>, Failure> {
+        Ok(self.log()?.message_at(offset))
+    }
+
+    fn log(&self) -> Result<&Snapshot, Failure> {
+        if let Some(log) = self.log.get() {
+            return Ok(log);
+        }
+        let opened = self.site.log()?;
+        Ok(self.log.get_or_init(|| opened))
     }
 }
 

@@ -2,16 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fs;
-use std::ops::Range;
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
-use cairnlog::{
-    Condition, ConsumerOffsets, LogEntry, LogReader, MessageView, Store, StoreOptions,
-    is_of_program,
-};
+use cairnlog::{Condition, ConsumerOffsets, Store, StoreOptions, is_of_program};
 use parking_lot::{Mutex, MutexGuard};
 use serde::Serialize;
 use serde_json::Value;
@@ -21,8 +17,8 @@ use crate::commands::group_jobs::{self, BacklogRow, Counts};
 use crate::commands::group_row::GroupRow;
 use crate::commands::{job_question, job_row};
 use crate::failure::{Failure, Outcome};
-use crate::open;
 use crate::queues::Queues;
+use crate::snapshot::Snapshot;
 use crate::sys::files;
 use crate::task_names::TypedNames;
 
@@ -55,7 +51,7 @@ pub(super) struct Seen {
     pub(super) consumed_per_second: f64,
     /// `None` until they were read once.
     pub(super) groups: Option<Arc<BTreeMap<String, Group>>>,
-    /// From [`LogReader::waiting_retries`].
+    /// From [`cairnlog::LogReader::waiting_retries`].
     pub(super) retries: BTreeMap<String, u64>,
     /// `None` until they were counted once.
     pub(super) backlogs: Option<Arc<[BacklogRow]>>,
@@ -218,54 +214,9 @@ impl Site {
         self.queues()
     }
 
-    /// The log, with the physical offsets of its records. It is in parts if files are missing.
-    pub(super) fn log(&self) -> Result<Vec<(LogReader, Range<u64>)>, Failure> {
-        let end = self.queues().map(|queues| queues.reader.max_offset().get()).ok();
-        let with_range = |part: LogReader| {
-            let range = part.min_offset().get()..end.unwrap_or_else(|| end_of(&part));
-            (part, range)
-        };
-        Ok(open::log_parts(&self.dir, &self.options)?.into_iter().map(with_range).collect())
+    pub(super) fn log(&self) -> Result<Snapshot, Failure> {
+        Snapshot::open(&self.dir, &self.options)
     }
-
-    /// The message whose record begins at a physical offset.
-    pub(super) fn message_at(&self, offset: u64) -> Result<Option<MessageView>, Failure> {
-        let parts = open::log_parts(&self.dir, &self.options)?;
-        Ok(parts.iter().find_map(|part| first_in(part, offset..offset.saturating_add(1))))
-    }
-}
-
-/// The messages whose records begin between two physical offsets, and the damage between them.
-pub(super) fn piece(
-    log: &LogReader,
-    range: Range<u64>,
-) -> impl Iterator<Item = cairnlog::Result<MessageView>> {
-    let has_first = range.start == log.min_offset().get();
-    let first = if has_first { Some(log.min_offset()) } else { log.first_record_in(range.clone()) };
-    let mut entries = first.map(|first| log.entries(first));
-    let next = move || entries.as_mut().filter(|at| at.offset().get() < range.end)?.next();
-    std::iter::from_fn(next).filter_map(|entry| match entry {
-        Ok(LogEntry::Message(message)) => Some(Ok(message)),
-        Ok(LogEntry::Blank { .. }) => None,
-        Err(error) => Some(Err(error)),
-    })
-}
-
-/// The first message whose record begins between two physical offsets.
-fn first_in(log: &LogReader, range: Range<u64>) -> Option<MessageView> {
-    match log.entries(log.first_record_in(range)?).next()? {
-        Ok(LogEntry::Message(message)) => Some(message),
-        _ => None,
-    }
-}
-
-/// Reads the newest file that has records.
-fn end_of(log: &LogReader) -> u64 {
-    let mut starts = log.files().iter().rev().map(|file| file.start_offset.get());
-    let start = starts.find_map(|start| log.first_record_in(start..start + 1));
-    let mut entries = log.entries(start.unwrap_or(log.min_offset()));
-    entries.by_ref().for_each(drop);
-    entries.offset().get()
 }
 
 /// The fields of a request.

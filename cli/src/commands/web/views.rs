@@ -143,7 +143,7 @@ pub(super) fn messages(site: &Site, asked: &Asked) -> Answer {
     if wanted.key.is_some() && wanted.topic.is_none() && id.is_none() {
         return Err(Failure::Failed("A search for a key needs a topic.".to_owned()));
     }
-    let log = Snapshot::open(&site.dir, &site.options)?;
+    let log = site.log()?;
     let Page { messages, damage, searched, before } = if let Some(id) = id {
         with_id(&log, id, &wanted, &test)?
     } else {

@@ -12,7 +12,7 @@ use jiff::Timestamp;
 use serde_json::json;
 
 use super::ranges::Ranges;
-use super::site::{Group, GroupQueue, Site, Survey, piece, text_of};
+use super::site::{Group, GroupQueue, Site, Survey, text_of};
 use crate::commands::group_jobs::{self, Counts};
 use crate::commands::group_row::GroupRow;
 use crate::commands::groups;
@@ -20,6 +20,7 @@ use crate::commands::stats::SecondRow;
 use crate::failure::Outcome;
 use crate::queues::Queues;
 use crate::rocketmq::DEAD_LETTER_TOPIC_PREFIX;
+use crate::snapshot::{Found, Search, Wanted};
 use crate::{open, threads};
 
 /// How far back the lines go.
@@ -199,30 +200,36 @@ fn survey(site: &Site) -> Outcome {
     let mut found = Survey::default();
     let mut topics = HashMap::<String, u64>::new();
     let log = site.log()?;
-    found.log_bytes = log.iter().map(|(_, range)| range.end.saturating_sub(range.start)).sum();
+    found.log_bytes = log.ranges().map(|range| range.end.saturating_sub(range.start)).sum();
     let is_whole = found.log_bytes <= SURVEYED_BYTES;
     let (step, length) = if is_whole {
         (SURVEYED_BYTES, SURVEYED_BYTES)
     } else {
         (found.log_bytes / PIECES, SURVEYED_BYTES / PIECES)
     };
-    for (part, range) in &log {
+    for range in log.ranges() {
         // The pieces are counted from the end, so that the newest messages are in one.
         for end in (range.start..=range.end).rev().step_by(step as usize) {
             let start = end.saturating_sub(length).max(range.start);
-            // A record that is damaged can be where the log seems to end.
-            for entry in piece(part, start..end + 1) {
-                match entry {
-                    Ok(message) => {
+            let wanted = Wanted {
+                from_offset: Some(log.border_from(start)?),
+                // A record that is damaged can be where the log seems to end.
+                until_offset: Some(log.border_from(end + 1)?),
+                ..Wanted::default()
+            };
+            for item in Search::new(&log, &wanted)? {
+                match item? {
+                    Found::Message(message) => {
                         let record = message.record();
                         found.newest_ms = found.newest_ms.max(record.store_timestamp_ms());
                         let bytes = topics.entry(record.topic().into_owned()).or_default();
                         *bytes += u64::from(record.size_bytes());
                     }
-                    Err(error) if found.damage.len() < MAX_DAMAGE => {
-                        found.damage.push(error.to_string());
+                    Found::Damage(damage) | Found::DamageAtEnd(damage) => {
+                        found.damage.push(damage);
+                        found.damage.truncate(MAX_DAMAGE);
                     }
-                    Err(_) => {}
+                    Found::Nothing => {}
                 }
             }
         }

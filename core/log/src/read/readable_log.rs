@@ -281,12 +281,6 @@ impl ReadableLog {
         self.scan(self.start_of_scan(from)?)
     }
 
-    /// Like [`Self::scan_from`], for the messages that consumers of a topic see.
-    #[doc(hidden)]
-    pub fn scan_topic(&self, topic: &str, from: PhysicalOffset) -> Result<Scan> {
-        self.scan_with(&ScanOptions::new().topic(topic).from_offset(from))
-    }
-
     /// Waits until the byte at a physical offset can be read. Returns false if the time ran out or
     /// the store or reader was closed meanwhile.
     ///

@@ -202,8 +202,8 @@ impl<'a> Expected<'a> {
         }
         self.compare("scan", |_| true, store.scan(first).and_then(Iterator::collect));
         let pears = |it: &Original| it.topic == "pears";
-        let of_topic = store.scan_topic("pears", first).and_then(Iterator::collect);
-        self.compare("scan_topic", pears, of_topic);
+        let of_topic = store.scan_with(&ScanOptions::new().topic("pears").from_offset(first));
+        self.compare("scan of a topic", pears, of_topic.and_then(Iterator::collect));
         for options in [ScanOptions::new().reverse(true), ScanOptions::new().topic("pears")] {
             let is_asked = |it: &Original| options.topic.is_none_or(|topic| it.topic == topic);
             let found = store.scan_with(&options).and_then(Iterator::collect);
