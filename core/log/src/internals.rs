@@ -19,8 +19,8 @@ pub use crate::opening::{check_has_only_log, is_log_alone};
 
 // Reads and writes the checkpoint, and finds out how far a log is durable.
 pub use crate::checkpoint::{
-    Beginning, Checkpoint, CheckpointFile, Notes, QueueSummary, UNTRUSTED_CACHE, check_format,
-    read as read_checkpoint, read_if_possible as read_checkpoint_if_possible,
+    Beginning, Checkpoint, CheckpointFile, CompleteFrom, Notes, QueueSummary, UNTRUSTED_CACHE,
+    check_format, read as read_checkpoint, read_if_possible as read_checkpoint_if_possible,
 };
 pub use crate::commit_log::durable::raise_durable_offset;
 pub use crate::commit_log::next_offsets::{SavedOffsets, TOPIC_QUEUE_TABLE_FILE};

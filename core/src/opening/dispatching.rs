@@ -4,12 +4,15 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use cairnlog_log::internals::CompleteFrom;
+
 use super::Recovered;
 use super::queues::{FoundQueues, restore_emptied, restore_unreadable};
 use crate::delivery::dispatch::{
     DispatchLimit, DispatchParts, Dispatcher, QueueFlusher, ReputMessageService,
     first_without_keys, start_flush_consume_queue,
 };
+use crate::files::mapped::MappedFileQueue;
 use crate::indexes::consume_queue::{ConsumeQueues, StaleUnits};
 use crate::indexes::index::Index;
 use crate::options::delay_levels::DueTimes;
@@ -40,22 +43,15 @@ impl Dispatching {
     ) -> Result<Self> {
         let Recovered { options, log, topics, checkpoint, fence, metrics, .. } = recovered;
         let FoundQueues { queues, left_out, start, dispatch_from: from, trusted, .. } = found;
-        let index = found.uses_index.then_some(found.index);
         let is_clean = trusted && recovered.before.clean_stop;
         queues.cut(
             &left_out,
             if is_clean { StaleUnits::WithoutGaps } else { StaleUnits::Anywhere },
         )?;
         queues.set_unreadable(&recovered.plan.old_damage.unreadable, log.min_offset());
-        if trusted {
-            queues.mark_incomplete(recovered.before.notes.map_or(0, |notes| notes.complete_from));
-        } else if let Some(index) = &index
-            && let Some(gap) = index.gaps(true).first()
-            && first_without_keys(index, log, log.min_offset()..gap.end)?.is_some()
-        {
-            // An index of RocketMQ may begin later than its log. The gap ends in its first record.
-            queues.mark_incomplete(gap.end - 1);
-        }
+        let noted = recovered.before.notes.and_then(|it| it.complete_from).filter(|_| trusted);
+        mark_incomplete_part(&queues, &found.index, log, noted, start.position)?;
+        let index = found.uses_index.then_some(found.index);
         let limit = if options.reads_only_durable() {
             DispatchLimit::Durable
         } else {
@@ -157,4 +153,26 @@ impl Dispatching {
     pub(crate) fn queues(&self) -> &Arc<ConsumeQueues> {
         &self.flusher.queues
     }
+}
+
+/// Records what the kept files can lack. If the checkpoint has `noted` nothing, that is any record
+/// before the `queues_end`.
+fn mark_incomplete_part(
+    queues: &ConsumeQueues,
+    index: &Index,
+    log: &MappedFileQueue,
+    noted: Option<CompleteFrom>,
+    queues_end: u64,
+) -> Result<()> {
+    let completeness = queues.completeness();
+    completeness.mark_queues_lack(noted.map_or(queues_end, |from| from.queues));
+    if let Some(from) = noted {
+        completeness.mark_index_lacks(from.index);
+    } else if let Some(gap) = index.gaps(true).first()
+        && first_without_keys(index, log, log.min_offset()..gap.end)?.is_some()
+    {
+        // An index of RocketMQ may begin later than its log. The gap ends in its first record.
+        completeness.mark_index_lacks(gap.end - 1);
+    }
+    Ok(())
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use cairnlog_log::StoreCheckpoint;
 use cairnlog_log::internals::{
-    DerivedFiles, FoundLog, Notes, TopicTable, WalkStart, check_has_only_log,
+    CompleteFrom, DerivedFiles, FoundLog, Notes, TopicTable, WalkStart, check_has_only_log,
 };
 
 use super::fit_to_log_alone;
@@ -106,6 +106,7 @@ impl DerivedFiles for EngineFiles {
             fields.logics_msg_timestamp_ms = 0;
             notes.dispatched_offset = queues.start.position;
             notes.queues = queues.queues.summary();
+            notes.complete_from = before.created.then(CompleteFrom::default);
         }
         Ok(())
     }

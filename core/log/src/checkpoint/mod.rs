@@ -3,8 +3,8 @@
 //! The file has 4096 bytes. The first 40 bytes are RocketMQ's five fields. RocketMQ does not change
 //! the bytes after 2048, so cairnlog keeps blocks of its own there: [`Notes`], their write limit,
 //! `HostNote`, the number of the store's format, [`KnownClock`], the files of the index,
-//! `LogLocations`, from where queues and index are complete, [`Beginning`], the mounts and
-//! `RetentionNote`. Each has a checksum.
+//! `LogLocations`, [`CompleteFrom`], [`Beginning`], the mounts and `RetentionNote`. Each has a
+//! checksum.
 
 mod beginning;
 mod complete_from;
@@ -32,6 +32,7 @@ use crate::sys::sync::Mutex;
 use crate::types::names::CHECKPOINT_FILE;
 use crate::types::status::Status;
 pub use beginning::Beginning;
+pub use complete_from::CompleteFrom;
 pub(crate) use host::HostNote;
 pub(crate) use locations::{LogDirectory, LogLocations};
 pub(crate) use retention::RetentionNote;
@@ -101,9 +102,9 @@ pub struct Notes {
     /// The fingerprint of the index files up to `index_end`. `None` without an index, and if a
     /// version before 0.4.0 wrote the file.
     pub index_files: Option<u32>,
-    /// Queues and key index can lack records that begin before this physical offset, although their
-    /// files are whole. Usually 0.
-    pub complete_from: u64,
+    /// `None` while the queues are built again, and if a version before 0.7.0 wrote the file. Then
+    /// they can lack any record.
+    pub complete_from: Option<CompleteFrom>,
     /// The log has only zeros from this physical offset on. Kept where the system hides the holes
     /// of a file. `None` if another program may have written to the log since.
     pub write_limit: Option<u64>,
@@ -394,20 +395,20 @@ fn decode_notes(bytes: &[u8]) -> Option<Notes> {
         return None;
     }
     let queues = QueueSummary { fingerprint: field(5)?, files: field(7)? };
-    let index_end = field(6)?;
+    let (dispatched_offset, index_end) = (field(4)?, field(6)?);
     let index_block = bytes.get(INDEX_FILES_AT - NOTES_AT..).unwrap_or_default();
-    let complete_from_block = bytes.get(COMPLETE_FROM_AT - NOTES_AT..);
+    let complete_from_block = bytes.get(COMPLETE_FROM_AT - NOTES_AT..).unwrap_or_default();
     let retention_block = bytes.get(RETENTION_AT - NOTES_AT..);
     Some(Notes {
         segment_size_bytes: size,
         durable_offset: field(2)?,
         boot_id: field(3)?,
         mounts: bytes.get(MOUNTS_AT - NOTES_AT..).and_then(mounts::decode),
-        dispatched_offset: field(4)?,
+        dispatched_offset,
         queues,
         index_end,
         index_files: index_files::decode(index_block, index_end),
-        complete_from: complete_from_block.and_then(complete_from::decode).unwrap_or(0),
+        complete_from: CompleteFrom::decode(complete_from_block, dispatched_offset),
         write_limit: None,
         host: bytes.get(HOST_AT - NOTES_AT..).and_then(HostNote::decode),
         retention: retention_block.and_then(RetentionNote::decode).unwrap_or_default(),
@@ -469,8 +470,8 @@ fn encode(
     if *locations != LogLocations::default() {
         place(LOCATIONS_AT, &locations.encode(store_path, COMPLETE_FROM_AT - LOCATIONS_AT));
     }
-    if notes.complete_from > 0 {
-        place(COMPLETE_FROM_AT, &complete_from::encode(notes.complete_from));
+    if let Some(complete_from) = notes.complete_from {
+        place(COMPLETE_FROM_AT, &complete_from.encode(notes.dispatched_offset));
     }
     if let Some(fingerprint) = notes.mounts {
         place(MOUNTS_AT, &mounts::encode(fingerprint));
@@ -507,7 +508,7 @@ mod tests {
             queues: QueueSummary { fingerprint: 11, files: 3 },
             index_end: 97,
             index_files: Some(96),
-            complete_from: 95,
+            complete_from: Some(CompleteFrom { queues: 95, index: 94 }),
             write_limit: Some(100),
             host: Some(HostNote {
                 address: [127, 1, 2, 3].into(),
@@ -533,6 +534,11 @@ mod tests {
         std::fs::write(&path, [&8i64.to_be_bytes(), &bytes[8..]].concat()).unwrap();
         let left = Notes { write_limit: None, beginning: None, ..notes };
         assert_eq!(read_back().unwrap().notes, Some(left));
+        // A power failure has left only the first sectors of the next write.
+        let later = Notes { dispatched_offset: 99, ..notes };
+        let later = encode(directory.path(), &fields, &later, &clock, &LogLocations::default());
+        std::fs::write(&path, [&later[..LOCATIONS_AT], &bytes[LOCATIONS_AT..]].concat()).unwrap();
+        assert_eq!(read_back().unwrap().notes.unwrap().complete_from, None);
         bytes[NOTES_AT + 20] ^= 1;
         std::fs::write(&path, &bytes).unwrap();
         assert_eq!(read_back(), Some(Checkpoint { fields, clock, ..Checkpoint::default() }));

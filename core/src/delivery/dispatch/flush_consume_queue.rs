@@ -82,7 +82,7 @@ impl QueueFlusher {
             notes.durable_offset = durable;
             notes.dispatched_offset = snapshot.position;
             notes.queues = snapshot.queues;
-            notes.complete_from = self.queues.complete_from();
+            notes.complete_from = Some(self.queues.completeness().get());
             notes.index_end = snapshot.index_end.unwrap_or(u64::MAX);
             notes.index_files = self.index.as_ref().map(|it| it.fingerprint(notes.index_end));
             if let Some(forced) = self.index.as_ref().and_then(|index| index.forced_timestamp_ms())

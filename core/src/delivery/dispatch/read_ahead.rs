@@ -63,7 +63,7 @@ impl Reader {
                 Ok(Some(LogItem::Record(None))) => break,
                 Ok(Some(LogItem::Record(Some(())) | LogItem::Blank(..))) => {}
                 Ok(Some(LogItem::Damaged { range, .. })) => {
-                    parts.queues.mark_incomplete(range.end);
+                    parts.queues.completeness().mark_index_lacks(range.end);
                     let offset = range.start;
                     tracing::warn!(offset, "the index lacks the keys of a damaged record");
                 }
@@ -114,7 +114,7 @@ impl Reader {
                 offset = %record.physical_offset(), topic = ?record.topic(), index = unit.index,
                 queue_id = record.queue_id(), "a record names an impossible queue or queue offset"
             );
-            parts.queues.mark_incomplete(unit.physical_end());
+            parts.queues.completeness().mark_queues_lack(unit.physical_end());
             return;
         }
         if has_properties && unit.physical_offset < self.light_queues_below {

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
+use super::completeness::Completeness;
 use super::damaged::UnreadableParts;
 use super::handles::HandleCache;
 use super::unit::{DecodedUnit, Unit, Units, partition_point};
@@ -35,8 +36,7 @@ pub(super) struct QueueFilesContext {
     pub(super) first_skipped: Mutex<Option<String>>,
     /// Not set if recovery has found none.
     pub(super) unreadable: OnceLock<UnreadableParts>,
-    /// See [`ConsumeQueues::complete_from`](super::ConsumeQueues::complete_from).
-    pub(super) complete_from: AtomicU64,
+    pub(super) completeness: Completeness,
 }
 
 impl QueueFilesContext {
@@ -45,8 +45,8 @@ impl QueueFilesContext {
         let first_skipped = Mutex::default();
         let sync_failed = OnceLock::new();
         let unreadable = OnceLock::new();
-        let complete_from = AtomicU64::new(0);
-        Self { disk, handles, sync_failed, skipped, first_skipped, unreadable, complete_from }
+        let completeness = Completeness::default();
+        Self { disk, handles, sync_failed, skipped, first_skipped, unreadable, completeness }
     }
 }
 
@@ -106,7 +106,7 @@ impl QueueFiles {
 
     /// Records that the queue lacks a record that ends at this physical offset.
     pub(super) fn mark_incomplete(&self, end: u64) {
-        self.shared.complete_from.fetch_max(end, Ordering::Release);
+        self.shared.completeness.mark_queues_lack(end);
     }
 
     pub(super) fn unreadable(&self) -> Option<&UnreadableParts> {

@@ -18,6 +18,7 @@
 //!    but a log written by another program may not. Then a single message becomes a batch of one in
 //!    a batch queue, and an inner batch becomes a unit followed by fillers in a simple queue.
 
+mod completeness;
 mod damaged;
 mod elsewhere;
 mod files;
@@ -35,6 +36,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use cairnlog_log::internals::QueueSummary;
 
+use completeness::Completeness;
 pub(crate) use files::StaleUnits;
 use files::{QueueDirectory, QueueFilesContext};
 use handles::HandleCache;
@@ -404,22 +406,16 @@ impl ConsumeQueues {
     /// Sets the parts of a log that the dispatcher must skip. The log begins at `log_min`.
     pub(crate) fn set_unreadable(&self, parts: &[Range<u64>], log_min: u64) {
         if let Some(last) = parts.last() {
-            self.mark_incomplete(last.end);
+            self.completeness().mark_queues_lack(last.end);
+            self.completeness().mark_index_lacks(last.end);
             let has_whole_log = log_min == 0;
             let new = || damaged::UnreadableParts { parts: parts.to_vec(), has_whole_log };
             self.shared.unreadable.get_or_init(new);
         }
     }
 
-    /// The border from which queues and key index have each record that was dispatched. Before it,
-    /// a record can be damaged, repeat a queue offset, or be missing from an index of RocketMQ.
-    pub(crate) fn complete_from(&self) -> u64 {
-        self.shared.complete_from.load(Ordering::Acquire)
-    }
-
-    /// Records that queues or key index can lack a record before this border.
-    pub(crate) fn mark_incomplete(&self, end: u64) {
-        self.shared.complete_from.fetch_max(end, Ordering::Release);
+    pub(crate) fn completeness(&self) -> &Completeness {
+        &self.shared.completeness
     }
 
     /// The first unreadable part that ends after a physical offset.

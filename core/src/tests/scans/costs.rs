@@ -1,6 +1,8 @@
 //! A scan reads what it returns, and little more. Each block of these logs has 70 records.
 
-use super::{append_orders, counted, offsets, open_reader, scene, spread, write_checkpoint};
+use super::{
+    append_orders, counted, offsets, open_reader, remove_note, scene, spread, write_checkpoint,
+};
 use crate::tests::fault_disk::Call;
 use crate::tests::scene::{OpenShared, wait_for_queues};
 use crate::{Filter, Message, PhysicalOffset, ReadableStore, ScanOptions};
@@ -53,6 +55,28 @@ fn each_role_jumps_to_a_rare_topic_queue_and_key() {
     store.close().unwrap();
     check(&open_reader(&scene));
     check(&scene.open().unwrap());
+}
+
+#[test]
+fn a_store_of_an_earlier_version_jumps_to_each_key_and_trusts_its_queues_from_then_on() {
+    let scene = scene();
+    let alarm = Message::new("alarms", b"fire").keys(&["kitchen"]);
+    let of_alarms = ScanOptions::new().topic("alarms");
+    let by_key = of_alarms.clone().key("kitchen");
+    let store = scene.open().unwrap();
+    let old = spread(&store, &alarm, 5);
+    store.close().unwrap();
+    remove_note(&scene);
+    assert_jumps(&open_reader(&scene), &by_key, &old);
+    let store = scene.open().unwrap();
+    assert_jumps(&store, &by_key, &old);
+    let upgraded_at = store.max_offset().get();
+    let new = spread(&store, &alarm, 5);
+    write_checkpoint(&store);
+    assert_eq!(scene.notes().complete_from.unwrap().queues, upgraded_at);
+    for store in [&*store, &*open_reader(&scene)] {
+        assert_eq!(offsets(store, &of_alarms), [&old[..], &new].concat());
+    }
 }
 
 #[test]

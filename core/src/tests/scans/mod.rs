@@ -21,6 +21,15 @@ fn open_reader(scene: &Scene) -> StoreReader {
     Store::open_reader(scene.path(), &scene.options).unwrap()
 }
 
+/// Leaves the checkpoint as a version before 0.7.0 writes it: without the note on the records that
+/// queues and key index lack.
+fn remove_note(scene: &Scene) {
+    let path = scene.path().join("checkpoint");
+    let mut bytes = std::fs::read(&path).unwrap();
+    bytes[4000..4020].fill(0);
+    std::fs::write(&path, bytes).unwrap();
+}
+
 /// Appends so many messages of the topic `orders`, each with a key of its own.
 fn append_orders(store: &Store, count: usize) {
     for _ in 0..count {

@@ -6,10 +6,11 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use super::{open_reader, scene, write_checkpoint};
+use crate::replication::ManualSlave;
 use crate::tests::scene::{OpenShared, Random, Scene, eventually, wait_for_queues};
 use crate::types::names::{BLOCK_INDEX_DIRECTORY, SCHEDULE_TOPIC};
 use crate::{
-    Compression, EncodedBatch, Filter, Message, MessageView, PhysicalOffset, ReadableStore,
+    Compression, EncodedBatch, Filter, Message, MessageView, PhysicalOffset, ReadableStore, Role,
     ScanOptions, Store, encode_batch,
 };
 
@@ -286,6 +287,9 @@ fn each_role_has_the_messages_of_a_list() {
     world.append(&client, 200);
     world.check(&client, 40, "t2", "client");
     world.check(&leader, 20, "t2", "leader");
+    leader.close().unwrap();
+    world.append(&client, 200);
+    world.check(&client, 20, "t2", "client after a failover");
     drop((client, leader));
     world.scene.options.consume_queue_enable = false;
     let store = world.scene.open().unwrap();
@@ -296,6 +300,35 @@ fn each_role_has_the_messages_of_a_list() {
     world.check(&store, 10, "t2", "writer without queues");
     world.scene.options.consume_queue_enable = true;
     world.check(&open_reader(&world.scene), 40, "t2", "reader of stale queues");
+}
+
+#[test]
+fn a_slave_and_a_backup_have_the_messages_of_a_list() {
+    let mut world = World::new(Random::seeded());
+    let master = world.scene.open().unwrap();
+    world.append(&master, 1000);
+    let mut of_slave = World::new(Random::new(0)).scene;
+    of_slave.clock = world.scene.clock.clone();
+    of_slave.options.role = Role::Slave;
+    of_slave.options.segment_size_is_set = true;
+    // No host has this port, so the slave's own thread connects to nothing.
+    of_slave.options.ha_master_address = "test:none".to_owned();
+    of_slave.options.master_address = "test:none".to_owned();
+    let slave = ManualSlave::new(of_slave.open().unwrap(), &master).unwrap();
+    slave.copy(&master, master.max_offset().get()).unwrap();
+    world.check(&slave.store, 25, "t3", "slave");
+    write_checkpoint(&slave.store);
+    world.check(&open_reader(&of_slave), 25, "t3", "reader of a slave");
+
+    let of_backup = World::new(Random::new(0)).scene;
+    for what in ["new backup", "updated backup"] {
+        world.append(&master, 200);
+        crate::backup(world.scene.path(), of_backup.path(), &world.scene.options).unwrap();
+        world.check(&open_reader(&of_backup), 20, "t3", what);
+    }
+    slave.store.promote().unwrap();
+    world.append(&slave.store, 300);
+    world.check(&slave.store, 25, "t3", "promoted slave");
 }
 
 #[test]
@@ -319,6 +352,7 @@ fn harmed_queues_and_index_files_change_no_answer() {
         let copy = world.scene.copy();
         let store = copy.open().unwrap();
         harm_both(&mut world, &copy);
+        world.harm(harm, &copy.path().join(BLOCK_INDEX_DIRECTORY));
         world.check(&store, 15, "t2", &format!("open during {what}"));
         world.check(&open_reader(&copy), 10, "t2", &format!("reader beside {what}"));
     }

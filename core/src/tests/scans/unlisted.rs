@@ -6,7 +6,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::time::Duration;
 
-use super::{append_orders, offsets, open_reader, scene, spread, write_checkpoint};
+use super::{append_orders, offsets, open_reader, remove_note, scene, spread, write_checkpoint};
 use crate::tests::scene::{Scene, fill, wait_for_queues};
 use crate::{DamagePolicy, Message, MessageView, OnDamage, ReadableStore, ScanOptions, Status};
 
@@ -35,9 +35,14 @@ fn a_queue_offset_that_was_given_twice_hides_no_message() {
     scene.overwrite(alarms[2].get() + QUEUE_OFFSET_AT, &0_u64.to_be_bytes());
     scene.overwrite(alarms[3].get() + QUEUE_OFFSET_AT, &u64::MAX.to_be_bytes().map(|it| it >> 1));
     scene.remove_checkpoint();
-    check_each_role(&scene, |store| {
+    let check = |store: &ReadableStore| {
         assert_eq!(offsets(store, &ScanOptions::new().topic("alarms")), alarms);
-    });
+    };
+    check_each_role(&scene, check);
+    remove_note(&scene);
+    let reader = open_reader(&scene);
+    (0..3).for_each(|_| check(&reader));
+    check_each_role(&scene, check);
 }
 
 #[test]
@@ -53,6 +58,9 @@ fn a_key_from_before_the_index_of_rocketmq_is_found() {
     let check = |store: &ReadableStore| {
         assert_eq!(offsets(store, &ScanOptions::new().topic("orders").key("ada")), history);
     };
+    check(&open_reader(&scene));
+    check_each_role(&scene, check);
+    remove_note(&scene);
     check(&open_reader(&scene));
     check_each_role(&scene, check);
 }

@@ -62,9 +62,8 @@ impl Reading {
             let dispatched = self.dispatched();
             let mut sources = self.queues.of_topic(topic);
             sources.retain(|queue| queue_id.is_none_or(|wanted| wanted == queue.queue_id()));
-            return Ok(
-                self.checked(Complete { part: self.queues.complete_from()..dispatched, sources })
-            );
+            let part = self.queues.completeness().get().queues..dispatched;
+            return Ok(self.checked(Complete { part, sources }));
         };
         let found = follower.complete_queues(topic, queue_id, credit_bytes)?;
         Ok(found.and_then(|complete| self.checked(complete)))
@@ -80,10 +79,13 @@ impl Reading {
         let named = topic.map(|topic| vec![topic.to_owned()]);
         self.refresh();
         let Source::Follower(follower) = &self.source else {
-            let part = self.queues.complete_from()..self.dispatched();
+            let dispatched = self.dispatched();
+            let from = self.queues.completeness().get();
+            // Only the queues know the topics.
+            let start = if named.is_some() { from.index } else { from.index.max(from.queues) };
             self.check_is_of_log(index)?;
             let sources = named.unwrap_or_else(|| self.queues.topics());
-            return Ok(self.checked(Complete { part, sources }));
+            return Ok(self.checked(Complete { part: start..dispatched, sources }));
         };
         let topics = match named {
             Some(sources) => Some(Complete { part: 0..u64::MAX, sources }),
@@ -92,10 +94,10 @@ impl Reading {
         let Some(Complete { part, sources }) = topics else { return Ok(None) };
         let Unindexed { lost, tail, notes } = follower.unindexed(index)?;
         self.check_is_of_log(index).inspect_err(|_| follower.forget_index(index))?;
+        let noted = notes.and_then(|notes| notes.index_files.and(notes.complete_from));
         // An index of RocketMQ may begin later than its log.
-        let is_of_rocketmq = notes.is_none_or(|notes| notes.index_files.is_none());
-        let beginning = index.gaps(true).into_iter().next().filter(|_| is_of_rocketmq);
-        let mut start = notes.map_or(0, |notes| notes.complete_from);
+        let beginning = index.gaps(true).into_iter().next().filter(|_| noted.is_none());
+        let mut start = noted.map_or(0, |from| from.index).max(part.start);
         // Such a part ends with the first byte of a record.
         if let Some(last) = lost.iter().chain(&beginning).map(|part| part.end - 1).max()
             && last >= self.log.min_offset()
@@ -143,7 +145,7 @@ impl Follower {
             return Ok(Some(found));
         }
         let is_wanted = |id: i32| queue_id.is_none_or(|wanted| wanted == id);
-        let Some(notes) = self.notes()? else { return Ok(None) };
+        let Some((notes, start)) = self.notes()? else { return Ok(None) };
         let Some(checked) = self.checked_queues(notes, credit_bytes)? else { return Ok(None) };
         let shorter = || Error::new(Status::Corruption, "a queue has become shorter");
         let ends = checked.ends.get(topic).into_iter().flatten();
@@ -152,7 +154,7 @@ impl Follower {
             let queue = self.queue(topic, *id)?.filter(|queue| queue.range().end >= *end);
             sources.push(queue.ok_or_else(shorter)?);
         }
-        let complete = Complete { part: notes.complete_from..checked.dispatched, sources };
+        let complete = Complete { part: start..checked.dispatched, sources };
         checked.recent.add(topic, queue_id, &complete);
         Ok(Some(complete))
     }
@@ -165,16 +167,19 @@ impl Follower {
         state
     }
 
-    fn notes(&self) -> Result<Option<Notes>> {
+    /// The notes of the checkpoint, and the border from which the queues have each record. `None`
+    /// if it does not name one.
+    fn notes(&self) -> Result<Option<(Notes, u64)>> {
         let known = read_checkpoint_if_possible(self.log.disk(), &self.store_path)?;
-        Ok(known.and_then(|known| known.notes))
+        let notes = known.and_then(|known| known.notes);
+        Ok(notes.and_then(|notes| Some((notes, notes.complete_from?.queues))))
     }
 
     fn all_topics(&self, credit_bytes: &mut u64) -> Result<Option<Complete<String>>> {
-        let Some(notes) = self.notes()? else { return Ok(None) };
+        let Some((notes, start)) = self.notes()? else { return Ok(None) };
         let Some(checked) = self.checked_queues(notes, credit_bytes)? else { return Ok(None) };
         let sources = checked.ends.keys().cloned().collect();
-        Ok(Some(Complete { part: 0..checked.dispatched, sources }))
+        Ok(Some(Complete { part: start..checked.dispatched, sources }))
     }
 
     /// The last queues that have matched a checkpoint. If this one is newer, the credit goes

@@ -1,8 +1,8 @@
 //! Lets a scan jump through the queues of its topic, or through the key index.
 //!
-//! `complete.rs` finds out for which part of the log these have all records, and
-//! `recent.rs` remembers that. A *cursor* gives the
-//! records of one queue (`queue.rs`) or of one key (`key.rs`), and `merge.rs` puts them in order.
+//! `complete.rs` finds out for which part of the log these have all records, and `recent.rs`
+//! remembers that. A *cursor* gives the records of one queue (`queue.rs`) or of one key (`key.rs`),
+//! and `merge.rs` puts them in order.
 //!
 //! Their files have no checksums. So a cursor compares each entry with its record before the scan
 //! relies on it. At the first doubt the locator gives up, and the scan reads what the block index
