@@ -14,8 +14,8 @@ venv=$root/target/lock-venv
 
 cd "$root"
 for wanted in $(git ls-files '*requirements*.in'); do
-    "$venv/bin/uv" pip compile --quiet --universal --python-version 3.15 --upgrade --generate-hashes \
-        --no-header --no-annotate "$wanted" -o "${wanted%.in}.txt"
+    "$venv/bin/uv" pip compile --quiet --universal --python-version 3.15 --upgrade \
+        --generate-hashes --no-header --no-annotate "$wanted" -o "${wanted%.in}.txt"
 done
 for folder in tools/supply ffi/examples/node; do
     (cd "$folder" && npm install --silent --package-lock-only --omit-lockfile-registry-resolved)

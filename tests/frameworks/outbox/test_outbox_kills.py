@@ -19,9 +19,6 @@ from cairnlog.testing import drain
 from databases import new_database
 from shop_with_outbox import SMALL, failing
 
-# Other tests of this process leave threads. The children use none of their locks.
-pytestmark = pytest.mark.filterwarnings("ignore:.*multi-threaded.*fork:DeprecationWarning")
-
 
 def fields_of(name, number):
     return [
