@@ -2,7 +2,7 @@
 //! faults ahead of the append position. While the service keeps up, no append waits for any of
 //! these. Twice a second, it also checks that the current file still exists and that the disk has
 //! room for the reserve, unmaps memory that appends will not need soon, and runs the [`Starter`].
-//! An idle store does that once a second. In its spare time, it does the [`SpareWork`].
+//! An idle store does that once a second. In its spare time, it does the `SpareWork`.
 
 mod burst;
 mod reserve;
