@@ -33,7 +33,7 @@ Install it: apt-get install valgrind, dnf install valgrind, or pacman -S valgrin
 MEASURED = "cairnlog_counts::measured*"
 REPORT = "cairnlog_counts::report*"
 # The instructions in this function are counted, too. A thread of the store delivers jobs in it.
-DELIVERING = "cairnlog::*::ScheduleMessageService::round"
+DELIVERING = "<cairnlog::*::ScheduleMessageService>::round"
 
 
 def own_instructions(profile, binary):
