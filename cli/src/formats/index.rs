@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 
 use serde::Serialize;
 
-use super::{i32_at, i64_at, java_hash, list, name, read_full};
+use super::{continue_java_hash, i32_at, i64_at, list, name, read_full};
 use crate::sys::files::next_data;
 
 const HEADER_BYTES: u64 = 40;
@@ -114,7 +114,7 @@ impl Entry {
 
 /// The hash under which the index has a key.
 pub(crate) fn key_hash(topic: &str, key: &str) -> i32 {
-    without_sign(java_hash(&format!("{topic}#{key}")))
+    without_sign([topic, "#", key].into_iter().fold(0, continue_java_hash))
 }
 
 /// The absolute value; 0 for `i32::MIN`, which has none.
@@ -324,6 +324,7 @@ impl Chains {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::formats::java_hash;
     use crate::sys::files::FileExt;
 
     /// Writes an index file as the engine does, with a chain of entries for each slot.

@@ -110,7 +110,12 @@ pub(crate) fn i64_at(bytes: &[u8], at: usize) -> i64 {
 
 /// Java's `String.hashCode`, over UTF-16 code units.
 pub(crate) fn java_hash(text: &str) -> i32 {
-    text.encode_utf16().fold(0i32, |hash, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)))
+    continue_java_hash(0, text)
+}
+
+/// The [`java_hash`] of a text that follows one with this hash.
+pub(crate) fn continue_java_hash(hash: i32, text: &str) -> i32 {
+    text.encode_utf16().fold(hash, |hash, unit| hash.wrapping_mul(31).wrapping_add(i32::from(unit)))
 }
 
 #[cfg(test)]

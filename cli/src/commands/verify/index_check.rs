@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::rc::Rc;
 
 use cairnlog::{PROPERTY_UNIQUE_KEY, RecordView};
 
@@ -19,13 +20,15 @@ const TRANSACTION_ROLLBACK: i32 = 0xC;
 #[derive(Debug, Clone)]
 struct Placed {
     entry: Entry,
-    path: PathBuf,
+    path: Rc<Path>,
     position: u64,
 }
 
 /// An index file whose entries are being read.
 struct Reading {
     file: IndexFile,
+    /// That of the file, which its entries share.
+    path: Rc<Path>,
     geometry: Geometry,
     entries: EntryReader,
     chains: Chains,
@@ -119,10 +122,10 @@ impl IndexCheck {
         }
         self.started = true;
         // RocketMQ 5.4 and later also find messages by their tag.
-        let tag = record.tag().map(|tag| key_hash(&record.topic(), &format!("T#{tag}")));
+        let tag = || record.tag().map(|tag| key_hash(&record.topic(), &format!("T#{tag}")));
         for placed in &pointing {
             let hash = placed.entry.key_hash;
-            if !hashes.contains(&hash) && tag != Some(hash) {
+            if !hashes.contains(&hash) && tag() != Some(hash) {
                 findings.add(
                     at(placed, "the hash of the entry matches no key of its record")
                         .differs(format!("{hashes:?}"), placed.entry.key_hash),
@@ -193,7 +196,7 @@ impl IndexCheck {
                 self.entries += 1;
                 let placed = Placed {
                     entry,
-                    path: reading.file.path.clone(),
+                    path: Rc::clone(&reading.path),
                     position: reading.geometry.entry_position(number),
                 };
                 let previous = reading.chains.add(number, &entry);
@@ -234,6 +237,7 @@ impl IndexCheck {
         let entries = if_exists(file.entries(geometry))?;
         Ok(entries.map(|entries| Reading {
             chains: Chains::new(geometry),
+            path: Rc::from(file.path.as_path()),
             file,
             geometry,
             entries,
@@ -284,5 +288,6 @@ fn key_hashes(record: &RecordView<'_>) -> Vec<i32> {
     }
     let topic = record.topic();
     let unique = record.property(PROPERTY_UNIQUE_KEY);
-    unique.iter().chain(&record.keys()).map(|key| key_hash(&topic, key)).collect()
+    let keys = record.key_bytes().map(String::from_utf8_lossy);
+    unique.into_iter().chain(keys).map(|key| key_hash(&topic, &key)).collect()
 }

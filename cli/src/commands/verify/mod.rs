@@ -274,7 +274,8 @@ impl Check<'_> {
         let found = record.queue_offset().get();
         let key = (record.topic_bytes().to_vec(), record.queue_id());
         let begins_at_zero = self.reader.min_offset().get() == 0;
-        let expected = match self.next_offsets.get(&key) {
+        let next = NextOffset { next: found + message_count(record), damage_seen: self.damage };
+        let expected = match self.next_offsets.insert(key, next) {
             Some(last) if last.damage_seen == self.damage || found < last.next => Some(last.next),
             Some(_) => None,
             None => (begins_at_zero && self.damage == 0).then_some(0),
@@ -293,8 +294,6 @@ impl Check<'_> {
                 .differs(expected, found),
             )?;
         }
-        let next = NextOffset { next: found + message_count(record), damage_seen: self.damage };
-        self.next_offsets.insert(key, next);
         Ok(())
     }
 

@@ -155,9 +155,9 @@ impl QueueCheck {
             return Ok(());
         };
         checked.newest = checked.newest.max(Some(offset));
+        let Some(difference) = compare(record, &unit) else { return Ok(()) };
         let (path, position) = checked.location(&unit);
-        compare(record, &unit)
-            .map_or(Ok(()), |difference| findings.add(difference.path(&path).offset(position)))
+        findings.add(difference.path(&path).offset(position))
     }
 
     /// Reports units without a record. Call this after the log was read from `log.start` to
@@ -316,7 +316,7 @@ fn compare(record: &RecordView<'_>, unit: &Unit) -> Option<Finding> {
         }
     }
     // In this topic the third field is a delivery time, not a tag hash.
-    if record.topic() == SCHEDULE_TOPIC {
+    if record.topic_bytes() == SCHEDULE_TOPIC.as_bytes() {
         // If the clock was set back, the delay began before the store time.
         let earliest = record.store_timestamp_ms().min(record.born_timestamp_ms());
         return (unit.tags_code < earliest && record.property("DELAY").is_some()).then(|| {
