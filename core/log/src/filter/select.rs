@@ -57,8 +57,13 @@ impl Selection {
             tags: self.filter.as_ref().and_then(Filter::needed_tags).map(keys_of),
             store_times: self.store_times.clone(),
         };
-        (!query.is_everything())
-            .then(|| Box::new(BlockLocator { log: Arc::clone(log), query }) as _)
+        (!query.is_everything()).then(|| Box::new(BlockLocator::new(log, query)) as _)
+    }
+
+    /// Whether each wanted message has one of a few tags.
+    #[must_use]
+    pub fn needs_tag(&self) -> bool {
+        self.filter.as_ref().and_then(Filter::needed_tags).is_some()
     }
 
     /// Whether the messages that consumers do not see are left out.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::{BlockIndex, index_in, offsets};
 use crate::commit_log::Locator;
+use crate::commit_log::scan::LEAST_CREDIT_BYTES;
 use crate::files::blocks::{BLOCK_BYTES, Key, Node, Summary};
 use crate::files::mapped::{MappedFile, MappedFileQueue};
 
@@ -34,17 +35,33 @@ impl Query {
 /// Lets a scan jump over blocks.
 #[derive(Debug)]
 pub(crate) struct BlockLocator {
-    pub(crate) log: Arc<MappedFileQueue>,
-    pub(crate) query: Query,
+    log: Arc<MappedFileQueue>,
+    query: Query,
+    /// Whether its last answer has saved more than it cost. The next one then needs no credit.
+    has_jumped: bool,
+}
+
+impl BlockLocator {
+    pub(crate) fn new(log: &Arc<MappedFileQueue>, query: Query) -> Self {
+        Self { log: Arc::clone(log), query, has_jumped: false }
+    }
 }
 
 impl Locator for BlockLocator {
+    fn prepare(&mut self, _range: Range<u64>, credit_bytes: &mut u64) -> bool {
+        self.has_jumped || *credit_bytes >= LEAST_CREDIT_BYTES
+    }
+
     fn first_in(&mut self, range: Range<u64>) -> Range<u64> {
-        BlockIndex::of(&self.log).first_in(&self.query, range)
+        let part = BlockIndex::of(&self.log).first_in(&self.query, range.clone());
+        self.has_jumped = part.start >= range.start + BLOCK_BYTES;
+        part
     }
 
     fn last_in(&mut self, range: Range<u64>) -> Range<u64> {
-        BlockIndex::of(&self.log).last_in(&self.query, range)
+        let part = BlockIndex::of(&self.log).last_in(&self.query, range.clone());
+        self.has_jumped = part.end + BLOCK_BYTES <= range.end;
+        part
     }
 }
 

@@ -16,7 +16,7 @@ use crate::commit_log::lookup::{border_from, is_border};
 use crate::files::mapped::Progress;
 
 /// A stride is as long as all that was read since the last jump, within these limits.
-const LEAST_STRIDE_BYTES: u64 = 4 << 10;
+const LEAST_STRIDE_BYTES: u64 = 2 << 10;
 const MAX_STRIDE_BYTES: u64 = 64 << 10;
 /// To read all is as fast as to jump, if the scan wants one of so many bytes.
 const BYTES_PER_WANTED: u64 = 8;

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 /// The credit from which a scan asks a locator that has no rule of its own.
-const LEAST_CREDIT_BYTES: u64 = 2 << 10;
+pub(crate) const LEAST_CREDIT_BYTES: u64 = 2 << 10;
 
 /// Tells a scan which parts of the log it need not read. Each scan has its own locators.
 ///

@@ -18,6 +18,7 @@ use std::time::{Duration, Instant};
 
 pub use self::batches::{Filled, FirstMessage, Sink};
 use self::jumps::Jumps;
+pub(crate) use self::locator::LEAST_CREDIT_BYTES;
 pub use self::locator::{Direction, Locator};
 use self::reverse::Reverse;
 pub(crate) use self::reverse::open_reverse;

@@ -33,6 +33,8 @@ pub(crate) struct Builder {
     block: Block,
     /// The keys since the beginning of the last block of full size. Others are rare.
     recent: BloomFilter,
+    /// Whether these are few. Otherwise most keys would count as rare.
+    has_few_keys: bool,
     /// From this physical offset on, a rare record may get a block of its own.
     next_rare_at: u64,
 }
@@ -40,7 +42,7 @@ pub(crate) struct Builder {
 impl Builder {
     pub(crate) fn begin_at(border: u64) -> Self {
         let block = Block::begin_at(border);
-        Self { block, recent: BloomFilter::EVERYTHING, next_rare_at: border }
+        Self { block, recent: BloomFilter::EVERYTHING, has_few_keys: false, next_rare_at: border }
     }
 
     /// Adds the next record, and passes on the blocks that this finishes.
@@ -71,11 +73,7 @@ impl Builder {
         keys: Keys,
         finished: &mut dyn FnMut(Block),
     ) {
-        // If there are many keys, most of them would count as rare.
-        let is_rare = !self.recent.has(keys)
-            && !self.block.summary.filter.has(keys)
-            && record.start >= self.next_rare_at
-            && self.recent.is_sparse();
+        let is_rare = record.start >= self.next_rare_at && self.is_rare(keys);
         if is_rare {
             let unused_from = record.start.saturating_sub((MAX_RARE_AT_ONCE - 1) * BLOCK_BYTES);
             self.next_rare_at = self.next_rare_at.max(unused_from) + BLOCK_BYTES;
@@ -87,6 +85,15 @@ impl Builder {
         if is_rare || self.is_full() {
             self.finish(finished);
         }
+    }
+
+    /// A tag can also be rare among many topics.
+    fn is_rare(&self, keys: Keys) -> bool {
+        let Self { recent, block: Block { summary, .. }, .. } = self;
+        if self.has_few_keys {
+            return !recent.has(keys) && !summary.filter.has(keys);
+        }
+        recent.lacks_tag(keys) && summary.filter.lacks_tag(keys) && recent.has_few_tags()
     }
 
     /// Adds damage, which can have been any record. Only a record after it can finish its block.
@@ -107,6 +114,7 @@ impl Builder {
             self.recent = BloomFilter::NOTHING;
         }
         self.recent.join(&self.block.summary.filter);
+        self.has_few_keys = self.recent.has_few_keys();
         let next = Block::begin_at(self.block.last_record.end);
         finished(std::mem::replace(&mut self.block, next));
     }

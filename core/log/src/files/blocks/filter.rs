@@ -139,8 +139,21 @@ impl BloomFilter {
         self.0.iter_mut().zip(other.0).for_each(|(word, other)| *word |= other);
     }
 
-    /// Whether at most a quarter of its bits are set.
-    pub(super) fn is_sparse(&self) -> bool {
-        self.0.iter().map(|word| word.count_ones()).sum::<u32>() <= FILTER_WORDS as u32 * 16
+    /// Whether a record has a tag that no record of any topic has here.
+    pub(super) fn lacks_tag(&self, keys: Keys) -> bool {
+        keys.tag.is_some_and(|tag| !self.has_tag(None, tag))
     }
+
+    pub(super) fn has_few_keys(&self) -> bool {
+        is_sparse(&self.0)
+    }
+
+    pub(super) fn has_few_tags(&self) -> bool {
+        is_sparse(&self.0[TOPIC_WORDS..TOPIC_WORDS + TAG_WORDS])
+    }
+}
+
+/// Whether at most a quarter of the bits are set.
+fn is_sparse(words: &[u64]) -> bool {
+    words.iter().map(|word| word.count_ones() as usize).sum::<usize>() <= words.len() * 16
 }

@@ -3,6 +3,7 @@
 use std::os::unix::fs::FileExt;
 
 use super::*;
+use crate::commit_log::RECORDS_READ;
 use crate::files::codec::record::at;
 use crate::{Compression, EncodedBatch, encode_batch};
 
@@ -39,7 +40,22 @@ fn many_topics_do_not_hide_a_rare_tag() {
         log.append(&Message::new(&format!("topic-{}", number % 1000), b"pears").tag(tag)).unwrap();
     }
     let (count, bytes) = check(&log, &tagged("void"));
-    assert!(count == 1 && bytes <= 2 * OPEN_BYTES, "{bytes}");
+    let unknown = check(&log, &tagged("none")).1;
+    assert!(count == 1 && bytes - unknown < KIB, "{bytes} and {unknown}");
+}
+
+#[test]
+fn a_scan_that_has_jumped_reads_nothing_in_vain_before_the_next_jump() {
+    let scene = scene_with_files_of(4096 * KIB);
+    let log = scene.open().unwrap();
+    let rare: Vec<_> = (1..=50).map(|number| number * 60).collect();
+    fill(&log, 3001, &rare);
+    for reverse in [false, true] {
+        let before = RECORDS_READ.get();
+        assert_eq!(log.scan_with(&alarms().reverse(reverse)).unwrap().count(), rare.len());
+        let read = RECORDS_READ.get() - before;
+        assert!(read <= rare.len() as u64 + 20, "{read}");
+    }
 }
 
 #[test]

@@ -76,12 +76,14 @@ impl Reading {
                 Entries::OfQueues { topic: topic.clone()?, queue_id: *queue_id, filter }
             }
         };
-        // After the jump to a time, the topic may turn out to be a common one.
         let begins_at_time = match direction {
             Direction::Forwards => *store_times.start() > i64::MIN,
             Direction::Backwards => *store_times.end() < i64::MAX,
         };
-        let waits = begins_at_time && matches!(entries, Entries::OfQueues { .. });
+        // After the jump to a time, the topic may turn out to be a common one. And the block index
+        // finds a rare tag without reading the units of all other messages.
+        let waits = (begins_at_time || selection.needs_tag())
+            && matches!(entries, Entries::OfQueues { .. });
         Some(Box::new(EntryLocator {
             reading: self.clone(),
             origin: Origin::here(),

@@ -81,8 +81,12 @@ impl QueueCursor {
     /// Drops the units before a position, and returns whether there were any.
     fn pass(&mut self, position: u64) -> Result<bool> {
         let direction = self.direction;
-        let count =
-            self.units.partition_point(|it| is_passed(it.physical_offset, position, direction));
+        let is_behind = |unit: &Unit| is_passed(unit.physical_offset, position, direction);
+        // As a rule there are none, which needs no search.
+        if !self.units.front().is_some_and(is_behind) {
+            return Ok(false);
+        }
+        let count = self.units.partition_point(is_behind);
         let last = self.units.drain(..count).next_back();
         // If its offset is wrong, its record can be ahead.
         Ok(last.map(|last| self.check(last)).transpose()?.is_some())
