@@ -34,8 +34,8 @@ pub(super) struct IndexFile {
     handle: Mutex<Option<Arc<dyn DiskFile>>>,
     /// The descriptor for queries. See [`IndexFile::close_reader`].
     reader: Mutex<Option<Arc<dyn DiskFile>>>,
-    /// The stored slots, for the thread that writes the file. Created when keys are first added,
-    /// and kept for the newest file only.
+    /// The stored slots, for the thread that writes the file. Created with the file, or when keys
+    /// are first added. Kept for the newest file only.
     table: Mutex<Option<SlotTable>>,
     /// The header's `next` at the last sync, or 0 if there was none.
     synced_next: AtomicU32,
@@ -149,6 +149,7 @@ impl IndexFile {
         })?;
         let file = Self::new(path, geometry);
         *file.handle.lock() = Some(Arc::from(handle));
+        *file.table.lock() = Some(SlotTable::of_new_file(geometry.slots));
         Ok(file)
     }
 

@@ -22,6 +22,8 @@ use crate::types::status::Status;
 /// about as long.
 const CHAINED_PER_TURN: usize = 8;
 const SEARCHED_PER_TURN: u32 = 512;
+/// A page from a physical offset on first looks whether about so many records are all that follow.
+const FEW_RECORDS: usize = 4;
 
 /// The entries of a topic and a key that the index had at one moment, and perhaps later ones. Its
 /// calls fail if a file of that moment is damaged or gone.
@@ -103,6 +105,11 @@ impl KeyHistory {
 
     /// A page of about `count` records that begins at a physical offset.
     pub(crate) fn page_from(&self, start: u64, count: usize) -> Result<KeyPage> {
+        // Most keys have few records, and one pass over their chain finds all.
+        let newest = self.page_before(u64::MAX, FEW_RECORDS)?;
+        if newest.part.start <= start {
+            return Ok(newest);
+        }
         let end = self.end_of_page(start, count)?;
         let mut offsets = Vec::new();
         self.visit_before(end, &mut |offset| {

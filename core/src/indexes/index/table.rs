@@ -14,6 +14,8 @@ const PIECE_SLOTS: u32 = (PIECE_BYTES / SLOT_BYTES) as u32;
 pub(super) struct SlotTable {
     slots: u32,
     pieces: Vec<Option<Box<[u8]>>>,
+    /// Whether the pieces that are not in memory are known to have only zeros.
+    is_of_new_file: bool,
 }
 
 impl SlotTable {
@@ -21,7 +23,13 @@ impl SlotTable {
     pub(super) fn new(slots: u32) -> Self {
         let mut pieces = Vec::new();
         pieces.resize_with(slots.div_ceil(PIECE_SLOTS) as usize, || None);
-        Self { slots, pieces }
+        Self { slots, pieces, is_of_new_file: false }
+    }
+
+    /// Like [`Self::new`], for a file that was just created. It reads no piece, because the system
+    /// would fill megabytes of its cache with the zeros around each.
+    pub(super) fn of_new_file(slots: u32) -> Self {
+        Self { is_of_new_file: true, ..Self::new(slots) }
     }
 
     /// The value of a slot. If its piece is not in memory, calls `read` with the piece's first slot
@@ -38,7 +46,9 @@ impl SlotTable {
         if piece.is_none() {
             let count = PIECE_SLOTS.min(self.slots - first) as usize;
             let mut bytes = vec![0; count * SLOT_BYTES].into_boxed_slice();
-            read(first, &mut bytes)?;
+            if !self.is_of_new_file {
+                read(first, &mut bytes)?;
+            }
             *piece = Some(bytes);
         }
         let at = (slot - first) as usize * SLOT_BYTES;

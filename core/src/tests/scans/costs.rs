@@ -57,6 +57,10 @@ fn each_role_jumps_to_a_rare_topic_queue_and_key() {
     check(&scene.open().unwrap());
 }
 
+fn of_refunds() -> ScanOptions<'static> {
+    ScanOptions::new().topic("orders").filter(Filter::tags("refund").unwrap())
+}
+
 #[test]
 fn a_store_of_an_earlier_version_jumps_to_each_key_and_trusts_its_queues_from_then_on() {
     let scene = scene();
@@ -89,8 +93,42 @@ fn tags_codes_pass_other_messages_of_the_topic() {
         store.append(&Message::new("orders", b"3 plums").tag("refund")).unwrap().physical_offset
     };
     let refunds: Vec<_> = (0..100).map(append).collect();
-    let options = ScanOptions::new().topic("orders").filter(Filter::tags("refund").unwrap());
-    assert_jumps(&store, &options, &refunds);
+    for reverse in [false, true] {
+        let (mut found, read) = counted(|| offsets(&store, &of_refunds().reverse(reverse)));
+        if reverse {
+            found.reverse();
+        }
+        assert_eq!(found, refunds);
+        // It first reads as much as the queue costs.
+        assert!(read <= 500, "{read} of 4100 records");
+    }
+}
+
+#[test]
+fn a_rare_tag_needs_no_queue() {
+    let scene = scene();
+    let store = scene.open().unwrap();
+    let refunds = spread(&store, &Message::new("orders", b"3 plums").tag("refund"), 6);
+    let reader = open_reader(&scene);
+    assert_eq!(offsets(&reader, &of_refunds()), refunds);
+    assert_eq!(reader.reading_now().unwrap().queues.topics(), [""; 0]);
+}
+
+#[test]
+fn a_new_index_file_is_not_read_and_the_chain_of_a_rare_key_only_once() {
+    let scene = scene();
+    let store = scene.open().unwrap();
+    let with_key = spread(&store, &Message::new("orders", b"20 pears").keys(&["ada"]), 1);
+    store.close().unwrap();
+    assert_eq!(scene.disk.count(Call::ReadAt, "/index/"), 0);
+    let store = scene.open().unwrap();
+    let reads = [false, true].map(|reverse| {
+        let options = ScanOptions::new().topic("orders").key("ada").reverse(reverse);
+        scene.disk.forget_calls();
+        assert_eq!(offsets(&store, &options), with_key);
+        scene.disk.count(Call::ReadAt, "/index/")
+    });
+    assert!(reads[0] <= reads[1], "{reads:?}");
 }
 
 #[test]
