@@ -97,13 +97,18 @@ impl Scan {
             // This frees the last pack before the next one is unpacked.
             views.clear();
         }
-        let filled = self.fill(first, window_bytes, |index, message| {
-            match views.get_mut(index) {
-                Some(old) => message.overwrite(old),
-                None => views.push(message.to_view()),
-            }
-            index + 1 < max
-        });
+        let filled = self.fill(
+            first,
+            window_bytes,
+            #[inline(always)]
+            |index, message| {
+                match views.get_mut(index) {
+                    Some(old) => message.overwrite(old),
+                    None => views.push(message.to_view()),
+                }
+                index + 1 < max
+            },
+        );
         views.truncate(filled.as_ref().map_or(0, |filled| filled.count));
         filled
     }
@@ -185,24 +190,28 @@ impl Scan {
         &mut self,
         mut has_first: bool,
         window_bytes: usize,
-        mut take: impl FnMut(usize, BorrowedMessage<'_>) -> bool,
+        take: &mut impl FnMut(usize, BorrowedMessage<'_>) -> bool,
     ) -> Result<Filled> {
         let wanted = self.wanted.clone();
         let mut bytes_left = if has_first { window_bytes } else { SEARCH_BYTES };
         let mut count = 0;
         loop {
-            let step = self.step_with(|pin: &Pin, layout| {
-                let message = BorrowedMessage::new(pin, layout);
-                let record = message.record();
-                if wanted.as_ref().is_some_and(|Wanted(is_wanted)| !is_wanted(&record)) {
-                    // An unwanted pack shows only one of its messages, and costs as much as all.
-                    let stored_bytes = record.stored_end().get() - record.physical_offset().get();
-                    return (Outcome::Unwanted, stored_bytes as usize);
-                }
-                let outcome =
-                    if take(count, message) { Outcome::Taken } else { Outcome::TakenAsLast };
-                (outcome, layout.size as usize)
-            });
+            let step = self.step_with(
+                #[inline(always)]
+                |pin: &Pin, layout| {
+                    let message = BorrowedMessage::new(pin, layout);
+                    let record = message.record();
+                    if wanted.as_ref().is_some_and(|Wanted(is_wanted)| !is_wanted(&record)) {
+                        // An unwanted pack shows only one message, and costs as much as all.
+                        let stored_bytes =
+                            record.stored_end().get() - record.physical_offset().get();
+                        return (Outcome::Unwanted, stored_bytes as usize);
+                    }
+                    let outcome =
+                        if take(count, message) { Outcome::Taken } else { Outcome::TakenAsLast };
+                    (outcome, layout.size as usize)
+                },
+            );
             let (outcome, size_bytes) = match step {
                 Some(Ok(passed)) => passed,
                 Some(Err(_)) if has_first => break,

@@ -259,6 +259,7 @@ impl AllocateMappedFileService {
     }
 
     /// Tells the service the position that appends have reached. Most calls cost only a comparison.
+    #[inline]
     pub(crate) fn appended_to(&self, position: u64) {
         self.shared.appended_to(position);
     }
@@ -316,6 +317,7 @@ impl Allocator {
     }
 
     /// Wakes the service if appends have reached the position that it asked for.
+    #[inline]
     fn appended_to(&self, position: u64) {
         if position >= self.wake_at().load(Ordering::Relaxed) {
             self.wake_at().store(u64::MAX, Ordering::Relaxed);
