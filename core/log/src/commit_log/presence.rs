@@ -128,11 +128,11 @@ pub(crate) fn find_files(
     for directory in &directories {
         let before = recorded.clone().find(|recorded| recorded.path == **directory);
         let missing = |what| Error::new(Status::MissingFile, what).at_path(directory);
-        if is_absent(disk, directory) && (lacks_some || before.is_some()) {
-            return Err(missing("this directory of the log is missing").advise(MOUNT_IT));
-        }
         let is_used =
             listed.iter().flatten().any(|file| file.path.parent() == Some(directory.as_path()));
+        if !is_used && (lacks_some || before.is_some()) && is_absent(disk, directory) {
+            return Err(missing("this directory of the log is missing").advise(MOUNT_IT));
+        }
         if lacks_some
             && !is_used
             && before.is_some_and(|before| before.is_mounted)
