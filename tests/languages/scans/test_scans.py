@@ -28,6 +28,8 @@ from harness.build_outputs import built, c_program, java_program
 HERE = Path(__file__).parent
 FILE_BYTES = 1 << 16
 IN_BODY = 88
+# The numbers of the damaged messages, each with the position of its wrong byte.
+DAMAGED = {90: IN_BODY, 91: 5, 205: IN_BODY}
 ALL = 1_000_000
 
 
@@ -70,6 +72,9 @@ def log(request, tmp_path):
 
         def append(number):
             topic, tag = ("pears", "plums")[number % 2], ("new", "paid", "paid")[number % 3]
+            if number in DAMAGED:
+                # Each row wants these, so no scan may jump over them.
+                topic, tag = "plums", "new"
             # Java copies only small bodies.
             size = 3000 if number % 16 > 12 else 100
             unpacked = [(tag, size)]
@@ -86,7 +91,7 @@ def log(request, tmp_path):
                 placed = store.append(topic, b"x" * size, tag=tag, compression=compression)
             ends = placed.physical_offset, placed.end_offset
             stored = len(store.read_at(placed.physical_offset).body)
-            flags = number in (90, 91, 205), number < 300
+            flags = number in DAMAGED, number < 300
             messages.append(Listed(*ends, topic, tag, stored, unpacked, *flags))
 
         for number in range(300):
@@ -96,7 +101,7 @@ def log(request, tmp_path):
             append(number)
         if request.param:
             assert store.wait_dispatched(store.max_offset, 60)
-        for damaged, within in ((90, IN_BODY), (91, 5), (205, IN_BODY)):
+        for damaged, within in DAMAGED.items():
             start, index = divmod(messages[damaged].start + within, FILE_BYTES)
             with (path / "commitlog" / f"{start * FILE_BYTES:020}").open("r+b") as file:
                 file.seek(index)
