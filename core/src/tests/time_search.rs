@@ -3,7 +3,7 @@
 use std::os::unix::fs::FileExt;
 
 use super::fault_disk::Call;
-use super::scene::Scene;
+use super::scene::{Scene, wait_for_queues};
 use crate::{FlushMode, Message, Status, Store, TimeBoundary};
 
 /// A queue of three files, whose messages are unevenly spread over the log. Returns their times.
@@ -21,6 +21,7 @@ fn filled() -> (Scene, Store, Vec<i64>) {
         }
         times.push(store.append(&Message::new("t", &[b'x'; 100])).unwrap().store_timestamp_ms);
     }
+    wait_for_queues(&store);
     store.flush_queues().unwrap();
     (scene, store, times)
 }

@@ -180,6 +180,8 @@ impl World {
         let bytes = fs::read(path).unwrap();
         let used = bytes.iter().rposition(|byte| *byte != 0).unwrap() as u64 + 1;
         let entry = first + self.random.below((used - first).div_ceil(ENTRY_BYTES)) * ENTRY_BYTES;
+        // The entries of the block index have another size.
+        let entry = entry.min(bytes.len() as u64 - ENTRY_BYTES);
         let write = |at: u64, new: &[u8]| {
             file.write_all_at(&new[..new.len().min(bytes.len() - at as usize)], at).unwrap();
         };
