@@ -46,7 +46,8 @@ class Worked(TransactionTestCase):
         result = database.enqueue()
         work()
         result.refresh()
-        self.assertRegex(result.return_value, "^test")
+        # A process of `--parallel` has its copy of the database in memory.
+        self.assertRegex(result.return_value, "^test|^file:memorydb_default_")
 
     def test_another_spelling_of_the_real_path(self):
         tasks = copy.deepcopy(settings.TASKS)
