@@ -106,12 +106,15 @@ fn tags_codes_pass_other_messages_of_the_topic() {
 
 #[test]
 fn a_rare_tag_needs_no_queue() {
-    let scene = scene();
+    let mut scene = scene();
+    scene.options.segment_size_bytes = 1 << 20;
     let store = scene.open().unwrap();
     let refunds = spread(&store, &Message::new("orders", b"3 plums").tag("refund"), 6);
-    let reader = open_reader(&scene);
-    assert_eq!(offsets(&reader, &of_refunds()), refunds);
-    assert_eq!(reader.reading_now().unwrap().queues.topics(), [""; 0]);
+    store.close().unwrap();
+    let store = scene.open().unwrap();
+    scene.disk.forget_calls();
+    assert_eq!(offsets(&store, &of_refunds()), refunds);
+    assert_eq!(scene.disk.count(Call::ReadAt, "consumequeue"), 0);
 }
 
 #[test]
