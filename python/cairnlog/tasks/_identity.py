@@ -129,7 +129,7 @@ def _text_of(value: Any, depth: int) -> str:
         return ascii(value.co_qualname)
     if kind is FunctionType or issubclass(kind, type):
         return ascii(value.__qualname__)
-    inner = value if kind in (*MAPPINGS, list, tuple) else ()
+    inner: Any = value if kind in (*MAPPINGS, list, tuple) else ()
     with suppress(AttributeError):
         inner = object.__getattribute__(value, "__dict__")
     first = list(islice(inner.values() if type(inner) in MAPPINGS else inner, _MARK_WIDTH))
