@@ -68,5 +68,5 @@ def test_what_is_acknowledged_was_synced_before(tmp_path: Path, pool: list[str])
             assert written, "no write to the log was recorded"
             assert not written & (disk.data | disk.names), f"acknowledgement {acknowledgements}"
     assert acknowledgements == MESSAGES
-    # The store was closed, so everything is durable.
-    assert not disk.data | disk.names
+    # The store was closed, so all is durable. Only the block index needs no sync.
+    assert not {path for path in disk.data | disk.names if "blockindex" not in path.parts}

@@ -395,7 +395,8 @@ fn decode_notes(bytes: &[u8]) -> Option<Notes> {
         return None;
     }
     let queues = QueueSummary { fingerprint: field(5)?, files: field(7)? };
-    let (dispatched_offset, index_end) = (field(4)?, field(6)?);
+    let dispatched_offset = field(4)?;
+    let index_end = field(6)?;
     let index_block = bytes.get(INDEX_FILES_AT - NOTES_AT..).unwrap_or_default();
     let complete_from_block = bytes.get(COMPLETE_FROM_AT - NOTES_AT..).unwrap_or_default();
     let retention_block = bytes.get(RETENTION_AT - NOTES_AT..);

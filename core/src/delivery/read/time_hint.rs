@@ -1,8 +1,8 @@
 //! Saves most steps of the binary search for a time in a queue.
 //!
 //! The block index knows a part of the log that is earlier than the time, and one that is not. The
-//! units of a queue are in the order of the log, so a few reads find those of both parts. The search
-//! takes the same steps as without the hint, and so has the same result if store times fall.
+//! units of a queue are in the order of the log, so a few reads find those of both parts. The
+//! search takes the same steps as without the hint, and so has the same result if store times fall.
 
 use std::ops::Range;
 

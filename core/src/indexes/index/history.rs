@@ -212,8 +212,10 @@ impl KeyHistory {
         let entry_at = |number| file.entry(reader, number)?.ok_or_else(|| broken(file));
         let is_after = |entry: &IndexEntry| entry.offset > after.cast_signed();
         let has_key = |entry: &IndexEntry| entry.hash == self.hash.cast_signed();
-        let (mut chained, mut in_chain) = (newest, 0);
-        let (mut searched, mut in_search) = (None, 0);
+        let mut chained = newest;
+        let mut in_chain = 0;
+        let mut searched = None;
+        let mut in_search = 0;
         let mut bytes = Vec::new();
         loop {
             for _ in 0..CHAINED_PER_TURN {

@@ -50,7 +50,8 @@ impl Listed {
     }
 
     fn is_wanted(&self, options: &ScanOptions<'_>) -> bool {
-        let (low, high) = (options.from_offset, options.until);
+        let low = options.from_offset;
+        let high = options.until;
         let (low, high) = if options.reverse { (high, low) } else { (low, high) };
         options.topic.is_none_or(|topic| topic == self.topic)
             && options.queue_id.is_none_or(|queue_id| queue_id == self.queue_id)
@@ -377,7 +378,8 @@ fn queues_and_index_of_another_time_or_log_change_no_answer() {
     append(&mut world);
     let derived = ["consumequeue", "batchconsumequeue", "index", "checkpoint"];
     for (source, count) in [(&earlier, 3), (&earlier, 4), (&other.scene, 3), (&other.scene, 4)] {
-        let (source, copy) = (source.copy(), world.scene.copy());
+        let source = source.copy();
+        let copy = world.scene.copy();
         for name in &derived[..count] {
             fs::rename(copy.path().join(name), source.path().join(format!("{name}.own"))).unwrap();
             fs::rename(source.path().join(name), copy.path().join(name)).unwrap();

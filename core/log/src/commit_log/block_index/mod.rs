@@ -1,5 +1,5 @@
-//! The block index: tells a scan where records begin, and which parts of the log lack a topic, a tag
-//! or a store time.
+//! The block index: tells a scan where records begin, and which parts of the log lack a topic, a
+//! tag or a store time.
 //!
 //! Each log file has a file of the same name in `blockindex/`. It has an entry for each *block* of
 //! about 16 KiB, and further entries that sum these up ([`crate::files::blocks`]). `search.rs` finds
@@ -137,6 +137,7 @@ fn anchor_of(file: &MappedFile, record: Range<u64>) -> Option<Anchor> {
     let mut sum = crc::Pieces::new();
     sum.put(head);
     sum.put(after_body);
-    let (start, end) = (index_in(file, record.start), index_in(file, record.end));
+    let start = index_in(file, record.start);
+    let end = index_in(file, record.end);
     Some(Anchor { start, end, crc: sum.sum() })
 }

@@ -89,7 +89,8 @@ impl Jumps {
     fn next_part(&mut self, range: Range<u64>, direction: Direction) -> NextPart {
         let included = self.next_included(&range, direction);
         let Range { start: position, end } = direction.orient(range);
-        let (mut part, mut has_asked_all) = (position..end, true);
+        let mut part = position..end;
+        let mut has_asked_all = true;
         let mut next = 0;
         while part.start < end
             && let Some(asked) = self.locators.get_mut(next)

@@ -1,7 +1,7 @@
 //! Divides the records of a log file into blocks. Appends feed it, and so does a walk of the log.
 //!
-//! A block ends with the first record that makes it [`BLOCK_BYTES`] long. A record with a rare topic
-//! or tag gets a block of its own, so that a scan for it reads no other record.
+//! A block ends with the first record that makes it [`BLOCK_BYTES`] long. A record with a rare
+//! topic or tag gets a block of its own, so that a scan for it reads no other record.
 
 use std::ops::Range;
 
