@@ -70,8 +70,10 @@ def test_both_give_the_same_answers_and_files(lite, full, tmp_path, mode):
 
 @pytest.mark.parametrize("mode", MODES)
 def test_each_recovers_the_end_of_the_killed_store_of_the_other(lite, full, tmp_path, mode):
+    # A checkpoint would save the queue offsets while the log is still short, and so is read whole.
+    options = f"{mode} flush_consume_queue_interval_ms=1h"
     for turn, library in enumerate([lite, full, lite]):
-        opened, scanned, *_ = library.run(tmp_path, f"scan batch={MANY // 5} flush kill", mode)
+        opened, scanned, *_ = library.run(tmp_path, f"scan batch={MANY // 5} flush kill", options)
         assert opened["next"] == scanned["count"] == turn * MANY
         assert opened["checked"] < MANY
 
