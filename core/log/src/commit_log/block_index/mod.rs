@@ -2,9 +2,9 @@
 //! tag or a store time.
 //!
 //! Each log file has a file of the same name in `blockindex/`. It has an entry for each *block* of
-//! about 16 KiB, and further entries that sum these up ([`crate::files::blocks`]). `search.rs` finds
-//! the blocks that a scan needs, `borders.rs` the borders of records, and `writer.rs` writes the
-//! files.
+//! about 16 KiB, and further entries that sum these up ([`crate::files::blocks`]). `search.rs`
+//! finds the blocks that a scan needs, `borders.rs` the borders of records, and `writer.rs` writes
+//! the files.
 //!
 //! **The index is never synced, and never changes an answer.** Another program or a power failure
 //! can have cut the log, and other records can have been appended since. So each entry has an
