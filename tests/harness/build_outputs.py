@@ -15,6 +15,8 @@ from pathlib import Path
 from harness.systems import SONAME, shared_library
 
 CHECKOUT = Path(__file__).resolve().parents[2]
+# With these, the module for Python is built without an interpreter, and links no libpython.
+BUILD_VARIABLES = {"PYO3_BUILD_EXTENSION_MODULE": "1", "PYO3_NO_PYTHON": "1"}
 # A compiler or Maven ends too soon to gain from the optimizing compiler of the JVM.
 QUICK_JVM = ("-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC")
 JAVAC = ("javac", *(f"-J{option}" for option in QUICK_JVM), "--release", "25")
@@ -91,6 +93,6 @@ def _directory() -> Path:
     if "CAIRNLOG_TARGET" in os.environ:
         return CHECKOUT / os.environ["CAIRNLOG_TARGET"]
     command = ["cargo", "programs", "--quiet"]
-    environment = {**os.environ, "CARGO_TARGET_DIR": str(CHECKOUT / "target")}
+    environment = {**os.environ, **BUILD_VARIABLES, "CARGO_TARGET_DIR": str(CHECKOUT / "target")}
     subprocess.run(command, cwd=CHECKOUT, env=environment, check=True)
     return CHECKOUT / "target" / "debug"

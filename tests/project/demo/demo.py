@@ -26,7 +26,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parents[3]
 sys.path.insert(0, str(ROOT / "tests"))
 
-from harness.build_outputs import JAVAC, c_program, java_program  # noqa: E402
+from harness.build_outputs import BUILD_VARIABLES, JAVAC, c_program, java_program  # noqa: E402
 from harness.progress import Progress  # noqa: E402
 from harness.systems import shared_library  # noqa: E402
 
@@ -41,7 +41,6 @@ QUEUES = 4
 # Into a pipe, the demo prints what it is doing if it has said nothing for so long.
 LONGEST_SILENCE_S = 20
 FIRST_RUN = "compiling for some minutes: the engine, the tool and their dependencies"
-BUILD_VARIABLES = {"PYO3_BUILD_EXTENSION_MODULE": "1", "PYO3_NO_PYTHON": "1"}
 
 
 def run(
