@@ -1,8 +1,7 @@
 //! How far the queues and the key index are written, as one word of the file `metrics`.
 //!
 //! The word can be damaged, or left from an earlier writer, and has no room for a checksum of its
-//! own. So a reader uses it only if it agrees with the end of the log, or with the key index. A
-//! scan also accepts an offset at which a record begins, while a writer has the store open.
+//! own. So a reader uses it only if it agrees with the end of the log, or with the key index.
 
 use crate::sys::crc;
 
@@ -33,8 +32,7 @@ impl Dispatched {
         (self.0 >> OFFSET_BITS == tag_of(self.offset(), index_end)).then_some(self.offset())
     }
 
-    /// The physical offset before which the queues have all records. It may be damaged.
-    pub fn offset(self) -> u64 {
+    fn offset(self) -> u64 {
         self.0 & MAX_OFFSET
     }
 }
