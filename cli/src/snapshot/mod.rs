@@ -123,7 +123,7 @@ impl Snapshot {
     /// record, this is the beginning of the next one.
     pub(crate) fn border_from(&self, offset: u64) -> Result<u64, Failure> {
         let Some(part) = self.part_with(offset) else { return Ok(offset) };
-        let first = part.reader.scan(PhysicalOffset::new(offset))?.next();
+        let first = part.reader.scan_records(PhysicalOffset::new(offset))?.next();
         if !matches!(first, Some(Err(error)) if error.status() == Status::NotARecord) {
             return Ok(offset);
         }

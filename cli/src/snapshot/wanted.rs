@@ -21,6 +21,8 @@ pub(crate) struct Wanted<'a> {
     /// The second queue offset is not included. They need a topic and a queue.
     pub(crate) from_queue_offset: Option<u64>,
     pub(crate) until_queue_offset: Option<u64>,
+    /// Whether a search without a topic leaves out what a program's scan does.
+    pub(crate) only_messages: bool,
     pub(crate) reverse: bool,
     pub(crate) durable: bool,
     pub(crate) unpack: bool,
@@ -56,6 +58,7 @@ impl<'a> Wanted<'a> {
     pub(crate) fn scan_options(&self) -> ScanOptions<'a> {
         let options = ScanOptions::new().on_damage(OnDamage::Skip);
         let mut options = options.reverse(self.reverse).durable(self.durable).unpack(self.unpack);
+        options.all_records = self.topic.is_none() && !self.only_messages;
         options.key = self.scanned_key();
         options.from_time = self.from_time;
         options.until_time = self.until_time;
@@ -68,7 +71,7 @@ impl<'a> Wanted<'a> {
     }
 
     /// Tests what the scan does not. Without a topic, this includes the filter. Otherwise the scan
-    /// would leave out the records that consumers do not see.
+    /// would leave out the records that no queue lists.
     pub(crate) fn test(&self) -> impl Fn(&RecordView<'_>) -> bool + use<'a> {
         let is_scanned = self.scanned_topic().is_some();
         let topic = self.topic.filter(|_| !is_scanned);

@@ -138,7 +138,7 @@ fn examine(path: &Path, base: &Base, damage: &Damage, at: &str) -> Outcome {
     let mut outcome = Outcome { found: code != Some(0), refused: None, errors: 0, lost: 0 };
     read_log(path, base, at);
     if let Ok(reader) = Store::open_reader(path, &options()) {
-        let all = reader.scan(reader.min_offset()).unwrap();
+        let all = reader.scan_records(reader.min_offset()).unwrap();
         for view in all.map_while(Result::ok) {
             check_right(&base.originals, &view, at);
         }

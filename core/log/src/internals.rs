@@ -59,6 +59,9 @@ pub use crate::commit_log::{
 pub use crate::commit_log::{BlockIndex, Direction, Locator};
 pub use crate::filter::Selection;
 
+// Keeps the messages of deleted topics from reads.
+pub use crate::commit_log::Deletions;
+
 // Finds out what damage has taken.
 pub use crate::commit_log::old_damage::with_damaged_bodies;
 pub use crate::commit_log::presence::check_none_lost;

@@ -46,12 +46,17 @@ pub(crate) fn check_is_not_of_store(topic: &str) -> Result<()> {
     Ok(())
 }
 
+/// The queue offset at which each queue of a purged topic ended.
+fn ends_of(purge: &Revocation) -> OrderedMap<i32, u64> {
+    purge.queued.iter().map(|(queue_id, _, end)| (*queue_id, *end)).collect()
+}
+
 impl Engine {
-    /// Revokes all jobs of a topic. Returns the queue offset at which each of its queues ended.
+    /// Revokes all jobs of a topic. Returns the control record, which says where the topic ended.
     ///
     /// A call that is repeated after a failover names the end of the log at which it `began`. If
     /// the topic was purged since, this only completes that purge.
-    pub(crate) fn purge(&self, topic: &str, began: Option<u64>) -> Result<OrderedMap<i32, u64>> {
+    pub(crate) fn purge(&self, topic: &str, began: Option<u64>) -> Result<Revocation> {
         self.check_revocation(topic)?;
         check_is_not_of_store(topic)?;
         let groups = self.all_groups()?;
@@ -65,10 +70,9 @@ impl Engine {
             let earlier = began.map(|began| table.purge_since(topic, began)).transpose()?;
             earlier.flatten().map_or_else(|| self.write_purge(groups, topic, now_ms), Ok)
         })?;
-        let ends = purge.queued.iter().map(|(queue_id, _, end)| (*queue_id, *end)).collect();
         self.flush()?;
-        self.writer.after_change(self.finish_purged(topic, &ends))?;
-        Ok(ends)
+        self.writer.after_change(self.finish_purged(topic, &ends_of(&purge)))?;
+        Ok(purge)
     }
 
     /// Marks the purged jobs of a topic as done in all groups.
@@ -162,7 +166,7 @@ impl Engine {
         // A message that reaches its queue later would create the topic again.
         self.dispatch_appended()?;
         let was_there = self.has_topic(topic)?;
-        let ends = self.purge(topic, began)?;
+        let purge = self.purge(topic, began)?;
         let groups = self.all_groups()?;
         for group in groups.consumers_of(topic) {
             groups.remove_topic(&group, topic);
@@ -171,9 +175,12 @@ impl Engine {
             groups.forget_pause(&group, topic);
         }
         groups.offsets.forget_leftovers(topic);
-        groups.topics().delete(topic, ends);
+        groups.topics().delete(topic, ends_of(&purge), purge.before);
         self.writer.log.partitioner().end(topic);
-        self.save_change().map(|()| was_there)
+        self.save_change()?;
+        // Readers in other processes look for deleted topics after a signal.
+        self.writer.metrics.wake_remote_readers();
+        Ok(was_there)
     }
 
     /// Forgets a group, and revokes its retries and moved jobs. Returns whether there was one.

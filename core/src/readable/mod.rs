@@ -90,6 +90,10 @@ impl ReadableStore {
     ) -> Self {
         let log = Arc::clone(writer.log.files());
         let crc = writer.options.crc_check_on_read();
+        let mut local = ReadableLog::clone(&writer.log);
+        if let Some(registry) = &writer.registry {
+            local.deletions = Arc::clone(&registry.topics) as _;
+        }
         let reading = dispatching.map(|dispatching| Reading {
             log: Arc::clone(&log),
             queues: Arc::clone(dispatching.queues()),
@@ -99,8 +103,7 @@ impl ReadableStore {
             clock: Arc::clone(&writer.clock),
         });
         let written_by = WrittenBy::ThisProcess(Arc::clone(writer));
-        let local = Some(ReadableLog::clone(&writer.log));
-        Self { path, log, local, reading, written_by, reader_options: None }
+        Self { path, log, local: Some(local), reading, written_by, reader_options: None }
     }
 
     /// For a store that another process can write.
@@ -170,7 +173,8 @@ impl ReadableStore {
         self.log_for("read_at")?.read_at(offset)
     }
 
-    /// Reads messages in log order, from the record at a physical offset on.
+    /// Reads all records in log order, from the one at a physical offset on. Unlike a scan, this
+    /// includes those that the store writes for itself.
     ///
     /// Returns at most `max_messages`, and at most `max_bytes` of records, but always the first
     /// message. At the end of the log the batch is empty. If a record after the first is damaged,
@@ -205,9 +209,10 @@ impl ReadableStore {
     /// Returns an iterator over the messages of the log, from the record at a physical offset on.
     /// It also returns messages that are appended later, and can wait for them.
     ///
-    /// A delayed message is returned when it is appended, and again when it is due. That of a
-    /// transaction is returned when the transaction begins, at each question to the checker, and
-    /// when it is committed. Messages that the store writes for itself are returned, too.
+    /// It returns what the reads of all topics return: a delayed message when it is due, and that
+    /// of a transaction when it is committed. Retries, dead letters and moved jobs are messages,
+    /// too. Only [`Self::read_log`] also has the records that the store writes for itself, and the
+    /// messages of deleted topics.
     ///
     /// # Errors
     ///
@@ -215,6 +220,12 @@ impl ReadableStore {
     /// - [`Status::MissingFile`]: the oldest log file is lost, and the scan would need it.
     pub fn scan(&self, from: PhysicalOffset) -> Result<Scan> {
         self.log_for("scan")?.scan(from)
+    }
+
+    /// Like [`Self::scan`], with all the records of [`Self::read_log`].
+    #[doc(hidden)]
+    pub fn scan_records(&self, from: PhysicalOffset) -> Result<Scan> {
+        self.log_for("scan")?.scan_records(from)
     }
 
     /// Adds what the scans of this store or reader have counted to the metrics of the writer.

@@ -48,7 +48,7 @@ impl ReadableStore {
         if let Some(key) = options.key.filter(|_| options.queue_id.is_none()) {
             let is_durable = options.durable;
             let mut search = StandInSearch { store: self, key, is_durable, damaged: Vec::new() };
-            let stand_ins = search.run(options.topic)?;
+            let stand_ins = search.run(options)?;
             selection.stand_ins = stand_ins.iter().map(|record| record.start).collect();
             scan = scan.including(&stand_ins).including(&search.damaged);
         }
@@ -65,9 +65,10 @@ impl ReadableStore {
 }
 
 impl StandInSearch<'_> {
-    /// The ranges of the stand-ins for a topic or for all, in the order of the log.
-    fn run(&mut self, topic: Option<&str>) -> Result<Vec<Range<u64>>> {
-        let found = match topic {
+    /// The ranges of the stand-ins of a scan, in the order of the log.
+    fn run(&mut self, options: &ScanOptions<'_>) -> Result<Vec<Range<u64>>> {
+        let found = match options.topic {
+            None if !options.all_records => Vec::new(),
             None | Some(TIMER_TOPIC) => self.scheduled()?,
             Some(topic) => self.moved(topic)?,
         };

@@ -82,6 +82,6 @@ impl LogReader {
         let newest = self.files().last()?;
         let from = end.min(PhysicalOffset::new(newest.start_offset.get() + newest.size_bytes));
         let options = ScanOptions::new().from_offset(from).reverse(true).on_damage(OnDamage::Skip);
-        reader.scan_with(&options).ok()?.keeping_damage().next()?.ok()
+        reader.scan_with(&options.all_records()).ok()?.keeping_damage().next()?.ok()
     }
 }

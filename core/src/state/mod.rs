@@ -27,7 +27,7 @@ use serde_json::{Map, Value};
 
 use crate::files::clock::{Clock, SystemClock};
 use crate::files::config::file::{self, StateFile};
-use crate::files::config::json;
+use crate::files::config::{NOTES, json};
 use crate::runtime::error::{Error, OrFail, Result};
 use crate::sys::disk::{Disk, OsDisk};
 use crate::sys::sync::{Mutex, RwLock};
@@ -45,8 +45,6 @@ pub(crate) use topics::RetryQueue;
 pub use topics::{TopicConfig, Topics};
 
 const DATA_VERSION: &str = "dataVersion";
-/// cairnlog's own field in a file. RocketMQ ignores and drops it.
-const NOTES: &str = "cairnlog";
 /// In cairnlog's own field: the end of the log for which the offsets were stored. If it is after
 /// the end of the log, the file was copied later than the log.
 const LOG_END: &str = "logEnd";

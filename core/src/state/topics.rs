@@ -3,7 +3,9 @@
 mod retry_queues;
 
 use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
 
+use cairnlog_log::internals::Deletions;
 use serde_json::{Map, Value};
 
 use self::retry_queues::RETRY_QUEUE;
@@ -11,16 +13,15 @@ pub(crate) use self::retry_queues::RetryQueue;
 use super::{ConsumerOffsets, Content, NOTES, State, file_functions, json};
 use crate::collections::{OrderedMap, OrderedSet, Sort, b_tree_of, json_object};
 use crate::files::codec::QueueKind;
+use crate::files::config::deleted::DeletedTopics;
 use crate::runtime::error::{Error, Result};
 use crate::types::names::{
     CHECK_MAX_TIME_TOPIC, DEAD_LETTER_TOPIC_PREFIX, HALF_TOPIC, OP_TOPIC, RETRY_TOPIC_PREFIX,
-    SCHEDULE_TOPIC,
+    SCHEDULE_TOPIC, TOPICS_FILE,
 };
 use crate::types::status::Status;
 
 const TOPIC_CONFIG_TABLE: &str = "topicConfigTable";
-/// In cairnlog's own field: the ends of the queues of deleted topics.
-const DELETED: &str = "deleted";
 /// In cairnlog's own field: the topics that have had a broadcasting consumer.
 const BROADCAST: &str = "broadcast";
 const QUEUE_TYPE: &str = "queue.type";
@@ -172,8 +173,7 @@ pub struct Topics(State<TopicConfigTable>);
 #[derive(Debug, Clone, Default)]
 pub(super) struct TopicConfigTable {
     configs: HashMap<String, TopicConfig>,
-    /// For each deleted topic, the queue offset at which each of its queues ended.
-    deleted: HashMap<String, OrderedMap<i32, u64>>,
+    deleted: Arc<DeletedTopics>,
     /// The topics that have had a broadcasting consumer.
     broadcast: OrderedSet<String>,
 }
@@ -185,11 +185,11 @@ impl TopicConfigTable {
 }
 
 impl Content for TopicConfigTable {
-    const FILE: &'static str = "topics.json";
+    const FILE: &'static str = TOPICS_FILE;
 
     fn decode(fields: &mut Map<String, Value>) -> std::result::Result<Self, String> {
         let notes = fields.remove(NOTES).unwrap_or_default();
-        let deleted = notes.get(DELETED).cloned().and_then(|it| serde_json::from_value(it).ok());
+        let deleted = Arc::new(DeletedTopics::decode(&notes));
         let broadcast = notes.get(BROADCAST).cloned().unwrap_or_default();
         let broadcast = serde_json::from_value(broadcast).unwrap_or_default();
         json::take_object(fields, TOPIC_CONFIG_TABLE)?
@@ -200,14 +200,12 @@ impl Content for TopicConfigTable {
                 Ok((topic, config))
             })
             .collect::<std::result::Result<_, String>>()
-            .map(|configs| Self { configs, deleted: deleted.unwrap_or_default(), broadcast })
+            .map(|configs| Self { configs, deleted, broadcast })
     }
 
     fn encode(&self, fields: &mut Map<String, Value>) {
         let mut notes = Map::new();
-        if !self.deleted.is_empty() {
-            notes.insert(DELETED.to_owned(), serde_json::json!(self.deleted));
-        }
+        self.deleted.encode(&mut notes);
         if !self.broadcast.is_empty() {
             notes.insert(BROADCAST.to_owned(), serde_json::json!(self.broadcast));
         }
@@ -238,6 +236,12 @@ impl Content for TopicConfigTable {
 }
 
 file_functions!(Topics);
+
+impl Deletions for Topics {
+    fn now(&self) -> Arc<DeletedTopics> {
+        self.0.read(|table| Arc::clone(&table.deleted))
+    }
+}
 
 impl Topics {
     /// Takes over the content that another store has.
@@ -322,36 +326,26 @@ impl Topics {
             && !offsets.has_waiting_leftovers(topic)
     }
 
-    /// Removes the settings of a topic, and records where its queues end.
-    pub(crate) fn delete(&self, topic: &str, ends: OrderedMap<i32, u64>) {
+    /// Removes the settings of a topic, and records where its queues and the log end.
+    pub(crate) fn delete(&self, topic: &str, ends: OrderedMap<i32, u64>, log_end: u64) {
         self.0.change(|table| {
             let has_queues = !ends.is_empty();
-            table.deleted.extend(has_queues.then(|| (topic.to_owned(), ends)));
+            if has_queues {
+                Arc::make_mut(&mut table.deleted).insert(topic, ends, Some(log_end));
+            }
             let was_broadcast = table.broadcast.remove(topic);
             table.configs.remove(topic).is_some() || has_queues || was_broadcast
         });
     }
 
-    /// Lowers the ends of deleted queues that now end earlier, as after a rebuild. Otherwise a new
-    /// message could end there, and be taken for deleted. Returns whether there were any.
-    pub(crate) fn fit_deleted(&self, end_of: impl Fn(&str, i32) -> u64) -> bool {
-        let mut has_changed = false;
-        self.0.change(|table| {
-            for (topic, ends) in &mut table.deleted {
-                for (queue_id, end) in ends {
-                    let present = end_of(topic, *queue_id);
-                    has_changed |= present < *end;
-                    *end = present.min(*end);
-                }
-            }
-            has_changed
-        });
-        has_changed
+    /// See [`DeletedTopics::fit`].
+    pub(crate) fn fit_deleted(&self, end_of: &dyn Fn(&str, i32) -> u64, log_end: u64) -> bool {
+        self.0.change(|table| Arc::make_mut(&mut table.deleted).fit(end_of, log_end))
     }
 
     /// Whether a topic was ever deleted. It may have had messages since.
     pub(crate) fn was_deleted(&self, topic: &str) -> bool {
-        self.0.read(|table| table.deleted.contains_key(topic))
+        self.0.read(|table| table.deleted.has_topic(topic))
     }
 
     /// Whether a queue that ends at this queue offset has had no message since its topic was
@@ -359,7 +353,7 @@ impl Topics {
     #[doc(hidden)]
     #[must_use]
     pub fn is_deleted(&self, topic: &str, queue_id: i32, end: u64) -> bool {
-        self.0.read(|table| table.deleted.get(topic).and_then(|it| it.get(&queue_id)) == Some(&end))
+        self.0.read(|table| table.deleted.end_of(topic, queue_id) == Some(end))
     }
 
     /// Sets the number of queues to which the store spreads the messages of a topic.

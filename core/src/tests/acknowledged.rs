@@ -238,7 +238,7 @@ fn a_time_limit_that_ends_while_another_message_goes_back_is_noticed() {
     options.consume_timeout_ms = 3_600_000;
     let consumer = store.consumer_for_listener("g", options).unwrap();
     let held = consumer.poll(2, PATIENCE).unwrap();
-    let mut retries = store.scan(store.max_offset()).unwrap();
+    let mut retries = store.scan_records(store.max_offset()).unwrap();
     let sync = scene.disk.hold(Call::SyncData, "commitlog", Hits::From(1));
     assert!(held[1].extend(Duration::from_secs(600)) && held[0].extend(Duration::from_millis(1)));
     scene.clock.advance_monotonic(1);

@@ -125,7 +125,7 @@ fn a_scan_continues_after_a_removed_file_that_ends_with_an_imitation() {
     let end = append_imitation(&store).end_offset();
     let next = fill(&store, 1, 1000)[0];
     assert_eq!(store.remove_before(next).unwrap().files, 1);
-    assert_eq!(store.scan(end).unwrap().count(), 1);
+    assert_eq!(store.scan_records(end).unwrap().count(), 1);
 }
 
 #[test]

@@ -31,7 +31,7 @@ fn deliver_all(store: &Store) {
 
 /// The deliveries, in the order of the log.
 fn deliveries(store: &Store) -> Vec<MessageView> {
-    let all = store.scan(store.min_offset()).unwrap().map(Result::unwrap);
+    let all = store.scan_records(store.min_offset()).unwrap().map(Result::unwrap);
     all.filter(|message| TOPICS.contains(&&*message.topic())).collect()
 }
 

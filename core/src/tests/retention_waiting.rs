@@ -14,7 +14,7 @@ fn slow() -> Scene {
 }
 
 fn bodies_of(store: &Store, topic: &str) -> Vec<Vec<u8>> {
-    let scan = store.scan(store.min_offset()).unwrap().map(Result::unwrap);
+    let scan = store.scan_records(store.min_offset()).unwrap().map(Result::unwrap);
     scan.filter(|message| message.topic() == topic).map(|message| message.body().to_vec()).collect()
 }
 

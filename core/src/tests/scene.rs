@@ -42,7 +42,7 @@ impl OpenShared for Scene {
 
 /// Returns the bodies of all messages of a store, in order.
 pub(super) fn bodies(store: &Store) -> Vec<Vec<u8>> {
-    let scan = store.scan(store.min_offset()).unwrap();
+    let scan = store.scan_records(store.min_offset()).unwrap();
     scan.map(|message| message.unwrap().body().to_vec()).collect()
 }
 

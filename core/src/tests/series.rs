@@ -234,7 +234,7 @@ fn a_kill_between_the_two_appends_neither_loses_nor_doubles_a_message() {
     let before = scene.copy();
     scene.clock.advance_wall_and_steady(10 * MINUTE_MS);
     assert_eq!(count(&store), 1);
-    let scan = store.scan(store.min_offset()).unwrap().map(Result::unwrap);
+    let scan = store.scan_records(store.min_offset()).unwrap().map(Result::unwrap);
     let topics: Vec<_> =
         scan.map(|one| (one.topic().into_owned(), one.physical_offset())).collect();
     let [_, (timer, next), (jobs, end)] = &topics[..] else { panic!("{topics:?}") };

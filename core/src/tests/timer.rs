@@ -92,7 +92,7 @@ fn what_was_delivered_before_a_close_is_not_repeated() {
         store.deliver_due();
     }
     wait_for_queues(&store);
-    let scan = store.scan(store.min_offset()).unwrap().map(Result::unwrap);
+    let scan = store.scan_records(store.min_offset()).unwrap().map(Result::unwrap);
     let arrived = scan.filter(|message| message.topic() == "orders");
     let mut arrived: Vec<_> = arrived.map(|message| message.body().to_vec()).collect();
     arrived.sort_unstable();

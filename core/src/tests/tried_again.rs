@@ -174,7 +174,7 @@ fn the_error_of_a_message_stays_until_its_copy_is_stored() {
         assert_eq!(consumer.retry_later(&delivery).unwrap_err().status(), Status::DiskFull);
         scene.disk.clear_faults();
         assert!(consumer.retry_later(&delivery).unwrap());
-        let letter = store.scan(store.min_offset()).unwrap().last().unwrap().unwrap();
+        let letter = store.scan_records(store.min_offset()).unwrap().last().unwrap().unwrap();
         assert_eq!(letter.topic(), "%DLQ%g");
         assert_eq!(letter.property(PROPERTY_ERROR).as_deref(), Some("no pears"));
     }

@@ -45,7 +45,7 @@ impl Pair {
     pub(crate) fn check(&mut self) {
         let limit = self.limit();
         let mut live = self.model.live(limit);
-        for view in self.store.scan(self.store.min_offset()).unwrap() {
+        for view in self.store.scan_records(self.store.min_offset()).unwrap() {
             let view = view.unwrap();
             live.next().expect("more than was appended").assert_is(&view);
         }

@@ -385,7 +385,7 @@ impl Pair {
         let from = PhysicalOffset::new(self.model.end().max(self.model.min));
         // Messages that became due with one of the expected records. They may already be delivered.
         let mut late = BTreeMap::new();
-        for view in self.store.scan(from).unwrap() {
+        for view in self.store.scan_records(from).unwrap() {
             let view = view.unwrap();
             let in_time = take_delivered(due, &view);
             let delivered = in_time.or_else(|| {

@@ -81,7 +81,7 @@ fn append(store: &Store, numbers: std::ops::Range<u32>) {
 
 /// Returns the numbers in the bodies of all messages.
 fn numbers(store: &Store) -> Vec<u32> {
-    let messages = store.scan(store.min_offset()).unwrap();
+    let messages = store.scan_records(store.min_offset()).unwrap();
     let body =
         |message: &cairnlog::MessageView| String::from_utf8_lossy(message.body()).into_owned();
     messages.map(|message| body(&message.unwrap()).parse().unwrap()).collect()

@@ -140,7 +140,8 @@ fn each_call_refuses_a_property_of_a_job_that_no_read_message_has_alone() {
     store.append(&later.unique_key("key")).unwrap();
     store.append(&later.debounce("other").expires(Duration::from_hours(1))).unwrap();
     store.append(&job.delay_level(18)).unwrap();
-    for read in store.scan(store.min_offset()).unwrap().collect::<Result<Vec<_>>>().unwrap() {
+    for read in store.scan_records(store.min_offset()).unwrap().collect::<Result<Vec<_>>>().unwrap()
+    {
         let text = |bytes| str::from_utf8(bytes).unwrap();
         let properties: Vec<_> = read.properties().map(|(a, b)| (text(a), text(b))).collect();
         store.append(&Message::new("next", b"next").properties(&properties)).unwrap();

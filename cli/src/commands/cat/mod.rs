@@ -72,6 +72,8 @@ fn wanted_by(command: &Cat) -> Result<Wanted<'_>, Failure> {
         until_offset: None,
         from_queue_offset: command.from_queue_offset.filter(|_| !command.reverse),
         until_queue_offset: command.from_queue_offset.filter(|_| command.reverse),
+        // A copy of the log through `append` needs all records.
+        only_messages: !command.shape.json,
         reverse: command.reverse,
         durable: command.durable,
         unpack: command.unpack,

@@ -30,7 +30,7 @@ impl Feature {
     pub(super) fn all_of(store: &Store, groups: &[String]) -> Result<BTreeSet<Self>, Failure> {
         let mut used = BTreeSet::from([Self::Appends]);
         used.extend((!groups.is_empty()).then_some(Self::Groups));
-        for message in store.scan(store.min_offset())? {
+        for message in store.scan_records(store.min_offset())? {
             interrupt::check()?;
             // The broker meets a damaged record, too. `verify` reports it.
             let Ok(message) = message else { break };

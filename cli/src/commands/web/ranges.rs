@@ -49,7 +49,7 @@ impl Ranges {
     /// Reads the log up to `end`. `None` if it cannot, or if reading all topics is quicker.
     fn follow(&mut self, queues: &Queues, end: PhysicalOffset) -> Option<()> {
         let max = self.order.len() * RECORDS_FOR_A_TOPIC;
-        for (number, message) in queues.reader.scan(self.log_end).ok()?.enumerate() {
+        for (number, message) in queues.reader.scan_records(self.log_end).ok()?.enumerate() {
             if number >= max {
                 return None;
             }

@@ -129,7 +129,7 @@ pub(super) fn topics(site: &Site, asked: &Asked) -> Answer {
 
 pub(super) fn messages(site: &Site, asked: &Asked) -> Answer {
     let sql = asked.text("sql").map_or(Ok(Filter::all()), Filter::sql)?;
-    let test = |message: &MessageView| asked.shows(&message.topic()) && sql.matches(message);
+    let test = |message: &MessageView| sql.matches(message);
     let mut wanted = Wanted {
         topic: asked.text("topic"),
         key: asked.text("key"),
@@ -137,6 +137,7 @@ pub(super) fn messages(site: &Site, asked: &Asked) -> Answer {
         from_time: asked.parsed("from", parse_time)?,
         until_time: asked.parsed("to", parse_end_time)?,
         until_offset: asked.number("before")?,
+        only_messages: asked.text("own").is_none(),
         ..Wanted::default()
     };
     let id = asked.text("id");

@@ -95,7 +95,7 @@ fn second(site: &Site, before: &mut Option<Look>) -> Outcome {
     if from.get() > 0
         && let Some(queues) = of_broker
     {
-        let new = queues.reader.scan(from)?.map_while(Result::ok);
+        let new = queues.reader.scan_records(from)?.map_while(Result::ok);
         row.messages = new.take_while(|message| message.physical_offset() < end).count() as u64;
     }
     let mut seen = site.seen();

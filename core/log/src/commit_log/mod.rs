@@ -94,7 +94,8 @@ pub use reads::{Batch, read_at};
 pub(crate) use reads::{read_log, visit_log};
 pub use records::{LogItem, Records};
 pub use scan::{
-    Direction, Filled, FirstMessage, FollowLog, Locator, Scan, Sink, open_tail, warn_of_missed,
+    Deletions, Direction, Filled, FirstMessage, FollowLog, Locator, Scan, Sink, open_tail,
+    warn_of_missed,
 };
 pub(crate) use scan::{ScanContext, check_range, open_reverse, open_scan};
 pub(crate) use topics::QueueState;

@@ -24,10 +24,12 @@ pub struct Selection {
     /// The physical offsets of the records that count as if they had the topic and the key. They
     /// ascend. Locators do not know them, so the scan must [include](Scan::including) them.
     pub stand_ins: Vec<u64>,
+    /// Whether the records that are no messages for a program count, too.
+    pub all_records: bool,
 }
 
 impl Default for Selection {
-    /// All records.
+    /// All messages.
     fn default() -> Self {
         Self {
             topic: None,
@@ -37,6 +39,7 @@ impl Default for Selection {
             store_times: i64::MIN..=i64::MAX,
             unpacks: false,
             stand_ins: Vec::new(),
+            all_records: false,
         }
     }
 }
@@ -112,9 +115,8 @@ fn has_key(record: &RecordView<'_>, key: &str) -> bool {
 }
 
 impl Scan {
-    /// Leaves out messages that consumers do not see, those of other topics, and those that the
-    /// filter does not want. The messages come from all queues, in the order of the log. `None`
-    /// means all topics.
+    /// Leaves out the messages of other topics, and those that the filter does not want. The
+    /// messages come from all queues, in the order of the log. `None` means all topics.
     #[must_use]
     pub fn select(self, topic: Option<&str>, filter: Filter) -> Self {
         let topic = topic.map(str::to_owned);
@@ -123,6 +125,9 @@ impl Scan {
     }
 
     pub(crate) fn selecting(mut self, selection: Selection) -> Self {
+        if selection.topic.is_some() {
+            self.show_internal_topics();
+        }
         if self.unpacks() {
             let selection = selection.clone();
             self = self.unpacking_only(move |record| selection.may_have(record));

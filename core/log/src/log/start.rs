@@ -81,7 +81,7 @@ impl Log {
             }
         }
         Ok(Self {
-            readable: ReadableLog::of_appender(&appender),
+            readable: ReadableLog::of_appender(&appender, path),
             remover,
             removing: Mutex::default(),
             appender,

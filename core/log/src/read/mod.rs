@@ -4,8 +4,10 @@
 //! that waits. The other files follow a log that another process writes: `follow.rs` finds its
 //! files, `walk.rs` its new records, `jump.rs` the way over many of them, `end.rs` its end despite
 //! damage, `durable.rs` how far it is synced, and `tail_limit.rs` how far tails may read.
+//! `deletions.rs` finds the deleted topics.
 
 mod activity;
+mod deletions;
 mod durable;
 mod end;
 mod end_by_time;

@@ -1,15 +1,19 @@
 //! The public methods that read the log.
 
 use std::ops::Range;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
+use super::deletions::SavedDeletions;
 use super::end_by_time::EndByTime;
 use super::{DurableHere, DurableThere, LogFollower, OnDamage, ScanOptions};
 use crate::append::Appender;
 use crate::commit_log::presence::check_none_lost;
-use crate::commit_log::{self, Batch, FollowLog, MessageView, Scan, ScanContext, check_range};
+use crate::commit_log::{
+    self, Batch, Deletions, FollowLog, MessageView, Scan, ScanContext, check_range,
+};
 use crate::files::clock::{Clock, SystemClock};
 use crate::files::codec::RecordView;
 use crate::files::codec::record::CrcCheck;
@@ -30,6 +34,8 @@ pub struct ReadableLog {
     pub crc: CrcCheck,
     written_by: WrittenBy,
     scans: Arc<ScanContext>,
+    #[doc(hidden)]
+    pub deletions: Arc<dyn Deletions>,
 }
 
 #[derive(Debug, Clone)]
@@ -39,12 +45,14 @@ enum WrittenBy {
 }
 
 impl ReadableLog {
-    pub(crate) fn of_appender(appender: &Arc<Appender>) -> Self {
+    pub(crate) fn of_appender(appender: &Arc<Appender>, store_path: &Path) -> Self {
+        let files = appender.commit_log.files();
         Self {
-            files: Arc::clone(appender.commit_log.files()),
+            files: Arc::clone(files),
             crc: appender.options.crc_check_on_read(),
             written_by: WrittenBy::ThisProcess(Arc::clone(appender)),
             scans: Arc::default(),
+            deletions: Arc::new(SavedDeletions::new(files.shared_disk(), store_path, None)),
         }
     }
 
@@ -52,7 +60,8 @@ impl ReadableLog {
     pub fn of_follower(follower: &Arc<LogFollower>, crc: CrcCheck) -> Self {
         let files = Arc::clone(&follower.log);
         let written_by = WrittenBy::OtherProcess(Arc::clone(follower));
-        Self { files, crc, written_by, scans: Arc::default() }
+        let saved = SavedDeletions::new(files.shared_disk(), &follower.store_path, Some(follower));
+        Self { files, crc, written_by, scans: Arc::default(), deletions: Arc::new(saved) }
     }
 
     /// The size of each commit log file, in bytes.
@@ -101,7 +110,8 @@ impl ReadableLog {
         commit_log::read_at(self.files_now()?, offset)
     }
 
-    /// Reads messages in log order, from the record at a physical offset on.
+    /// Reads all records in log order, from the one at a physical offset on. Unlike a scan, this
+    /// includes those that the store writes for itself.
     ///
     /// Returns at most `max_messages`, and at most `max_bytes` of records, but always the first
     /// message. At the end of the log the batch is empty. If a record after the first is damaged,
@@ -137,15 +147,22 @@ impl ReadableLog {
     /// Returns an iterator over the messages of the log, from the record at a physical offset on.
     /// It also returns messages that are appended later, and can wait for them.
     ///
-    /// A delayed message is returned when it is appended, and again when it is due. That of a
-    /// transaction is returned when the transaction begins, at each question to the checker, and
-    /// when it is committed. Messages that the store writes for itself are returned, too.
+    /// It returns what the reads of all topics return: a delayed message when it is due, and that
+    /// of a transaction when it is committed. Retries, dead letters and moved jobs are messages,
+    /// too. Only [`Self::read_log`] also has the records that the store writes for itself, and the
+    /// messages of deleted topics.
     ///
     /// # Errors
     ///
     /// - [`Status::OffsetOutOfRange`]: the physical offset is outside the readable log.
     /// - [`Status::MissingFile`]: the oldest log file is lost, and the scan would need it.
     pub fn scan(&self, from: PhysicalOffset) -> Result<Scan> {
+        Ok(self.scan_records(from)?.hiding(&self.deletions))
+    }
+
+    /// Like [`Self::scan`], with all the records of [`Self::read_log`].
+    #[doc(hidden)]
+    pub fn scan_records(&self, from: PhysicalOffset) -> Result<Scan> {
         let scan = commit_log::open_scan(self.files_now()?, from, self.crc)?;
         Ok(scan.following(self.readable_end()))
     }
@@ -173,6 +190,7 @@ impl ReadableLog {
     /// Makes a new scan of this log return only the selected messages.
     #[doc(hidden)]
     pub fn select(&self, scan: Scan, selection: Selection) -> Scan {
+        let scan = if selection.all_records { scan } else { scan.hiding(&self.deletions) };
         if selection.is_everything() {
             return scan;
         }

@@ -47,7 +47,8 @@ pub struct ScanOptions<'a> {
     /// The physical offset at which the scan ends for good. Forwards, it returns the messages that
     /// begin before this offset. A reverse scan returns those that begin at or after it.
     pub until: Option<PhysicalOffset>,
-    /// Only messages of this topic, from all its queues.
+    /// Only messages of this topic, from all its queues. It can also be a topic of the store, such
+    /// as that in which delayed messages wait.
     pub topic: Option<&'a str>,
     /// Only messages that match.
     pub filter: Option<Filter>,
@@ -69,6 +70,10 @@ pub struct ScanOptions<'a> {
     /// Only messages in this queue of the topic.
     #[doc(hidden)]
     pub queue_id: Option<i32>,
+    /// Whether the scan also returns the records that are no messages for a program, and the
+    /// messages of deleted topics.
+    #[doc(hidden)]
+    pub all_records: bool,
     /// Whether the newest message comes first. Such a scan cannot wait. Without `until`, it ends at
     /// the oldest message that the log still has.
     pub reverse: bool,
@@ -146,6 +151,11 @@ impl<'a> ScanOptions<'a> {
         Self { unpack, ..self }
     }
 
+    #[doc(hidden)]
+    pub fn all_records(self) -> Self {
+        Self { all_records: true, ..self }
+    }
+
     /// Refuses a topic, a key or times that have no meaning.
     pub(super) fn check(&self, clock: &dyn Clock) -> Result<()> {
         self.topic.map_or(Ok(()), check_topic)?;
@@ -174,6 +184,7 @@ impl Selection {
             store_times: earliest_ms..=options.until_time.unwrap_or(i64::MAX),
             unpacks: options.unpack,
             stand_ins: Vec::new(),
+            all_records: options.all_records,
         }
     }
 }

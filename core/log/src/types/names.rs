@@ -21,6 +21,8 @@ pub const HALF_TOPIC: &str = "RMQ_SYS_TRANS_HALF_TOPIC";
 pub const OP_TOPIC: &str = "RMQ_SYS_TRANS_OP_HALF_TOPIC";
 /// The topic of half messages whose transactions were checked too often.
 pub const CHECK_MAX_TIME_TOPIC: &str = "TRANS_CHECK_MAX_TIME_TOPIC";
+/// Begins the topic in which a broker records what its POP consumers have got and acknowledged.
+pub const REVIVE_TOPIC_PREFIX: &str = "rmq_sys_REVIVE_LOG_";
 /// Begins the names of most light queues, and of their groups. RocketMQ stores no topic
 /// configuration for these queues.
 pub const LIGHT_QUEUE_PREFIX: &str = "%LMQ%";
@@ -45,6 +47,27 @@ pub const BACKUP_UNFINISHED_DIRECTORY: &str = "backup-unfinished";
 pub fn is_store_topic(topic: &str) -> bool {
     [SCHEDULE_TOPIC, HALF_TOPIC, OP_TOPIC].contains(&topic)
         || topic.starts_with(SYSTEM_TOPIC_PREFIX)
+}
+
+/// No [internal topic](is_internal_topic) has a shorter name.
+pub(crate) const LEAST_INTERNAL_TOPIC_BYTES: usize = SCHEDULE_TOPIC.len();
+
+/// Whether a topic has no messages for programs. It has messages that are not due or not committed,
+/// or records that the store or a broker writes for itself. Other names with RocketMQ's prefixes
+/// can be topics of a program.
+pub(crate) fn is_internal_topic(topic: &[u8]) -> bool {
+    const NAMES: [&str; 8] = [
+        SCHEDULE_TOPIC,
+        TIMER_TOPIC,
+        RESULT_TOPIC,
+        HALF_TOPIC,
+        OP_TOPIC,
+        CHECK_MAX_TIME_TOPIC,
+        "RMQ_SYS_ROCKSDB_TRANS_HALF_TOPIC",
+        "RMQ_SYS_ROCKSDB_TRANS_OP_HALF_TOPIC",
+    ];
+    NAMES.iter().any(|name| topic == name.as_bytes())
+        || topic.starts_with(REVIVE_TOPIC_PREFIX.as_bytes())
 }
 
 /// The two topics with the retries of a group: the usual one, and that of a cluster.
@@ -80,3 +103,5 @@ pub const INDEX_DIRECTORY: &str = "index";
 
 /// The directory of the state files in the store.
 pub const CONFIG_DIRECTORY: &str = "config";
+/// The state file with the topics.
+pub const TOPICS_FILE: &str = "topics.json";

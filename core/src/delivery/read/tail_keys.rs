@@ -102,6 +102,7 @@ impl TailKeys {
             return false;
         }
         let options = ScanOptions::new()
+            .all_records()
             .from_offset(PhysicalOffset::new(from))
             .until(PhysicalOffset::new(end));
         let Ok(scan) = self.log.scan_with(&options) else { return false };
@@ -128,6 +129,7 @@ impl TailKeys {
         visit: &mut dyn FnMut(u64) -> Result<ControlFlow<()>>,
     ) -> Result<ControlFlow<()>> {
         let options = ScanOptions::new()
+            .all_records()
             .reverse(true)
             .from_offset(PhysicalOffset::new(older.end))
             .until(PhysicalOffset::new(older.start));

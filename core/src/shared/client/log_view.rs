@@ -212,7 +212,8 @@ impl LogView {
         if since >= end {
             return Ok(end);
         }
-        let mut scan = self.reader.scan(PhysicalOffset::new(since)).map_err(|why| unknown(&why))?;
+        let mut scan =
+            self.reader.scan_records(PhysicalOffset::new(since)).map_err(|why| unknown(&why))?;
         while scan.offset().get() < end {
             // The log can end with the blank that fills a file.
             match scan.next().transpose().map_err(|why| unknown(&why))? {

@@ -112,7 +112,7 @@ fn look_at_log(store: &Store, records: &[Record]) -> Result<Found, String> {
     let min = store.min_offset().get();
     let first = records.partition_point(|record| record.start < min);
     let mut next = first;
-    for message in store.scan(store.min_offset()).map_err(say)? {
+    for message in store.scan_records(store.min_offset()).map_err(say)? {
         let message = message.map_err(|error| format!("record {next}: {error}"))?;
         let at = message.physical_offset().get();
         let Some(expected) = records.get(next) else {

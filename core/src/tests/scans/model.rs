@@ -123,7 +123,7 @@ impl World {
     fn list(&mut self, store: &Store) {
         self.stored.clear();
         self.unpacked.clear();
-        for message in store.scan(store.min_offset()).unwrap().map(Result::unwrap) {
+        for message in store.scan_records(store.min_offset()).unwrap().map(Result::unwrap) {
             let stored = Listed::of(&message);
             for mut inner in message.unpack().unwrap().iter().map(Listed::of) {
                 inner.keys.extend_from_slice(&stored.keys);

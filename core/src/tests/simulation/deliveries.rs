@@ -71,7 +71,7 @@ impl Run {
         let start = self.observed.max(self.start());
         let end = self.end();
         if start < end {
-            for message in self.store().scan(PhysicalOffset::new(start))? {
+            for message in self.store().scan_records(PhysicalOffset::new(start))? {
                 let message = message?;
                 // The look for a lost id can append a clock record. The next call takes that.
                 if message.physical_offset().get() >= end {

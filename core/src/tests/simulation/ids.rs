@@ -60,7 +60,7 @@ impl Run {
         successor.deliver_due();
         successor.append(&Message::new(TOPICS[0], b"new"))?;
         successor.dispatch_all()?;
-        for record in successor.scan(copied_end)? {
+        for record in successor.scan_records(copied_end)? {
             self.used_ids.borrow_mut().add(successor, &record?)?;
         }
         Ok(())

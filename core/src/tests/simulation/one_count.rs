@@ -35,7 +35,7 @@ impl Run {
 
     /// Whether retention has let a queue begin after a record whose file it has not deleted yet.
     fn is_freeing_file(&self) -> Checked<bool> {
-        for message in self.store().scan(PhysicalOffset::new(self.start()))? {
+        for message in self.store().scan_records(PhysicalOffset::new(self.start()))? {
             let message = message?;
             let start =
                 self.store().group_states().queue_start(&message.topic(), message.queue_id());

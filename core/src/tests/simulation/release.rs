@@ -81,7 +81,7 @@ impl Run {
     /// The physical offset of the first record that is not old enough.
     fn released_by_age(&self) -> Checked<u64> {
         let old_ms = self.now_ms() - Span::Hours(self.setup.reserved_hours.cast_signed()).ms();
-        for message in self.store().scan(PhysicalOffset::new(self.start()))? {
+        for message in self.store().scan_records(PhysicalOffset::new(self.start()))? {
             let message = message?;
             if message.store_timestamp_ms() > old_ms {
                 return Ok(message.physical_offset().get());
@@ -143,7 +143,7 @@ impl Run {
     fn check_copies(&self, end: u64, deleted: u64) -> Checked {
         let from = PhysicalOffset::new(self.start().max(end));
         let mut copied = 0;
-        for message in self.store().scan(from)? {
+        for message in self.store().scan_records(from)? {
             copied += u64::from(message?.size_bytes()).saturating_sub(GROWTH_BYTES);
         }
         // The store may also record that the clock was set.

@@ -94,7 +94,7 @@ impl Run {
         let model = &self.model;
         let mut ends = Vec::new();
         if begin < self.end() {
-            for message in self.store().scan(PhysicalOffset::new(begin))? {
+            for message in self.store().scan_records(PhysicalOffset::new(begin))? {
                 let message = message?;
                 ends.extend((message.topic() == RESULT_TOPIC).then(|| message.end_offset().get()));
             }

@@ -355,7 +355,7 @@ impl<'d> Load<'d> {
             assert!(message.body() == body, "{self}: a message has changed while it was held");
         }
         let reader = Store::open_reader(self.store.path(), &self.options).unwrap();
-        let oldest = reader.scan(reader.min_offset()).unwrap().next().transpose().unwrap();
+        let oldest = reader.scan_records(reader.min_offset()).unwrap().next().transpose().unwrap();
         self.held = oldest.map(|message| (message.clone(), message.body().to_vec()));
         self.reader = Some(reader);
     }

@@ -226,14 +226,16 @@ fn append(store: &Store, random: &mut TestRng, originals: &mut Vec<Original>) {
 /// Adds the messages from a physical offset on.
 fn note(store: &Store, batch_start: u64, originals: &mut Vec<Original>) {
     let from = cairnlog::PhysicalOffset::new(batch_start);
-    originals.extend(store.scan(from).unwrap().map(Result::unwrap).map(|message| Original {
-        range: message.physical_offset().get()..message.end_offset().get(),
-        batch_start,
-        topic: message.topic().into_owned(),
-        queue_id: message.queue_id(),
-        key: message.keys().first().map(ToString::to_string).unwrap_or_default(),
-        id: message.offset_message_id(),
-        bytes: message.bytes().to_vec(),
-        unpacked: message.unpack().unwrap().iter().map(|it| it.body().to_vec()).collect(),
+    originals.extend(store.scan_records(from).unwrap().map(Result::unwrap).map(|message| {
+        Original {
+            range: message.physical_offset().get()..message.end_offset().get(),
+            batch_start,
+            topic: message.topic().into_owned(),
+            queue_id: message.queue_id(),
+            key: message.keys().first().map(ToString::to_string).unwrap_or_default(),
+            id: message.offset_message_id(),
+            bytes: message.bytes().to_vec(),
+            unpacked: message.unpack().unwrap().iter().map(|it| it.body().to_vec()).collect(),
+        }
     }));
 }

@@ -263,7 +263,7 @@ pub(crate) fn reopened(
 ) -> Result<(Log, RecoveryReport)> {
     let store = Store::open(directory, options)?;
     let mut log = Log::default();
-    for view in store.scan(store.min_offset())? {
+    for view in store.scan_records(store.min_offset())? {
         log.push(Record::of(&view?, bodies)?)?;
     }
     check_queues(&store, &log)?;

@@ -189,7 +189,7 @@ fn check(store: &Path, options: &StoreOptions, fates: &BTreeMap<u64, Fate>) -> O
         std::thread::sleep(Duration::from_millis(10));
     }
     let mut came = BTreeMap::<u64, u64>::new();
-    for message in store.scan(store.min_offset())? {
+    for message in store.scan_records(store.min_offset())? {
         let message = message?;
         if message.topic() == TOPIC {
             *came.entry(std::str::from_utf8(message.body())?.parse()?).or_default() += 1;

@@ -269,7 +269,7 @@ fn at(store: &Store, offset: u64, size: u64) -> Option<u32> {
 /// The offset and CRC-32 of each record in the log, and the error if the scan ended early.
 fn scan(store: &Store) -> (Vec<(u64, u32)>, Option<String>) {
     let mut records = Vec::new();
-    let messages = match store.scan(store.min_offset()) {
+    let messages = match store.scan_records(store.min_offset()) {
         Ok(messages) => messages,
         Err(error) => return (records, Some(error.to_string())),
     };

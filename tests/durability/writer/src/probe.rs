@@ -133,7 +133,7 @@ fn append(store: &Store, next: &mut u64, count: u64, bytes: usize) -> Value {
 /// messages in the queue. If a body does not match its number, `wrong` is its offset.
 fn read(store: &Store) -> Value {
     let mut found = Vec::new();
-    let scan = match store.scan(store.min_offset()) {
+    let scan = match store.scan_records(store.min_offset()) {
         Ok(scan) => scan,
         Err(error) => return told(Err(error)),
     };

@@ -85,7 +85,7 @@ export const messages = {
   title: () => "Messages",
   search: messageSearch,
   cursor: "before",
-  load: (fields) => ask("messages", isOfAllTopics(fields) ? hidingOwn(fields) : fields),
+  load: (fields) => ask("messages", fields),
   draw(answer, fields) {
     const { rows, damage, before, isPartial } = answer;
     const none = damage.length > 0 ? "No undamaged message matches" : "No message was found";

@@ -192,6 +192,8 @@ impl Scan {
         window_bytes: usize,
         take: &mut impl FnMut(usize, BorrowedMessage<'_>) -> bool,
     ) -> Result<Filled> {
+        self.look_for_deletions();
+        let hidden = self.hidden.clone();
         let wanted = self.wanted.clone();
         let mut bytes_left = if has_first { window_bytes } else { SEARCH_BYTES };
         let mut count = 0;
@@ -201,7 +203,9 @@ impl Scan {
                 |pin: &Pin, layout| {
                     let message = BorrowedMessage::new(pin, layout);
                     let record = message.record();
-                    if wanted.as_ref().is_some_and(|Wanted(is_wanted)| !is_wanted(&record)) {
+                    if hidden.may_have(layout) && hidden.has(&message.record())
+                        || wanted.as_ref().is_some_and(|Wanted(is_wanted)| !is_wanted(&record))
+                    {
                         // An unwanted pack shows only one message, and costs as much as all.
                         let stored_bytes =
                             record.stored_end().get() - record.physical_offset().get();

@@ -1,10 +1,12 @@
 //! The iterator over the log. It reads forwards here, and backwards in `reverse.rs`. `skipping.rs`
 //! passes damage, `jumps.rs` passes what an index leaves out, `unpacking.rs` takes packs apart, and
-//! `batches.rs` gives many messages at once to the bindings.
+//! `batches.rs` gives many messages at once to the bindings. `hidden.rs` says which records are no
+//! messages.
 //!
 //! The position of a scan is a *border*: an offset at which a record begins or ends, or a file.
 
 mod batches;
+mod hidden;
 mod jumps;
 mod locator;
 mod reverse;
@@ -17,6 +19,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 pub use self::batches::{Filled, FirstMessage, Sink};
+pub use self::hidden::Deletions;
+use self::hidden::Hidden;
 use self::jumps::Jumps;
 pub(crate) use self::locator::LEAST_CREDIT_BYTES;
 pub use self::locator::{Direction, Locator};
@@ -126,6 +130,9 @@ pub struct Scan {
     skips_removed: bool,
     /// Decides which records are returned. `None` for all.
     wanted: Option<Wanted>,
+    hidden: Hidden,
+    /// `None` if the scan returns all records.
+    deletions: Option<Arc<dyn Deletions>>,
     jumps: Option<Box<Jumps>>,
     reverse: Option<Box<Reverse>>,
     unpacking: Option<Box<Unpacking>>,
@@ -197,6 +204,8 @@ impl Scan {
             follower: None,
             skips_removed: false,
             wanted: None,
+            hidden: Hidden::default(),
+            deletions: None,
             jumps: None,
             reverse: None,
             unpacking: None,
@@ -246,7 +255,8 @@ impl Scan {
 
     #[inline]
     fn is_wanted(&self, message: &MessageView) -> bool {
-        self.wanted.as_ref().is_none_or(|Wanted(is_wanted)| is_wanted(&message.record()))
+        !(self.hidden.may_have(message.layout()) && self.hidden.has(&message.record()))
+            && self.wanted.as_ref().is_none_or(|Wanted(is_wanted)| is_wanted(&message.record()))
     }
 
     /// The physical offset at which the scan continues. A new scan with the same options that
@@ -340,6 +350,12 @@ impl Scan {
         }
     }
 
+    /// Returns a message that was read, or the next one if it is hidden.
+    #[inline(never)]
+    fn unless_hidden(&mut self, message: MessageView) -> Option<Result<MessageView>> {
+        if self.hidden.has(&message.record()) { self.next_wanted() } else { Some(Ok(message)) }
+    }
+
     fn step(&mut self) -> Option<Result<MessageView>> {
         self.step_with(MessageView::holding)
     }
@@ -404,6 +420,7 @@ impl Scan {
         self.progress.move_to(self.cursor.position, &self.queue);
         let end = self.readable_end().min(self.until);
         if self.cursor.position < end {
+            self.look_for_deletions();
             self.allowed_to = self.jump_forwards(end).min(self.progress.due_at());
             return Ok(true);
         }
@@ -488,7 +505,12 @@ impl Iterator for Scan {
     #[inline]
     fn next(&mut self) -> Option<Self::Item> {
         if self.wanted.is_none() && self.skipping.is_none() {
-            return self.step();
+            return match self.step() {
+                Some(Ok(message)) if self.hidden.may_have(message.layout()) => {
+                    self.unless_hidden(message)
+                }
+                other => other,
+            };
         }
         self.next_wanted()
     }

@@ -74,6 +74,7 @@ impl Scan {
     /// Moves to the previous part that can have a wanted record.
     #[inline(never)]
     fn look_further_back(&mut self) {
+        self.look_for_deletions();
         let position = self.cursor.position;
         let (allowed_from, is_border) = self.jump_backwards();
         if let Some(reverse) = &mut self.reverse {

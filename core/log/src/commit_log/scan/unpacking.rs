@@ -64,7 +64,7 @@ impl Unpacking {
                 Some(layout) => Some(layout),
                 None => self.step_to_record(scan)?,
             };
-            match layout.filter(|layout| self.is_worth_unpacking(*layout)) {
+            match layout.filter(|layout| self.is_worth_unpacking(*layout, scan)) {
                 Some(layout) => self.unpack(layout, scan)?,
                 None => return Ok(layout),
             }
@@ -90,10 +90,11 @@ impl Unpacking {
         found.transpose()
     }
 
-    fn is_worth_unpacking(&self, layout: RecordLayout) -> bool {
+    fn is_worth_unpacking(&self, layout: RecordLayout, scan: &Scan) -> bool {
         self.pin.as_ref().map(|pin| view(pin, layout)).is_some_and(|record| {
             self.worth.as_ref().is_none_or(|Wanted(is_worth)| is_worth(&record))
                 && is_packed(&record)
+                && !scan.hidden.has(&record)
         })
     }
 

@@ -1,5 +1,6 @@
 //! Reads and replaces the JSON files in a store's directory `config/`.
 
+pub mod deleted;
 pub mod file;
 pub mod json;
 
@@ -14,6 +15,9 @@ use crate::runtime::error::{Error, Result};
 use crate::sys::disk::Disk;
 use crate::types::names::CONFIG_DIRECTORY;
 use crate::types::status::Status;
+
+/// cairnlog's own field in a file. RocketMQ ignores and drops it.
+pub const NOTES: &str = "cairnlog";
 
 /// The fields of a file in `config/`. Empty if there is no such file. Fails
 /// if the file is damaged, also if it has a good `.bak`.

@@ -195,7 +195,7 @@ impl Groups {
             let what = "committed queue offsets were set back to the end of their queues";
             tracing::warn!(count, example, "{what}");
         }
-        if self.topics.fit_deleted(end)
+        if self.topics.fit_deleted(&end, self.log.published())
             && let Err(error) = self.topics.persist()
         {
             tracing::warn!(%error, "the ends of deleted topics cannot be saved yet");

@@ -26,12 +26,11 @@ use crate::indexes::consume_queue::ConsumeQueues;
 use crate::runtime::error::Result;
 use crate::state::{ConsumerOffsets, Topics};
 use crate::types::message::Message;
-use crate::types::names::RETRY_TOPIC_PREFIX;
+use crate::types::names::{RETRY_TOPIC_PREFIX, REVIVE_TOPIC_PREFIX};
 use crate::types::offset::QueueOffset;
 use crate::writer::Writer;
 
-/// How the topics with checkpoints begin, and the group whose offsets say how far they are done.
-const REVIVE_TOPIC_PREFIX: &str = "rmq_sys_REVIVE_LOG_";
+/// The group whose offsets say how far the topics with checkpoints are done.
 const REVIVE_GROUP: &str = "CID_RMQ_SYS_REVIVE_GROUP";
 /// The tags of checkpoints, and of acknowledgements for one and for several messages.
 const CHECKPOINT: &str = "ck";

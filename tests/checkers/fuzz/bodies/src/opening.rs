@@ -135,7 +135,7 @@ fn look(store: &Store, options: &StoreOptions) -> Found {
 /// Reads all messages of the log and returns their physical offsets.
 fn messages(store: &Store, verified: bool) -> Vec<u64> {
     let mut offsets = Vec::new();
-    for message in store.scan(store.min_offset()).expect("the log's beginning") {
+    for message in store.scan_records(store.min_offset()).expect("the log's beginning") {
         let Ok(message) = message else {
             // This is allowed only if recovery did not verify the log.
             assert!(!verified, "{message:?}");

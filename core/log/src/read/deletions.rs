@@ -1,0 +1,117 @@
+//! Reads the deleted topics from `config/topics.json`, where no engine in this process knows them.
+//!
+//! A deletion appends a record, replaces the file, and then signals to readers. So a reader looks
+//! at the file only after the log has grown, after a signal, and once a second.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, SystemTime};
+
+use super::{LastLook, LogFollower};
+use crate::commit_log::Deletions;
+use crate::files::config::deleted::DeletedTopics;
+use crate::runtime::metrics::RemoteWriter;
+use crate::sys::disk::Disk;
+use crate::sys::sync::Mutex;
+use crate::types::names::{CONFIG_DIRECTORY, TOPICS_FILE};
+
+/// Two files that are written within this time can have the same time of modification.
+const TIME_RESOLUTION: Duration = Duration::from_secs(2);
+
+/// The deletions that a store has saved.
+#[derive(Debug)]
+pub(super) struct SavedDeletions {
+    disk: Arc<dyn Disk>,
+    store_path: PathBuf,
+    /// `None` if this process writes the log. Then no other one can delete a topic.
+    follower: Option<Arc<LogFollower>>,
+    known: Mutex<Known>,
+}
+
+#[derive(Debug, Default)]
+struct Known {
+    deleted: Arc<DeletedTopics>,
+    last: LastLook,
+    /// The end of the log and the number of signals before the last look. `None` before the first.
+    activity: Option<(u64, u32)>,
+    /// Whether the file was so old at the last look that a newer one must have another time.
+    is_settled: bool,
+    /// That of the file which was read. `None` if there was no intact one.
+    version: Option<Version>,
+}
+
+/// Tells one content of the file from another. Each write replaces the file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Version {
+    modified: SystemTime,
+    identity: Option<(u64, u64)>,
+}
+
+impl SavedDeletions {
+    pub(super) fn new(
+        disk: &Arc<dyn Disk>,
+        store_path: &Path,
+        follower: Option<&Arc<LogFollower>>,
+    ) -> Self {
+        Self {
+            disk: Arc::clone(disk),
+            store_path: store_path.to_owned(),
+            follower: follower.cloned(),
+            known: Mutex::default(),
+        }
+    }
+
+    fn activity(&self) -> (u64, u32) {
+        let of = |it: &LogFollower| (it.log.committed().get(), it.shown(RemoteWriter::signals));
+        self.follower.as_deref().map(of).unwrap_or_default()
+    }
+
+    /// Looks at the file if that is due, or if the writer was active and `is_exact` is set.
+    fn deleted(&self, is_exact: bool) -> Arc<DeletedTopics> {
+        let mut known = self.known.lock();
+        let is_due = self.follower.is_some() && known.last.is_old(0);
+        if is_due || is_exact {
+            let activity = Some(self.activity());
+            if is_due || known.activity != activity {
+                known.activity = activity;
+                known.is_settled &= !is_due;
+                known.last = LastLook::now(0);
+                self.look(&mut known);
+            }
+        }
+        Arc::clone(&known.deleted)
+    }
+
+    /// A damaged file must not keep a program from its log. So this then reads the older copy, and
+    /// otherwise keeps what it knows.
+    fn look(&self, known: &mut Known) {
+        let disk = &*self.disk;
+        let path = self.store_path.join(CONFIG_DIRECTORY).join(TOPICS_FILE);
+        let modified = disk.modified(&path).ok();
+        if known.is_settled && known.version.is_some_and(|it| Some(it.modified) == modified) {
+            return;
+        }
+        let age = modified.and_then(|time| time.elapsed().ok());
+        known.is_settled = age.is_some_and(|age| age > TIME_RESOLUTION);
+        let version = modified.map(|modified| Version { modified, identity: disk.identity(&path) });
+        if version.is_some() && version == known.version {
+            return;
+        }
+        let deleted = version.and_then(|_| DeletedTopics::read(disk, &path));
+        known.version = version.filter(|_| deleted.is_some());
+        let of_older_copy = || DeletedTopics::read(disk, &path.with_added_extension("bak"));
+        if let Some(deleted) = deleted.or_else(of_older_copy) {
+            known.deleted = Arc::new(deleted);
+        }
+    }
+}
+
+impl Deletions for SavedDeletions {
+    fn now(&self) -> Arc<DeletedTopics> {
+        self.deleted(true)
+    }
+
+    fn recent(&self) -> Arc<DeletedTopics> {
+        self.deleted(false)
+    }
+}
