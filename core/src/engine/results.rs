@@ -63,7 +63,9 @@ impl Engine {
             match read_at(log, record.physical_offset()) {
                 // Retention has just appended it again.
                 Err(_) if record.physical_offset().get() < log.min_offset() => {}
-                checked => return Ok(ResultLookup::Finished(Some(checked?.body().to_vec()))),
+                checked => {
+                    return Ok(ResultLookup::Finished(Some(checked?.record().body().to_vec())));
+                }
             }
         }
     }

@@ -44,7 +44,7 @@ impl StoreReader {
                 Evidence::Result(record) => source.read(record.physical_offset())?,
                 _ => None,
             };
-            let result = result.map(|checked| checked.body().to_vec());
+            let result = result.map(|checked| checked.record().body().to_vec());
             // A job can run again after it has stored a result, and then end in another way.
             let outcome = match (state, outcomes.outcome(&evidence)) {
                 (JobState::Dead, _) => Some(JobOutcome::Dead),

@@ -14,6 +14,7 @@ use crate::options::StoreOptions;
 use crate::runtime::error::Result;
 use crate::types::message::Message;
 use crate::types::offset::AppendResult;
+use crate::types::status::Status;
 
 /// A smaller body is left to the leader, because its copy takes little memory.
 const LARGE_BODY_BYTES: usize = 8 << 20;
@@ -41,15 +42,34 @@ impl Kind {
     pub(super) fn check_growth(&self, input: Input, bytes: Range<usize>) -> Result<()> {
         let end = bytes.end;
         input.check_growth(bytes, || match (self, input) {
-            (Self::Cluster(handle), Input::Batch) => Ok(handle.of_this_process().max_batch_bytes()),
+            (Self::Cluster(handle), Input::Batch) => {
+                Ok(handle.of_this_process().max_message_size_bytes())
+            }
             // The body may still be compressed.
             (Self::Cluster(_), Input::Body) => Ok(MAX_CONTENT_BYTES as u32),
             _ => self.size_limit_for(end),
         })
     }
 
+    /// Checks a body that its program has compressed. The size of its content is not known before.
+    fn compressed_body<'m>(&self, message: &Message<'m>) -> Result<StoredBody<'m>> {
+        if let Self::Cluster(handle) = self {
+            return StoredBody::of(message, handle.of_this_process().max_message_size_bytes());
+        }
+        match StoredBody::of(message, self.size_limit_for(0)?) {
+            Err(error) if error.status() == Status::BodyTooLarge => {
+                StoredBody::of(message, self.size_limit_for(usize::MAX)?)
+            }
+            checked => checked,
+        }
+    }
+
     fn stored_body<'m>(&self, message: &Message<'m>) -> Result<StoredBody<'m>> {
-        let stored = StoredBody::of(message, self.size_limit_for(message.body.len())?)?;
+        let stored = if message.is_compressed() {
+            self.compressed_body(message)?
+        } else {
+            StoredBody::of(message, self.size_limit_for(message.body.len())?)?
+        };
         self.check_growth(Input::Body, 0..stored.message().body.len()).map(|()| stored)
     }
 

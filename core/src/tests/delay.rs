@@ -120,7 +120,7 @@ fn messages_come_in_order_when_their_time_has_come() {
     let born = "10.1.2.3:4567".parse().unwrap();
     let message = Message {
         flag: 7,
-        sys_flag: 1,
+        sys_flag: 2,
         born_host: Some(born),
         born_timestamp_ms: Some(55),
         reconsume_times: 3,
@@ -146,7 +146,7 @@ fn messages_come_in_order_when_their_time_has_come() {
     assert_eq!(store.stats().delayed_delivered, 3);
     let found = store.read(&ReadRequest::new("orders", 2, 1).max_messages(1)).unwrap();
     let found = found.messages()[0].record();
-    assert_eq!((found.flag(), found.sys_flag(), found.reconsume_times()), (7, 1, 3));
+    assert_eq!((found.flag(), found.sys_flag(), found.reconsume_times()), (7, 2, 3));
     assert_eq!((found.born_host(), found.born_timestamp_ms()), (born, 55));
     assert_eq!(found.store_timestamp_ms(), placed.store_timestamp_ms + 5000);
     // The properties are those of the record that waited. They do not delay the message again.

@@ -44,7 +44,7 @@ impl Writer {
             }
         }
         // A crash can have come between the records of one result.
-        let result = earlier.as_ref().map_or(result, |earlier| earlier.body());
+        let result = earlier.as_ref().map_or(result, |earlier| earlier.record().body());
         let mut last = earlier.as_ref().map(|earlier| earlier.record().append_result());
         for key in missing {
             let limits = Limits::OfOutcome(result.len() as u64);

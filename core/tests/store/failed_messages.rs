@@ -60,13 +60,18 @@ fn fail_twice(store: &Store, group: &str, topic: &str) -> [MessageView; 2] {
 fn the_flags_of_the_body_stay() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
-    // Not compressed; compressed with LZ4, ZSTD and zlib; with several tags.
-    for (number, flags) in [0, 0x101, 0x201, 0x301, 0x2].into_iter().enumerate() {
+    let zlib = b"\x78\x9C\x4B\x02\0\0\x63\0\x63";
+    let lz4 = b"\x04\x22\x4D\x18\x60\x70\x73\x01\0\0\x80b\0\0\0\0";
+    let zstd = b"\x28\xB5\x2F\xFD\0\x58\x09\0\0b";
+    // The flag 0x2 says that a message has several tags.
+    let stored = [(0, &b"b"[..]), (0x101, lz4), (0x201, zstd), (0x301, zlib), (0x2, b"b")];
+    for (number, (flags, body)) in stored.into_iter().enumerate() {
         let topic = format!("t{number}");
         // The message belongs to a committed transaction, but its copies do not.
-        store.append(&Message { sys_flag: flags | 0x8, ..Message::new(&topic, b"b") }).unwrap();
+        store.append(&Message { sys_flag: flags | 0x8, ..Message::new(&topic, body) }).unwrap();
         for copy in fail_twice(&store, &format!("g{number}"), &topic) {
-            assert_eq!(copy.sys_flag() & !ADDRESSES, flags, "{}", copy.topic());
+            assert_eq!(copy.record().sys_flag() & !ADDRESSES, flags, "{}", copy.topic());
+            assert_eq!((copy.record().body(), copy.body()), (body, &b"b"[..]));
         }
     }
 }

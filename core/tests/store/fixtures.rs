@@ -102,12 +102,12 @@ fn assert_record(view: &MessageView, record: &Value, at: &str) {
         ("queue_id", i64::from(view.queue_id())),
         ("flag", i64::from(view.flag())),
         ("queue_offset", view.queue_offset().to_i64()),
-        ("sys_flag", i64::from(view.sys_flag())),
+        ("sys_flag", i64::from(view.record().sys_flag())),
         ("born_timestamp", view.born_timestamp_ms()),
         ("store_timestamp", view.store_timestamp_ms()),
         ("reconsume_times", i64::from(view.reconsume_times())),
         ("prepared_transaction_offset", view.prepared_transaction_offset()),
-        ("body_length", view.body().len() as i64),
+        ("body_length", view.record().body().len() as i64),
         ("body_crc32", i64::from(view.body_crc())),
     ];
     for (field, found) in numbers {
@@ -116,7 +116,11 @@ fn assert_record(view: &MessageView, record: &Value, at: &str) {
     assert_host(view.born_host(), &record["born_host"], at);
     assert_host(view.store_host(), &record["store_host"], at);
     assert_eq!(record["topic"].as_str(), Some(&*view.topic()), "{at}");
-    assert_eq!(record["body_sha256"].as_str().unwrap(), hex(&Sha256::digest(view.body())), "{at}");
+    assert_eq!(
+        record["body_sha256"].as_str().unwrap(),
+        hex(&Sha256::digest(view.record().body())),
+        "{at}"
+    );
     assert_eq!(record["properties_raw_hex"].as_str().unwrap(), hex(view.properties_raw()), "{at}");
     let properties: BTreeMap<String, Value> = PropertyIter::new(view.own_properties_raw())
         .map(|(name, value)| {

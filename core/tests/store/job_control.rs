@@ -411,7 +411,7 @@ fn the_system_flag_changes_no_rule_and_no_compression() {
         let appended = store.append(&Message { sys_flag, ..asking }).unwrap();
         let stored = store.read_at(appended.physical_offset).unwrap();
         assert!(!appended.is_repeated);
-        assert_eq!(stored.sys_flag(), sys_flag | 0x101, "compressed with LZ4");
+        assert_eq!(stored.record().sys_flag(), sys_flag | 0x101, "compressed with LZ4");
     }
     assert_eq!(store.delays(&DelayQuery::default()).unwrap().count, 1);
 }

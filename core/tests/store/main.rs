@@ -15,6 +15,7 @@ mod backlog;
 mod backup;
 mod batch_queues;
 mod block_index;
+mod bodies;
 mod calls;
 #[path = "../common/mod.rs"]
 mod common;

@@ -223,7 +223,7 @@ pub(crate) fn batch_body<'local>(
     index: jint,
 ) -> Outcome<JByteArray<'local>> {
     let message = batch.get()?.message(index)?;
-    Ok(env.byte_array_from_slice(message.body())?)
+    Ok(env.byte_array_from_slice(message.record().body())?)
 }
 
 pub(crate) fn batch_note_error<'local>(
@@ -249,7 +249,7 @@ pub(crate) fn batch_delivery_id<'local>(
     Ok(env.byte_array_from_slice(id.as_bytes())?)
 }
 
-/// A body without the compression of RocketMQ's clients.
+/// Decompresses a stored body.
 pub(crate) fn content_of<'local>(
     env: &mut Env<'local>,
     _class: JClass<'local>,

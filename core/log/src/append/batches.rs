@@ -46,7 +46,7 @@ impl Appender {
         let keys = if key.is_some() { key.as_slice() } else { batch.shared.keys };
         let message = Message { keys, ..batch.shared };
         if placement.queue_offset.is_some() {
-            self.partitioner.check_has_queue(&message)?;
+            self.check_has_queue(&message)?;
         }
         self.queue_of(&message).map(|(_, queue_id)| (batch.shared.topic, queue_id))
     }

@@ -21,7 +21,7 @@ impl Appender {
             let what = "a conditional append can have no delay and no transaction";
             return Err(Error::new(Status::InvalidArgument, what));
         }
-        self.partitioner.check_has_queue(message)?;
+        self.check_has_queue(message)?;
         let (topic, queue_id) = self.queue_of(message)?;
         let builder = self.builder.for_queue_offset(queue_offset);
         self.write_possible_job(&builder, message, topic, queue_id)

@@ -38,7 +38,7 @@ impl Appender {
         self.job_writer.get().map(|writer| writer.upgrade().ok_or_else(store_closed)).transpose()
     }
 
-    /// Writes a message that may be a job, be a pack, ask for compression, or have properties of
+    /// Writes a message that may be a job, be a pack, involve compression, or have properties of
     /// the store. The caller has checked `topic` and `queue_id`.
     #[cold]
     pub(super) fn write_possible_job(

@@ -64,11 +64,28 @@ impl Partitioner {
         }
     }
 
+    fn has_several_queues(&self, topic: &str) -> bool {
+        self.topics.read().get(topic).is_some_and(|it| it.queue_count > 1)
+    }
+
+    fn choose(&self, message: &Message<'_>, max_bytes: u32) -> i32 {
+        let topics = self.topics.read();
+        let Some(round_robin) = topics.get(message.topic).filter(|it| it.queue_count > 1) else {
+            return 0;
+        };
+        let next = || round_robin.next.fetch_add(1, Ordering::Relaxed);
+        let number = queue_key_hash(message, max_bytes).unwrap_or_else(next);
+        (number % round_robin.queue_count).cast_signed()
+    }
+}
+
+impl Appender {
     /// Fails if the message would go to the next queue of the round robin.
     pub(super) fn check_has_queue(&self, message: &Message<'_>) -> Result<()> {
-        let has_several =
-            || self.topics.read().get(message.topic).is_some_and(|it| it.queue_count > 1);
-        if message.queue_id == ANY_QUEUE && has_several() && queue_key_hash(message).is_none() {
+        if message.queue_id == ANY_QUEUE
+            && self.partitioner.has_several_queues(message.topic)
+            && queue_key_hash(message, self.options.max_message_size_bytes).is_none()
+        {
             let what =
                 "the topic has several queues: a conditional append needs a queue id or a key";
             return Err(Error::new(Status::InvalidArgument, what));
@@ -76,18 +93,6 @@ impl Partitioner {
         Ok(())
     }
 
-    fn choose(&self, message: &Message<'_>) -> i32 {
-        let topics = self.topics.read();
-        let Some(round_robin) = topics.get(message.topic).filter(|it| it.queue_count > 1) else {
-            return 0;
-        };
-        let next = || round_robin.next.fetch_add(1, Ordering::Relaxed);
-        let number = queue_key_hash(message).unwrap_or_else(next);
-        (number % round_robin.queue_count).cast_signed()
-    }
-}
-
-impl Appender {
     /// The queue of a message.
     #[inline(always)]
     pub fn queue_id_of(&self, message: &Message<'_>) -> Result<i32> {
@@ -95,7 +100,7 @@ impl Appender {
             return Ok(queue_id);
         }
         if message.queue_id == ANY_QUEUE {
-            return Ok(self.partitioner.choose(message));
+            return Ok(self.partitioner.choose(message, self.options.max_message_size_bytes));
         }
         check_queue_id(message.queue_id).map(|()| message.queue_id)
     }

@@ -3,6 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+use super::stored_body::checked_content;
 use crate::files::codec::batch::{BatchItems, SharedProperties, check_plain, check_uncompressed};
 use crate::files::codec::inherited::has_store_properties;
 use crate::files::codec::pack::check_unmarked;
@@ -39,7 +40,7 @@ pub(crate) enum MessageKind {
     /// It waits in the queue of this delay level, which is at least 1.
     DelayLevel(u32),
     /// It has a due time, a TTL, a priority or a unique key, or may concern jobs in another way.
-    /// A pack and a message that asks for compression take the same rare path.
+    /// A pack and a message that is compressed, or asks for that, take the same rare path.
     Job,
 }
 
@@ -138,9 +139,8 @@ impl RecordBuilder {
     #[inline(always)]
     pub(crate) fn classify(&self, message: &Message<'_>, topic: &str) -> Result<MessageKind> {
         let is_waiting = || !message.properties.is_empty() && topic == SCHEDULE_TOPIC;
-        let compresses = message.compression != Compression::None;
         let is_rare = message.has_job_options() || has_store_properties(message);
-        if is_rare || is_waiting() || compresses {
+        if is_rare || is_waiting() || message.involves_compression() {
             return Ok(MessageKind::Job);
         }
         Ok(match self.level(message, topic)? {
@@ -379,6 +379,9 @@ impl RecordBuilder {
                     check_item_unreserved(item.properties)?;
                 }
             }
+            if self.are_new && shared.is_compressed() {
+                checked_content(item.body, shared.sys_flag, self.max_message_size_bytes)?;
+            }
             let properties = properties_of(shared, item.properties);
             let common = self.fields(shared, topic, queue_id, properties);
             let fields = RecordFields { body: item.body, flag: item.flag, ..common };
@@ -412,6 +415,10 @@ impl RecordBuilder {
     /// Checks an inner batch and counts its messages.
     pub(crate) fn inner_batch_count(&self, batch: &EncodedBatch<'_>) -> Result<u32> {
         self.check_batch(batch)?;
+        if self.are_new && batch.shared.is_compressed() {
+            let what = "sys_flag marks an inner batch as compressed, but its items are not";
+            return Err(Error::new(Status::InvalidArgument, what));
+        }
         let mut count = 0;
         for item in BatchItems::new(batch.items) {
             item?;

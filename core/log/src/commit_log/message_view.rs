@@ -2,12 +2,13 @@
 
 use std::borrow::Cow;
 use std::net::SocketAddr;
+use std::sync::{Arc, OnceLock};
 
 use crate::files::codec::pack::{Unpacked, is_packed, unpack};
 use crate::files::codec::record::RecordLayout;
 use crate::files::codec::{PropertyIter, RecordView};
 use crate::files::mapped::{MappedFile, Pin, Place};
-use crate::runtime::error::Result;
+use crate::runtime::error::{Error, Result};
 use crate::types::offset::{PhysicalOffset, QueueOffset};
 
 #[cfg(any(test, feature = "test-hooks"))]
@@ -25,6 +26,8 @@ thread_local! {
 pub struct MessageView {
     pin: Pin,
     layout: RecordLayout,
+    /// The content of a compressed body, once the program has asked for it.
+    decompressed: OnceLock<Arc<Vec<u8>>>,
 }
 
 macro_rules! delegate {
@@ -46,7 +49,7 @@ impl MessageView {
     pub fn new(pin: Pin, layout: RecordLayout) -> Self {
         #[cfg(any(test, feature = "test-hooks"))]
         RECORDS_READ.set(RECORDS_READ.get() + 1);
-        Self { pin, layout }
+        Self { pin, layout, decompressed: OnceLock::new() }
     }
 
     /// Like [`MessageView::new`], with a pin of its own.
@@ -97,7 +100,7 @@ impl MessageView {
         matches!(self.file().path().try_exists(), Ok(false))
     }
 
-    /// The record, whose fields borrow from this view.
+    /// The record with the stored bytes. Its fields borrow from this view.
     #[must_use]
     #[inline]
     pub fn record(&self) -> RecordView<'_> {
@@ -124,8 +127,6 @@ impl MessageView {
         physical_offset -> PhysicalOffset;
         /// The physical offset after the last byte of the record; see [`RecordView::end_offset`].
         end_offset -> PhysicalOffset;
-        /// RocketMQ's system flag; see [`Message::sys_flag`](crate::Message::sys_flag).
-        sys_flag -> i32;
         /// When the producer created the message, in milliseconds since the Unix epoch.
         born_timestamp_ms -> i64;
         /// The address of the producer.
@@ -138,8 +139,6 @@ impl MessageView {
         reconsume_times -> i32;
         /// For a committed transaction, the physical offset of its half message. Else 0.
         prepared_transaction_offset -> i64;
-        /// The body as it is stored. [`MessageView::content`] decompresses it.
-        body -> &[u8];
         /// The topic. Bytes that are not UTF-8 are replaced.
         topic -> Cow<'_, str>;
         /// The topic as it is in the record.
@@ -159,7 +158,57 @@ impl MessageView {
         offset_message_id -> String;
     }
 
-    /// The body without the compression of RocketMQ's clients; see [`RecordView::content`].
+    /// RocketMQ's system flag; see [`Message::sys_flag`](crate::Message::sys_flag). It lacks the
+    /// bits of a compression, so you can append it with [`MessageView::body`].
+    #[must_use]
+    #[inline]
+    pub fn sys_flag(&self) -> i32 {
+        self.record().sys_flag_of_content()
+    }
+
+    /// The body that was appended. If it is stored compressed, the first call decompresses it, and
+    /// the view keeps the result. Other bodies are not copied.
+    ///
+    /// # Panics
+    ///
+    /// If [`MessageView::try_body`] fails. An append refuses a body that cannot be decompressed,
+    /// but a broker or an earlier version can have stored one.
+    #[must_use]
+    #[inline]
+    #[track_caller]
+    pub fn body(&self) -> &[u8] {
+        self.try_body().unwrap_or_else(|error| unreadable(&error))
+    }
+
+    /// Like [`MessageView::body`], but returns an error where that panics.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`RecordView::content`].
+    #[inline]
+    pub fn try_body(&self) -> Result<&[u8]> {
+        let record = self.record();
+        if record.is_compressed() { self.decompress_once() } else { Ok(record.body()) }
+    }
+
+    #[cold]
+    fn decompress_once(&self) -> Result<&[u8]> {
+        if let Some(content) = self.decompressed.get() {
+            return Ok(content);
+        }
+        let mut content = self.content()?.into_owned();
+        content.shrink_to_fit();
+        Ok(self.decompressed.get_or_init(|| Arc::new(content)))
+    }
+
+    /// Frees the decompressed body that the view keeps.
+    #[doc(hidden)]
+    #[inline(always)]
+    pub fn forget_decompressed(&mut self) {
+        self.decompressed.take();
+    }
+
+    /// Like [`MessageView::try_body`], but the caller owns a decompressed body.
     ///
     /// # Errors
     ///
@@ -252,7 +301,15 @@ impl<'a> BorrowedMessage<'a> {
         RECORDS_READ.set(RECORDS_READ.get() + 1);
         view.pin.move_to(self.pin);
         view.layout = self.layout;
+        view.forget_decompressed();
     }
+}
+
+#[cold]
+#[track_caller]
+#[expect(clippy::panic, reason = "any bytes in the place of the body would be a wrong result")]
+fn unreadable(error: &Error) -> ! {
+    panic!("{error}; call try_body to handle this error")
 }
 
 /// The record at the beginning of a pin.

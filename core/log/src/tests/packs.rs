@@ -46,8 +46,9 @@ fn each_call_compresses() {
             log.queue("t", 0).unwrap().append(&message).unwrap();
             assert_eq!(stored(&log).len(), 6);
             for (stored, plain) in stored(&log).iter().zip(unpacked(&log, &unpacking())) {
-                assert_eq!((stored.sys_flag(), plain.sys_flag()), (sys_flag, 0));
-                assert!(stored.body().len() < body.len() / 5);
+                assert_eq!((stored.record().sys_flag(), plain.record().sys_flag()), (sys_flag, 0));
+                assert!(stored.record().body().len() < body.len() / 5);
+                assert_eq!((stored.body(), stored.sys_flag()), (&*body, 0));
                 assert_eq!((&*stored.content().unwrap(), plain.body()), (&*body, &*body));
                 assert_eq!(plain.end_offset(), stored.end_offset());
             }
@@ -63,10 +64,29 @@ fn a_body_that_does_not_shrink_is_stored_as_it_is() {
     for (compression, _) in METHODS {
         log.append(&Message::new("t", b"1 fig").compression(compression)).unwrap();
     }
-    let compressed = Message { sys_flag: 1, ..Message::new("t", &body) };
+    let frames = crate::files::codec::content::compressed(&body, 0x201).unwrap().repeat(20);
+    let compressed = Message { sys_flag: 0x201, ..Message::new("t", &frames) };
     log.append(&compressed.compression(Compression::Lz4)).unwrap();
-    let found: Vec<_> = stored(&log).iter().map(|it| (it.sys_flag(), it.body().len())).collect();
-    assert_eq!(found, [(0, 5), (0, 5), (1, body.len())]);
+    let flag_and_size = |it: &MessageView| (it.record().sys_flag(), it.record().body().len());
+    let found: Vec<_> = stored(&log).iter().map(flag_and_size).collect();
+    assert_eq!(found, [(0, 5), (0, 5), (0x201, frames.len())]);
+}
+
+#[test]
+fn a_view_that_is_used_again_forgets_the_body_that_it_has_decompressed() {
+    let scene = Scene::new(FlushMode::Async);
+    let log = scene.open().unwrap();
+    let bodies = [[b'a'; 500], [b'b'; 500]];
+    for body in &bodies {
+        log.append(&Message::new("t", body).compression(Compression::Lz4)).unwrap();
+    }
+    let mut scan = log.scan(log.min_offset()).unwrap();
+    let mut views = Vec::new();
+    for body in &bodies {
+        let sink = Sink::Views { views: &mut views, max: 1 };
+        scan.read_ahead(FirstMessage::Search, usize::MAX, sink).unwrap();
+        assert_eq!(views[0].body(), body);
+    }
 }
 
 #[test]
@@ -153,7 +173,7 @@ fn what_could_not_be_read_back_is_refused() {
     let refusals = [
         (pack(shared, &[]), Status::BatchIllegal),
         (pack(shared, &items[1..]), Status::BatchIllegal),
-        (pack(Message { sys_flag: 1, ..shared }, &items), Status::BatchIllegal),
+        (pack(Message { sys_flag: 1, ..shared }, &items), Status::InvalidArgument),
         (pack(shared, &large_items), Status::BodyTooLarge),
         (log.append(&Message { body: &[0; 1001], ..compressed }), Status::BodyTooLarge),
         (log.append(&compressed), Status::BodyEmpty),

@@ -51,6 +51,10 @@ pub struct Message<'a> {
     /// RocketMQ's system flag, for example 0x1 for a compressed body or 0x8 for a committed
     /// transaction. The store sets the bits 0x10 and 0x20 from the addresses, and refuses the bits
     /// 0x40 and 0x80.
+    ///
+    /// An append decompresses a body with the bit 0x1 once, and refuses it unless that gives 1 byte
+    /// to `max_message_size_bytes`. The bits 0x700 name the method: 0x100 for LZ4, 0x200 for zstd,
+    /// and otherwise zlib.
     pub sys_flag: i32,
     /// When the producer created the message, in milliseconds since the Unix epoch. `None` for the
     /// time of the append.
@@ -296,8 +300,7 @@ impl<'a> Message<'a> {
 
     /// Lets the append compress the body, before it takes the append lock. A body that does not
     /// shrink, or is compressed already, is stored as it is. `max_message_size_bytes` applies
-    /// before the compression. [`MessageView::content`](crate::MessageView::content) gives the body
-    /// back.
+    /// before the compression. [`MessageView::body`](crate::MessageView::body) gives the body back.
     #[must_use]
     pub const fn compression(mut self, compression: Compression) -> Self {
         self.compression = compression;

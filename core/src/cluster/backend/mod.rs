@@ -85,7 +85,7 @@ impl Cluster {
         &self.offsets.client
     }
 
-    pub(crate) fn max_batch_bytes(&self) -> u32 {
+    pub(crate) fn max_message_size_bytes(&self) -> u32 {
         self.client().options.max_message_size_bytes
     }
 

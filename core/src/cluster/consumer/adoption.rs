@@ -164,6 +164,7 @@ impl Adoption<'_> {
         let retries = cluster_retry_topic(&self.copies.group);
         let found = self.offsets.queues.search(broker, &retries, &key, 0, i64::MAX)?;
         let id = first_id(&job.topic(), job);
-        Ok(found.messages.iter().any(|it| first_id(&retries, it) == id && it.body() == job.body()))
+        let has_its_body = |it: &MessageView| it.record().body() == job.record().body();
+        Ok(found.messages.iter().any(|it| first_id(&retries, it) == id && has_its_body(it)))
     }
 }

@@ -116,7 +116,7 @@ impl OnBroker<'_> {
         let is_it = |it: &&MessageView| {
             let topic = it.property(PROPERTY_REAL_TOPIC).unwrap_or_else(|| it.topic());
             it.physical_offset() > original
-                && (&*topic, it.body()) == (copy.topic, copy.body)
+                && (&*topic, it.record().body()) == (copy.topic, copy.body)
                 && it.property(PROPERTY_ORIGIN_MESSAGE_ID).as_deref() == id.map(|(_, id)| *id)
                 && it.reconsume_times() == copy.reconsume_times
         };

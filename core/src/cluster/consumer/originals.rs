@@ -91,8 +91,8 @@ impl Session {
 }
 
 fn is_like(one: &MessageView, other: &MessageView) -> bool {
-    (one.born_timestamp_ms(), one.body(), one.tag(), one.keys())
-        == (other.born_timestamp_ms(), other.body(), other.tag(), other.keys())
+    (one.born_timestamp_ms(), one.record().body(), one.tag(), one.keys())
+        == (other.born_timestamp_ms(), other.record().body(), other.tag(), other.keys())
 }
 
 /// All retries of a job have its key and its body.

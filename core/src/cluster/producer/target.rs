@@ -43,7 +43,7 @@ impl Selector {
         let wanted = if queue_id != ANY_QUEUE && priority == 0 {
             check_queue_id(queue_id).map(|_| Wanted::Number(queue_id))?
         } else {
-            let key_hash = queue_key_hash(message).map(|hash| hash as usize);
+            let key_hash = queue_key_hash(message, u32::MAX).map(|hash| hash as usize);
             Wanted::Any { priority, key_hash }
         };
         Ok(Self { wanted, topic_priorities: None })

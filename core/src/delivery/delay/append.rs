@@ -7,7 +7,7 @@ use cairnlog_log::MessageView;
 use cairnlog_log::internals::{Finish, Limits, RecordWriter, check_queue_id, check_topic};
 
 use crate::files::codec::RecordView;
-use crate::files::codec::batch::encode_batch_item;
+use crate::files::codec::batch::encode_as_only_item;
 use crate::files::codec::properties::{
     PROPERTY_REAL_QUEUE_ID, PROPERTY_REAL_TOPIC, without_sender,
 };
@@ -98,10 +98,10 @@ fn write_as_batch(
     topic: &str,
     queue_id: i32,
 ) -> Result<AppendResult> {
-    let mut items = Vec::new();
-    encode_batch_item(&mut items, record.flag(), record.body(), properties)?;
+    let (items, sys_flag) = encode_as_only_item(record, properties)?;
     let shared = Message {
         queue_id,
+        sys_flag,
         born_timestamp_ms: Some(record.born_timestamp_ms()),
         born_host: Some(record.born_host()),
         prepared_transaction_offset: !record.physical_offset().to_i64(),

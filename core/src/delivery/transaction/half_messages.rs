@@ -283,7 +283,7 @@ impl Transactions {
                     half.ended = true;
                 }
             };
-            for digits in message.body().split(|byte| *byte == b',') {
+            for digits in message.record().body().split(|byte| *byte == b',') {
                 let digits = std::str::from_utf8(digits).unwrap_or_default();
                 if let Ok(index) = digits.parse::<u64>() {
                     end(index);

@@ -7,6 +7,7 @@ use super::properties::{
     PROPERTY_DELAY, PROPERTY_KEYS, PROPERTY_REAL_TOPIC, PROPERTY_RECORD_CRC, PROPERTY_SENDER,
     PROPERTY_WAIT, PropertyIter, PropertySource, split_keys,
 };
+use super::record_view::RecordView;
 use super::{read_i16, read_i32};
 use crate::runtime::error::{Error, Result};
 use crate::types::message::{Compression, EncodedBatch, Message};
@@ -170,6 +171,22 @@ pub fn check_uncompressed(message: &Message<'_>) -> Result<()> {
     }
     let error = Error::new(Status::BatchIllegal, "a message of a batch cannot be compressed");
     Err(error.advise("compress all together with append_packed"))
+}
+
+/// Encodes a stored message as the only item of an inner batch. Also returns the bits of the
+/// compression that the batch gets.
+///
+/// An item cannot say that it is compressed, so it gets the content. If there is none, it gets the
+/// stored body, and the bits make its readers fail as they did before.
+pub fn encode_as_only_item(record: &RecordView<'_>, properties: &[u8]) -> Result<(Vec<u8>, i32)> {
+    let (body, compression_bits) = match record.content() {
+        Ok(content) => (content, 0),
+        Err(error) if error.status() == Status::OutOfMemory => return Err(error),
+        Err(_) => (record.body().into(), record.sys_flag() & !record.sys_flag_of_content()),
+    };
+    let mut items = Vec::new();
+    encode_batch_item(&mut items, record.flag(), &body, properties)?;
+    Ok((items, compression_bits))
 }
 
 /// Whether a value of `DELAY` is a level above 0.

@@ -4,7 +4,7 @@ use std::str::FromStr;
 
 use super::record::sys_flag;
 use crate::runtime::error::{Error, Result};
-use crate::types::message::Compression;
+use crate::types::message::{Compression, Message};
 use crate::types::status::Status;
 
 /// No content can be larger. Otherwise a small body could fill the memory.
@@ -18,6 +18,22 @@ impl Compression {
             Self::Lz4 => sys_flag::COMPRESSED | sys_flag::LZ4,
             Self::Zstd => sys_flag::COMPRESSED | sys_flag::ZSTD,
         }
+    }
+}
+
+impl Message<'_> {
+    /// Whether the system flag marks the body as compressed.
+    #[doc(hidden)]
+    #[must_use]
+    #[inline(always)]
+    pub fn is_compressed(&self) -> bool {
+        self.sys_flag & sys_flag::COMPRESSED != 0
+    }
+
+    /// Whether the body is compressed, or is to be.
+    #[inline(always)]
+    pub(crate) fn involves_compression(&self) -> bool {
+        self.compression != Compression::None || self.is_compressed()
     }
 }
 

@@ -1,7 +1,8 @@
-//! The *content* of a message is its body without compression.
+//! The *content* of a message is its body as it was appended, without compression.
 
 use std::borrow::Cow;
 
+use super::compression::MAX_CONTENT_BYTES;
 #[cfg(feature = "compression")]
 use super::compressors::{compress, decompress};
 use super::record::sys_flag;
@@ -27,7 +28,7 @@ pub(super) fn content(
         return Ok(Cow::Borrowed(prefix_bytes.and_then(|bytes| body.get(..bytes)).unwrap_or(body)));
     }
     let mut content = Vec::new();
-    decompress(body, sys_flag, prefix_bytes, &mut content).map_err(not_decompressed)?;
+    decompress_within_limit(body, sys_flag, prefix_bytes, &mut content)?;
     Ok(Cow::Owned(content))
 }
 
@@ -41,8 +42,54 @@ pub(super) fn content_in<'a>(
         return Ok(body);
     }
     buffer.clear();
-    decompress(body, sys_flag, None, buffer).map_err(not_decompressed)?;
+    decompress_within_limit(body, sys_flag, None, buffer)?;
     Ok(buffer)
+}
+
+/// The system flag that belongs to the content of a record.
+#[inline(always)]
+pub(super) fn sys_flag_of_content(stored: i32) -> i32 {
+    if stored & sys_flag::COMPRESSED == 0 {
+        return stored;
+    }
+    stored & !(sys_flag::COMPRESSED | sys_flag::COMPRESSION_METHOD)
+}
+
+fn decompress_within_limit(
+    body: &[u8],
+    sys_flag: i32,
+    prefix_bytes: Option<usize>,
+    content: &mut Vec<u8>,
+) -> Result<()> {
+    let max_bytes = prefix_bytes.unwrap_or(usize::MAX).min(MAX_CONTENT_BYTES + 1);
+    decompress(body, sys_flag, max_bytes, content).map_err(not_decompressed)?;
+    if content.len() > MAX_CONTENT_BYTES {
+        let why = format!("it has more than {MAX_CONTENT_BYTES} bytes");
+        return Err(not_decompressed(std::io::Error::other(why)));
+    }
+    Ok(())
+}
+
+/// The content of a body that a program has marked as compressed. Decompresses at most one byte
+/// more than `max_bytes`, and returns `None` if the content is that long.
+pub(crate) fn content_of_new(
+    body: &[u8],
+    sys_flag: i32,
+    max_bytes: usize,
+) -> Result<Option<Vec<u8>>> {
+    let mut content = Vec::new();
+    decompress(body, sys_flag, max_bytes + 1, &mut content).map_err(|source| {
+        let status = match source.kind() {
+            std::io::ErrorKind::OutOfMemory => Status::OutOfMemory,
+            _ if cfg!(feature = "compression") => Status::InvalidArgument,
+            _ => Status::Unsupported,
+        };
+        let what = format!(
+            "sys_flag {sys_flag:#x} marks the body as compressed, but it cannot be decompressed"
+        );
+        Error::io(what, source).with_status(status)
+    })?;
+    Ok(Some(content).filter(|content| content.len() <= max_bytes))
 }
 
 fn not_decompressed(source: std::io::Error) -> Error {
@@ -70,7 +117,7 @@ fn compress(_content: &[u8], _sys_flag: i32) -> std::io::Result<Vec<u8>> {
 fn decompress(
     body: &[u8],
     sys_flag: i32,
-    _prefix_bytes: Option<usize>,
+    _max_bytes: usize,
     _content: &mut Vec<u8>,
 ) -> std::io::Result<()> {
     compress(body, sys_flag).map(drop)

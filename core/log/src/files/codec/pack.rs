@@ -46,7 +46,7 @@ impl EncodedBatch<'_> {
         let pack = Message { body: &items, properties: &properties, ..self.shared };
         // The append would take these items for an ordinary body.
         if has_inherited_mark(&pack) {
-            check_pack(&pack, 0)?;
+            check_pack(&items, 0)?;
         }
         append(&pack.compression(compression))
     }
@@ -58,13 +58,15 @@ pub(crate) fn has_pack_mark(message: &Message<'_>) -> bool {
 }
 
 /// The hash of the key that chooses the queue of a message: its first one. A pack without keys
-/// takes the first key of its messages, if all have the same one.
-pub fn queue_key_hash(message: &Message<'_>) -> Option<u32> {
+/// takes the first key of its messages, if all have the same one. Of a compressed pack, this reads
+/// at most `max_bytes`, because the append has not yet checked its size.
+pub fn queue_key_hash(message: &Message<'_>, max_bytes: u32) -> Option<u32> {
     let hash = |key: &str| java_hash(key).unsigned_abs();
     if !message.keys.is_empty() || !has_pack_mark(message) {
         return message.keys.first().copied().map(hash);
     }
-    common_key(&content(message.body, message.sys_flag, None).ok()?).map(hash)
+    let prefix_bytes = message.is_compressed().then_some(max_bytes as usize);
+    common_key(&content(message.body, message.sys_flag, prefix_bytes).ok()?).map(hash)
 }
 
 /// Whether a message has the mark only because a program has passed on the properties of a pack
@@ -73,7 +75,7 @@ pub fn queue_key_hash(message: &Message<'_>) -> Option<u32> {
 pub(crate) fn has_inherited_mark(message: &Message<'_>) -> bool {
     has_pack_mark(message)
         && !message.is_copy_of_record()
-        && message.sys_flag & sys_flag::COMPRESSED == 0
+        && !message.is_compressed()
         && !matches!(BatchItems::new(message.body).next(), Some(Ok(_)))
 }
 
@@ -87,18 +89,17 @@ pub(crate) fn check_unmarked(shared: &Message<'_>, item: &BatchItem<'_>) -> Resu
     Ok(())
 }
 
-/// Fails if a scan could not unpack a new message that has the mark. `shared_bytes` is the size of
-/// its encoded properties.
-pub(crate) fn check_pack(message: &Message<'_>, shared_bytes: usize) -> Result<()> {
+/// Fails if a scan could not unpack a new message that has the mark. `items` is its content, and
+/// `shared_bytes` the size of its encoded properties.
+pub(crate) fn check_pack(items: &[u8], shared_bytes: usize) -> Result<()> {
     let illegal = |why: &dyn std::fmt::Display| {
         Error::new(Status::BatchIllegal, format!("the pack is not valid: {why}"))
     };
-    let items = content(message.body, message.sys_flag, None).map_err(|error| illegal(&error))?;
     if items.is_empty() {
         return Err(Error::new(Status::BatchIllegal, "the pack has no messages"));
     }
     let mut unpacked_bytes = items.len();
-    for (index, item) in BatchItems::new(&items).enumerate() {
+    for (index, item) in BatchItems::new(items).enumerate() {
         let item = item.map_err(|error| illegal(&format_args!("message {index}: {error}")))?;
         if item.properties.len() + shared_bytes > MAX_PROPERTIES_BYTES {
             let what = "with those of its pack, a message has too many properties";
@@ -124,7 +125,7 @@ pub(crate) struct Unpacked {
 /// Whether [`unpack`] changes anything.
 #[inline]
 pub(crate) fn is_packed(record: &RecordView<'_>) -> bool {
-    record.sys_flag() & sys_flag::COMPRESSED != 0 || record.tagging().has_items()
+    record.is_compressed() || record.tagging().has_items()
 }
 
 /// Unpacks a record. It leaves out the unwanted messages at both ends, so that the last wanted one
@@ -134,7 +135,7 @@ pub(crate) fn unpack(
     is_wanted: &dyn Fn(&RecordView<'_>) -> bool,
     buffer: &mut Vec<u8>,
 ) -> Result<Unpacked> {
-    if !cfg!(feature = "compression") && stored.sys_flag() & sys_flag::COMPRESSED != 0 {
+    if !cfg!(feature = "compression") && stored.is_compressed() {
         let what = "the crate was built without the feature compression";
         return Err(Error::new(Status::Unsupported, what));
     }

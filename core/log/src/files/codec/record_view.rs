@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
-use super::content::content;
+use super::content::{content, sys_flag_of_content};
 use super::origin::Origin;
 use super::properties::{
     PROPERTY_CALLER_KEY, PROPERTY_CANCELS, PROPERTY_INNER_NUM, PROPERTY_KEYS, PROPERTY_TAGS,
@@ -24,7 +24,9 @@ use crate::types::offset::{AppendResult, PhysicalOffset, QueueOffset};
 /// An item of a batch with an empty body and no properties.
 const MIN_ITEM_BYTES: usize = 22;
 
-/// A record of the log and its fields. The record was checked.
+/// A record of the log, with its fields as they are stored. The record was checked.
+///
+/// Its body can be compressed. [`RecordView::content`] gives the bytes that were appended.
 #[derive(Debug, Clone, Copy)]
 pub struct RecordView<'a> {
     bytes: &'a [u8],
@@ -175,11 +177,26 @@ impl<'a> RecordView<'a> {
         self.origin().is_some()
     }
 
-    /// RocketMQ's system flag; see [`Message::sys_flag`](crate::Message::sys_flag).
+    /// RocketMQ's system flag as it is stored; see [`Message::sys_flag`](crate::Message::sys_flag).
     #[must_use]
     #[inline]
     pub fn sys_flag(&self) -> i32 {
         self.layout.sys_flag
+    }
+
+    /// The system flag without the bits of a compression. It belongs to [`RecordView::content`].
+    #[doc(hidden)]
+    #[must_use]
+    #[inline]
+    pub fn sys_flag_of_content(&self) -> i32 {
+        sys_flag_of_content(self.layout.sys_flag)
+    }
+
+    /// Whether the stored body is compressed.
+    #[must_use]
+    #[inline]
+    pub fn is_compressed(&self) -> bool {
+        self.layout.sys_flag & sys_flag::COMPRESSED != 0
     }
 
     /// When the producer created the message, in milliseconds since the Unix epoch.
@@ -254,6 +271,7 @@ impl<'a> RecordView<'a> {
     ///
     /// - [`Status::Corruption`](crate::Status::Corruption): the body is not what its system flag
     ///   says, or has more than 1 GiB when it is decompressed.
+    /// - [`Status::OutOfMemory`](crate::Status::OutOfMemory): there is no memory for the content.
     #[inline]
     pub fn content(&self) -> Result<Cow<'a, [u8]>> {
         let content = content(self.body(), self.sys_flag(), None);

@@ -12,6 +12,7 @@ use proptest::test_runner::{Config, RngAlgorithm, TestRng};
 
 use super::jumps::Parts;
 use super::{HEAD_BYTES, at, forged_body, record_to_forge};
+use crate::append::{Finish, Limits};
 use crate::test_hooks::{SEGMENT, eventually};
 use crate::tests::scene::Scene;
 use crate::types::names::BLOCK_INDEX_DIRECTORY;
@@ -155,7 +156,10 @@ impl World {
             let compression =
                 [Compression::None, Compression::Lz4, Compression::Zstd][self.below(3)];
             let placed = if is_garbled {
-                self.log.append(&Message { sys_flag: 0x201, ..message })
+                let garbled = Message { sys_flag: 0x201, ..message };
+                self.log.append_internal(Limits::None, Finish::Commit, |records| {
+                    records.write_message(&garbled, topic, 0)
+                })
             } else if in_pack > 0 {
                 let item =
                     |(Labels { tag, keys }, flag)| Message { flag, ..message.tag(tag).keys(keys) };

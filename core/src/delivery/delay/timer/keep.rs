@@ -105,7 +105,8 @@ fn keep_results(writer: &Writer, end: u64) -> Result<()> {
                 let Some(record) = result.kept_at(now_ms) else { continue };
                 if let Some(record) = read_unless_damaged(writer, record.physical_offset())? {
                     let times = (result.since_ms, result.ttl_ms);
-                    writer.write_result(&result.key, record.body(), times, Limits::None)?;
+                    let body = record.record().body();
+                    writer.write_result(&result.key, body, times, Limits::None)?;
                 }
             }
             Ok(next)

@@ -7,7 +7,7 @@ use crate::delivery::group::rules::record::{
     first_id, first_queue_offset, first_stored_ms, ttl_end,
 };
 use crate::files::clock::HeldClock;
-use crate::files::codec::batch::encode_batch_item;
+use crate::files::codec::batch::encode_as_only_item;
 use crate::files::codec::properties::table::properties_that_are;
 use crate::files::codec::properties::{
     PROPERTY_EXPIRES, PROPERTY_FIRST_OFFSET, PROPERTY_JOB, PROPERTY_MOVED, PROPERTY_STORED,
@@ -80,7 +80,7 @@ fn append_copy(
     let properties = with_values(record.own_properties_raw(), &changes);
     let sys_flag = record.sys_flag() & !sys_flag::TRANSACTION_TYPE;
     let prepared_transaction_offset = !offset.to_i64();
-    let write_batch = |records: &RecordWriter<'_>, items: &[u8]| {
+    let write_batch = |records: &RecordWriter<'_>, items: &[u8], sys_flag: i32| {
         let text = |bytes| str::from_utf8(bytes).ok();
         let pairs = PropertyIter::new(&properties);
         let pairs: Vec<_> = pairs.filter_map(|(name, value)| text(name).zip(text(value))).collect();
@@ -97,7 +97,7 @@ fn append_copy(
     };
     let write = |records: &RecordWriter<'_>| {
         if record.queue_kind() != QueueKind::Simple {
-            return write_batch(records, record.body());
+            return write_batch(records, record.body(), sys_flag);
         }
         let copy = records.builder().copy(&record, &properties, topic, queue_id)?;
         let fields = RecordFields {
@@ -109,9 +109,9 @@ fn append_copy(
         match records.write_record(&NewRecord::new(fields)?, topic, queue_id) {
             // The messages of an inner batch have moved one by one.
             Err(error) if error.status() == Status::BatchIllegal => {
-                let mut items = Vec::new();
-                encode_batch_item(&mut items, record.flag(), record.body(), &[])?;
-                write_batch(records, &items)
+                let (items, compression_bits) = encode_as_only_item(&record, &[])?;
+                let of_content = record.sys_flag_of_content() & !sys_flag::TRANSACTION_TYPE;
+                write_batch(records, &items, of_content | compression_bits)
             }
             appended => appended,
         }

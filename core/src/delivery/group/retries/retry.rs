@@ -245,7 +245,7 @@ impl Retry<'_> {
             let copy = Message {
                 queue_id,
                 flag: item.flag,
-                sys_flag: message.sys_flag() & !OF_THE_RECORD,
+                sys_flag: message.record().sys_flag() & !OF_THE_RECORD,
                 born_timestamp_ms: Some(message.born_timestamp_ms()),
                 born_host: Some(message.born_host()),
                 reconsume_times: transition.failed_attempts(message.reconsume_times()),
@@ -348,11 +348,12 @@ impl<'m> Original<'m> {
 /// The messages in a record. A batch that cannot be decoded counts as one message. RocketMQ writes
 /// no such batch.
 fn items_of(message: &MessageView) -> Vec<BatchItem<'_>> {
-    let whole = BatchItem { flag: message.flag(), body: message.body(), properties: &[] };
-    if message.record().queue_kind() == QueueKind::Simple {
+    let record = message.record();
+    let whole = BatchItem { flag: record.flag(), body: record.body(), properties: &[] };
+    if record.queue_kind() == QueueKind::Simple {
         return vec![whole];
     }
-    BatchItems::new(message.body()).collect::<Result<_>>().unwrap_or(vec![whole])
+    BatchItems::new(record.body()).collect::<Result<_>>().unwrap_or(vec![whole])
 }
 
 fn is_too_long(error: &Error) -> bool {

@@ -20,7 +20,7 @@ pub fn run(bytes: &[u8]) {
 fn read(frames: &[u8]) -> Vec<(i64, Vec<Vec<u8>>)> {
     let body = |message: &cairnlog::MessageView| {
         look_at(&message.record());
-        message.body().to_vec()
+        message.record().body().to_vec()
     };
     answered(frames).iter().map(|(code, found)| (*code, found.iter().map(body).collect())).collect()
 }

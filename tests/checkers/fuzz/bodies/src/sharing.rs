@@ -105,7 +105,7 @@ pub fn run(bytes: &[u8]) {
         .expect("a scan")
         .map(|message| message.expect("a whole message"))
         .filter(|message| message.topic() == "good")
-        .map(|message| (message.physical_offset(), message.body().to_vec()))
+        .map(|message| (message.physical_offset(), message.record().body().to_vec()))
         .collect();
     assert!(found.contains(&(after.physical_offset, b"after".to_vec())));
     let is_kept = before.physical_offset >= member.min_offset();
