@@ -330,6 +330,9 @@ impl LockTimeout {
 #[derive(Debug, Args)]
 pub(crate) struct MessageShape {
     /// Print one JSON object per message; append --format jsonl reads it
+    ///
+    /// cat prints a copy of the record, so a compressed body stays compressed unless you add
+    /// --unpack. The other commands decompress it.
     #[arg(long)]
     pub(crate) json: bool,
     /// Print these fields, for example '{keys}: {body}'; the names are those of --json

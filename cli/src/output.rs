@@ -13,6 +13,16 @@ use crate::failure::{Failure, Outcome};
 use crate::record_json::MessageJson;
 use crate::{printable, progress};
 
+impl MessageShape {
+    /// The body that was appended. It is empty if this shape does not show it.
+    pub(crate) fn body_of<'a>(&self, record: &RecordView<'a>) -> cairnlog::Result<Cow<'a, [u8]>> {
+        match &self.format {
+            Some(template) if !template.has_body() => Ok(Cow::default()),
+            _ => record.content(),
+        }
+    }
+}
+
 /// Lines on standard output.
 pub(crate) struct Output {
     writer: BufWriter<Counted>,
@@ -110,19 +120,23 @@ impl Output {
         self.writer.write_all(&bytes).map_err(|error| cannot_write(&error))
     }
 
-    /// Writes a message as the user wants it.
-    pub(crate) fn message(&mut self, shape: &MessageShape, record: &RecordView<'_>) -> Outcome {
+    /// Writes a message as the user wants it. `body` comes from [`MessageShape::body_of`].
+    pub(crate) fn message(
+        &mut self,
+        shape: &MessageShape,
+        record: &RecordView<'_>,
+        body: &[u8],
+    ) -> Outcome {
         if shape.json {
-            return self.json(&MessageJson::new(record));
+            return self.json(&MessageJson::appended(record, body));
         }
         let written = match &shape.format {
             None => {
-                let body = record.content()?;
-                let body = self.shown(&body);
+                let body = self.shown(body);
                 self.writer.write_all(&body)
             }
             Some(template) => {
-                let line = template.line(record, |field| self.shown(field))?;
+                let line = template.line(record, body, |field| self.shown(field))?;
                 self.writer.write_all(&line)
             }
         };

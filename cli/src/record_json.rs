@@ -11,6 +11,8 @@ use cairnlog::{PROPERTY_KEYS, PROPERTY_TAGS, PROPERTY_WAIT, PropertyIter, Record
 use serde::Serialize;
 use sha2::{Digest, Sha256};
 
+use crate::failure::report;
+
 /// A record, field by field.
 #[derive(Debug, Serialize)]
 pub(crate) struct RecordJson<'a> {
@@ -61,6 +63,27 @@ impl<'a> RecordJson<'a> {
     }
 }
 
+/// The body in a row of a list, or why it cannot be decompressed.
+#[derive(Debug, Serialize)]
+pub(crate) struct ListedBody<'a> {
+    body: Option<Cow<'a, str>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    body_error: Option<String>,
+}
+
+impl<'a> ListedBody<'a> {
+    /// Also reports the error, because a table has no column for it.
+    pub(crate) fn of(record: &RecordView<'a>) -> Self {
+        match record.text().map_err(|error| error.to_string()) {
+            Ok(text) => Self { body: Some(text), body_error: None },
+            Err(error) => {
+                report(&error);
+                Self { body: None, body_error: Some(error) }
+            }
+        }
+    }
+}
+
 /// A message as `append --format jsonl` reads it, with its position in the store.
 #[derive(Debug, Serialize)]
 pub(crate) struct MessageJson<'a> {
@@ -87,8 +110,18 @@ pub(crate) struct MessageJson<'a> {
 }
 
 impl<'a> MessageJson<'a> {
-    pub(crate) fn new(record: &RecordView<'a>) -> Self {
-        let body = std::str::from_utf8(record.body()).ok();
+    /// The copy of a record, with its stored body. A compressed one is never text.
+    pub(crate) fn stored(record: &RecordView<'a>) -> Self {
+        let text = str::from_utf8(record.body()).ok().filter(|_| !record.is_compressed());
+        Self { sys_flag: record.sys_flag(), ..Self::new(record, record.body(), text) }
+    }
+
+    /// The message with the body that was appended, which is `content`.
+    pub(crate) fn appended(record: &RecordView<'a>, content: &'a [u8]) -> Self {
+        Self::new(record, content, str::from_utf8(content).ok())
+    }
+
+    fn new(record: &RecordView<'a>, body: &[u8], text: Option<&'a str>) -> Self {
         let mut properties = properties(record);
         let tags = properties.remove(PROPERTY_TAGS);
         properties.remove(PROPERTY_KEYS);
@@ -102,13 +135,13 @@ impl<'a> MessageJson<'a> {
             topic: record.topic(),
             queue_id: record.queue_id(),
             queue_offset: record.queue_offset().get(),
-            body,
-            body_base64: body.is_none().then(|| STANDARD.encode(record.body())),
+            body: text,
+            body_base64: text.is_none().then(|| STANDARD.encode(body)),
             tags,
             keys: record.keys(),
             properties,
             flag: record.flag(),
-            sys_flag: record.sys_flag(),
+            sys_flag: record.sys_flag_of_content(),
             born_timestamp: record.born_timestamp_ms(),
             born_host: host(record.born_host()),
             store_timestamp: record.store_timestamp_ms(),

@@ -59,20 +59,25 @@ pub(crate) fn parse_template(text: &str) -> Result<Template, String> {
 }
 
 impl Template {
+    pub(crate) fn has_body(&self) -> bool {
+        self.0.contains(&Part::Body)
+    }
+
     /// The line for a record. A field that the record does not have is empty. `show` gets each
     /// field, but not the text of the template, which can have colours.
     pub(crate) fn line(
         &self,
         record: &RecordView<'_>,
+        body: &[u8],
         show: impl Fn(&[u8]) -> Cow<'_, [u8]>,
     ) -> Result<Vec<u8>, Failure> {
         let mut line = Vec::new();
-        let json = serde_json::to_value(MessageJson::new(record));
+        let json = serde_json::to_value(MessageJson::appended(record, &[]));
         let json = json.map_err(|error| Failure::failed("cannot print a message", error))?;
         for part in &self.0 {
             match part {
                 Part::Text(text) => line.extend(text.as_bytes()),
-                Part::Body => line.extend(&*show(&record.content()?)),
+                Part::Body => line.extend(&*show(body)),
                 Part::Field(name) => line.extend(&*show(text_of(json.get(name)).as_bytes())),
                 Part::Property(name) => {
                     line.extend(&*show(record.property(name).unwrap_or_default().as_bytes()));

@@ -11,7 +11,7 @@
 use std::thread;
 use std::time::{Duration, Instant};
 
-use cairnlog::{Consumer, ConsumerOptions, Delivery, Store, StoreOptions};
+use cairnlog::{Consumer, ConsumerOptions, Delivery, Status, Store, StoreOptions};
 
 use super::first_message::wait_for_queues;
 use crate::arguments::Consume;
@@ -77,7 +77,8 @@ fn consume(command: &Consume, store: &mut CommandStore, mut options: ConsumerOpt
     // Acknowledge what was read before the reader ended, or before Ctrl-C.
     let acknowledged = printed.acknowledge(&consumer);
     consumer.close();
-    ended.and(acknowledged)
+    ended.and(acknowledged)?;
+    if printed.has_damage { Err(Failure::Damage) } else { Ok(()) }
 }
 
 /// Prints until the reader has the requested number of messages, or no message arrives in time.
@@ -126,22 +127,43 @@ struct Printed {
     unread: Vec<Delivery>,
     /// The time until the next check of the pipe.
     pause: Duration,
+    /// Whether a body could not be decompressed.
+    has_damage: bool,
 }
 
 impl Printed {
     fn new() -> Self {
         let output = Output::new();
         let pipe = Pipe::of_stdout();
-        Self { output, pipe, unread: Vec::new(), pause: FIRST_PIPE_LOOK }
+        Self { output, pipe, unread: Vec::new(), pause: FIRST_PIPE_LOOK, has_damage: false }
     }
 
     fn print(&mut self, command: &Consume, batch: Vec<Delivery>) -> Outcome {
-        for delivery in &batch {
-            self.output.message(&command.shape, &delivery.message().record())?;
+        let mut printed = Vec::with_capacity(batch.len());
+        for delivery in batch {
+            let record = delivery.message().record();
+            match command.shape.body_of(&record) {
+                Ok(body) => self.output.message(&command.shape, &record, &body)?,
+                Err(error) if error.status() == Status::Corruption => {
+                    self.give_up(&delivery, &error.to_string())?;
+                    continue;
+                }
+                Err(error) => return Err(error.into()),
+            }
+            printed.push(delivery);
         }
         self.output.flush()?;
-        self.unread = batch;
+        self.unread = printed;
         self.pause = FIRST_PIPE_LOOK;
+        Ok(())
+    }
+
+    /// Makes a dead letter of a message that no attempt can print, so that it blocks no other.
+    fn give_up(&mut self, delivery: &Delivery, why: &str) -> Outcome {
+        delivery.note_error(why);
+        delivery.give_up()?;
+        report(&format!("message {} has failed: {why}", delivery.id()));
+        self.has_damage = true;
         Ok(())
     }
 

@@ -16,6 +16,7 @@ use crate::open;
 use crate::output::Output;
 use crate::plural::counted_as;
 use crate::queues::Queues;
+use crate::record_json::ListedBody;
 use crate::rocketmq::SCHEDULE_TOPIC;
 use crate::snapshot::Wanted;
 
@@ -96,7 +97,7 @@ fn list(command: &Delays, options: &StoreOptions) -> Outcome {
                     schedule.replace(' ', "_")
                 }
             }),
-            body: &String::from_utf8_lossy(&record.content()?),
+            body: ListedBody::of(&record),
         })?;
     }
     output.flush()?;
@@ -180,5 +181,6 @@ struct MessageRow<'a> {
     queue_id: i32,
     keys: Option<String>,
     every: Option<String>,
-    body: &'a str,
+    #[serde(flatten)]
+    body: ListedBody<'a>,
 }

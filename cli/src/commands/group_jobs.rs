@@ -18,6 +18,7 @@ use crate::failure::{Failure, Outcome, report};
 use crate::open;
 use crate::output::Output;
 use crate::queues::Queues;
+use crate::record_json::ListedBody;
 use crate::rocketmq::DEAD_LETTER_TOPIC_PREFIX;
 use crate::sys::interrupt;
 
@@ -112,7 +113,7 @@ pub(super) fn write_dead_letters(
             store_timestamp: record.store_timestamp_ms(),
             attempts: record.reconsume_times(),
             error: record.property(PROPERTY_ERROR).map(Into::into),
-            body: &String::from_utf8_lossy(&record.content()?),
+            body: ListedBody::of(&record),
         })?;
     }
     Ok(())
@@ -239,5 +240,6 @@ struct DeadLetterRow<'a> {
     store_timestamp: i64,
     attempts: i32,
     error: Option<String>,
-    body: &'a str,
+    #[serde(flatten)]
+    body: ListedBody<'a>,
 }

@@ -62,9 +62,10 @@ pub(super) fn job(job: &JobInfo) -> Value {
 
 pub(super) fn job_with_body(info: &JobInfo) -> Value {
     let mut row = job(info);
-    let record = info.message.record();
-    let body = record.content().unwrap_or_else(|_| record.body().into());
-    add_bytes(&mut row, "body", &body);
+    match info.message.content() {
+        Ok(body) => add_bytes(&mut row, "body", &body),
+        Err(error) => row["body_error"] = json!(error.to_string()),
+    }
     row
 }
 

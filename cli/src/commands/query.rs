@@ -30,8 +30,16 @@ pub(crate) fn run(command: &Query, options: &StoreOptions) -> Outcome {
     let is_cut = messages.len() > command.max as usize;
     messages.truncate(command.max as usize);
     let mut output = Output::new();
-    for message in messages.iter().rev() {
-        output.message(&command.shape, &message.record())?;
+    let mut has_damage = !damage.is_empty();
+    for record in messages.iter().rev().map(MessageView::record) {
+        match command.shape.body_of(&record) {
+            Ok(body) => output.message(&command.shape, &record, &body)?,
+            Err(error) => {
+                output.flush()?;
+                report(&error.to_string());
+                has_damage = true;
+            }
+        }
     }
     output.flush()?;
     if is_cut && io::stderr().is_terminal() {
@@ -41,7 +49,7 @@ pub(crate) fn run(command: &Query, options: &StoreOptions) -> Outcome {
         };
         report(&format!("{shown}; for more, use --max"));
     }
-    if !damage.is_empty() {
+    if has_damage {
         return Err(Failure::Damage);
     }
     if messages.is_empty() { tell_none(command, options) } else { Ok(()) }

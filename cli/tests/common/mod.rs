@@ -45,6 +45,29 @@ pub(crate) fn held(store: &str) -> Store {
     Store::open(store, &options).unwrap()
 }
 
+/// Stores a body with the mark of zstd and without a check, as a broker does. The record must get
+/// into the first log file.
+pub(crate) fn append_unchecked(store: &str, message: cairnlog::Message<'_>) {
+    const LAST_BYTE_OF_SYS_FLAG: u64 = 39;
+    let mut options = StoreOptions::default();
+    options.segment_size_bytes = 64 << 10;
+    options.append_record_crc = false;
+    let opened = Store::open(store, &options).unwrap();
+    let placed = opened.append(&cairnlog::Message { sys_flag: 0x200, ..message }).unwrap();
+    opened.close().unwrap();
+    let file = Path::new(store).join("commitlog").join("0".repeat(20));
+    flip(&file, placed.physical_offset.get() + LAST_BYTE_OF_SYS_FLAG, 1);
+}
+
+/// A zstd frame with a window of 128 KiB. Each of its blocks repeats the letter `a` 131072 times.
+pub(crate) fn zstd_of_blocks(blocks: usize) -> Vec<u8> {
+    let mut frame = vec![0x28, 0xB5, 0x2F, 0xFD, 0, 7 << 3];
+    for left in (0..blocks).rev() {
+        frame.extend([2 | u8::from(left == 0), 0, 0x10, b'a']);
+    }
+    frame
+}
+
 /// Opens a master on two free ports. Returns the address on which it answers requests.
 pub(crate) fn open_master(path: &str) -> (Store, String) {
     let mut options = StoreOptions::default();

@@ -77,10 +77,6 @@ fn bodies_are_printed_without_the_compression_of_rocketmq() {
     for (line, (_, body)) in stored.iter().zip(COMPRESSED) {
         assert_eq!(line["body_base64"], body);
     }
-    let broken = json!({"topic": "T", "body": "20 pears", "sys_flag": 1});
-    stdout_of(&run_with_input(&append, format!("{broken}\n").as_bytes()));
-    let parts = ["the body cannot be decompressed"];
-    assert_fails(&run(&["cat", &store, "--last", "1"]), 1, &parts);
 }
 
 #[test]

@@ -8,6 +8,7 @@ mod batch_queues;
 mod bench;
 mod beside_retention;
 mod block_index;
+mod bodies;
 mod cat;
 #[path = "../common/mod.rs"]
 mod common;

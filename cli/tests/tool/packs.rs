@@ -63,8 +63,8 @@ fn single_messages_are_compressed() {
 #[test]
 fn what_cannot_be_unpacked_is_reported_as_damage() {
     let (_directory, store) = new_store();
-    let objects = "{\"body\":\"no zstd\",\"sys_flag\":513}\n{\"body\":\"next\"}\n";
-    append(&store, &["-t", "T", "--format", "jsonl"], objects);
+    append_unchecked(&store, cairnlog::Message::new("T", b"no zstd"));
+    append(&store, &["-t", "T"], "next\n");
     let printed = run(&["cat", &store, "--unpack"]);
     assert_eq!((printed.status.code(), &*printed.stdout), (Some(1), &b"next\n"[..]));
     assert!(stderr(&printed).contains("cannot be decompressed"), "{}", stderr(&printed));

@@ -12,15 +12,6 @@ use serde_json::Value;
 
 use crate::common::*;
 
-/// A zstd frame with a window of 128 KiB. Each of its blocks repeats the letter `a` 131072 times.
-fn zstd(blocks: usize) -> Vec<u8> {
-    let mut frame = vec![0x28, 0xB5, 0x2F, 0xFD, 0, 7 << 3];
-    for left in (0..blocks).rev() {
-        frame.extend([2 | u8::from(left == 0), 0, 0x10, b'a']);
-    }
-    frame
-}
-
 /// A running `cairnlog web --allow-changes`.
 struct Web {
     process: Child,
@@ -372,15 +363,23 @@ fn a_search_for_a_key_resumes_across_a_missing_file() {
 #[test]
 fn only_the_shown_part_of_a_body_is_decompressed() {
     let (_directory, store) = new_store();
-    let body = zstd(10_240);
-    let mut message = Message::new("t", &body);
-    message.sys_flag = 0x201;
-    held(&store).append(&message).unwrap();
+    append_unchecked(&store, Message::new("t", &zstd_of_blocks(10_240)));
     let web = Web::start(&store);
     let [list, one] = ["messages?topic=t", "message?offset=0"].map(|request| web.get(request));
     assert_eq!(list["rows"][0]["body"], "a".repeat(160) + " ...");
     let shown = STANDARD.decode(one["decompressed_base64"].as_str().unwrap()).unwrap();
     assert_eq!((shown, &one["is_cut"]), (vec![b'a'; 65_536], &Value::from(true)));
+}
+
+#[test]
+fn the_page_says_that_a_body_cannot_be_decompressed() {
+    let (_directory, store) = new_store();
+    append_unchecked(&store, Message::new("t", b"no zstd"));
+    let web = Web::start(&store);
+    let [list, one] = ["messages?topic=t", "message?offset=0"].map(|request| web.get(request));
+    assert_eq!(list["rows"][0]["body"], "(7 bytes that cannot be decompressed)");
+    assert!(one["body_error"].as_str().unwrap().contains("cannot be decompressed"), "{one}");
+    assert_eq!(one["message"]["body_base64"], STANDARD.encode("no zstd"));
 }
 
 #[test]

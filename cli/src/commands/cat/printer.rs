@@ -5,6 +5,7 @@ use cairnlog::MessageView;
 use crate::arguments::Cat;
 use crate::failure::{Failure, Outcome, report};
 use crate::output::Output;
+use crate::record_json::MessageJson;
 use crate::snapshot::{Found, Search, Snapshot, Wanted};
 
 pub(super) struct Printer<'a> {
@@ -58,7 +59,15 @@ impl<'a> Printer<'a> {
             return Ok(());
         }
         self.printed += 1;
-        self.output.message(&self.command.shape, &message.record())
+        let record = message.record();
+        let shape = &self.command.shape;
+        if shape.json {
+            return self.output.json(&MessageJson::stored(&record));
+        }
+        match shape.body_of(&record) {
+            Ok(body) => self.output.message(shape, &record, &body),
+            Err(error) => self.report(&error.to_string()),
+        }
     }
 
     pub(super) fn report(&mut self, damage: &str) -> Outcome {

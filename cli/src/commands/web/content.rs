@@ -19,10 +19,13 @@ pub(super) struct Beginning {
     pub(super) is_cut: bool,
 }
 
-/// `None` if the body is not compressed, or cannot be decompressed.
-pub(super) fn decompressed(record: &RecordView<'_>, max_bytes: usize) -> Option<Beginning> {
-    let Ok(Cow::Owned(bytes)) = record.content_prefix(max_bytes + 1) else { return None };
-    Some(truncated(bytes, max_bytes))
+/// `None` if the body is not compressed.
+pub(super) fn decompressed(
+    record: &RecordView<'_>,
+    max_bytes: usize,
+) -> cairnlog::Result<Option<Beginning>> {
+    let Cow::Owned(bytes) = record.content_prefix(max_bytes + 1)? else { return Ok(None) };
+    Ok(Some(truncated(bytes, max_bytes)))
 }
 
 fn truncated(mut bytes: Vec<u8>, max_bytes: usize) -> Beginning {
@@ -58,7 +61,9 @@ pub(super) fn task(record: &RecordView<'_>) -> Option<String> {
 
 /// The beginning of a body as text, or its size if it is no text.
 pub(super) fn preview(record: &RecordView<'_>, max_bytes: usize) -> String {
-    let found = decompressed(record, max_bytes);
+    let Ok(found) = decompressed(record, max_bytes) else {
+        return format!("({} bytes that cannot be decompressed)", record.body().len());
+    };
     let (bytes, is_cut) =
         found.as_ref().map_or((record.body(), false), |it| (&it.bytes, it.is_cut));
     match str::from_utf8(bytes) {

@@ -94,12 +94,16 @@ pub(super) fn with_history(site: &Site, message: &MessageView, group: Option<&st
     let deadline = Instant::now() + PATIENCE;
     let mut life = Life { site, log: OnceCell::new(), events: Vec::new(), deadline };
     let failure = life.tell(message, group).err().map(super::site::text_of);
-    let content = decompressed(&message.record(), SHOWN_BYTES);
+    let (content, body_error) = match decompressed(&message.record(), SHOWN_BYTES) {
+        Ok(content) => (content, None),
+        Err(error) => (None, Some(error.to_string())),
+    };
     json!({
-        "message": MessageJson::new(&message.record()),
+        "message": MessageJson::stored(&message.record()),
         "id": message.offset_message_id(),
         "decompressed_base64": content.as_ref().map(|content| STANDARD.encode(&content.bytes)),
         "is_cut": content.is_some_and(|content| content.is_cut),
+        "body_error": body_error,
         "life": life.events,
         "life_failure": failure,
     })
@@ -279,7 +283,7 @@ fn is_delivery_of(waited: &MessageView, message: &MessageView) -> bool {
     waits(waited)
         && offset == waited.physical_offset().get()
         && waited.born_timestamp_ms() == message.born_timestamp_ms()
-        && waited.body() == message.body()
+        && waited.record().body() == message.record().body()
 }
 
 /// The physical offset of the message of which this one is a retry or a dead letter.

@@ -69,10 +69,15 @@ function contentCard(title, formats, size, remark) {
 }
 
 /** @param {Json} answer */
-export function bodyCard({ message, decompressed_base64: decompressed, is_cut: isCut }) {
+export function bodyCard(answer) {
+  const { message, decompressed_base64: decompressed, is_cut: isCut, body_error: error } = answer;
   const stored = message.body_base64
     ? decoded(message.body_base64)
     : new TextEncoder().encode(message.body);
+  if (error) {
+    const size = `${bytes(stored.length)}, compressed`;
+    return contentCard("Body", { "Compressed bytes": () => hex(stored) }, size, error);
+  }
   const content = decompressed == null ? stored : decoded(decompressed);
   const formats = formatsOf(content);
   if (decompressed != null) formats["Compressed bytes"] = () => hex(stored);
