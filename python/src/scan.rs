@@ -32,8 +32,6 @@ const TIME_SLICE: Duration = Duration::from_millis(2);
 const TAKEN_PER_LOOK: usize = 16;
 /// The most bytes of contents in one list, unless it has only one.
 const LIST_BYTES: usize = 64 * 1024;
-/// The bit of the system flag that says that a body is compressed.
-const COMPRESSED: i32 = 0x1;
 
 /// Where an iterator ends, and what a `for` loop does there.
 #[derive(Debug, Clone, Copy)]
@@ -183,7 +181,7 @@ impl Contents {
     /// Adds a content. Returns false if it is compressed or does not fit.
     fn add(&mut self, record: RecordView<'_>) -> bool {
         let range = self.bytes.len()..self.bytes.len() + record.body().len();
-        if record.sys_flag() & COMPRESSED != 0 || range.end > LIST_BYTES {
+        if record.is_compressed() || range.end > LIST_BYTES {
             return false;
         }
         self.bytes.extend_from_slice(record.body());

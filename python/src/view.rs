@@ -33,6 +33,7 @@ impl Source {
 /// The part of a record that a buffer shows.
 #[derive(Clone, Copy)]
 enum Part {
+    /// A body that is not compressed.
     Body,
     Record,
 }
@@ -123,20 +124,26 @@ impl MessageView {
 
 #[pymethods(crate = "crate::argument")]
 impl MessageView {
-    /// The body as it is stored: a read-only memoryview of the log file. `bytes(message.body)`
+    /// The body that was appended: a read-only memoryview of the log file. `bytes(message.body)`
     /// copies it.
+    ///
+    /// If it is stored compressed, each use of this attribute decompresses it, or raises
+    /// CorruptionError.
     #[getter]
     fn body<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyMemoryView>> {
+        if self.0.record().is_compressed() {
+            return PyMemoryView::from(self.content(py)?.as_any());
+        }
         MappedBytes { source: self.0.clone(), part: Part::Body }.memoryview(py)
     }
 
-    /// The whole record with all its fields: a read-only memoryview of the log file.
+    /// The whole record as it is stored: a read-only memoryview of the log file.
     #[getter]
     fn record<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyMemoryView>> {
         MappedBytes { source: self.0.clone(), part: Part::Record }.memoryview(py)
     }
 
-    /// The body as bytes. If a RocketMQ client compressed it, it is decompressed.
+    /// The body as bytes. Raises CorruptionError if it cannot be decompressed.
     pub(crate) fn content<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyBytes>> {
         Ok(PyBytes::new(py, &self.0.record().content().or_raise(py)?))
     }
@@ -237,7 +244,7 @@ impl MessageView {
         self.0.record().magic()
     }
 
-    /// The CRC of the body, as it is in the record.
+    /// The CRC of the stored body, as it is in the record.
     #[getter]
     fn body_crc(&self) -> u32 {
         self.0.record().body_crc()
@@ -249,10 +256,11 @@ impl MessageView {
         self.0.record().flag()
     }
 
-    /// RocketMQ's system flag bits.
+    /// RocketMQ's system flag bits, without those of a compression. So you can append them with
+    /// `body`.
     #[getter]
     fn sys_flag(&self) -> i32 {
-        self.0.record().sys_flag()
+        self.0.record().sys_flag_of_content()
     }
 
     /// The producer's time, in milliseconds since the Unix epoch.
@@ -322,12 +330,13 @@ impl MessageView {
     fn __repr__(&self) -> String {
         format!(
             "MessageView(topic={:?}, queue_id={}, queue_offset={}, physical_offset={}, \
-             body=<{} bytes>)",
+             body=<{} bytes{}>)",
             self.0.record().topic(),
             self.0.record().queue_id(),
             self.0.record().queue_offset(),
             self.0.record().physical_offset(),
-            self.0.record().body().len()
+            self.0.record().body().len(),
+            if self.0.record().is_compressed() { ", compressed" } else { "" }
         )
     }
 }

@@ -98,6 +98,33 @@ def damage_after_crash(directory: Path, offset: int) -> None:
     (directory / "checkpoint").unlink()
 
 
+def stored_sys_flag(message: cairnlog.MessageView) -> int:
+    """The system flag in the record, with the bits of its compression."""
+    return int.from_bytes(message.record[36:40])
+
+
+def stored_body(message: cairnlog.MessageView) -> bytes:
+    """The body in the record. Its length comes before it."""
+    ipv6_hosts = (message.sys_flag & 0x30).bit_count()
+    start = 88 + 12 * ipv6_hosts
+    return bytes(message.record[start : start + int.from_bytes(message.record[start - 4 : start])])
+
+
+def append_unchecked(
+    store: cairnlog.Store, topic: str, body: bytes, sys_flag: int
+) -> cairnlog.AppendResult:
+    """Stores a body that is marked as compressed, without a check, as a broker does.
+
+    The store must have one log file, and `append_record_crc=False`.
+    """
+    placed = store.append(topic, body)
+    store.flush()
+    with (Path(store.path) / "commitlog" / ("0" * 20)).open("r+b") as file:
+        file.seek(placed.physical_offset + 36)
+        file.write(sys_flag.to_bytes(4))
+    return placed
+
+
 def wait_until(condition: Callable[[], object]) -> None:
     """Waits until another thread has made the condition true, at most `LONG` seconds."""
     deadline = time.monotonic() + LONG

@@ -31,7 +31,7 @@ def test_every_field_comes_back(store: Store) -> None:
         keys=["42", "43"],
         properties={"colour": "gr\u00fcn"},
         flag=-7,
-        sys_flag=1,
+        sys_flag=2,
         born_timestamp_ms=1_700_000_000_123,
         born_host=("10.1.2.3", 4567),
         reconsume_times=2,
@@ -45,7 +45,7 @@ def test_every_field_comes_back(store: Store) -> None:
     assert message.property("colour") == "gr\u00fcn"
     assert message.property("none") is None
     assert (message.flag, message.reconsume_times) == (-7, 2)
-    assert message.sys_flag & 1 == 1
+    assert message.sys_flag == 2
     assert (message.magic, message.body_crc) == (-626843481, zlib.crc32(b"20 pears"))
     assert message.prepared_transaction_offset == 99
     assert message.born_timestamp_ms == 1_700_000_000_123

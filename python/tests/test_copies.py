@@ -121,7 +121,7 @@ def test_a_copied_message_needs_no_log_file(store: Store) -> None:
             properties={"p": "v"},
             wait_store_ok=False,
             flag=7,
-            sys_flag=1,
+            sys_flag=2,
             born_timestamp_ms=9,
             reconsume_times=2,
             born_host=("10.0.0.1", 80),

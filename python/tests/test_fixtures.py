@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 import cairnlog
-from conftest import LONG, OpenStore
+from conftest import stored_body, stored_sys_flag, LONG, OpenStore
 
 FIXTURES = Path(__file__).parents[2] / "tests" / "fixtures"
 UNDAMAGED = (
@@ -34,14 +34,14 @@ def fields(message: cairnlog.MessageView) -> dict[str, Any]:
         "queue_id": message.queue_id,
         "flag": message.flag,
         "queue_offset": message.queue_offset,
-        "sys_flag": message.sys_flag,
+        "sys_flag": stored_sys_flag(message),
         "born_timestamp": message.born_timestamp_ms,
         "store_timestamp": message.store_timestamp_ms,
         "reconsume_times": message.reconsume_times,
         "prepared_transaction_offset": message.prepared_transaction_offset,
-        "body_length": len(message.body),
+        "body_length": len(stored_body(message)),
         "body_crc32": message.body_crc,
-        "body_sha256": hashlib.sha256(message.body).hexdigest(),
+        "body_sha256": hashlib.sha256(stored_body(message)).hexdigest(),
         "topic": message.topic,
         "properties": message.properties,
     }

@@ -11,7 +11,7 @@ import pytest
 import cairnlog
 from cairnlog import Message
 from cairnlog.aio import AsyncStore
-from conftest import LONG, SHARED, settle
+from conftest import LONG, SHARED, settle, stored_sys_flag
 
 TEXT = "20 pears, " * 50
 BODIES = [b"order %d of 20 pears" % number for number in range(100)]
@@ -40,7 +40,8 @@ def test_each_append_compresses(any_store, compression, sys_flag):
     store.queue("orders", 0).append(TEXT, compression=compression)
     store.append_many([message, message])
     store.flush()
-    assert [(it.sys_flag, it.text()) for it in store.scan(topic="orders")] == [(sys_flag, TEXT)] * 6
+    found = [(stored_sys_flag(it), it.text()) for it in store.scan(topic="orders")]
+    assert found == [(sys_flag, TEXT)] * 6
     assert bodies(store.scan(topic="orders", unpack=True)) == [TEXT.encode()] * 6
 
 
@@ -51,7 +52,7 @@ def test_a_pack_takes_bodies_messages_and_encoded_items(any_store):
     store.append_packed("orders", cairnlog.encode_batch([tagged]), compression=None)
     store.append_packed("orders", iter(BODIES), compression="lz4")
     store.flush()
-    assert [message.sys_flag for message in store.scan(topic="orders")][1:] == [0, 0x101]
+    assert [stored_sys_flag(it) for it in store.scan(topic="orders")][1:] == [0, 0x101]
     messages = list(store.scan(topic="orders", unpack=True))
     assert bodies(messages) == [b"a", b"b", b'{"c":1}', b"1 fig", b"1 fig", *BODIES]
     assert [it.end_offset for it in messages[:4]] == [placed.physical_offset] * 3 + [
@@ -128,9 +129,9 @@ def test_transactions_and_series_are_compressed(store):
     store.every("1h", "reports", TEXT, key="hourly", compression="lz4")
     settle(store)
     (committed,) = store.scan(topic="orders")
-    assert (committed.sys_flag & 0x701, committed.text()) == (0x201, TEXT)
+    assert (stored_sys_flag(committed) & 0x701, committed.text()) == (0x201, TEXT)
     (series,) = store.delays("reports").first
-    assert (series.message.sys_flag, series.message.text()) == (0x101, TEXT)
+    assert (stored_sys_flag(series.message), series.message.text()) == (0x101, TEXT)
 
 
 def test_a_task_packs_and_unpacks(directory):

@@ -9,7 +9,7 @@ import pytest
 
 import cairnlog
 from cairnlog import Store
-from conftest import LONG, OpenStore
+from conftest import append_unchecked, LONG, OpenStore
 
 
 def test_a_scan_goes_on_when_there_is_more(store: Store) -> None:
@@ -127,10 +127,11 @@ def test_contents_of_a_tail_are_waited_for(store: Store) -> None:
     writer.join()
 
 
-def test_contents_are_decompressed(store: Store) -> None:
+def test_contents_are_decompressed(open_store: OpenStore) -> None:
+    store = open_store(append_record_crc=False)
     packed = zlib.compress(b"pears")
     for body, sys_flag in [(b"a", 0), (packed, 0x301), (packed[:5], 0x301), (b"b", 0)]:
-        store.append("orders", body, sys_flag=sys_flag)
+        append_unchecked(store, "orders", body, sys_flag)
     scan = store.scan()
     assert scan.next_contents() == [b"a"]
     assert scan.next_contents() == [b"pears"]

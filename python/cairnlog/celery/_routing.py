@@ -9,9 +9,9 @@ from collections import deque
 from datetime import timedelta
 from pathlib import Path
 
-from .._native import Delivery, Message, Store
+from .._native import Delivery, Message, MessageView, Store
 from .._tasks import FINISHES, NEVER, escape
-from ..errors import Error
+from ..errors import CorruptionError, Error
 from . import _worker
 
 _log = logging.getLogger("cairnlog.celery")
@@ -109,9 +109,15 @@ class Subscription:
                 message = delivery.message
                 # Retention can append an old message again. A command must not run twice.
                 if delivery.id == message.offset_message_id:
-                    self._fetched.append((message.property(_ROUTING_KEY) or "", message.content()))
+                    self._keep(message)
                 delivery.acknowledge()
         return self._fetched.popleft() if self._fetched else None
+
+    def _keep(self, message: MessageView) -> None:
+        try:
+            self._fetched.append((message.property(_ROUTING_KEY) or "", message.content()))
+        except CorruptionError as error:
+            _log.warning("A message of %s is dropped: %s", message.topic, error)
 
     def _poll(self) -> list[Delivery]:
         return self.consumer.poll(64, 0)

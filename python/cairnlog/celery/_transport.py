@@ -20,7 +20,7 @@ from kombu.utils.json import dumps, loads
 
 from .._native import VERSION, Consumer, Delivery, Message, Store
 from .._tasks import FINISHES, declare_queue, escape, join_queue
-from ..errors import BusyError
+from ..errors import BusyError, CorruptionError
 from . import _options, _revokes, _routing, _worker
 from ._environment import is_under_gevent, store_of, unclear_character
 from ._worker import persistently
@@ -288,7 +288,7 @@ class Channel(virtual.Channel):
             try:
                 payload = self._payload_of(delivery.message.content())
                 payload["properties"]["delivery_info"]["redelivered"] = is_redelivered
-            except (ValueError, TypeError, KeyError) as error:
+            except (ValueError, TypeError, KeyError, CorruptionError) as error:
                 persistently(partial(delivery.give_up, f"no message of Celery: {error!r}"))
                 continue
             self._deliveries[payload["properties"]["delivery_tag"]] = delivery

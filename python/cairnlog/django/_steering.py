@@ -7,6 +7,7 @@ from datetime import datetime
 from urllib.parse import unquote, urlencode
 
 from .._native import Backlog, JobInfo
+from ..errors import CorruptionError
 from ..job_state import JobState
 from ._backend import TaskBackend
 from ._record import Record, parse_time
@@ -39,7 +40,7 @@ class Entry:
     @property
     def arguments(self) -> str:
         if self.record is None:
-            return self.job.message.content().decode(errors="replace") if self.job else ""
+            return _body_of(self.job) if self.job else ""
         return arguments_of(self.record)
 
     @property
@@ -147,10 +148,17 @@ def arguments_of(record: Record) -> str:
 def _record_in(job: JobInfo) -> Record | None:
     try:
         record = Record.decode(job.message.content())
-    except ValueError, TypeError:
+    except ValueError, TypeError, CorruptionError:
         return None
     record.id = record.id or job.id
     return record
+
+
+def _body_of(job: JobInfo) -> str:
+    try:
+        return job.message.content().decode(errors="replace")
+    except CorruptionError as error:
+        return f"({error})"
 
 
 def _as_json(value: object) -> str:

@@ -19,7 +19,7 @@ from django.db import connections
 from .._children.process import ChildDiedError, ChildStartError, OutOfTimeError
 from .._native import Consumer, Delivery
 from .._tasks import join_queue
-from ..errors import BusyError, DiskFullError
+from ..errors import BusyError, CorruptionError, DiskFullError
 from . import _test_runs
 from ._attempt import Attempt, Failure, Job
 from ._backend import TaskBackend
@@ -199,7 +199,7 @@ class Worker:
     def _run_or_postpone(self, delivery: Delivery, child: Child, postponed: PostponedTasks) -> None:
         try:
             record = Record.decode(delivery.message.content())
-        except (ValueError, TypeError) as error:
+        except (ValueError, TypeError, CorruptionError) as error:
             _log.error("Job %s of the topic %s is no task: %s", delivery.id, delivery.topic, error)
             self._end(delivery, Failure(f"no task: {error}", None))
             return

@@ -340,8 +340,9 @@ public final class Message {
     /**
      * Sets RocketMQ's system flags.
      *
-     * @param sysFlag the flags, for example 0x1 for a compressed body. The store sets 0x10 and 0x20
-     *     from the addresses, and refuses 0xC0
+     * @param sysFlag the flags, for example 0x1 for a compressed body. An append refuses such a
+     *     body unless it decompresses to at most {@code max_message_size_bytes}. The store sets
+     *     0x10 and 0x20 from the addresses, and refuses 0xC0
      */
     public Builder sysFlag(int sysFlag) {
       this.sysFlag = sysFlag;
@@ -544,7 +545,7 @@ public final class Message {
 
     /**
      * Lets the append compress the body. One that does not shrink is stored as it is. The limit for
-     * its size applies before the compression. {@link MessageView#content()} gives the body back.
+     * its size applies before the compression. {@link MessageView#body()} gives the body back.
      */
     public Builder compression(Compression method) {
       this.compression = Objects.requireNonNull(method, "compression");

@@ -186,7 +186,7 @@ public final class MessageBatch extends NativeHandle implements Iterable<Message
 
   /** Copies large bodies, and releases the engine's batch, unless a running attempt needs that. */
   void unmap() {
-    long bytes = messages.stream().mapToLong(it -> it.hasBody() ? 0 : it.bodySizeBytes()).sum();
+    long bytes = messages.stream().mapToLong(it -> it.hasBody() ? 0 : it.storedBodySize()).sum();
     if (hasRunning() || !MappedFiles.hasRoomFor(bytes)) {
       return;
     }

@@ -13,7 +13,8 @@ import java.util.function.BooleanSupplier;
  *
  * <p>One native call checks the CRCs of many records, and copies them to an array of the cursor. So
  * what it shows stays valid until the next call of {@code next}, also if the store is closed or
- * retention deletes the file. A record of more than 64 KiB allocates memory.
+ * retention deletes the file. A record of more than 64 KiB allocates memory, and so does a
+ * compressed body when you ask for it.
  *
  * <pre>{@code
  * try (MessageCursor cursor = store.cursor()) {
@@ -39,6 +40,9 @@ public final class MessageCursor implements AutoCloseable {
 
   private ByteBuffer body;
 
+  /** The compressed body of the present message, once the program has asked for it. */
+  private @Nullable ByteBuffer decompressed;
+
   /** The last topic that the program has asked for. */
   private byte[] topicBytes = {};
 
@@ -60,6 +64,7 @@ public final class MessageCursor implements AutoCloseable {
     if (isClosed) {
       throw NativeHandle.closed("cursor");
     }
+    decompressed = null;
     if (nextAt >= source.size) {
       at = -1;
       boolean found = source.read(true);
@@ -106,23 +111,41 @@ public final class MessageCursor implements AutoCloseable {
   }
 
   /**
-   * Returns the body as it is stored: the bytes between the position and the limit of a read-only
+   * Returns the body that was appended: the bytes between the position and the limit of a read-only
    * buffer, in big-endian order. The cursor uses this buffer again for later messages.
+   *
+   * @throws CorruptionException if the body cannot be decompressed. The cursor can continue
    */
   public ByteBuffer body() {
     byte[] records = source.records;
+    if (Records.isCompressed(records, present())) {
+      return decompressed().order(ByteOrder.BIG_ENDIAN).clear();
+    }
     if (wrapped != records) {
       wrapped = records;
       body = ByteBuffer.wrap(records).asReadOnlyBuffer();
     }
-    int begin = Records.bodyIndex(records, present());
+    int begin = Records.bodyIndex(records, at);
     int end = begin + Records.bodySize(records, at);
     return body.order(ByteOrder.BIG_ENDIAN).limit(end).position(begin);
   }
 
-  /** Returns the size of the body, in bytes. */
+  private ByteBuffer decompressed() {
+    if (decompressed == null) {
+      decompressed = new MessageView(source.records, at, source.store.weakly).bodyBuffer();
+    }
+    return decompressed;
+  }
+
+  /**
+   * Returns the size of the {@link #body()}, in bytes.
+   *
+   * @throws CorruptionException if the body cannot be decompressed
+   */
   public int bodySizeBytes() {
-    return Records.bodySize(source.records, present());
+    return Records.isCompressed(source.records, present())
+        ? decompressed().capacity()
+        : Records.bodySize(source.records, at);
   }
 
   /** Returns the topic. Allocates only if it is another one than at the last call. */

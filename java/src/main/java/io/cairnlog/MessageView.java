@@ -15,9 +15,10 @@ import java.util.Optional;
 /**
  * A message that was read from a store.
  *
- * <p>{@link #body()}, {@link #bodyBuffer()}, {@link #content()} and {@link #text()} work until the
- * {@link MessageBatch} of the message is closed. All other values, and buffers that you already
- * have, stay valid, also after the store is closed. A field is decoded when you ask for it.
+ * <p>{@link #body()}, {@link #bodyBuffer()}, {@link #content()}, {@link #text()} and {@link
+ * #record()} work until the {@link MessageBatch} of the message is closed. All other values, and
+ * buffers that you already have, stay valid, also after the store is closed. A field is decoded
+ * when you ask for it.
  *
  * <p>A read copies records to the heap, except for bodies above 512 bytes. Up to 64 KiB of records
  * share an array, or all those of a batch. To keep only a few messages for long, keep their fields.
@@ -43,6 +44,9 @@ public final class MessageView {
 
   /** Decoded at their first use. Threads that do this at the same time get equal ones. */
   private @Nullable Properties properties;
+
+  /** The size of a compressed body, once it was decompressed. Until then 0. */
+  private int decompressedSize;
 
   private static final class Properties {
     /** Also those of {@link #NOT_FORWARDED}. */
@@ -98,17 +102,34 @@ public final class MessageView {
   }
 
   /**
-   * Returns a copy of the body as it is stored.
+   * Returns a copy of the body that was appended. If it is stored compressed, each call
+   * decompresses it.
    *
+   * @throws CorruptionException if the body cannot be decompressed
    * @throws StoreClosedException if the batch is closed
    */
   public byte[] body() {
     checkBatch();
+    return Records.isCompressed(records, at) ? decompress() : storedBody();
+  }
+
+  private byte[] decompress() {
+    byte[] body = Native.contentOf(storedBody(), intAt(Records.SYS_FLAG), physicalOffset());
+    decompressedSize = body.length;
+    return body;
+  }
+
+  private byte[] storedBody() {
     if (!hasBody()) {
+      checkBatch();
       return batch.copyBody(index);
     }
     int begin = Records.bodyIndex(records, at);
-    return Arrays.copyOfRange(records, begin, begin + bodySizeBytes());
+    return Arrays.copyOfRange(records, begin, begin + storedBodySize());
+  }
+
+  int storedBodySize() {
+    return Records.bodySize(records, at);
   }
 
   /**
@@ -117,22 +138,26 @@ public final class MessageView {
    * @return a read-only direct buffer over the log file. The file stays mapped while you use the
    *     buffer or a view of it, also after the batch and the store are closed, and until it is
    *     garbage collected. If the store has given up the file before, it is a copy. The body of
-   *     a message that was unpacked is on the heap
+   *     a message that was unpacked or is stored compressed is on the heap
+   * @throws CorruptionException if the body cannot be decompressed
    * @throws StoreClosedException if the batch is closed
    */
   public ByteBuffer bodyBuffer() {
     checkBatch();
+    if (Records.isCompressed(records, at)) {
+      return ByteBuffer.wrap(decompress()).asReadOnlyBuffer();
+    }
     long file = Records.longAt(records, at + Records.FILE);
     ByteBuffer whole = FileBuffers.find(file);
     if (whole == null && Records.isUnpacked(records, at)) {
       ByteBuffer all = ByteBuffer.wrap(records).asReadOnlyBuffer();
-      return all.slice(Records.bodyIndex(records, at), bodySizeBytes());
+      return all.slice(Records.bodyIndex(records, at), storedBodySize());
     }
     if (whole == null && (whole = FileBuffers.add(file, pin(file))) == null) {
       return FileBuffers.copyOf(body());
     }
     int begin = intAt(Records.INDEX_IN_FILE) + Records.bodyIndex(records, at) - at - Records.SIZE;
-    return whole.slice(begin, bodySizeBytes());
+    return whole.slice(begin, storedBodySize());
   }
 
   /** Returns a pin for the mapping that had the record, or 0 if that is gone. */
@@ -147,24 +172,23 @@ public final class MessageView {
   }
 
   /**
-   * Returns the body without the compression of RocketMQ's clients.
+   * The same as {@link #body()}.
    *
    * @throws CorruptionException if the body cannot be decompressed
    * @throws StoreClosedException if the batch is closed
    */
   public byte[] content() {
-    boolean isPlain = (sysFlag() & Records.COMPRESSED) == 0;
-    return isPlain ? body() : Native.contentOf(body(), sysFlag(), physicalOffset());
+    return body();
   }
 
   /**
-   * Returns the {@link #content()} as text. Bytes that are not UTF-8 are replaced.
+   * Returns the {@link #body()} as text. Bytes that are not UTF-8 are replaced.
    *
    * @throws CorruptionException if the body cannot be decompressed
    * @throws StoreClosedException if the batch is closed
    */
   public String text() {
-    return new String(content(), StandardCharsets.UTF_8);
+    return new String(body(), StandardCharsets.UTF_8);
   }
 
   /**
@@ -187,18 +211,29 @@ public final class MessageView {
     return Collections.unmodifiableList(messages);
   }
 
-  /** Returns a copy of the whole record. */
-  private byte[] record() {
+  /**
+   * Returns a copy of the whole record as it is stored.
+   *
+   * @throws StoreClosedException if the batch is closed
+   */
+  public byte[] record() {
+    checkBatch();
     int begin = at + Records.PREFIX_BYTES;
     int body = Records.bodyIndex(records, at);
-    int afterBody = hasBody() ? body + bodySizeBytes() : body;
+    int afterBody = hasBody() ? body + storedBodySize() : body;
     ByteBuffer whole = ByteBuffer.allocate(sizeBytes()).put(records, begin, body - begin);
-    return whole.put(body()).put(records, afterBody, whole.remaining()).array();
+    return whole.put(storedBody()).put(records, afterBody, whole.remaining()).array();
   }
 
-  /** Returns the size of the body, in bytes. */
+  /**
+   * Returns the size of the {@link #body()}, in bytes. If the body is stored compressed and you
+   * have not asked for it yet, this decompresses it, and can fail like {@link #body()}.
+   */
   public int bodySizeBytes() {
-    return Records.bodySize(records, at);
+    if (!Records.isCompressed(records, at)) {
+      return storedBodySize();
+    }
+    return decompressedSize > 0 ? decompressedSize : decompress().length;
   }
 
   /** Returns the size of the record, in bytes. */
@@ -246,9 +281,13 @@ public final class MessageView {
     return Records.endOffset(records, at);
   }
 
-  /** Returns RocketMQ's system flags. */
+  /**
+   * Returns RocketMQ's system flags, without the bits of a compression. So you can append them with
+   * the {@link #body()}.
+   */
   public int sysFlag() {
-    return intAt(Records.SYS_FLAG);
+    int stored = intAt(Records.SYS_FLAG);
+    return Records.isCompressed(records, at) ? stored & ~Records.COMPRESSION_BITS : stored;
   }
 
   /** Returns the producer's clock, in milliseconds since the Unix epoch. */
@@ -356,8 +395,9 @@ public final class MessageView {
 
   @Override
   public String toString() {
+    String size = Records.isCompressed(records, at) ? "compressedBytes" : "bodySizeBytes";
     return String.format(
-        "MessageView[topic=%s, queueId=%s, queueOffset=%s, physicalOffset=%s, bodySizeBytes=%s]",
-        topic(), queueId(), queueOffset(), physicalOffset(), bodySizeBytes());
+        "MessageView[topic=%s, queueId=%s, queueOffset=%s, physicalOffset=%s, %s=%s]",
+        topic(), queueId(), queueOffset(), physicalOffset(), size, storedBodySize());
   }
 }

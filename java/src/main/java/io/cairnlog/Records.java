@@ -39,6 +39,7 @@ final class Records {
 
   // Bits of the system flags.
   static final int COMPRESSED = 0x1;
+  static final int COMPRESSION_BITS = 0x701;
   static final int BORN_HOST_V6 = 0x10;
   static final int STORE_HOST_V6 = 0x20;
 
@@ -119,6 +120,11 @@ final class Records {
     return storeTimestampIndex(records, at) + addressBytes(records, at, STORE_HOST_V6) + 28;
   }
 
+  static boolean isCompressed(byte[] records, int at) {
+    return (intAt(records, at + SYS_FLAG) & COMPRESSED) != 0;
+  }
+
+  /** Returns the size of the stored body. */
   static int bodySize(byte[] records, int at) {
     return intAt(records, bodyIndex(records, at) + BODY_SIZE);
   }

@@ -4,6 +4,7 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertSame;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 
+import java.io.IOException;
 import java.util.List;
 import java.util.stream.IntStream;
 import org.junit.jupiter.api.Test;
@@ -33,7 +34,7 @@ class PackTest extends StoreTestCase {
         store.appendPacked(batchOf(List.of(TEXT, TEXT)), Compression.ZSTD);
         store.flush();
         List<Integer> flags =
-            store.scan().stream().map(MessageView::sysFlag).toList();
+            store.scan().stream().map(StoreTestCase::storedSysFlag).toList();
         assertEquals(List.of(0x101, 0x201, 0x201), flags, kind.name());
         List<MessageView> unpacked = store.scan(UNPACK).stream().toList();
         assertEquals(List.of(TEXT, TEXT, TEXT, TEXT), texts(unpacked), kind.name());
@@ -48,7 +49,7 @@ class PackTest extends StoreTestCase {
       Message once = job.compression(Compression.LZ4).build();
       AppendResult first = store.append(once);
       assertEquals(first.physicalOffset(), store.append(once).physicalOffset());
-      assertEquals(0x101, store.scan(ScanOptions.defaults().topic(TOPIC)).next().sysFlag());
+      assertEquals(0x101, storedSysFlag(store.scan(ScanOptions.defaults().topic(TOPIC)).next()));
     }
   }
 
@@ -75,10 +76,10 @@ class PackTest extends StoreTestCase {
   }
 
   @Test
-  void whatCannotBeUnpackedIsDamageOrRefused() {
-    try (CairnStore store = openSmall()) {
+  void whatCannotBeUnpackedIsDamageOrRefused() throws IOException {
+    try (CairnStore store = openWithoutRecordCrc()) {
       refused(Status.BATCH_ILLEGAL, () -> store.appendPacked(batchOf(List.of()), Compression.LZ4));
-      store.append(Message.builder(TOPIC, "no zstd").sysFlag(0x201).build());
+      appendUnreadable(store);
       assertThrows(CorruptionException.class, () -> store.scan().next().unpack());
       assertThrows(CorruptionException.class, () -> store.scan(UNPACK).hasNext());
     }

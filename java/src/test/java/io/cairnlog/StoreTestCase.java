@@ -6,7 +6,9 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import java.io.IOException;
+import java.io.RandomAccessFile;
 import java.lang.ProcessBuilder.Redirect;
+import java.nio.ByteBuffer;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -35,6 +37,9 @@ abstract class StoreTestCase {
 
   /** The limit of a call that something else must end first. */
   static final Duration NEVER = Duration.ofDays(1);
+
+  /** Where a record has its system flag. */
+  private static final int SYS_FLAG_INDEX = 36;
 
   @TempDir Path directory;
 
@@ -108,6 +113,26 @@ abstract class StoreTestCase {
 
   CairnStore openSmall() {
     return CairnStore.open(directory, small().build());
+  }
+
+  CairnStore openWithoutRecordCrc() {
+    return CairnStore.open(directory, small().appendRecordCrc(false).build());
+  }
+
+  /** Stores a body that is wrongly marked as compressed, as a broker can. */
+  void appendUnreadable(CairnStore withoutRecordCrc) throws IOException {
+    Message unmarked = Message.builder(TOPIC, "no zstd").sysFlag(0x200).build();
+    long offset = withoutRecordCrc.append(unmarked).physicalOffset();
+    withoutRecordCrc.flush();
+    Path path = directory.resolve("commitlog").resolve("0".repeat(20));
+    try (RandomAccessFile file = new RandomAccessFile(path.toFile(), "rw")) {
+      file.seek(offset + SYS_FLAG_INDEX);
+      file.writeInt(0x201);
+    }
+  }
+
+  static int storedSysFlag(MessageView message) {
+    return ByteBuffer.wrap(message.record()).getInt(SYS_FLAG_INDEX);
   }
 
   static Message message(String body) {
