@@ -143,7 +143,7 @@ pub use delivery::group::{
 #[doc(hidden)]
 pub use delivery::group::{LONG_JOB, ListenerLoop, OverdueCall, errors_of};
 pub use delivery::read::{
-    AsyncTail, LostQueueWait, QueueBatch, ReadRequest, Tail, TimeBoundary, WaitFuture,
+    AsyncTail, LostQueueWait, QueueBatch, ReadRequest, Tail, TailRules, TimeBoundary, WaitFuture,
 };
 pub use delivery::transaction::{
     Transaction, TransactionAnswer, TransactionCheck, TransactionChecker,

@@ -379,6 +379,10 @@ class Scan:
         """Says what to do after `_take` has returned None: "pause", "read", "wait" or "end".
         Does not block.
         """
+    def _sync(self) -> Wait | None:
+        """Asks for the sync that the scan awaits, and returns a wait for it, or None. Does not
+        block.
+        """
     def _arrival(self) -> Wait | None:
         """Returns a wait for the next message, or None if there is more to read. Does not block."""
     def _read_ahead(self, is_brief: bool = False) -> None:
@@ -471,6 +475,10 @@ class Tail:
         """
     def _take(self) -> MessageView | None:
         """Returns the next message if it was read ahead, else None. Does not block."""
+    def _sync(self) -> Wait | None:
+        """Asks for the sync that the tail awaits, and returns a wait for it, or None. Does not
+        block.
+        """
     def _arrival(self) -> Wait | None:
         """Returns a wait for the next message, or None if there is more to read. Does not block."""
     def _awaits_queue(self) -> bool:
@@ -1861,6 +1869,10 @@ class ReadableStore:
               None: no limit
 
         Returns False if the time runs out.
+        """
+    def _own_tail(self, topic: str, queue_id: int, offset: int) -> Tail:
+        """Like `tail`, for the store's own use. It skips what retention has deleted, and asks for
+        no sync.
         """
     def _message(self, topic: str, queue_id: int, offset: int) -> Wait:
         """Returns a wait for what `wait_message` waits for."""

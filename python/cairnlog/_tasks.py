@@ -258,7 +258,7 @@ class Changes:
     def __init__(self, results: Results) -> None:
         store, self._results = results.store, results
         self._begin = store.max_offset
-        self._tail = store.tail(results.topic, 0, store.next_queue_offset(results.topic, 0))
+        self._tail = store._own_tail(results.topic, 0, store.next_queue_offset(results.topic, 0))
 
     def take(self, timeout: float) -> list[tuple[str, bytes]]:
         """Waits for changes, and returns the escaped key and the value of each."""

@@ -685,16 +685,13 @@ class AsyncTail:
             await asyncio.sleep(_LOST_QUEUE_PAUSE_SECONDS)
 
     async def _next_until(self, end: float | None) -> MessageView | None:
+        waits = _TailWaits(self, end)
         while (found := self._tail._take()) is None:
-            arrival = await ask(self._is_here(), self._tail._arrival)
-            if arrival is None:
+            if not await waits.begin():
                 await asyncio.to_thread(self._tail._read_ahead)
                 continue
-            self._arrivals.add(arrival)
-            if not await woken(arrival, end):
+            if not await waits.finish():
                 break
-            # Beside a fast writer, the wait is always over at once. Other tasks must still run.
-            await asyncio.sleep(0)
             # A new message is in memory.
             await ask(self._is_here(), self._tail._read_ahead)
         self._remember_offset()
@@ -724,6 +721,47 @@ class AsyncTail:
 
     async def __aexit__(self, *exception: object) -> None:
         self.close()
+
+
+class _TailWaits:
+    """The waits of one call at the end of its iterator: for a message, or for its sync.
+
+    The time limit does not end the wait for a sync. But after it, the call asks for only one more.
+    Otherwise a writer of unwanted messages could keep it from ever returning.
+    """
+
+    def __init__(self, tail: AsyncTail, end: float | None) -> None:
+        self._tail = tail
+        self._end = end
+        self._may_sync = True
+        self._wait: Wait | None = None
+        self._is_of_sync = False
+
+    async def begin(self) -> bool:
+        """Returns False if there is more to read first."""
+        self._wait, self._is_of_sync = await ask(self._tail._is_here(), self._choose)
+        return self._wait is not None
+
+    def _choose(self) -> tuple[Wait | None, bool]:
+        native = self._tail._tail
+        arrival = native._arrival()
+        if arrival and self._may_sync and (sync := native._sync()):
+            arrival.close()
+            return sync, True
+        return arrival, False
+
+    async def finish(self) -> bool:
+        """Returns False if the call has no time left."""
+        if self._wait is None or not self._may_sync:
+            return False
+        self._tail._arrivals.add(self._wait)
+        if self._is_of_sync:
+            self._may_sync = self._end is None or asyncio.get_running_loop().time() < self._end
+        if not await woken(self._wait, None if self._is_of_sync else self._end):
+            return False
+        # Beside a fast writer, the wait is always over at once. Other tasks must still run.
+        await asyncio.sleep(0)
+        return True
 
 
 class AsyncScan(AsyncTail):
@@ -770,19 +808,16 @@ class AsyncScan(AsyncTail):
     async def _wait_for[T](self, take: Callable[[], T | None], timeout: Seconds | None) -> T | None:
         """Reads ahead and waits until ``take`` has something. Only ``take`` moves the offset, so a
         cancellation loses nothing."""
-        end = end_of(timeout)
+        waits = _TailWaits(self, end_of(timeout))
         while (found := take()) is None:
             step = self._scan._next_step()
             if step == "end":
                 break
             if step == "pause":
                 await asyncio.sleep(0)
-            elif step == "wait" and (arrival := await ask(self._is_here(), self._scan._arrival)):
-                self._arrivals.add(arrival)
-                if not await woken(arrival, end):
+            elif step == "wait" and await waits.begin():
+                if not await waits.finish():
                     break
-                # Beside a fast writer, the wait is always over at once. Other tasks must still run.
-                await asyncio.sleep(0)
                 # A new message is in memory.
                 await ask(self._is_here(), self._scan._read_ahead, True)
             else:

@@ -13,7 +13,7 @@ use crate::blocking::{self, Limit};
 use crate::errors::{OrRaise, closed};
 use crate::scan_request::KeyScan;
 use crate::store::ReadableStore;
-use crate::tail::READ_AHEAD_BYTES;
+use crate::tail::{READ_AHEAD_BYTES, begin_sync_for_tails, sync_for_tails};
 use crate::time::{self, Timeout};
 use crate::view::MessageView;
 use crate::wait::{Wait, try_lock};
@@ -92,6 +92,11 @@ impl Position {
             && (self.scan.is_finished() || self.is_at_end && self.scan.is_reverse())
     }
 
+    /// Whether there can be another message after a sync, for which the caller must ask.
+    fn awaits_sync(&self) -> bool {
+        self.ahead.is_empty() && self.is_at_end && self.scan.awaits_sync()
+    }
+
     /// Call this before each read of the scan.
     fn begin_by_key(&mut self) -> cairnlog::Result<()> {
         if let Some(by_key) = &self.by_key {
@@ -117,7 +122,8 @@ impl Position {
         }
         self.begin_by_key()?;
         let has_none = contents.ranges.is_empty();
-        let first = if has_none { FirstMessage::Search } else { FirstMessage::AlreadyRead };
+        let first =
+            if has_none { FirstMessage::SearchWithoutSync } else { FirstMessage::AlreadyRead };
         let mut copy = |message: BorrowedMessage<'_>| {
             let fits = contents.add(message.record());
             if !fits {
@@ -160,7 +166,8 @@ impl Position {
             self.ahead.len() < most && !has_other_file
         };
         let sink = Sink::Function(&mut keep);
-        let filled = self.scan.read_ahead(FirstMessage::Search, self.window_bytes, sink)?;
+        let filled =
+            self.scan.read_ahead(FirstMessage::SearchWithoutSync, self.window_bytes, sink)?;
         self.is_at_end = filled.is_at_end;
         if filled.count > 0 && !filled.is_at_end {
             self.window_bytes = READ_AHEAD_BYTES.min(2 * self.window_bytes);
@@ -269,6 +276,7 @@ impl Scan {
             return Ok(Some(message));
         }
         let limit = Limit::after(timeout);
+        let mut may_sync = true;
         loop {
             let slice = limit.slice();
             let step = |position: &mut Position| (self.step(position, slice), position.has_ended());
@@ -278,12 +286,24 @@ impl Scan {
                 Some(None) => py.check_signals()?,
                 None => {
                     py.check_signals()?;
-                    if has_ended || limit.remaining() == Some(Duration::ZERO) {
+                    let is_over = limit.remaining() == Some(Duration::ZERO);
+                    if may_sync && self.sync(py)? {
+                        may_sync = !is_over;
+                    } else if has_ended || is_over {
                         return Ok(None);
                     }
                 }
             }
         }
+    }
+
+    /// Waits for the sync that the scan awaits. Returns false if it awaits none.
+    fn sync(&self, py: Python<'_>) -> PyResult<bool> {
+        let awaits_sync = self.with(py, |position| position.awaits_sync())?;
+        if awaits_sync {
+            sync_for_tails(py, self.store.get())?;
+        }
+        Ok(awaits_sync)
     }
 
     /// Takes the next message. At the end of the log, waits for one during a slice.
@@ -294,7 +314,8 @@ impl Scan {
         let opened = self.store.get().opened();
         // Fails if the store was closed, even if there are more messages to read.
         let waited = match self.kind {
-            _ if position.has_ended() => Ok(false),
+            _ if position.has_ended() || position.awaits_sync() => Ok(false),
+            _ if position.scan.asks_for_syncs() => opened.wait_readable(position.offset(), slice),
             Kind::Scan => opened.wait_readable(position.offset(), slice),
             Kind::DurableScan => opened.wait_for_durable_scan(position.offset(), slice),
             Kind::Tail(_) => opened.wait_for_tail(position.offset(), slice),
@@ -425,16 +446,25 @@ impl Scan {
         Ok(self.if_free(py, step)?.unwrap_or("read"))
     }
 
+    /// Asks for the sync that the scan awaits, and returns a wait for it, or None. Does not block.
+    fn _sync(&self, py: Python<'_>) -> PyResult<Option<Wait>> {
+        let awaits_sync = || try_lock(&self.position)?.as_ref().map(Position::awaits_sync);
+        let awaits_sync = blocking::run(py, awaits_sync)?.unwrap_or(false);
+        awaits_sync.then(|| begin_sync_for_tails(py, self.store.get()).map(Wait::new)).transpose()
+    }
+
     /// Returns a wait for the next message, or None if there is more to read. Does not block.
     fn _arrival(&self, py: Python<'_>) -> PyResult<Option<Wait>> {
         let end = try_lock(&self.position).and_then(|position| {
-            position.as_ref().filter(|position| position.is_at_end).map(Position::offset)
+            let position = position.as_ref().filter(|position| position.is_at_end)?;
+            Some((position.offset(), position.scan.asks_for_syncs()))
         });
         let opened = self.store.get().opened();
-        let Some(end) = end else {
+        let Some((end, asks_for_syncs)) = end else {
             return Ok(None);
         };
         let wait = || match self.kind {
+            _ if asks_for_syncs => opened.wait_readable_async(end),
             Kind::Scan => opened.wait_readable_async(end),
             Kind::DurableScan => opened.wait_for_durable_scan_async(end),
             Kind::Tail(_) => opened.wait_for_tail_async(end),
@@ -460,19 +490,21 @@ impl Scan {
     }
 
     fn __next__(&self, py: Python<'_>) -> PyResult<Option<MessageView>> {
-        match self.kind {
-            Kind::Scan | Kind::DurableScan => loop {
-                self.store.get().check_open(py)?;
-                if let Some(message) = self.take_read() {
-                    return Ok(Some(message));
-                }
-                match self.with(py, Position::next)?.transpose().or_raise(py)? {
-                    None => return Ok(None),
-                    Some(Some(message)) => return Ok(Some(message.into())),
-                    Some(None) => py.check_signals()?,
-                }
-            },
-            Kind::Tail(timeout) => self.follow(py, timeout),
+        if let Kind::Tail(timeout) = self.kind {
+            return self.follow(py, timeout);
+        }
+        let mut may_sync = true;
+        loop {
+            self.store.get().check_open(py)?;
+            if let Some(message) = self.take_read() {
+                return Ok(Some(message));
+            }
+            match self.with(py, Position::next)?.transpose().or_raise(py)? {
+                None if may_sync && self.sync(py)? => may_sync = false,
+                None => return Ok(None),
+                Some(Some(message)) => return Ok(Some(message.into())),
+                Some(None) => py.check_signals()?,
+            }
         }
     }
 

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use cairnlog::{Filter, QueueOffset, ReadRequest};
+use cairnlog::{Filter, Pending, QueueOffset, ReadRequest, TailRules};
 use pyo3::prelude::*;
 use pyo3::types::PyTuple;
 
@@ -34,6 +34,8 @@ pub(crate) struct Tail {
     queue_id: Option<i32>,
     filter: Filter,
     timeout: Option<Duration>,
+    /// The rules for a queue that the tail finds later.
+    rules: TailRules,
     /// `None` if the iterator was closed. Not locked while a thread waits for messages.
     cursors: Mutex<Option<Cursors>>,
     store: Py<ReadableStore>,
@@ -54,6 +56,7 @@ struct Cursor {
     at_end: bool,
     /// How many messages the next read asks for.
     wanted: usize,
+    rules: TailRules,
 }
 
 /// The result of one step.
@@ -61,6 +64,8 @@ enum Step {
     Message(cairnlog::MessageView),
     /// There is no message yet, but the end of the queue was not reached.
     More,
+    /// There can be a message after a sync.
+    AwaitsSync,
     /// No message came in the given time.
     Nothing,
     /// The iterator was closed.
@@ -72,6 +77,8 @@ enum Next {
     Message(cairnlog::MessageView),
     /// The last read found no message for the filter, but it did not reach the end.
     More,
+    /// There can be a message after a sync.
+    AwaitsSync,
     /// The queues end at these queue offsets.
     End(Vec<(i32, QueueOffset)>),
 }
@@ -84,6 +91,7 @@ impl Tail {
         from: QueueOffset,
         filter: Filter,
         timeout: Option<Duration>,
+        rules: TailRules,
     ) -> PyResult<Self> {
         let py = store.py();
         let opened = store.get().opened();
@@ -113,12 +121,13 @@ impl Tail {
         };
         let from = blocking::run(py, begin).or_raise(py)?;
         // The first read finds the other queues.
-        let cursors = Cursors(vec![Cursor::new(queue_id_or_first, from.to_i64())]);
+        let cursors = Cursors(vec![Cursor::new(queue_id_or_first, from.to_i64(), rules.clone())]);
         Ok(Self {
             topic: topic.to_owned(),
             queue_id,
             filter,
             timeout,
+            rules,
             cursors: Mutex::new(Some(cursors)),
             store: store.clone().unbind(),
             lost_queue: cairnlog::LostQueueWait::default(),
@@ -141,6 +150,7 @@ impl Tail {
             return Ok(Some(message.into()));
         }
         let limit = Limit::after(timeout);
+        let mut may_sync = true;
         loop {
             let slice = limit.slice();
             let step = || match self.step(opened, slice) {
@@ -154,6 +164,12 @@ impl Tail {
                 Step::Message(message) => return Ok(Some(message.into())),
                 Step::Closed => return Err(closed(py, "the tail was closed")),
                 Step::More => py.check_signals()?,
+                Step::AwaitsSync if !may_sync => return Ok(None),
+                Step::AwaitsSync => {
+                    may_sync = limit.remaining() != Some(Duration::ZERO);
+                    sync_for_tails(py, self.store.get())?;
+                    py.check_signals()?;
+                }
                 Step::Nothing => {
                     py.check_signals()?;
                     if limit.remaining() == Some(Duration::ZERO) {
@@ -172,6 +188,7 @@ impl Tail {
         match next {
             Next::Message(message) => Ok(Step::Message(message)),
             Next::More => Ok(Step::More),
+            Next::AwaitsSync => Ok(Step::AwaitsSync),
             Next::End(ends) => {
                 // Another thread may take the new message, or the filter may reject it.
                 let came = match (self.queue_id, ends.first()) {
@@ -195,6 +212,7 @@ impl Tail {
         }
         Ok(match cursors.take() {
             Some(message) => Next::Message(message),
+            None if cursors.awaits_sync() => Next::AwaitsSync,
             None => cursors.ends(&self.topic).map_or(Next::More, Next::End),
         })
     }
@@ -218,7 +236,7 @@ impl Tail {
         if self.queue_id.is_none() {
             for queue_id in opened.queues_of(&self.topic)? {
                 if cursors.0.iter().all(|cursor| cursor.queue_id != queue_id) {
-                    cursors.0.push(Cursor::new(queue_id, 0));
+                    cursors.0.push(Cursor::new(queue_id, 0, self.rules.clone()));
                 }
             }
         }
@@ -233,7 +251,8 @@ impl Tail {
             .max_messages(cursor.wanted)
             .max_bytes(READ_AHEAD_BYTES)
             .filter(self.filter.clone());
-        let batch = opened.read(&request).inspect_err(|_| cursor.at_end = false)?;
+        let batch = opened.read_for_tail(&request, &mut cursor.rules);
+        let batch = batch.inspect_err(|_| cursor.at_end = false)?;
         let next = batch.next_offset();
         cursor.at_end = next <= cursor.position || next >= batch.max_offset().to_i64();
         cursor.position = cursor.position.max(next);
@@ -262,6 +281,16 @@ impl Tail {
     }
 }
 
+/// Asks for the sync that a tail awaits.
+pub(crate) fn begin_sync_for_tails(py: Python<'_>, store: &ReadableStore) -> PyResult<Pending> {
+    blocking::run(py, || store.opened().begin_sync_for_tails()).or_raise(py)
+}
+
+/// Also waits for it.
+pub(crate) fn sync_for_tails(py: Python<'_>, store: &ReadableStore) -> PyResult<()> {
+    blocking::finish(py, &begin_sync_for_tails(py, store)?, None)
+}
+
 fn several_queues(py: Python<'_>, what: &str, queues: &[i32]) -> PyErr {
     let advice = "follow one queue, or use tail_log(offset, topic=...), where one physical offset \
                   is enough for all queues";
@@ -277,7 +306,17 @@ impl Cursors {
         }
         let next = |cursor: &Cursor| Some(cursor.ahead.front()?.physical_offset());
         let found = self.0.iter().enumerate().filter_map(|(at, cursor)| Some((next(cursor)?, at)));
-        found.min().map(|(_, at)| at)
+        let (oldest, at) = found.min()?;
+        // An older message of another queue has become durable since the last read of that one.
+        let is_older =
+            |cursor: &Cursor| cursor.rules.unsynced().is_some_and(|it| it < oldest.get());
+        (!self.0.iter().any(is_older)).then_some(at)
+    }
+
+    /// Whether the end of all queues was reached, and there can be more after a sync.
+    fn awaits_sync(&self) -> bool {
+        self.0.iter().all(|cursor| cursor.at_end)
+            && self.0.iter().any(|cursor| cursor.rules.awaits_sync())
     }
 
     fn take(&mut self) -> Option<cairnlog::MessageView> {
@@ -294,8 +333,9 @@ impl Cursors {
 }
 
 impl Cursor {
-    fn new(queue_id: i32, position: i64) -> Self {
-        Self { queue_id, position, ahead: VecDeque::new(), at_end: false, wanted: READ_AHEAD }
+    fn new(queue_id: i32, position: i64, rules: TailRules) -> Self {
+        let ahead = VecDeque::new();
+        Self { queue_id, position, ahead, at_end: false, wanted: READ_AHEAD, rules }
     }
 
     fn offset(&self, topic: &str) -> QueueOffset {
@@ -355,6 +395,18 @@ impl Tail {
         };
         let cursors = cursors.as_mut().ok_or_else(|| closed(py, "the tail was closed"))?;
         Ok(cursors.take().map(MessageView::from))
+    }
+
+    /// Asks for the sync that the tail awaits, and returns a wait for it, or None. Does not block.
+    fn _sync(&self, py: Python<'_>) -> PyResult<Option<Wait>> {
+        let store = self.store.get();
+        let awaits_sync = || {
+            let cursors = try_lock(&self.cursors)?;
+            // The last read can be long ago.
+            Some(cursors.as_ref()?.awaits_sync() || store.opened().holds_messages_back())
+        };
+        let awaits_sync = blocking::run(py, awaits_sync)?.unwrap_or(false);
+        awaits_sync.then(|| begin_sync_for_tails(py, store).map(Wait::new)).transpose()
     }
 
     /// Returns a wait for the next message, or None if there is more to read. Does not block.

@@ -70,7 +70,8 @@ pub use crate::commit_log::recover::durable_is_missing;
 // Follows a log that grows.
 pub use crate::commit_log::FollowLog;
 pub use crate::read::{
-    DurableHere, DurableThere, KnownEnds, LEAST_PAUSE, LastLook, LogFollower, MAX_PAUSE, TailLimit,
+    DurableHere, DurableThere, KnownEnds, LEAST_PAUSE, LastLook, LogFollower, MAX_PAUSE,
+    SyncingEnd, TailLimit,
 };
 
 // Decides whether a log file can be removed.

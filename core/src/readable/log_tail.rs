@@ -1,16 +1,11 @@
 //! The tail of a topic or of the whole log. It reads the log, with the rules of a queue's tail.
 
-use std::sync::Arc;
-use std::time::{Duration, Instant};
-
 use cairnlog_log::Scan;
 use cairnlog_log::internals::{
-    DurableHere, DurableThere, FollowLog, Selection, TailLimit, check_none_lost, check_topic,
-    open_tail, read_checkpoint_if_possible, warn_of_missed,
+    Selection, check_none_lost, check_topic, open_tail, read_checkpoint_if_possible, warn_of_missed,
 };
 
 use super::{ReadableStore, WrittenBy};
-use crate::delivery::read::WaitFuture;
 use crate::filter::Filter;
 use crate::options::StoreOptions;
 use crate::runtime::error::{Error, Result};
@@ -106,66 +101,5 @@ impl ReadableStore {
             }
         }
         Ok(is_known.then_some(false))
-    }
-
-    /// Like [`Self::wait_readable`], until a tail can read the byte.
-    #[doc(hidden)]
-    pub fn wait_for_tail(&self, offset: PhysicalOffset, timeout: Duration) -> Result<bool> {
-        let Some(end) = self.end_for_tails() else { return self.wait_readable(offset, timeout) };
-        self.check()?;
-        end.look();
-        Ok(end.wait_past(offset.get(), Instant::now().checked_add(timeout)))
-    }
-
-    /// Like [`Self::wait_readable_async`], until a tail can read the byte.
-    #[doc(hidden)]
-    pub fn wait_for_tail_async(&self, offset: PhysicalOffset) -> Result<WaitFuture> {
-        self.check()?;
-        match &self.written_by {
-            WrittenBy::ThisProcess(writer) if writer.options.reads_only_durable() => {
-                self.wait_for_durable_scan_async(offset)
-            }
-            WrittenBy::ThisProcess(_) | WrittenBy::Cluster(_) => self.wait_readable_async(offset),
-            WrittenBy::OtherProcess(follower) => {
-                follower.look();
-                let end = TailLimit(Arc::clone(&follower.of_log));
-                follower.wait_async(move || end.is_past(offset.get()))
-            }
-        }
-    }
-
-    /// Like [`Self::wait_readable`], until a scan with the option `durable` can read the byte.
-    #[doc(hidden)]
-    pub fn wait_for_durable_scan(&self, offset: PhysicalOffset, timeout: Duration) -> Result<bool> {
-        let end = self.log_for("scan")?.durable_end();
-        self.check()?;
-        end.look();
-        Ok(end.wait_past(offset.get(), Instant::now().checked_add(timeout)))
-    }
-
-    /// Like [`Self::wait_for_durable_scan`], as a future.
-    #[doc(hidden)]
-    pub fn wait_for_durable_scan_async(&self, offset: PhysicalOffset) -> Result<WaitFuture> {
-        self.log_for("scan")?.check()?;
-        let WrittenBy::OtherProcess(follower) = &self.written_by else {
-            let durable = self.log.durable().clone();
-            return Ok(WaitFuture::new(durable, offset.get().saturating_add(1)));
-        };
-        follower.look();
-        let end = DurableThere(Arc::clone(&follower.of_log));
-        follower.wait_async(move || end.is_past(offset.get()))
-    }
-
-    /// `None` if tails read everything that is committed in this process.
-    pub(super) fn end_for_tails(&self) -> Option<Arc<dyn FollowLog>> {
-        match &self.written_by {
-            WrittenBy::ThisProcess(writer) if writer.options.reads_only_durable() => {
-                Some(Arc::new(DurableHere(self.log.durable().clone())))
-            }
-            WrittenBy::ThisProcess(_) | WrittenBy::Cluster(_) => None,
-            WrittenBy::OtherProcess(follower) => {
-                Some(Arc::new(TailLimit(Arc::clone(&follower.of_log))))
-            }
-        }
     }
 }

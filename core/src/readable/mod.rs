@@ -12,6 +12,7 @@ mod log_tail;
 mod reader;
 mod scans;
 mod snapshot;
+mod tail_ends;
 
 use std::ops::Range;
 use std::path::{Path, PathBuf};
@@ -28,7 +29,7 @@ pub use snapshot::LogSnapshot;
 use crate::collections::Sort;
 use crate::delivery::read::{
     AnyQueues, Follower, KeyKind, QueueBatch, ReadRequest, Reading, RemoteQueues, Search, Source,
-    Tail, TimeBoundary, WaitFuture,
+    Tail, TailRules, TimeBoundary, WaitFuture,
 };
 use crate::files::clock::{Clock, SystemClock};
 use crate::files::codec::RecordView;
@@ -510,11 +511,28 @@ impl ReadableStore {
     ) -> Result<Tail> {
         if let Some(queues) = self.remote() {
             self.check().and(check_topic(topic)).and(check_queue_id(queue_id))?;
-            return Ok(Tail::new(queues, topic, queue_id, from, filter));
+            return Ok(Tail::new(
+                queues,
+                TailRules::default(),
+                None,
+                topic,
+                queue_id,
+                from,
+                filter,
+            ));
         }
         let reading = self.reading_of(topic, queue_id)?;
         let from = reading.begin_at(topic, queue_id, from)?;
-        Ok(Tail::new(AnyQueues::Local(reading.clone()), topic, queue_id, from, filter))
+        let queues = AnyQueues::Local(reading.clone());
+        Ok(Tail::new(
+            queues,
+            TailRules::default(),
+            self.syncing_end(),
+            topic,
+            queue_id,
+            from,
+            filter,
+        ))
     }
 
     /// Finds the newest messages of a topic that have a key. Returns at most `max_messages`, in log
@@ -578,7 +596,7 @@ impl ReadableStore {
             _ => Vec::new(),
         };
         found.retain(|job| job.record().may_be_stored_within(begin_ms, end_ms, now_ms));
-        let limit = self.end_for_tails().map_or(u64::MAX, |end| end.limit(0));
+        let limit = self.end_for_reads().map_or(u64::MAX, |end| end.limit(0));
         let times = (begin_ms, end_ms);
         let search = Search { topic, key, kind, times, max_messages, limit };
         found.extend(search.run(reading)?);

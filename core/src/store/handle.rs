@@ -102,10 +102,10 @@ impl Following {
         }
     }
 
-    /// Returns the next message if it is there.
+    /// Returns the next message if it is there. The tail of a queue waits for no sync.
     pub fn next_now(&mut self) -> Result<Option<MessageView>> {
         match self {
-            Self::Queue(tail) => tail.next().transpose(),
+            Self::Queue(tail) => tail.next_without_sync(),
             Self::Topic(scan) => scan.next().transpose(),
         }
     }

@@ -304,6 +304,14 @@ const NATIVES: &[Entry] = &[
         }
     },
     native! {
+        store_sync_for_tails(store: StoreHandle) { store.get()?.begin_sync_for_tails()?.wait()? }
+    },
+    native! {
+        store_sync_for_tails_async(store: StoreHandle) -> jlong {
+            Handle::give(Wait::for_sync(store.get()?.begin_sync_for_tails()?))
+        }
+    },
+    native! {
         store_wait_for_tail_async(store: StoreHandle, offset: jlong) -> jlong {
             let future = store.get()?.wait_for_tail_async(physical_offset(offset)?)?;
             Handle::give(Wait::for_position(future))

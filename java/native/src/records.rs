@@ -61,6 +61,8 @@ pub(crate) enum Stop {
     AtEnd = 1,
     /// There will never be another message.
     Finished = 2,
+    /// Like `AtEnd`, but there can be more after a sync, for which Java must ask.
+    AwaitsSync = 3,
 }
 
 impl Stop {
@@ -69,6 +71,8 @@ impl Stop {
             Self::AtLimit
         } else if scan.is_finished() || scan.is_reverse() {
             Self::Finished
+        } else if scan.awaits_sync() {
+            Self::AwaitsSync
         } else {
             Self::AtEnd
         }
@@ -115,7 +119,11 @@ impl<'a> Filling<'a> {
         scan: &mut Scan,
         window_bytes: usize,
     ) -> Result<(Stop, Option<MessageView>)> {
-        let first = if self.used == 0 { FirstMessage::Search } else { FirstMessage::AlreadyRead };
+        let first = if self.used == 0 {
+            FirstMessage::SearchWithoutSync
+        } else {
+            FirstMessage::AlreadyRead
+        };
         let mut refused = None;
         let mut copy = |message: BorrowedMessage<'_>| {
             let is_copied = self.put(message.record(), message.place());
@@ -205,6 +213,9 @@ impl Tail {
                 return Ok(stop);
             }
             match self.following.next_now() {
+                Ok(None) if matches!(&self.following, Following::Queue(it) if it.awaits_sync()) => {
+                    return Ok(Stop::AwaitsSync);
+                }
                 Ok(None) => return Ok(Stop::AtEnd),
                 Ok(next) => self.next = next,
                 Err(error) if filling.used == 0 => return Err(error),

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use cairnlog::{DelayQuery, PhysicalOffset, QueueOffset, ReadRequest, ScanOptions};
+use cairnlog::{DelayQuery, PhysicalOffset, QueueOffset, ReadRequest, ScanOptions, TailRules};
 use pyo3::exceptions::PyTypeError;
 use pyo3::prelude::*;
 
@@ -213,7 +213,15 @@ impl ReadableStore {
         let filter = read::filter(slf.py(), filter)?;
         let timeout = time::limit(timeout);
         let from = read::queue_offset(slf.py(), offset)?;
-        Tail::open(slf, topic, queue_id, from, filter, timeout)
+        Tail::open(slf, topic, queue_id, from, filter, timeout, TailRules::default())
+    }
+
+    /// Like `tail`, for the store's own use. It skips what retention has deleted, and asks for no
+    /// sync.
+    fn _own_tail(slf: &Bound<'_, Self>, topic: &str, queue_id: i32, offset: u64) -> PyResult<Tail> {
+        let from = read::queue_offset(slf.py(), offset)?;
+        let filter = cairnlog::Filter::all();
+        Tail::open(slf, topic, Some(queue_id), from, filter, None, TailRules::of_store())
     }
 
     /// Returns the queue offsets that a queue holds, or None if it never had a message.

@@ -1,10 +1,12 @@
 //! `FlushRealTimeService`: asynchronous flush. It syncs at intervals, if there is enough to sync or
-//! enough time has passed. A caller that asks for a sync gets it at once.
+//! enough time has passed. A caller that asks for a sync gets it at once, and tails get it at their
+//! pace.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use super::runs::FlushRuns;
+use super::tails::TailPace;
 use super::{FlushContext, FlushService};
 use crate::options::StoreOptions;
 use crate::runtime::error::Result;
@@ -31,14 +33,23 @@ impl FlushRealTimeService {
         let runs = Arc::new(FlushRuns::new("FlushRealTimeService", context));
         // Many programs flush only once.
         runs.skip_zeros();
-        let serve = move |runs: &FlushRuns, _: &Signal| service.serve(runs);
+        let serve = move |runs: &FlushRuns, signal: &Signal| service.serve(runs, signal);
         let thread = runs.start_thread("cairn-flush", serve)?;
         Ok(FlushService { runs, thread, is_woken_by_appends: !options.flush_timed })
     }
 
-    fn serve(&self, runs: &FlushRuns) {
+    fn serve(&self, runs: &FlushRuns, signal: &Signal) {
         let mut last_thorough = Instant::now();
+        let mut pace = TailPace::new(Instant::now());
         loop {
+            if let Some(left) = runs.run_for_tails(&mut pace) {
+                // No timed sync is needed, because that of the tails comes soon.
+                if signal.wait(Some(left)) == Wake::Stopped {
+                    return;
+                }
+                runs.run_if_asked();
+                continue;
+            }
             let wake = runs.wait_for_interval(self.interval);
             if wake == Wake::Stopped {
                 return;

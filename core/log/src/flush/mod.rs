@@ -19,6 +19,7 @@ mod group_commit;
 mod group_delay;
 mod offsets_saver;
 mod runs;
+mod tails;
 mod zeros;
 
 use std::sync::Arc;
@@ -76,6 +77,11 @@ impl FlushService {
     /// may run on the caller's thread.
     pub(crate) fn request_flush_here(&self) -> Arc<FlushGroup> {
         self.runs.request(true)
+    }
+
+    /// Like [`FlushService::request_flush`], for a tail. With async flush, the run can come later.
+    pub(crate) fn request_for_tails(&self) -> Arc<FlushGroup> {
+        self.runs.request_for_tails()
     }
 
     /// Waits for the end of the present run, if there is one and runs are short.

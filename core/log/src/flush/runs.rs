@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 use super::expected_callers::{ExpectedCallers, FinishedSync};
 use super::group::{FlushGroup, FlushGroups, Joined};
 use super::group_delay::GroupDelay;
+use super::tails::{TailPace, WaitingTails};
 use super::zeros::{IDLE_AFTER, ZerosAhead};
 use super::{FlushContext, store_closed};
 use crate::commit_log::FreeSpace;
@@ -37,6 +38,7 @@ pub(super) struct FlushRuns {
     /// Wakes the service's thread.
     signal: Arc<Signal>,
     groups: FlushGroups,
+    tails: WaitingTails,
     free_space: OnceLock<Arc<dyn FreeSpace>>,
     /// Held during a run, so that there is only one at a time, on any thread.
     running: Mutex<NextRun>,
@@ -72,6 +74,7 @@ impl FlushRuns {
             context,
             signal: Arc::default(),
             groups: FlushGroups::default(),
+            tails: WaitingTails::default(),
             free_space: OnceLock::new(),
             running: Mutex::new(next),
             fast: AtomicBool::new(false),
@@ -187,6 +190,33 @@ impl FlushRuns {
         group
     }
 
+    /// Joins the tails that wait until everything published is durable.
+    pub(super) fn request_for_tails(&self) -> Arc<FlushGroup> {
+        let Joined { group, callers } = self.tails.join(self.context.queue.published());
+        if callers == 1 {
+            self.signal.wakeup();
+        }
+        group
+    }
+
+    /// Runs if tails wait and their pace allows it. Otherwise returns how long they must still
+    /// wait.
+    pub(super) fn run_for_tails(&self, pace: &mut TailPace) -> Option<Duration> {
+        // The last sync may have covered them.
+        self.tails.complete_up_to(self.context.queue.durable().get());
+        if self.tails.is_empty() {
+            return None;
+        }
+        let now = Instant::now();
+        let left = pace.time_left(now);
+        if !left.is_zero() {
+            return Some(left);
+        }
+        pace.count(now);
+        self.run_locked(&mut self.running.lock());
+        None
+    }
+
     /// Commits and syncs everything published, also if no caller has asked. Only the service's
     /// thread calls this.
     pub(super) fn run(&self) {
@@ -228,6 +258,7 @@ impl FlushRuns {
         self.run_locked(&mut next);
         drop(next);
         self.groups.close(&Err(store_closed()));
+        self.tails.close(&Err(store_closed()));
     }
 
     /// Lets the next groups be synced without zeros.
@@ -278,6 +309,7 @@ impl FlushRuns {
         let begin = Instant::now();
         let durable = queue.durable().get();
         let group = self.groups.take();
+        let tails = self.tails.take();
         let wanted = if cfg!(debug_assertions) { queue.published() } else { 0 };
         if begin.saturating_duration_since(next.last_group_end) >= IDLE_AFTER {
             next.zeros.after_pause(durable);
@@ -301,6 +333,8 @@ impl FlushRuns {
             self.plan_callers(next, FinishedSync { served: group.callers(), waiting, took, end });
         }
         group.complete(&result);
+        tails.complete(&result);
+        self.tails.complete_up_to(queue.durable().get());
         self.context.completions.wakeup();
     }
 
@@ -312,6 +346,7 @@ impl FlushRuns {
 
     fn after_panic(&self, message: &str) {
         self.context.panicked(self.service, message, &self.groups);
+        self.tails.close(&self.context.fence.check());
     }
 }
 

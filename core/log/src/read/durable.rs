@@ -2,7 +2,8 @@
 //!
 //! A reader learns it from the word that the writer sets in the file `metrics` after each sync.
 //! Versions before 0.6.0 lack that word, and it can be damaged or old. So the checkpoint counts,
-//! too. Each of these sources is only ever too low.
+//! too. Each of these sources is only ever too low. If no writer lives, the reader
+//! [syncs the rest itself](super::own_sync).
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -71,6 +72,7 @@ impl FollowLog for DurableThere {
 
     fn check(&self) -> Result<()> {
         self.0.check()?;
+        self.0.check_own_sync()?;
         if self.0.knows_durable() {
             return Ok(());
         }
@@ -93,9 +95,25 @@ pub(super) struct DurableInFiles {
     offset: u64,
     /// Whether the last look has found that the files cannot tell.
     is_unknown: bool,
+    /// The end of what this process has failed to sync, and the error. It never tries again,
+    /// because the system reports a failed write only once.
+    failed_sync: Option<(u64, Error)>,
 }
 
 impl LogFollower {
+    /// Lets a new scan find out at once if the writer has died.
+    pub(super) fn check_files_again(&self) {
+        self.durable_in_files.lock().checked_at = None;
+    }
+
+    /// Fails if a sync of this process has, until a writer has recovered the store.
+    fn check_own_sync(&self) -> Result<()> {
+        if self.durable_in_files.lock().failed_sync.is_some() {
+            self.durable_in_files();
+        }
+        self.durable_in_files.lock().failed_sync.clone().map_or(Ok(()), |(_, error)| Err(error))
+    }
+
     /// False if the files could not tell how far the log is durable, and still cannot.
     fn knows_durable(&self) -> bool {
         if self.durable_in_files.lock().is_unknown {
@@ -108,17 +126,21 @@ impl LogFollower {
         let mut last = self.durable_in_files.lock();
         if last.checked_at.is_none_or(|at| at.elapsed() >= CHECK_INTERVAL) {
             last.checked_at = Some(Instant::now());
-            let found = self.find_durable(last.offset);
+            let found = self.find_durable(&mut last);
             last.is_unknown = found.is_none();
-            last.offset = last.offset.max(found.unwrap_or(0));
+            let offset = last.offset.max(found.unwrap_or(0));
+            last.offset = offset;
+            // The next writer can have cut the log.
+            last.failed_sync.take_if(|(end, _)| *end <= offset || is_locked(&self.store_path));
             // The file can have been deleted. The next writer then has another one.
             self.find_writer_again();
         }
         last.offset
     }
 
-    /// Reads how far the log is durable. It is known to be up to `known`.
-    fn find_durable(&self, known: u64) -> Option<u64> {
+    /// Reads how far the log is durable, after what the `last` look has found.
+    fn find_durable(&self, last: &mut DurableInFiles) -> Option<u64> {
+        let known = last.offset;
         // This is read first, because a writer can open the store at any time.
         let end = self.log.committed().get();
         if matches!(AbortMarker::exists(self.log.disk(), &self.store_path), Ok(false)) {
@@ -126,12 +148,29 @@ impl LogFollower {
         }
         let checkpoint = self.read_checkpoint(known)?;
         let durable = checkpoint.notes?.durable_offset.max(known);
-        if self.may_have_same_cache(&checkpoint) || is_locked(&self.store_path) {
+        if is_locked(&self.store_path) {
             return Some(durable);
         }
-        // All that is there has come from the disk. But the next recovery cuts the log at a hole.
         let shown = self.writer().map_or(0, |writer| writer.durable());
-        Some(self.intact_end(durable.max(shown).max(self.log.min_offset()), end))
+        let from = durable.max(shown).max(self.log.min_offset());
+        if !self.may_have_same_cache(&checkpoint) {
+            // All that is there has come from the disk. But the next recovery cuts the log at a
+            // hole.
+            return Some(self.intact_end(from, end));
+        }
+        if from >= end || last.failed_sync.is_some() || !self.may_sync_itself() {
+            return Some(durable);
+        }
+        let intact_end = self.intact_end(from, end);
+        if intact_end == from {
+            return Some(durable);
+        }
+        if let Err(error) = self.sync_files(from..intact_end) {
+            last.failed_sync = Some((intact_end, error));
+            return Some(durable);
+        }
+        // A writer that has come meanwhile may have got the report of a failed write.
+        Some(if self.may_sync_itself() { intact_end } else { durable })
     }
 
     /// The end of the intact records and whole batches that follow a border, at most `end`.

@@ -5,6 +5,7 @@
 //! files, `walk.rs` its new records, `jump.rs` the way over many of them, `end.rs` its end despite
 //! damage, `durable.rs` how far it is synced, and `tail_limit.rs` how far tails may read.
 //! `deletions.rs` finds the deleted topics.
+//! `syncing_end.rs` asks a writer for syncs, and `own_sync.rs` syncs in place of a dead one.
 
 mod activity;
 mod deletions;
@@ -14,9 +15,11 @@ mod end_by_time;
 mod follow;
 mod jump;
 mod last_look;
+mod own_sync;
 mod read_only_log;
 mod readable_log;
 mod scan_options;
+mod syncing_end;
 mod tail_limit;
 mod walk;
 mod watcher;
@@ -32,10 +35,12 @@ pub use last_look::LastLook;
 pub use read_only_log::ReadOnlyLog;
 pub use readable_log::ReadableLog;
 pub use scan_options::{OnDamage, ScanOptions};
+pub use syncing_end::SyncingEnd;
 pub use tail_limit::TailLimit;
 
+use crate::append::Pending;
 use crate::files::mapped::{MappedFileQueue, QueuePaths};
-use crate::runtime::error::Error;
+use crate::runtime::error::{Error, Result};
 use crate::runtime::metrics::RemoteWriter;
 use crate::sys::sync::Mutex;
 
@@ -85,4 +90,7 @@ pub trait KnownEnds: std::fmt::Debug + Send + Sync {
 
     /// The log is durable at least up to this physical offset, at which a record ends.
     fn known_durable(&self) -> u64;
+
+    /// See [`ReadableLog::begin_sync_for_tails`].
+    fn begin_sync_for_tails(&self) -> Result<Pending>;
 }

@@ -32,14 +32,14 @@ pub struct ReadableLog {
     files: Arc<MappedFileQueue>,
     #[doc(hidden)]
     pub crc: CrcCheck,
-    written_by: WrittenBy,
+    pub(super) written_by: WrittenBy,
     scans: Arc<ScanContext>,
     #[doc(hidden)]
     pub deletions: Arc<dyn Deletions>,
 }
 
 #[derive(Debug, Clone)]
-enum WrittenBy {
+pub(super) enum WrittenBy {
     ThisProcess(Arc<Appender>),
     OtherProcess(Arc<LogFollower>),
 }
@@ -203,6 +203,9 @@ impl ReadableLog {
         let ScanOptions { from_offset, reverse, durable, on_damage, .. } = *options;
         options.check(self.clock())?;
         let files = self.files_now()?;
+        if durable && let WrittenBy::OtherProcess(follower) = &self.written_by {
+            follower.check_files_again();
+        }
         let skips = on_damage == OnDamage::Skip;
         let crc = if skips { CrcCheck::Verify } else { self.crc };
         let end = if durable { Some(self.durable_end()) } else { self.readable_end() };

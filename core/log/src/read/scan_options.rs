@@ -77,7 +77,8 @@ pub struct ScanOptions<'a> {
     /// Whether the newest message comes first. Such a scan cannot wait. Without `until`, it ends at
     /// the oldest message that the log still has.
     pub reverse: bool,
-    /// Whether the scan ends where the log is synced, in each flush mode. It starts no sync.
+    /// Whether the scan ends where the log is synced, in each flush mode. It asks the writer for no
+    /// sync. If no writer lives, it syncs the files itself, and fails if that sync does.
     pub durable: bool,
     /// What the scan does when it meets damage.
     pub on_damage: OnDamage,

@@ -2,15 +2,16 @@
 
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, ready};
 
-use cairnlog_log::MessageView;
+use cairnlog_log::{MessageView, Pending};
 
 use futures_core::Stream;
 
 use super::{Tail, WaitFuture};
-use crate::runtime::error::Result;
+use crate::runtime::error::{Error, Result};
 use crate::types::offset::QueueOffset;
+use crate::types::status::Status;
 
 /// The most reads in one poll. Otherwise a filter without matches would keep other tasks from
 /// running.
@@ -19,8 +20,8 @@ const MAX_READS: usize = 16;
 /// A stream of the messages of a queue, from [`Store::tail_async`](crate::Store::tail_async).
 ///
 /// It works with every runtime and without one, and it has no thread. While it waits, the queue
-/// keeps the waker of its task. The thread that dispatches messages to the queue wakes it, so the
-/// waker must not block. Each poll reads the messages that are there from mapped files.
+/// keeps the waker of its task. The thread that dispatches or syncs messages wakes it, so the waker
+/// must not block. Each poll reads the messages that are there from mapped files.
 ///
 /// The stream ends when the store is closed. An error does not end it: the next poll tries again.
 ///
@@ -51,11 +52,13 @@ pub struct AsyncTail {
     tail: Tail,
     /// The current wait. It wakes the task unless it is dropped first.
     waiting: Option<WaitFuture>,
+    /// The sync for which the tail has asked, until it has ended.
+    sync: Option<Pending>,
 }
 
 impl AsyncTail {
     pub(crate) fn new(tail: Tail) -> Self {
-        Self { tail, waiting: None }
+        Self { tail, waiting: None, sync: None }
     }
 
     /// The queue offset after the last returned message. A later tail can resume there.
@@ -80,10 +83,25 @@ impl AsyncTail {
             if let Some(message) = self.tail.next_read() {
                 return Poll::Ready(Some(Ok(message)));
             }
+            if let Some(sync) = &mut self.sync {
+                let synced = ready!(Pin::new(sync).poll(context));
+                self.sync = None;
+                if let Err(error) = synced {
+                    return Poll::Ready(self.after_failed_sync(error));
+                }
+            }
             match self.tail.read_on().or_else(|error| self.tail.accept(error).map(|()| false)) {
                 Err(error) => return Poll::Ready(Some(Err(error))),
                 Ok(true) => continue,
                 Ok(false) => {}
+            }
+            match self.tail.begin_sync() {
+                Some(Ok(sync)) => {
+                    self.sync = Some(sync);
+                    continue;
+                }
+                Some(Err(error)) => return Poll::Ready(self.after_failed_sync(error)),
+                None => {}
             }
             let mut wait = match self.tail.wait_async() {
                 Ok(wait) => wait,
@@ -102,6 +120,11 @@ impl AsyncTail {
         }
         context.waker().wake_by_ref();
         Poll::Pending
+    }
+
+    /// Closing syncs the log, and ends the stream without an error.
+    fn after_failed_sync(&mut self, error: Error) -> Option<Result<MessageView>> {
+        if error.status() == Status::StoreClosed { self.tail.next() } else { Some(Err(error)) }
     }
 }
 

@@ -6,8 +6,9 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use cairnlog_log::MessageView;
+use cairnlog_log::internals::SyncingEnd;
 
-use super::{QueueBatch, ReadRequest, Reading, TimeBoundary, WaitFuture, poll_any};
+use super::{QueueBatch, ReadRequest, Reading, TailRules, TimeBoundary, WaitFuture, poll_any};
 use crate::runtime::error::Result;
 use crate::runtime::watermark::Watermark;
 use crate::types::offset::QueueOffset;
@@ -55,11 +56,16 @@ pub(crate) enum AnyQueues {
 
 impl AnyQueues {
     /// For a tail, which ends without an error when its store is closed.
-    pub(super) fn read(&self, request: &ReadRequest<'_>) -> Result<QueueBatch> {
+    pub(super) fn read(
+        &self,
+        request: &ReadRequest<'_>,
+        rules: &mut TailRules,
+        end: Option<&SyncingEnd>,
+    ) -> Result<QueueBatch> {
         let nothing = || QueueBatch::new(ReadOutcome::NoMessageInQueue, Vec::new(), 0, 0..0);
         let no_queue = || QueueBatch::new(ReadOutcome::NoMatchedLogicQueue, Vec::new(), 0, 0..0);
         match self {
-            Self::Local(reading) => reading.read(request),
+            Self::Local(reading) => rules.read(reading, end, request),
             Self::Remote(queues) => {
                 let read =
                     |is_listed| if is_listed { queues.read(request) } else { Ok(no_queue()) };

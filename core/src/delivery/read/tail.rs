@@ -4,9 +4,10 @@ use std::collections::VecDeque;
 use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
-use cairnlog_log::MessageView;
+use cairnlog_log::internals::{FollowLog, SyncingEnd};
+use cairnlog_log::{MessageView, Pending};
 
-use super::{AnyQueues, LostQueueWait, QueueBatch, ReadRequest, WaitFuture};
+use super::{AnyQueues, LostQueueWait, QueueBatch, ReadRequest, TailRules, WaitFuture};
 use crate::filter::Filter;
 use crate::runtime::error::{Error, Result};
 use crate::types::offset::QueueOffset;
@@ -24,6 +25,9 @@ const READ_AHEAD_BYTES: usize = 4 << 20;
 #[derive(Debug)]
 pub struct Tail {
     queues: AnyQueues,
+    rules: TailRules,
+    /// `None` if the tail asks for no sync.
+    end: Option<SyncingEnd>,
     topic: String,
     queue_id: i32,
     filter: Filter,
@@ -41,6 +45,8 @@ pub struct Tail {
 impl Tail {
     pub(crate) fn new(
         queues: AnyQueues,
+        rules: TailRules,
+        end: Option<SyncingEnd>,
         topic: &str,
         queue_id: i32,
         from: QueueOffset,
@@ -51,6 +57,8 @@ impl Tail {
         let wanted = *READ_AHEAD.start();
         Self {
             queues,
+            rules,
+            end,
             topic,
             queue_id,
             filter,
@@ -86,12 +94,11 @@ impl Tail {
     /// only when the time has run out without a writer, which builds them again.
     pub fn next_timeout(&mut self, timeout: Duration) -> Result<Option<MessageView>> {
         let deadline = Instant::now().checked_add(timeout);
+        let has_time = || deadline.is_none_or(|it| Instant::now() < it);
         loop {
             match self.step() {
-                Ok(None) => {}
-                Err(error) if deadline.is_none_or(|it| Instant::now() < it) => {
-                    self.accept(error)?
-                }
+                Ok(None) if has_time() => {}
+                Err(error) if has_time() => self.accept(error)?,
                 found => return found,
             }
             let position = self.position.cast_unsigned();
@@ -113,8 +120,33 @@ impl Tail {
         self.lost_queue.accept(error)
     }
 
-    /// Returns the next message, without waiting.
+    /// Returns the next message of those that were appended. It waits only for a sync.
     fn step(&mut self) -> Result<Option<MessageView>> {
+        let found = self.next_without_sync()?;
+        if found.is_none()
+            && let Some(end) = self.end.as_ref().filter(|_| self.awaits_sync())
+        {
+            end.sync()?;
+            return self.next_without_sync();
+        }
+        Ok(found)
+    }
+
+    /// Whether a tail that has reached its end must read again after a sync.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn awaits_sync(&self) -> bool {
+        self.rules.awaits_sync()
+    }
+
+    /// Asks for the sync that the tail awaits, if there is one.
+    pub(super) fn begin_sync(&self) -> Option<Result<Pending>> {
+        self.end.as_ref().filter(|_| self.awaits_sync()).map(SyncingEnd::begin_sync)
+    }
+
+    /// Returns the next message, without any wait.
+    #[doc(hidden)]
+    pub fn next_without_sync(&mut self) -> Result<Option<MessageView>> {
         loop {
             if let Some(message) = self.next_read() {
                 return Ok(Some(message));
@@ -136,7 +168,7 @@ impl Tail {
             .max_messages(self.wanted)
             .max_bytes(READ_AHEAD_BYTES)
             .filter(self.filter.clone());
-        let batch = self.queues.read(&request);
+        let batch = self.queues.read(&request, &mut self.rules, self.end.as_ref());
         self.is_queue_lost = batch.as_ref().is_err_and(Error::is_of_lost_queue);
         let batch = batch?;
         let moved = batch.next_offset() > self.position;

@@ -346,6 +346,7 @@ impl Backend for Shared {
         self.closed.store(true, Ordering::Release);
         drop(self.appending.try_write_for(APPENDS_TIMEOUT));
         self.syncs.stop();
+        self.view.tail_syncs.stop();
         self.endings.stop();
         self.consumers.close();
         election.service().inspect(|service| service.engine.clean_before_closing());

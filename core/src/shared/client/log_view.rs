@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-use cairnlog_log::MessageView;
 use cairnlog_log::internals::KnownEnds;
+use cairnlog_log::{MessageView, Pending};
 
+use super::tail_syncs::TailSyncs;
 use crate::backend::{Backend, Positions, Waiting};
 use crate::delivery::read::{LeaderLog, QueueBatch, ReadRequest, WaitFuture};
 use crate::files::codec::RecordView;
@@ -45,11 +46,12 @@ pub(crate) struct LogView {
     appended: AtomicU64,
     /// The last append that this process has sent, until it is known to be durable.
     unsynced: Mutex<Option<AppendResult>>,
+    pub(crate) tail_syncs: TailSyncs,
 }
 
 impl LogView {
     pub(crate) fn new(election: &Arc<Election>, reader: StoreReader) -> Arc<Self> {
-        let view = Arc::new(Self {
+        let view = Arc::new_cyclic(|own| Self {
             election: Arc::clone(election),
             reader,
             last_end: Mutex::default(),
@@ -60,6 +62,7 @@ impl LogView {
             readable_to: AtomicU64::default(),
             appended: AtomicU64::default(),
             unsynced: Mutex::default(),
+            tail_syncs: TailSyncs::new(own.clone()),
         });
         view.reader.follower.set_leader(Arc::downgrade(&view) as _);
         view
@@ -139,6 +142,14 @@ impl LogView {
             let what = "the disk has lost the message before it was durable";
             Err(Error::new(Status::Io, what).with_appended(*lost))
         })
+    }
+
+    /// Beside a stalled leader, tails continue with what is durable, and keep their timeouts.
+    pub(super) fn sync_for_tails(&self) -> Result<()> {
+        match self.election.ask_within(Limit::now()).sync_for_tails() {
+            Err(error) if error.status() == Status::WaitTimeout => Ok(()),
+            synced => synced.map(|positions| _ = self.advance(positions)),
+        }
     }
 
     /// Call this after a call that appends. The leader may have an async store.
@@ -241,6 +252,12 @@ impl KnownEnds for LogView {
             Some(service) => service.engine.positions().durable.get(),
             None => self.durable.load(Ordering::Relaxed),
         }
+    }
+
+    fn begin_sync_for_tails(&self) -> Result<Pending> {
+        // A forked child has no thread for it.
+        self.election.session.check_open()?;
+        self.tail_syncs.begin()
     }
 }
 

@@ -5,7 +5,7 @@
 //! |---|---|
 //! | `attachment.rs`, `keepalive.rs` | keep a connection to the leader, and notice a failover |
 //! | `log_view.rs` | knows the log's positions, from the files and from the leader's replies |
-//! | `sync_forwarder.rs` | asks the leader for syncs |
+//! | `sync_forwarder.rs`, `tail_syncs.rs` | ask the leader for syncs: for appends, and for tails |
 //! | `consumers.rs`, `context.rs` | list the consumers of this process, and have what they share |
 //! | `consumer.rs`, `prefetch.rs` | poll for one consumer, and end its deliveries |
 //! | `held.rs` | has the unacknowledged messages of a consumer |
@@ -24,4 +24,5 @@ pub(super) mod keepalive;
 pub(super) mod log_view;
 mod prefetch;
 pub(super) mod sync_forwarder;
+mod tail_syncs;
 mod unconfirmed;

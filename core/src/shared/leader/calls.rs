@@ -210,4 +210,6 @@ calls! {
     repeated 124 engine.outbox_mark(outbox: &str) -> u64;
     repeated 125 engine.append_rows(outbox: &str, mark: u64, rows: Vec<OutboxRow<'_>>) -> Relayed;
     repeated 126 engine.confirm_rows(outbox: &str, relayed: Relayed) -> ();
+
+    repeated 140 service.sync_for_tails() -> Positions;
 }

@@ -211,6 +211,11 @@ impl Service {
         self.engine.flush().and_then(|()| self.positions())
     }
 
+    /// Like [`Self::flush`], at the pace that all tails share.
+    pub(crate) fn sync_for_tails(&self) -> Result<Positions> {
+        self.engine.writer.log.begin_sync_for_tails()?.wait().and_then(|()| self.positions())
+    }
+
     /// Brings all messages into their queues that may be there, and those before `appended`.
     /// Also returns whether the dispatcher is blocked.
     pub(crate) fn dispatch(&self, appended: u64) -> Result<(Positions, bool)> {

@@ -11,7 +11,7 @@
 
 use std::time::{Duration, Instant};
 
-use super::{Scan, Wanted};
+use super::{Scan, Wanted, has_passed};
 use crate::commit_log::message_view::{BorrowedMessage, MessageView};
 use crate::files::mapped::Pin;
 use crate::runtime::error::Result;
@@ -26,6 +26,9 @@ pub enum FirstMessage {
     /// It searches a limited part of the log. So the caller can check for an interrupt or a close
     /// before it reads again.
     Search,
+    /// The same, but it waits for no sync. If the scan [awaits one](Scan::awaits_sync) at its end,
+    /// the caller waits for that, and reads once more.
+    SearchWithoutSync,
     /// It searches to the end of the log, and waits there for at most this long.
     Wait(Duration),
     /// The caller has it from an earlier read. So this one only reads ahead.
@@ -168,9 +171,14 @@ impl Scan {
             may_wait = true;
             deadline = Instant::now().checked_add(timeout);
         }
+        let mut may_sync = matches!(first, FirstMessage::Search | FirstMessage::Wait(_));
         loop {
             let has_first = first == FirstMessage::AlreadyRead;
             let filled = self.fill_once(has_first, window_bytes, &mut take)?;
+            if filled.count == 0 && filled.is_at_end && may_sync && self.sync()? {
+                may_sync = false;
+                continue;
+            }
             if filled.count > 0 || !matches!(first, FirstMessage::Wait(_)) {
                 return Ok(filled);
             }
@@ -179,7 +187,8 @@ impl Scan {
                     return Ok(filled);
                 }
                 // One more read follows a close, for the messages that came just before it.
-                may_wait = self.wait(deadline) && !self.queue.committed().is_closed();
+                may_sync = self.wait(deadline);
+                may_wait = may_sync && !self.queue.committed().is_closed() && !has_passed(deadline);
             }
         }
     }

@@ -1,7 +1,7 @@
 //! The iterator over the log. It reads forwards here, and backwards in `reverse.rs`. `skipping.rs`
 //! passes damage, `jumps.rs` passes what an index leaves out, `unpacking.rs` takes packs apart, and
 //! `batches.rs` gives many messages at once to the bindings. `hidden.rs` says which records are no
-//! messages.
+//! messages, and `syncs.rs` asks for syncs.
 //!
 //! The position of a scan is a *border*: an offset at which a record begins or ends, or a file.
 
@@ -11,6 +11,7 @@ mod jumps;
 mod locator;
 mod reverse;
 mod skipping;
+mod syncs;
 mod unpacking;
 
 use std::ops::Range;
@@ -62,6 +63,14 @@ pub trait FollowLog: std::fmt::Debug + Send + Sync {
     /// Whether the scan belongs to a reader that was closed, and so has released its files.
     fn is_closed_reader(&self) -> bool {
         false
+    }
+    /// Whether the limit is the durable end, and a scan that reaches it calls [`Self::sync`].
+    fn asks_for_syncs(&self) -> bool {
+        false
+    }
+    /// Asks for the sync of all that was appended, and waits for it.
+    fn sync(&self) -> Result<()> {
+        Ok(())
     }
 }
 
@@ -309,11 +318,12 @@ impl Scan {
     pub fn next_timeout(&mut self, timeout: Duration) -> Result<Option<MessageView>> {
         self.check_may_wait(timeout)?;
         let deadline = Instant::now().checked_add(timeout);
+        let mut is_over = false;
         loop {
             if let Some(message) = self.next() {
                 return message.map(Some);
             }
-            if self.is_finished() || self.is_reverse() {
+            if is_over || self.is_finished() || self.is_reverse() {
                 return Ok(None);
             }
             let moved = self.wait(deadline);
@@ -325,6 +335,7 @@ impl Scan {
             if !moved {
                 return Ok(None);
             }
+            is_over = has_passed(deadline);
         }
     }
 
@@ -488,6 +499,10 @@ pub fn warn_of_missed(at: u64, first: u64) {
     tracing::warn!(from = at, to = first, "{what}");
 }
 
+fn has_passed(deadline: Option<Instant>) -> bool {
+    deadline.is_some_and(|deadline| deadline <= Instant::now())
+}
+
 fn was_closed() -> Error {
     Error::new(Status::StoreClosed, "the store was closed")
 }
@@ -507,11 +522,12 @@ impl Iterator for Scan {
         if self.wanted.is_none() && self.skipping.is_none() {
             return match self.step() {
                 Some(Ok(message)) if self.hidden.may_have(message.layout()) => {
-                    self.unless_hidden(message)
+                    self.unless_hidden(message).or_else(|| self.next_after_sync())
                 }
+                None => self.next_after_sync(),
                 other => other,
             };
         }
-        self.next_wanted()
+        self.next_wanted().or_else(|| self.next_after_sync())
     }
 }

@@ -109,6 +109,10 @@ final class Native {
 
   static native long storeWaitForDurableScanAsync(long store, long offset);
 
+  static native void storeSyncForTails(long store);
+
+  static native long storeSyncForTailsAsync(long store);
+
   static native long storeWaitForTailAsync(long store, long offset);
 
   static native long storeWaitMessageAsync(long store, byte[] topic, int queueId, long offset);

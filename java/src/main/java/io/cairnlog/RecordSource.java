@@ -22,6 +22,7 @@ final class RecordSource {
 
   private static final int AT_END = 1;
   private static final int FINISHED = 2;
+  private static final int AWAITS_SYNC = 3;
 
   /**
    * How far a read reads ahead at first, and at most. The window doubles with each read, so a
@@ -151,13 +152,32 @@ final class RecordSource {
   }
 
   /**
-   * Reads the next records. Returns whether there are any.
+   * Reads the next records. Returns whether there are any. A tail waits for their sync.
    *
    * @param reuses whether they replace the last ones in their array, and include large ones
    */
   boolean read(boolean reuses) {
+    boolean found = readWithoutSync(reuses);
+    if (found || isAtLarge || stop != AWAITS_SYNC) {
+      return found;
+    }
+    sync();
+    return readWithoutSync(reuses);
+  }
+
+  private void sync() {
+    if (!Thread.currentThread().isVirtual()) {
+      store.run(Native::storeSyncForTails);
+      return;
+    }
+    try (Wait wait = new Wait(store.callHere(Native::storeSyncForTailsAsync))) {
+      wait.finish();
+    }
+  }
+
+  private boolean readWithoutSync(boolean reuses) {
     if (store.needsLentThread()) {
-      return store.callBriefly(opened -> read(reuses));
+      return store.callBriefly(opened -> readWithoutSync(reuses));
     }
     int needed;
     // One call searches a limited part of the log, so that the store can close meanwhile.

@@ -1,5 +1,7 @@
 package io.cairnlog;
 
+import java.util.concurrent.Semaphore;
+
 /** A future of the engine, for which no thread waits there. See waits.rs. */
 final class Wait extends NativeHandle {
   /** The result of {@link #poll} if the wait is over. */
@@ -24,6 +26,15 @@ final class Wait extends NativeHandle {
    */
   long poll() {
     return callOr(wait -> Native.waitPoll(wait, token), () -> Long.MAX_VALUE);
+  }
+
+  /** Sleeps until a sync has ended, also after an interrupt. */
+  void finish() {
+    Semaphore woken = new Semaphore(0);
+    onWake(woken::release);
+    while (poll() != OVER) {
+      woken.acquireUninterruptibly();
+    }
   }
 
   @Override
