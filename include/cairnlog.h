@@ -988,6 +988,8 @@ typedef struct cairn_message {
     // A number for your own use. The store ignores it.
     int32_t flag;
     // RocketMQ's system flags. The store sets 0x10 and 0x20 from the addresses, and refuses 0xC0.
+    // With 0x1, an append refuses the body unless it decompresses to at most
+    // `max_message_size_bytes`.
     int32_t sys_flag;
     // The producer's clock, in milliseconds since the Unix epoch. 0 for the store's clock.
     int64_t born_timestamp_ms;
@@ -1061,8 +1063,7 @@ typedef struct cairn_message {
     // For `cairn_store_every`: 1 to skip a run while the last one is unfinished. Otherwise 0.
     uint32_t no_overlap;
     // A `cairn_compression`. A body that does not shrink is stored as it is.
-    // `max_message_size_bytes` applies before the compression. `cairn_message_view_content` gives
-    // the body back, and so does a scan with `unpack`.
+    // `max_message_size_bytes` applies before the compression. Reads give the original body.
     //
     // A batch must have 0. To compress it, call `cairn_store_append_packed`.
     int32_t compression;
@@ -1138,7 +1139,9 @@ typedef struct cairn_message_view {
     int64_t prepared_transaction_offset;
     // The topic.
     struct cairn_str topic;
-    // The body.
+    // The body that was appended. If it is stored compressed, the call that fills the view
+    // decompresses it. If that fails, `data` is NULL, and the call fills all other fields and gives
+    // `CAIRN_STATUS_CORRUPTION`. The other messages stay readable.
     struct cairn_bytes body;
     // The tag. Empty if there is none.
     struct cairn_str tag;
@@ -1154,7 +1157,8 @@ typedef struct cairn_message_view {
     uint32_t body_crc;
     // The producer's own number.
     int32_t flag;
-    // RocketMQ's system flags.
+    // RocketMQ's system flags, without the bits of a compression. So you can append them with
+    // `body`.
     int32_t sys_flag;
     // The number of earlier attempts that failed.
     int32_t reconsume_times;
@@ -1162,6 +1166,11 @@ typedef struct cairn_message_view {
     struct cairn_host born_host;
     // The store's address.
     struct cairn_host store_host;
+    // Set it to 1 before the view is filled, if you may not need the body. A compressed one is
+    // then NULL in `body`, and `cairn_message_view_body` decompresses it.
+    uint32_t lazy_body;
+    // Always 0.
+    uint32_t reserved;
 } cairn_message_view;
 
 // A request to read from a queue. Only the topic is required.
@@ -1242,7 +1251,7 @@ typedef void (*cairn_skipped_callback)(int64_t begin_offset, int64_t end_offset,
 typedef struct cairn_cursor_message {
     // The topic.
     struct cairn_str topic;
-    // The body as it is stored.
+    // The body that was appended, also if it is stored compressed.
     struct cairn_bytes body;
     // The physical offset of the record.
     int64_t physical_offset;
@@ -1254,7 +1263,7 @@ typedef struct cairn_cursor_message {
     int64_t store_timestamp_ms;
     // The queue of the topic.
     int32_t queue_id;
-    // RocketMQ's system flags. `sys_flag & 1` says whether the body is compressed.
+    // RocketMQ's system flags, without the bits of a compression.
     int32_t sys_flag;
 } cairn_cursor_message;
 
@@ -1707,6 +1716,9 @@ cairn_status cairn_store_flush(struct cairn_store *store,
 // If retention has removed the message there, gives `CAIRN_STATUS_OFFSET_OUT_OF_RANGE`. If the
 // store is closed during the wait, gives `CAIRN_STATUS_STORE_CLOSED`. The callback must not free
 // the store.
+//
+// If a body cannot be decompressed, the callback gets its message with NULL in `body.data`. The
+// scan continues, and gives `CAIRN_STATUS_CORRUPTION` when it returns.
 //
 // The whole log has more than consumers see. A delayed message appears when it is appended, and
 // again when it is due. The message of a transaction appears at its beginning, at each question to
@@ -2334,7 +2346,8 @@ int64_t cairn_batch_max_offset(const struct cairn_batch *batch);
 
 // Gives a message of the batch. `index` counts from 0.
 //
-// Gives `CAIRN_STATUS_INVALID_ARGUMENT` for an index after the last message.
+// Gives `CAIRN_STATUS_INVALID_ARGUMENT` for an index after the last message, and
+// `CAIRN_STATUS_CORRUPTION` if the body of this message cannot be decompressed.
 //
 // Also in cairnlog-lite.
 CAIRN_MUST_CHECK
@@ -2365,8 +2378,7 @@ bool cairn_message_view_next_property(const struct cairn_message_view *view,
                                       size_t *cursor,
                                       struct cairn_property *out_property);
 
-// Gives the body without the compression of RocketMQ's clients. `sys_flag & 1` says whether a body
-// is compressed. Free the bytes with `cairn_bytes_free`.
+// Like `cairn_message_view_body`, but gives a copy. Free it with `cairn_bytes_free`.
 //
 // The pointers of `view` are still valid.
 //
@@ -2413,6 +2425,17 @@ cairn_status cairn_message_view_message_id(const struct cairn_message_view *view
 //
 // Also in cairnlog-lite.
 void cairn_batch_free(struct cairn_batch *batch);
+
+// Gives the body of a message, also if the view has `lazy_body`. It is valid as long as the other
+// pointers of the view, so do not free it.
+//
+// Gives `CAIRN_STATUS_CORRUPTION` if the body cannot be decompressed, and the error says why.
+//
+// The pointers of `view` are still valid.
+CAIRN_MUST_CHECK
+cairn_status cairn_message_view_body(const struct cairn_message_view *view,
+                                     struct cairn_bytes *out_body,
+                                     struct cairn_error **out_error);
 
 // Makes a filter for messages that have one of several tags, for example `A || B || C`. `*` or an
 // empty text is a filter for all messages. An expression that compares something, for example
@@ -2723,6 +2746,10 @@ cairn_status cairn_cursor_open_queue(const struct cairn_store *store,
 // during the wait, gives `CAIRN_STATUS_STORE_CLOSED`. In a forked child, a cursor of the parent
 // gives `CAIRN_STATUS_FORKED`, also in a shared store.
 //
+// The call decompresses bodies, and returns fewer messages if these take more than 4 MiB. If one
+// cannot be decompressed, it returns the messages before it. The next call gives
+// `CAIRN_STATUS_CORRUPTION`, and the call after that continues after this message.
+//
 // `out_messages` has room for `max_messages` elements.
 //
 // Also in cairnlog-lite.
@@ -2734,10 +2761,14 @@ cairn_status cairn_cursor_next(struct cairn_cursor *cursor,
                                size_t *out_count,
                                struct cairn_error **out_error);
 
+// Says whether `cairn_cursor_next` leaves compressed bodies as they are, for a program that needs
+// few bodies. Such a message then has NULL in `body.data`, and `cairn_cursor_get` decompresses it.
+CAIRN_MUST_CHECK cairn_status cairn_cursor_set_lazy_body(struct cairn_cursor *cursor, bool is_lazy);
+
 // Gives all fields of a message of the last `cairn_cursor_next`, such as its tag and properties.
 // `index` counts from 0. The view is valid as long as the message.
 //
-// Gives `CAIRN_STATUS_INVALID_ARGUMENT` for an index after the last message.
+// Its errors are those of `cairn_batch_get`.
 //
 // Also in cairnlog-lite.
 CAIRN_MUST_CHECK
@@ -3802,7 +3833,8 @@ cairn_status cairn_job_list_errors(const struct cairn_job_list *list,
                                    struct cairn_job_error *out_value);
 
 // Gives this part of the element at `index`: the message. Its own topic can be one of the store.
-// Gives `CAIRN_STATUS_INVALID_ARGUMENT` if there is none.
+// Gives `CAIRN_STATUS_INVALID_ARGUMENT` if there is none. Gives `CAIRN_STATUS_CORRUPTION` if the
+// body cannot be decompressed.
 CAIRN_MUST_CHECK
 cairn_status cairn_job_list_message(const struct cairn_job_list *list,
                                     size_t index,

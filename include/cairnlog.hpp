@@ -25,6 +25,7 @@
 #include <initializer_list>
 #include <iterator>
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <stdexcept>
 #include <string>
@@ -176,6 +177,9 @@ Value element(Function function, Arguments... arguments) {
     Value value = {};
     if constexpr (!std::is_same_v<Value, cairn_str>) {
         value.struct_size = sizeof value;
+    }
+    if constexpr (std::is_same_v<Value, cairn_message_view>) {
+        value.lazy_body = 1;
     }
     check([&](cairn_error **) { return function(arguments..., &value); });
     return value;
@@ -404,10 +408,21 @@ inline std::string take(cairn_bytes bytes) {
     return copied;
 }
 
-inline std::string content(const cairn_message_view &message) {
-    cairn_bytes bytes = {nullptr, 0};
-    run(cairn_message_view_content, &message, &bytes);
-    return take(bytes);
+// The body of a view that was filled with lazy_body.
+inline cairn_bytes body(const cairn_message_view &message) {
+    return message.body.data != nullptr ? message.body
+                                        : ask<cairn_bytes>(cairn_message_view_body, &message);
+}
+
+// The same view with its body. That is NULL if it cannot be decompressed.
+inline cairn_message_view with_body(cairn_message_view message) {
+    if (message.body.data == nullptr) {
+        cairn_bytes found = {nullptr, 0};
+        if (cairn_message_view_body(&message, &found, nullptr) == CAIRN_STATUS_OK) {
+            message.body = found;
+        }
+    }
+    return message;
 }
 
 inline std::optional<std::string_view> property(const cairn_message_view &message,
@@ -433,24 +448,35 @@ class MessageView {
 public:
     MessageView(std::shared_ptr<cairn_batch> batch, std::size_t index)
         : batch_(std::move(batch)), index_(index), view_(CAIRN_MESSAGE_VIEW_INIT) {
+        view_.lazy_body = 1;
         if (cairn_batch_get(batch_.get(), index, &view_) != CAIRN_STATUS_OK) {
             throw std::out_of_range("the batch has no such message");
         }
+        decompressed_ = Decompressed::for_view(view_);
     }
 
     // A message of a list of jobs.
     MessageView(std::shared_ptr<void> list, const cairn_message_view &view)
-        : index_(0), list_(std::move(list)), view_(view) {}
+        : index_(0), view_(view), list_(std::move(list)),
+          decompressed_(Decompressed::for_view(view)) {}
 
     std::string_view topic() const { return detail::view(view_.topic); }
-    std::string_view body() const { return detail::view(view_.body); }
     std::string_view tag() const { return detail::view(view_.tag); }
+
+    // The body that was appended. If it is stored compressed, the first call decompresses it, or
+    // throws an Error with CAIRN_STATUS_CORRUPTION.
+    std::string_view body() const { return detail::view(detail::body(view_)); }
+
+    // The whole record as it is stored.
+    std::string_view record() const {
+        return detail::view(cairn_bytes{view_.record_data, view_.record_length});
+    }
 
     // The keys, separated by spaces.
     std::string_view keys() const { return detail::view(view_.keys); }
 
-    // The body without the compression of RocketMQ's clients.
-    std::string content() const { return detail::content(view_); }
+    // A copy of the body.
+    std::string content() const { return std::string(body()); }
 
     // The same as content(). C++ has no JSON in its library, so pass it to the one that you use.
     std::string text() const { return content(); }
@@ -474,16 +500,37 @@ public:
     // The store's clock at the append.
     Time store_time() const { return detail::time(view_.store_timestamp_ms); }
 
-    // All other fields.
-    const cairn_message_view &get() const { return view_; }
+    // All fields. This decompresses the body, too, which is NULL if that fails.
+    const cairn_message_view &get() const {
+        if (!decompressed_) {
+            return view_;
+        }
+        const std::lock_guard<std::mutex> lock(decompressed_->mutex);
+        if (!decompressed_->view) {
+            decompressed_->view = detail::with_body(view_);
+        }
+        return *decompressed_->view;
+    }
 
 protected:
     std::shared_ptr<cairn_batch> batch_;
     std::size_t index_;
+    // It lacks a compressed body.
+    cairn_message_view view_;
 
 private:
+    // The result of get() for a compressed message.
+    struct Decompressed {
+        static std::shared_ptr<Decompressed> for_view(const cairn_message_view &lazy) {
+            return lazy.body.data == nullptr ? std::make_shared<Decompressed>() : nullptr;
+        }
+
+        std::mutex mutex;
+        std::optional<cairn_message_view> view;
+    };
+
     std::shared_ptr<void> list_;
-    cairn_message_view view_;
+    std::shared_ptr<Decompressed> decompressed_;
 };
 
 // A scheduled job. Its texts are valid as long as `message` or a copy of it exists.
@@ -521,7 +568,7 @@ public:
     }
 
     // The number of earlier attempts that failed.
-    std::int32_t reconsume_times() const { return get().reconsume_times; }
+    std::int32_t reconsume_times() const { return view_.reconsume_times; }
 
     // False only if the group has surely never delivered this message.
     bool is_redelivery() const { return cairn_delivery_is_redelivery(batch_.get(), index_); }
@@ -668,11 +715,14 @@ class Cursor {
 public:
     // `is_of_queue` says whether the cursor comes from cairn_cursor_open_queue.
     Cursor(cairn_cursor *cursor, bool is_of_queue)
-        : cursor_(cursor, cairn_cursor_free), is_of_queue_(is_of_queue) {}
+        : cursor_(cursor, cairn_cursor_free), is_of_queue_(is_of_queue) {
+        detail::check([&](cairn_error **) { return cairn_cursor_set_lazy_body(cursor, true); });
+    }
 
     Cursor(const cairn_store *store, const ScanOptions &options)
-        : cursor_(open(store, options), cairn_cursor_free), is_of_queue_(false),
-          is_reverse_(options.reverse) {}
+        : Cursor(open(store, options), false) {
+        is_reverse_ = options.reverse;
+    }
 
     // Moves to the next message, and waits for it. Returns false if the time runs out. A later call
     // continues with new messages.
@@ -716,35 +766,50 @@ public:
         return ranges;
     }
 
-    // The main fields of the present message. Like the methods below, it throws std::out_of_range
-    // unless next has returned true.
+    // The main fields of the present message. This decompresses the body, too, which is NULL if
+    // that fails. Like the methods below, it throws std::out_of_range unless next has returned true.
     const cairn_cursor_message &message() const {
+        if (present().body.data == nullptr) {
+            messages_[index_].body = view().body;
+        }
+        return present();
+    }
+
+    std::string_view topic() const { return detail::view(present().topic); }
+    Time store_time() const { return detail::time(present().store_timestamp_ms); }
+
+    // As in MessageView.
+    std::string_view body() const {
+        const cairn_bytes &known = present().body;
+        return detail::view(known.data != nullptr ? known : detail::body(lazy_view()));
+    }
+
+    // Like MessageView::get. Like the methods below, it calls the library.
+    cairn_message_view view() const { return detail::with_body(lazy_view()); }
+
+    // These are as in MessageView.
+    std::string_view tag() const { return detail::view(lazy_view().tag); }
+    std::string_view keys() const { return detail::view(lazy_view().keys); }
+    std::string content() const { return std::string(body()); }
+
+    std::optional<std::string_view> property(std::string_view name) const {
+        return detail::property(lazy_view(), name);
+    }
+
+private:
+    // These two lack a compressed body.
+    const cairn_cursor_message &present() const {
         if (index_ >= count_) {
             throw std::out_of_range("the cursor is at no message: next() must return true first");
         }
         return messages_.at(index_);
     }
 
-    std::string_view topic() const { return detail::view(message().topic); }
-    std::string_view body() const { return detail::view(message().body); }
-    Time store_time() const { return detail::time(message().store_timestamp_ms); }
-
-    // All fields of the present message. Like the methods below, it calls the library.
-    cairn_message_view view() const {
-        message();
+    cairn_message_view lazy_view() const {
+        present();
         return detail::element<cairn_message_view>(cairn_cursor_get, get(), index_);
     }
 
-    // These are as in MessageView.
-    std::string_view tag() const { return detail::view(view().tag); }
-    std::string_view keys() const { return detail::view(view().keys); }
-    std::string content() const { return detail::content(view()); }
-
-    std::optional<std::string_view> property(std::string_view name) const {
-        return detail::property(view(), name);
-    }
-
-private:
     static cairn_cursor *open(const cairn_store *store, const ScanOptions &options) {
         const auto filter = options.filter.empty()
                                 ? detail::OwnedFilter(nullptr, cairn_filter_free)
@@ -781,7 +846,7 @@ private:
     bool is_of_queue_;
     bool is_reverse_ = false;
     std::int64_t offset_before_read_ = 0;
-    std::vector<cairn_cursor_message> messages_ = std::vector<cairn_cursor_message>(64);
+    mutable std::vector<cairn_cursor_message> messages_ = std::vector<cairn_cursor_message>(64);
     std::size_t read_size_ = 0;
     std::size_t count_ = 0;
     std::size_t index_ = 0;
@@ -1415,6 +1480,7 @@ public:
         DelayedMessages listed = {cairn_delays_count(found.get()), {}};
         cairn_delay delay = CAIRN_DELAY_INIT;
         cairn_message_view view = CAIRN_MESSAGE_VIEW_INIT;
+        view.lazy_body = 1;
         for (std::size_t index = 0; index < cairn_delays_len(found.get()); index++) {
             detail::check([&](cairn_error **) {
                 return cairn_delays_get(found.get(), index, &delay, &view);

@@ -1,11 +1,13 @@
 //! Reads many messages in one call, into an array of the caller.
 
+use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use engine::{Error, Following, MessageView, Origin, Result, Status, StoreHandle};
 
 use crate::arguments::{invalid, null_argument, physical_offset, queue_offset, wait_limit};
+use crate::body::uncompressed_body;
 use crate::boundary;
 use crate::error::cairn_error;
 use crate::fence::Fence;
@@ -18,6 +20,9 @@ use crate::status::cairn_status;
 use crate::store::cairn_store;
 use crate::text::{cairn_bytes, cairn_str};
 
+/// A call of `cairn_cursor_next` ends when its decompressed bodies have this many bytes.
+const MAX_DECOMPRESSED_BYTES: usize = 4 << 20;
+
 /// Reads the log, a topic or a queue, without an allocation or a call for each message. Use it on
 /// one thread at a time.
 pub struct cairn_cursor {
@@ -28,6 +33,9 @@ pub struct cairn_cursor {
     following: Following,
     /// The messages of the last call. They keep the files to which the caller has pointers.
     messages: Vec<MessageView>,
+    /// Messages that were read, but not returned, because a compressed body has ended the call.
+    held_back: VecDeque<MessageView>,
+    has_lazy_body: bool,
 }
 
 /// The main fields of a message from a cursor. `cairn_cursor_get` gives all of them. The pointers
@@ -38,7 +46,7 @@ pub struct cairn_cursor {
 pub struct cairn_cursor_message {
     /// The topic.
     pub topic: cairn_str,
-    /// The body as it is stored.
+    /// The body that was appended, also if it is stored compressed.
     pub body: cairn_bytes,
     /// The physical offset of the record.
     pub physical_offset: i64,
@@ -50,23 +58,24 @@ pub struct cairn_cursor_message {
     pub store_timestamp_ms: i64,
     /// The queue of the topic.
     pub queue_id: i32,
-    /// RocketMQ's system flags. `sys_flag & 1` says whether the body is compressed.
+    /// RocketMQ's system flags, without the bits of a compression.
     pub sys_flag: i32,
 }
 
+/// Leaves out a compressed body.
 impl From<&MessageView> for cairn_cursor_message {
     #[inline(always)]
     fn from(message: &MessageView) -> Self {
         let record = message.record();
         Self {
             topic: cairn_str::of(record.topic_bytes()),
-            body: cairn_bytes::of(record.body()),
+            body: uncompressed_body(message),
             physical_offset: record.physical_offset().to_i64(),
             end_offset: record.end_offset().to_i64(),
             queue_offset: record.queue_offset().to_i64(),
             store_timestamp_ms: record.store_timestamp_ms(),
             queue_id: record.queue_id(),
-            sys_flag: record.sys_flag(),
+            sys_flag: record.sys_flag_of_content(),
         }
     }
 }
@@ -79,6 +88,8 @@ impl cairn_cursor {
             origin: Origin::here(),
             following,
             messages: Vec::new(),
+            held_back: VecDeque::new(),
+            has_lazy_body: false,
         }
     }
 
@@ -98,6 +109,11 @@ impl cairn_cursor {
     fn read(&mut self, max_messages: usize, timeout: Duration) -> Result<()> {
         let _inside = self.fence.enter();
         self.check().inspect_err(|_| self.messages.clear())?;
+        if !self.held_back.is_empty() {
+            self.messages.clear();
+            self.messages.extend(self.held_back.drain(..max_messages.min(self.held_back.len())));
+            return Ok(());
+        }
         let read = self.following.refill(&mut self.messages, max_messages, timeout);
         if self.messages.is_empty() {
             // A store that closes during the read takes its files away. That is no damage, and not
@@ -107,6 +123,52 @@ impl cairn_cursor {
             Order::Messages.acquire();
         }
         read
+    }
+
+    /// Decompresses the bodies of the messages, and holds back those that this call cannot return.
+    /// A body that fails ends the call before it. If it is the first, the cursor passes it, and the
+    /// call fails.
+    #[cold]
+    fn decompress(&mut self) -> Result<()> {
+        let mut decompressed_bytes = 0;
+        for index in 0..self.messages.len() {
+            let message = &self.messages[index];
+            if !message.record().is_compressed() {
+                continue;
+            }
+            if decompressed_bytes >= MAX_DECOMPRESSED_BYTES {
+                self.hold_back_from(index);
+                break;
+            }
+            match message.try_body() {
+                Ok(body) => decompressed_bytes += body.len(),
+                Err(error) if index == 0 => {
+                    self.hold_back_from(1);
+                    self.messages.clear();
+                    return Err(error);
+                }
+                Err(_) => {
+                    self.hold_back_from(index);
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn hold_back_from(&mut self, index: usize) {
+        self.messages.drain(index..).rev().for_each(|message| self.held_back.push_front(message));
+    }
+
+    /// The offset after all messages that the cursor has returned.
+    fn offset(&self) -> i64 {
+        match (self.held_back.front(), &self.following) {
+            (None, following) => following.offset(),
+            #[cfg(not(cairnlog_lite))]
+            (Some(next), Following::Queue(tail)) => tail.offset_of(next).to_i64(),
+            (Some(next), Following::Topic(scan)) if scan.is_reverse() => next.end_offset().to_i64(),
+            (Some(next), Following::Topic(_)) => next.physical_offset().to_i64(),
+        }
     }
 }
 
@@ -221,6 +283,10 @@ pub unsafe extern "C" fn cairn_cursor_open_queue(
 /// during the wait, gives `CAIRN_STATUS_STORE_CLOSED`. In a forked child, a cursor of the parent
 /// gives `CAIRN_STATUS_FORKED`, also in a shared store.
 ///
+/// The call decompresses bodies, and returns fewer messages if these take more than 4 MiB. If one
+/// cannot be decompressed, it returns the messages before it. The next call gives
+/// `CAIRN_STATUS_CORRUPTION`, and the call after that continues after this message.
+///
 /// # Safety
 /// `out_messages` has room for `max_messages` elements.
 #[unsafe(no_mangle)]
@@ -244,8 +310,14 @@ pub unsafe extern "C" fn cairn_cursor_next(
             return Err(invalid("max_messages is zero"));
         }
         cursor.read(max_messages, wait_limit(timeout_ms))?;
+        if !cursor.has_lazy_body && cursor.messages.iter().any(|it| it.record().is_compressed()) {
+            cursor.decompress()?;
+        }
         for (index, message) in (0..max_messages).zip(&cursor.messages) {
-            let fields = cairn_cursor_message::from(message);
+            let mut fields = cairn_cursor_message::from(message);
+            if fields.body.data.is_null() && !cursor.has_lazy_body {
+                fields.body = cairn_bytes::of(message.try_body()?);
+            }
             #[cfg(not(cairnlog_lite))]
             let fields = match &cursor.following {
                 Following::Queue(tail) => cairn_cursor_message {
@@ -262,10 +334,24 @@ pub unsafe extern "C" fn cairn_cursor_next(
     })
 }
 
+/// Says whether `cairn_cursor_next` leaves compressed bodies as they are, for a program that needs
+/// few bodies. Such a message then has NULL in `body.data`, and `cairn_cursor_get` decompresses it.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_cursor_set_lazy_body(
+    cursor: *mut cairn_cursor,
+    is_lazy: bool,
+) -> cairn_status {
+    boundary!({
+        require!(mut cursor).has_lazy_body = is_lazy;
+        Ok(())
+    })
+}
+
 /// Gives all fields of a message of the last `cairn_cursor_next`, such as its tag and properties.
 /// `index` counts from 0. The view is valid as long as the message.
 ///
-/// Gives `CAIRN_STATUS_INVALID_ARGUMENT` for an index after the last message.
+/// Its errors are those of `cairn_batch_get`.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_cursor_get(
@@ -277,8 +363,7 @@ pub unsafe extern "C" fn cairn_cursor_get(
         let cursor = require!(cursor);
         let out_view = require!(struct out_view);
         let missing = || invalid(format!("the cursor has no message {index}"));
-        out_view.write(cursor.messages.get(index).ok_or_else(missing)?.into());
-        Ok(())
+        out_view.write_message(cursor.messages.get(index).ok_or_else(missing)?)
     })
 }
 
@@ -287,7 +372,7 @@ pub unsafe extern "C" fn cairn_cursor_get(
 /// Keep it to open a cursor there after a restart. NULL gives -1.
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_cursor_offset(cursor: *const cairn_cursor) -> i64 {
-    value!(-1, |cursor| cursor.following.offset())
+    value!(-1, |cursor| cursor.offset())
 }
 
 /// Gives a damaged range that the cursor has skipped with `CAIRN_ON_DAMAGE_SKIP`: the physical

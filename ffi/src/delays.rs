@@ -106,8 +106,7 @@ pub unsafe extern "C" fn cairn_delays_get(
             deliver_at_ms: *deliver_at_ms,
             every: cairn_str::of(every.as_deref().unwrap_or_default().as_bytes()),
         });
-        out_message.write(cairn_message_view::from(message));
-        Ok(())
+        out_message.write_message(message)
     })
 }
 

@@ -37,6 +37,8 @@ pub mod batch_items;
 
 pub mod read;
 
+pub mod body;
+
 pub mod filter;
 
 pub mod queue_read;

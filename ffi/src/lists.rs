@@ -59,7 +59,8 @@ pub unsafe extern "C" fn cairn_job_list_errors(
 }
 
 /// Gives this part of the element at `index`: the message. Its own topic can be one of the store.
-/// Gives `CAIRN_STATUS_INVALID_ARGUMENT` if there is none.
+/// Gives `CAIRN_STATUS_INVALID_ARGUMENT` if there is none. Gives `CAIRN_STATUS_CORRUPTION` if the
+/// body cannot be decompressed.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_job_list_message(
@@ -70,8 +71,7 @@ pub unsafe extern "C" fn cairn_job_list_message(
     boundary!({
         let out_value = require!(struct out_value);
         let it = element(&require!(list).items, index)?;
-        out_value.write(cairn_message_view::from(&it.message));
-        Ok(())
+        out_value.write_message(&it.message)
     })
 }
 

@@ -80,6 +80,8 @@ pub struct cairn_message {
     /// A number for your own use. The store ignores it.
     pub flag: i32,
     /// RocketMQ's system flags. The store sets 0x10 and 0x20 from the addresses, and refuses 0xC0.
+    /// With 0x1, an append refuses the body unless it decompresses to at most
+    /// `max_message_size_bytes`.
     pub sys_flag: i32,
     /// The producer's clock, in milliseconds since the Unix epoch. 0 for the store's clock.
     pub born_timestamp_ms: i64,
@@ -153,8 +155,7 @@ pub struct cairn_message {
     /// For `cairn_store_every`: 1 to skip a run while the last one is unfinished. Otherwise 0.
     pub no_overlap: u32,
     /// A `cairn_compression`. A body that does not shrink is stored as it is.
-    /// `max_message_size_bytes` applies before the compression. `cairn_message_view_content` gives
-    /// the body back, and so does a scan with `unpack`.
+    /// `max_message_size_bytes` applies before the compression. Reads give the original body.
     ///
     /// A batch must have 0. To compress it, call `cairn_store_append_packed`.
     pub compression: i32,

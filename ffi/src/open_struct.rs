@@ -179,6 +179,18 @@ impl<T: OpenStruct> OutStruct<T> {
         unsafe { Self::new(pointer, name) }.map(Some)
     }
 
+    /// Reads a field that the caller has set. It is 0 if the caller does not know the field.
+    #[inline(always)]
+    pub(crate) fn read_u32(&self, offset: usize) -> u32 {
+        if offset + size_of::<u32>() > self.size {
+            return 0;
+        }
+        let field = self.pointer.as_ptr().wrapping_byte_add(offset).cast::<u32>();
+        // SAFETY: the field is within the size that the caller guarantees to be readable. The read
+        // does not need alignment.
+        unsafe { field.read_unaligned() }
+    }
+
     /// Writes the fields that the caller knows. Its `struct_size` stays as it is.
     #[inline(always)]
     pub(crate) fn write(self, value: T) {

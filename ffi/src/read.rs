@@ -12,6 +12,7 @@ use engine::{
 use engine::{Consumer, Delivery};
 
 use crate::arguments::{invalid, physical_offset, wait_limit};
+use crate::body::uncompressed_body;
 use crate::boundary;
 #[cfg(not(cairnlog_lite))]
 use crate::delivered::{Delivered, Recipient};
@@ -184,7 +185,9 @@ pub struct cairn_message_view {
     pub prepared_transaction_offset: i64,
     /// The topic.
     pub topic: cairn_str,
-    /// The body.
+    /// The body that was appended. If it is stored compressed, the call that fills the view
+    /// decompresses it. If that fails, `data` is NULL, and the call fills all other fields and gives
+    /// `CAIRN_STATUS_CORRUPTION`. The other messages stay readable.
     pub body: cairn_bytes,
     /// The tag. Empty if there is none.
     pub tag: cairn_str,
@@ -200,7 +203,8 @@ pub struct cairn_message_view {
     pub body_crc: u32,
     /// The producer's own number.
     pub flag: i32,
-    /// RocketMQ's system flags.
+    /// RocketMQ's system flags, without the bits of a compression. So you can append them with
+    /// `body`.
     pub sys_flag: i32,
     /// The number of earlier attempts that failed.
     pub reconsume_times: i32,
@@ -208,6 +212,11 @@ pub struct cairn_message_view {
     pub born_host: cairn_host,
     /// The store's address.
     pub store_host: cairn_host,
+    /// Set it to 1 before the view is filled, if you may not need the body. A compressed one is
+    /// then NULL in `body`, and `cairn_message_view_body` decompresses it.
+    pub lazy_body: u32,
+    /// Always 0.
+    pub reserved: u32,
 }
 
 // SAFETY: the struct has only numbers and raw pointers, without padding.
@@ -215,6 +224,7 @@ unsafe impl OpenStruct for cairn_message_view {
     const MIN_SIZE: usize = std::mem::offset_of!(cairn_message_view, record_data);
 }
 
+/// Leaves out a compressed body.
 impl From<&MessageView> for cairn_message_view {
     #[inline]
     fn from(message: &MessageView) -> Self {
@@ -243,7 +253,7 @@ impl From<&MessageView> for cairn_message_view {
             born_timestamp_ms: record.born_timestamp_ms(),
             prepared_transaction_offset: record.prepared_transaction_offset(),
             topic: cairn_str::of(record.topic_bytes()),
-            body: cairn_bytes::of(record.body()),
+            body: uncompressed_body(message),
             tag,
             keys,
             properties: cairn_bytes::of(properties),
@@ -251,10 +261,12 @@ impl From<&MessageView> for cairn_message_view {
             magic: record.magic(),
             body_crc: record.body_crc(),
             flag: record.flag(),
-            sys_flag: record.sys_flag(),
+            sys_flag: record.sys_flag_of_content(),
             reconsume_times: record.reconsume_times(),
             born_host: record.born_host().into(),
             store_host: record.store_host().into(),
+            lazy_body: 0,
+            reserved: 0,
         }
     }
 }
@@ -396,7 +408,8 @@ pub unsafe extern "C" fn cairn_batch_max_offset(batch: *const cairn_batch) -> i6
 
 /// Gives a message of the batch. `index` counts from 0.
 ///
-/// Gives `CAIRN_STATUS_INVALID_ARGUMENT` for an index after the last message.
+/// Gives `CAIRN_STATUS_INVALID_ARGUMENT` for an index after the last message, and
+/// `CAIRN_STATUS_CORRUPTION` if the body of this message cannot be decompressed.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_batch_get(
@@ -417,8 +430,7 @@ pub unsafe extern "C" fn cairn_batch_get(
             // Attempts that left the message in its queue are not in the record.
             view.reconsume_times = given.delivery.reconsume_times();
         }
-        out_view.write(view);
-        Ok(())
+        out_view.write_view(view, message)
     })
 }
 
@@ -488,8 +500,7 @@ pub unsafe extern "C" fn cairn_message_view_next_property(
     })
 }
 
-/// Gives the body without the compression of RocketMQ's clients. `sys_flag & 1` says whether a body
-/// is compressed. Free the bytes with `cairn_bytes_free`.
+/// Like `cairn_message_view_body`, but gives a copy. Free it with `cairn_bytes_free`.
 ///
 /// # Safety
 /// The pointers of `view` are still valid.
@@ -506,8 +517,7 @@ pub unsafe extern "C" fn cairn_message_view_content(
         // SAFETY: the caller gives the same guarantee.
         let message = unsafe { viewed(view) }
             .ok_or_else(|| invalid("view is null, too small or was not filled"))?;
-        let content = message.content()?.into_owned().into_boxed_slice();
-        out_content.set(cairn_bytes::of(Box::leak(content)));
+        out_content.set(cairn_bytes::of(Box::leak(message.try_body()?.into())));
         Ok(())
     })
 }

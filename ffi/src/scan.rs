@@ -42,6 +42,9 @@ pub type cairn_skipped_callback =
 /// store is closed during the wait, gives `CAIRN_STATUS_STORE_CLOSED`. The callback must not free
 /// the store.
 ///
+/// If a body cannot be decompressed, the callback gets its message with NULL in `body.data`. The
+/// scan continues, and gives `CAIRN_STATUS_CORRUPTION` when it returns.
+///
 /// The whole log has more than consumers see. A delayed message appears when it is appended, and
 /// again when it is due. The message of a transaction appears at its beginning, at each question to
 /// the checker, and at its commit. The store's own messages appear, too.
@@ -123,6 +126,7 @@ impl Callbacks {
         let mut messages = Vec::new();
         let mut window_bytes = FIRST_WINDOW_BYTES;
         let mut waits = false;
+        let mut decompressed = Ok(());
         loop {
             let reported = scan.skipped().len();
             let limit = if waits { timeout } else { Duration::ZERO };
@@ -141,19 +145,23 @@ impl Callbacks {
             }
             // A range at the end of the log is reported before the wait.
             waits = messages.is_empty();
-            for message in &messages {
-                let view = cairn_message_view::from(message);
+            for message in &mut messages {
+                let mut view = cairn_message_view::from(&*message);
+                if let Err(error) = view.decompress(message) {
+                    decompressed = decompressed.and(Err(error));
+                }
                 // SAFETY: the caller guarantees that the function may be called like this. View and
                 // message live until it returns.
                 if !unsafe { (self.message)(&raw const view, self.user_data) } {
-                    return Ok(());
+                    return decompressed;
                 }
+                message.forget_decompressed();
             }
         }
         if store.opened.is_closed() {
             Err(Error::new(Status::StoreClosed, "the store was closed"))
         } else {
-            Ok(())
+            decompressed
         }
     }
 }

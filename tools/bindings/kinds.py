@@ -312,7 +312,7 @@ OPTIONAL_TIME = replace(
     none_in_c="-1",
 )
 MESSAGE = Value(
-    Form("cairn_message_view", "cairn_message_view::from(&{0})"),
+    Form("cairn_message_view", "&{0}"),
     "write_whole_record(writer, &{0})",
     Form("MessageView", "MessageView.read({0})"),
     Form("MessageView", "{0}.clone().into()"),

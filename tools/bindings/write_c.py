@@ -180,6 +180,10 @@ def list_function(record: Record, name: str, doc: str, kind: str, source: str) -
     form, method = ("out", "set") if kind == c_type(TEXT) else ("struct", "write")
     doc += " Gives `CAIRN_STATUS_INVALID_ARGUMENT` if there is none."
     part = "part: usize, " if "part)" in source else ""
+    ending = f"out_value.{method}({source});\n        Ok(())"
+    if kind == c_type(MESSAGE):
+        doc += " Gives `CAIRN_STATUS_CORRUPTION` if the body cannot be decompressed."
+        ending = f"out_value.write_message({source})"
     return f"""{comment([doc], "/// ")}#[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn {record.c_list}_{name}(
@@ -188,8 +192,7 @@ pub unsafe extern "C" fn {record.c_list}_{name}(
     boundary!({{
         let out_value = require!({form} out_value);
         let it = element(&require!(list).items, index)?;
-        out_value.{method}({source});
-        Ok(())
+        {ending}
     }})
 }}
 

@@ -67,7 +67,13 @@ func workOnce(worker *C.cairn_consumer) {
 	}
 	var job C.cairn_message_view
 	must(C.cairn_struct_init(unsafe.Pointer(&job), C.sizeof_cairn_message_view, &failure), &failure)
-	must(C.cairn_batch_get(batch, 0, &job), &failure)
+	status := C.cairn_batch_get(batch, 0, &job)
+	if status == C.CAIRN_STATUS_CORRUPTION {
+		// Only this job fails, because its body cannot be decompressed.
+		must(C.cairn_delivery_retry_later(worker, batch, 0, nil, &failure), &failure)
+		return
+	}
+	must(status, &failure)
 	// This copies the body, which is valid only until the batch is freed.
 	to := string(unsafe.Slice((*byte)(job.body.data), job.body.length))
 	attempt := int(job.reconsume_times) + 1

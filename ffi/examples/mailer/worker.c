@@ -40,8 +40,7 @@ int main() {
         must(cairn_consumer_poll(worker, 1, 1000, &jobs, &error), &error); // waits up to 1000 ms
         for (size_t index = 0; index < cairn_batch_len(jobs); index++) {
             cairn_message_view job = CAIRN_MESSAGE_VIEW_INIT;
-            must(cairn_batch_get(jobs, index, &job), &error);
-            if (send_mail(job.body)) {
+            if (cairn_batch_get(jobs, index, &job) == CAIRN_STATUS_OK && send_mail(job.body)) {
                 must(cairn_delivery_acknowledge(worker, jobs, index, nullptr, &error), &error);
             } else {
                 cairn_str reason = CAIRN_STR("the body is no address");

@@ -22,6 +22,8 @@ mod boundary;
 pub mod append;
 #[path = "../../src/batch_items.rs"]
 pub mod batch_items;
+#[path = "../../src/body.rs"]
+pub mod body;
 #[path = "../../src/callbacks.rs"]
 pub mod callbacks;
 #[path = "../../src/cursor.rs"]

@@ -128,7 +128,7 @@ static void fields_are_those_of_a_batch() {
     message.keys = keys;
     message.key_count = 2;
     message.queue_id = 2;
-    message.sys_flag = 1;
+    message.sys_flag = 2;
     const int64_t first_end = append_number(store, "other", 0, 0);
     CHECK_OK(cairn_store_append(store, &message, nullptr, &error));
     cairn_cursor *cursor = open_cursor(store, OF_LOG, first_end, nullptr);
@@ -140,7 +140,7 @@ static void fields_are_those_of_a_batch() {
     CHECK_STATUS(CAIRN_STATUS_OK, cairn_cursor_get(cursor, 0, &view));
     CHECK(same_text(view.keys, "a b") && view.tag.length == 0);
     CHECK(messages[0].physical_offset == first_end && messages[0].end_offset == view.end_offset);
-    CHECK(messages[0].queue_id == 2 && messages[0].queue_offset == 0 && messages[0].sys_flag == 1);
+    CHECK(messages[0].queue_id == 2 && messages[0].queue_offset == 0 && messages[0].sys_flag == 2);
     CHECK(messages[0].store_timestamp_ms == view.store_timestamp_ms);
     CHECK_OK(cairn_store_read_at(store, first_end, &batch, &error));
     cairn_message_view expected = view_at(batch, 0);

@@ -11,7 +11,7 @@ static void expect(cairn_store *store, cairn_append_result placed, int32_t sys_f
     cairn_batch *stored = nullptr, *messages = nullptr;
     CHECK_OK(cairn_store_read_at(store, placed.physical_offset, &stored, &error));
     const cairn_message_view view = view_at(stored, 0);
-    CHECK(view.sys_flag == sys_flag);
+    CHECK((view.record_data[38] << 8 | view.record_data[39]) == sys_flag);
     CHECK_OK(cairn_message_view_unpack(&view, &messages, &error));
     cairn_batch_free(stored);
     CHECK(cairn_batch_len(messages) == count);

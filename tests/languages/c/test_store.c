@@ -18,7 +18,7 @@ static void every_field_comes_back(const char *directory) {
     message.properties = properties;
     message.property_count = 2;
     message.flag = -7;
-    message.sys_flag = 1;
+    message.sys_flag = 2;
     message.born_timestamp_ms = 1700000000123;
     message.born_host.address_length = 16;
     message.born_host.address[15] = 1;
@@ -38,7 +38,7 @@ static void every_field_comes_back(const char *directory) {
     cairn_message_view view = view_at(batch, 0);
     CHECK(same_text(view.topic, "fields") && same_bytes(view.body, "the body"));
     CHECK(same_text(view.tag, "tag") && same_text(view.keys, "k1 k2"));
-    CHECK(view.queue_id == 3 && view.flag == -7 && (view.sys_flag & 1) == 1);
+    CHECK(view.queue_id == 3 && view.flag == -7 && (view.sys_flag & 2) == 2);
     CHECK(view.born_timestamp_ms == 1700000000123 && view.reconsume_times == 2);
     CHECK(view.born_host.address_length == 16 && view.born_host.address[15] == 1);
     CHECK(view.born_host.port == 65535 && view.store_host.port == 10911);

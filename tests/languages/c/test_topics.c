@@ -111,7 +111,7 @@ static void test_content(cairn_store *store) {
     cairn_batch *batch = nullptr;
     CHECK_OK(cairn_store_read_at(store, result.physical_offset, &batch, &error));
     cairn_message_view view = view_at(batch, 0);
-    CHECK(view.body.length == sizeof packed);
+    CHECK(view.body.length == 200);
     cairn_bytes content = CAIRN_BYTES("");
     CHECK_OK(cairn_message_view_content(&view, &content, &error));
     CHECK(content.length == 200 && memcmp(content.data + 190, "20 pears, ", 10) == 0);
