@@ -194,12 +194,15 @@ class MessageView:
     """
     @builtins.property
     def body(self) -> memoryview:
-        """The body as it is stored: a read-only memoryview of the log file.
+        """The body that was appended: a read-only memoryview of the log file.
         `bytes(message.body)` copies it.
+
+        If it is stored compressed, each use of this attribute decompresses it, or raises
+        CorruptionError.
         """
     @builtins.property
     def record(self) -> memoryview:
-        """The whole record with all its fields: a read-only memoryview of the log file."""
+        """The whole record as it is stored: a read-only memoryview of the log file."""
     @builtins.property
     def topic(self) -> str:
         """The topic."""
@@ -237,13 +240,15 @@ class MessageView:
         """The record's magic number, which identifies its version."""
     @builtins.property
     def body_crc(self) -> int:
-        """The CRC of the body, as it is in the record."""
+        """The CRC of the stored body, as it is in the record."""
     @builtins.property
     def flag(self) -> int:
         """The number that the producer passed as `flag`."""
     @builtins.property
     def sys_flag(self) -> int:
-        """RocketMQ's system flag bits."""
+        """RocketMQ's system flag bits, without those of a compression. So you can append them
+        with `body`.
+        """
     @builtins.property
     def born_timestamp_ms(self) -> int:
         """The producer's time, in milliseconds since the Unix epoch."""
@@ -268,7 +273,7 @@ class MessageView:
     def offset_message_id(self) -> str:
         """RocketMQ's `offsetMsgId`. `Store.find_by_message_id` takes it."""
     def content(self) -> bytes:
-        """The body as bytes. If a RocketMQ client compressed it, it is decompressed."""
+        """The body as bytes. Raises CorruptionError if it cannot be decompressed."""
     def unpack(self) -> list[MessageView]:
         """Returns the messages in a pack or an inner batch, as `scan(unpack=True)` does. Any
         other message gives a list with itself, without its compression.
@@ -2324,7 +2329,7 @@ class Store(ReadableStore):
           priority: number of a priority of the topic, which takes the place of queue_id:
               consumers get messages with a higher one first; default 0; see `create_topic`
           compression: "lz4" or "zstd": store the body compressed, if that makes it smaller;
-              `MessageView.content` gives it back; default None
+              `MessageView.body` gives it back; default None
 
         A message can have only one of `delay`, `deliver_at` and `delay_level`. A delay keeps
         its length if the clock is set, unless this happens while the machine is off or a
@@ -2355,7 +2360,8 @@ class Store(ReadableStore):
         Most programs do not need these fields of RocketMQ's record:
 
           flag: a number of your own; default 0
-          sys_flag: RocketMQ's flag bits, such as 1 for a compressed body; default 0
+          sys_flag: RocketMQ's flag bits, such as 1 for a compressed body, which must
+              decompress to at most max_message_size_bytes; default 0
           born_timestamp_ms: producer's time: a datetime, or milliseconds since the Unix
               epoch; default None: time of the append
           born_host: producer's address, (IP address, port); default None: the store's address

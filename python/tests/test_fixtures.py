@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 import cairnlog
-from conftest import stored_body, stored_sys_flag, LONG, OpenStore
+from conftest import LONG, OpenStore, stored_body, stored_sys_flag
 
 FIXTURES = Path(__file__).parents[2] / "tests" / "fixtures"
 UNDAMAGED = (

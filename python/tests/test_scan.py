@@ -9,7 +9,7 @@ import pytest
 
 import cairnlog
 from cairnlog import Store
-from conftest import append_unchecked, LONG, OpenStore
+from conftest import LONG, OpenStore, append_unchecked
 
 
 def test_a_scan_goes_on_when_there_is_more(store: Store) -> None:

@@ -23,6 +23,7 @@ from cairnlog.celery import _chords
 from cairnlog.celery._chords import Chord
 from cairnlog.celery._routing import Subscription, broadcast, has_subscriptions
 from celery import chain, chord, group
+from harness.unchecked_records import append_unreadable
 from real_workers import MAX_SECONDS, Processes, notes, until
 from shop.celery_app import make_app
 
@@ -109,6 +110,15 @@ def test_a_worker_knows_the_revokes_from_before_its_start(app, worker, pool):
     until(lambda: all(result.ready() for result in revoked))
     assert [result.state for result in revoked] == ["REVOKED"] * 4
     assert notes() == ["kept"]
+
+
+def test_a_body_that_cannot_be_decompressed_fails_only_its_job(app, worker):
+    first = app.tasks["add"].delay(1, 1)
+    append_unreadable(store_of(app), "celery-celery")
+    last = app.tasks["add"].delay(2, 2)
+    worker("--pool=solo")
+    assert (value(first), value(last)) == (2, 4)
+    until(lambda: store_of(app).backlog("celery-celery", "celery-celery").dead == 1)
 
 
 def test_a_revoke_outlasts_the_eta_of_its_task(app):

@@ -28,6 +28,7 @@ from django_project import (
     tasks,
     work_here,
 )
+from harness.unchecked_records import append_unreadable
 from real_workers import MAX_SECONDS, notes, until
 
 project = django_project.project
@@ -342,10 +343,11 @@ def test_jobs_that_cannot_run_fail_and_the_worker_continues(project):
         tasks.add.enqueue(object(), 1)
     too_large = tasks.repeat.enqueue("x", 20_000)
     store().append("django-default", "no JSON", priority=200)
+    append_unreadable(store(), "django-default", priority=200)
     good = tasks.add.enqueue(1, 1)
     project.run_ready_tasks()
     assert "too large" in refreshed(too_large).errors[0].traceback.lower()
-    assert refreshed(good).return_value == 2 and backlog() == (0, 0, 0, 2)
+    assert refreshed(good).return_value == 2 and backlog() == (0, 0, 0, 3)
 
 
 def test_retention_keeps_tasks_without_a_worker_and_deletes_old_results(project):

@@ -305,7 +305,8 @@ def check_packs(store: ReadableStore, copy: Copy) -> None:
         for found, record in zip(store.scan(topic=topic, unpack=False), records, strict=True):
             assert found.physical_offset == record["physical_offset"]
             assert found.queue_offset == record["queue_offset"]
-            assert found.sys_flag & COMPRESSION_BITS == record["compression_flag"]
+            stored_sys_flag = int.from_bytes(found.record[36:40])
+            assert stored_sys_flag & COMPRESSION_BITS == record["compression_flag"]
             check_contents(found.unpack(), [record])
             check_contents(store.read_at(record["physical_offset"]).unpack(), [record])
             if not copy.has_queues:

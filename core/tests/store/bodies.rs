@@ -217,15 +217,17 @@ fn a_stored_body_above_the_limit_stays_readable() {
 fn a_due_message_keeps_its_body_in_a_topic_of_inner_batches() {
     let directory = tempfile::tempdir().unwrap();
     let store = open(directory.path());
-    let consumer = join(&store, "t");
     let body = pears();
     let later = Message::new("t", &body).compression(Compression::Zstd).delay(LONG * 10);
     let id = store.append(&later).unwrap().offset_message_id();
+    // After opening, the store does not know that a single message waits for the topic.
+    drop(store);
+    let store = open(directory.path());
     let items = encode_batch(&[Message::new("t", b"first")]).unwrap();
     let batch = EncodedBatch { shared: Message::new("t", b""), items: &items };
     store.append_inner_batch(&batch).unwrap();
+    let _consumer = join(&store, "t");
     assert!(store.run_now("billing", &id).unwrap());
     wait_until(|| scanned(&store, "t").len() == 2);
     assert_eq!(scanned(&store, "t")[1].unpack().unwrap()[0].body(), body);
-    drop(consumer);
 }

@@ -24,6 +24,7 @@ import pytest
 
 import cairnlog
 from harness.build_outputs import built, c_program, java_program
+from harness.unchecked_records import rewrite
 
 HERE = Path(__file__).parent
 FILE_BYTES = 1 << 16
@@ -31,6 +32,13 @@ IN_BODY = 88
 # The numbers of the damaged messages, each with the position of its wrong byte.
 DAMAGED = {90: IN_BODY, 91: 5, 205: IN_BODY}
 ALL = 1_000_000
+
+
+def append_malformed_pack(store: cairnlog.Store, topic: str) -> cairnlog.AppendResult:
+    """Only another writer can store this, so the mark gets its name after the append."""
+    placed = store.append(topic, b"no items", properties={"CAIRN_PACX": "1"})
+    rewrite(store, placed, lambda record: record.replace(b"_PACX", b"_PACK"))
+    return placed
 
 
 @dataclass(frozen=True)
@@ -85,7 +93,7 @@ def log(request, tmp_path):
                 items = (cairnlog.Message(topic, b"x" * n, tag=it) for it, n in unpacked)
                 placed, tag = store.append_packed(topic, items), None
             elif number == 241:
-                placed, unpacked = store.append(topic, b"no zstd", tag=tag, sys_flag=0x201), None
+                placed, unpacked, tag = append_malformed_pack(store, topic), None, None
             else:
                 compression = "lz4" if number % 32 == 31 else None
                 placed = store.append(topic, b"x" * size, tag=tag, compression=compression)

@@ -103,7 +103,7 @@ def test_the_stock_client_and_ours_read_compressed_messages_and_packs(cluster, s
     with store.consumer("ours", "packed") as consumer:
         jobs = take(consumer, 4)
     assert sorted([it.text() for it in job.message.unpack()] for job in jobs) == expected
-    assert all(job.message.sys_flag & 1 for job in jobs)
+    assert all(int.from_bytes(job.message.record[36:40]) & 1 for job in jobs)
 
 
 def test_messages_of_one_key_keep_their_order_while_many_are_in_flight(store):
