@@ -1239,6 +1239,14 @@ typedef struct cairn_scan_options {
     // Only messages with this key, or with this unique key. It has no space. Empty for all
     // messages.
     struct cairn_str key;
+    // The name under which the store keeps the position of a cursor, which `cairn_cursor_commit`
+    // saves. It has 1 to 127 letters, digits, `%`, `-`, `_` and `|`. Empty for none.
+    //
+    // The cursor begins at the saved position, and with a new name at the oldest message. A
+    // `from_offset` that is not NULL replaces the position at once. The cursor returns only durable
+    // messages, and cannot be a reverse one. It holds the name until it is freed or its store is
+    // closed. Meanwhile, others get `CAIRN_STATUS_STORE_LOCKED`.
+    struct cairn_str name;
 } cairn_scan_options;
 
 // Gets a damaged range of the log that `cairn_store_scan_with` has skipped: the physical offset of
@@ -2676,7 +2684,7 @@ void cairn_tail_free(struct cairn_tail *tail);
 //
 // Gives `CAIRN_STATUS_INVALID_ARGUMENT` for a reverse scan whose `timeout_ms` is not 0, whose
 // `until` is after its `from_offset`, or whose `from_time` is after its `until_time`. It also
-// refuses a key with a space, and a time that can only be in seconds.
+// refuses a key with a space, a time that can only be in seconds, and a name.
 //
 // Also in cairnlog-lite.
 CAIRN_MUST_CHECK
@@ -2782,6 +2790,26 @@ cairn_status cairn_cursor_get(const struct cairn_cursor *cursor,
 //
 // Also in cairnlog-lite.
 int64_t cairn_cursor_offset(const struct cairn_cursor *cursor);
+
+// Saves the position of a cursor with a name, and syncs it. The next cursor with that name begins
+// after the messages that this one has returned or filtered out.
+//
+// Gives `CAIRN_STATUS_INVALID_ARGUMENT` if the cursor has no name, and
+// `CAIRN_STATUS_STORE_CLOSED` if its store is closed. Gives `CAIRN_STATUS_CORRUPTION` if a repair
+// has cut the log since the cursor was opened, or the store was replaced.
+CAIRN_MUST_CHECK
+cairn_status cairn_cursor_commit(const struct cairn_cursor *cursor,
+                                 struct cairn_error **out_error);
+
+// Like `cairn_cursor_commit`, only for the messages before a physical offset, such as the
+// `end_offset` of the last one that you have handled. It never moves the position back.
+//
+// Gives `CAIRN_STATUS_OFFSET_OUT_OF_RANGE` for an offset after `cairn_cursor_offset`, and
+// `CAIRN_STATUS_NOT_A_RECORD` for one inside a record.
+CAIRN_MUST_CHECK
+cairn_status cairn_cursor_commit_to(const struct cairn_cursor *cursor,
+                                    int64_t offset,
+                                    struct cairn_error **out_error);
 
 // Gives a damaged range that the cursor has skipped with `CAIRN_ON_DAMAGE_SKIP`: the physical
 // offset of its first byte, and that after its last one. `index` counts from 0, in the order in

@@ -696,6 +696,8 @@ struct ScanOptions {
     std::optional<detail::StoreTime> until_time = {};
     // One of the keys of a message, or its unique key. Empty for all messages.
     std::string key = {};
+    // The name under which the store keeps the position that Cursor::commit saves. Empty for none.
+    std::string name = {};
 };
 
 // A damaged part of the log: the physical offset of its first byte, and that after its last one.
@@ -755,6 +757,10 @@ public:
         }
         return is_of_queue_ ? following.queue_offset : following.physical_offset;
     }
+
+    // Saves the position of a cursor with a name, and syncs it. The next cursor with that name
+    // begins after the present message.
+    void commit() const { detail::run(cairn_cursor_commit_to, get(), offset()); }
 
     // The damaged ranges that it has skipped so far, in the order in which it has met them.
     std::vector<SkippedRange> skipped() const {
@@ -826,6 +832,7 @@ private:
         given.from_time = options.from_time ? &options.from_time->time_ms : nullptr;
         given.until_time = options.until_time ? &options.until_time->time_ms : nullptr;
         given.key = detail::text(options.key);
+        given.name = detail::text(options.name);
         return detail::ask<cairn_cursor *>(cairn_cursor_open_with, store, &given);
     }
 

@@ -303,11 +303,30 @@ pub(crate) struct Cat {
     /// Wait for new messages until Ctrl-C
     #[arg(long)]
     pub(crate) follow: bool,
+    /// Continue where the last command with this name has stopped, and save the new position
+    ///
+    /// A new name begins with the oldest message, and --from-offset sets its position. Only durable
+    /// messages are printed. A pipe gets each when its reader has read the one before. After a
+    /// kill, the messages of the last 200 ms can be printed again.
+    #[arg(long, conflicts_with_all = ["reverse", "last", "after_offset", "from_queue_offset"])]
+    pub(crate) name: Option<String>,
     /// Print the messages of a pack or an inner batch one by one, and none compressed
     #[arg(long)]
     pub(crate) unpack: bool,
     #[command(flatten)]
     pub(crate) shape: MessageShape,
+}
+
+#[derive(Debug, Args)]
+pub(crate) struct Followers {
+    /// Directory of the store
+    pub(crate) dir: PathBuf,
+    /// Delete this name, so that it no longer keeps log files
+    #[arg(long, value_name = "NAME")]
+    pub(crate) delete: Option<String>,
+    /// Print one JSON object per name
+    #[arg(long, conflicts_with = "delete")]
+    pub(crate) json: bool,
 }
 
 // For commands that open a store for writing.

@@ -83,6 +83,7 @@ fn run(mut arguments: Arguments, launcher: &Launcher) -> Outcome {
         | Command::Bench(_) => Interruption::Wait,
         Command::Backup(_)
         | Command::Cat(_)
+        | Command::Followers(_)
         | Command::Query(_)
         | Command::Topics(_)
         | Command::Groups(_)
@@ -135,6 +136,7 @@ fn run(mut arguments: Arguments, launcher: &Launcher) -> Outcome {
             commands::append::run(command, options)
         }
         Command::Cat(command) => commands::cat::run(command, &options(&command.dir)?),
+        Command::Followers(command) => commands::followers::run(command, &options(&command.dir)?),
         Command::Query(command) => commands::query::run(command, &options(&command.dir)?),
         Command::Consume(command) => {
             commands::consume::run(command, &anywhere(&command.member.dir, command.lock)?)
@@ -208,6 +210,7 @@ fn is_only_for_output(command: &Command) -> bool {
         Command::Groups(command) => !command.writes(),
         Command::Jobs(command) => !command.writes(),
         Command::Topics(command) => command.changed().is_none(),
+        Command::Followers(command) => command.delete.is_none(),
         Command::Retain(command) => command.dry_run,
         Command::Recover(command) => command.dry_run,
         Command::Cat(_)

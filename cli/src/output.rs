@@ -11,6 +11,7 @@ use serde_json::Value;
 use crate::arguments::MessageShape;
 use crate::failure::{Failure, Outcome};
 use crate::record_json::MessageJson;
+use crate::sys::files;
 use crate::{printable, progress};
 
 impl MessageShape {
@@ -29,6 +30,7 @@ pub(crate) struct Output {
     /// The columns of a table, unless its rows are JSON objects.
     columns: Option<&'static str>,
     is_terminal: bool,
+    synced_bytes: u64,
 }
 
 /// Standard output, with the number of bytes that it has taken.
@@ -53,7 +55,7 @@ impl Output {
     pub(crate) fn new() -> Self {
         let stdout = Counted { stdout: io::stdout(), bytes: 0 };
         let writer = BufWriter::with_capacity(64 * 1024, stdout);
-        Self { writer, columns: None, is_terminal: io::stdout().is_terminal() }
+        Self { writer, columns: None, is_terminal: io::stdout().is_terminal(), synced_bytes: 0 }
     }
 
     /// Writes the only line of a command.
@@ -164,6 +166,16 @@ impl Output {
             writer.flush()
         };
         flushed.map_err(|error| cannot_write(&error))
+    }
+
+    /// Flushes. If standard output is a file, also makes it durable.
+    pub(crate) fn sync(&mut self) -> Outcome {
+        self.flush()?;
+        if self.written_bytes() > self.synced_bytes {
+            files::sync_stdout().map_err(|error| cannot_write(&error))?;
+            self.synced_bytes = self.written_bytes();
+        }
+        Ok(())
     }
 }
 

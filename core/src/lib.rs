@@ -119,11 +119,11 @@ mod writer;
 use cairnlog_log::{collections, files, filter, options, runtime, sys, types};
 
 pub use cairnlog_log::{
-    ANY_QUEUE, AppendFuture, Batch, Completion, CompletionSink, MessageView, OnDamage, Pending,
-    RecoveryReport, RemovedFiles, Scan, ScanOptions, StoreCheckpoint,
+    ANY_QUEUE, AppendFuture, Batch, Completion, CompletionSink, FollowerInfo, MessageView,
+    OnDamage, Pending, RecoveryReport, RemovedFiles, Scan, ScanOptions, StoreCheckpoint,
 };
 #[doc(hidden)]
-pub use cairnlog_log::{BorrowedMessage, Filled, FirstMessage, Sink};
+pub use cairnlog_log::{BorrowedMessage, Filled, FirstMessage, SavePosition, Sink};
 
 pub use backup::{BackupReport, backup, backup_with_progress};
 pub use cairnlog_log::internals::{Entries, LogEntry};

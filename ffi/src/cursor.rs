@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use engine::{Error, Following, MessageView, Origin, Result, Status, StoreHandle};
+use engine::{Error, Following, MessageView, Origin, Result, Scan, Status, StoreHandle};
 
 use crate::arguments::{invalid, null_argument, physical_offset, queue_offset, wait_limit};
 use crate::body::uncompressed_body;
@@ -103,6 +103,16 @@ impl cairn_cursor {
             return Err(Error::new(Status::StoreClosed, "the store was closed"));
         }
         Ok(())
+    }
+
+    fn commit(&self, commit: &dyn Fn(&Scan) -> Result<()>) -> Result<()> {
+        let _inside = self.fence.enter();
+        self.check()?;
+        match &self.following {
+            Following::Topic(scan) => commit(scan),
+            #[cfg(not(cairnlog_lite))]
+            Following::Queue(_) => Err(Scan::refusal_to_commit()),
+        }
     }
 
     /// Replaces the messages with the next ones.
@@ -213,7 +223,7 @@ pub unsafe extern "C" fn cairn_cursor_open_with(
         let store = require!(store);
         let _inside = store.fence.enter();
         // SAFETY: the caller gives the same guarantee.
-        let scan = unsafe { open_scan(store, options) }?;
+        let scan = unsafe { open_scan(store, options, true) }?;
         out_cursor.give(cairn_cursor::new(store, Following::Topic(scan)));
         Ok(())
     })
@@ -373,6 +383,40 @@ pub unsafe extern "C" fn cairn_cursor_get(
 #[unsafe(no_mangle)]
 pub unsafe extern "C" fn cairn_cursor_offset(cursor: *const cairn_cursor) -> i64 {
     value!(-1, |cursor| cursor.offset())
+}
+
+/// Saves the position of a cursor with a name, and syncs it. The next cursor with that name begins
+/// after the messages that this one has returned or filtered out.
+///
+/// Gives `CAIRN_STATUS_INVALID_ARGUMENT` if the cursor has no name, and
+/// `CAIRN_STATUS_STORE_CLOSED` if its store is closed. Gives `CAIRN_STATUS_CORRUPTION` if a repair
+/// has cut the log since the cursor was opened, or the store was replaced.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_cursor_commit(
+    cursor: *const cairn_cursor,
+    out_error: *mut *mut cairn_error,
+) -> cairn_status {
+    boundary!(out_error, { require!(cursor).commit(&Scan::commit) })
+}
+
+/// Like `cairn_cursor_commit`, only for the messages before a physical offset, such as the
+/// `end_offset` of the last one that you have handled. It never moves the position back.
+///
+/// Gives `CAIRN_STATUS_OFFSET_OUT_OF_RANGE` for an offset after `cairn_cursor_offset`, and
+/// `CAIRN_STATUS_NOT_A_RECORD` for one inside a record.
+#[unsafe(no_mangle)]
+#[must_use]
+pub unsafe extern "C" fn cairn_cursor_commit_to(
+    cursor: *const cairn_cursor,
+    offset: i64,
+    out_error: *mut *mut cairn_error,
+) -> cairn_status {
+    boundary!(out_error, {
+        let cursor = require!(cursor);
+        let offset = physical_offset(offset, "offset")?;
+        cursor.commit(&|scan| scan.commit_at(offset))
+    })
 }
 
 /// Gives a damaged range that the cursor has skipped with `CAIRN_ON_DAMAGE_SKIP`: the physical

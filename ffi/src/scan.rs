@@ -84,7 +84,7 @@ pub unsafe extern "C" fn cairn_store_scan(
 ///
 /// Gives `CAIRN_STATUS_INVALID_ARGUMENT` for a reverse scan whose `timeout_ms` is not 0, whose
 /// `until` is after its `from_offset`, or whose `from_time` is after its `until_time`. It also
-/// refuses a key with a space, and a time that can only be in seconds.
+/// refuses a key with a space, a time that can only be in seconds, and a name.
 #[unsafe(no_mangle)]
 #[must_use]
 pub unsafe extern "C" fn cairn_store_scan_with(
@@ -101,7 +101,7 @@ pub unsafe extern "C" fn cairn_store_scan_with(
         let message = callback.ok_or_else(|| null_argument("callback"))?;
         let _inside = store.fence.enter();
         // SAFETY: the caller gives the same guarantee.
-        let scan = unsafe { open_scan(store, options) }?;
+        let scan = unsafe { open_scan(store, options, false) }?;
         // SAFETY: the caller guarantees that the functions may be called with this data.
         unsafe { Callbacks { message, skipped, user_data }.run(store, scan, timeout_ms) }
     })

@@ -66,6 +66,14 @@ pub struct cairn_scan_options {
     /// Only messages with this key, or with this unique key. It has no space. Empty for all
     /// messages.
     pub key: cairn_str,
+    /// The name under which the store keeps the position of a cursor, which `cairn_cursor_commit`
+    /// saves. It has 1 to 127 letters, digits, `%`, `-`, `_` and `|`. Empty for none.
+    ///
+    /// The cursor begins at the saved position, and with a new name at the oldest message. A
+    /// `from_offset` that is not NULL replaces the position at once. The cursor returns only durable
+    /// messages, and cannot be a reverse one. It holds the name until it is freed or its store is
+    /// closed. Meanwhile, others get `CAIRN_STATUS_STORE_LOCKED`.
+    pub name: cairn_str,
 }
 
 // SAFETY: the struct has only numbers and raw pointers, without padding.
@@ -73,7 +81,8 @@ unsafe impl OpenStruct for cairn_scan_options {
     const MIN_SIZE: usize = std::mem::offset_of!(cairn_scan_options, from_offset);
 }
 
-/// Begins a scan. The caller is inside the fence of the store.
+/// Begins a scan, which may have a name if its caller `can_commit`. The caller is inside the fence
+/// of the store.
 ///
 /// # Safety
 ///
@@ -82,6 +91,7 @@ unsafe impl OpenStruct for cairn_scan_options {
 pub(crate) unsafe fn open_scan(
     store: &cairn_store,
     options: *const cairn_scan_options,
+    can_commit: bool,
 ) -> Result<Scan> {
     // SAFETY: the caller gives the same guarantee.
     let given = unsafe { open_struct::read(options, "options") }?;
@@ -99,7 +109,13 @@ pub(crate) unsafe fn open_scan(
     let until_time = unsafe { given.until_time.as_ref() };
     // SAFETY: the caller guarantees that this is readable for its length.
     let key = unsafe { given.key.text("key", Status::InvalidArgument) }?;
+    // SAFETY: the caller guarantees that this is readable for its length.
+    let name = unsafe { given.name.text("name", Status::InvalidArgument) }?;
 
+    if !name.is_empty() && !can_commit {
+        return Err(invalid("only a cursor can have a name, because a callback cannot commit")
+            .advise("use cairn_cursor_open_with"));
+    }
     if given.reserved != 0 {
         return Err(invalid("options.reserved is not zero").expected(0, given.reserved));
     }
@@ -107,6 +123,7 @@ pub(crate) unsafe fn open_scan(
     options.unpack = given.unpack != 0;
     options.topic = Some(topic).filter(|topic| !topic.is_empty());
     options.key = Some(key).filter(|key| !key.is_empty());
+    options.name = Some(name).filter(|name| !name.is_empty());
     options.from_time = from_time.copied();
     options.until_time = until_time.copied();
     options.filter = filter.map(|filter| cairn_filter::engine_filter(Some(filter)));

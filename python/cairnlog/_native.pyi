@@ -371,7 +371,7 @@ class Scan:
         message.
         """
     def close(self) -> None:
-        """Ends the iterator. A second call does nothing."""
+        """Ends the iterator, and releases its name without a commit. A second call does nothing."""
     def _take(self) -> MessageView | None:
         """Returns the next message if it was read ahead, else None. Also returns None from time
         to time, so that the caller lets other tasks run. Does not block.
@@ -1633,6 +1633,11 @@ class ReadableStore:
               each body without its compression. The filter and the key then test each
               message. Until the last message of a pack, `offset` and `end_offset` stay before
               the pack; default False
+          name: the name under which the store keeps the position that `Scan.commit` saves: 1
+              to 127 letters, digits, %, -, _ and |. The scan begins there, and with a new
+              name at the oldest message. A `from_offset` replaces the position at once. The
+              scan returns only durable messages, and holds the name until it or its store is
+              closed; default None
 
         If the log has grown since, you can continue the iterator.
 
@@ -1876,8 +1881,8 @@ class ReadableStore:
         Returns False if the time runs out.
         """
     def _own_tail(self, topic: str, queue_id: int, offset: int) -> Tail:
-        """Like `tail`, for the store's own use. It skips what retention has deleted, and asks for
-        no sync.
+        """Like `tail`, for the store's own use. It skips what retention has deleted, and asks
+        for no sync.
         """
     def _message(self, topic: str, queue_id: int, offset: int) -> Wait:
         """Returns a wait for what `wait_message` waits for."""

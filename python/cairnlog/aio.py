@@ -799,6 +799,10 @@ class AsyncScan(AsyncTail):
         The list is empty if an ``async for`` loop would end."""
         return await self._wait_for(self._scan._take_contents, self._timeout) or []
 
+    async def commit(self) -> None:
+        """Saves the position of a scan with a ``name``, as :meth:`cairnlog.Scan.commit` does."""
+        await asyncio.to_thread(self._scan._commit_at, self._scan.offset)
+
     async def __anext__(self) -> MessageView:
         found = self._take()
         if found is None and (found := await self._wait_for(self._take, self._timeout)) is None:

@@ -2,10 +2,12 @@
 
 use std::collections::VecDeque;
 use std::ops::Range;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use cairnlog::{BorrowedMessage, FirstMessage, OnDamage, PhysicalOffset, RecordView, Sink, Status};
+use cairnlog::{
+    BorrowedMessage, FirstMessage, OnDamage, PhysicalOffset, RecordView, SavePosition, Sink, Status,
+};
 use pyo3::prelude::*;
 use pyo3::types::{PyBytes, PyList, PyRange, PyTuple};
 
@@ -61,6 +63,8 @@ pub(crate) struct Scan {
     kind: Kind,
     is_reverse: bool,
     store: Py<ReadableStore>,
+    /// It is outside the position, so that no read waits for the sync of a commit.
+    name: Option<Arc<dyn SavePosition>>,
     /// A copy of the list in the position, which outlasts `close`.
     skipped: Mutex<Vec<(u64, u64)>>,
 }
@@ -100,7 +104,7 @@ impl Position {
     /// Call this before each read of the scan.
     fn begin_by_key(&mut self) -> cairnlog::Result<()> {
         if let Some(by_key) = &self.by_key {
-            self.scan = by_key.open_at(self.scan.offset())?;
+            self.scan = by_key.replace(&self.scan)?;
             self.by_key = None;
         }
         Ok(())
@@ -214,6 +218,7 @@ impl Scan {
         kind: Kind,
     ) -> Self {
         let is_reverse = scan.is_reverse();
+        let name = scan.held_name().cloned();
         let position = Position {
             scan,
             by_key,
@@ -224,7 +229,7 @@ impl Scan {
         };
         let position = Mutex::new(Some(position));
         let store = store.clone().unbind();
-        Self { position, kind, is_reverse, store, skipped: Mutex::default() }
+        Self { position, kind, is_reverse, store, name, skipped: Mutex::default() }
     }
 
     /// Returns a message that was read ahead. This keeps the interpreter, and never waits.
@@ -384,10 +389,27 @@ impl Scan {
         contents.into_list(py)
     }
 
-    /// Ends the iterator. A second call does nothing.
+    /// Saves the position of a scan with a `name`, and syncs it. The next scan with that name
+    /// begins after the messages that this one has returned or filtered out.
+    ///
+    /// Raises InvalidArgumentError if the scan has no name. Raises CorruptionError if a repair has
+    /// cut the log since the scan began, or the store was replaced.
+    fn commit(&self, py: Python<'_>) -> PyResult<()> {
+        self._commit_at(py, self.offset(py)?)
+    }
+
+    /// Like `commit`, for an earlier `offset` of the scan.
+    fn _commit_at(&self, py: Python<'_>, offset: u64) -> PyResult<()> {
+        self.store.get().check_open(py)?;
+        let name = self.name.as_ref().ok_or_else(cairnlog::Scan::refusal_to_commit).or_raise(py)?;
+        blocking::run(py, || name.commit(PhysicalOffset::new(offset))).or_raise(py)
+    }
+
+    /// Ends the iterator, and releases its name without a commit. A second call does nothing.
     fn close(&self, py: Python<'_>) {
         blocking::run_to_end(py, || {
             *self.position.lock().unwrap_or_else(PoisonError::into_inner) = None;
+            self.name.iter().for_each(|name| name.release());
         });
     }
 

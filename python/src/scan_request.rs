@@ -1,6 +1,8 @@
 //! Begins the engine's scan for `Store.scan`.
 
-use cairnlog::{Filter, PhysicalOffset, ReadableStore, Result, Scan, ScanOptions, Status, Store};
+use std::sync::Arc;
+
+use cairnlog::{Filter, ReadableStore, Result, Scan, ScanOptions, Status, Store};
 
 use crate::store::StoreHandle;
 
@@ -40,8 +42,12 @@ impl KeyScan {
         Ok(Self { store, options, topic: topic.map(str::to_owned), key: key.to_owned() })
     }
 
-    pub(crate) fn open_at(&self, offset: PhysicalOffset) -> Result<Scan> {
-        let mut options = self.options.clone().key(&self.key).from_offset(offset);
+    /// Begins the scan that replaces one without the key.
+    pub(crate) fn replace(&self, first: &Scan) -> Result<Scan> {
+        let mut options = self.options.clone().key(&self.key).from_offset(first.offset());
+        if let Some(name) = first.held_name() {
+            options = options.continuing(Arc::clone(name), first.offset());
+        }
         options.topic = self.topic.as_deref();
         open_scan(&self.store, options)
     }

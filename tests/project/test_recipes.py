@@ -110,17 +110,16 @@ def test_the_forwarder_leaves_out_no_message_and_no_damage(tmp_path):
         file.write(b"\xee" * 20)
 
     def run_once(directory):
-        directory.mkdir(exist_ok=True)
         with open(directory / "told", "ab", buffering=0) as told:
             forward(
-                log,
-                directory / "offset",
+                directory / "log",
                 lambda messages: told.write(b"".join(it.content() + b"\n" for it in messages)),
                 lambda damage: told.write(b"%r\n" % damage),
             )
         return (directory / "told").read_text().splitlines()
 
     def program(directory, step):
+        shutil.copytree(log, directory / "log")
         kill_before(step, "forward.py")
         run_once(directory)
 
@@ -137,9 +136,9 @@ def test_the_forwarder_sends_only_what_is_synced(tmp_path):
         store.append("readings", "synced")
         store.flush()
         store.append("readings", "later")
-        forward(tmp_path / "log", tmp_path / "offset", sent.extend, pytest.fail)
+        forward(tmp_path / "log", sent.extend, pytest.fail)
         assert [message.text() for message in sent] == ["synced"]
-    forward(tmp_path / "log", tmp_path / "offset", sent.extend, pytest.fail)
+    forward(tmp_path / "log", sent.extend, pytest.fail)
     assert [message.text() for message in sent] == ["synced", "later"]
 
 
@@ -151,12 +150,53 @@ def test_the_forwarder_sends_what_replaces_a_damaged_end(tmp_path):
     with open(log / "commitlog" / ("0" * 20), "r+b") as file:
         file.seek(lost.physical_offset + 88)
         file.write(b"?")
-    forward(log, tmp_path / "offset", sent.extend, reported.append)
+    forward(log, sent.extend, reported.append)
     with cairnlog.Store.open(log, damage_policy="truncate") as store:
         assert store.append("readings", "next").end_offset == lost.end_offset
-    forward(log, tmp_path / "offset", sent.extend, reported.append)
+    forward(log, sent.extend, reported.append)
     assert [message.text() for message in sent] == ["first", "next"]
     assert reported == [range(lost.physical_offset, lost.end_offset)]
+
+
+def test_the_forwarder_fails_for_a_loss_before_its_first_send(tmp_path):
+    forward = recipe("forward.py").forward
+
+    def down(_messages):
+        raise ConnectionError
+
+    with cairnlog.Store.open(tmp_path, segment_size_bytes="64K") as store:
+        store.append("readings", "first")
+        store.flush()
+        with pytest.raises(ConnectionError):
+            forward(tmp_path, down, pytest.fail)
+        store.append_many([cairnlog.Message("readings", "x" * 1000)] * 100)
+        store.remove_before(store.max_offset)
+    with pytest.raises(cairnlog.OffsetError, match="uplink"):
+        forward(tmp_path, pytest.fail, pytest.fail)
+
+
+def test_the_forwarder_sends_the_last_lines_of_a_killed_writer(tmp_path):
+    def write():
+        store = cairnlog.Store.open(tmp_path, segment_size_bytes="1M", flush_interval_ms="1h")
+        store.append("lines", "fatal: out of memory")
+        os.kill(os.getpid(), signal.SIGKILL)
+
+    writer = multiprocessing.get_context("fork").Process(target=write)
+    writer.start()
+    writer.join(60)
+    sent = []
+    recipe("forward.py").forward(tmp_path, sent.extend, pytest.fail)
+    assert [message.text() for message in sent] == ["fatal: out of memory"]
+
+
+def test_the_forwarder_sends_all_of_a_log_that_was_made_again(tmp_path):
+    for bodies in (["old 1"], ["new 1", "new 2"]):
+        shutil.rmtree(tmp_path)
+        with cairnlog.Store.open(tmp_path, segment_size_bytes="1M") as store:
+            store.append_many(cairnlog.Message("readings", body) for body in bodies)
+        sent = []
+        recipe("forward.py").forward(tmp_path, sent.extend, pytest.fail)
+        assert [message.text() for message in sent] == bodies
 
 
 def test_a_repeated_booking_is_stored_once(tmp_path):

@@ -5,9 +5,9 @@ use std::ffi::OsString;
 use clap::Subcommand;
 
 use super::{
-    Append, Backup, Bench, Cancel, Cat, Consume, Delays, Doctor, FollowBroker, Groups, Handover,
-    Inspect, JobResult, Jobs, List, Pause, Query, Recover, Retain, Serve, Stats, StockSlave,
-    TopicList, Verify, Web, Work, help,
+    Append, Backup, Bench, Cancel, Cat, Consume, Delays, Doctor, FollowBroker, Followers, Groups,
+    Handover, Inspect, JobResult, Jobs, List, Pause, Query, Recover, Retain, Serve, Stats,
+    StockSlave, TopicList, Verify, Web, Work, help,
 };
 
 // Only the command that runs builds its arguments, so that the tool starts sooner.
@@ -186,6 +186,17 @@ pub(crate) enum Command {
     /// store may be in use.
     #[command(after_long_help = help::GROUPS)]
     Groups(Groups),
+    /// Show the names of scans with their lag, or delete one
+    ///
+    /// A program gets a name by scanning the log under it, as `cat --name` does. The command prints
+    /// one line per name: the physical offset that it has committed, the bytes of the log after
+    /// that, and its state. The state is "open" while a scan holds the name, or else "closed". It is
+    /// "overtaken" if retention has deleted its next message, and "failed" if its position is
+    /// damaged or belongs to another log.
+    ///
+    /// The store may be in use. A name that a scan holds cannot be deleted.
+    #[command(after_long_help = help::FOLLOWERS)]
+    Followers(Followers),
     /// Show delayed messages that are not delivered yet
     ///
     /// Prints one line per level: level, delay in milliseconds, queue offset that is delivered

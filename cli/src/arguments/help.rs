@@ -145,6 +145,15 @@ pub(super) const CANCEL: &str = "Examples:
   $ cairnlog cancel data calls ada
   cairnlog: 1 cancelled";
 
+pub(super) const FOLLOWERS: &str = "Examples:
+  $ cairnlog cat data --name uplink --max 1
+  pears
+  $ cairnlog followers data
+  name offset lag_bytes state
+  uplink ... closed
+  $ cairnlog followers data --delete uplink
+  cairnlog: deleted the name uplink";
+
 pub(super) const RETAIN: &str = "Examples:
   $ seq 3000 | cairnlog append log -t numbers --segment-size 64K
   3000 messages, 10893 bytes, ...

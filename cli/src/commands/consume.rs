@@ -26,9 +26,6 @@ use crate::{names, open};
 const BATCH_MESSAGES: usize = 256;
 /// How often a waiting command checks for Ctrl-C.
 const LOOK: Duration = Duration::from_millis(50);
-/// The pause between two checks of a pipe that has unread bytes. It doubles up to its limit.
-const FIRST_PIPE_LOOK: Duration = Duration::from_micros(10);
-const PIPE_LOOK: Duration = Duration::from_millis(5);
 /// How long a message can stay unread before this command redelivers it.
 const MAX_UNREAD_MS: u64 = 365 * 24 * 3_600_000;
 
@@ -135,7 +132,7 @@ impl Printed {
     fn new() -> Self {
         let output = Output::new();
         let pipe = Pipe::of_stdout();
-        Self { output, pipe, unread: Vec::new(), pause: FIRST_PIPE_LOOK, has_damage: false }
+        Self { output, pipe, unread: Vec::new(), pause: pipe::FIRST_LOOK, has_damage: false }
     }
 
     fn print(&mut self, command: &Consume, batch: Vec<Delivery>) -> Outcome {
@@ -154,7 +151,7 @@ impl Printed {
         }
         self.output.flush()?;
         self.unread = printed;
-        self.pause = FIRST_PIPE_LOOK;
+        self.pause = pipe::FIRST_LOOK;
         Ok(())
     }
 
@@ -169,7 +166,7 @@ impl Printed {
 
     fn wait_for_reader(&mut self) {
         thread::sleep(self.pause);
-        self.pause = PIPE_LOOK.min(self.pause * 2);
+        self.pause = pipe::LONGEST_LOOK.min(self.pause * 2);
     }
 
     fn is_unread(&self) -> bool {

@@ -11,6 +11,7 @@ pub(crate) mod doctor;
 mod filters;
 mod first_message;
 pub(crate) mod follow_broker;
+pub(crate) mod followers;
 mod group_jobs;
 mod group_row;
 pub(crate) mod groups;

@@ -59,3 +59,9 @@ pub(crate) fn reserve(file: &File, bytes: u64) -> io::Result<()> {
     rustix::fs::fallocate(file, rustix::fs::FallocateFlags::empty(), 0, bytes)?;
     Ok(())
 }
+
+/// Syncs standard output if it is a file.
+pub(crate) fn sync_stdout() -> io::Result<()> {
+    let file = File::from(rustix::io::dup(io::stdout())?);
+    if file.metadata()?.is_file() { file.sync_data() } else { Ok(()) }
+}

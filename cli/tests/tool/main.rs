@@ -18,6 +18,7 @@ mod copies;
 mod doctor;
 mod everyday;
 mod finding;
+mod followers;
 mod handover;
 mod handover_settings;
 mod inspect;

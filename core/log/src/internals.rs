@@ -75,7 +75,11 @@ pub use crate::read::{
 };
 
 // Decides whether a log file can be removed.
+pub use crate::followers::{Followed, followed_before};
 pub use crate::removal::Removal;
+
+// Copies the positions of named scans.
+pub use crate::followers::read_followers;
 
 // For the engine's tests.
 #[cfg(any(test, feature = "test-hooks"))]

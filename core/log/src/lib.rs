@@ -134,6 +134,8 @@ mod commit_log;
 #[doc(hidden)]
 mod flush;
 #[doc(hidden)]
+mod followers;
+#[doc(hidden)]
 mod log;
 #[doc(hidden)]
 mod opening;
@@ -172,7 +174,7 @@ pub use checkpoint::StoreCheckpoint;
 pub use commit_log::recover::RecoveryReport;
 pub use commit_log::{Batch, MessageView, Scan};
 #[doc(hidden)]
-pub use commit_log::{BorrowedMessage, Filled, FirstMessage, Sink};
+pub use commit_log::{BorrowedMessage, Filled, FirstMessage, SavePosition, Sink};
 pub use files::codec::batch::encode_batch_item;
 pub use files::codec::batch_encoder::encode_batch;
 pub use files::codec::properties::{
@@ -191,6 +193,7 @@ pub use files::mapped::Place;
 pub use files::mapped::{MAX_SEGMENT_SIZE_BYTES, MIN_SEGMENT_SIZE_BYTES};
 pub use filter::Filter;
 pub use flush::{Completion, CompletionSink};
+pub use followers::FollowerInfo;
 pub use log::Log;
 pub use options::{
     AppendLockKind, DamagePolicy, FlushMode, Preset, RetentionRule, Role, Secret, StoreOptions,

@@ -21,7 +21,8 @@ use crate::state::{ConsumerOffsets, boot_id_of_positions};
 use crate::sys::clone_file;
 use crate::sys::disk::{Access, Disk, DiskFile, Entry, IfExists, OsDisk};
 use crate::types::names::{
-    CONFIG_DIRECTORY, JOB_TABLE_DIRECTORY, TIMER_LOG_DIRECTORY, TIMER_WHEEL_FILE,
+    CONFIG_DIRECTORY, FOLLOWERS_DIRECTORY, JOB_TABLE_DIRECTORY, TIMER_LOG_DIRECTORY,
+    TIMER_WHEEL_FILE,
 };
 
 /// The directory of the log in a copy.
@@ -312,6 +313,28 @@ pub(super) fn write_state(disk: &dyn Disk, copy: &Path, files: &StateFiles) -> R
         remove_file(&directory.join(&entry.name))?;
     }
     disk.sync_directory(&directory).or_fail("cannot sync", &directory)
+}
+
+/// Gives a copy these names of scans, each with the bytes of its file, and no others.
+pub(super) fn write_followers(
+    disk: &dyn Disk,
+    copy: &Path,
+    followers: &[(String, Vec<u8>)],
+) -> Result<()> {
+    let directory = &copy.join(FOLLOWERS_DIRECTORY);
+    let there = OsDisk.names(directory).if_exists().or_fail("cannot list", directory)?;
+    if there.is_none() && followers.is_empty() {
+        return Ok(());
+    }
+    disk.create_inside(directory).or_fail("cannot create", directory)?;
+    for (name, bytes) in followers {
+        put_in_place(disk, &directory.join(name), bytes, None)?;
+    }
+    let is_old = |found: &OsString| followers.iter().all(|(name, _)| found != name.as_str());
+    for name in there.into_iter().flatten().filter(is_old) {
+        remove_file(&directory.join(name))?;
+    }
+    disk.sync_directory(directory).or_fail("cannot sync", directory)
 }
 
 /// Replaces a file durably, in one step.

@@ -34,7 +34,8 @@ use crate::sys::disk::{Disk, IfExists, OsDisk, missing_directories};
 use crate::sys::{exchange, give_owner_of};
 use crate::types::names::{
     BACKUP_SOURCE_FILE, BACKUP_UNFINISHED_DIRECTORY as UNFINISHED, BLOCK_INDEX_DIRECTORY,
-    CHECKPOINT_FILE, CONFIG_DIRECTORY, JOB_TABLE_DIRECTORY, TIMER_LOG_DIRECTORY, TIMER_WHEEL_FILE,
+    CHECKPOINT_FILE, CONFIG_DIRECTORY, FOLLOWERS_DIRECTORY, JOB_TABLE_DIRECTORY,
+    TIMER_LOG_DIRECTORY, TIMER_WHEEL_FILE,
 };
 use crate::types::status::Status;
 
@@ -401,6 +402,9 @@ impl Destination {
             [TOPIC_QUEUE_TABLE_FILE, BLOCK_INDEX_DIRECTORY].iter().chain(&DERIVED).chain(&TIMER)
         {
             remove(&old.join(name))?;
+        }
+        if !new.join(FOLLOWERS_DIRECTORY).exists() {
+            remove(&old.join(FOLLOWERS_DIRECTORY))?;
         }
         let [first, second] = if old.join(LOG_DIRECTORY).exists() {
             [LOG_DIRECTORY, CONFIG_DIRECTORY]

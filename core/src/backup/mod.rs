@@ -27,7 +27,7 @@ use cairnlog_log::StoreCheckpoint;
 use cairnlog_log::internals::{
     Beginning, Checkpoint, CheckpointFile, Notes, SavedOffsets, TOPIC_QUEUE_TABLE_FILE,
     UNTRUSTED_CACHE, check_none_lost, has_queues, open_listed, paths_of, raise_durable_offset,
-    read_checkpoint,
+    read_checkpoint, read_followers,
 };
 
 use damage::Damage;
@@ -83,7 +83,7 @@ pub struct BackupReport {
 /// Copies the store in a directory to another directory, also while a program writes to it.
 ///
 /// The copy is a store of its own, and everything in it is synced. It has all messages whose append
-/// had returned when the call began, and perhaps later ones, with topics and the offsets of groups.
+/// had returned when the call began, and perhaps later ones, with topics, and the positions of groups and of named scans.
 /// If the destination has an older copy of the store, only what is new is copied.
 ///
 /// If a record that it copies is damaged, the copy gets the damaged bytes and all intact messages,
@@ -298,6 +298,9 @@ impl Backup<'_> {
         if target.is_older_copy || end < from {
             self.destination.check_ends_by(end)?;
         }
+        // Retention waits for them, so they are not before this log. Opening the copy lowers those
+        // that are after its end.
+        let followers = read_followers(&self.reader.log)?;
         let has_queues = options.consume_queue_enable && has_queues(&OsDisk, store);
         if has_queues && target.is_older_copy {
             // With damaged state files, the older copy would not open any more.
@@ -349,6 +352,7 @@ impl Backup<'_> {
             copy::replace(&*disk, &copy.path.join(TOPIC_QUEUE_TABLE_FILE), saved.bytes())?;
         }
         copy::write_state(&*disk, copy.path, &state)?;
+        copy::write_followers(&*disk, copy.path, &followers)?;
         if end > moves_from && Bookmark::exists(store) {
             let offsets = ConsumerOffsets::load(Arc::clone(&disk), copy.path)?;
             let earlier = offsets.replay_from().unwrap_or(u64::MAX);

@@ -40,7 +40,7 @@ impl Maintaining for Engine {
                 }
             }
         }
-        self.cleaner.remove_before(first_needed)
+        self.cleaner.remove_consumed_before(first_needed)
     }
 
     fn remove_before(&self, offset: PhysicalOffset) -> Result<RemovedFiles> {

@@ -234,6 +234,7 @@ impl StoreReader {
     /// nothing.
     pub fn close(&self) {
         self.follower.close();
+        self.release_names();
         self.follower.join_poller();
         self.follower.forget_files();
     }

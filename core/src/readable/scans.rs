@@ -4,7 +4,7 @@
 use std::ops::Range;
 
 use cairnlog_log::internals::{Direction, Selection};
-use cairnlog_log::{MessageView, OnDamage, Scan, ScanOptions};
+use cairnlog_log::{FollowerInfo, MessageView, OnDamage, ReadableLog, Scan, ScanOptions};
 
 use super::ReadableStore;
 use crate::collections::Sort;
@@ -46,13 +46,39 @@ impl ReadableStore {
         let mut scan = self.log_for("scan")?.scan_unselected(options)?;
         let mut selection = Selection::of(options);
         if let Some(key) = options.key.filter(|_| options.queue_id.is_none()) {
-            let is_durable = options.durable;
+            let is_durable = options.durable || options.name.is_some();
             let mut search = StandInSearch { store: self, key, is_durable, damaged: Vec::new() };
             let stand_ins = search.run(options)?;
             selection.stand_ins = stand_ins.iter().map(|record| record.start).collect();
             scan = scan.including(&stand_ins).including(&search.damaged);
         }
         self.select(scan, selection)
+    }
+
+    /// Lists the [names](ScanOptions::name) under which programs scan the log, in their order.
+    ///
+    /// # Errors
+    ///
+    /// - [`Status::Io`], [`Status::PermissionDenied`]: their directory cannot be read.
+    pub fn followers(&self) -> Result<Vec<FollowerInfo>> {
+        self.log_for("scan")?.followers()
+    }
+
+    /// Deletes a name, so that it no longer keeps log files. Returns false if there is none. This
+    /// also works in a reader.
+    ///
+    /// # Errors
+    ///
+    /// - [`Status::InvalidArgument`]: no scan can have this name.
+    /// - [`Status::StoreLocked`]: a scan holds it.
+    /// - [`Status::Io`], [`Status::PermissionDenied`]: its file cannot be deleted.
+    pub fn delete_follower(&self, name: &str) -> Result<bool> {
+        self.log_for("scan")?.delete_follower(name)
+    }
+
+    /// Lets other scans have the names that the scans of this store or reader hold.
+    pub(crate) fn release_names(&self) {
+        self.local.iter().for_each(ReadableLog::release_names);
     }
 
     /// Makes a new scan return only the selected messages, and jump to them.

@@ -19,6 +19,7 @@ use super::need::NeedEstimate;
 use super::room::{self, HeldFiles};
 use super::unconsumed::Unconsumed;
 use crate::delivery::read::Follower;
+use crate::files::lock::mark_removal;
 use crate::files::mapped::MappedFile;
 use crate::files::space::{Pressure, SpaceAccount};
 use crate::options::RetentionRule;
@@ -141,19 +142,46 @@ impl Cleaner {
             self.state.lock().estimate.forget();
             return self.remove_finished(|_| false);
         }
-        self.remove_while(|state, oldest| self.is_due(state, oldest, Pass::Round), |_| false)
+        let is_due = |state: &mut _, oldest: &Oldest| {
+            Ok(self.is_behind_followers(&oldest[0])? || self.is_due(state, oldest, Pass::Round))
+        };
+        self.remove_while(is_due, |_| false)
     }
 
     /// Removes the files that end at or before a physical offset.
     pub(crate) fn remove_before(&self, offset: u64) -> Result<RemovedFiles> {
-        self.remove_while(|_, [oldest, _]| oldest.end() <= offset, |_| false)
+        self.remove_while(|_, [oldest, _]| Ok(oldest.end() <= offset), |_| false)
+    }
+
+    /// Like [`Self::remove_before`], but a file stays until all names have passed it.
+    pub(crate) fn remove_consumed_before(&self, offset: u64) -> Result<RemovedFiles> {
+        self.remove_while(|_, [oldest, _]| self.is_consumed(oldest, offset), |_| false)
+    }
+
+    /// Whether a file ends at or before a physical offset, and no name needs it.
+    fn is_consumed(&self, file: &MappedFile, offset: u64) -> Result<bool> {
+        Ok(file.end() <= offset && self.have_followers_passed(file)?)
+    }
+
+    /// Warns of a name that has not.
+    fn have_followers_passed(&self, file: &MappedFile) -> Result<bool> {
+        Ok(match self.parts.writer.log.remover().wait_for_followers(file)? {
+            Removal::Allowed => true,
+            Removal::Blocked(reason) => self.keep(file, &reason),
+        })
+    }
+
+    /// Whether the names of a log without queues release a file.
+    fn is_behind_followers(&self, file: &MappedFile) -> Result<bool> {
+        let CleanerParts { writer, rules, .. } = &self.parts;
+        Ok(rules.behind_followers && writer.log.remover().is_behind_followers(file)?)
     }
 
     /// Removes the oldest files, until `wanted` does not want the next one or `is_enough` returns
     /// true after one.
     fn remove_while(
         &self,
-        wanted: impl Fn(&mut CleanerState, &Oldest) -> bool,
+        wanted: impl Fn(&mut CleanerState, &Oldest) -> Result<bool>,
         is_enough: impl Fn(RemovedFiles) -> bool,
     ) -> Result<RemovedFiles> {
         let has_waited = std::mem::take(&mut self.state.lock().waits_for_master);
@@ -161,16 +189,19 @@ impl Cleaner {
             self.released_by_master();
         }
         let release = |state: &mut CleanerState, oldest: &Oldest, end| {
-            let wanted =
-                |state: &mut _, oldest: &Oldest| oldest[0].end() <= end && wanted(state, oldest);
-            if !wanted(state, oldest) {
+            let wanted = |state: &mut _, oldest: &Oldest| {
+                Ok(oldest[0].end() <= end && wanted(state, oldest)?)
+            };
+            if !wanted(state, oldest)? {
                 return Ok(false);
             }
             let copy = || {
                 if !self.parts.writer.log.is_copy() {
                     return wait_for_queues(&self.parts, &oldest[0], &mut state.searched)?
                         .and_then(|| {
-                            copy_forward(&self.parts, &oldest[0], |later| wanted(state, later))
+                            copy_forward(&self.parts, &oldest[0], |later| {
+                                wanted(state, later).unwrap_or(false)
+                            })
                         });
                 }
                 let removal = wait_for_master(&self.parts, &oldest[0], state.released)?;
@@ -189,7 +220,8 @@ impl Cleaner {
     fn remove_finished(&self, is_enough: impl Fn(RemovedFiles) -> bool) -> Result<RemovedFiles> {
         if self.follows_master() {
             let released = self.released_by_master();
-            return self.remove_while(|_, [oldest, _]| oldest.end() <= released, is_enough);
+            return self
+                .remove_while(|_, [oldest, _]| self.is_consumed(oldest, released), is_enough);
         }
         let release =
             |state: &mut CleanerState, [oldest, _]: &Oldest, end| match self.parts.queued() {
@@ -283,6 +315,9 @@ impl Cleaner {
         }
         if parts.writer.log.copies().is_wanted(&(file.start()..file.end())) {
             return Ok(self.keep(file, "a slave has not copied it yet"));
+        }
+        if !self.have_followers_passed(file)? {
+            return Ok(false);
         }
         parts.writer.space.end_grant();
         // The copies of the last move keep their order only if this one finds them.
@@ -419,7 +454,9 @@ impl Cleaner {
         let is_enough = |removed: RemovedFiles| {
             pressure.set(self.measure());
             let is_urgent = pass != Pass::Round
-                && (rules.only_for_room || rules.is_too_much(log, log.min_offset()));
+                && (rules.only_for_room
+                    || rules.behind_followers
+                    || rules.is_too_much(log, log.min_offset()));
             !is_urgent && (removed.files >= rules.batch_max || pause())
         };
         if self.is_near_limit() && !writer.log.is_copy() {
@@ -431,8 +468,9 @@ impl Cleaner {
         let is_wanted = |state: &mut _, oldest: &Oldest| {
             // A slave has the time until the next round to copy a burst of appends.
             let file = oldest[0].start()..oldest[0].end();
-            (pass == Pass::Round || !writer.log.copies().is_wanted(&file))
-                && self.is_due_now(pressure.get(), state, oldest, pass)
+            Ok((pass == Pass::Round || !writer.log.copies().is_wanted(&file))
+                && (self.is_behind_followers(&oldest[0])?
+                    || self.is_due_now(pressure.get(), state, oldest, pass)))
         };
         self.remove_while(is_wanted, is_enough)
     }
@@ -497,6 +535,7 @@ impl Cleaner {
         let Some(oldest) = self.parts.writer.log.files().first_two() else {
             return Ok(0);
         };
+        let _marked = mark_removal(&self.parts.path);
         if !release(&mut state, &oldest)? {
             return Ok(0);
         }

@@ -6,7 +6,8 @@
 //! With `retention_rule = jobs`, age and size do not count. `claims.rs` finds the messages that
 //! groups still need, and `expiry.rs` says for how long. `finished.rs` decides whether the oldest
 //! file goes, and `moving.rs` moves these messages out of it. If only `when_full` has chosen that
-//! rule, this happens only while the limit or the disk needs room.
+//! rule, this happens only while the limit or the disk needs room. Under that rule, a file also
+//! waits for the names of scans.
 //!
 //! Only whole files are removed, always the oldest first, and never the newest. A file is removed
 //! only when it is durable and its messages are in durable consume queues. So the files on the disk
@@ -87,6 +88,8 @@ pub(crate) struct RetentionRules {
     keeps_jobs: bool,
     /// Whether finished files stay until their room is needed.
     only_for_room: bool,
+    /// Whether the log has no queues, and a file goes when all names of scans have passed it.
+    behind_followers: bool,
     // An age is `None` if it does not apply.
     unconsumed_ms: Option<i64>,
     results_ms: Option<i64>,
@@ -109,6 +112,7 @@ impl RetentionRules {
         Ok(Self {
             keeps_jobs: options.retention_rule == RetentionRule::Jobs,
             only_for_room: options.deletes_only_for_room(),
+            behind_followers: options.deletes_behind_followers(),
             unconsumed_ms: options.max_unconsumed_hours().map(ms),
             results_ms: options.max_result_hours().map(ms),
             dead_letters_ms: options.max_dead_letter_hours().map(ms),
@@ -116,7 +120,8 @@ impl RetentionRules {
             delete_hours: delete_hours(&options.delete_when)?,
             max_total_bytes: options.max_total_bytes,
             when_full: options.when_full,
-            has_extra_passes: options.clean_resource_interval_ms <= LONGEST_INTERVAL_MS,
+            has_extra_passes: options.clean_resource_interval_ms <= LONGEST_INTERVAL_MS
+                || options.deletes_behind_followers(),
             batch_max: options.delete_file_batch_max,
             clean_forcibly: options.clean_file_forcibly_enable,
         })

@@ -3,13 +3,15 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use cairnlog_log::internals::{Followed, followed_before};
+
 use super::RetentionRules;
 use super::age::NewestTime;
 use crate::files::clock::{Clock, ClockSteps, KnownClock, SystemClock};
 use crate::files::mapped::{MappedFile, MappedFileQueue, QueuePaths};
 use crate::files::space::is_nearly_full;
 use crate::options::StoreOptions;
-use crate::runtime::error::Result;
+use crate::runtime::error::{Error, Result};
 use crate::sys::boot_id;
 
 /// The oldest files of a log, as far as they are due, or end at or before a physical offset. With
@@ -36,11 +38,15 @@ pub(crate) fn removable_files(
     };
     let mut newest = NewestTime::default();
     let mut is_due = |file: &MappedFile, next: &MappedFile| {
-        if rules.keeps_jobs {
-            file.end() <= first_unfinished && (!rules.only_for_room || needs_room(file))
+        let followed = || followed_before(log, file.end());
+        Ok::<_, Error>(if rules.keeps_jobs {
+            file.end() <= first_unfinished
+                && (!rules.only_for_room || needs_room(file))
+                && !matches!(followed()?, Followed::Needed(_))
         } else {
-            rules.is_due(log, &clock_steps, &mut newest, [file, next], || false)
-        }
+            rules.behind_followers && matches!(followed()?, Followed::Passed)
+                || rules.is_due(log, &clock_steps, &mut newest, [file, next], || false)
+        })
     };
     let files = log.files();
     let end = log.published();
@@ -49,7 +55,7 @@ pub(crate) fn removable_files(
         // If no message follows this file, appends may still write to it.
         if next.start() >= end
             || !paths.is_writable(file.path())
-            || file.end() > before && !is_due(file, next)
+            || file.end() > before && !is_due(file, next)?
         {
             break;
         }

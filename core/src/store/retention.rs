@@ -51,7 +51,8 @@ impl Store {
     /// no offset. The same files stay as with [`Store::remove_expired`].
     ///
     /// Unacknowledged messages do not count as consumed. Neither do those that wait for a filter
-    /// without a consumer, and a warning names that filter.
+    /// without a consumer, and a warning names that filter. A file also stays until each scan with
+    /// a name has committed it.
     ///
     /// # Errors
     ///

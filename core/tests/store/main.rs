@@ -29,6 +29,7 @@ mod file_size_limit;
 mod files_in_use;
 mod filter;
 mod fixtures;
+mod followers;
 mod footprint;
 mod fork;
 mod group_promises;

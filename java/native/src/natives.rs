@@ -334,6 +334,8 @@ const NATIVES: &[Entry] = &[
     native! { checker_release(checker: CheckerHandle) { checker.release() } },
     native! { check_filter(kind: jint, expression: jbyte[]) },
     native! { store_scan_start(store: StoreHandle, request: jbyte[]) -> jlong },
+    native! { store_scan_commit(store: StoreHandle, request: jbyte[], offset: jlong) },
+    native! { store_scan_release(store: StoreHandle, request: jbyte[]) },
     native! {
         store_scan_records(
             store: StoreHandle, request: jbyte[], from: jlong, window_bytes: jint,

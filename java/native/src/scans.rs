@@ -13,6 +13,7 @@ use jni::sys::{jint, jlong};
 
 use crate::boundary::Outcome;
 use crate::handle::{ScratchAddress, StoreHandle};
+use crate::kept_scans::KeptScans;
 use crate::queues::read_filter;
 use crate::reading::Given;
 use crate::records::{Filling, Stop, write_with_body};
@@ -32,6 +33,7 @@ fn read_options(bytes: &[u8]) -> Result<ScanOptions<'_>> {
     options.until = PhysicalOffset::from_i64(reader.i64()?);
     options.topic = reader.optional_text()?;
     options.key = reader.optional_text()?;
+    options.name = reader.optional_text()?;
     options.from_time = (reader.i32()? != 0).then(|| reader.i64()).transpose()?;
     options.until_time = (reader.i32()? != 0).then(|| reader.i64()).transpose()?;
     options.reverse = reader.i32()? != 0;
@@ -45,8 +47,17 @@ fn read_options(bytes: &[u8]) -> Result<ScanOptions<'_>> {
 }
 
 /// Begins a scan in place of one that was at this offset.
-fn reopen(store: &ReadableStore, request: &[u8], from: PhysicalOffset) -> Result<Scan> {
-    let scan = store.scan_with(&read_options(request)?.from_offset(from))?;
+fn reopen(
+    store: &ReadableStore,
+    kept: &KeptScans,
+    request: &[u8],
+    from: PhysicalOffset,
+) -> Result<Scan> {
+    let mut options = read_options(request)?.from_offset(from);
+    if let Some(name) = options.name {
+        options = options.continuing(kept.held_name(name)?, from);
+    }
+    let scan = store.scan_with(&options)?;
     // Only for a new scan, 0 means the oldest message. This call fails if messages were removed.
     if scan.offset() != from && !scan.is_reverse() {
         store.scan(from)?;
@@ -75,7 +86,7 @@ fn continue_scan(
     let store = store.get()?;
     let mut scan = match store.scans.take(&request, from) {
         Some(kept) => kept,
-        None => reopen(store, &request, from)?,
+        None => reopen(store, &store.scans, &request, from)?,
     };
     let skipped_before = scan.skipped().len();
     let read = read(&mut scan);
@@ -104,10 +115,41 @@ pub(crate) fn store_scan_start<'local>(
 ) -> Outcome<jlong> {
     let request = env.convert_byte_array(&request)?;
     let store = store.get()?;
-    let scan = store.scan_with(&read_options(&request)?)?;
+    let options = read_options(&request)?;
+    let scan = store.scan_with(&options)?;
+    if let Some((name, held)) = options.name.zip(scan.held_name()) {
+        store.scans.hold_name(name, held);
+    }
     let offset = scan.offset().to_i64();
     store.scans.keep(request, scan);
     Ok(offset)
+}
+
+/// Saves an offset of a scan under its name.
+pub(crate) fn store_scan_commit<'local>(
+    env: &mut Env<'local>,
+    _class: JClass<'local>,
+    store: StoreHandle,
+    request: JByteArray<'local>,
+    offset: jlong,
+) -> Outcome<()> {
+    let request = env.convert_byte_array(&request)?;
+    let name = read_options(&request)?.name.ok_or_else(Scan::refusal_to_commit)?;
+    Ok(store.get()?.scans.held_name(name)?.commit(physical_offset(offset)?)?)
+}
+
+/// Releases the name of a scan.
+pub(crate) fn store_scan_release<'local>(
+    env: &mut Env<'local>,
+    _class: JClass<'local>,
+    store: StoreHandle,
+    request: JByteArray<'local>,
+) -> Outcome<()> {
+    let request = env.convert_byte_array(&request)?;
+    if let Some(name) = read_options(&request)?.name {
+        store.get()?.scans.release_name(name);
+    }
+    Ok(())
 }
 
 /// Copies the next records to scratch memory. Returns the two borders of each range that it has

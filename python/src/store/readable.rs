@@ -77,6 +77,10 @@ impl ReadableStore {
     ///   unpack: whether to return the messages of a pack or an inner batch one by one, and each
     ///     body without its compression. The filter and the key then test each message. Until the
     ///     last message of a pack, `offset` and `end_offset` stay before the pack; default False
+    ///   name: the name under which the store keeps the position that `Scan.commit` saves: 1 to 127
+    ///     letters, digits, %, -, _ and |. The scan begins there, and with a new name at the oldest
+    ///     message. A `from_offset` replaces the position at once. The scan returns only durable
+    ///     messages, and holds the name until it or its store is closed; default None
     ///
     /// If the log has grown since, you can continue the iterator.
     ///
@@ -86,7 +90,7 @@ impl ReadableStore {
     /// for itself.
     #[pyo3(signature = (from_offset=None, *, topic=None, filter=None, key=None, from_time=None,
                         until_time=None, until=None, reverse=false, durable=false,
-                        on_damage="fail", unpack=false))]
+                        on_damage="fail", unpack=false, name=None))]
     #[expect(clippy::too_many_arguments, reason = "most are keyword arguments in Python")]
     fn scan(
         slf: &Bound<'_, Self>,
@@ -101,6 +105,7 @@ impl ReadableStore {
         durable: bool,
         on_damage: &str,
         unpack: bool,
+        name: Option<&str>,
     ) -> PyResult<Scan> {
         let py = slf.py();
         let store = slf.get();
@@ -117,8 +122,9 @@ impl ReadableStore {
         let by_key = key.map(by_key).transpose().or_raise(py)?;
         let mut options: ScanOptions<'_> = options;
         options.topic = topic;
+        options.name = name;
         let scan = blocking::run(py, || open_scan(&store.opened, options)).or_raise(py)?;
-        let kind = if durable { Kind::DurableScan } else { Kind::Scan };
+        let kind = if durable || name.is_some() { Kind::DurableScan } else { Kind::Scan };
         Ok(Scan::new(slf, scan, by_key, kind))
     }
 

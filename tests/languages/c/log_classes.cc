@@ -263,6 +263,20 @@ static void a_cursor_resumes_in_a_light_queue(const std::string &path) {
 }
 #endif
 
+static void a_commit_covers_only_the_present_message(const std::string &path) {
+    Store store = open_small(path);
+    for (const char *body : {"a", "b", "c", "d"}) {
+        store.append("orders", body);
+    }
+    cairnlog::ScanOptions options;
+    options.name = "uplink";
+    for (const char *body : {"a", "b", "c", "d"}) {
+        auto cursor = store.cursor(options);
+        CHECK(cursor.next() && cursor.body() == body);
+        cursor.commit();
+    }
+}
+
 int main(int argc, char **argv) {
     CHECK(argc == 2);
     const std::string directory = argv[1];
@@ -272,6 +286,7 @@ int main(int argc, char **argv) {
     replay_after_retention(directory + "/retention");
     readers_and_tails(directory + "/readers");
     cursors(directory + "/cursors");
+    a_commit_covers_only_the_present_message(directory + "/named");
 #ifndef ONLY_LOG
     a_batch_goes_to_the_queue_of_its_key(directory + "/keys");
     look_ups(directory + "/look-ups");

@@ -274,6 +274,8 @@ lite() {
         -o $work/first_job-lite 2>&1 | grep cairn_push_consumer_start"
     step kill-key_value-lite "$python" tests/languages/c/kill_key_value.py "$work/key_value-lite" \
         "$work/stores/kills" "${KILLS:-20}"
+    step kill-device_buffer-lite limited "$python" tests/languages/c/kill_device_buffer.py \
+        "$work/device_buffer-lite" "$work/stores/device" 20
 }
 
 # The options must be split into words.

@@ -113,11 +113,42 @@ static void what_has_no_meaning_is_refused() {
     close_store(store);
 }
 
+static void a_cursor_commits_under_its_name() {
+    cairn_store *store = open_store(directory, "named");
+    const int64_t first_end = append_number(store, "t", 0, 0);
+    append_number(store, "t", 0, 1);
+    append_number(store, "t", 0, 2);
+    cairn_scan_options options = CAIRN_SCAN_OPTIONS_INIT;
+    options.name = CAIRN_STR("uplink");
+    cairn_cursor *cursor = nullptr;
+    cairn_cursor *second = nullptr;
+    CHECK_OK(cairn_cursor_open_with(store, &options, &cursor, &error));
+    CHECK_STATUS(CAIRN_STATUS_STORE_LOCKED,
+                 cairn_cursor_open_with(store, &options, &second, nullptr));
+    CHECK_STATUS(CAIRN_STATUS_OFFSET_OUT_OF_RANGE,
+                 cairn_cursor_commit_to(cursor, first_end, nullptr));
+    CHECK(next(cursor, 0) == 3);
+    CHECK_STATUS(CAIRN_STATUS_NOT_A_RECORD, cairn_cursor_commit_to(cursor, 3, nullptr));
+    CHECK_OK(cairn_cursor_commit_to(cursor, first_end, &error));
+    cairn_cursor_free(cursor);
+    for (size_t left = 2, round = 0; round < 2; left = 0, round++) {
+        CHECK_OK(cairn_cursor_open_with(store, &options, &cursor, &error));
+        CHECK(next(cursor, 0) == left);
+        CHECK_OK(cairn_cursor_commit(cursor, &error));
+        cairn_cursor_free(cursor);
+    }
+    int counted = 0;
+    CHECK_STATUS(CAIRN_STATUS_INVALID_ARGUMENT,
+                 cairn_store_scan_with(store, &options, 0, count, nullptr, &counted, nullptr));
+    close_store(store);
+}
+
 int main(int argc, char **argv) {
     directory = directory_argument(argc, argv);
     until_ends_a_wait();
     a_sync_ends_a_durable_wait();
     a_struct_without_times_and_key_has_no_such_limits();
     what_has_no_meaning_is_refused();
+    a_cursor_commits_under_its_name();
     return 0;
 }

@@ -13,7 +13,7 @@ use crate::snapshot::{Snapshot, Wanted};
 use crate::sys::{interrupt, pipe};
 
 /// The longest wait. Then the command checks for Ctrl-C, and for a closed pipe.
-const SLICE: Duration = Duration::from_millis(200);
+pub(super) const SLICE: Duration = Duration::from_millis(200);
 
 /// Begins at the `from_offset` of the wanted messages.
 pub(super) fn run(
@@ -64,7 +64,7 @@ fn print_until_error(printer: &mut Printer<'_>, scan: &mut Scan, wanted: &Wanted
 }
 
 /// Call this before a wait.
-fn check_goes_on(printer: &mut Printer<'_>) -> Outcome {
+pub(super) fn check_goes_on(printer: &mut Printer<'_>) -> Outcome {
     printer.flush()?;
     interrupt::check()?;
     pipe::check_reader()

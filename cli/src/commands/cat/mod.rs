@@ -1,9 +1,10 @@
 //! `cat`: prints message bodies, in the order of the log or in reverse.
 //!
-//! The command only reads files. So the store may be in use, by cairnlog or by RocketMQ, or may not
+//! Without a name, the command only reads files. So the store may be in use, by cairnlog or by RocketMQ, or may not
 //! have been closed.
 
 mod follow;
+mod named;
 mod printer;
 
 use cairnlog::{MessageView, StoreOptions};
@@ -16,6 +17,9 @@ use crate::snapshot::{Found, Search, Snapshot, Wanted};
 
 pub(crate) fn run(command: &Cat, options: &StoreOptions) -> Outcome {
     let mut wanted = wanted_by(command)?;
+    if let Some(name) = &command.name {
+        return named::run(command, name, options, &wanted);
+    }
     let mut printer = Printer::new(command);
     let log = Snapshot::open(&command.dir, options)?;
     let start = start_offset(command, &log, &mut printer)?;
@@ -73,7 +77,7 @@ fn wanted_by(command: &Cat) -> Result<Wanted<'_>, Failure> {
         from_queue_offset: command.from_queue_offset.filter(|_| !command.reverse),
         until_queue_offset: command.from_queue_offset.filter(|_| command.reverse),
         // A copy of the log through `append` needs all records.
-        only_messages: !command.shape.json,
+        only_messages: !command.shape.json || command.name.is_some(),
         reverse: command.reverse,
         durable: command.durable,
         unpack: command.unpack,

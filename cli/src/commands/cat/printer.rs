@@ -81,6 +81,14 @@ impl<'a> Printer<'a> {
         self.output.flush()
     }
 
+    pub(super) fn written_bytes(&self) -> u64 {
+        self.output.written_bytes()
+    }
+
+    pub(super) fn sync(&mut self) -> Outcome {
+        self.output.sync()
+    }
+
     /// Fails if damage was reported.
     pub(super) fn finish(mut self) -> Outcome {
         self.flush()?;

@@ -17,6 +17,10 @@ use crate::failure::{Failure, Outcome};
 /// it begins: some programs wait for the end of a command, and read its output only then.
 const PATIENCE: Duration = Duration::from_secs(10);
 
+/// The pause between two checks of a pipe that has unread bytes. It doubles up to its limit.
+pub(crate) const FIRST_LOOK: Duration = Duration::from_micros(10);
+pub(crate) const LONGEST_LOOK: Duration = Duration::from_millis(5);
+
 const IS_MACOS: bool = cfg!(any(target_os = "macos", cairnlog_portable));
 
 /// The pipe that standard output goes to.

@@ -4,6 +4,8 @@ use std::time::{Duration, Instant};
 
 use super::Appender;
 use crate::files::codec::properties::PROPERTY_FINISHES;
+use crate::followers::{CATCH_UP_OR_DELETE, Followed, followed_before};
+use crate::options::RetentionRule;
 use crate::runtime::error::{Error, Result};
 use crate::types::message::Message;
 use crate::types::status::Status;
@@ -45,15 +47,48 @@ impl Appender {
         if message.properties.iter().any(|(name, _)| *name == PROPERTY_FINISHES) {
             return self.space.check_outcome(bytes);
         }
-        self.space.check_new(count, bytes)?;
+        self.space.check_new(count, bytes).map_err(|error| self.with_keeper(error))?;
         if self.wait_for_room() {
             return Ok(());
         }
         let what = format!("the log has reached its limit of {} bytes", self.max_log_bytes);
-        Err(Error::new(Status::DiskUsageHigh, what).at_path(&self.space.store_path).advise(
+        let advice = if self.options.consume_queue_enable {
             "finish the oldest jobs, retry or delete dead letters, let slaves catch up, keep \
-             results for less time, or set a larger max_total_bytes",
-        ))
+             results for less time, or set a larger max_total_bytes"
+        } else {
+            "free it with remove_before, or with retention_enable and a scan that commits under a \
+             name, or set a larger max_total_bytes"
+        };
+        let error = Error::new(Status::DiskUsageHigh, what).at_path(&self.space.store_path);
+        Err(self.with_keeper(error.advise(advice)))
+    }
+
+    /// What the names say about the oldest file. `None` if its removal does not depend on them.
+    fn oldest_followed(&self) -> Option<Followed> {
+        let log = self.commit_log.files();
+        let depends = self.options.deletes_behind_followers()
+            || self.options.retention_rule == RetentionRule::Jobs;
+        let [oldest, _] = log.first_two().filter(|_| depends)?;
+        followed_before(log, oldest.end()).ok()
+    }
+
+    /// Lets the refusal of an append name the follower that keeps the oldest file.
+    fn with_keeper(&self, refusal: Error) -> Error {
+        match self.oldest_followed() {
+            Some(Followed::Needed(keeper)) => {
+                refusal.advise(format!("{keeper}; {CATCH_UP_OR_DELETE}"))
+            }
+            _ => refusal,
+        }
+    }
+
+    /// Whether retention is about to free the log.
+    fn can_free_log(&self) -> bool {
+        if self.options.deletes_behind_followers() {
+            // The cleaner can have removed the file since the look at the size.
+            return matches!(self.oldest_followed(), Some(Followed::Passed)) || !self.is_log_full();
+        }
+        self.space.can_free_log()
     }
 
     /// Returns whether the log is within its limit. Waits while retention deletes the finished
@@ -64,7 +99,7 @@ impl Appender {
             self.space.cleaner.wakeup();
             let waited = began.get_or_insert_with(Instant::now).elapsed();
             let max = Duration::from_millis(self.options.page_cache_busy_timeout_ms);
-            if !self.space.can_free_log() || waited >= max {
+            if !self.can_free_log() || waited >= max {
                 return false;
             }
             std::thread::sleep(LOOK);

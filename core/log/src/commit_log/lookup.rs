@@ -30,6 +30,16 @@ pub fn is_border(log: &MappedFileQueue, offset: u64) -> bool {
     log.pin(offset).is_none_or(|pin| parse(pin.bytes(), offset, CrcCheck::Skip).is_ok())
 }
 
+/// Fails if a physical offset is inside a record, a blank or a damaged range.
+pub(crate) fn check_is_border(log: &MappedFileQueue, offset: PhysicalOffset) -> Result<()> {
+    match log.pin(offset.get()) {
+        Some(pin) if border_before(log, offset.get() + 1)? != offset.get() => {
+            Err(no_record_begins(&pin, offset))
+        }
+        _ => Ok(()),
+    }
+}
+
 /// The layout of the record at the beginning of a pin, which is at `offset`. `None` if that is
 /// inside a good record or in a blank. Fails if it is in damage.
 #[inline]

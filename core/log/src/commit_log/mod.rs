@@ -79,8 +79,8 @@ pub use build_record::{
 pub(crate) use damage::record_after_damage;
 pub use entries::{Entries, LogEntry, StoredLog};
 pub(crate) use free_space::FreeSpace;
-pub(crate) use lookup::record_before;
 pub use lookup::{border_before, find_at, is_border, layout_at};
+pub(crate) use lookup::{check_is_border, record_before};
 pub use message_view::MessageView;
 #[cfg(any(test, feature = "test-hooks"))]
 pub use message_view::RECORDS_READ;
@@ -93,6 +93,7 @@ pub use read_only::{open_listed, open_log, open_read_only};
 pub use reads::{Batch, read_at};
 pub(crate) use reads::{read_log, visit_log};
 pub use records::{LogItem, Records};
+pub use scan::SavePosition;
 pub use scan::{
     Deletions, Direction, Filled, FirstMessage, FollowLog, Locator, Scan, Sink, open_tail,
     warn_of_missed,

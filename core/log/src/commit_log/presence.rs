@@ -23,7 +23,9 @@ use crate::files::mapped::{FoundFile, MappedFileQueue, QueuePaths, list_files, s
 use crate::options::StoreOptions;
 use crate::runtime::error::{Error, Result};
 use crate::sys::disk::{Access, Disk, Entry};
-use crate::types::names::{BACKUP_UNFINISHED_DIRECTORY, BLOCK_INDEX_DIRECTORY, CHECKPOINT_FILE};
+use crate::types::names::{
+    BACKUP_UNFINISHED_DIRECTORY, BLOCK_INDEX_DIRECTORY, CHECKPOINT_FILE, FOLLOWERS_DIRECTORY,
+};
 use crate::types::status::Status;
 
 const MOUNT_IT: &str = "mount its disk or correct the path; \
@@ -74,7 +76,8 @@ pub fn not_found(store_path: &Path) -> Error {
 /// unreadable.
 pub(crate) fn check_is_no_part(disk: &dyn Disk, store_path: &Path) -> Result<()> {
     let absolute = std::path::absolute(store_path).unwrap_or_else(|_| store_path.to_owned());
-    let parts = ["commitlog", "index", "config", "lost+found", BLOCK_INDEX_DIRECTORY];
+    let parts =
+        ["commitlog", "index", "config", "lost+found", BLOCK_INDEX_DIRECTORY, FOLLOWERS_DIRECTORY];
     let mut parts = parts.into_iter().chain(QueueKind::ALL.map(QueueKind::directory));
     if let (Some(parent), Some(name)) = (absolute.parent(), absolute.file_name())
         && parts.any(|part| name == part)

@@ -9,6 +9,7 @@
 //! | 1 | the same one, in the same call, if it is the leader of a shared store |
 //! | 2 | every process that shares the store |
 //! | one of [`CONSUMERS`] | a consumer of a shared store |
+//! | the one after these | the writer, while it decides about a log file and removes it |
 //! | one of [`COMMANDS`] | a command whose settings count only while it runs |
 
 use std::io::{self, ErrorKind, Write};
@@ -35,7 +36,10 @@ pub(crate) const LOCK_CONTENT: &[u8] = b"loc";
 const LEADER_BYTES: u64 = 2;
 const SHARING_BYTE: u64 = 2;
 /// The numbers of consumers.
-pub const CONSUMERS: Range<u64> = 3..COMMANDS.start;
+pub const CONSUMERS: Range<u64> = 3..REMOVAL_BYTE;
+const REMOVAL_BYTE: u64 = COMMANDS.start - 1;
+/// How long a new follower waits for a removal. The writer can be stopped.
+const REMOVAL_TIMEOUT: Duration = Duration::from_secs(10);
 /// The numbers of commands with temporary settings.
 pub const COMMANDS: Range<u64> = LAST_BYTE - (1 << 40)..LAST_BYTE;
 /// The file that exists while a store is open, and after a crash.
@@ -213,6 +217,19 @@ pub fn mark_consumer(store_path: &Path, id: u64) -> Option<FileLock> {
 /// Whether a consumer lives that is not one of these, whose numbers are in ascending order.
 pub fn has_other_consumer(store_path: &Path, known: &[u64]) -> bool {
     is_other_byte_locked(&store_path.join(LOCK_FILE), CONSUMERS, known)
+}
+
+/// Tells followers that the writer is about to read their positions and remove a file, until
+/// dropped.
+pub fn mark_removal(store_path: &Path) -> Option<FileLock> {
+    FileLock::byte(&store_path.join(LOCK_FILE), REMOVAL_BYTE).ok()
+}
+
+/// Waits for the end of a removal. Each later one knows the positions that were saved before.
+pub(crate) fn wait_for_removal(store_path: &Path) {
+    let path = store_path.join(LOCK_FILE);
+    let deadline = LockDeadline::new(REMOVAL_TIMEOUT, None);
+    while lock_length(&path, REMOVAL_BYTE).is_ok_and(|found| found.is_some()) && deadline.pause() {}
 }
 
 /// The error that says who has the store open.

@@ -10,6 +10,7 @@ use crate::commit_log::walk_files::WalkStart;
 use crate::files::lock::{AbortMarker, StoreLock};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::periodic::PeriodicService;
+use crate::runtime::service::ServiceThread;
 use crate::types::status::Status;
 
 /// The parts that only closing uses, and its outcome.
@@ -20,6 +21,8 @@ pub(super) struct Ending {
     pub(super) abort: Option<AbortMarker>,
     /// `None` with consume queues, whose own service updates the checkpoint.
     pub(super) checkpoint_service: Option<PeriodicService>,
+    /// Only in a log without the engine that is freed behind its names.
+    pub(super) cleaner: Option<ServiceThread>,
     pub(super) outcome: Option<Result<()>>,
 }
 
@@ -78,7 +81,8 @@ impl Log {
         appender.closed.store(true, Ordering::Release);
         dependents.stop_appending();
         appender.commit_log.close();
-        drop(self.removing.lock());
+        ending.cleaner.take().inspect(ServiceThread::stop_and_join);
+        self.remover.wait_until_idle();
         dependents.stop_removing();
         self.checkpoint.set_clock(appender.clock_steps.close());
         let outcome = dependents.stop(self.save(&ending, dependents));
@@ -97,6 +101,7 @@ impl Log {
         let log = appender.commit_log.files();
         log.committed().writable().close();
         log.durable().writable().close();
+        self.release_names();
         dependents.close_files();
         log.clear();
         appender.metrics.leave_file();

@@ -22,7 +22,7 @@ use crate::commit_log::recover::RecoveryReport;
 use crate::opening::{self, Environment, NoDerivedFiles, Opening};
 use crate::options::StoreOptions;
 use crate::read::{ReadOnlyLog, ReadableLog};
-use crate::removal::{Removal, RemovedFiles, Remover};
+use crate::removal::{RemovedFiles, Remover};
 use crate::runtime::error::{Error, Result};
 use crate::runtime::metrics::Metrics;
 use crate::sys::remove_socket;
@@ -38,8 +38,6 @@ use crate::types::status::Status;
 pub struct Log {
     pub(crate) appender: Arc<Appender>,
     remover: Arc<Remover>,
-    /// [`Log::remove_before`] holds this while it removes a file.
-    removing: Mutex<()>,
     readable: ReadableLog,
     report: RecoveryReport,
     checkpoint: Arc<CheckpointFile>,
@@ -69,9 +67,9 @@ impl Log {
     ///
     /// # Errors
     ///
-    /// - [`Status::Unsupported`]: the store has queues, or the options ask for retention, sharing,
-    ///   replication, jobs, or by [`StoreOptions::set`] for queues. The crate `cairnlog` has these.
-    ///   A `max_total_bytes` without `when_full=refuse` asks for retention, too.
+    /// - [`Status::Unsupported`]: the store has queues, or the options ask for sharing, replication,
+    ///   jobs, retention by age or size, or by [`StoreOptions::set`] for queues. The crate
+    ///   `cairnlog` has these. `retention_enable` and `max_total_bytes` need `when_full=refuse`.
     /// - [`Status::InvalidArgument`]: `max_total_bytes` is less than two log files.
     /// - [`Status::StoreLocked`]: it is open for writing already.
     /// - [`Status::Corruption`], [`Status::MissingFile`]: the log is damaged. Nothing was changed.
@@ -94,6 +92,9 @@ impl Log {
         let start = |it: Opening<NoDerivedFiles>| Self::new(&it.recovered, it.services, it.abort);
         let mut log = Self::open_with(path, &options, environment, when_locked, start, |log| log)?;
         log.closes_on_drop = true;
+        if options.deletes_behind_followers() {
+            log.ending.lock().cleaner = Some(log.remover.start_freeing()?);
+        }
         Ok(log)
     }
 
@@ -184,22 +185,7 @@ impl Log {
         self.appender.check()?;
         check_within(offset, files.published())?;
         self.flush()?;
-        let mut removed = RemovedFiles::default();
-        loop {
-            let _removing = self.removing.lock();
-            self.appender.check()?;
-            // The file that was removed last may have made room.
-            self.remover.finish()?;
-            let first_two = files.first_two().filter(|[oldest, _]| oldest.end() <= offset.get());
-            let Some([oldest, _]) = first_two else { return Ok(removed) };
-            if let Removal::Blocked(reason) = self.remover.prepare(&oldest)? {
-                self.remover.warn_of_kept(&oldest, &reason);
-                return Ok(removed);
-            }
-            self.remover.remove(&oldest)?;
-            removed.files += 1;
-            removed.bytes += oldest.size_bytes();
-        }
+        self.remover.remove_while(&|oldest| Ok(oldest.end() <= offset.get()))
     }
 
     /// The failed write or sync after which the log refuses writes, if there was one.

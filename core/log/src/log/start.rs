@@ -83,7 +83,6 @@ impl Log {
         Ok(Self {
             readable: ReadableLog::of_appender(&appender, path),
             remover,
-            removing: Mutex::default(),
             appender,
             report: recovered.plan.report.clone(),
             checkpoint: Arc::clone(checkpoint),
@@ -97,17 +96,24 @@ impl Log {
 pub(super) fn options_of_log(path: &Path, options: &StoreOptions) -> Result<StoreOptions> {
     check_is_no_cluster(path)?;
     let wants_queues = options.consume_queue_enable && options.is_named("consume_queue_enable");
+    let mut of_log = StoreOptions { consume_queue_enable: false, ..options.clone() };
+    of_log.apply_preset();
+    let has_age = options.retention_enable && of_log.max_age_hours().is_some();
     let of_engine = [
         (wants_queues, "consume_queue_enable=true"),
         (options.preset == Preset::Jobs, "preset=jobs"),
-        (options.retention_enable, "retention_enable=true"),
+        (
+            options.retention_enable && !of_log.deletes_behind_followers(),
+            "retention_enable=true without when_full=refuse",
+        ),
+        (has_age, "file_reserved_time_hours"),
         (options.retention_rule == RetentionRule::Jobs, "retention_rule=jobs"),
         (options.shared, "shared=true"),
         (options.role != Role::None, "replication, which the option role asks for"),
     ];
     match of_engine.into_iter().find(|(is_wanted, _)| *is_wanted) {
         Some((_, what)) => Err(needs_engine(what)),
-        None => Ok(StoreOptions { consume_queue_enable: false, ..options.clone() }),
+        None => Ok(of_log),
     }
 }
 

@@ -10,7 +10,7 @@
 //!    changed until here, so an opening that refuses damage leaves the store as it was.
 //! 4. *Write `abort`*. From now on, a crash counts as one. Choose the store host.
 //! 5. *Cut* what is after the end of the log. After a crash, sync the log above the durable offset.
-//!    Only then write the checkpoint of this opening.
+//!    Lower the names of scans to that end. Only then write the checkpoint of this opening.
 //! 6. *Start* the services that create log files and sync them.
 //!
 //! The engine's queues and index take part in these steps as [`DerivedFiles`].
@@ -57,6 +57,7 @@ use crate::files::mapped::list_parts;
 use crate::files::mapped::{FoundFile, MappedFileQueue, QueuePaths, open_files};
 use crate::files::space::ballast::Ballast;
 use crate::files::space::{SpaceAccount, SpaceSettings, Thresholds};
+use crate::followers;
 use crate::options::size_limit::{new_file_bytes, warn_of_limit};
 use crate::options::{DamagePolicy, RetentionRule, StoreOptions};
 use crate::removal::restore_queue_ends;
@@ -244,6 +245,7 @@ fn recover<D: DerivedFiles>(
     recover::apply(&mut plan, found.before, &log, path)?;
     let boot_id = environment.boot_id.unwrap_or(0);
     let before = found.before.notes.unwrap_or_default();
+    followers::fit_to_log(&log, plan.end, before.durable_offset > plan.end)?;
     let retention = RetentionNote {
         removed_ends: before.retention.removed_ends.before(log.min_offset()),
         is_log_alone: before.retention.is_log_alone && !options.consume_queue_enable,

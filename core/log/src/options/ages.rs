@@ -26,6 +26,7 @@ impl StoreOptions {
     pub fn max_age_hours(&self) -> Option<u64> {
         let has_only_retention = self.retention_enable
             && self.retention_rule == RetentionRule::Age
+            && self.when_full == WhenFull::Delete
             && self.max_total_bytes == 0;
         named(self.file_reserved_time_hours).or(has_only_retention.then_some(FILE_HOURS))
     }

@@ -4,9 +4,7 @@ use std::fmt;
 use std::net::IpAddr;
 
 use super::ages::is_unnamed_age;
-use super::{
-    Preset, RetentionRule, Role, SEGMENT_SIZE_UNIT_BYTES, StoreOptions, WhenFull, delete_hours,
-};
+use super::{Preset, RetentionRule, Role, SEGMENT_SIZE_UNIT_BYTES, StoreOptions, delete_hours};
 use crate::files::mapped::{MAX_SEGMENT_SIZE_BYTES, MIN_SEGMENT_SIZE_BYTES};
 use crate::runtime::error::{Error, Result};
 use crate::types::status::Status;
@@ -63,11 +61,10 @@ impl StoreOptions {
             let what = "the retention rule and the preset `jobs` need consume_queue_enable";
             return Err(Error::new(Status::InvalidArgument, what));
         }
-        let has_no_jobs = self.named.has("retention_rule") || !self.consume_queue_enable;
         let deletes_by_age = self.retention_enable && self.retention_rule == RetentionRule::Age;
-        if self.when_full == WhenFull::Refuse && deletes_by_age && has_no_jobs {
+        if self.refuses_until_finished() && deletes_by_age && self.named.has("retention_rule") {
             let what = "when_full=refuse deletes nothing that is unfinished, so with retention it \
-                        needs consume_queue_enable and retention_rule=jobs";
+                        needs retention_rule=jobs";
             return Err(Error::new(Status::InvalidArgument, what)
                 .advise("to delete the oldest messages instead, set when_full=delete"));
         }

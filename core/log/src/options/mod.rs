@@ -528,7 +528,7 @@ options! {
     /// continues with such files until retention deletes the large one.
     max_total_bytes: u64 = 0, "", value::size;
     /// What happens at `max_total_bytes`. With `delete`, retention follows its rule. With `refuse`,
-    /// appends fail with `DISK_USAGE_HIGH` until workers have finished the oldest jobs.
+    /// appends fail with `DISK_USAGE_HIGH` until workers and followers have caught up.
     ///
     /// With `refuse`, `retention_enable` is `true` unless you name it, `retention_rule` is `jobs`,
     /// and `clean_resource_interval_ms` is 1 second by default. So no size or age deletes an
@@ -543,8 +543,9 @@ options! {
     /// that finish jobs are not refused. Each retry is a copy, so while many jobs fail quickly, the
     /// log can take several times the limit. An orderly group makes no such copies.
     ///
-    /// A store without queues has no jobs, so it cannot have `retention_enable` with `refuse`. Free
-    /// its log with `remove_before`.
+    /// A store without queues has no jobs. With `refuse`, it deletes files only if you also set
+    /// `retention_enable`: those that all its named scans have committed, and none while it has no
+    /// name. This also works in the small library.
     when_full: WhenFull = WhenFull::Delete, "", value::choice;
     /// How many files the store deletes at most each time.
     delete_file_batch_max: u64 = 10, "deleteFileBatchMax", value::positive, from 1;

@@ -46,6 +46,12 @@ impl StoreOptions {
         self.when_full == WhenFull::Refuse && self.consume_queue_enable
     }
 
+    /// Whether the store has no queues, and frees its log behind the names of its scans.
+    #[doc(hidden)]
+    pub fn deletes_behind_followers(&self) -> bool {
+        self.retention_enable && self.when_full == WhenFull::Refuse && !self.consume_queue_enable
+    }
+
     /// Whether finished messages stay until the limit or the disk needs their room. That is so if
     /// the store has the rule `jobs`, and no program has asked for it.
     #[doc(hidden)]
@@ -75,13 +81,14 @@ impl StoreOptions {
                 }
             )+};
         }
-        if self.preset != Preset::Jobs && !self.refuses_until_finished() {
+        let has_jobs = self.preset == Preset::Jobs || self.refuses_until_finished();
+        if has_jobs || self.deletes_behind_followers() {
+            defaults! { clean_resource_interval_ms = 1000; }
+        }
+        if !has_jobs {
             return;
         }
-        defaults! {
-            retention_enable = true;
-            clean_resource_interval_ms = 1000;
-        }
+        defaults! { retention_enable = true; }
         if self.retention_rule == plain.retention_rule && !self.named.has(RETENTION_RULE) {
             self.imply_rule_jobs();
         }

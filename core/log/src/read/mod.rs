@@ -15,6 +15,7 @@ mod end_by_time;
 mod follow;
 mod jump;
 mod last_look;
+mod named_scans;
 mod own_sync;
 mod read_only_log;
 mod readable_log;

@@ -36,6 +36,7 @@ impl ReadOnlyLog {
     /// this, too, but lets its scans keep the files.
     pub fn close(&self) {
         self.follower.close();
+        self.release_names();
         self.follower.forget_files();
     }
 }

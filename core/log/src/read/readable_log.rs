@@ -19,6 +19,7 @@ use crate::files::codec::RecordView;
 use crate::files::codec::record::CrcCheck;
 use crate::files::mapped::{MappedFileQueue, Place};
 use crate::filter::Selection;
+use crate::followers::HeldNames;
 use crate::options::Role;
 use crate::runtime::error::{Error, Result};
 use crate::runtime::metrics::Metrics;
@@ -36,6 +37,7 @@ pub struct ReadableLog {
     scans: Arc<ScanContext>,
     #[doc(hidden)]
     pub deletions: Arc<dyn Deletions>,
+    pub(super) names: Arc<HeldNames>,
 }
 
 #[derive(Debug, Clone)]
@@ -53,6 +55,7 @@ impl ReadableLog {
             written_by: WrittenBy::ThisProcess(Arc::clone(appender)),
             scans: Arc::default(),
             deletions: Arc::new(SavedDeletions::new(files.shared_disk(), store_path, None)),
+            names: Arc::default(),
         }
     }
 
@@ -61,7 +64,14 @@ impl ReadableLog {
         let files = Arc::clone(&follower.log);
         let written_by = WrittenBy::OtherProcess(Arc::clone(follower));
         let saved = SavedDeletions::new(files.shared_disk(), &follower.store_path, Some(follower));
-        Self { files, crc, written_by, scans: Arc::default(), deletions: Arc::new(saved) }
+        Self {
+            files,
+            crc,
+            written_by,
+            scans: Arc::default(),
+            deletions: Arc::new(saved),
+            names: Arc::default(),
+        }
     }
 
     /// The size of each commit log file, in bytes.
@@ -202,13 +212,20 @@ impl ReadableLog {
     pub fn scan_unselected(&self, options: &ScanOptions<'_>) -> Result<Scan> {
         let ScanOptions { from_offset, reverse, durable, on_damage, .. } = *options;
         options.check(self.clock())?;
+        if let Some(name) = options.name {
+            return self.scan_named(name, options);
+        }
         let files = self.files_now()?;
         if durable && let WrittenBy::OtherProcess(follower) = &self.written_by {
             follower.check_files_again();
         }
         let skips = on_damage == OnDamage::Skip;
         let crc = if skips { CrcCheck::Verify } else { self.crc };
-        let end = if durable { Some(self.durable_end()) } else { self.readable_end() };
+        let end = match options.held_name {
+            Some(_) => Some(self.durable_end_with_syncs()),
+            None if durable => Some(self.durable_end()),
+            None => self.readable_end(),
+        };
         let mut scan = if reverse {
             let range = reverse_range(files, options, end.as_deref())?;
             commit_log::open_reverse(files, range, crc)
@@ -230,6 +247,9 @@ impl ReadableLog {
         if options.unpack {
             scan = scan.unpacking();
         }
+        if let Some(name) = &options.held_name {
+            scan = scan.holding(Arc::clone(name));
+        }
         Ok(scan.following(end))
     }
 
@@ -250,6 +270,14 @@ impl ReadableLog {
         };
         let end = EndByTime { files: Arc::clone(&self.files), until_ms, followed_store };
         scan.ending_if(move |border| end.is_reached(border))
+    }
+
+    /// Finds the present beginning and end of a log that another process writes.
+    pub(super) fn look_now(&self) {
+        if let WrittenBy::OtherProcess(follower) = &self.written_by {
+            follower.list_now();
+            follower.look();
+        }
     }
 
     fn clock(&self) -> &dyn Clock {

@@ -1,6 +1,8 @@
 //! The options of a scan.
 
-use crate::commit_log::{check_key, check_topic};
+use std::sync::Arc;
+
+use crate::commit_log::{SavePosition, check_key, check_topic};
 use crate::files::clock::Clock;
 use crate::filter::{Filter, Selection};
 use crate::runtime::error::{Error, Result};
@@ -89,6 +91,16 @@ pub struct ScanOptions<'a> {
     /// begins there repeats a half-read pack, and loses nothing. A pack that cannot be taken apart
     /// is damage.
     pub unpack: bool,
+    /// The name under which the store keeps the position of the scan, which
+    /// [`commit`](crate::Scan::commit) saves. It has 1 to 127 letters, digits, `%`, `-`, `_` and
+    /// `|`.
+    ///
+    /// The scan begins at the saved position, and with a new name at the oldest message. A
+    /// `from_offset` replaces the position at once. The scan returns only durable messages. It holds
+    /// the name until it is dropped or its store is closed, and cannot be a reverse one.
+    pub name: Option<&'a str>,
+    /// See [`Self::continuing`].
+    pub(super) held_name: Option<Arc<dyn SavePosition>>,
 }
 
 impl<'a> ScanOptions<'a> {
@@ -155,6 +167,17 @@ impl<'a> ScanOptions<'a> {
     #[doc(hidden)]
     pub fn all_records(self) -> Self {
         Self { all_records: true, ..self }
+    }
+
+    /// Sets [`name`](#structfield.name).
+    pub fn name(self, name: &'a str) -> Self {
+        Self { name: Some(name), ..self }
+    }
+
+    /// For a scan that continues at an offset, under the name that another one holds.
+    #[doc(hidden)]
+    pub fn continuing(self, name: Arc<dyn SavePosition>, offset: PhysicalOffset) -> Self {
+        Self { name: None, held_name: Some(name), ..self }.from_offset(offset).durable(true)
     }
 
     /// Refuses a topic, a key or times that have no meaning.

@@ -1,6 +1,7 @@
 //! Removes the beginning of the log: only whole files, the oldest first, and never the newest. So
 //! the files that are left are always a complete log.
 
+mod behind_followers;
 mod last_record;
 mod queue_ends;
 
@@ -12,8 +13,9 @@ pub(crate) use queue_ends::{add_queue_ends, restore_queue_ends};
 
 use crate::append::{Appender, Caller};
 use crate::checkpoint::CheckpointFile;
-use crate::files::lock::LockMark;
+use crate::files::lock::{LockMark, mark_removal};
 use crate::files::mapped::{MappedFile, QueuePaths};
+use crate::followers::{Followed, followed_before};
 use crate::options::RetentionRule;
 use crate::runtime::error::Result;
 use crate::sys::sync::Mutex;
@@ -56,6 +58,8 @@ pub struct Remover {
     paths: QueuePaths,
     checkpoint: Arc<CheckpointFile>,
     lock_mark: LockMark,
+    /// [`Self::remove_while`] holds this while it removes a file.
+    removing: Mutex<()>,
     /// The saved ends of the queues count the log up to here.
     ends_saved_at: AtomicU64,
     /// Whether the disk had no room for these ends.
@@ -78,11 +82,44 @@ impl Remover {
             paths,
             checkpoint,
             lock_mark,
+            removing: Mutex::default(),
             ends_saved_at: 0.into(),
             has_unsaved_ends: false.into(),
             saving: Mutex::default(),
             warned_at: 0.into(),
         }
+    }
+
+    /// Takes all steps for the oldest files, until the next one is not `wanted` or must stay.
+    pub(crate) fn remove_while(
+        &self,
+        wanted: &dyn Fn(&MappedFile) -> Result<bool>,
+    ) -> Result<RemovedFiles> {
+        let files = self.appender.commit_log.files();
+        let mut removed = RemovedFiles::default();
+        loop {
+            let _removing = self.removing.lock();
+            self.appender.check()?;
+            // The file that was removed last may have made room.
+            self.finish()?;
+            let Some([oldest, _]) = files.first_two() else { return Ok(removed) };
+            let _marked = mark_removal(&self.appender.space.store_path);
+            if !wanted(&oldest)? {
+                return Ok(removed);
+            }
+            if let Removal::Blocked(reason) = self.prepare(&oldest)? {
+                self.warn_of_kept(&oldest, &reason);
+                return Ok(removed);
+            }
+            self.remove(&oldest)?;
+            removed.files += 1;
+            removed.bytes += oldest.size_bytes();
+        }
+    }
+
+    /// Waits until [`Self::remove_while`] has finished its file.
+    pub(crate) fn wait_until_idle(&self) {
+        drop(self.removing.lock());
     }
 
     /// Saves what only the oldest file knows, or returns why it must stay.
@@ -110,10 +147,14 @@ impl Remover {
             log.set_removed_ends(log.removed_ends().with(end));
         }
         self.record_beginning(oldest.end())?;
+        let followed = followed_before(log, oldest.end());
         log.remove_first()?;
         self.appender.commit_log.block_index().forget(oldest);
         let path = oldest.path().display();
         tracing::info!(%path, "a commit log file was removed");
+        if let Ok(Followed::Needed(keeper)) = followed {
+            tracing::warn!(%path, "a log file was removed, although {keeper}");
+        }
         Ok(())
     }
 

@@ -8,6 +8,7 @@ mod disk_full;
 mod failed_sync;
 mod fast_path;
 mod flushes;
+mod followers;
 mod footprint;
 mod group_commit;
 mod many;

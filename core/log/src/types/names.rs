@@ -13,6 +13,8 @@ pub const TIMER_LOG_DIRECTORY: &str = "timerlog";
 pub const JOB_TABLE_DIRECTORY: &str = "jobtable";
 /// The directory of the block index. It is cairnlog's own.
 pub const BLOCK_INDEX_DIRECTORY: &str = "blockindex";
+/// The directory with the positions of the scans that have a name.
+pub const FOLLOWERS_DIRECTORY: &str = "followers";
 /// The file whose space a job queue frees on a disk that is completely full.
 pub(crate) const BALLAST_FILE: &str = "retention.ballast";
 /// The topic of half messages. They wait here until their transaction is committed.

@@ -345,6 +345,7 @@ impl Backend for Shared {
         self.checker.program.shutdown();
         self.closed.store(true, Ordering::Release);
         drop(self.appending.try_write_for(APPENDS_TIMEOUT));
+        self.view.reader.release_names();
         self.syncs.stop();
         self.view.tail_syncs.stop();
         self.endings.stop();

@@ -1,11 +1,12 @@
 //! The iterator over the log. It reads forwards here, and backwards in `reverse.rs`. `skipping.rs`
 //! passes damage, `jumps.rs` passes what an index leaves out, `unpacking.rs` takes packs apart, and
 //! `batches.rs` gives many messages at once to the bindings. `hidden.rs` says which records are no
-//! messages, and `syncs.rs` asks for syncs.
+//! messages. `syncs.rs` asks for syncs, and `commit.rs` saves the position under a name.
 //!
 //! The position of a scan is a *border*: an offset at which a record begins or ends, or a file.
 
 mod batches;
+mod commit;
 mod hidden;
 mod jumps;
 mod locator;
@@ -20,6 +21,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 pub use self::batches::{Filled, FirstMessage, Sink};
+pub use self::commit::SavePosition;
 pub use self::hidden::Deletions;
 use self::hidden::Hidden;
 use self::jumps::Jumps;
@@ -150,6 +152,7 @@ pub struct Scan {
     skipped: Vec<Range<PhysicalOffset>>,
     /// Why it has skipped, if its caller reports that. `None` if the scan logs it.
     damage: Option<Vec<Error>>,
+    name: Option<Arc<dyn SavePosition>>,
 }
 
 /// Fails if `offset` is before the beginning of the log or after its readable end. The end itself
@@ -221,6 +224,7 @@ impl Scan {
             skipping: None,
             skipped: Vec::new(),
             damage: None,
+            name: None,
         }
     }
 

@@ -113,6 +113,11 @@ impl FileLock {
         &self.file
     }
 
+    /// Whether the locked file still has this path.
+    pub(crate) fn is_at(&self, path: &Path) -> bool {
+        self.file.get().and_then(File::metadata).is_ok_and(|locked| is_file(path, &locked))
+    }
+
     pub fn downgrade(&self) -> LockedFile {
         LockedFile(Arc::downgrade(&self.file))
     }

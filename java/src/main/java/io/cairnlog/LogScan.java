@@ -8,7 +8,8 @@ import java.util.Optional;
 import java.util.stream.Stream;
 
 /**
- * Reads the log message by message. For one thread at a time. It need not be closed.
+ * Reads the log message by message. For one thread at a time. It need not be closed, unless it has
+ * a {@linkplain ScanOptions#name name}.
  *
  * <p>In a {@code for} loop it ends at the last message of the log. Later loops continue with new
  * messages. {@link #next(Duration)} waits for new messages instead. Messages that you have read
@@ -18,7 +19,7 @@ import java.util.stream.Stream;
  * again when it is due. The message of a transaction appears at its beginning, at each question to
  * the checker, and at its commit. The store's own messages appear, too.
  */
-public final class LogScan implements Iterator<MessageView>, Iterable<MessageView> {
+public final class LogScan implements Iterator<MessageView>, Iterable<MessageView>, AutoCloseable {
   private final RecordSource source;
   private final ReadAhead ahead;
 
@@ -34,6 +35,19 @@ public final class LogScan implements Iterator<MessageView>, Iterable<MessageVie
    */
   public long offset() {
     return ahead.offset();
+  }
+
+  /**
+   * Saves the position of a scan with a {@linkplain ScanOptions#name name}, and syncs it. The next
+   * scan with that name begins after the messages that this one has returned or filtered out.
+   *
+   * @throws CairnException {@link Status#INVALID_ARGUMENT} if the scan has no name
+   * @throws CorruptionException if a repair has cut the log since the scan began, or the store was
+   *     replaced
+   * @throws StoreClosedException if the scan or its store is closed
+   */
+  public void commit() {
+    source.commit(offset());
   }
 
   /**
@@ -106,6 +120,12 @@ public final class LogScan implements Iterator<MessageView>, Iterable<MessageVie
   public Stream<MessageView> stream(Duration limit) {
     source.checkMayWait(limit);
     return MessageSpliterator.stream(ahead, limit);
+  }
+
+  /** Ends a scan with options, and releases its name without a commit. */
+  @Override
+  public void close() {
+    source.close();
   }
 
   @Override

@@ -98,6 +98,11 @@ public final class MessageCursor implements AutoCloseable {
     return source.offset(nextAt);
   }
 
+  /** Like {@link LogScan#commit()}. It covers the present message. */
+  public void commit() {
+    source.commit(offset());
+  }
+
   /** Like {@link LogScan#skipped()}. */
   public List<SkippedRange> skipped() {
     return source.skipped();
@@ -191,14 +196,14 @@ public final class MessageCursor implements AutoCloseable {
     return new MessageView(record, 0, source.store.weakly);
   }
 
-  /** Ends the use of the cursor. A second call does nothing. */
+  /** Ends the use of the cursor, and releases its name. A second call does nothing. */
   @Override
   public void close() {
     isClosed = true;
     if (tail != null) {
       tail.close();
     }
-    source.parked.wakeAll();
+    source.close();
   }
 
   @Override

@@ -4,7 +4,7 @@ package io.cairnlog;
 /** The native methods of the engine. */
 final class Native {
   /** A hash of these methods and the version of their formats. The library must have the same. */
-  static final int ABI_VERSION = 1842144830;
+  static final int ABI_VERSION = 450811571;
 
   private Native() {}
 
@@ -136,6 +136,10 @@ final class Native {
   static native void checkFilter(int kind, byte[] expression);
 
   static native long storeScanStart(long store, byte[] request);
+
+  static native void storeScanCommit(long store, byte[] request, long offset);
+
+  static native void storeScanRelease(long store, byte[] request);
 
   static native long[] storeScanRecords(
       long store,

@@ -28,7 +28,7 @@ final class ReadAhead {
 
   /** Reads more if necessary. Returns whether there is a message. */
   boolean has() {
-    source.checkTail();
+    source.checkOpen();
     return at < source.size || !large.isEmpty() || readMore();
   }
 

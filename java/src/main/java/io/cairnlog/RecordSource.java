@@ -125,7 +125,11 @@ final class RecordSource {
     return scan != null && scan.options.isReverse();
   }
 
+  /** Whether it waits for a sync that it cannot ask for. */
   private boolean isDurable() {
+    if (scan != null && scan.options.hasName()) {
+      return !(store instanceof CairnStore);
+    }
     return scan != null && scan.options.isDurable();
   }
 
@@ -138,14 +142,34 @@ final class RecordSource {
     return scan == null ? List.of() : List.copyOf(scan.skipped);
   }
 
+  /** Saves an offset of a scan under its name. */
+  void commit(long offset) {
+    if (scan == null) {
+      String what = "only a scan with a name can commit; open it with ScanOptions.name";
+      throw new CairnException.Failure(Status.INVALID_ARGUMENT, what).toException();
+    }
+    scan.commit(offset);
+  }
+
+  /** Releases the name of a scan, and ends the waits of virtual threads. */
+  void close() {
+    if (scan != null) {
+      scan.close();
+    }
+    parked.wakeAll();
+  }
+
   void checkMayWait(Duration limit) {
     if (scan != null) {
       scan.checkMayWait(limit);
     }
   }
 
-  /** Throws if the tail or its store is closed. */
-  void checkTail() {
+  /** Throws if the scan is closed, or the tail or its store. */
+  void checkOpen() {
+    if (scan != null) {
+      scan.checkOpen();
+    }
     if (tail != null && (tail.isReleased() || store.isReleased())) {
       store.callHere(opened -> tail.callHere(pointer -> null));
     }

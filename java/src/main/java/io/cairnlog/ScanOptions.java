@@ -27,6 +27,7 @@ public final class ScanOptions {
     @Nullable String topic;
     @Nullable Filter filter;
     @Nullable String key;
+    @Nullable String name;
     @Nullable Instant fromTime;
     @Nullable Instant untilTime;
     boolean reverse;
@@ -41,6 +42,7 @@ public final class ScanOptions {
       copy.topic = topic;
       copy.filter = filter;
       copy.key = key;
+      copy.name = name;
       copy.fromTime = fromTime;
       copy.untilTime = untilTime;
       copy.reverse = reverse;
@@ -163,6 +165,19 @@ public final class ScanOptions {
     return with(changed -> changed.unpack = unpacks);
   }
 
+  /**
+   * Sets the name under which the store keeps the position that {@link LogScan#commit()} saves. It
+   * has 1 to 127 letters, digits, {@code %}, {@code -}, {@code _} and {@code |}.
+   *
+   * <p>The scan begins at the saved position, and with a new name at the oldest message. A {@link
+   * #fromOffset} replaces the position at once. The scan returns only durable messages, and cannot
+   * be a reverse one. It holds the name until you close it or its store.
+   */
+  public ScanOptions name(String follower) {
+    Objects.requireNonNull(follower, "name");
+    return with(changed -> changed.name = follower);
+  }
+
   private static long checked(long offset) {
     if (offset < 0) {
       String what = "a physical offset cannot be negative: " + offset;
@@ -179,6 +194,10 @@ public final class ScanOptions {
     return values.durable;
   }
 
+  boolean hasName() {
+    return values.name != null;
+  }
+
   boolean unpacks() {
     return values.unpack;
   }
@@ -186,7 +205,7 @@ public final class ScanOptions {
   /** The options in the format that scans.rs reads. */
   byte[] toBytes() {
     Wire.Writer writer = new Wire.Writer().putLong(values.fromOffset).putLong(values.until);
-    writer.putOptionalText(values.topic).putOptionalText(values.key);
+    writer.putOptionalText(values.topic).putOptionalText(values.key).putOptionalText(values.name);
     putTime(writer, values.fromTime);
     putTime(writer, values.untilTime);
     writer.putInt(values.reverse ? 1 : 0).putInt(values.durable ? 1 : 0);
@@ -209,7 +228,7 @@ public final class ScanOptions {
   public String toString() {
     return String.format(
         "ScanOptions[fromOffset=%s, until=%s, topic=%s, filter=%s, key=%s, fromTime=%s,"
-            + " untilTime=%s, reverse=%s, durable=%s, onDamage=%s, unpack=%s]",
+            + " untilTime=%s, reverse=%s, durable=%s, onDamage=%s, unpack=%s, name=%s]",
         values.fromOffset == NONE ? null : values.fromOffset,
         values.until == NONE ? null : values.until,
         values.topic,
@@ -220,6 +239,7 @@ public final class ScanOptions {
         values.reverse,
         values.durable,
         values.onDamage,
-        values.unpack);
+        values.unpack,
+        values.name);
   }
 }

@@ -4,17 +4,19 @@ import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
  * The native calls of a scan with options. Each passes the options and the offset. The store keeps
  * the engine's scan between them if it can; see kept_scans.rs. So a scan has no native object,
- * keeps no file mapped, and needs no closing.
+ * keeps no file mapped, and needs no closing unless it has a name.
  */
 final class ScanReads {
   private final ReadableStore store;
   private final byte[] request;
   final ScanOptions options;
   final List<SkippedRange> skipped = new ArrayList<>();
+  private final AtomicBoolean isClosed = new AtomicBoolean();
 
   ScanReads(ReadableStore store, ScanOptions options) {
     this.store = store;
@@ -25,6 +27,29 @@ final class ScanReads {
   /** Checks the options, and returns the physical offset at which the scan begins. */
   long start() {
     return store.callBriefly(opened -> Native.storeScanStart(opened, request));
+  }
+
+  void commit(long offset) {
+    checkOpen();
+    store.run(opened -> Native.storeScanCommit(opened, request, offset));
+  }
+
+  void checkOpen() {
+    if (isClosed.get()) {
+      throw NativeHandle.closed("scan");
+    }
+  }
+
+  /** Releases the name, which another scan can then have. */
+  void close() {
+    if (isClosed.getAndSet(true) || !options.hasName()) {
+      return;
+    }
+    try {
+      store.run(opened -> Native.storeScanRelease(opened, request));
+    } catch (StoreClosedException closed) {
+      // The store has released the name.
+    }
   }
 
   /** Copies the records from an offset on to scratch memory. */

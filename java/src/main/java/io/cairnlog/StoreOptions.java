@@ -652,8 +652,8 @@ public final class StoreOptions {
 
     /**
      * What happens at {@code max_total_bytes}. With {@code delete}, retention follows its rule.
-     * With {@code refuse}, appends fail with {@code DISK_USAGE_HIGH} until workers have finished
-     * the oldest jobs. A shared store keeps it. Delete or refuse; default delete.
+     * With {@code refuse}, appends fail with {@code DISK_USAGE_HIGH} until workers and followers
+     * have caught up. A shared store keeps it. Delete or refuse; default delete.
      */
     public Builder whenFull(WhenFull value) {
       return set("when_full", value);

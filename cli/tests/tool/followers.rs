@@ -1,0 +1,70 @@
+//! `cat --name` and `followers`.
+
+use std::io::{BufRead, BufReader, Read};
+
+use crate::common::*;
+
+fn named(store: &str, extra: &[&str]) -> String {
+    stdout_of(&run(&[&["cat", store, "--name", "uplink"], extra].concat()))
+}
+
+fn listed(store: &str) -> Vec<serde_json::Value> {
+    json_lines(stdout_of(&run(&["followers", store, "--json"])).as_bytes())
+}
+
+#[test]
+fn a_name_continues_is_listed_and_can_be_deleted() {
+    let (_directory, store) = new_store();
+    append_lines(&store, "T", "a\nb\nc\n");
+    assert_eq!(named(&store, &["--max", "1"]), "a\n");
+    let offset = records(&store)[1]["physical_offset"].as_u64().unwrap();
+    let table = format!("name offset lag_bytes state\nuplink {offset} {} closed\n", 2 * offset);
+    assert_eq!(stdout_of(&run(&["followers", &store])), table);
+    assert_eq!(named(&store, &[]), "b\nc\n");
+    assert_eq!(named(&store, &[]), "");
+    assert_eq!(named(&store, &["--from-offset", "0", "--max", "2"]), "a\nb\n");
+    stdout_of(&run(&["followers", &store, "--delete", "uplink"]));
+    assert_fails(&run(&["followers", &store, "--delete", "uplink"]), 1, &["no such name"]);
+    assert_fails(&run(&["cat", &store, "--name", "a/b"]), 1, &["cannot have this name"]);
+    assert!(listed(&store).is_empty());
+}
+
+#[test]
+fn only_what_the_reader_of_a_pipe_has_taken_is_committed() {
+    let (_directory, store) = new_store();
+    append_lines(&store, "T", "a\nb\nc\n");
+    let mut command = spawn_piped(&["cat", &store, "--name", "uplink"]);
+    assert_eq!(command.stdout.take().unwrap().read(&mut [0; 100]).unwrap(), 2);
+    command.wait().unwrap();
+    assert_eq!(named(&store, &[]), "b\nc\n");
+}
+
+#[test]
+fn a_following_command_holds_its_name_and_commits_while_it_waits() {
+    let (_directory, store) = new_store();
+    append_lines(&store, "T", "a\n");
+    let mut command = spawn_piped(&["cat", &store, "--name", "uplink", "--follow"]);
+    let mut lines = BufReader::new(command.stdout.take().unwrap()).lines();
+    assert_eq!(lines.next().unwrap().unwrap(), "a");
+    append_lines(&store, "T", "b\n");
+    assert_eq!(lines.next().unwrap().unwrap(), "b");
+    wait_until("the commit", || listed(&store)[0]["lag_bytes"] == 0);
+    assert_eq!(listed(&store)[0]["state"], "open");
+    assert_fails(&run(&["followers", &store, "--delete", "uplink"]), 1, &["holds this name"]);
+    command.kill().unwrap();
+    command.wait().unwrap();
+    assert_eq!(named(&store, &[]), "");
+}
+
+#[test]
+fn retain_warns_of_the_name_that_it_overtakes() {
+    let (_directory, store) = new_store();
+    let arguments = ["append", &store, "-t", "T", "--segment-size", "64K"];
+    stdout_of(&run_with_input(&arguments, "a reading\n".repeat(2000).as_bytes()));
+    named(&store, &["--max", "1"]);
+    let retained = run(&["retain", &store, "--max-bytes", "100K"]);
+    assert!(stderr(&retained).contains("follower uplink"), "{}", stderr(&retained));
+    assert_eq!(listed(&store)[0]["state"], "overtaken");
+    assert_fails(&run(&["cat", &store, "--name", "uplink"]), 1, &["retention has removed"]);
+    assert_eq!(named(&store, &["--from-offset", "0", "--max", "1"]), "a reading\n");
+}

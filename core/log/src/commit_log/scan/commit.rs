@@ -1,0 +1,62 @@
+//! Lets a scan with a name save its position.
+
+use std::sync::Arc;
+
+use super::Scan;
+use crate::runtime::error::{Error, Result};
+use crate::types::offset::PhysicalOffset;
+use crate::types::status::Status;
+
+/// The name of a scan. It is held until this is dropped, or its store is closed.
+pub trait SavePosition: std::fmt::Debug + Send + Sync {
+    /// Makes an offset of the scan durable as the position of the name.
+    fn commit(&self, offset: PhysicalOffset) -> Result<()>;
+
+    /// Lets another scan have the name. Later commits fail.
+    fn release(&self);
+}
+
+impl Scan {
+    /// Saves the position of a scan with a [name](crate::ScanOptions::name), and syncs it. The next
+    /// scan with that name begins after the messages that this one has returned or filtered out.
+    ///
+    /// # Errors
+    ///
+    /// - [`Status::InvalidArgument`]: the scan has no name.
+    /// - [`Status::StoreClosed`], [`Status::Forked`]: its store is not open in this process.
+    /// - [`Status::Corruption`]: a repair has cut the log since the scan began, or the store was
+    ///   replaced. Open the reader and the scan again.
+    /// - [`Status::Io`]: the file of the name cannot be written.
+    pub fn commit(&self) -> Result<()> {
+        self.commit_at(self.offset())
+    }
+
+    /// Like [`Self::commit`], for an earlier offset of the scan. It never moves the name back.
+    #[doc(hidden)]
+    pub fn commit_at(&self, offset: PhysicalOffset) -> Result<()> {
+        let name = self.name.as_ref().ok_or_else(Self::refusal_to_commit)?;
+        if offset > self.offset() {
+            let error = Error::new(Status::OffsetOutOfRange, "the scan has not read so far");
+            return Err(error.expected(format!("at most {}", self.offset()), offset));
+        }
+        name.commit(offset)
+    }
+
+    #[doc(hidden)]
+    #[must_use]
+    pub fn refusal_to_commit() -> Error {
+        Error::new(Status::InvalidArgument, "only a scan with a name can commit")
+            .advise("open it with the option name")
+    }
+
+    /// The name, for a binding that continues with another scan.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn held_name(&self) -> Option<&Arc<dyn SavePosition>> {
+        self.name.as_ref()
+    }
+
+    pub(crate) fn holding(self, name: Arc<dyn SavePosition>) -> Self {
+        Self { name: Some(name), ..self }
+    }
+}

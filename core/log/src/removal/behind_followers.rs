@@ -1,0 +1,59 @@
+//! The thread that frees a log without the engine behind its names. With the engine, retention does
+//! that.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::{Removal, Remover};
+use crate::files::mapped::MappedFile;
+use crate::followers::{CATCH_UP_OR_DELETE, Followed, followed_before};
+use crate::runtime::error::Result;
+use crate::runtime::periodic::PAUSE_AFTER_ERROR;
+use crate::runtime::service::{ServiceThread, Signal};
+use crate::types::status::Status;
+
+impl Remover {
+    /// Whether the store has names, and all have passed a file. Warns of one that has not, if the
+    /// room of the file is needed.
+    pub fn is_behind_followers(&self, file: &MappedFile) -> Result<bool> {
+        let followed = followed_before(self.appender.commit_log.files(), file.end())?;
+        if let Followed::Needed(keeper) = &followed
+            && (self.appender.is_log_full() || !self.appender.space.has_spare_room())
+        {
+            self.warn_of_kept(file, &format!("{keeper}; {CATCH_UP_OR_DELETE}"));
+        }
+        Ok(matches!(followed, Followed::Passed))
+    }
+
+    /// Returns why a file must stay, if a name has not passed it.
+    pub fn wait_for_followers(&self, file: &MappedFile) -> Result<Removal> {
+        Ok(match followed_before(self.appender.commit_log.files(), file.end())? {
+            Followed::Needed(keeper) => Removal::Blocked(format!("{keeper}; {CATCH_UP_OR_DELETE}")),
+            Followed::ByNobody | Followed::Passed => Removal::Allowed,
+        })
+    }
+
+    /// The thread looks at once, at each interval, and when an append needs room.
+    pub(crate) fn start_freeing(self: &Arc<Self>) -> Result<ServiceThread> {
+        let remover = Arc::clone(self);
+        let interval = Duration::from_millis(self.appender.options.clean_resource_interval_ms);
+        let body = move |signal: &Signal| {
+            while !signal.is_stopped() {
+                if let Err(error) = remover.remove_while(&|it| remover.is_behind_followers(it))
+                    && ![Status::StoreClosed, Status::Fenced].contains(&error.status())
+                {
+                    tracing::error!(%error, "old files cannot be removed");
+                    signal.rest(PAUSE_AFTER_ERROR);
+                }
+                signal.wait(Some(interval));
+            }
+        };
+        let on_panic = |message: String| tracing::error!(message, "cairn-clean panicked");
+        ServiceThread::start(
+            "cairn-clean",
+            Arc::clone(&self.appender.space.cleaner),
+            body,
+            on_panic,
+        )
+    }
+}
