@@ -17,6 +17,9 @@ pub(crate) struct Amounts {
     pub(crate) keys: u32,
     /// The number of messages that a waiting reader gets in a turn.
     pub(crate) tail: usize,
+    /// The numbers of messages that a syncing tail gets in a turn: with pauses, and without.
+    pub(crate) lone: usize,
+    pub(crate) busy: usize,
     /// The number of messages that a group consumes in a turn.
     pub(crate) consumed: u64,
 }
@@ -29,6 +32,8 @@ pub(crate) const SMOKE: Amounts = Amounts {
     scanned: 200,
     keys: 1000,
     tail: 100,
+    lone: 3,
+    busy: 1000,
     consumed: 1024,
 };
 
@@ -40,6 +45,8 @@ pub(crate) const QUICK: Amounts = Amounts {
     scanned: 200_000,
     keys: 400_000,
     tail: 2000,
+    lone: 50,
+    busy: 500_000,
     consumed: 1 << 17,
 };
 
@@ -51,5 +58,7 @@ pub(crate) const FULL: Amounts = Amounts {
     scanned: 400_000,
     keys: 1_000_000,
     tail: 5000,
+    lone: 200,
+    busy: 3_000_000,
     consumed: 1 << 18,
 };

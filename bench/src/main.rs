@@ -13,6 +13,7 @@ mod latency;
 mod reading;
 mod report;
 mod scene;
+mod syncing_tail;
 mod tail;
 
 use std::error::Error;
@@ -41,7 +42,8 @@ struct Arguments {
     /// Only check that everything runs. This takes a second, and the figures mean nothing.
     #[arg(long, conflicts_with = "quick")]
     smoke: bool,
-    /// Measure only the parts whose names begin with this text: read, keys, tail, groups.
+    /// Measure only the parts whose names begin with this text: read, keys, tail, syncing-tail,
+    /// groups.
     #[arg(long)]
     only: Option<String>,
 }
@@ -55,10 +57,11 @@ trait Case {
 /// Prepares a part in its own directory.
 type Prepare = fn(&Path, Amounts) -> Result<Box<dyn Case>>;
 
-const CASES: [(&str, Prepare); 4] = [
+const CASES: [(&str, Prepare); 5] = [
     ("read", reading::prepare),
     ("keys", keys::prepare),
     ("tail", tail::prepare),
+    ("syncing-tail", syncing_tail::prepare),
     ("groups", groups::prepare),
 ];
 

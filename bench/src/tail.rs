@@ -1,4 +1,5 @@
 //! Measures the time from an append until a waiting reader in another thread has the message.
+//! The reader does not wait for a sync. `syncing_tail.rs` measures one that does.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Condvar, Mutex, PoisonError};
@@ -49,7 +50,9 @@ impl Case for Tail {
 impl Tail {
     /// Appends messages one by one while another thread waits for each of them.
     fn turn(&self, count: usize) -> Result<Latencies> {
-        let store = TemporaryStore::new(&self.path.join("store"), &scene::options(), STORE_BYTES)?;
+        let mut options = scene::options();
+        options.read_uncommitted = true;
+        let store = TemporaryStore::new(&self.path.join("store"), &options, STORE_BYTES)?;
         let sent = Sent::new(count);
         let body = body(SMALL_BODY);
         let mut reader = store.store.tail(TOPIC, 0, QueueOffset::new(0), Filter::all())?;

@@ -5,12 +5,15 @@ use std::process::Command;
 
 use serde_json::Value;
 
-const NAMES: [&str; 6] = [
+const NAMES: [&str; 9] = [
     "read a queue in order, 1024 views a read",
     "scan the log, 1 KiB, CRC verified",
     "query a key, one index file",
     "append to waiting reader, async store, p50",
     "append to waiting reader, async store, p99",
+    "lone message to a syncing tail, p50",
+    "lone message to a syncing tail, p99",
+    "busy writer beside a syncing tail",
     "consume 1 queue, 1 member",
 ];
 
@@ -26,7 +29,9 @@ fn every_figure_is_measured_beside_its_floor() {
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let text = String::from_utf8(output.stdout).unwrap();
     let rows: Vec<Value> = text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-    let names: Vec<_> = rows.iter().map(|row| row["name"].as_str().unwrap()).collect();
+    let mut names: Vec<_> = rows.iter().map(|row| row["name"].as_str().unwrap()).collect();
+    // A file system in memory has no device.
+    names.retain(|name| !name.starts_with("bytes to the device"));
     assert_eq!(names, NAMES);
     for row in &rows {
         for part in ["value", "floor", "ratio"] {
