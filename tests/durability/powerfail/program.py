@@ -11,7 +11,7 @@ from durability.powerfail.scenarios import Scenario
 from harness.build_outputs import c_program
 
 _SOURCES = Path(__file__).parent / "load"
-_FOR_THE_LOG = ("content.c", "log_check.c", "marks.c", "steps.c", "writeback.c", "writer.c")
+_FOR_THE_LOG = ("content.c", "followers.c", "log_check.c", "marks.c", "steps.c", "writeback.c", "writer.c")
 _FOR_QUEUES = ("group.c", "queue_check.c")
 # With these, no append fails on a slow machine.
 _TIMEOUTS = ("sync_flush_timeout_ms=10m", "page_cache_busy_timeout_ms=10m")
@@ -34,6 +34,11 @@ class Program:
             flags += [str(_SOURCES / name) for name in _FOR_QUEUES]
         else:
             flags.append("-DONLY_LOG")
+        if scenario.with_tails:
+            flags.append("-DWITH_TAILS")
+        if scenario.with_name:
+            flags.append("-DWITH_NAME")
+        self._has_name = scenario.with_name
         self._command = c_program(_SOURCES / "main.c", directory, *flags, library=scenario.library)
         self._options = "\n".join((*_TIMEOUTS, *scenario.options))
         self._marks_path = marks_path
@@ -42,6 +47,9 @@ class Program:
     def write(self, mount_point: Path, seed: int) -> None:
         """Opens the store, checks it, and uses it. The program then closes it, or kills itself."""
         self._run(mount_point, [self._way_to_write, str(seed)], (0, -signal.SIGKILL))
+        if self._has_name:
+            # After a kill, the reader syncs the last messages itself.
+            self._run(mount_point, ["follow"], (0,))
 
     def check(self, mount_point: Path) -> bool:
         """Opens the store and checks it. Returns whether recovery has cut the end of the log."""

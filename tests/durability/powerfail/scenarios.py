@@ -21,6 +21,10 @@ class Scenario:
     """Only the disk loses its power. It is mounted again, and the boot id stays."""
     without_flush: bool = False
     """The load confirms messages without a flush. The check must find that some are lost."""
+    with_tails: bool = False
+    """Tails of the writer save their offsets, and must miss no message."""
+    with_name: bool = False
+    """So must a scan with a name in a reader, which also runs after a kill of the writer."""
 
     @property
     def has_queues(self) -> bool:
@@ -48,6 +52,8 @@ SCENARIOS = (
     Scenario("queues-async", FULL_LIBRARY, _SMALL_FILES),
     Scenario("queues-sync", FULL_LIBRARY, _SYNC),
     Scenario("queues-same-boot", FULL_LIBRARY, _SMALL_FILES, same_boot=True),
+    Scenario("queues-tails", FULL_LIBRARY, _SMALL_FILES, with_tails=True),
+    Scenario("log-name", SMALL_LIBRARY, ("segment_size_bytes=4M",), with_name=True),
 )
 
 # Each scenario runs on each file system.

@@ -37,6 +37,7 @@ constexpr int EXIT_LOST = 3;
 struct settings {
     // The directory of the store.
     const char *path;
+    const char *marks_path;
     // The messages have keys.
     bool has_keys;
     // An append returns only when its message is durable.
@@ -79,6 +80,12 @@ cairn_str write_key(char *text, int32_t queue_id, int64_t queue_offset);
 
 // --- marks.c: what the store must have after a power failure ---
 
+// What a follower has had, and where it continues.
+struct follower {
+    int64_t offset;
+    struct queue_end ends[QUEUES];
+};
+
 struct marks {
     // The load has asked to remove the log before this physical offset.
     int64_t kept_offset;
@@ -88,11 +95,18 @@ struct marks {
     int64_t acknowledged[QUEUES];
     // The group has committed its acknowledgements before this queue offset.
     int64_t committed[QUEUES];
+    struct follower topic_tail;
+    struct follower queue_tail;
+    struct follower named;
+    // The scan with a name has committed this physical offset.
+    int64_t named_commit;
 };
 
 extern struct marks marks;
 
-void open_marks(const char *path);
+void open_marks();
+// Reads what another process has marked.
+void read_marks();
 // Sets a field of `marks`, and sends it to the disk, which records it among its writes.
 #define MARK(field, value) (marks.field = (value), send_mark(&marks.field, sizeof marks.field))
 void send_mark(const void *field, size_t size);
@@ -149,6 +163,15 @@ void consume_some(uint64_t *random);
 void consume_all();
 // Takes messages, and leaves them unacknowledged.
 void consume_without_acknowledging();
+
+// --- followers.c: they do nothing without WITH_TAILS or WITH_NAME ---
+
+// Lets each follower read what it can get now. No writer may append meanwhile.
+void follow_some();
+// The same, and checks that each one has had all messages.
+void follow_all();
+// What the process of the reader does.
+void follow_under_name();
 
 // --- writeback.c ---
 

@@ -3,6 +3,7 @@
 //     load STORE OPTIONS MARKS check                appends one message to each queue, and closes
 //     load STORE OPTIONS MARKS write SEED           takes random steps, and closes or kills itself
 //     load STORE OPTIONS MARKS without-flush SEED   does the same, but confirms without a flush
+//     load STORE OPTIONS MARKS follow               with WITH_NAME: only reads, under a name
 //
 // `check` prints "repaired" if recovery has cut the end of the log. A fault is printed, and ends
 // the program. With ONLY_LOG, it uses no queues, keys or groups, and so runs with the small
@@ -43,6 +44,7 @@ static void continue_each_queue() {
 #ifndef ONLY_LOG
     consume_all();
 #endif
+    follow_all();
     MUST(cairn_store_close(store, &error));
 }
 
@@ -59,19 +61,27 @@ static void write_and_end(uint64_t seed) {
 
 int main(int argc, char **argv) {
     bool only_checks = argc == 5 && strcmp(argv[4], "check") == 0;
-    if (!only_checks && argc != 6) {
-        fprintf(stderr, "usage: %s STORE OPTIONS MARKS check|write|without-flush [SEED]\n", *argv);
+    bool only_follows = argc == 5 && strcmp(argv[4], "follow") == 0;
+    if (!only_checks && !only_follows && argc != 6) {
+        fprintf(stderr, "usage: %s STORE OPTIONS MARKS check|follow|write|without-flush [SEED]\n", *argv);
         return 2;
     }
     const char *options = argv[2];
     settings.path = argv[1];
+    settings.marks_path = argv[3];
 #ifndef ONLY_LOG
     settings.has_keys = true;
 #endif
     settings.is_sync = strstr(options, "flush_mode=sync") != nullptr;
     settings.omits_flush = strcmp(argv[4], "without-flush") == 0;
 
-    open_marks(argv[3]);
+    open_marks();
+#ifdef WITH_NAME
+    if (only_follows) {
+        follow_under_name();
+        return 0;
+    }
+#endif
     bool is_repaired = open_and_compare(options);
     if (only_checks) {
         continue_each_queue();

@@ -9,10 +9,14 @@
 struct marks marks;
 static int file;
 
-void open_marks(const char *path) {
-    file = open(path, O_RDWR);
+void open_marks() {
+    file = open(settings.marks_path, O_RDWR);
+    read_marks();
+}
+
+void read_marks() {
     if (file < 0 || pread(file, &marks, sizeof marks, 0) != sizeof marks) {
-        FAULT("the marks cannot be read from %s", path);
+        FAULT("the marks cannot be read from %s", settings.marks_path);
     }
 }
 

@@ -136,6 +136,7 @@ static void remove_old_files() {
     // Otherwise the group would be right to skip the removed messages.
     consume_all();
 #endif
+    follow_all();
     MARK(kept_offset, offset);
     MUST(cairn_store_remove_before(store, offset, nullptr, nullptr, &error));
 }
@@ -161,6 +162,11 @@ void take_steps() {
         steps[draw(0, sizeof steps / sizeof *steps - 1)]();
 #ifndef ONLY_LOG
         consume_some(&first->random);
+#endif
+#if defined(WITH_TAILS) || defined(WITH_NAME)
+        // These messages are not flushed.
+        import(draw(1, 100000));
+        follow_some();
 #endif
     }
     import(draw(1, 300000));
